@@ -2,13 +2,16 @@
 //! one sync for each group. For comparison, it overwrites and syncs as many bytes of a plain file.
 //!
 //! ```text
-//! cargo run --release -p quorate --example append -- [FOLDER] [--json]
+//! cargo run --release -p quorate --example append -- [FOLDER] [--growing] [--json]
 //! ```
 //!
-//! Also measures how long it takes to open the longest of these logs, and writes while a snapshot of
+//! The logs are compacted as often as a node does it by default, so they reuse their files. `--growing`
+//! measures logs that are never compacted.
+//!
+//! Also measures how long it takes to open a log of 1 GiB, and writes while a snapshot of
 //! 256 MiB is being written.
 //!
-//! The benchmark writes some hundred MiB into a new folder inside FOLDER (default: the current one)
+//! The benchmark writes up to 3 GiB into a new folder inside FOLDER (default: the current one)
 //! and removes that folder. Exit code 0 means success; 1 means that the disk failed.
 
 use std::error::Error;
@@ -18,22 +21,25 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use quorate::Limits;
 use quorate::disk::DiskOptions;
 use quorate::disk::DiskStorage;
 use quorate::storage::{Content, MachineState, Progress, Record, Storage};
-use quorate_spec::durable::{LogWrite, Write};
-use quorate_spec::{Configuration, Entries, EntryId, Index, NodeId, Persist, Term, WriteId};
+use quorate_spec::durable::{LogWrite, SnapshotWrite, Write};
+use quorate_spec::{
+    Configuration, Entries, EntryId, Index, NodeId, Persist, Snapshot, Term, WriteId,
+};
 use tokio::sync::watch;
 
 const LENGTH: usize = 256;
 const GROUPS: [u64; 4] = [1, 16, 64, 256];
 
 /// How long each group size is measured in one round.
-const SPAN: Duration = Duration::from_millis(200);
+const SPAN: Duration = Duration::from_millis(100);
 
 /// The number of rounds. Each round measures every group size, and the result is the median,
 /// because the speed of a shared disk changes from second to second.
-const ROUNDS: usize = 40;
+const ROUNDS: usize = 21;
 
 #[tokio::main(flavor = "current_thread")]
 async fn main() -> Result<(), Box<dyn Error>> {
@@ -45,7 +51,12 @@ async fn main() -> Result<(), Box<dyn Error>> {
 
     let (mut plain, mut logs) = (Plain::create(folder.path())?, Vec::new());
     for group in GROUPS {
-        logs.push(Log::open(&folder.path().join(group.to_string()))?);
+        let mut log = Log::open(&folder.path().join(group.to_string()))?;
+        log.compacts = !arguments.iter().any(|argument| argument == "--growing");
+        while log.compacts && log.keep.0 < 4 * Limits::default().entries_per_snapshot {
+            log.append(1024).await?;
+        }
+        logs.push(log);
     }
     let (mut syncs, mut lines) = (Vec::new(), GROUPS.map(|_| [const { Vec::new() }; 3]));
     eprintln!("this takes about {} s", (SPAN * (ROUNDS * (1 + 2 * GROUPS.len())) as u32).as_secs());
@@ -155,12 +166,16 @@ struct Opening {
 }
 
 impl Opening {
-    /// Closes all logs, and opens the one with the largest groups again.
+    /// Closes all logs. Then writes a long one, and opens it again.
     async fn measured(folder: &Path, logs: Vec<Log>) -> Result<Opening, Box<dyn Error>> {
-        for log in logs {
+        let path = folder.join("long");
+        let mut long = Log::open(&path)?;
+        while long.keep.0 < 3_500_000 {
+            long.append(4096).await?;
+        }
+        for log in logs.into_iter().chain([long]) {
             log.storage.close().await;
         }
-        let path = folder.join(GROUPS[GROUPS.len() - 1].to_string());
         let mut bytes = 0;
         for file in std::fs::read_dir(path.join("log"))? {
             bytes += file?.metadata()?.len();
@@ -191,7 +206,8 @@ impl Beside {
         let mut log = Log::open(path)?;
         log.append(1).await?;
         let last = EntryId { term: Term(0), index: Index(1) };
-        let state = MachineState { last, bytes: vec![7; 256 << 20].into() };
+        let state =
+            MachineState { last, bytes: (0..32_u64 << 20).flat_map(u64::to_le_bytes).collect() };
         let begun = Instant::now();
         log.storage.keep(state);
         let (mut longest, mut owner, mut commits) = (Duration::ZERO, begun.elapsed(), 0);
@@ -215,6 +231,10 @@ struct Log {
     id: WriteId,
     keep: Index,
     content: Content,
+    compacts: bool,
+    /// The last entries of the latest snapshot, and of the one that the log begins with.
+    taken: Index,
+    base: Index,
 }
 
 impl Log {
@@ -223,7 +243,17 @@ impl Log {
         let storage = DiskStorage::open(path, options)?;
         let content = Content::Command(Arc::from([7; LENGTH]));
         let progress = storage.progress();
-        Ok(Log { storage, progress, id: WriteId::NONE, keep: Index::ZERO, content })
+        let [keep, taken, base] = [Index::ZERO; 3];
+        Ok(Log {
+            storage,
+            progress,
+            id: WriteId::NONE,
+            keep,
+            content,
+            compacts: false,
+            taken,
+            base,
+        })
     }
 
     /// How many writes of `group` entries become durable per second, one after another.
@@ -236,8 +266,28 @@ impl Log {
     }
 
     async fn append(&mut self, count: u64) -> Result<(), Box<dyn Error>> {
+        if self.compacts {
+            self.compact();
+        }
         self.submit(count);
         self.written().await
+    }
+
+    /// Takes a snapshot when one is due, and compacts the log when the snapshot is durable.
+    fn compact(&mut self) {
+        let entry = |index| EntryId { term: Term(0), index };
+        if self.keep.0 - self.taken.0 >= Limits::default().entries_per_snapshot {
+            self.taken = self.keep;
+            self.storage.keep(MachineState { last: entry(self.taken), bytes: [7].into() });
+        }
+        let kept = self.progress.borrow().kept;
+        if kept > self.base {
+            (self.base, self.id) = (kept, self.id.next());
+            let snapshot = Snapshot::new(entry(kept), Configuration::of([NodeId(1)]));
+            let write =
+                Write { snapshot: Some(SnapshotWrite::Compact(snapshot)), ..Write::default() };
+            self.storage.submit(Persist { id: self.id, write }, Vec::new());
+        }
     }
 
     /// Submits a write and returns how long the call took.

@@ -20,7 +20,7 @@ pub(crate) trait Disk: Clone + Send + Sync + 'static {
     type File: DiskFile;
 
     /// A new segment of the log begins once the last one has this many bytes.
-    const SEGMENT: u32 = 64 << 20;
+    const SEGMENT: u32 = 16 << 20;
 
     /// The mean length of a snapshot's chunks in bytes.
     const CHUNK: usize = chunks::MEAN_LENGTH;

@@ -21,9 +21,8 @@ use xxhash_rust::xxh3::xxh3_64;
 
 use crate::disk::error::OpenError;
 
-/// The format of the directories that this version reads and writes: `docs/log-format.md`. Format 4
-/// stores snapshots in chunks.
-const FORMAT: u64 = 4;
+/// The format of the directories that this version reads and writes: `docs/log-format.md`.
+const FORMAT: u64 = 5;
 
 const IDENTITY: &str = "identity";
 const LOCK: &str = "lock";
@@ -350,17 +349,17 @@ mod tests {
     fn another_format_and_damage_are_different_errors() -> Result<(), Box<dyn std::error::Error>> {
         let folder = tempfile::tempdir()?;
         let path = folder.path().join(IDENTITY);
-        fs::write(&path, "quorate format 5\nwhatever it says\n")?;
+        fs::write(&path, "quorate format 6\nwhatever it says\n")?;
         assert!(matches!(
             open(folder.path()),
-            Err(OpenError::OtherFormat { found: 5, known: 4, .. })
+            Err(OpenError::OtherFormat { found: 6, known: 5, .. })
         ));
         fs::write(&path, "quorate format 3\nwhatever it says\n")?;
         assert!(matches!(
             open(folder.path()),
-            Err(OpenError::OtherFormat { found: 3, known: 4, .. })
+            Err(OpenError::OtherFormat { found: 3, known: 5, .. })
         ));
-        for damaged in ["", "quorate format 4\n", "\u{0}"] {
+        for damaged in ["", "quorate format 5\n", "\u{0}"] {
             fs::write(&path, damaged)?;
             assert!(matches!(open(folder.path()), Err(OpenError::Damaged { .. })));
         }

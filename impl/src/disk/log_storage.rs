@@ -55,7 +55,8 @@ pub(crate) fn create<D: Disk>(
     let write = || {
         let places = Arc::new(Places::new(Index(1), VecDeque::new(), BTreeMap::new()));
         let place = Place::default();
-        let mut end = End { disk: disk.clone(), places, file: None, place, length: 0 };
+        let mut end =
+            End { disk: disk.clone(), places, file: None, place, length: 0, spares: Vec::new() };
         let durable = Durable::genesis(configuration);
         let mut log = Written { format, durable, group: 1, bytes: Vec::new() };
         log.complete(end.next());

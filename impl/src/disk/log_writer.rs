@@ -14,7 +14,7 @@ use tokio::sync::watch;
 use crate::disk::device::Disk;
 use crate::disk::durable_marker::Mark;
 use crate::disk::format::{Format, Head};
-use crate::disk::segments::{self, End};
+use crate::disk::segments::End;
 use crate::disk::snapshot_files::Shelf;
 use crate::storage::record::Record;
 use crate::storage::{Progress, StorageError};
@@ -139,13 +139,8 @@ impl<D: Disk> quorate_sync::Disk for LogWriter<D> {
         }
     }
 
-    /// Deletes the first segment if the log begins after it.
     fn tidy(&mut self) -> Result<bool, StorageError> {
-        let Some(segment) = self.end.places.drop_obsolete() else { return Ok(false) };
-        // Segments disappear in order, also after a power loss.
-        let removed = self.end.disk.remove(&segments::name(segment));
-        let removed = removed.and_then(|()| self.end.disk.sync_names());
-        removed.map(|()| true).map_err(|error| StorageError::Disk {
+        self.end.retire_first().map_err(|error| StorageError::Disk {
             what: "the deletion of compacted entries".to_owned(),
             reason: error.to_string(),
         })

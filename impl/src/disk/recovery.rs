@@ -61,17 +61,26 @@ pub(super) fn recover<D: Disk>(
             .map_err(io)?
             .map_err(|what| OpenError::damaged(&path, what))?;
         let here = Place { segment, offset };
-        let rest = Rest::read(format, here, replay.group, &mut window).map_err(io)?;
+        let rest = match offset >= D::SEGMENT {
+            true => Rest::Nothing,
+            false => Rest::read(format, here, replay.group, &mut window).map_err(io)?,
+        };
         let was_durable = match rest {
-            Rest::Zeros if is_last && marked > replay.group => {
+            Rest::Nothing if is_last && marked > replay.group => {
                 Some(format!("group {marked} was durable, but the log ends with {}", replay.group))
             }
-            Rest::Zeros => None,
+            Rest::Nothing => None,
             Rest::Later(group) => Some(format!("group {group} comes after the damage")),
-            Rest::Torn(_) if !is_last => Some("the next segment comes after the damage".to_owned()),
-            Rest::Torn(_) if marked > replay.group => Some(format!("group {marked} was durable")),
-            Rest::Torn(until) => {
-                warn!(file = %path.display(), from = offset, until, "cut off an incomplete write");
+            Rest::Bytes { .. } if !is_last => {
+                Some("the next segment comes after the damage".to_owned())
+            }
+            Rest::Bytes { .. } if marked > replay.group => {
+                Some(format!("group {marked} was durable"))
+            }
+            Rest::Bytes { until, is_torn } => {
+                if is_torn {
+                    warn!(file = %path.display(), from = offset, "cut off an incomplete write");
+                }
                 erase(&*file, offset.into(), until).map_err(OpenError::io("repair", &path))?;
                 None
             }
@@ -90,6 +99,7 @@ pub(super) fn recover<D: Disk>(
         end = here;
         files.insert(segment, file);
     }
+    segments::remove_spares(disk).map_err(OpenError::io("remove a file in", &disk.path("")))?;
     // The process that created the last segment may have been killed before its name was durable.
     disk.sync_names().map_err(OpenError::io("sync", &disk.path("")))?;
     let file = files.get(&end.segment).map(Arc::clone);
@@ -100,15 +110,17 @@ pub(super) fn recover<D: Disk>(
         .finish()
         .map_err(|what| OpenError::damaged(&disk.path(""), format!("{what}; {whole}")))?;
     let places = Arc::new(Places::new(first, entries, files));
-    let end = End { disk: disk.clone(), places, file, place: end, length };
+    let end = End { disk: disk.clone(), places, file, place: end, length, spares: Vec::new() };
     Ok(Recovered { durable, group, end, recent })
 }
 
 /// What follows the last complete group of a segment.
 enum Rest {
-    Zeros,
-    /// An incomplete group ends before this offset.
-    Torn(u64),
+    /// Only zeros follow, or the segment is full.
+    Nothing,
+    /// An incomplete group, or what a reused file held before, ends before `until`. A record of the next
+    /// group shows that it is the former.
+    Bytes { until: u64, is_torn: bool },
     /// A record of a group that was written after the missing one was synced.
     Later(u64),
 }
@@ -120,18 +132,19 @@ impl Rest {
         group: u64,
         window: &mut Window<F>,
     ) -> std::io::Result<Rest> {
-        let mut last = None;
+        let (mut last, mut is_torn) = (None, false);
         let mut at = end.offset;
         loop {
             let bytes = window.get(at.into(), HEADER)?;
             if bytes.is_empty() {
-                return Ok(last.map_or(Rest::Zeros, Rest::Torn));
+                return Ok(last.map_or(Rest::Nothing, |until| Rest::Bytes { until, is_torn }));
             }
             let length = bytes.len().min(ALIGNMENT);
             if bytes[..length].iter().any(|byte| *byte != 0) {
                 last = Some(u64::from(at) + length as u64);
                 let place = Place { offset: at, ..end };
                 let header = format.header(place, bytes);
+                is_torn |= header.is_some();
                 if let Some(header) = header.filter(|header| header.group > group + 1) {
                     return Ok(Rest::Later(header.group));
                 }

@@ -11,13 +11,19 @@ use crate::disk::format::{Body, Format, HEADER, Header};
 /// How much of a file is read at once.
 const READ_AHEAD: usize = 1 << 20;
 
-/// At most this many zeros follow a group. Fewer follow the first groups, because most directories
-/// of a test stay small.
-const MOST_ZEROS: u32 = 1 << 20;
-const LEAST_ZEROS: u32 = 64 << 10;
+/// A growing file gets this many zeros after a small group, so that the next groups overwrite them. The
+/// group waits for its zeros, so more of them would raise the p99 of commits.
+const ZEROS: u32 = 64 << 10;
 
 /// After a larger group, zeros would cost more than the growing file.
-const LARGE: usize = 32 << 10;
+const LARGE: usize = 16 << 10;
+
+/// How many obsolete segments are kept to be overwritten. A sync takes about twice as long if its file
+/// has grown.
+const MOST_SPARES: usize = 4;
+
+/// The names of these files begin like this.
+const SPARE: &str = "spare-";
 
 /// The name of a segment's file.
 pub(super) fn name(segment: u32) -> String {
@@ -33,6 +39,12 @@ pub(super) fn list(disk: &impl Disk) -> io::Result<Vec<u32>> {
     Ok(segments)
 }
 
+/// Deletes the spare segments. After a power loss, one may hold a group of the segment that it was about
+/// to become, and that group would be valid if it became this segment again.
+pub(super) fn remove_spares(disk: &impl Disk) -> io::Result<()> {
+    disk.list()?.iter().filter(|it| it.starts_with(SPARE)).try_for_each(|it| disk.remove(it))
+}
+
 /// The end of the log, where the next group is written.
 pub(super) struct End<D: Disk> {
     pub(super) disk: D,
@@ -40,8 +52,10 @@ pub(super) struct End<D: Disk> {
     /// The last segment. None before the first group.
     pub(super) file: Option<Arc<D::File>>,
     pub(super) place: Place,
-    /// The length of the file. Everything after `place` is zero.
+    /// The length of the file. No valid record comes after `place`.
     pub(super) length: u64,
+    /// Obsolete segments with their present names.
+    pub(super) spares: Vec<(String, D::File)>,
 }
 
 impl<D: Disk> End<D> {
@@ -60,9 +74,13 @@ impl<D: Disk> End<D> {
         let file = match &self.file {
             Some(file) if !is_new => Arc::clone(file),
             _ => {
-                let file = Arc::new(self.disk.create(&name(place.segment))?);
+                let name = name(place.segment);
+                let file = Arc::new(match self.spares.pop() {
+                    Some((spare, file)) => self.disk.rename(&spare, &name).map(|()| file)?,
+                    None => self.disk.create(&name)?,
+                });
                 self.places.add(place.segment, Arc::clone(&file));
-                self.length = 0;
+                self.length = file.length()?;
                 self.file = Some(Arc::clone(&file));
                 file
             }
@@ -71,7 +89,7 @@ impl<D: Disk> End<D> {
         file.write_at(u64::from(place.offset), group)?;
         if end > self.length {
             self.length = end;
-            let zeros = (place.offset / 2).clamp(LEAST_ZEROS, MOST_ZEROS).min(D::SEGMENT);
+            let zeros = ZEROS.min(D::SEGMENT);
             // A full disk still has room for the group itself.
             if group.len() < LARGE && file.write_at(end, &vec![0; zeros as usize]).is_ok() {
                 self.length += u64::from(zeros);
@@ -84,6 +102,21 @@ impl<D: Disk> End<D> {
         let offset = u32::try_from(end).map_err(|_| io::ErrorKind::FileTooLarge)?;
         self.place = Place { offset, ..place };
         Ok(())
+    }
+
+    /// Takes the first segment out of the log, if the log begins after it. Returns whether it did.
+    pub(super) fn retire_first(&mut self) -> io::Result<bool> {
+        let Some((segment, unused)) = self.places.drop_obsolete() else { return Ok(false) };
+        let has_room = self.spares.len() < MOST_SPARES && self.disk.has_room_for_snapshot(u64::MAX);
+        if let Some(file) = unused.filter(|_| has_room) {
+            let spare = format!("{SPARE}{}", name(segment));
+            self.disk.rename(&name(segment), &spare)?;
+            self.spares.push((spare, file));
+        } else {
+            self.disk.remove(&name(segment))?;
+        }
+        // Segments disappear in order, and before they are overwritten, also after a power loss.
+        self.disk.sync_names().map(|()| true)
     }
 }
 

@@ -78,17 +78,14 @@ impl<F> Places<F> {
         Some((place, Arc::clone(state.segments.get(&place.segment)?)))
     }
 
-    /// Closes the first segment if no entry of the log is in it. Returns its number. The last
-    /// segment stays.
+    /// Removes the first segment if no entry of the log is in it. The last segment stays. Returns its
+    /// number, and its file unless a reader still uses it.
     #[must_use]
-    pub fn drop_obsolete(&self) -> Option<u32> {
+    pub fn drop_obsolete(&self) -> Option<(u32, Option<F>)> {
         let mut state = lock(&self.state);
         let (last, first) = (*state.segments.keys().next_back()?, *state.segments.keys().next()?);
         let needed = state.entries.front().map_or(last, |place| place.segment);
-        (first < needed).then(|| {
-            state.segments.remove(&first);
-            first
-        })
+        (first < needed).then(|| (first, state.segments.remove(&first).and_then(Arc::into_inner)))
     }
 }
 

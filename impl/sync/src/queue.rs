@@ -8,7 +8,7 @@ use std::marker::PhantomData;
 use std::sync::Arc;
 
 use crate::care::{Care, Sound};
-use crate::prim::{Condvar, Mutex, is_over, lock, wait};
+use crate::prim::{Condvar, Mutex, MutexGuard, is_over, lock, wait};
 
 /// Creates a queue with one sender.
 #[must_use]
@@ -74,7 +74,7 @@ impl<T, C: Care> Sender<T, C> {
             return Err(item);
         }
         state.items.push_back(item);
-        self.call(&mut state, C::WAKES);
+        self.call(state, C::WAKES);
         Ok(())
     }
 
@@ -85,8 +85,11 @@ impl<T, C: Care> Sender<T, C> {
     }
 
     /// Notifies the taker only if it waits, because a notification costs a system call.
-    fn call(&self, state: &mut State<T>, keeps_promise: bool) {
-        if std::mem::take(&mut state.waits) && keeps_promise {
+    fn call(&self, mut state: MutexGuard<'_, State<T>>, keeps_promise: bool) {
+        let waits = std::mem::take(&mut state.waits);
+        // Otherwise the taker would wake up only to wait for this lock.
+        drop(state);
+        if waits && keeps_promise {
             self.shared.came.notify_one();
         }
     }
@@ -107,7 +110,7 @@ impl<T, C: Care> Drop for Sender<T, C> {
         let mut state = lock(&self.shared.state);
         state.senders -= 1;
         if state.senders == 0 {
-            self.call(&mut state, C::WAKES_AT_THE_END);
+            self.call(state, C::WAKES_AT_THE_END);
         }
     }
 }

@@ -48,9 +48,9 @@ async fn a_full_disk_stops_the_node_without_losing_acknowledged_writes() {
     let folder = tempfile::tempdir().expect("a temporary directory can be created");
     let journal = Journal::default();
     open(1, site(folder.path()), &journal).await.expect("the directory is new").shutdown().await;
-    // Limits files to about 20 MiB. A write beyond that fails, because the signal for it is
+    // Limits files to about 10 MiB. A write beyond that fails, because the signal for it is
     // ignored.
-    let limited = "trap '' XFSZ; ulimit -f 40000; exec \"$@\"";
+    let limited = "trap '' XFSZ; ulimit -f 20000; exec \"$@\"";
     let said = Command::new("sh")
         .args(["-c", limited, "sh"])
         .arg(env::current_exe().expect("the path of this program is known"))

@@ -35,10 +35,10 @@ async fn nothing_is_lost(folder: &Path, said: &str, reason: &str) {
 #[tokio::test]
 async fn a_full_disk_stops_the_writer_without_losing_acknowledged_writes() {
     let disk = Copies::new();
-    // Limits files to about 20 MiB. A write beyond that fails, because the signal for it is
+    // Limits files to about 10 MiB, less than a segment. A write beyond that fails, because the signal for it is
     // ignored.
     let mut shell = Command::new("sh");
-    shell.args(["-c", "trap '' XFSZ; ulimit -f 40000; exec \"$@\"", "sh"]);
+    shell.args(["-c", "trap '' XFSZ; ulimit -f 20000; exec \"$@\"", "sh"]);
     let said = write_until_it_fails(&disk, shell).await;
     nothing_is_lost(disk.path(), &said, "File too large").await;
 }
