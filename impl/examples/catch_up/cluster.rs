@@ -193,41 +193,6 @@ pub(crate) fn figure(node: &Handle, name: &str) -> Result<f64, Failure> {
     Ok(value.ok_or_else(|| format!("the metric {name} does not exist"))?)
 }
 
-/// How long commits took until now: for each upper limit in seconds, how many took no longer.
-pub(crate) struct Commits(Vec<(f64, f64)>);
-
-impl Commits {
-    pub(crate) fn until_now(node: &Handle) -> Commits {
-        let text = node.metrics();
-        let counts = text.lines().filter_map(|line| {
-            let (_, rest) =
-                line.strip_prefix("quorate_commit_seconds_bucket")?.split_once("le=\"")?;
-            let (limit, count) = rest.split_once("\"} ")?;
-            Some((limit.parse().ok()?, count.parse().ok()?))
-        });
-        Commits(counts.collect())
-    }
-
-    /// The 99th percentile in seconds since `before`, as Prometheus estimates it.
-    pub(crate) fn p99_since(&self, before: &Commits) -> f64 {
-        let counts =
-            self.0.iter().zip(&before.0).map(|((limit, now), (_, then))| (*limit, now - then));
-        let counts: Vec<(f64, f64)> = counts.collect();
-        let wanted = 0.99 * counts.last().map_or(0.0, |(_, all)| *all);
-        let (mut from, mut below) = (0.0, 0.0);
-        for (limit, count) in counts {
-            if limit.is_infinite() {
-                return from;
-            }
-            if count >= wanted && count > below {
-                return from + (limit - from) * (wanted - below) / (count - below);
-            }
-            (from, below) = (limit, count);
-        }
-        0.0
-    }
-}
-
 /// Polls until the condition holds.
 pub(crate) async fn until(
     what: &str,

@@ -1,11 +1,13 @@
 //! An open-loop load: writes start at a steady rate, even if earlier ones have no answer yet. Each
 //! latency is counted from the moment when the write was due.
 
+use std::collections::VecDeque;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
 use quorate::Handle;
+use quorate_spec::Index;
 use tokio::task::JoinHandle;
 
 use crate::latencies::Latencies;
@@ -17,13 +19,44 @@ const LENGTH: usize = 256;
 /// The writes answered during one part of the run.
 pub(crate) struct Part {
     pub(crate) took: Latencies,
+    /// How long each write took from its proposal to its commit.
+    pub(crate) commits: Latencies,
     pub(crate) longest: Duration,
     pub(crate) failed: u64,
 }
 
 impl Part {
     fn new() -> Part {
-        Part { took: Latencies::new(), longest: Duration::ZERO, failed: 0 }
+        Part {
+            took: Latencies::new(),
+            commits: Latencies::new(),
+            longest: Duration::ZERO,
+            failed: 0,
+        }
+    }
+}
+
+/// The leader's latest commit indices, each with the moment when it was seen.
+#[derive(Clone, Default)]
+struct Commits(Arc<Mutex<VecDeque<(Index, Instant)>>>);
+
+impl Commits {
+    async fn follow(self, leader: Handle) {
+        let mut views = leader.watch();
+        while views.changed().await.is_ok() {
+            let mut seen = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+            seen.push_back((views.borrow_and_update().commit_index, Instant::now()));
+            if seen.len() > 1 << 16 {
+                seen.pop_front();
+            }
+        }
+    }
+
+    /// When an applied entry was committed, at the latest.
+    fn moment(&self, entry: Index) -> Instant {
+        let seen = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let first = seen.get(seen.partition_point(|(index, _)| *index < entry));
+        first.map_or_else(Instant::now, |(_, moment)| *moment)
     }
 }
 
@@ -40,6 +73,8 @@ impl Load {
         let stop = Arc::new(AtomicBool::new(false));
         let done = Arc::new(Mutex::new((Part::new(), Instant::now())));
         let (stopped, noted) = (Arc::clone(&stop), Arc::clone(&done));
+        let commits = Commits::default();
+        tokio::spawn(commits.clone().follow(leader.clone()));
         let task = tokio::spawn(async move {
             let start = Instant::now();
             for number in 0.. {
@@ -50,7 +85,7 @@ impl Load {
                 if stopped.load(Ordering::Relaxed) {
                     return;
                 }
-                tokio::spawn(one(leader.clone(), number, due, Arc::clone(&noted)));
+                tokio::spawn(one(leader.clone(), number, due, commits.clone(), Arc::clone(&noted)));
             }
         });
         Load { stop, done, task }
@@ -70,12 +105,20 @@ impl Load {
     }
 }
 
-async fn one(leader: Handle, number: u64, due: Instant, done: Arc<Mutex<(Part, Instant)>>) {
+async fn one(
+    leader: Handle,
+    number: u64,
+    due: Instant,
+    commits: Commits,
+    done: Arc<Mutex<(Part, Instant)>>,
+) {
+    let proposed = Instant::now();
     let outcome = leader.propose(store::write(number, LENGTH)).await;
     let took = due.elapsed();
     let (part, _) = &mut *done.lock().unwrap_or_else(PoisonError::into_inner);
     match outcome {
-        Ok(_) => {
+        Ok(applied) => {
+            part.commits.add(commits.moment(applied.entry.index) - proposed);
             part.took.add(took);
             part.longest = part.longest.max(took);
         }

@@ -19,7 +19,7 @@
 //!   scattered keys. After each change, the next snapshots write only the chunks that are new.
 //!
 //! A write ends when it is applied, so its latency includes the store's. `commit p99` covers only the
-//! commit. It is an estimate from the leader's metrics, whose limits double from one to the next.
+//! commit.
 //!
 //! A control task shares only the runtime's workers with the leader and does about one step's work
 //! every millisecond. Its longest delay, `bare`, shows what other programs and threads cause.
@@ -46,7 +46,7 @@ use std::time::{Duration, Instant};
 use quorate_spec::Index;
 use tokio::task::JoinSet;
 
-use self::cluster::{ALL, Cluster, Commits, MEMBER, Member, NEW, figure, until};
+use self::cluster::{ALL, Cluster, MEMBER, Member, NEW, figure, until};
 use self::control::Control;
 use self::load::Load;
 use self::report::{Part, Report};
@@ -92,12 +92,10 @@ async fn main() -> Result<ExitCode, Failure> {
     tokio::time::sleep(Duration::from_secs(1)).await;
     load.part();
     control.longest();
-    let (mut parts, mut before) = (Vec::new(), Commits::until_now(&leader));
+    let mut parts = Vec::new();
     let mut part = |name: &'static str| {
         let (writes, took) = load.part();
-        let commits = Commits::until_now(&leader);
-        let commit = Duration::from_secs_f64(commits.p99_since(&before));
-        before = commits;
+        let commit = writes.commits.at(0.99);
         let [p99, of_commits] = [writes.took.at(0.99), commit].map(|it| 1e3 * it.as_secs_f64());
         let term = leader.vitals().now().term;
         eprintln!("{name}: p99 {p99:.1} ms, of commits {of_commits:.1} ms, term {term}");
@@ -114,7 +112,10 @@ async fn main() -> Result<ExitCode, Failure> {
 
     let (new, [restored, caught_up]) = join(&cluster, &mut part).await?;
     let received = new.received();
-    eprintln!("it has caught up; now 1 % of the values change");
+    let peaks = || [machine::peak_memory(), cluster.follower.peak_memory(), new.peak_memory()];
+    let mebibytes = peaks().map(|bytes| bytes >> 20);
+    eprintln!("it has caught up after {caught_up:.0?}; peak memory in MiB: {mebibytes:?}");
+    eprintln!("now 1 % of the values change");
     let some = (values / 100).max(1);
     let size = (values * store::VALUE as u64) as f64;
     let adjacent = added_after(&leader, &mut (values / 2..values / 2 + some)).await?;
@@ -134,7 +135,7 @@ async fn main() -> Result<ExitCode, Failure> {
         terms: [term, leader.status().await?.term],
         longest_step: Duration::from_secs_f64(figure(&leader, "quorate_longest_step_seconds")?),
         fdatasync,
-        peak: [machine::peak_memory(), cluster.follower.peak_memory(), new.peak_memory()],
+        peak: peaks(),
         processor: machine::processor_time(),
         load: machine::load(),
     };

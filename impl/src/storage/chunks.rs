@@ -70,7 +70,8 @@ impl ChunkName {
 /// As in the name of the chunk's file. [`ChunkName::parse`] reads it.
 impl fmt::Display for ChunkName {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.sha256.iter().try_for_each(|byte| write!(f, "{byte:02x}"))?;
+        let mut halves = self.sha256.as_chunks().0.iter();
+        halves.try_for_each(|half| write!(f, "{:032x}", u128::from_be_bytes(*half)))?;
         write!(f, "-{}", self.length)
     }
 }

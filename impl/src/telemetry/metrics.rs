@@ -142,7 +142,7 @@ impl Metrics {
         // Writing to a string cannot fail.
         let written: fmt::Result = encode_registry(&mut text, &self.sampled(sample))
             .and_then(|()| encode(&mut text, &self.registry));
-        debug_assert!(written.is_ok());
+        assert!(written.is_ok());
         text
     }
 

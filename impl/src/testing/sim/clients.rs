@@ -7,7 +7,7 @@ use quorate_spec::{EntryId, Index, NodeId};
 use tokio::time::{Instant, sleep, timeout};
 
 use super::dice::Dice;
-use super::machine::beginning;
+use super::machine::{beginning, on_tape};
 use super::world::World;
 use crate::client::handle::Handle;
 use crate::client::session::Session;
@@ -37,8 +37,8 @@ pub(super) async fn write(world: Arc<World>, number: u64) {
                 session = open(&world, dice.one_of(&ids)).await;
             }
             if let Some(open) = &session {
-                let name = command.as_bytes();
-                if write_once(&world, open, name, name, &mut dice, &ids).await.is_none() {
+                let (name, command) = (on_tape(command.as_bytes()), command.as_bytes());
+                if write_once(&world, open, &name, command, &mut dice, &ids).await.is_none() {
                     session = None;
                 }
             }
@@ -52,8 +52,10 @@ pub(super) async fn write(world: Arc<World>, number: u64) {
 pub(super) async fn write_at(world: &World, id: NodeId, command: String) {
     let command = command.into_bytes();
     match ask(world, id, async |node| node.propose(command.clone()).await).await {
-        Some(Ok(Applied { entry, .. })) => world.acked(entry, command),
-        Some(Err(error)) if error.nothing_happened() => world.lock().refused.push(command),
+        Some(Ok(Applied { entry, .. })) => world.acked(entry, on_tape(&command)),
+        Some(Err(error)) if error.nothing_happened() => {
+            world.lock().refused.push(on_tape(&command))
+        }
         Some(Err(_)) | None => {}
     }
 }

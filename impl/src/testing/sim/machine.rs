@@ -4,9 +4,11 @@ use std::io::{self, Read, Write};
 use std::sync::{Arc, Mutex};
 
 use quorate_spec::{EntryId, Index, NodeId, Term};
+use xxhash_rust::xxh3::xxh3_64;
 
 use super::boundary::Boundary;
 use super::world::World;
+use crate::machine::sessions::pieces::PIECE;
 use crate::machine::{Command, Response, StateMachine};
 use crate::runtime::lock::lock;
 
@@ -33,6 +35,17 @@ pub(super) fn beginning(command: &[u8]) -> String {
     String::from_utf8_lossy(&command[..command.len().min(40)]).into_owned()
 }
 
+/// Stands between the beginning of a long command and its hash.
+pub(super) const SHORTENED: u8 = b'#';
+
+/// How a tape lists this command. Long commands would make each snapshot slow, so a hash stands for them.
+pub(super) fn on_tape(command: &[u8]) -> Vec<u8> {
+    match command.len() > PIECE {
+        true => [&command[..40], &[SHORTENED], xxh3_64(command).to_string().as_bytes()].concat(),
+        false => command.to_vec(),
+    }
+}
+
 /// The machine of one life of a node, which lasts from a start to the next crash or shutdown.
 pub(super) struct SimMachine {
     pub(super) world: Arc<World>,
@@ -50,7 +63,7 @@ impl StateMachine for SimMachine {
         self.world.applies(self.id, commands.iter().map(|command| command.id));
         let answers = self.tape.with(|entries| {
             let one = |command: &Command<'_>| {
-                entries.push((command.id, command.bytes.to_vec()));
+                entries.push((command.id, on_tape(command.bytes)));
                 entries.len().to_string().into_bytes()
             };
             commands.iter().map(one).collect()

@@ -23,12 +23,11 @@ use super::dice::Dice;
 use super::disk::SimDisk;
 use super::files::FULL;
 use super::journal::Journal;
-use super::machine::{Tape, beginning};
+use super::machine::{SHORTENED, Tape, beginning};
 use super::network::SimNetwork;
 use super::plan::Plan;
 use crate::client::handle::Handle;
 use crate::driver::errors::StopReason;
-use crate::machine::sessions::pieces::PIECE;
 use crate::runtime::clock::{Clock, span};
 use crate::runtime::lock::lock;
 use crate::storage::StorageError;
@@ -328,7 +327,7 @@ impl World {
     pub(super) fn acked(&self, entry: EntryId, command: Vec<u8>) {
         let mut state = self.lock();
         state.journal.counts.add("writes acknowledged", 1);
-        state.journal.counts.add("writes in pieces", u64::from(command.len() > PIECE));
+        state.journal.counts.add("writes in pieces", u64::from(command.contains(&SHORTENED)));
         state.say(|| format!("a client hears of {} at {}", beginning(&command), entry.index));
         state.acked.push(Ack { entry, command });
     }
