@@ -52,10 +52,14 @@ impl Node {
     }
 }
 
-/// A port that nobody uses at the moment.
+/// A port that stays free while its node is down. The system gives such low ports to no outgoing
+/// connection. Other tests skip it, because this process keeps the port before it.
 fn free_port() -> u16 {
-    let listener = TcpListener::bind("127.0.0.1:0").expect("the machine has a free port");
-    listener.local_addr().expect("it listens").port()
+    let bind = |port: u16| TcpListener::bind(("127.0.0.1", port)).ok();
+    let claim = |port: u16| Some((bind(port)?, bind(port + 1).map(|_| port + 1)?));
+    let (kept, port) = (9_000..10_000).step_by(2).find_map(claim).expect("a port is free");
+    std::mem::forget(kept);
+    port
 }
 
 /// Waits until the condition returns something.
