@@ -11,9 +11,9 @@ check *SLICES:
 mutants *NAMES:
     cargo run --release -p quorate-model -- mutants {{NAMES}}
 
-# Plant bugs in the transitions, and see the check find each one (a minute or two for each)
-planted *PART:
-    model/planted/run {{PART}}
+# Plant bugs in the code of the specification, and see each one caught (`just planted --help`)
+planted *ARGUMENTS:
+    model/planted/run {{ARGUMENTS}}
 
 # Walk through a slice or a mutant's counterexample in a browser
 explore *ARGUMENTS:
@@ -29,20 +29,20 @@ site FOLDER="target/site":
 
 # Record the lab for the README, and take the picture of the Explorer anew
 pictures:
-    cargo test -p quorate-tests --test lab -- --ignored recording
-    cargo test -p quorate-tests --test browser -- --ignored screenshots
+    cargo test -p quorate-tests -F browser --test lab -- --ignored recording
+    cargo test -p quorate-tests -F browser --test browser -- --ignored screenshots
 
-# All tests (`just claims` checks every slice)
+# All tests, also those in a browser (`just claims` checks every slice)
 test:
-    cargo test
+    cargo test --features browser
 
 # Try every interleaving of the threads of a node (two minutes to build at first, then seconds)
 loom *ARGUMENTS:
     RUSTFLAGS="--cfg quorate_loom -D warnings" cargo test -p quorate-sync --test loom --target-dir target/loom -- {{ARGUMENTS}}
 
-# Whole nodes in a simulated world: so many times as many runs as in the tests (a minute for 10)
+# Whole nodes in a simulated world: so many times as many runs as in the tests
 simulate SCALE="10":
-    QUORATE_SCALE={{SCALE}} cargo test -p quorate --lib sim:: -- --nocapture
+    QUORATE_SCALE={{SCALE}} cargo test --release -p quorate --lib sim:: -- --nocapture
 
 # Test real nodes under kills, power cuts, broken links and bad disks (two minutes, as root)
 campaign *ARGUMENTS:

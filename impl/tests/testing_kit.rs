@@ -55,7 +55,14 @@ fn planted_bugs_are_caught_and_repeat_from_their_seed() {
             assert!(found.to_string().contains("has restored the snapshot"), "{found}");
         }
         let again = simulation(Some(bug)).run(found.seed).expect_err("the seed repeats the run");
-        assert_eq!(again.lines, found.lines);
+        // What a client reads from a machine that looks at the real clock cannot repeat.
+        let repeatable = |line: &String| match (bug, line.split_once('(')) {
+            (Bug::ReadsClock, Some((before, _))) if before.ends_with("reads ") => before.to_owned(),
+            _ => line.clone(),
+        };
+        let [again, found] =
+            [again, found].map(|it| Vec::from_iter(it.lines.iter().map(repeatable)));
+        assert_eq!(again, found);
     }
 }
 

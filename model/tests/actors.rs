@@ -2,7 +2,7 @@
 //! drift, and reads, all at once. It is exhausted, it refutes broken rules, and it reaches the states of
 //! the direct model.
 //!
-//! The numbers of states are pinned in `src/slices/actors.rs`.
+//! The numbers of states are pinned in `checker/src/slices/actors.rs`.
 
 #![allow(missing_docs)]
 
@@ -12,7 +12,9 @@ use quorate_model::actors::{ActorState, Actors};
 use quorate_model::rules::guards::Guards;
 use quorate_model::rules::mutants::Mutation;
 use quorate_model::search::actors::shortest;
+use quorate_model::search::check::{Watch, check};
 use quorate_model::search::narrate;
+use quorate_model::search::reachable::reachable;
 use quorate_model::server::members::Members;
 use quorate_model::slices;
 use quorate_model::state_space::model::SliceModel;
@@ -32,10 +34,11 @@ fn the_actor_model_keeps_every_property_with_all_features_on() {
     let slices = slices::all().into_iter().filter(|slice| slice.actors && !slice.deep);
     let (mut found, mut pinned) = (Vec::new(), Vec::new());
     for slice in slices {
-        let checker = Actors::new(slice, Guards::sound()).checker().threads(2).spawn_dfs().join();
-        let unique = checker.unique_state_count() as u64;
+        let watch = Watch { threads: 2, time_limit: None, stateright: true, progress: &|_| {} };
+        let checked = check(slice, &watch);
+        let unique = checked.unique;
         println!("{}: {unique} states; {}", slice.name, slice.bounds());
-        checker.assert_properties();
+        assert_eq!(checked.complaint(), None, "slice {}", slice.name);
         found.push((slice.name, Some(unique)));
         pinned.push((slice.name, slice.pinned));
     }
@@ -99,18 +102,10 @@ struct Reached {
 
 /// Everything that can be reached from these states, compared as whole states and not by fingerprints.
 fn reach(model: &SliceModel, initial: Vec<State>, next: impl Fn(&State) -> Vec<State>) -> Reached {
-    let mut states: HashSet<State> = initial.iter().cloned().collect();
-    let (mut waiting, mut protocol, mut refuted) = (initial, HashSet::new(), ClaimSet::NONE);
-    while let Some(state) = waiting.pop() {
-        refuted = refuted.union(model.false_claims(&state));
-        for next in next(&state) {
-            if states.insert(next.clone()) {
-                waiting.push(next);
-            }
-        }
-        protocol.insert(state.servers);
-    }
-    Reached { states, protocol, refuted }
+    let states = reachable(initial, &next, usize::MAX);
+    let refuted = states.iter().fold(ClaimSet::NONE, |all, it| all.union(model.false_claims(it)));
+    let protocol = states.iter().map(|state| state.servers.clone()).collect();
+    Reached { states: states.into_iter().collect(), protocol, refuted }
 }
 
 fn directly(slice: Slice, guards: Guards) -> Reached {

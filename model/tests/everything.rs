@@ -43,11 +43,12 @@ fn every_result_matches_the_recorded_claims() {
 /// Both searches give the expected result for each slice, and they count the same states. Together the
 /// slices cover everything.
 fn both_searches(slices: Vec<Slice>) -> Vec<Checked> {
-    let run = |slice: Slice| {
-        let checked = check(slice, &WATCH);
+    const ALONE: Watch = Watch { threads: 1, ..WATCH };
+    let run = |&slice: &Slice| {
+        let checked = check(slice, &ALONE);
         assert_eq!(checked.complaint(), None, "slice {}", slice.name);
         if !slice.actors {
-            let theirs = check(slice, &Watch { stateright: true, ..WATCH });
+            let theirs = check(slice, &Watch { stateright: true, ..ALONE });
             assert_eq!(theirs.complaint(), None, "slice {}", slice.name);
             let counts = (theirs.unique, theirs.generated);
             let sole = slice.claims.iter().count() == 1 && slice.declared != Declared::Exhausted;
@@ -56,7 +57,7 @@ fn both_searches(slices: Vec<Slice>) -> Vec<Checked> {
         }
         checked
     };
-    let checked: Vec<_> = slices.into_iter().map(run).collect();
+    let checked = in_parallel(WATCH.threads, &slices, run, |_| {});
     assert_eq!(not_covered(&checked), []);
     checked
 }
@@ -64,6 +65,31 @@ fn both_searches(slices: Vec<Slice>) -> Vec<Checked> {
 #[test]
 fn the_first_check_has_full_coverage_and_agrees_with_stateright() {
     both_searches(slices::first());
+}
+
+/// `claims --check` finds each mutant in the slices that the mutant names. Here the others are tried.
+#[test]
+fn the_first_check_also_catches_the_mutants_that_name_larger_slices() {
+    let first = slices::first();
+    let in_first = |name: &&str| first.iter().find(|slice| slice.name == *name).copied();
+    for mutation in
+        Mutation::ALL.iter().filter(|it| !it.slices().iter().all(|name| in_first(name).is_some()))
+    {
+        let smaller: &[&str] = match mutation.slices()[0] {
+            "replication" => &["replication-stepwise", "replication-async"],
+            "grow-to-five" | "shrink" => &["replace"],
+            "demote" => &["promote"],
+            "lease-transfer" => &["lease-transfer-two-terms"],
+            "wiped" => &["wiped-one-term"],
+            "snapshots-crash" => &["snapshots-two"],
+            _ => mutation.slices(),
+        };
+        let catches = |slice| {
+            let checked = check_under(slice, Guards::broken(*mutation), &WATCH);
+            checked.undeclared().next().is_some()
+        };
+        assert!(smaller.iter().filter_map(in_first).any(catches), "{mutation:?} survives");
+    }
 }
 
 /// Every mutant violates the claim that it names, and its trace can be replayed in Stateright.

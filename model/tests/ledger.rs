@@ -6,15 +6,13 @@ use std::path::Path;
 
 use quorate_model::ledger::deep::{Found, Record, SPECIFICATION};
 use quorate_model::ledger::{self, commands, page};
-use quorate_model::search::check::{Checked, Memory, Watch, check};
+use quorate_model::search::check::{Checked, Watch, check};
 use quorate_model::slices;
 use quorate_spec::property::Claim;
 
 fn run(name: &str) -> Checked {
     let slice = slices::named(name).expect("the slice exists");
-    let memory = Memory { now: || 0, peak: || 0, reset: || {} };
-    let watch =
-        Watch { threads: 2, time_limit: None, stateright: false, memory, progress: &|_| {} };
+    let watch = Watch { threads: 2, time_limit: None, stateright: false, progress: &|_| {} };
     check(slice, &watch)
 }
 

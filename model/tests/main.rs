@@ -12,7 +12,6 @@ mod explained;
 mod explore;
 mod lab;
 mod ledger;
-mod linearizability;
 mod links;
 mod math;
 mod mutants;

@@ -4,18 +4,20 @@
 #![allow(missing_docs)]
 
 use std::collections::HashSet;
-use std::hash::BuildHasher;
+use std::hash::Hash;
 
 use quorate_model::rules::guards::Guards;
 use quorate_model::rules::mutants::Mutation;
 use quorate_model::search::breadth_first::Search;
+use quorate_model::search::check::{Watch, check};
 use quorate_model::search::parallel::in_parallel;
+use quorate_model::search::reachable::reachable;
+use quorate_model::server::intern::Interned;
 use quorate_model::slices;
 use quorate_model::state_space::model::SliceModel;
 use quorate_model::state_space::slice::{Declared, Election, Network, Slice};
-use quorate_model::state_space::state::State;
 use quorate_spec::property::{Claim, ClaimSet};
-use stateright::{Checker, Model};
+use stateright::Model;
 
 use crate::common::WATCH;
 
@@ -47,18 +49,16 @@ fn model(slice: Slice, guards: Guards) -> SliceModel {
 }
 
 fn count(model: &SliceModel) -> usize {
-    Search { threads: 2, ..Search::default() }.run(model).unique
+    Search::default().run(model).unique
 }
 
 #[test]
 fn stateright_and_our_search_count_the_same_states() {
     for slice in small().into_iter().filter(|slice| slice.declared == Declared::Exhausted) {
         let ours = count(&model(slice, Guards::sound()));
-        let depth_first = model(slice, Guards::sound()).checker().threads(2).spawn_dfs().join();
-        let breadth_first = model(slice, Guards::sound()).checker().spawn_bfs().join();
-        depth_first.assert_properties();
-        assert_eq!(ours, depth_first.unique_state_count(), "slice {}", slice.name);
-        assert_eq!(ours, breadth_first.unique_state_count(), "slice {}", slice.name);
+        let theirs = check(Slice { pinned: None, ..slice }, &Watch { stateright: true, ..WATCH });
+        assert_eq!(theirs.complaint(), None, "slice {}", slice.name);
+        assert_eq!(ours as u64, theirs.unique, "slice {}", slice.name);
     }
 }
 
@@ -73,33 +73,21 @@ fn caching_steps_does_not_change_the_number_of_states() {
 
 #[test]
 fn no_two_states_of_the_small_slices_have_the_same_hash() {
-    let hasher = foldhash::quality::FixedState::with_seed(7);
     for slice in small() {
         let model = model(slice, Guards::sound());
-        let mut states: HashSet<State> = model.init_states().into_iter().collect();
-        let mut queue: Vec<State> = states.iter().cloned().collect();
-        while let Some(state) = queue.pop() {
-            for next in model.next_states(&state) {
-                if states.insert(next.clone()) {
-                    queue.push(next);
-                }
-            }
-        }
-        let hash = |state: &State| hasher.hash_one(state);
-        let hashes: HashSet<u64> = states.iter().map(hash).collect();
-        assert_eq!(hashes.len(), states.len(), "slice {}", slice.name);
-        // States are compared by address, because equal contents share one address. Comparing the
-        // full contents must give the same number.
-        let contents: HashSet<_> = states
-            .iter()
-            .map(|state| {
-                let servers: Vec<_> = state.servers.iter().map(|s| (**s).clone()).collect();
-                let net: Vec<_> = state.net.iter().map(|e| (**e).clone()).collect();
-                (servers, net, (*state.history).clone(), state.budget, state.broken)
-            })
-            .collect();
-        assert_eq!(contents.len(), states.len(), "slice {}", slice.name);
+        let states = reachable(model.init_states(), &|it| model.next_states(it), usize::MAX);
+        assert_eq!(count(&model), states.len(), "slice {}", slice.name);
+        // States are compared by the addresses of their parts, so equal contents must share one.
+        assert_stored_once(states.iter().flat_map(|state| state.servers.iter().copied()));
+        assert_stored_once(states.iter().flat_map(|state| state.net.iter().copied()));
+        assert_stored_once(states.iter().map(|state| state.history));
     }
+}
+
+fn assert_stored_once<T: Eq + Hash + 'static>(parts: impl Iterator<Item = Interned<T>>) {
+    let addresses: HashSet<Interned<T>> = parts.collect();
+    let contents: HashSet<&T> = addresses.iter().map(|it| &**it).collect();
+    assert_eq!(contents.len(), addresses.len());
 }
 
 /// These claims can fail in a state without ending a run: another step may still lead on.
@@ -113,24 +101,12 @@ const STUCK: ClaimSet = ClaimSet::of(&[
 
 /// The claims that fail first on some path. The search does not continue after a violation.
 fn ever_false(slice: Slice, guards: Guards) -> ClaimSet {
-    let model = model(slice, guards);
-    let mut seen: HashSet<State> = model.init_states().into_iter().collect();
-    let mut queue: Vec<State> = seen.iter().cloned().collect();
-    let mut false_claims = ClaimSet::NONE;
-    while let Some(state) = queue.pop() {
-        let broken = model.false_claims(&state);
-        false_claims = false_claims.union(broken);
-        if broken.union(STUCK) != STUCK {
-            continue;
-        }
-        for next in model.next_states(&state) {
-            if seen.insert(next.clone()) {
-                queue.push(next);
-            }
-        }
-        assert!(seen.len() < 1_000_000, "{} is too large for this test", slice.name);
-    }
-    false_claims
+    let (all, fatal) = (slice.claims, STUCK.iter().fold(slice.claims, ClaimSet::without));
+    let search =
+        Search { wanted: all, declared: all, fatal, limit: 1_000_000, ..Search::default() };
+    let found = search.run(&model(slice, guards));
+    assert!(!found.stopped, "{} is too large for this test", slice.name);
+    found.false_claims
 }
 
 /// The claims to compare. Refines may also fail in the delivery of a message that changes nothing, and

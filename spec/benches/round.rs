@@ -5,10 +5,10 @@
 //! three nodes.
 //!
 //!     cargo bench -p quorate-spec --bench round
+#![allow(clippy::disallowed_types, clippy::disallowed_methods, reason = "it measures time")]
 
 use std::mem;
 
-use criterion::{Criterion, criterion_group, criterion_main};
 use quorate_spec::{
     Configuration, Durable, Duration, Effects, Envelope, Index, Input, Instant, Limit, Moment,
     Node, NodeId, Params, Protocol, Sound,
@@ -96,17 +96,18 @@ impl Servers {
     }
 }
 
-fn rounds(bench: &mut Criterion) {
-    let mut servers = Servers::led();
-    let (before, mut count) = (servers.committed().0, 0);
-    bench.bench_function("append entries, three nodes", |bencher| {
-        bencher.iter(|| {
-            servers.round();
-            count += 1;
-        });
-    });
-    assert_eq!(servers.committed().0, before + count, "each round commits one entry");
-}
+const SAMPLES: usize = 21;
+const ROUNDS: u32 = 100_000;
 
-criterion_group!(benches, rounds);
-criterion_main!(benches);
+fn main() {
+    let mut servers = Servers::led();
+    let mut samples = [(); SAMPLES].map(|()| {
+        let (before, begun) = (servers.committed().0, std::time::Instant::now());
+        (0..ROUNDS).for_each(|_| servers.round());
+        assert_eq!(servers.committed().0 - before, u64::from(ROUNDS), "each round commits");
+        begun.elapsed() / ROUNDS
+    });
+    samples.sort_unstable();
+    let (least, median, most) = (samples[0], samples[SAMPLES / 2], samples[SAMPLES - 1]);
+    println!("one round of three nodes: {median:?} (from {least:?} to {most:?})");
+}

@@ -55,6 +55,8 @@ extern crate alloc;
 #[cfg(test)]
 extern crate std;
 
+#[cfg(feature = "checker")]
+mod checker;
 pub mod configuration;
 pub mod durable;
 pub mod effects;
@@ -68,15 +70,16 @@ pub mod property;
 mod protocol;
 mod read_view;
 mod refusal;
-mod renumber;
 pub mod role;
 pub mod rules;
 pub mod small;
-mod symmetry;
-mod timers;
 pub mod transition;
 pub mod types;
 
+#[cfg(feature = "checker")]
+pub use checker::renumber::{Numbers, Renumber};
+#[cfg(feature = "checker")]
+pub use checker::symmetry::Rename;
 pub use configuration::{Configuration, Target};
 pub use durable::{Durable, HardState};
 pub use effects::{Effects, Fatal, Input, Outgoing, Persist, Proposed, ReadAnswer};
@@ -88,9 +91,7 @@ pub use params::{Lease, Params, ParamsError};
 pub use protocol::Protocol;
 pub use read_view::ReadView;
 pub use refusal::Refusal;
-pub use renumber::{Numbers, Renumber};
 pub use role::{Role, RoleName};
 pub use rules::{Rules, Sound};
-pub use symmetry::Rename;
 pub use transition::{Limit, Room};
 pub use types::{Duration, EntryId, Index, Instant, Moment, NodeId, Term, Token, WriteId};

@@ -420,6 +420,7 @@ impl Log {
     }
 
     /// Renumbers the boundary and the entries.
+    #[cfg(feature = "checker")]
     pub(crate) fn renumber_with(
         &mut self,
         id: impl Fn(EntryId) -> EntryId,
@@ -431,6 +432,7 @@ impl Log {
         self.entries.runs.retain(|run| run.last > self.base.index);
     }
 
+    #[cfg(feature = "checker")]
     pub(crate) fn configurations_mut(&mut self) -> impl Iterator<Item = &mut Configuration> {
         let later = self.entries.configurations.iter_mut().map(|(_, configuration)| configuration);
         core::iter::once(&mut self.base_configuration).chain(later)

@@ -3,7 +3,6 @@
 use core::fmt;
 
 use crate::log::{Entries, Snapshot};
-use crate::node::shift;
 use crate::types::{EntryId, Index, Instant, NodeId, Term, Token};
 
 /// A message with its sender and receiver.
@@ -222,15 +221,6 @@ impl Message {
     #[must_use]
     pub fn new(term: Term, body: Body) -> Message {
         Message { term, stamp: Stamp::NONE, body }
-    }
-
-    /// Shifts the message's times after [`Node::rebase`](crate::Node::rebase) has shifted a clock.
-    /// Call it on requests when the sender's clock moved, and on replies when the receiver's did.
-    pub fn rebase(&mut self, now: Instant, to: Instant) {
-        if let Body::PreVote { round, .. } | Body::PreVoteReply { round, .. } = &mut self.body {
-            *round = shift(*round, now, to);
-        }
-        self.stamp.sent = self.stamp.sent.map(|sent| shift(sent, now, to));
     }
 }
 

@@ -109,7 +109,8 @@ pub struct Progress {
     pub next_index: Index,
     /// How the leader currently sends entries.
     pub pace: Pace,
-    /// When the leader last sent a request; none if the next request is due at once.
+    /// When the wait for the next heartbeat began: at the last request, or earlier if the leader has a
+    /// commit to announce. None if the next request is due at once.
     pub sent_at: Option<Instant>,
     /// When the follower last answered in this term. For a new leader, the votes that elected it
     /// count as answers. None if check-quorum is off. The model forgets answers older than an

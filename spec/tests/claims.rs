@@ -16,7 +16,7 @@ use quorate_spec::{EntryId, Index, Input, Log, Sound, Term};
 /// An auditor follows the links in `CLAIMS.md` to the code.
 #[test]
 fn the_ledger_names_functions_that_exist() {
-    let root = Path::new(env!("CARGO_MANIFEST_DIR")).parent().unwrap();
+    let root = Path::new(env!("CARGO_MANIFEST_DIR")).ancestors().nth(2).unwrap();
     for entry in Claim::ALL.map(Claim::entry) {
         for function in entry.function.split(", ") {
             // A function in another file has its module in front.
@@ -63,7 +63,7 @@ fn code_below(folder: &Path) -> Vec<String> {
 /// A reader finds every code of a comment in the README, and the README lists no unused codes.
 #[test]
 fn the_readme_explains_every_rule_and_bug_that_a_comment_cites() {
-    let root = Path::new(env!("CARGO_MANIFEST_DIR")).parent().unwrap();
+    let root = Path::new(env!("CARGO_MANIFEST_DIR")).ancestors().nth(2).unwrap();
     let folders = ["spec/src", "spec/tests", "model/src", "model/lab/src", "impl/src"];
     let code = folders.into_iter().flat_map(|folder| code_below(&root.join(folder)));
     let cited: BTreeSet<String> = code.flat_map(|text| codes(&text)).collect();

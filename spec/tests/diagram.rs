@@ -10,7 +10,7 @@ const END: &str = "```\n";
 /// Claim StateTransitions. Set `QUORATE_BLESS=1` to rewrite the README instead.
 #[test]
 fn the_readme_shows_the_current_state_diagram() {
-    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("README.md");
+    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../README.md");
     let readme = std::fs::read_to_string(&path).expect("spec/README.md exists");
     let (before, rest) = readme.split_once(BEGIN).expect("a fenced mermaid block");
     let (block, after) = rest.split_once(END).expect("the mermaid block has an end");
@@ -23,6 +23,6 @@ fn the_readme_shows_the_current_state_diagram() {
     assert_eq!(
         block, diagram,
         "spec/README.md shows another diagram than role::TRANSITIONS draws. If the change is \
-         meant: QUORATE_BLESS=1 cargo test -p quorate-spec --test spec diagram"
+         meant: QUORATE_BLESS=1 cargo test -p quorate-spec-tests diagram"
     );
 }

@@ -372,3 +372,10 @@ fn sorted_gates_do_not_depend_on_the_order_of_arrival() {
     };
     assert_eq!(gate([(2, 'a'), (1, 'c'), (1, 'b')]), gate([(1, 'b'), (2, 'a'), (1, 'c')]));
 }
+
+#[test]
+fn a_repeated_report_does_not_retry_a_refused_commit() {
+    let mut server = Setup { log: vec![1], ..Setup::default() }.lead(&[2]);
+    assert!(refused(&server.receive(2, 2, accepted(1)), Refusal::EarlierTerm));
+    assert_eq!(server.step(Input::Persisted(server.node.last_write())).refused, []);
+}

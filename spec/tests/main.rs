@@ -2,6 +2,7 @@
 //! protocol is compiled only once.
 #![allow(clippy::unwrap_used, missing_docs)]
 
+mod abstractions;
 mod check_quorum;
 mod claims;
 mod common;
@@ -19,9 +20,13 @@ mod params;
 mod pipeline;
 mod pre_vote;
 mod reads;
+mod refuted;
 mod renumber;
+mod replaced_rules;
 mod replication;
 mod small_laws;
 mod snapshots;
 mod step_laws;
+mod successor;
 mod transfer;
+mod values;

@@ -489,3 +489,11 @@ fn a_removed_server_that_keeps_running_learns_of_its_removal() {
     cluster.run(10 * E);
     assert_eq!(cluster.at(removed).role(), RoleName::Follower, "it does not campaign");
 }
+
+#[test]
+fn the_members_are_not_settled_before_their_entry_is_committed() {
+    let mut server = reading::leader();
+    assert!(server.node.settled_members().is_some());
+    server.step(ask_for(&[1, 2, 3], &[4]));
+    assert_eq!(server.node.settled_members(), None);
+}

@@ -136,3 +136,14 @@ fn the_longest_lease_is_the_exact_quotient_rounded_down() {
     check(5_000, law as fn(u64, u32, u64));
     assert_eq!(Lease::longest(Duration(u64::MAX), 0, Duration(0)).duration, Duration(u64::MAX));
 }
+
+#[test]
+fn an_election_timeout_of_two_heartbeat_intervals_is_enough() {
+    assert_eq!(Params::new(Duration(20), Duration(10)).validate(), Ok(()));
+}
+
+#[test]
+fn naive_parameters_turn_off_pre_vote_stickiness_and_check_quorum() {
+    let Params { pre_vote, stickiness, check_quorum, .. } = params().naive();
+    assert_eq!([pre_vote, stickiness, check_quorum], [false; 3]);
+}

@@ -191,7 +191,7 @@ fn lost_entries_are_resent_after_a_heartbeat_reveals_the_gap() {
 /// A follower applies an entry when it knows that the entry is committed: no heartbeat has to be due. A
 /// follower that does not answer gets nothing for that, or each commit would send its entries again.
 #[test]
-fn an_up_to_date_follower_learns_the_commit_index_at_once() {
+fn an_up_to_date_follower_learns_the_commit_index_before_the_next_heartbeat() {
     let mut server = leader(16);
     propose(&mut server, 1);
     assert!(server.poll_append(2).is_some() && server.poll_append(3).is_some());
@@ -199,6 +199,18 @@ fn an_up_to_date_follower_learns_the_commit_index_at_once() {
     assert!(server.next_deadline() <= server.now);
     assert_eq!(server.poll_append(2), Some((entry(2, 1), vec![], 2)));
     assert_eq!((server.poll_append(2), server.poll_append(3)), (None, None));
+}
+
+/// A client that writes again at once saves the leader a round of messages.
+#[test]
+fn the_commit_index_waits_a_hundredth_of_a_heartbeat_for_new_entries() {
+    let params = Params::new(Duration(5_000), Duration(500));
+    let mut server = Setup { params, ..Setup::default() }.lead(&[2]);
+    assert!(server.poll_append(2).is_some() && server.poll_append(3).is_some());
+    server.receive(2, 1, accepted(1));
+    assert_eq!((server.poll_append(2), server.next_deadline()), (None, server.now + 5));
+    server.now += 5;
+    assert_eq!(server.poll_append(2), Some((entry(1, 1), vec![], 1)));
 }
 
 /// The answer to the next heartbeat replaces a lost acknowledgement.
@@ -313,4 +325,29 @@ fn the_leader_of_a_cluster_of_one_has_no_deadline() {
     server.sync();
     assert!(server.node.is_leader());
     assert_eq!(server.next_deadline(), u64::MAX);
+}
+
+#[test]
+fn an_acknowledgement_leaves_later_requests_in_flight() {
+    let mut server = leader(3);
+    for _ in 0..3 {
+        propose(&mut server, 1);
+        server.poll_all(2);
+    }
+    server.receive(2, 1, accepted(2));
+    assert_eq!(server.progress(2).pace, Pace::Replicate(vec![Index(3), Index(4)]));
+}
+
+#[test]
+fn a_late_conflict_at_the_match_index_does_not_restart_the_probe() {
+    let mut server = leader(3);
+    server.receive(2, 1, conflict(1, entry(0, 0)));
+    assert_eq!(server.progress(2).pace, Pace::Replicate(Vec::new()));
+}
+
+#[test]
+fn without_a_window_a_peer_that_has_everything_waits_for_the_next_heartbeat() {
+    let mut server = leader(0);
+    server.receive(2, 1, accepted(1));
+    assert_eq!(server.poll(2), None);
 }

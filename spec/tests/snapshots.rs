@@ -465,3 +465,19 @@ fn a_malformed_snapshot_is_refused() {
         assert_eq!((server.node.leader(), effects.send.len()), (None, 0));
     }
 }
+
+#[test]
+fn a_server_that_knows_no_members_refuses_to_compact() {
+    let mut server = Setup { configuration: voters(&[]), ..Setup::default() }.start();
+    server.receive(2, 1, append(entry(0, 0), &[1], 1));
+    let effects = server.step(Input::SnapshotTaken { index: Index(1) });
+    assert!(refused(&effects, Refusal::MembersUnknown));
+}
+
+#[test]
+fn a_snapshot_that_ends_at_the_commit_index_is_refused() {
+    let mut server = Setup::default().start();
+    server.receive(2, 1, append(entry(0, 0), &[1], 1));
+    let effects = server.receive(2, 1, install(entry(1, 1), voters(&[1, 2, 3])));
+    assert!(refused(&effects, Refusal::SnapshotCovered));
+}

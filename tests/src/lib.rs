@@ -16,13 +16,13 @@
 //!
 //! `QUORATE_SCALE=100 cargo test -p quorate-tests` tries a hundred times as many runs.
 
-#[cfg(unix)]
+#[cfg(all(unix, feature = "browser"))]
 mod page;
 pub mod register;
 mod search;
 mod strategy;
 
-#[cfg(unix)]
+#[cfg(all(unix, feature = "browser"))]
 pub use page::{PATIENCE, Page, axe, skipped};
-pub use search::{Counterexample, Search, Seen};
+pub use search::{Counterexample, Search, Seen, Shrink};
 pub use strategy::{TraceTree, Traces};

@@ -14,6 +14,15 @@ use crate::strategy::Traces;
 /// The most runs that shrinking may try.
 const SHRINKING: u32 = 20_000;
 
+/// How far a failing run is shrunk.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Shrink {
+    /// Until no step can be left out or made smaller. This takes about a thousand runs.
+    Fully,
+    /// Until one shorter run fails too.
+    Once,
+}
+
 /// How many runs to try, and how long they are.
 #[derive(Clone, Debug)]
 pub struct Search {
@@ -55,9 +64,9 @@ impl Counterexample {
     /// # Panics
     /// If the claim holds in all of them, or if the setup does not watch exactly one claim.
     #[must_use]
-    pub fn to_claim_of(setup: Setup) -> Counterexample {
+    pub fn to_claim_of(setup: Setup, shrink: Shrink) -> Counterexample {
         let Watch::Only(claim) = setup.watch else { panic!("{setup} must name one claim") };
-        let found = Search { setup, runs: 1000, steps: 100..900 }.finds();
+        let found = Search { setup, runs: 1000, steps: 100..900 }.finds(shrink);
         let Some(found) = found else { panic!("{setup}: no run broke {claim}") };
         println!(
             "{setup}: {claim} after {} runs, shrunk from {} to {} steps in {} attempts",
@@ -105,7 +114,7 @@ impl Search {
             failure_persistence: Some(Box::new(persistence)),
             ..Config::default()
         };
-        match self.explore(&mut TestRunner::new(config)) {
+        match self.explore(&mut TestRunner::new(config), Shrink::Fully) {
             Ok(seen) => seen,
             Err(counterexample) => panic!("{}", counterexample.report(&self.setup)),
         }
@@ -113,7 +122,7 @@ impl Search {
 
     /// Looks for a failing run. Always tries the same runs in the same order.
     #[must_use]
-    pub fn finds(&self) -> Option<Counterexample> {
+    pub fn finds(&self, shrink: Shrink) -> Option<Counterexample> {
         let config = Config {
             cases: self.runs,
             max_shrink_iters: SHRINKING,
@@ -121,15 +130,19 @@ impl Search {
             ..Config::default()
         };
         let rng = TestRng::deterministic_rng(RngAlgorithm::ChaCha);
-        self.explore(&mut TestRunner::new_with_rng(config, rng)).err()
+        self.explore(&mut TestRunner::new_with_rng(config, rng), shrink).err()
     }
 
-    fn explore(&self, runner: &mut TestRunner) -> Result<Seen, Counterexample> {
+    fn explore(&self, runner: &mut TestRunner, shrink: Shrink) -> Result<Seen, Counterexample> {
         let seen = RefCell::new(Seen::default());
         let (held, attempts, steps_before) = (Cell::new(0), Cell::new(0), Cell::new(None));
         let Setup { servers, scenario, .. } = self.setup;
         let traces = Traces { servers, steps: self.steps.clone(), scenario };
+        let has_shrunk = Cell::new(false);
         let outcome = runner.run(&traces, |trace| {
+            if shrink == Shrink::Once && has_shrunk.get() {
+                return Ok(());
+            }
             let ran = run(&self.setup, &trace);
             if steps_before.get().is_some() {
                 attempts.set(attempts.get() + 1);
@@ -143,6 +156,7 @@ impl Search {
                     Ok(())
                 }
                 Err(failure) => {
+                    has_shrunk.set(Some(trace.0.len()) < steps_before.get());
                     steps_before.set(steps_before.get().or(Some(failure.steps)));
                     Err(TestCaseError::fail(failure.to_string()))
                 }

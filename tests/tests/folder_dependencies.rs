@@ -1,4 +1,4 @@
-//! A folder of `impl/src`, `model/src` or `model/lab/src` may import the folders below it, and none above.
+//! A folder of `impl` or of the crates in `model` may import the folders below it, and none above.
 //! `cargo test --workspace --test runs folder -- --nocapture` prints which folder imports which.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -10,7 +10,7 @@ use quote::ToTokens;
 use syn::{Attribute, Item};
 
 /// The folders of each crate, from top to bottom.
-const CRATES: [(&str, &[&str]); 3] = [
+const CRATES: [(&str, &[&str]); 4] = [
     (
         "impl",
         &[
@@ -27,22 +27,9 @@ const CRATES: [(&str, &[&str]); 3] = [
             "runtime",
         ],
     ),
-    (
-        "model",
-        &[
-            "lab",
-            "explorer",
-            "ledger",
-            "links",
-            "search",
-            "actors",
-            "slices",
-            "state_space",
-            "math",
-            "server",
-        ],
-    ),
-    ("model/lab", &["scenes", "simulation", "server", "rules", "draws"]),
+    ("model", &["lab", "explorer", "ledger", "plot"]),
+    ("model/checker", &["links", "search", "actors", "slices", "state_space", "server"]),
+    ("model/lab", &["math", "scenes", "simulation", "server", "rules", "draws"]),
 ];
 
 /// More folders than this are hard to remember.

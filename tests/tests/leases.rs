@@ -9,7 +9,7 @@
 use quorate_model::rules::mutants::Mutation;
 use quorate_model::simulation::{Count, Scenario, Setup, Watch, run};
 use quorate_spec::property::Claim;
-use quorate_tests::{Counterexample, Search, Seen};
+use quorate_tests::{Counterexample, Search, Seen, Shrink};
 
 const REGRESSIONS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/proptest-regressions/leases.txt");
 
@@ -54,7 +54,8 @@ fn without_promises_two_leaders_hold_a_lease() {
 }
 
 fn find(setup: Setup) -> Counterexample {
-    let found = Counterexample::to_claim_of(setup);
+    let shrink = std::env::var_os("QUORATE_BLESS").map_or(Shrink::Once, |_| Shrink::Fully);
+    let found = Counterexample::to_claim_of(setup, shrink);
     let (before, after) = (found.steps_before, found.trace.0.len());
     assert!(after < before, "{before} steps shrank to {after}");
     found

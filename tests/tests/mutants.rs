@@ -1,5 +1,5 @@
-//! Random runs find broken rules: for each mutant a claim breaks, and the shrunk run shows it in a
-//! few steps.
+//! Random runs find broken rules: for each mutant a claim breaks, and the run can be shrunk.
+//! `tests/traces` has the fully shrunk runs.
 //!
 //! Random runs cannot find these mutants:
 //!
@@ -24,7 +24,7 @@
 use quorate_model::rules::mutants::Mutation;
 use quorate_model::simulation::{Finding, Scenario, Setup, Trace, Watch, run};
 use quorate_spec::property::Claim;
-use quorate_tests::Counterexample;
+use quorate_tests::{Counterexample, Shrink};
 
 /// Each row: the test, the mutant, the number of servers, the scenario, and the claim that has to
 /// break.
@@ -120,11 +120,13 @@ mutants! {
 
 fn finds(setup: Setup) {
     let Watch::Only(claim) = setup.watch else { unreachable!("each row names a claim") };
-    let found = Counterexample::to_claim_of(setup);
+    let records = std::env::var_os("QUORATE_BLESS").is_some();
+    let shrink = if records { Shrink::Fully } else { Shrink::Once };
+    let found = Counterexample::to_claim_of(setup, shrink);
     let (before, after) = (found.steps_before, found.trace.0.len());
     assert!(after < before || before <= 3, "{before} steps shrank to {after}");
     replays(&setup, &found.trace, claim);
-    if std::env::var_os("QUORATE_BLESS").is_some() {
+    if records {
         let name = setup.mutation.map(Mutation::name).unwrap();
         let path = format!("{}/traces/{name}.trace", env!("CARGO_MANIFEST_DIR"));
         std::fs::write(path, found.trace.file(&setup)).unwrap();

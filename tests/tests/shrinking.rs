@@ -9,7 +9,7 @@ use quorate_model::rules::mutants::Mutation;
 use quorate_model::simulation::{Scenario, Setup, Step, Trace, Verb, Watch, run};
 use quorate_model::state_space::state::State;
 use quorate_spec::property::Claim;
-use quorate_tests::{Search, Traces};
+use quorate_tests::{Search, Shrink, Traces};
 
 const TRACES: Traces = Traces { servers: 5, steps: 1000..2000, scenario: Scenario::Faults };
 
@@ -65,7 +65,7 @@ fn a_shrunk_run_replays_from_its_file() {
         mutation: Some(Mutation::VotesForEveryone),
         watch: Watch::Only(claim),
     };
-    let found = Search { setup, runs: 600, steps: 100..900 }.finds().unwrap();
+    let found = Search { setup, runs: 600, steps: 100..900 }.finds(Shrink::Fully).unwrap();
     assert!(found.trace.0.len() < found.steps_before);
     let path = concat!(env!("CARGO_TARGET_TMPDIR"), "/shrunk.trace");
     std::fs::write(path, found.trace.file(&setup)).unwrap();
@@ -84,7 +84,7 @@ fn a_failure_report_has_a_command_that_shows_the_run() {
         mutation: Some(Mutation::PromiseLostAtRestart),
         watch: Watch::Everything,
     };
-    let found = Search { setup, runs: 600, steps: 100..900 }.finds().unwrap();
+    let found = Search { setup, runs: 600, steps: 100..900 }.finds(Shrink::Fully).unwrap();
     let report = found.report(&setup);
     let command = "cargo run --release -p quorate-model -- explore --trace ";
     let file = report.lines().last().unwrap().strip_prefix(command).unwrap();

@@ -4,7 +4,7 @@
 #![allow(clippy::unwrap_used, missing_docs)]
 
 use quorate_model::explorer::{replay, tell};
-use quorate_model::simulation::{Cluster, Count, Scenario, Setup, Trace, Watch, run};
+use quorate_model::simulation::{Count, Scenario, Setup, SimulatedCluster, Trace, Watch, run};
 use quorate_spec::property::{Claim, ClaimSet};
 
 #[test]
@@ -94,7 +94,8 @@ fn a_commit_without_a_log_change_is_checked() {
     let (setup, trace) = Trace::parse(COMMITS_ALONE).unwrap();
     let mut cluster = setup.cluster();
     let (last, before) = trace.0.split_last().unwrap();
-    let lacks_a_quorum = |cluster: &Cluster| cluster.found().broken().contains(Claim::QuorumLog);
+    let lacks_a_quorum =
+        |cluster: &SimulatedCluster| cluster.found().broken().contains(Claim::QuorumLog);
     before.iter().for_each(|step| cluster.apply(step));
     assert!(!lacks_a_quorum(&cluster));
     let log = cluster.servers()[0].node.log().clone();

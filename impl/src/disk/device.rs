@@ -19,7 +19,8 @@ pub(crate) trait Disk: Clone + Send + Sync + 'static {
     /// An open file.
     type File: DiskFile;
 
-    /// A new segment of the log begins once the last one has this many bytes.
+    /// A new segment of the log begins once the last one has this many bytes. This is part of the format:
+    /// recovery ignores what follows the last group of a full segment.
     const SEGMENT: u32 = 16 << 20;
 
     /// The mean length of a snapshot's chunks in bytes.
@@ -43,6 +44,11 @@ pub(crate) trait Disk: Clone + Send + Sync + 'static {
     fn has_room_for_snapshot(&self, written: u64) -> bool {
         let _ = written;
         true
+    }
+
+    /// Whether only the part for the log is free, so that no large snapshot may grow.
+    fn is_nearly_full(&self) -> bool {
+        !self.has_room_for_snapshot(u64::MAX)
     }
 
     /// Makes all new names, renamings and removals durable.

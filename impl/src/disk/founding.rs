@@ -129,7 +129,7 @@ mod tests {
 
     /// Three founders. Any two are a quorum.
     #[derive(Clone, PartialEq, Eq, Hash, Debug)]
-    struct State {
+    struct Founders {
         founders: Vec<Rc<Founder>>,
         /// An answer that is late. The others arrive at once.
         late: Option<Answer>,
@@ -142,9 +142,9 @@ mod tests {
         usize::try_from(id.0).expect("the test has three nodes")
     }
 
-    impl State {
-        fn first(ask: bool) -> State {
-            let mut state = State { founders: Vec::new(), late: None, clusters: 0, ask };
+    impl Founders {
+        fn first(ask: bool) -> Founders {
+            let mut state = Founders { founders: Vec::new(), late: None, clusters: 0, ask };
             state.founders = ALL.map(|id| Rc::new(state.empty(id, 1))).to_vec();
             state
         }
@@ -231,9 +231,9 @@ mod tests {
         }
 
         /// All states that can follow.
-        fn next(&self) -> Vec<State> {
+        fn next(&self) -> Vec<Founders> {
             let mut next = Vec::new();
-            let mut then = |step: &dyn Fn(&mut State)| {
+            let mut then = |step: &dyn Fn(&mut Founders)| {
                 let mut state = self.clone();
                 step(&mut state);
                 next.push(state);
@@ -263,7 +263,7 @@ mod tests {
     }
 
     /// Every reachable state, up to the first one with two clusters.
-    fn reached(first: State) -> (HashSet<State>, Option<State>) {
+    fn reached(first: Founders) -> (HashSet<Founders>, Option<Founders>) {
         let (mut reached, mut open) = (HashSet::from([first.clone()]), vec![first]);
         while let Some(state) = open.pop() {
             if !state.is_one_cluster() {
@@ -280,17 +280,17 @@ mod tests {
 
     #[test]
     fn the_same_founders_never_have_two_clusters_at_once() {
-        let (states, two) = reached(State::first(true));
+        let (states, two) = reached(Founders::first(true));
         println!("{} states", states.len());
         assert_eq!(two, None);
-        let takes_part = |state: &State, id| state.takes_part(id);
+        let takes_part = |state: &Founders, id| state.takes_part(id);
         assert!(states.iter().any(|state| ALL.iter().all(|id| takes_part(state, *id))));
         assert!(states.iter().any(|state| state.clusters > 1), "after all disks were emptied");
     }
 
     #[test]
     fn without_confirmations_founders_can_create_a_second_cluster() {
-        assert_ne!(reached(State::first(false)).1, None);
+        assert_ne!(reached(Founders::first(false)).1, None);
     }
 
     #[test]

@@ -1,7 +1,8 @@
 //! Recovers the log when a directory is opened. Every record is read and checked.
 //!
 //! The result is the state after the last complete group of writes. An incomplete group after it is
-//! cut off if nothing shows that it was ever durable. Any other damage is refused.
+//! cut off if nothing shows that it was ever durable. So are the old bytes of a reused file.
+//! Any other damage is refused.
 //! `docs/log-format.md` has the rule.
 
 use std::collections::{BTreeMap, VecDeque};
@@ -10,7 +11,7 @@ use std::sync::Arc;
 use quorate_spec::log::Run;
 use quorate_spec::{Configuration, Durable, Entries, EntryId, Index, Log, Term};
 use quorate_sync::{Place, Places};
-use tracing::warn;
+use tracing::{info, warn};
 
 use crate::disk::device::{Disk, DiskFile};
 use crate::disk::error::OpenError;
@@ -40,6 +41,8 @@ pub(super) fn recover<D: Disk>(
     if numbers.is_empty() {
         return Err(OpenError::damaged(&disk.path(&segments::name(1)), "it is missing"));
     }
+    // This comes first, because a repair may need the room.
+    segments::remove_spares(disk).map_err(OpenError::io("remove a file in", &disk.path("")))?;
     let mut replay = Replay::default();
     let mut files = BTreeMap::new();
     let mut end = Place::default();
@@ -80,6 +83,8 @@ pub(super) fn recover<D: Disk>(
             Rest::Bytes { until, is_torn } => {
                 if is_torn {
                     warn!(file = %path.display(), from = offset, "cut off an incomplete write");
+                } else {
+                    info!(file = %path.display(), from = offset, "erased old or unreadable bytes");
                 }
                 erase(&*file, offset.into(), until).map_err(OpenError::io("repair", &path))?;
                 None
@@ -99,7 +104,6 @@ pub(super) fn recover<D: Disk>(
         end = here;
         files.insert(segment, file);
     }
-    segments::remove_spares(disk).map_err(OpenError::io("remove a file in", &disk.path("")))?;
     // The process that created the last segment may have been killed before its name was durable.
     disk.sync_names().map_err(OpenError::io("sync", &disk.path("")))?;
     let file = files.get(&end.segment).map(Arc::clone);
@@ -118,9 +122,12 @@ pub(super) fn recover<D: Disk>(
 enum Rest {
     /// Only zeros follow, or the segment is full.
     Nothing,
-    /// An incomplete group, or what a reused file held before, ends before `until`. A record of the next
-    /// group shows that it is the former.
-    Bytes { until: u64, is_torn: bool },
+    /// An incomplete group, or what a reused file held before.
+    Bytes {
+        until: u64,
+        /// Whether these bytes contain a header of the incomplete group.
+        is_torn: bool,
+    },
     /// A record of a group that was written after the missing one was synced.
     Later(u64),
 }

@@ -22,8 +22,7 @@ const LARGE: usize = 16 << 10;
 /// has grown.
 const MOST_SPARES: usize = 4;
 
-/// The names of these files begin like this.
-const SPARE: &str = "spare-";
+const SPARE_PREFIX: &str = "spare-";
 
 /// The name of a segment's file.
 pub(super) fn name(segment: u32) -> String {
@@ -39,10 +38,10 @@ pub(super) fn list(disk: &impl Disk) -> io::Result<Vec<u32>> {
     Ok(segments)
 }
 
-/// Deletes the spare segments. After a power loss, one may hold a group of the segment that it was about
-/// to become, and that group would be valid if it became this segment again.
+/// Deletes the spare segments. A spare may hold a group that was written before its rename was durable.
+/// Reusing the spare could make that group valid.
 pub(super) fn remove_spares(disk: &impl Disk) -> io::Result<()> {
-    disk.list()?.iter().filter(|it| it.starts_with(SPARE)).try_for_each(|it| disk.remove(it))
+    disk.list()?.iter().filter(|it| it.starts_with(SPARE_PREFIX)).try_for_each(|it| disk.remove(it))
 }
 
 /// The end of the log, where the next group is written.
@@ -86,6 +85,9 @@ impl<D: Disk> End<D> {
             }
         };
         let end = u64::from(place.offset) + group.len() as u64;
+        if end > self.length && !self.spares.is_empty() && self.disk.is_nearly_full() {
+            self.spares.drain(..).try_for_each(|(spare, _)| self.disk.remove(&spare))?;
+        }
         file.write_at(u64::from(place.offset), group)?;
         if end > self.length {
             self.length = end;
@@ -107,9 +109,9 @@ impl<D: Disk> End<D> {
     /// Takes the first segment out of the log, if the log begins after it. Returns whether it did.
     pub(super) fn retire_first(&mut self) -> io::Result<bool> {
         let Some((segment, unused)) = self.places.drop_obsolete() else { return Ok(false) };
-        let has_room = self.spares.len() < MOST_SPARES && self.disk.has_room_for_snapshot(u64::MAX);
+        let has_room = self.spares.len() < MOST_SPARES && !self.disk.is_nearly_full();
         if let Some(file) = unused.filter(|_| has_room) {
-            let spare = format!("{SPARE}{}", name(segment));
+            let spare = format!("{SPARE_PREFIX}{}", name(segment));
             self.disk.rename(&name(segment), &spare)?;
             self.spares.push((spare, file));
         } else {

@@ -136,7 +136,7 @@ enum Event {
     Reads,
     Snapshot(MachineState),
     Fetched(Fetched),
-    Room,
+    MachineReady,
     MachineGone,
 }
 
@@ -217,7 +217,7 @@ impl<H: Host> Driver<H> {
             Some(taken) = snapshots.recv(), if is_kept => {
                 taken.map_or(Event::MachineGone, Event::Snapshot)
             }
-            () = self.delivery.room(), if self.delivery.needs_room() => Event::Room,
+            () = self.delivery.room(), if self.delivery.needs_room() => Event::MachineReady,
         }
     }
 
@@ -242,7 +242,7 @@ impl<H: Host> Driver<H> {
                 Ok(())
             }
             Event::Fetched(fetched) => self.fetched(fetched),
-            Event::Room => self.deliver(),
+            Event::MachineReady => self.deliver(),
             Event::MachineGone => Err(match self.delivery.complaint() {
                 Some(why) => StopReason::MachineFailed(why.clone()),
                 None => StopReason::MachineGone,

@@ -23,12 +23,12 @@ pub struct MemoryDisk {
 
 #[derive(Debug)]
 struct Platter {
-    state: Mutex<State>,
+    state: Mutex<DiskState>,
     changed: Condvar,
 }
 
 #[derive(Debug)]
-struct State {
+struct DiskState {
     durable: Durable,
     contents: Contents,
     /// Incremented whenever the disk is opened or crashes. Only the latest opening may write.
@@ -44,7 +44,7 @@ impl MemoryDisk {
     /// An empty disk, for a server of a cluster that starts with this configuration.
     #[must_use]
     pub fn new(configuration: Configuration) -> MemoryDisk {
-        let state = State {
+        let state = DiskState {
             durable: Durable::genesis(configuration),
             contents: Contents::default(),
             opening: 0,
@@ -224,13 +224,13 @@ fn write_all(
 }
 
 impl Platter {
-    fn lock(&self) -> MutexGuard<'_, State> {
+    fn lock(&self) -> MutexGuard<'_, DiskState> {
         // Nothing panics while it holds the lock, except a failing test.
         lock(&self.state)
     }
 
     /// Waits until the disk is not stalled, or until this opening is over.
-    fn ready(&self, opening: u64) -> MutexGuard<'_, State> {
+    fn ready(&self, opening: u64) -> MutexGuard<'_, DiskState> {
         self.changed
             .wait_while(self.lock(), |state| {
                 state.waiting = state.stalled && state.opening == opening;
@@ -240,7 +240,7 @@ impl Platter {
     }
 }
 
-impl State {
+impl DiskState {
     /// Performs the jobs in order, as one sync. Returns the last write and the last snapshot.
     fn sync(&mut self, group: impl Iterator<Item = Job>) -> Result<(WriteId, Index), StorageError> {
         if std::mem::take(&mut self.fails) {

@@ -15,10 +15,10 @@ use crate::transport::{Packet, Transport, Wire};
 /// The network. Clones share the same network.
 #[derive(Clone, Debug)]
 pub struct Network {
-    state: Arc<Mutex<State>>,
+    state: Arc<Mutex<NetworkState>>,
 }
 
-struct State {
+struct NetworkState {
     inboxes: BTreeMap<NodeId, Inboxes>,
     cut: BTreeSet<(NodeId, NodeId)>,
     loss_percent: u64,
@@ -45,7 +45,7 @@ impl Network {
     /// A network without nodes. The seed decides which packets are lost.
     #[must_use]
     pub fn new(seed: u64) -> Network {
-        let state = State {
+        let state = NetworkState {
             inboxes: BTreeMap::new(),
             cut: BTreeSet::new(),
             loss_percent: 0,
@@ -106,7 +106,7 @@ impl Network {
         self.lock().inboxes.get(&id).cloned()
     }
 
-    fn lock(&self) -> MutexGuard<'_, State> {
+    fn lock(&self) -> MutexGuard<'_, NetworkState> {
         lock(&self.state)
     }
 }
@@ -138,9 +138,9 @@ impl Transport for Port {
     }
 }
 
-impl fmt::Debug for State {
+impl fmt::Debug for NetworkState {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("State")
+        f.debug_struct("NetworkState")
             .field("nodes", &self.inboxes.keys())
             .field("cut", &self.cut)
             .field("loss_percent", &self.loss_percent)

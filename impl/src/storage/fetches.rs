@@ -29,12 +29,12 @@ pub(crate) enum Consumer {
 pub(crate) struct Fetches {
     most: Most,
     tasks: JoinSet<Result<Vec<Record>, StorageError>>,
-    slots: BTreeMap<Consumer, Slot>,
+    slots: BTreeMap<Consumer, FetchStatus>,
 }
 
 /// What a consumer has.
 #[derive(Debug)]
-enum Slot {
+enum FetchStatus {
     /// The entries from `first` on are being read.
     UnderWay {
         first: EntryId,
@@ -70,7 +70,7 @@ impl Fetches {
     /// Starts to fetch the entries from `first` on for the consumer, unless the same fetch is already
     /// under way. Drops what the consumer had before.
     pub(crate) fn begin(&mut self, consumer: Consumer, first: EntryId, storage: &impl Storage) {
-        if matches!(self.slots.get(&consumer), Some(Slot::UnderWay { first: it, .. }) if *it == first)
+        if matches!(self.slots.get(&consumer), Some(FetchStatus::UnderWay { first: it, .. }) if *it == first)
         {
             return;
         }
@@ -78,7 +78,7 @@ impl Fetches {
         let Most { count: entries, bytes } = self.most;
         let fetch = storage.fetch(Stretch { first, entries, bytes });
         let task = self.tasks.spawn(fetch);
-        self.slots.insert(consumer, Slot::UnderWay { first, task: Task(task) });
+        self.slots.insert(consumer, FetchStatus::UnderWay { first, task: Task(task) });
     }
 
     /// Waits until a fetch ends. Returns `None` if none is under way. Safe to cancel.
@@ -101,8 +101,10 @@ impl Fetches {
         };
         let mut slots = self.slots.iter();
         let waits = slots.find_map(|(consumer, slot)| match slot {
-            Slot::UnderWay { first, task } if task.0.id() == ended => Some((*consumer, *first)),
-            Slot::UnderWay { .. } | Slot::Fetched(_) => None,
+            FetchStatus::UnderWay { first, task } if task.0.id() == ended => {
+                Some((*consumer, *first))
+            }
+            FetchStatus::UnderWay { .. } | FetchStatus::Fetched(_) => None,
         });
         // Otherwise the fetch was abandoned, and its result does not matter.
         let Some((consumer, first)) = waits else { return Ok(None) };
@@ -110,7 +112,7 @@ impl Fetches {
         let why = match outcome {
             Some(Ok(found)) if found.first().is_some_and(|record| record.id == first) => {
                 let found = found.into_iter().take(self.most.count).collect();
-                self.slots.insert(consumer, Slot::Fetched(found));
+                self.slots.insert(consumer, FetchStatus::Fetched(found));
                 return Ok(Some(consumer));
             }
             Some(Ok(_)) => StorageError::entry(first.index, ANOTHER),
@@ -134,8 +136,8 @@ impl Fetches {
     /// begins after `keep` is abandoned: it could return the old entries, the new ones or none.
     pub(crate) fn truncated(&mut self, keep: Index) {
         self.slots.retain(|_, slot| match slot {
-            Slot::UnderWay { first, .. } => first.index <= keep,
-            Slot::Fetched(records) => {
+            FetchStatus::UnderWay { first, .. } => first.index <= keep,
+            FetchStatus::Fetched(records) => {
                 while records.back().is_some_and(|record| record.id.index > keep) {
                     records.pop_back();
                 }
@@ -164,12 +166,12 @@ impl Fetches {
     }
 }
 
-impl Slot {
+impl FetchStatus {
     /// Drops the entries up to `index`. Returns whether anything after `index` is left.
     fn serves_after(&mut self, index: Index) -> bool {
         match self {
-            Slot::UnderWay { first, .. } => first.index > index,
-            Slot::Fetched(records) => {
+            FetchStatus::UnderWay { first, .. } => first.index > index,
+            FetchStatus::Fetched(records) => {
                 while records.front().is_some_and(|record| record.id.index <= index) {
                     records.pop_front();
                 }
@@ -183,14 +185,14 @@ impl Slot {
 /// that were fetched for this consumer.
 pub(crate) struct AtHand<'a, S> {
     storage: &'a S,
-    slot: Option<&'a Slot>,
+    slot: Option<&'a FetchStatus>,
 }
 
 impl<S: Storage> AtHand<'_, S> {
     pub(crate) fn read(&self, id: EntryId) -> Lookup<Record> {
         let found = self.storage.read(id);
         match (&found, self.slot) {
-            (Lookup::Away, Some(Slot::Fetched(records))) => {
+            (Lookup::Away, Some(FetchStatus::Fetched(records))) => {
                 fetched(records, id).map_or(found, |record| Lookup::Here(record.clone()))
             }
             _ => found,

@@ -310,7 +310,7 @@ mod tests {
     use tokio::time::timeout;
 
     use super::*;
-    use crate::tcp::room::{Long, Room};
+    use crate::tcp::room::{FrameBudget, Long};
 
     fn frame(kind: Kind, body: &[u8]) -> Vec<u8> {
         let mut buffer = Vec::new();
@@ -358,7 +358,10 @@ mod tests {
     }
 
     /// Reads the next frame, with its share of the room. Returns the length of its body.
-    async fn next(reader: &mut FrameReader<DuplexStream>, room: &Room) -> Result<usize, Fault> {
+    async fn next(
+        reader: &mut FrameReader<DuplexStream>,
+        room: &FrameBudget,
+    ) -> Result<usize, Fault> {
         let header = reader.header().await?;
         let share = match header.long() {
             Some(length) => Some(room.share(length, Long::Packet).await?),
@@ -369,7 +372,7 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn a_long_frame_reserves_memory_and_releases_it() {
-        let room = Room::new(5 * KEPT);
+        let room = FrameBudget::new(5 * KEPT);
         let whole = long(3 * KEPT, 0);
         let (mut first, _first) = reader(&whole).await;
         assert_eq!(next(&mut first, &room).await, Ok(3 * KEPT));
@@ -388,7 +391,7 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn the_buffer_of_a_long_frame_is_freed_before_its_reservation() {
-        let room = Room::new(5 * KEPT);
+        let room = FrameBudget::new(5 * KEPT);
         for tail in [0, HEADER, STRIDE, 2 * KEPT] {
             let (mut frames, _writer) = reader(&long(3 * KEPT, tail)).await;
             assert_eq!(next(&mut frames, &room).await, Ok(3 * KEPT));
@@ -403,7 +406,7 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn a_long_frame_that_arrives_too_slowly_loses_its_reservation() {
-        let room = Room::new(5 * KEPT);
+        let room = FrameBudget::new(5 * KEPT);
         for (rate, comes) in [(KEPT / 2, true), (KEPT / 8, false)] {
             let (mut frames, mut writer) = reader(&[]).await;
             let dribble = tokio::spawn(async move {

@@ -36,7 +36,7 @@ pub(crate) struct Peer {
     pub(crate) address: String,
     packets: Queue<Packet>,
     pub(crate) letters: Queue<Payload>,
-    pub(crate) slot: Arc<snapshot::Slot>,
+    pub(crate) snapshot: Arc<snapshot::OutgoingSnapshot>,
     link: Mutex<LinkState>,
     /// The address that the last connection was opened to. No handshake has confirmed it.
     reached_at: Mutex<Option<IpAddr>>,
@@ -48,7 +48,7 @@ impl Peer {
     pub(crate) fn new(
         id: NodeId,
         address: String,
-        slot: Arc<snapshot::Slot>,
+        snapshot: Arc<snapshot::OutgoingSnapshot>,
         shared: &Shared,
     ) -> Peer {
         Peer {
@@ -56,7 +56,7 @@ impl Peer {
             address,
             packets: Queue::new(&shared.limits),
             letters: Queue::new(&shared.limits),
-            slot,
+            snapshot,
             link: Mutex::new(LinkState::Connecting),
             reached_at: Mutex::default(),
             sent: AtomicU64::new(0),
@@ -67,7 +67,7 @@ impl Peer {
     /// Queues the packet, or drops it.
     pub(crate) fn send(&self, packet: Packet) {
         if packet.state.is_some() {
-            self.slot.put(packet);
+            self.snapshot.put(packet);
         } else {
             self.packets.put(packet);
         }
@@ -83,8 +83,8 @@ impl Peer {
             dropped: packets.dropped + letters.dropped + unsendable,
             queued: packets.items + letters.items,
             queued_bytes: packets.bytes + letters.bytes,
-            snapshot: self.slot.transfer(),
-            snapshot_bytes: self.slot.moved(),
+            snapshot: self.snapshot.transfer(),
+            snapshot_bytes: self.snapshot.moved(),
         }
     }
 

@@ -12,7 +12,7 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use super::fault::Fault;
 
 /// The shared room for long frames.
-pub(crate) struct Room {
+pub(crate) struct FrameBudget {
     bytes: Arc<Semaphore>,
     letters: Arc<Semaphore>,
     strangers: Arc<Semaphore>,
@@ -33,11 +33,11 @@ pub(crate) enum Long {
 /// The room that one frame uses. Dropping it frees the room.
 pub(crate) struct Share(#[expect(dead_code, reason = "held")] [Option<OwnedSemaphorePermit>; 2]);
 
-impl Room {
-    pub(crate) fn new(bytes: usize) -> Room {
+impl FrameBudget {
+    pub(crate) fn new(bytes: usize) -> FrameBudget {
         let of = |bytes| Arc::new(Semaphore::new(bytes));
         let half = bytes / 2;
-        Room { bytes: of(bytes), letters: of(half), strangers: of(half), half }
+        FrameBudget { bytes: of(bytes), letters: of(half), strangers: of(half), half }
     }
 
     /// Waits until this many bytes are free.
@@ -73,7 +73,7 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn strangers_get_at_most_half_of_the_memory_for_long_frames() {
-        let (room, long) = (Room::new(100), Duration::from_secs(60));
+        let (room, long) = (FrameBudget::new(100), Duration::from_secs(60));
         let first = room.share(40, Long::FromStranger).await;
         let mut second = Box::pin(room.share(30, Long::FromStranger));
         assert!(timeout(long, &mut second).await.is_err(), "that would be more than half");

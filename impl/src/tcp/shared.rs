@@ -16,7 +16,7 @@ use super::identity::{Identity, Incarnation};
 use super::limits::NetLimits;
 use super::log_limit::LogLimit;
 use super::peer::Peer;
-use super::room::Room;
+use super::room::FrameBudget;
 use super::seats::Seats;
 use super::snapshot::{Receiving, TransferPermits};
 use super::status::Heard;
@@ -47,7 +47,7 @@ pub(crate) struct Shared {
     pub(crate) noting: Arc<Semaphore>,
     pub(crate) inbox: InboxSender<Packet>,
     pub(crate) letters: InboxSender<(NodeId, Payload)>,
-    pub(crate) room: Room,
+    pub(crate) room: FrameBudget,
     pub(crate) seats: Seats,
     pub(crate) chunks: ChunkStore,
     pub(crate) transfers: TransferPermits,

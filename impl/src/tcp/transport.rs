@@ -23,7 +23,7 @@ use super::incoming;
 use super::limits::NetLimits;
 use super::log_limit::LogLimit;
 use super::peer::{self, Peer};
-use super::room::Room;
+use super::room::FrameBudget;
 use super::seats::Seats;
 use super::shared::{Shared, Visits};
 use super::snapshot::{Receiving, TransferPermits};
@@ -170,7 +170,7 @@ impl TcpTransport {
             noting: Arc::new(Semaphore::new(1)),
             inbox,
             letters: letters_in,
-            room: Room::new(limits.inbox_bytes),
+            room: FrameBudget::new(limits.inbox_bytes),
             seats: Seats::default(),
             chunks,
             transfers: TransferPermits::default(),
@@ -249,7 +249,7 @@ impl Transport for TcpTransport {
     }
 
     fn moved(&self, to: NodeId) -> u64 {
-        self.shared.peer(to).map_or(0, |peer| peer.slot.moved())
+        self.shared.peer(to).map_or(0, |peer| peer.snapshot.moved())
     }
 
     fn traffic(&self) -> Traffic {
@@ -363,14 +363,14 @@ impl PeerTasks {
         self.0.retain(|id, task| {
             let stays = known.get(id) == Some(&task.address);
             if !stays {
-                slots.extend(peers.remove(id).map(|peer| (*id, Arc::clone(&peer.slot))));
+                slots.extend(peers.remove(id).map(|peer| (*id, Arc::clone(&peer.snapshot))));
             }
             stays
         });
         for (id, address) in known.iter().filter(|(id, _)| **id != shared.me.id) {
             self.0.entry(*id).or_insert_with(|| {
-                let slot = slots.remove(id).unwrap_or_default();
-                let peer = Arc::new(Peer::new(*id, address.clone(), slot, shared));
+                let snapshot = slots.remove(id).unwrap_or_default();
+                let peer = Arc::new(Peer::new(*id, address.clone(), snapshot, shared));
                 peers.insert(*id, Arc::clone(&peer));
                 let task = tokio::spawn(peer::run(Arc::clone(shared), peer));
                 PeerTask { address: address.clone(), task }

@@ -97,7 +97,7 @@ pub enum NotTaken {
 
 /// Reserved bytes in an inbox. Dropping this frees them.
 #[derive(Debug)]
-pub(crate) struct Room(OwnedSemaphorePermit);
+pub(crate) struct Reservation(OwnedSemaphorePermit);
 
 /// An item and its place. The place is free again when the item is taken out.
 #[derive(Debug)]
@@ -129,14 +129,18 @@ impl<T: Weighed> InboxSender<T> {
     }
 
     /// Waits until this many bytes are free, and reserves them for an item that does not exist yet.
-    pub(crate) async fn room(&self, bytes: usize) -> Result<Room, NotTaken> {
+    pub(crate) async fn room(&self, bytes: usize) -> Result<Reservation, NotTaken> {
         let bytes = self.level.share(bytes);
         let room = Arc::clone(&self.level.room).acquire_many_owned(bytes).await;
-        room.map(Room).map_err(|_| NotTaken::Gone)
+        room.map(Reservation).map_err(|_| NotTaken::Gone)
     }
 
     /// Sends an item for which room was reserved.
-    pub(crate) async fn put(&self, thing: T, Room(bytes): Room) -> Result<(), NotTaken> {
+    pub(crate) async fn put(
+        &self,
+        thing: T,
+        Reservation(bytes): Reservation,
+    ) -> Result<(), NotTaken> {
         let place = self.level.place(bytes);
         self.things.send(Placed { thing, place }).await.map_err(|_| NotTaken::Gone)
     }

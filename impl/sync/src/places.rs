@@ -33,11 +33,11 @@ pub struct Change {
 /// The places of all durable entries, and the open segments.
 #[derive(Debug)]
 pub struct Places<F> {
-    state: Mutex<State<F>>,
+    state: Mutex<Layout<F>>,
 }
 
 #[derive(Debug)]
-struct State<F> {
+struct Layout<F> {
     /// The index of the first entry in `entries`.
     first: Index,
     entries: VecDeque<Place>,
@@ -48,7 +48,7 @@ impl<F> Places<F> {
     /// The places of a log that begins with entry `first`, and its segments.
     #[must_use]
     pub fn new(first: Index, entries: VecDeque<Place>, segments: BTreeMap<u32, Arc<F>>) -> Self {
-        Places { state: Mutex::new(State { first, entries, segments }) }
+        Places { state: Mutex::new(Layout { first, entries, segments }) }
     }
 
     /// Adds a new segment.
@@ -89,7 +89,7 @@ impl<F> Places<F> {
     }
 }
 
-impl<F> State<F> {
+impl<F> Layout<F> {
     fn begin_after(&mut self, base: Index) {
         let covered = base.next().0.saturating_sub(self.first.0);
         let covered = usize::try_from(covered).unwrap_or(usize::MAX).min(self.entries.len());

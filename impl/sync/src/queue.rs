@@ -14,20 +14,20 @@ use crate::prim::{Condvar, Mutex, MutexGuard, is_over, lock, wait};
 #[must_use]
 pub fn queue<T, C: Care>() -> (Sender<T, C>, Taker<T, C>) {
     let state =
-        State { items: VecDeque::new(), senders: 1, closed: false, waits: false, deaf: false };
+        Backlog { items: VecDeque::new(), senders: 1, closed: false, waits: false, deaf: false };
     let shared = Arc::new(Shared { state: Mutex::new(state), came: Condvar::new() });
     (Sender { shared: Arc::clone(&shared), care: PhantomData }, Taker { shared, care: PhantomData })
 }
 
 #[derive(Debug)]
 struct Shared<T> {
-    state: Mutex<State<T>>,
+    state: Mutex<Backlog<T>>,
     /// Notified when the taker waits and an item arrives, or when the last sender leaves.
     came: Condvar,
 }
 
 #[derive(Debug)]
-struct State<T> {
+struct Backlog<T> {
     items: VecDeque<T>,
     senders: usize,
     /// Whether a sender closed the queue. Otherwise all senders just disappeared.
@@ -85,7 +85,7 @@ impl<T, C: Care> Sender<T, C> {
     }
 
     /// Notifies the taker only if it waits, because a notification costs a system call.
-    fn call(&self, mut state: MutexGuard<'_, State<T>>, keeps_promise: bool) {
+    fn call(&self, mut state: MutexGuard<'_, Backlog<T>>, keeps_promise: bool) {
         let waits = std::mem::take(&mut state.waits);
         // Otherwise the taker would wake up only to wait for this lock.
         drop(state);
@@ -155,7 +155,7 @@ impl<T, C: Care> Drop for Taker<T, C> {
     }
 }
 
-impl<T> State<T> {
+impl<T> Backlog<T> {
     fn feed(&self) -> Feed {
         match (self.senders, self.closed) {
             (1.., _) => Feed::Open,

@@ -9,6 +9,7 @@
 //! on its settings: it is the same on every machine and in every browser.
 
 pub mod draws;
+pub mod math;
 pub mod rules;
 pub mod scenes;
 pub mod server;

@@ -442,7 +442,7 @@ fn a_scene_asks_its_question_only_if_the_answer_is_right() {
         assert_eq!(changed.ask, None, "{}", scene.id);
     }
     let ask = told("scene=pre-vote").ask.expect("the scene has a question");
-    assert_eq!(ask.text, "n2 is back. Without Pre-Vote, its term is 6 now. Does n0 stay leader?");
+    assert_eq!(ask.text, "n2 is back. Without Pre-Vote, its term is 5 now. Does n0 stay leader?");
 }
 
 #[test]

@@ -1,8 +1,8 @@
 //! The command `quorate-model check`.
 
-use std::cell::{Cell, RefCell};
+use std::cell::Cell;
 use std::path::PathBuf;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use indicatif::{ProgressBar, ProgressStyle};
 use quorate_model::ledger::report::Report;
@@ -11,10 +11,9 @@ use quorate_model::links::run::Cell as LinksCell;
 use quorate_model::math::majorities as enumeration;
 use quorate_model::rules::guards::Guards;
 use quorate_model::rules::mutants::Mutation;
-use quorate_model::search::check::{
-    Checked, Memory, Progress, Verdict, Watch, check_under, not_covered,
-};
+use quorate_model::search::check::{Checked, Progress, Verdict, Watch, check_under, not_covered};
 use quorate_model::search::narrate;
+use quorate_model::search::parallel::in_parallel;
 use quorate_model::slices;
 use quorate_model::state_space::model::SliceModel;
 use quorate_model::state_space::slice::{Declared, Slice};
@@ -29,10 +28,12 @@ use super::{
     AS_DECLARED, INCOMPLETE, Usage, VIOLATED, counted, folded, grouped, leases, number_of_threads,
     threads, unknown, worse, writable, write_report,
 };
-use crate::memory;
 
 /// The maximum number of steps in a printed trace.
 const SHOWN: usize = 200;
+
+/// How often a check shows its progress.
+const REDRAW: Duration = Duration::from_millis(250);
 
 #[derive(clap::Args)]
 pub(super) struct Arguments {
@@ -87,12 +88,14 @@ pub(super) fn run(arguments: &Arguments) -> Result<u8, Usage> {
     let mut recorder = arguments.record.as_deref().map(Recorder::open).transpose()?;
     let chosen = recorder.as_ref().map_or(chosen.clone(), |record| record.missing(&chosen));
     let rows = Rows::new(&chosen, arguments.verbose);
+    let begun = Instant::now();
     let checked = check_all(&chosen, mutation, (threads, arguments.stateright), limit, |run| {
         rows.print(run);
         if let Some(record) = &mut recorder {
             record.take(run);
         }
     });
+    let took = begun.elapsed();
     leases::print(&checked);
     for run in &checked {
         print_traces(run, mutation);
@@ -109,7 +112,7 @@ pub(super) fn run(arguments: &Arguments) -> Result<u8, Usage> {
     write_report(&arguments.json, &report)?;
     let mut code = worse(covered, enumerate(whole));
     if !checked.is_empty() {
-        code = worse(code, conclude(&checked));
+        code = worse(code, conclude(&checked, took));
     }
     Ok(if cells.is_empty() { code } else { worse(code, tell_links(&arguments.names, &cells)) })
 }
@@ -176,25 +179,32 @@ pub(super) fn check_all(
     let left = if known { "{percent:>3} %, {eta} left  " } else { "{spinner} " };
     let style = ProgressStyle::with_template(&format!("{left}{{wide_msg}}"));
     bar.set_style(style.expect("the template is well formed"));
-    let (done, name) = (Cell::new(0), RefCell::new(String::new()));
-    let progress = |now: &Progress| {
-        let (unique, rate) = (grouped(now.unique as u64), grouped(now.rate as u64));
-        bar.set_message(format!("{}: {unique} states, {rate} a second", name.borrow()));
-        bar.tick();
-        bar.set_position(done.get() + now.unique as u64);
-    };
-    let memory = Memory { now: memory::now, peak: memory::peak, reset: memory::reset };
-    let watch = Watch { threads, time_limit, stateright, memory, progress: &progress };
-    let run = |(i, slice): (usize, &Slice)| {
-        name.replace(format!("{}/{} {}", i + 1, slices.len(), slice.name));
-        bar.set_message(name.borrow().clone());
-        let run = check_under(*slice, rules(mutation), &watch);
-        done.set(done.get() + expected(slice));
-        bar.set_position(done.get());
-        bar.suspend(|| finished(&run));
+    // Threads that share a slice each build its tables. So a long list gives each thread slices of its
+    // own. Deep slices run one at a time, because each needs much memory.
+    let apart = slices.len() >= 4 * threads && slices.iter().all(|slice| !slice.deep);
+    let (at_once, threads) = if apart { (threads, 1) } else { (1, threads) };
+    let run = |(i, slice): &(usize, &Slice)| {
+        let (counted, shown) = (Cell::new(0), Cell::new(Instant::now()));
+        let count = |states: u64| {
+            bar.inc(states.saturating_sub(counted.replace(states.max(counted.get()))))
+        };
+        let progress = |now: &Progress| {
+            if shown.get().elapsed() < REDRAW {
+                return;
+            }
+            shown.set(Instant::now());
+            let (unique, rate) = (grouped(now.unique as u64), grouped(now.rate as u64));
+            let (number, all, name) = (i + 1, slices.len(), slice.name);
+            bar.set_message(format!("{number}/{all} {name}: {unique} states, {rate} a second"));
+            count(expected(slice).min(now.unique as u64));
+        };
+        let watch = Watch { threads, time_limit, stateright, progress: &progress };
+        let run = check_under(**slice, rules(mutation), &watch);
+        count(expected(slice));
         run
     };
-    let checked = slices.iter().enumerate().map(run).collect();
+    let numbered: Vec<_> = slices.iter().enumerate().collect();
+    let checked = in_parallel(at_once, &numbered, run, |run| bar.suspend(|| finished(run)));
     bar.finish_and_clear();
     checked
 }
@@ -256,7 +266,7 @@ pub(super) fn conclude_coverage(checked: &[Checked]) -> u8 {
 }
 
 /// Prints every unexpected result, and returns the exit code.
-pub(super) fn conclude(checked: &[Checked]) -> u8 {
+pub(super) fn conclude(checked: &[Checked], took: Duration) -> u8 {
     let mut code = AS_DECLARED;
     for run in checked {
         if let Some(complaint) = run.complaint() {
@@ -266,7 +276,7 @@ pub(super) fn conclude(checked: &[Checked]) -> u8 {
         }
     }
     if code == AS_DECLARED {
-        let seconds: f64 = checked.iter().map(|run| run.seconds).sum();
+        let seconds = took.as_secs_f64();
         let unique: u64 = checked.iter().map(|run| run.unique).sum();
         let (slices, unique) = (counted(checked.len(), "slice"), grouped(unique));
         say!("\n{slices} as expected: {unique} states in {seconds:.1} s");

@@ -1,6 +1,7 @@
 //! The command `quorate-model claims`.
 
 use std::path::{Path, PathBuf};
+use std::time::Instant;
 
 use quorate_model::ledger::{self, deep::Record};
 use quorate_model::links::pattern::PATTERNS;
@@ -71,10 +72,12 @@ fn run_all(arguments: &Arguments) -> Result<u8, Usage> {
     let kept = load(&arguments.results)?;
     let default: Vec<_> = slices::all().into_iter().filter(|slice| !slice.deep).collect();
     let rows = Rows::new(&default, false);
+    let begun = Instant::now();
     let checked = check_all(&default, None, (threads, false), None, |run| rows.print(run));
+    let took = begun.elapsed();
     let killed = kill_all(threads, Mutation::ALL, |_| {});
     let cells = links::check(&PATTERNS.iter().collect::<Vec<_>>(), threads);
-    let runs = worse(conclude(&checked), mutants::conclude(&killed));
+    let runs = worse(conclude(&checked, took), mutants::conclude(&killed));
     let covered = worse(conclude_coverage(&checked), enumerate(false));
     let code = worse(worse(runs, links::conclude(&cells)), covered);
     if code != AS_DECLARED {

@@ -56,7 +56,7 @@ fn details(run: &Checked) -> String {
         format!("{} states including duplicates", grouped(run.generated)),
     ];
     parts.extend(run.depth.map(|depth| format!("depth {depth}")));
-    parts.extend(run.bytes_per_state.map(|bytes| format!("{bytes:.0} bytes a state")));
+    parts.extend(run.peak_memory.map(|bytes| format!("peak memory so far {} MiB", bytes >> 20)));
     parts.push(format!("{:.0e} hash collisions expected", run.collision_estimate()));
     parts.join(", ")
 }

@@ -3,7 +3,7 @@
 
 use quorate_spec::NodeId;
 
-use crate::server::clocks::Rooms;
+use crate::server::clocks::Leeway;
 use crate::server::intern::Interned;
 use crate::simulation::{self, Setup, Snapshot, Trace, TraceError, run};
 use crate::state_space::render;
@@ -50,7 +50,7 @@ fn state(snapshot: Snapshot) -> State {
         net,
         history: Interned::new(history),
         budget: Budget { cut, ..Budget::default() },
-        clocks: Rooms::default(),
+        clocks: Leeway::default(),
         broken,
     }
 }

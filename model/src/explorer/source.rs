@@ -45,8 +45,11 @@ const FILES: [(&str, &str); 18] = [
     ("spec/src/transition/term.rs", include_str!("../../../spec/src/transition/term.rs")),
     ("spec/src/transition/transfer.rs", include_str!("../../../spec/src/transition/transfer.rs")),
     ("spec/src/transition/transmit.rs", include_str!("../../../spec/src/transition/transmit.rs")),
-    ("model/src/server/clocks.rs", include_str!("../server/clocks.rs")),
-    ("model/src/state_space/enabled.rs", include_str!("../state_space/enabled.rs")),
+    ("model/checker/src/server/clocks.rs", include_str!("../../checker/src/server/clocks.rs")),
+    (
+        "model/checker/src/state_space/enabled.rs",
+        include_str!("../../checker/src/state_space/enabled.rs"),
+    ),
 ];
 
 /// A function with its source text.

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use serde::Serialize;
 
-use crate::search::check::{Memory, Watch, check};
+use crate::search::check::{Watch, check};
 use crate::slices;
 
 /// Larger slices would keep the person waiting.
@@ -51,7 +51,6 @@ pub(super) fn check_again(name: &str) -> Result<String, String> {
         threads: available_parallelism().map_or(1, usize::from),
         time_limit: Some(PATIENCE),
         stateright: false,
-        memory: Memory { now: || 0, peak: || 0, reset: || {} },
         progress: &|_| {},
     };
     let run = check(slice, &watch);

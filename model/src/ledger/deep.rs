@@ -1,5 +1,5 @@
 //! Stores the results of slices in a file. `model/results.json` has those of the default slices, and
-//! `model/deep.json` those of the larger ones, which take an hour. Each result contains the hash of
+//! `model/deep.json` those of the larger ones. Each result contains the hash of
 //! the specification that it applies to.
 
 use std::path::Path;
@@ -43,8 +43,6 @@ pub struct Found {
     pub collisions: f64,
     /// The duration in seconds.
     pub seconds: f64,
-    /// The peak memory in bytes.
-    pub bytes: u64,
     /// The hash of the specification.
     pub specification: String,
     /// The date of the run.
@@ -57,7 +55,6 @@ impl Found {
     /// The result of this run, with this machine and today's date.
     #[must_use]
     pub fn of(run: &Checked) -> Found {
-        let bytes = run.bytes_per_state.unwrap_or(0.0) * run.unique as f64;
         Found {
             slice: run.slice.name.to_owned(),
             bounds: run.slice.bounds(),
@@ -68,7 +65,6 @@ impl Found {
             generated: run.generated,
             collisions: run.collision_estimate(),
             seconds: run.seconds,
-            bytes: bytes as u64,
             specification: SPECIFICATION.to_owned(),
             date: machine::today(),
             machine: machine::name(),

@@ -71,7 +71,7 @@ fn larger_slices() -> String {
     };
     let (fresh, all) = (fresh.len(), deep.len());
     format!(
-        "The table leaves out {all} larger slices, which take 40 minutes more and are not part of CI.\n\
+        "The table leaves out {all} larger slices, which take about 20 minutes more and are not part of CI.\n\
          {fresh} of them were checked with the present specification.{older}\n\
          `quorate-model check --deep --record model/deep.json` checks those that are missing.\n\n"
     )

@@ -30,7 +30,7 @@ pub struct SliceRow {
     generated_states: u64,
     depth: Option<usize>,
     seconds: f64,
-    bytes_per_state: Option<f64>,
+    peak_memory: Option<u64>,
     collision_estimate: f64,
     claims: Vec<ClaimRow>,
 }
@@ -97,7 +97,7 @@ impl From<&Checked> for SliceRow {
             generated_states: checked.generated,
             depth: checked.depth,
             seconds: checked.seconds,
-            bytes_per_state: checked.bytes_per_state,
+            peak_memory: checked.peak_memory,
             collision_estimate: checked.collision_estimate(),
             claims: checked.slice.claims.iter().map(row).collect(),
         }

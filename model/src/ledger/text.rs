@@ -78,7 +78,7 @@ pub(super) const ASSUMPTIONS: &str = "
 
 - **Terms**: no election timeout passes in the last term.
 - **ASYNC**: any number of messages may be under way. Each may arrive late, out of order, repeatedly or never.
-- **Stateright actors** (`model/src/actors`): each server is an actor. Stateright carries the
+- **Stateright actors** (`model/checker/src/actors`): each server is an actor. Stateright carries the
   messages, fires the timers and chooses what comes next. If at most N messages may be under way, each is lost or
   arrives once, at any time, and two equal messages count as one. Such a slice fails if its features never
   occur together, for example a lease in a joint configuration.
@@ -97,21 +97,20 @@ pub(super) const ASSUMPTIONS: &str = "
   than N ticks, so one clock can gain 2 N on another. In the others, one clock can gain at most N on another. N is 1 or 2.
   Each assumption has two models: an exact one with a clock for each server, and one with a single clock whose timers
   fire up to N ticks early or late. The second allows every run of the first, and more: each timer errs anew, so the errors
-  may add up without limit (`model/src/server/clocks.rs`).
+  may add up without limit (`model/checker/src/server/clocks.rs`).
 
 **About the reductions**, which treat several states as one
 
 - **Canonical names**: states that differ only in the names of equivalent servers are one state. This is exact.
-- **Dead messages dropped**: a message without effect is removed. In the slices of `check` without a name, and for every
-  mutant, the checker delivers the message first: to the server as it is, after a crash, in the next term, and to a leader that has
-  heard more since. It keeps the message if it changes anything there. The larger slices
-  rely on rules about the protocol (`model/src/state_space/reduce/dead_messages.rs`). **These rules are not exact**: they
-  also drop some late requests that could still raise a term.
+- **Dead messages dropped**: a message without effect is removed. In every slice, the checker delivers the message first:
+  to the server as it is, after a crash, in the next term, and to a leader that has heard more since. It keeps the message
+  if it changes anything there. These are samples of the server's future, not all of it
+  (`model/checker/src/state_space/reduce/delivery.rs`).
 - **Spent votes forgotten**: a state forgets votes and leaders that can no longer matter. This is exact under the sound
   rules. If a mutant makes this reduction or the one before it wrong, the search for the mutant leaves that reduction out.
 - **Writes at once**: if no crash is left to come, every write is durable at once. This is a restriction. The slices
   with crashes cover what happens before a write is reported.
-- **Times forgotten**: a state forgets times that can no longer matter (`model/src/state_space/reduce/old_times.rs`).
+- **Times forgotten**: a state forgets times that can no longer matter (`model/checker/src/state_space/reduce/old_times.rs`).
 - **What is compared**: `model/tests/reductions.rs` compares the verdicts of small slices with and without the first
   three, for each claim but Refines and each mutant. CI runs it. *Writes at once* may hide a violation, so the test
   shows only that it invents none. *Times forgotten* is compared without mutants, and for LeaseExclusive and
@@ -149,6 +148,7 @@ These claims of the project turned out to be wrong.
 | A slow disk does not delay the reply to a heartbeat. | Replies waited for the write, so a quorum of slow disks deposed a healthy leader. | a measurement | `spec/tests/durability.rs` |
 | Dropping dead messages is exact. | For three mutants it was not: the dropped messages mattered. | comparing each claim | `model/tests/reductions.rs` |
 | A dropped message has no effect. | The rules decided which messages are dead. If the code forgot to ask a rule, the dropped messages hid it. | planting bugs in the code | the check delivers each message before it drops it; `model/planted` |
+| A vote request of term 0 can stand for any late request. | With pre-vote, a receiver that was still in term 0 granted the vote. Some slices had states that no real run has. | delivering dropped messages in every slice | every check delivers a message before it replaces it |
 | A message that changes nothing now can be dropped. | A late acknowledgement can change a leader that has heard more since, if a bug lets its match index fall. | comparing each claim | `model/tests/reductions.rs`, which CI runs |
 | Writes at once are exact if no crash is left. | They hide what a server sends or counts before a write is reported. | comparing each claim | listed as a restriction |
 | Forgetting spent votes is exact. | For `AcksAheadOfDisk`, the shortest trace had no counterpart without the reduction. | the program refused to print it | the mutant's slice keeps its votes |

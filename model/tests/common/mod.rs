@@ -5,16 +5,11 @@ pub(crate) mod mutants;
 
 use std::process::{Command, Output};
 
-use quorate_model::search::check::{Memory, Watch};
+use quorate_model::search::check::Watch;
 
 /// A run on two threads, without a limit, that reports no progress.
-pub(crate) const WATCH: Watch<'_> = Watch {
-    threads: 2,
-    time_limit: None,
-    stateright: false,
-    memory: Memory { now: || 0, peak: || 0, reset: || {} },
-    progress: &|_| {},
-};
+pub(crate) const WATCH: Watch<'_> =
+    Watch { threads: 2, time_limit: None, stateright: false, progress: &|_| {} };
 
 pub(crate) fn quorate_model(arguments: &[&str]) -> Output {
     let program = env!("CARGO_BIN_EXE_quorate-model");

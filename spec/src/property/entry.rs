@@ -240,13 +240,13 @@ claims! {
             constrains ["transition/membership", "log"],
             "This holds through every append, truncation and restart. A leader sends to every member of that configuration.";
     }
-    "model/src/links/run.rs" => {
+    "model/checker/src/links/run.rs" => {
         StableLeader: "A leader with open links to and from a quorum is not deposed again and again forever.",
             "§4.2.3, §6.2, §9.6", "check", needs [Cycles],
             constrains ["transition/term", "transition/pre_vote", "transition/request_vote"],
             "This is decided by a search for cycles under each pattern of cut links (`check links`), not in the slices. Any finite number of depositions is allowed. Messages over open links arrive at once, and a server that hears its leader does not time out.";
     }
-    "model/src/state_space/progress/mod.rs" => {
+    "model/checker/src/state_space/progress/mod.rs" => {
         ElectionProgress: "From every reachable state, some fault-free run elects a leader that every member in reach follows.",
             "§3.4, §9.6", "Benign::progress", needs [Calm],
             constrains ["transition/election", "transition/pre_vote", "transition/term", "transition/transmit"],

@@ -10,7 +10,7 @@ use crate::protocol::Step;
 use crate::refusal::Refusal;
 use crate::role::{Pace, Progress, Role};
 use crate::rules::Rules;
-use crate::types::{EntryId, Index, NodeId, Term};
+use crate::types::{EntryId, Index, Instant, NodeId, Term};
 
 impl<R: Rules> Step<'_, R> {
     /// Appends commands to the leader's log. Any other server refuses and names the leader.
@@ -128,13 +128,15 @@ impl<R: Rules> Step<'_, R> {
         }
     }
 
-    /// Makes a request due to every follower that keeps up, so that it hears the commit index at once
-    /// and not with the next heartbeat.
+    /// Brings the next heartbeat forward for every follower that keeps up, to a hundredth of the
+    /// interval from now. Under load, the next entries carry the commit index before that.
     fn announce_commit(&mut self) {
+        let interval = self.params().heartbeat_interval.0;
+        let backdated = self.now().0.checked_sub(interval - interval / 100).map(Instant);
         let Role::Leader(leadership) = &mut self.node.role else { return };
         let peers = leadership.peers.values_mut();
         let keep_up = peers.filter(|peer| matches!(peer.pace, Pace::Replicate(_)));
-        keep_up.for_each(|peer| peer.sent_at = None);
+        keep_up.for_each(|peer| peer.sent_at = peer.sent_at.min(backdated));
     }
 }
 

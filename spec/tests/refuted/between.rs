@@ -9,8 +9,8 @@ use quorate_spec::property::history::History;
 use quorate_spec::property::{Claim, ClaimSet};
 use quorate_spec::{Configuration, Entries, Index, Node, NodeId, Sound, Term};
 
+use super::{Case, LeaderVotes, committed, durable, follower, from, leader, life, log, where_it};
 use crate::common::*;
-use crate::{Case, LeaderVotes, committed, durable, from, leader, life, log, where_it};
 
 pub(crate) fn logs_match() -> Case {
     let with = |a: &[u64], b: &[u64]| where_it(Claim::LogMatching, log_matching(&log(a), &log(b)));
@@ -96,5 +96,22 @@ pub(crate) fn non_disruption() -> Case {
     Case {
         near: after(life(Sound, &server, &asks)),
         refuted: after(life(LeaderVotes, &server, &asks)),
+    }
+}
+
+#[test]
+fn a_leader_is_disturbed_if_it_steps_down_or_leads_another_term() {
+    let undisturbed = |server: Server| leader_undisturbed(&server.node, Term(1));
+    assert_eq!([leader(1), follower(1, &[1]), leader(2)].map(undisturbed), [true, false, false]);
+}
+
+#[test]
+fn a_follower_may_replace_a_matched_entry_only_in_a_later_term() {
+    let mut leads = leader(2);
+    leads.receive(2, 2, accepted(1));
+    for (term, on_disk, holds) in [(2, 2, true), (2, 1, false), (1, 1, false), (3, 3, true)] {
+        let peer = Setup { id: 2, term, log: vec![on_disk], ..Setup::default() }.start();
+        let sound = match_index_sound(&leads.node, &peer.node, &peer.disk);
+        assert_eq!(sound, holds, "{:?}", peer.disk);
     }
 }

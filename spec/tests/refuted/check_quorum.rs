@@ -7,8 +7,8 @@ use quorate_spec::{
     Rules, Sound, Term, WriteId,
 };
 
+use super::{Case, broken_rules, candidate, from, leader, leap, where_it, with_and_without};
 use crate::common::*;
-use crate::{Case, broken_rules, candidate, from, leader, leap, where_it, with_and_without};
 
 broken_rules! {
     CountsAnyVote: counts_vote(_a: Term, _b: Term) -> Result<(), Refusal> = Ok(());

@@ -6,8 +6,8 @@ use quorate_spec::{
     Term,
 };
 
+use super::{Case, broken_rules, durable, follower, from, life, with_and_without};
 use crate::common::*;
-use crate::{Case, broken_rules, durable, follower, from, life, with_and_without};
 
 broken_rules! {
     NewHalfDecides: is_quorum(c: &Configuration, has: &dyn Fn(NodeId) -> bool) -> bool

@@ -3,8 +3,8 @@
 use quorate_spec::property::step::broken_by_restart;
 use quorate_spec::{Duration, Instant, Moment, Node, Protocol, Refusal, Rules, Sound, Term};
 
+use super::{Case, broken_rules, follower, from, with_and_without};
 use crate::common::*;
-use crate::{Case, broken_rules, follower, from, with_and_without};
 
 broken_rules! {
     CountsAnyRound: counts_pre_vote(_a: (Term, Instant), _b: (Term, Instant)) -> Result<(), Refusal>

@@ -10,10 +10,10 @@ use quorate_spec::{
     ReadView, Rules, Sound, Stamp, Term, Token,
 };
 
-use crate::common::*;
-use crate::{
+use super::{
     Case, broken_rules, committed, follower, from, history, leader, where_it, with_and_without,
 };
+use crate::common::*;
 
 broken_rules! {
     DropsReads: fails_reads() -> bool = false;

@@ -11,17 +11,17 @@ use quorate_spec::{
     Rules, Snapshot, Sound, Term,
 };
 
-use crate::common::*;
-use crate::{
+use super::{
     Case, broken_rules, committed, durable, follower, leap, log, where_it, with_and_without,
 };
+use crate::common::*;
 
 broken_rules! {
     CompactsAgain: may_compact(_index: Index, _base: Index, _commit: Index) -> Result<(), Refusal> = Ok(());
 }
 
 /// A log with entries of these terms after a snapshot that ends at `base`.
-fn log_after(base: (u64, u64), terms: &[u64]) -> Log {
+pub(crate) fn log_after(base: (u64, u64), terms: &[u64]) -> Log {
     let (last, configuration) = (entry(base.0, base.1), voters(&[1, 2, 3]));
     let mut log = Log::from_snapshot(Snapshot::new(last, configuration));
     log.append(&entries(base.0, terms));
@@ -29,7 +29,7 @@ fn log_after(base: (u64, u64), terms: &[u64]) -> Log {
 }
 
 /// A server that starts with this log.
-fn with_log(log: Log) -> Server {
+pub(crate) fn with_log(log: Log) -> Server {
     let mut disk = durable(3, None, &[]);
     disk.log = log;
     let mut server = Server::start(1, disk, params(), 0);

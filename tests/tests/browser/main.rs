@@ -24,7 +24,7 @@ use quorate_model::rules::mutants::Mutation;
 use quorate_model::simulation::{Scenario as Fault, Setup, Watch};
 use quorate_model::slices;
 use quorate_spec::property::Claim;
-use quorate_tests::{PATIENCE, Page, Search, axe};
+use quorate_tests::{PATIENCE, Page, Search, Shrink, axe};
 use serde_json::Value;
 use thirtyfour::{Key, TypingData};
 
@@ -79,7 +79,7 @@ fn shrunk() -> Served {
     let (scenario, watch) = (Fault::Faults, Watch::Only(claim));
     let setup = Setup { servers: 5, scenario, mutation: Some(mutation), watch };
     let found = Search { setup, runs: 600, steps: 100..900 }
-        .finds()
+        .finds(Shrink::Fully)
         .expect("the search finds a counterexample");
     let folder = tempfile::tempdir().expect("a folder");
     let path = folder.path().join("a shrunk run.trace");
@@ -427,7 +427,7 @@ async fn screenshots() {
 
 /// Not a test: prints how long the page takes to open a long path, and to show a step.
 #[tokio::test]
-#[ignore = "prints times: cargo test -p quorate-tests --test browser times -- --ignored --nocapture"]
+#[ignore = "prints times: cargo test -p quorate-tests -F browser --test browser times -- --ignored --nocapture"]
 async fn times() {
     let page = Page::open().await.expect("a browser is installed");
     let _folder = Folder::shared();

@@ -38,7 +38,7 @@ async fn a_scene_starts_by_itself_and_stops_at_its_question() {
     page.visit("#scene=pre-vote&t=2450").await;
     page.press(" ").await;
     page.until("!document.getElementById('ask').hidden").await;
-    let asked = "n2 is back. Without Pre-Vote, its term is 6 now. Does n0 stay leader?";
+    let asked = "n2 is back. Without Pre-Vote, its term is 5 now. Does n0 stay leader?";
     assert_eq!(page.text("#ask-text").await, asked);
     let free = "document.getElementById('ask').getBoundingClientRect().bottom \
                 <= document.querySelector('.ring').getBoundingClientRect().top";

@@ -25,7 +25,7 @@ use quorate_spec::EntryId;
 use serde::{Deserialize, Serialize};
 
 pub(crate) use receive::{Receiving, TransferPermits, receive};
-pub(crate) use send::{Slot, send};
+pub(crate) use send::{OutgoingSnapshot, send};
 
 /// A snapshot that a leader offers to a follower.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]

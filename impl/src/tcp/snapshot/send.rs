@@ -29,7 +29,7 @@ use crate::transport::Packet;
 
 /// The snapshot that a peer should get. A newer one replaces it.
 #[derive(Default)]
-pub(crate) struct Slot {
+pub(crate) struct OutgoingSnapshot {
     wanted: watch::Sender<Option<Arc<Packet>>>,
     moved: AtomicU64,
     transfer: Mutex<Option<Transfer>>,
@@ -37,7 +37,7 @@ pub(crate) struct Slot {
     touched: Mutex<Option<Instant>>,
 }
 
-impl Slot {
+impl OutgoingSnapshot {
     /// Replaces the previous packet by this one.
     pub(crate) fn put(&self, packet: Packet) {
         // Update the time first, or `give_up` would use the time of the previous packet.
@@ -131,7 +131,7 @@ fn covers(packet: &Packet) -> Option<EntryId> {
 
 /// Sends the peer every snapshot that is put into its slot, one after the other, forever.
 pub(crate) async fn send(shared: &Shared, peer: &Peer) {
-    let mut wanted = peer.slot.wanted.subscribe();
+    let mut wanted = peer.snapshot.wanted.subscribe();
     loop {
         // Cannot fail, because the sender is in the slot, which lives longer than this task.
         let Ok(packet) = wanted.wait_for(Option::is_some).await.map(|packet| packet.clone()) else {
@@ -139,12 +139,12 @@ pub(crate) async fn send(shared: &Shared, peer: &Peer) {
         };
         let named = packet.and_then(|packet| Some((covers(&packet)?, packet.state.clone()?)));
         let Some((last, state)) = named else {
-            peer.slot.wanted.send_replace(None);
+            peer.snapshot.wanted.send_replace(None);
             continue;
         };
         let offer = Offer { last, length: state.len() };
         let of = offer.length;
-        peer.slot.note(|it| *it = Some(Transfer { last, bytes: 0, of, interrupted: None }));
+        peer.snapshot.note(|it| *it = Some(Transfer { last, bytes: 0, of, interrupted: None }));
         let (index, bytes) = (last.index.0, of);
         let (me, direction) = (shared.me.id, "out");
         let span = info_span!("transfer", direction, node = %me, peer = %peer.id, index, bytes);
@@ -159,14 +159,14 @@ async fn deliver(shared: &Shared, peer: &Peer, offer: Offer, state: &StateBytes)
     let seed = !shared.me.incarnation.0 ^ peer.id.0;
     let mut backoff = Backoff::new(limits.first_backoff, limits.longest_backoff, seed);
     let mut furthest = 0;
-    while peer.slot.latest(state).is_some() {
+    while peer.snapshot.latest(state).is_some() {
         let before = furthest;
         let mut patience = limits.snapshot_patience;
         match attempt(shared, peer, offer, state, &mut furthest).await {
             Ok(sent) => {
                 if let Some(sent) = sent {
                     info!("the peer has received the snapshot");
-                    peer.slot.arrived(&sent);
+                    peer.snapshot.arrived(&sent);
                 }
                 return;
             }
@@ -183,14 +183,14 @@ async fn deliver(shared: &Shared, peer: &Peer, offer: Offer, state: &StateBytes)
                     // The peer looks for its chunks again, which may take long.
                     _ => furthest = 0,
                 }
-                peer.slot.note(|transfer| {
+                peer.snapshot.note(|transfer| {
                     if let Some(transfer) = transfer {
                         transfer.interrupted = Some(fault);
                     }
                 });
             }
         }
-        if peer.slot.give_up(state, patience) {
+        if peer.snapshot.give_up(state, patience) {
             tracing::debug!(node = %shared.me.id, peer = %peer.id, "gave up a snapshot transfer that made no progress");
             return;
         }
@@ -216,21 +216,21 @@ async fn attempt(
 
     info!("sending a snapshot");
     wire.write(Kind::Offer, |body| codec::put(&offer, body)).await?;
-    peer.slot.note(|transfer| {
+    peer.snapshot.note(|transfer| {
         if let Some(transfer) = transfer {
             transfer.bytes = 0;
         }
     });
     let mut pace = Pace { rate: limits.snapshot_rate.max(1), next: Instant::now() };
     for chunks in state.chunks().chunks(NAMED_AT_ONCE) {
-        if peer.slot.latest(state).is_none() {
+        if peer.snapshot.latest(state).is_none() {
             return Ok(None);
         }
         let names: Vec<ChunkName> = chunks.iter().map(|chunk| chunk.name).collect();
         wire.write(Kind::Names, |body| codec::put(&names, body)).await?;
         let mut missing = wire.missing(chunks.len()).await?;
         let there = chunks.iter().enumerate().filter(|(bit, _)| missing & (1 << bit) == 0);
-        peer.slot.has(there.map(|(_, chunk)| chunk.name.length as usize).sum(), furthest);
+        peer.snapshot.has(there.map(|(_, chunk)| chunk.name.length as usize).sum(), furthest);
         for _ in 0..ATTEMPTS {
             if missing == 0 {
                 break;
@@ -238,7 +238,7 @@ async fn attempt(
             let wanted = chunks.iter().enumerate().filter(|(bit, _)| missing & (1 << bit) != 0);
             for (_, chunk) in wanted {
                 for part in read(shared, chunk).await?.chunks(limits.part_of_chunk()) {
-                    if peer.slot.latest(state).is_none() {
+                    if peer.snapshot.latest(state).is_none() {
                         return Ok(None);
                     }
                     let put = |body: &mut Vec<u8>| {
@@ -246,7 +246,7 @@ async fn attempt(
                         Ok(())
                     };
                     wire.write(Kind::Part, put).await?;
-                    peer.slot.has(part.len(), furthest);
+                    peer.snapshot.has(part.len(), furthest);
                     sleep_until(pace.after(part.len(), Instant::now())).await;
                 }
             }
@@ -258,7 +258,7 @@ async fn attempt(
         }
     }
 
-    let Some(packet) = peer.slot.latest(state) else { return Ok(None) };
+    let Some(packet) = peer.snapshot.latest(state) else { return Ok(None) };
     wire.write(Kind::Finish, |body| codec::put(&packet.envelope, body)).await?;
     wire.answer(Kind::Done).await?;
     Ok(Some(packet))
@@ -367,22 +367,22 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn a_stalled_snapshot_transfer_is_given_up() {
-        let (slot, patience) = (Slot::default(), Duration::from_secs(60));
+        let (snapshot, patience) = (OutgoingSnapshot::default(), Duration::from_secs(60));
         let state: StateBytes = b"abc".as_slice().into();
-        slot.put(packet(&state));
+        snapshot.put(packet(&state));
         for again in [true, false] {
             tokio::time::advance(patience / 2).await;
-            assert!(!slot.give_up(&state, patience), "it is not over");
+            assert!(!snapshot.give_up(&state, patience), "it is not over");
             match again {
-                true => slot.put(packet(&state)),
-                false => slot.touch(),
+                true => snapshot.put(packet(&state)),
+                false => snapshot.touch(),
             }
         }
         tokio::time::advance(patience).await;
         let other: StateBytes = b"abc".as_slice().into();
-        assert!(!slot.give_up(&other, patience), "another one is wanted");
-        assert!(slot.latest(&state).is_some());
-        assert!(slot.give_up(&state, patience));
-        assert!(slot.latest(&state).is_none());
+        assert!(!snapshot.give_up(&other, patience), "another one is wanted");
+        assert!(snapshot.latest(&state).is_some());
+        assert!(snapshot.give_up(&state, patience));
+        assert!(snapshot.latest(&state).is_none());
     }
 }

@@ -20,7 +20,7 @@ use quorate_spec::property::step::{
 use quorate_spec::property::{Claim, ClaimSet};
 use quorate_spec::{Durable, Moment, Node, NodeId, Sound, Token};
 
-use super::world::{State, Step};
+use super::world::{Step, WorldState};
 use crate::runtime::clock::Clock;
 
 /// The claims that this step alone breaks.
@@ -48,7 +48,7 @@ pub(super) fn happened(step: &Step<'_>) -> Vec<Event> {
 
 /// The claims that a server breaks, alone or together with the others. Some claims can only break
 /// when a log, a disk or a commit index has changed; these are skipped unless `changed`.
-pub(super) fn around(state: &State, id: NodeId, changed: bool) -> ClaimSet {
+pub(super) fn around(state: &WorldState, id: NodeId, changed: bool) -> ClaimSet {
     let mut broken = ClaimSet::NONE;
     let server = &state.servers[&id];
     let disks: BTreeMap<NodeId, Arc<Durable>> =
@@ -81,7 +81,7 @@ pub(super) fn around(state: &State, id: NodeId, changed: bool) -> ClaimSet {
 
 /// Checks that what the server considers durable really is, and that it could restart correctly
 /// after a crash now, however many of its pending writes survive.
-fn on_disk(broken: &mut ClaimSet, state: &State, id: NodeId, disk: &Durable) {
+fn on_disk(broken: &mut ClaimSet, state: &WorldState, id: NodeId, disk: &Durable) {
     let server = &state.servers[&id];
     broken.require(Claim::DurableIndexSound, durable_index_sound(&server.node, disk));
     let moment = Moment { now: server.clock.now(), draw: 0 };
@@ -93,7 +93,7 @@ fn on_disk(broken: &mut ClaimSet, state: &State, id: NodeId, disk: &Durable) {
 }
 
 /// Checks every server that would serve a lease read at this moment of its clock.
-fn leases(broken: &mut ClaimSet, state: &State) {
+fn leases(broken: &mut ClaimSet, state: &WorldState) {
     for server in state.servers.values() {
         let view = state.protocol.read_view(&server.node);
         let Ok(served_at) = view.lease_read(server.clock.now()) else { continue };

@@ -40,11 +40,11 @@ pub(super) struct SimDisk(Arc<Shared>);
 
 struct Shared {
     files: Files,
-    state: Mutex<State>,
+    state: Mutex<SimDiskState>,
     changed: Notify,
 }
 
-struct State {
+struct SimDiskState {
     /// What the log certainly holds.
     durable: Arc<Durable>,
     contents: Contents,
@@ -75,7 +75,7 @@ impl SimDisk {
         let files = Files::new(Dice::new(dice.next(), 0), None);
         log_storage::create(&files.folder("log"), FORMAT, configuration.clone())
             .expect("the disk is in order");
-        let state = State {
+        let state = SimDiskState {
             durable: Arc::new(Durable::genesis(configuration)),
             contents: Contents::default(),
             dirty: VecDeque::new(),
@@ -160,7 +160,7 @@ impl SimDisk {
         self.lock().contents.states.contains_key(&index)
     }
 
-    fn lock(&self) -> MutexGuard<'_, State> {
+    fn lock(&self) -> MutexGuard<'_, SimDiskState> {
         lock(&self.0.state)
     }
 }
@@ -176,7 +176,7 @@ fn read(files: &Files) -> Result<Opened<SimFolder>, OpenError> {
     }
 }
 
-impl State {
+impl SimDiskState {
     /// Compares the recovered log with every state that the crash may have left.
     fn compare(&mut self, opened: Result<Opened<SimFolder>, OpenError>) -> Loss {
         let all = self.dirty.len();

@@ -55,10 +55,10 @@ pub(super) enum Fault {
 
 /// The disk of one server. Clones share the same disk.
 #[derive(Clone)]
-pub(super) struct Files(Arc<Mutex<State>>);
+pub(super) struct Files(Arc<Mutex<FileSystem>>);
 
 #[derive(Clone)]
-struct State {
+struct FileSystem {
     files: BTreeMap<u64, Content>,
     names: BTreeMap<String, u64>,
     durable_names: BTreeMap<String, u64>,
@@ -92,7 +92,7 @@ struct Renamed {
 
 impl Files {
     pub(super) fn new(dice: Dice, broken: Option<Promise>) -> Files {
-        let state = State {
+        let state = FileSystem {
             files: BTreeMap::new(),
             names: BTreeMap::new(),
             durable_names: BTreeMap::new(),
@@ -148,7 +148,7 @@ impl Files {
         file.current.clone_from(&file.durable);
     }
 
-    fn lock(&self) -> MutexGuard<'_, State> {
+    fn lock(&self) -> MutexGuard<'_, FileSystem> {
         lock(&self.0)
     }
 
@@ -156,7 +156,7 @@ impl Files {
     fn perform<T>(
         &self,
         life: u64,
-        operation: impl FnOnce(&mut State) -> io::Result<T>,
+        operation: impl FnOnce(&mut FileSystem) -> io::Result<T>,
     ) -> io::Result<T> {
         let mut state = self.lock();
         if state.life != life {
@@ -172,7 +172,7 @@ impl Files {
     }
 }
 
-impl State {
+impl FileSystem {
     fn lose_power(&mut self) {
         self.life += 1;
         self.crash_at = None;
@@ -279,7 +279,10 @@ pub(super) struct SimFile {
 }
 
 impl SimFolder {
-    fn perform<T>(&self, operation: impl FnOnce(&mut State) -> io::Result<T>) -> io::Result<T> {
+    fn perform<T>(
+        &self,
+        operation: impl FnOnce(&mut FileSystem) -> io::Result<T>,
+    ) -> io::Result<T> {
         self.files.perform(self.life, operation)
     }
 

@@ -10,6 +10,7 @@ use quorate_sync::{Next, step};
 use super::dice::Dice;
 use super::files::{Fault, Files, Promise, SimFolder};
 use crate::disk::OpenError;
+use crate::disk::device::Disk;
 use crate::disk::format::Format;
 use crate::disk::log_storage::{self, LogStorage, Writer};
 use crate::disk::snapshot_files::StateWriter;
@@ -251,6 +252,28 @@ fn a_snapshot_leaves_the_last_part_of_the_disk_to_the_log() {
     run.work().expect("the log has room");
     assert_eq!(run.recoveries, 0, "the node goes on");
     assert_eq!(run.storage.progress().borrow().persisted, run.script.last());
+}
+
+#[test]
+fn spare_segments_are_reused_until_a_restart_or_a_nearly_full_disk() {
+    let spares_after = |run: &mut Run, actions: &[Action]| {
+        for action in actions {
+            run.act(action).and_then(|()| run.work()).expect("nothing goes wrong");
+        }
+        let names = run.files.folder("log").list().expect("the disk is in order");
+        names.iter().filter(|name| name.starts_with("spare")).count()
+    };
+    for restarts in [false, true] {
+        let (mut run, segment) = (Run::new(1, None).expect("it opens"), Action::Append(vec![3000]));
+        assert_eq!(spares_after(&mut run, &vec![segment.clone(); 6]), 0);
+        assert_eq!(spares_after(&mut run, &[Action::Install(0)]), 4);
+        assert_eq!(spares_after(&mut run, &[segment, Action::Vote]), 3);
+        match restarts {
+            true => run.restart().expect("the old bytes of a reused segment are no damage"),
+            false => run.files.set_fault(Some(Fault::Reserved)),
+        }
+        assert_eq!(spares_after(&mut run, &[Action::Append(vec![9000])]), 0);
+    }
 }
 
 /// Whether the snapshot that the log begins with cannot be read.

@@ -29,12 +29,12 @@ pub(super) enum Cargo {
 pub(super) struct SimNetwork(Arc<Shared>);
 
 struct Shared {
-    state: Mutex<State>,
+    state: Mutex<SimNetworkState>,
     /// Wakes `arrival`, because a message was sent that may arrive first.
     left: Notify,
 }
 
-struct State {
+struct SimNetworkState {
     inboxes: BTreeMap<NodeId, Inbox>,
     /// Messages in transit, by time of arrival, then by order of sending.
     under_way: BTreeMap<(Instant, u64), (Link, Cargo)>,
@@ -64,7 +64,7 @@ pub(super) struct Arrival {
 
 impl SimNetwork {
     pub(super) fn new(dice: Dice) -> SimNetwork {
-        let state = State {
+        let state = SimNetworkState {
             inboxes: BTreeMap::new(),
             under_way: BTreeMap::new(),
             left: 0,
@@ -163,12 +163,12 @@ impl SimNetwork {
         }
     }
 
-    fn lock(&self) -> MutexGuard<'_, State> {
+    fn lock(&self) -> MutexGuard<'_, SimNetworkState> {
         lock(&self.0.state)
     }
 }
 
-impl State {
+impl SimNetworkState {
     fn takes(&mut self, link: Link) -> Duration {
         let slow = self.slow.get(&link).copied().unwrap_or(0);
         let late = if self.dice.chance(3) { 60 } else { 0 };

@@ -34,7 +34,7 @@ use crate::storage::StorageError;
 
 /// The world of one run.
 pub(super) struct World {
-    state: Mutex<State>,
+    state: Mutex<WorldState>,
     pub(super) plan: Plan,
     pub(super) network: SimNetwork,
     /// Notified when a check fails.
@@ -42,7 +42,7 @@ pub(super) struct World {
 }
 
 /// The state of the world.
-pub(super) struct State {
+pub(super) struct WorldState {
     pub(super) protocol: Protocol,
     pub(super) first: Configuration,
     pub(super) servers: BTreeMap<NodeId, Server>,
@@ -124,7 +124,7 @@ impl World {
         };
         let servers = plan.ids().map(|id| (id, server(id))).collect();
         let alarm = Arc::new(Notify::new());
-        let state = State {
+        let state = WorldState {
             protocol,
             servers,
             first,
@@ -143,7 +143,7 @@ impl World {
         World { state: Mutex::new(state), plan, network, alarm }
     }
 
-    pub(super) fn lock(&self) -> MutexGuard<'_, State> {
+    pub(super) fn lock(&self) -> MutexGuard<'_, WorldState> {
         lock(&self.state)
     }
 
@@ -344,7 +344,7 @@ impl World {
     }
 }
 
-impl State {
+impl WorldState {
     fn is_live(&self, id: NodeId, life: u64) -> bool {
         self.servers.get(&id).is_some_and(|server| server.live && server.life == life)
     }

@@ -241,3 +241,19 @@ fn after_a_failed_sync_the_writer_reports_the_failure_and_no_more_writes() {
         assert_eq!(report.wait_for(3), heard, "the writer reports nothing after the failure");
     });
 }
+
+/// The writer overwrites a file that it gets back, so no reader may still have that file.
+#[test]
+fn a_segment_is_reused_exactly_if_no_reader_has_it() {
+    holds("reuse", None, 2, || {
+        let segments = BTreeMap::from([(1, Arc::new(())), (2, Arc::new(()))]);
+        let entries = VecDeque::from([Place { segment: 1, offset: 0 }]);
+        let places = Arc::new(Places::new(Index(1), entries, segments));
+        let shared = Arc::clone(&places);
+        let reader = thread::spawn(move || shared.find(Index(1)));
+        places.change(&Change { base: Index(1), last: Index(1), ..Change::default() });
+        let (_, reused) = places.drop_obsolete().expect("the first segment is obsolete");
+        let read = reader.join().expect("the reader does not panic");
+        assert_ne!(reused.is_some(), read.is_some());
+    });
+}

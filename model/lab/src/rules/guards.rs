@@ -32,12 +32,6 @@ impl Guards {
         Guards { mutation: Some(mutation), ..Guards::default() }
     }
 
-    /// Whether a guard is broken.
-    #[must_use]
-    pub fn are_broken(&self) -> bool {
-        self.mutation.is_some()
-    }
-
     /// The same rules without coverage recording, for questions that are not steps of the protocol.
     #[must_use]
     pub fn silent(&self) -> Guards {

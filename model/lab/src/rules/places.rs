@@ -79,8 +79,8 @@ impl Place {
             "Wipe" => Place::of_guard(Guard::is_addressed),
             "Read" => place(READ, "read"),
             "Transfer" => place(TRANSFER, "transfer_leadership"),
-            "Advance" | "AdvanceAll" => place("model/src/server/clocks.rs", "advance"),
-            "Heal" | "Break" => place("model/src/state_space/enabled.rs", "cuts"),
+            "Advance" | "AdvanceAll" => place("model/checker/src/server/clocks.rs", "advance"),
+            "Heal" | "Break" => place("model/checker/src/state_space/enabled.rs", "cuts"),
             _ => return None,
         })
     }

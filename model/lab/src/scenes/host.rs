@@ -8,7 +8,7 @@ use crate::server::Server;
 
 /// A clock whose speed a person can change.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) struct Clock {
+pub(crate) struct AdjustableClock {
     /// When the clock got its current speed, in microseconds of true time.
     pub(crate) since: u64,
     /// The clock's reading at that moment.
@@ -17,11 +17,11 @@ pub(crate) struct Clock {
     pub(crate) rate: u64,
 }
 
-impl Clock {
+impl AdjustableClock {
     /// A clock with the true speed and its own start time. The clocks of two servers need not
     /// agree.
-    pub(crate) fn of(server: usize) -> Clock {
-        Clock { since: 0, shows: 100_000_000 * (server as u64 + 1), rate: 100 }
+    pub(crate) fn of(server: usize) -> AdjustableClock {
+        AdjustableClock { since: 0, shows: 100_000_000 * (server as u64 + 1), rate: 100 }
     }
 
     /// The clock's reading at this moment of true time.
@@ -31,7 +31,7 @@ impl Clock {
 
     /// Changes the clock's speed from now on.
     pub(crate) fn set_rate(&mut self, at: u64, rate: u64) {
-        *self = Clock { since: at, shows: self.now(at).0, rate };
+        *self = AdjustableClock { since: at, shows: self.now(at).0, rate };
     }
 
     /// The first moment of true time at which the clock shows `instant` or more.
@@ -54,7 +54,7 @@ pub(crate) enum Down {
 /// A server with its clock and status.
 pub(crate) struct Host {
     pub(crate) server: Server,
-    pub(crate) clock: Clock,
+    pub(crate) clock: AdjustableClock,
     /// Why the server is not running. `None` if it is running.
     pub(crate) down: Option<Down>,
     /// Whether the page was told that writes are waiting because no majority answers the leader.
@@ -77,7 +77,7 @@ pub(crate) struct Host {
 }
 
 impl Host {
-    pub(crate) fn new(server: Server, clock: Clock) -> Host {
+    pub(crate) fn new(server: Server, clock: AdjustableClock) -> Host {
         let heard = BTreeMap::new();
         let (down, blocked, lease_over) = (None, false, false);
         let (life, setting, disk_free, snapshot_until, busy_until) = (0, 0, 0, 0, 0);

@@ -10,7 +10,7 @@ use quorate_spec::{
 };
 
 use super::client::Clients;
-use super::host::{Clock, Down, Host};
+use super::host::{AdjustableClock, Down, Host};
 use super::record::{Commit, Happened, LaneRecord, Note, Recorder, Sent, Tone};
 use super::script::node;
 use super::setup::Setup;
@@ -116,7 +116,7 @@ impl<'a> World<'a> {
         let mut first = Configuration::of((0..setup.voters).map(NodeId));
         first.learners = (setup.voters..setup.servers).map(NodeId).collect();
         let start = |id: usize| {
-            let clock = Clock::of(id);
+            let clock = AdjustableClock::of(id);
             // The timer of n0 fires first, so n0 leads when the scene starts.
             let draw = election.0 / setup.servers * id as u64;
             let moment = Moment { now: clock.now(0), draw };

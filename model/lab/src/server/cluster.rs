@@ -13,7 +13,7 @@ use crate::rules::guards::Guards;
 use crate::server::Server;
 
 /// The servers of a cluster at one moment, and the history of their run.
-pub struct Cluster<'a> {
+pub struct ClusterView<'a> {
     /// The protocol that all servers run.
     pub protocol: &'a Protocol<Guards>,
     /// The cluster's initial configuration.
@@ -24,7 +24,7 @@ pub struct Cluster<'a> {
     pub servers: Vec<(&'a Server, Instant)>,
 }
 
-impl Cluster<'_> {
+impl ClusterView<'_> {
     /// The servers that answer lease reads now, each with its read index, by the read view that each
     /// has published.
     pub fn lease_reads(&self) -> impl Iterator<Item = (&Node, Index)> {

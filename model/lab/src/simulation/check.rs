@@ -9,9 +9,9 @@ use quorate_spec::role::Pace;
 use quorate_spec::{Node, Role, WriteId};
 
 use crate::server::Server;
-use crate::server::cluster::Cluster as Together;
+use crate::server::cluster::ClusterView;
 
-use super::cluster::Cluster;
+use super::cluster::SimulatedCluster;
 use super::finding::{Findings, Invariant};
 
 /// The parts of a server that an operation may have changed.
@@ -23,7 +23,7 @@ pub(crate) struct Changed {
     pub(crate) durable: bool,
 }
 
-impl Cluster {
+impl SimulatedCluster {
     /// Checks all claims about the whole cluster again.
     pub fn check_everything(&mut self) {
         let all = Changed { log: true, durable: true };
@@ -40,7 +40,7 @@ impl Cluster {
             found.require_claim(Claim::NonDisruption, leader_undisturbed(&server.node, term));
         }
         let servers = self.servers.iter().enumerate();
-        let together = Together {
+        let together = ClusterView {
             protocol: &self.protocol,
             first: self.first_configuration.clone(),
             history: &self.history,

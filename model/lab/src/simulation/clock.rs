@@ -19,10 +19,10 @@ const MILLION: u64 = 1_000_000;
 /// The clocks of all servers. A crash does not reset them, and they need not agree.
 pub(crate) struct Clocks {
     drift: Drift,
-    each: Vec<Clock>,
+    each: Vec<DriftingClock>,
 }
 
-struct Clock {
+struct DriftingClock {
     /// The time in millionths of a tick. A reading rounds down to a full tick, so it is up to one
     /// tick late: the granularity of a lease.
     shows: u64,
@@ -32,7 +32,7 @@ struct Clock {
 
 impl Clocks {
     pub(crate) fn new(servers: usize, drift: Drift) -> Clocks {
-        let clock = |i: u64| Clock { shows: 10_000 * i * MILLION, rate: MILLION };
+        let clock = |i: u64| DriftingClock { shows: 10_000 * i * MILLION, rate: MILLION };
         Clocks { drift, each: (1..=servers as u64).map(clock).collect() }
     }
 
@@ -57,7 +57,7 @@ impl Clocks {
 
     /// How much time must pass until this clock shows `at`.
     pub(crate) fn until(&self, id: usize, at: Instant) -> Duration {
-        let Clock { shows, rate } = self.each[id];
+        let DriftingClock { shows, rate } = self.each[id];
         Duration((at.0 * MILLION).saturating_sub(shows).div_ceil(rate))
     }
 

@@ -23,7 +23,7 @@ pub const PARAMS: Params =
     Params { max_in_flight: 4, catch_up_lag: 2, ..Params::new(Duration(1000), Duration(100)) };
 
 /// A cluster, with everything that is known about its run.
-pub struct Cluster {
+pub struct SimulatedCluster {
     pub(crate) protocol: Protocol<Guards>,
     pub(crate) first_configuration: Configuration,
     pub(crate) servers: Vec<Server>,
@@ -43,7 +43,7 @@ pub struct Cluster {
     pub(crate) story: Option<Story>,
 }
 
-impl Cluster {
+impl SimulatedCluster {
     /// Creates a cluster of `servers` servers under these rules. Servers outside the first
     /// configuration start with an empty one. The clocks disagree, and drift as `drift` allows.
     #[must_use]
@@ -53,7 +53,7 @@ impl Cluster {
         params: Params,
         drift: Drift,
         rules: Guards,
-    ) -> Cluster {
+    ) -> SimulatedCluster {
         let protocol = Protocol { rules, params };
         let member = |id| first.members().any(|member| member == id);
         let genesis = |id| {
@@ -66,7 +66,7 @@ impl Cluster {
                 (Moment { now: clocks.now(id), draw: draws.draw() }, NodeId(id as u64));
             Server::start(&protocol, id, genesis(id), moment)
         };
-        let mut cluster = Cluster {
+        let mut cluster = SimulatedCluster {
             servers: (0..servers).map(start).collect(),
             clocks,
             protocol,

@@ -4,7 +4,7 @@
 
 use quorate_spec::{Duration, EntryId, Index, Input, Node};
 
-use super::cluster::{Cluster, PARAMS};
+use super::cluster::{PARAMS, SimulatedCluster};
 use super::server::Happening;
 use crate::draws::Draws;
 
@@ -34,7 +34,7 @@ pub struct Settled {
 #[error("no proposal was committed everywhere in {BOUND} fair rounds")]
 pub struct Unsettled;
 
-impl Cluster {
+impl SimulatedCluster {
     /// Heals every link, then runs without faults until every server follows one leader and has
     /// committed a new proposal.
     ///
@@ -107,7 +107,7 @@ impl Cluster {
 
     /// Whether all waiting reads at members are answered within [`LEISURE`] rounds.
     pub(crate) fn answers_reads(&mut self) -> bool {
-        let waits = |cluster: &Cluster| {
+        let waits = |cluster: &SimulatedCluster| {
             let members = cluster.members();
             let waiting = cluster.history.reads.keys();
             waiting.into_iter().any(|(asked, _)| members.contains(&(asked.0 as usize)))
@@ -116,7 +116,7 @@ impl Cluster {
     }
 
     /// Whether this happens within [`LEISURE`] rounds without faults.
-    fn soon(&mut self, happens: impl Fn(&Cluster) -> bool) -> bool {
+    fn soon(&mut self, happens: impl Fn(&SimulatedCluster) -> bool) -> bool {
         for _ in 0..LEISURE {
             if happens(self) {
                 return true;

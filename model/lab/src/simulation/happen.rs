@@ -2,7 +2,7 @@
 
 use quorate_spec::{Duration, Envelope, Index, Input, Node, NodeId, Target};
 
-use super::cluster::{Cluster, PARAMS};
+use super::cluster::{PARAMS, SimulatedCluster};
 use super::counts::Count;
 use super::network::Link;
 use super::server::Happening;
@@ -10,7 +10,7 @@ use super::step::{Step, Verb};
 use crate::draws::Draws;
 use crate::server::narrate;
 
-impl Cluster {
+impl SimulatedCluster {
     /// Applies the step.
     pub fn apply(&mut self, step: &Step) {
         self.counts.add(Count::Steps, 1);

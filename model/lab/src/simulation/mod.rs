@@ -60,7 +60,7 @@ mod story;
 mod trace;
 
 pub use clock::Drift;
-pub use cluster::{Cluster, PARAMS};
+pub use cluster::{PARAMS, SimulatedCluster};
 pub use counts::{Count, Counts};
 pub use fair::{BOUND, Settled, Unsettled};
 pub use finding::{Finding, Findings, Invariant, Watch};

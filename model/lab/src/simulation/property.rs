@@ -6,7 +6,7 @@ use quorate_spec::property::{Claim, ClaimSet};
 use quorate_spec::{Configuration, Duration, NodeId, Params};
 
 use super::clock::Drift;
-use super::cluster::{Cluster, PARAMS};
+use super::cluster::{PARAMS, SimulatedCluster};
 use super::counts::{Count, Counts};
 use super::fair::{Settled, Unsettled};
 use super::finding::{Findings, Watch};
@@ -188,11 +188,11 @@ impl Setup {
 
     /// The cluster at the beginning of the run.
     #[must_use]
-    pub fn cluster(&self) -> Cluster {
+    pub fn cluster(&self) -> SimulatedCluster {
         let rules = self.mutation.map_or_else(Guards::sound, Guards::broken);
         let first = self.scenario.configuration(self.servers);
         let (params, drift) = (self.scenario.params(), self.scenario.drift());
-        Cluster::new(self.servers, first, params, drift, rules)
+        SimulatedCluster::new(self.servers, first, params, drift, rules)
     }
 }
 
@@ -240,7 +240,7 @@ pub fn run(setup: &Setup, trace: &Trace) -> Result<Ran, Failure> {
 /// A run in progress.
 pub(crate) struct Play {
     setup: Setup,
-    pub(crate) cluster: Cluster,
+    pub(crate) cluster: SimulatedCluster,
     pub(crate) settled: Option<Settled>,
 }
 

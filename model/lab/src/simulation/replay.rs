@@ -11,7 +11,7 @@ use quorate_spec::property::ClaimSet;
 use quorate_spec::property::history::History;
 use quorate_spec::{Envelope, Instant, Message, NodeId, Params};
 
-use super::cluster::Cluster;
+use super::cluster::SimulatedCluster;
 use super::property::{Play, Setup};
 use super::story::Story;
 use super::trace::{Trace, TraceError};
@@ -49,7 +49,7 @@ pub fn replay(text: &str) -> Result<Vec<(String, Snapshot)>, TraceError> {
     Ok(play.cluster.story.map_or(Vec::new(), |story| story.scenes))
 }
 
-fn opening(setup: &Setup, cluster: &Cluster) -> String {
+fn opening(setup: &Setup, cluster: &SimulatedCluster) -> String {
     let mut clauses = vec![format!("{setup}: every server has started")];
     if let Some((leader, term)) = cluster.protected {
         let exposed: Vec<_> = cluster.exposed.iter().map(|id| format!("n{id}")).collect();
@@ -59,7 +59,7 @@ fn opening(setup: &Setup, cluster: &Cluster) -> String {
     clauses.join("; ")
 }
 
-impl Cluster {
+impl SimulatedCluster {
     /// The cluster now, with all clocks at [`PRESENT`].
     pub(crate) fn snapshot(&self) -> Snapshot {
         let messages = self.network.under_way().map(|envelope| {

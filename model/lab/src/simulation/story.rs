@@ -2,7 +2,7 @@
 
 use quorate_spec::{Duration, Input, Instant, Node};
 
-use super::cluster::Cluster;
+use super::cluster::SimulatedCluster;
 use super::finding::{Finding, Findings, Watch};
 use super::replay::Snapshot;
 use super::server::{Happening, Outcome};
@@ -48,7 +48,7 @@ impl Story {
     }
 }
 
-impl Cluster {
+impl SimulatedCluster {
     /// Adds a clause to the next sentence, if the run is being described.
     pub(crate) fn say(&mut self, clause: impl FnOnce() -> String) {
         if let Some(story) = &mut self.story {

@@ -4,7 +4,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use indicatif::ProgressBar;
-use quorate_model::math::plot::figures;
+use quorate_model::plot::figures;
 
 use super::SEED;
 use crate::cli::{AS_DECLARED, Usage};

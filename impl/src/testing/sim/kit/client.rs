@@ -86,6 +86,8 @@ impl<M: StateMachine> Client<M> {
             self.pause().await;
             let id = self.dice.one_of(&self.nodes);
             let level = self.dice.one_of(&[ReadLevel::ReadIndex, ReadLevel::Lease]);
+            let turn = Arc::clone(lock(&self.history).turns.entry(id).or_default());
+            let Ok(_turn) = turn.try_lock() else { continue };
             if !clients::read_once(&self.world, id, level).await {
                 continue;
             }

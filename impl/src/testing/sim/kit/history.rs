@@ -1,6 +1,7 @@
 //! What happened in a run, as far as users can see it: commands with their answers, and reads.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use quorate_spec::{EntryId, Index, NodeId};
 
@@ -11,6 +12,9 @@ use crate::machine::{Command, Response, StateMachine};
 pub(super) struct History<M> {
     /// The present machine of each node.
     pub(super) machines: BTreeMap<NodeId, Shared<M>>,
+    /// One client at a time reads from a node, because tokio wakes several waiting readers in a random
+    /// order.
+    pub(super) turns: BTreeMap<NodeId, Arc<tokio::sync::Mutex<()>>>,
     commands: BTreeMap<Index, Applied>,
     reads: BTreeMap<Index, Vec<Check<M>>>,
     wrong: Vec<String>,
@@ -30,7 +34,13 @@ struct Applied {
 impl<M> Default for History<M> {
     fn default() -> Self {
         let (machines, commands) = (BTreeMap::new(), BTreeMap::new());
-        History { machines, commands, reads: BTreeMap::new(), wrong: Vec::new() }
+        History {
+            machines,
+            commands,
+            turns: BTreeMap::new(),
+            reads: BTreeMap::new(),
+            wrong: Vec::new(),
+        }
     }
 }
 

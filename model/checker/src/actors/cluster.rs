@@ -1,0 +1,211 @@
+//! The actor model as it is checked: Stateright's [`ActorModel`], and the record that no actor can see.
+
+use std::sync::Arc;
+
+use quorate_spec::property::ClaimSet;
+use quorate_spec::property::history::History;
+use quorate_spec::{Envelope, Message};
+use stateright::actor::{ActorModel, ActorModelAction, Id, LossyNetwork, Network};
+use stateright::{Model, Property};
+
+use super::{ActorAction, ActorState, RaftActor, RaftActors, Timer, node_id, properties};
+use crate::rules::guards::Guards;
+use crate::server::Server;
+use crate::server::clocks::Leeway;
+use crate::server::intern::Interned;
+use crate::state_space::model::SliceModel;
+use crate::state_space::slice::{self, Slice};
+use crate::state_space::state::{Budget, Net, State};
+
+/// What no actor can see. Stateright keeps it as the history of a run.
+#[derive(Clone, PartialEq, Eq, Hash, Debug)]
+pub struct Unseen {
+    /// Who led which term, and what was committed.
+    pub history: Interned<History>,
+    /// What clients and operators may still ask for, and how many restarts are left.
+    pub budget: Budget,
+    /// How far each clock may still gain on each other one.
+    pub clocks: Leeway,
+    /// The claims that a step has broken.
+    pub broken: ClaimSet,
+}
+
+impl Unseen {
+    fn of(state: &State) -> Unseen {
+        let State { history, budget, clocks, broken, .. } = *state;
+        Unseen { history, budget, clocks, broken }
+    }
+}
+
+/// The actor model of a slice.
+pub struct Actors {
+    /// Actors, network and timers.
+    pub stateright: RaftActors,
+    /// The rules and parameters, and the reductions.
+    pub raft: Arc<SliceModel>,
+    /// The actors as they start.
+    started: ActorState,
+}
+
+/// Whether the actor model has every feature of the slice.
+#[must_use]
+pub fn can_act(slice: &Slice) -> bool {
+    (slice.snapshots, slice.transfers, slice.campaigns, slice.heartbeats) == (0, 0, false, false)
+        && (slice.crashes == 0 || slice.pending == 0)
+        && slice.reads <= 1
+        && slice.changes.len() <= 1
+        && slice.cuts.is_empty()
+        && slice.wiped.is_none()
+        && slice.established.is_none()
+        && slice.clocks.is_none_or(|clocks| clocks.are_own())
+}
+
+impl Actors {
+    /// The actor model of a slice under these guards.
+    ///
+    /// # Panics
+    /// If the slice has a feature that the actor model does not have: see [`can_act`].
+    #[must_use]
+    pub fn new(slice: Slice, guards: Guards) -> Actors {
+        assert!(can_act(&slice), "the actor model lacks a feature of slice {}", slice.name);
+        let raft = Arc::new(SliceModel::new(slice, guards));
+        let initial = raft.plain_initial();
+        let actor =
+            |server: &Interned<Server>| RaftActor { raft: Arc::clone(&raft), first: *server };
+        let lossy = match slice.network {
+            // A message that never arrives is a lost one. Only a bound on their number needs more.
+            slice::Network::Async => LossyNetwork::No,
+            slice::Network::Pull { .. } => LossyNetwork::Yes,
+        };
+        let stateright = ActorModel::new((), Unseen::of(&initial))
+            .actors(initial.servers.iter().map(actor))
+            .init_network(network(&slice, &Net::new()))
+            .lossy_network(lossy);
+        let started = stateright.init_states().remove(0);
+        Actors { stateright, raft, started }
+    }
+
+    /// The same state as the direct model has it.
+    #[must_use]
+    pub fn cluster(&self, state: &ActorState) -> State {
+        let envelope = |of: stateright::actor::Envelope<&Message>| {
+            let (from, to) = (node_id(of.src), node_id(of.dst));
+            Interned::new(Envelope { from, to, message: of.msg.clone() })
+        };
+        let mut net: Net = state.network.iter_all().map(envelope).collect();
+        net.sort_unstable();
+        net.dedup();
+        let Unseen { history, budget, clocks, broken } = state.history;
+        let servers = state.actor_states.iter().map(|member| member.server).collect();
+        State { servers, net, history, budget, clocks, broken }
+    }
+
+    /// The state of the actor model that the direct model has so.
+    #[must_use]
+    pub fn state(&self, cluster: &State) -> ActorState {
+        self.with(self.started.clone(), cluster)
+    }
+
+    /// The state with these servers, messages and record.
+    fn with(&self, mut state: ActorState, cluster: &State) -> ActorState {
+        for (member, server) in state.actor_states.iter_mut().zip(&cluster.servers) {
+            if member.step.is_some() || member.server != *server {
+                let member = Arc::make_mut(member);
+                (member.server, member.step) = (*server, None);
+            }
+        }
+        state.network = network(&self.raft.slice, &cluster.net);
+        state.history = Unseen::of(cluster);
+        state
+    }
+
+    /// The record after the action, as far as the action itself changes it; none where the slice's
+    /// bounds do not allow the action.
+    fn allowed(&self, last: &ActorState, action: &ActorAction) -> Option<Unseen> {
+        let mut unseen = last.history.clone();
+        let ActorModelAction::Timeout(id, timer) = action else { return Some(unseen) };
+        let left = match timer {
+            Timer::Clock if self.raft.slice.clocks.is_some() => {
+                unseen.clocks = unseen.clocks.advance(node_id(*id), self.raft.slice.servers)?;
+                return Some(unseen);
+            }
+            Timer::Send(_) => return self.has_room(last).then_some(unseen),
+            Timer::Clock | Timer::Election => return Some(unseen),
+            Timer::Command => &mut unseen.budget.commands,
+            Timer::Read => &mut unseen.budget.reads,
+            Timer::Members => &mut unseen.budget.changes,
+            Timer::Restart => &mut unseen.budget.crashes,
+        };
+        *left = left.checked_sub(1)?;
+        Some(unseen)
+    }
+
+    /// Whether a request may leave. Answers always leave, and so does what a server sends unasked.
+    fn has_room(&self, state: &ActorState) -> bool {
+        match self.raft.slice.network {
+            slice::Network::Async => true,
+            slice::Network::Pull { parked } => state.network.len() < parked,
+        }
+    }
+}
+
+impl Model for Actors {
+    type State = ActorState;
+    type Action = ActorAction;
+
+    fn init_states(&self) -> Vec<ActorState> {
+        self.raft.init_states().iter().map(|state| self.state(state)).collect()
+    }
+
+    fn actions(&self, state: &ActorState, actions: &mut Vec<ActorAction>) {
+        if self.raft.visit() {
+            self.stateright.actions(state, actions);
+        }
+    }
+
+    /// Stateright takes the step. What follows is for the record: the times that belong to the
+    /// server's clock move, also those under way, and claims about steps are noted.
+    fn next_state(&self, last: &ActorState, action: ActorAction) -> Option<ActorState> {
+        let unseen = self.allowed(last, &action)?;
+        let mut next = self.stateright.next_state(last, action)?;
+        next.history = unseen;
+        let mut cluster = self.cluster(&next);
+        let steps = next.actor_states.iter().filter_map(|member| member.step);
+        for outcome in steps {
+            let id = outcome.server.node.id();
+            self.raft.take(&mut cluster, id, outcome);
+            if !outcome.moved.is_nothing() {
+                // What leaves in this step has the new times already.
+                let before = self.cluster(last).net;
+                cluster.net.retain(|envelope| before.contains(envelope));
+                self.raft.move_times(&mut cluster, id, outcome.moved);
+                outcome.sent.iter().for_each(|envelope| cluster.add(*envelope));
+            }
+        }
+        let next = self.with(next, &self.raft.reduced(cluster));
+        (next != *last).then_some(next)
+    }
+
+    fn properties(&self) -> Vec<Property<Self>> {
+        properties::properties(&self.raft.slice)
+    }
+
+    fn format_action(&self, action: &ActorAction) -> String {
+        self.stateright.format_action(action)
+    }
+}
+
+/// Stateright's network with these messages under way. Where any number may be, each can arrive more
+/// than once.
+fn network(slice: &Slice, net: &Net) -> Network<Message> {
+    let id = |id: quorate_spec::NodeId| Id::from(id.0 as usize);
+    let envelopes = net.iter().map(|envelope| stateright::actor::Envelope {
+        src: id(envelope.from),
+        dst: id(envelope.to),
+        msg: envelope.message.clone(),
+    });
+    match slice.network {
+        slice::Network::Async => Network::new_unordered_duplicating(envelopes),
+        slice::Network::Pull { .. } => Network::new_unordered_nonduplicating(envelopes),
+    }
+}

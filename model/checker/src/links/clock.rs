@@ -1,0 +1,160 @@
+//! Records the order in which promises were renewed and election timers were reset.
+//!
+//! A promise ends one election timeout after its renewal. A timer fires one election timeout or
+//! more after its reset; there is no upper bound. So promises end in the order of their renewals. A
+//! timer fires only after all promises have ended that were renewed before its reset, or at the
+//! same moment. No other information about time is needed.
+
+use quorate_spec::{NodeId, Role, RoleName};
+
+use crate::server::PRESENT;
+use crate::state_space::action::Action;
+use crate::state_space::state::{MAX_SERVERS, State};
+
+type Moments = [u16; MAX_SERVERS];
+
+/// A state with its clock.
+#[derive(Clone, PartialEq, Eq, Hash)]
+pub(super) struct Timed {
+    pub(super) state: State,
+    pub(super) clock: TimerOrder,
+}
+
+/// Moments in time. Only the order of the numbers matters; 0 is long ago.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]
+pub(super) struct TimerOrder {
+    /// The current moment.
+    now: u16,
+    /// When each current promise was renewed.
+    promised: Moments,
+    /// When the election timer of each server was last reset, except the leaders'.
+    reset: Moments,
+}
+
+impl Timed {
+    /// An initial state. All its promises were just made.
+    pub(super) fn first(state: State) -> Timed {
+        let mut clock = TimerOrder { now: 1, ..TimerOrder::default() };
+        for server in &state.servers {
+            if server.node.promised_until() > PRESENT {
+                clock.promised[server.node.id().0 as usize] = 1;
+            }
+        }
+        Timed { state, clock }
+    }
+
+    /// Whether the leader that a server follows can reach it. The server then renews its promise
+    /// and resets its timer all the time.
+    pub(super) fn hears_leader(&self, id: NodeId) -> bool {
+        let node = &self.state.server(id).node;
+        node.leader().is_some_and(|leader| {
+            let other = &self.state.server(leader).node;
+            let leads = other.is_leader() && other.current_term() == node.current_term();
+            leads && self.state.budget.is_open(leader, id)
+        })
+    }
+
+    /// When this server's promise was last renewed. `None` if there is no promise, or if a leader
+    /// keeps renewing it.
+    fn running_out(&self, id: NodeId) -> Option<u16> {
+        let promised = self.state.server(id).node.promised_until() > PRESENT;
+        (promised && !self.hears_leader(id)).then(|| self.clock.promised[id.0 as usize])
+    }
+
+    fn ids(&self) -> impl Iterator<Item = NodeId> + use<> {
+        (0..self.state.servers.len() as u64).map(NodeId)
+    }
+
+    /// Whether this promise is the next one to end, possibly together with others.
+    pub(super) fn promise_may_end(&self, id: NodeId) -> bool {
+        let oldest = self.ids().filter_map(|id| self.running_out(id)).min();
+        oldest.is_some() && self.running_out(id) == oldest
+    }
+
+    /// Whether this server's election timer may fire.
+    pub(super) fn may_time_out(&self, id: NodeId) -> bool {
+        let reset = self.clock.reset[id.0 as usize];
+        let waits = |promised: u16| promised <= reset;
+        !self.hears_leader(id)
+            && self.running_out(id).is_none()
+            && !self.ids().filter_map(|id| self.running_out(id)).any(waits)
+    }
+
+    /// The state and clock after an action.
+    pub(super) fn after(&self, action: Action, state: State) -> Timed {
+        let mut clock = self.clock;
+        if !matches!(action, Action::Exchange(..)) {
+            clock.now += 1;
+        }
+        let heard = self.ids().filter(|id| self.hears_leader(*id));
+        for id in heard.map(|id| id.0 as usize) {
+            (clock.promised[id], clock.reset[id]) = (clock.now, clock.now);
+        }
+        for id in self.ids() {
+            let (was, is) = (&self.state.server(id).node, &state.server(id).node);
+            let contact = match action {
+                Action::Exchange(from, to, ..) => {
+                    to == id
+                        && self.state.server(from).node.is_leader()
+                        && is.leader() == Some(from)
+                }
+                _ => false,
+            };
+            let at = id.0 as usize;
+            if contact || is.promised_until() > was.promised_until() {
+                clock.promised[at] = clock.now;
+            }
+            let name = |role: &Role| role.name();
+            let campaigns = name(is.role()) != name(was.role()) && is.campaign().is_some();
+            let fires = matches!(action, Action::Timeout(actor, _) if actor == id);
+            let votes = is.voted_for().is_some() && is.voted_for() != was.voted_for();
+            let steps_down = name(was.role()) == RoleName::Leader && !is.is_leader();
+            if contact || campaigns || fires || votes || steps_down {
+                clock.reset[at] = clock.now;
+            }
+        }
+        Timed { state, clock }
+    }
+
+    /// The clock with the smallest numbers in the same order, without irrelevant moments. If
+    /// nothing more can happen at the current moment, the next moment begins.
+    pub(super) fn normal(mut self, is_busy: bool) -> Timed {
+        let mut clock = TimerOrder::default();
+        let in_force =
+            |timed: &Timed, id: NodeId| timed.state.server(id).node.promised_until() > PRESENT;
+        let heard: Vec<NodeId> = self.ids().filter(|id| self.hears_leader(*id)).collect();
+        for id in heard.into_iter().map(|id| id.0 as usize) {
+            (self.clock.promised[id], self.clock.reset[id]) = (self.clock.now, self.clock.now);
+        }
+        let promises = self.ids().filter(|id| in_force(&self, *id));
+        let mut moments: Vec<u16> = promises.map(|id| self.clock.promised[id.0 as usize]).collect();
+        moments.push(self.clock.now);
+        moments.sort_unstable();
+        moments.dedup();
+        // The position of the latest relevant moment up to `at`, or 0 if there is none.
+        let rank = |at: u16| moments.partition_point(|moment| *moment <= at) as u16;
+        for id in self.ids() {
+            let at = id.0 as usize;
+            if in_force(&self, id) {
+                clock.promised[at] = rank(self.clock.promised[at]);
+            }
+            if !self.state.server(id).node.is_leader() {
+                clock.reset[at] = rank(self.clock.reset[at]);
+            }
+        }
+        clock.now = rank(self.clock.now) + u16::from(!is_busy);
+        Timed { clock, ..self }
+    }
+}
+
+impl TimerOrder {
+    /// The clock under new server names, indexed by the old names.
+    pub(super) fn renamed(self, names: &[usize]) -> TimerOrder {
+        let mut renamed = self;
+        for (old, new) in names.iter().enumerate() {
+            renamed.promised[*new] = self.promised[old];
+            renamed.reset[*new] = self.reset[old];
+        }
+        renamed
+    }
+}

@@ -1,0 +1,155 @@
+//! Checks slices and mutants within limits, reports progress, and returns one of four verdicts.
+
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use quorate_spec::property::ClaimSet;
+
+use crate::rules::guards::Guards;
+use crate::rules::mutants::Mutation;
+use crate::search::breadth_first::{Found, Search};
+use crate::search::exhaust::exhaust;
+pub use crate::search::result::{Checked, Reach, Verdict, Violation, not_covered};
+use crate::search::shortest::{Trace, plain_trace, shortest};
+use crate::state_space::model::SliceModel;
+use crate::state_space::slice::{Declared, Slice};
+
+/// The default number of states that the search for a shortest trace may keep.
+pub const TRACE_LIMIT: usize = 4_000_000;
+
+/// The limits of a run, and how to watch it.
+pub struct Watch<'a> {
+    /// The number of checker threads.
+    pub threads: usize,
+    /// A run that takes longer ends as INCOMPLETE.
+    pub time_limit: Option<Duration>,
+    /// Whether Stateright searches, as a second opinion. It does not find the shortest traces.
+    pub stateright: bool,
+    /// Called with the progress several times a second.
+    pub progress: &'a dyn Fn(&Progress),
+}
+
+/// The progress of a run.
+pub struct Progress {
+    /// The number of unique states so far.
+    pub unique: usize,
+    /// The average number of unique states per second.
+    pub rate: f64,
+    /// The current depth of the search.
+    pub depth: usize,
+    /// The number of states that were found and not expanded yet.
+    pub queue: usize,
+}
+
+/// Checks a slice of the sound specification.
+///
+/// # Panics
+/// If a checker thread panics. The model is then wrong, and there is no verdict.
+#[must_use]
+pub fn check(slice: Slice, watch: &Watch<'_>) -> Checked {
+    check_under(slice, Guards::sound(), watch)
+}
+
+/// Checks a slice under the given rules, which may include a broken one.
+///
+/// # Panics
+/// If a checker thread panics. The model is then wrong, and there is no verdict.
+#[must_use]
+pub fn check_under(slice: Slice, guards: Guards, watch: &Watch<'_>) -> Checked {
+    let start = Instant::now();
+    if slice.actors {
+        let checked = super::actors::exhaust(slice, guards, watch, start);
+        return measured(checked, start);
+    }
+    let model = Arc::new(SliceModel::new(slice, guards));
+    let bounded = matches!(slice.declared, Declared::Bounded(_));
+    let checked = if watch.stateright && !bounded {
+        exhaust(&model, watch, start)
+    } else {
+        search(&model, watch, start)
+    };
+    measured(checked, start)
+}
+
+/// The run with its time and memory.
+fn measured(checked: Checked, start: Instant) -> Checked {
+    let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
+    let peak = status.lines().find_map(|line| line.strip_prefix("VmHWM:")?.strip_suffix("kB"));
+    let peak_memory = peak.and_then(|it| it.trim().parse().ok()).map(|kib: u64| kib << 10);
+    Checked { seconds: start.elapsed().as_secs_f64(), peak_memory, ..checked }
+}
+
+/// Checks every state of the slice with the project's own search.
+fn search(model: &SliceModel, watch: &Watch<'_>, start: Instant) -> Checked {
+    let (depth, declared) = match model.slice.declared {
+        Declared::Exhausted => (usize::MAX, ClaimSet::NONE),
+        Declared::Bounded(depth) => (depth, ClaimSet::NONE),
+        Declared::Violated(claim) => (usize::MAX, ClaimSet::of(&[claim])),
+    };
+    let goes_on = |now: &Found| {
+        let rate = now.unique as f64 / start.elapsed().as_secs_f64();
+        let Found { unique, depth, queue, .. } = *now;
+        (watch.progress)(&Progress { unique, rate, depth, queue });
+        watch.time_limit.is_none_or(|limit| start.elapsed() <= limit)
+    };
+    let search = Search {
+        threads: watch.threads,
+        wanted: model.slice.claims,
+        declared,
+        depth,
+        hook: Some(&goes_on),
+        ..Search::default()
+    };
+    let found = search.run(model);
+    let reach = match (found.stopped, found.cut_short) {
+        (true, _) => Reach::Part,
+        (false, true) => Reach::Within(depth),
+        (false, false) => Reach::All,
+    };
+    let violation = |(claim, path): &(_, Vec<_>)| {
+        let trace = plain_trace(model, path);
+        Violation { claim: *claim, steps: path.len() - 1, shortest: true, trace }
+    };
+    let mut violations: Vec<Violation> = found.violations.iter().map(violation).collect();
+    violations.sort_by_key(|violation| (declared.contains(violation.claim), violation.steps));
+    let states = (found.unique, found.generated);
+    Checked { depth: Some(found.depth), ..Checked::of(model, reach, violations, states) }
+}
+
+/// The result of searching for a mutant's violation.
+pub struct Killed {
+    /// The mutant that was checked.
+    pub mutation: Mutation,
+    /// The slice that caught the mutant. `None` if no slice did.
+    pub slice: Option<Slice>,
+    /// The shortest trace to a violation of the mutant's claim.
+    pub trace: Option<Trace>,
+    /// All claims that are false at the end of that trace.
+    pub besides: ClaimSet,
+    /// The number of unique states in all searches.
+    pub unique: usize,
+    /// The duration of the searches in seconds.
+    pub seconds: f64,
+}
+
+/// Searches a mutant's slices for the shortest trace that violates the mutant's claim.
+#[must_use]
+pub fn kill(mutation: Mutation) -> Killed {
+    let start = Instant::now();
+    let mut unique = 0;
+    for name in mutation.slices() {
+        let Some(slice) = crate::slices::named(name) else { continue };
+        let model = SliceModel::new(slice, Guards::broken(mutation));
+        let (found, trace) = shortest(&model, mutation.killer(), TRACE_LIMIT);
+        unique += found.unique;
+        if let Some(trace) = trace {
+            let end = trace.steps.last().map_or(&trace.initial, |(_, state)| state);
+            let besides = model.false_claims(end);
+            let seconds = start.elapsed().as_secs_f64();
+            let (slice, trace) = (Some(slice), Some(trace));
+            return Killed { mutation, slice, trace, besides, unique, seconds };
+        }
+    }
+    let (besides, seconds) = (ClaimSet::NONE, start.elapsed().as_secs_f64());
+    Killed { mutation, slice: None, trace: None, besides, unique, seconds }
+}

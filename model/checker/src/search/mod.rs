@@ -1,0 +1,13 @@
+//! Runs slices and actor models, and says what was found: a verdict for each claim, and the shortest
+//! trace to a violation.
+
+pub mod actors;
+pub mod breadth_first;
+pub mod check;
+mod exhaust;
+pub mod explain;
+pub mod narrate;
+pub mod parallel;
+pub mod reachable;
+pub mod result;
+pub mod shortest;

@@ -1,0 +1,246 @@
+//! The result of checking a slice: a verdict for the slice, and one for each of its claims.
+
+use std::fmt;
+
+use quorate_spec::property::{Claim, ClaimSet};
+
+use crate::rules::coverage::Coverage;
+use crate::search::shortest::Trace;
+use crate::state_space::model::SliceModel;
+use crate::state_space::slice::{Declared, Slice};
+
+/// The result for a slice or a claim.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Verdict {
+    /// Every reachable state of the slice was checked, and every claim held.
+    Exhausted,
+    /// Every state within this many steps was checked, and every claim held.
+    Bounded(usize),
+    /// This claim fails.
+    Violated(Claim),
+    /// The run stopped early, so it proves nothing.
+    Incomplete,
+}
+
+impl Verdict {
+    /// Whether the verdict is what the slice declares.
+    #[must_use]
+    pub fn is(self, declared: Declared) -> bool {
+        match (self, declared) {
+            (Verdict::Exhausted, Declared::Exhausted) => true,
+            (Verdict::Bounded(reached), Declared::Bounded(depth)) => reached >= depth,
+            (Verdict::Violated(claim), Declared::Violated(expected)) => claim == expected,
+            _ => false,
+        }
+    }
+
+    /// The verdict on a single claim, without the claim's name.
+    #[must_use]
+    pub fn word(self) -> String {
+        match self {
+            Verdict::Violated(_) => "VIOLATED".to_owned(),
+            other => other.to_string(),
+        }
+    }
+}
+
+impl fmt::Display for Verdict {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Verdict::Exhausted => f.pad("EXHAUSTED"),
+            Verdict::Bounded(depth) => f.pad(&format!("BOUNDED({depth})")),
+            Verdict::Violated(claim) => f.pad(&format!("VIOLATED {claim}")),
+            Verdict::Incomplete => f.pad("INCOMPLETE"),
+        }
+    }
+}
+
+/// Which part of a slice's states a run has checked.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Reach {
+    /// Every reachable state.
+    All,
+    /// Every state within this many steps.
+    Within(usize),
+    /// Only some states: the run ended early.
+    Part,
+}
+
+impl Reach {
+    /// The verdict on a claim that held in every checked state.
+    #[must_use]
+    pub fn verdict(self) -> Verdict {
+        match self {
+            Reach::All => Verdict::Exhausted,
+            Reach::Within(depth) => Verdict::Bounded(depth),
+            Reach::Part => Verdict::Incomplete,
+        }
+    }
+}
+
+/// A failing claim, with the path to the violation.
+pub struct Violation {
+    /// The claim.
+    pub claim: Claim,
+    /// The number of steps in the path.
+    pub steps: usize,
+    /// Whether this is the shortest path to a violation of the claim.
+    pub shortest: bool,
+    /// The path in readable form.
+    pub trace: Option<Trace>,
+}
+
+/// The result of a finished run.
+pub struct Checked {
+    /// The slice.
+    pub slice: Slice,
+    /// Which part of the slice's states was checked.
+    pub reach: Reach,
+    /// The claims that fail, undeclared ones first.
+    pub violations: Vec<Violation>,
+    /// What the actor model should show sometimes and has never shown.
+    pub unseen: Vec<&'static str>,
+    /// The number of unique states.
+    pub unique: u64,
+    /// The number of generated states, including duplicates.
+    pub generated: u64,
+    /// The number of steps to the farthest state. Only a breadth-first search knows this.
+    pub depth: Option<usize>,
+    /// The duration in seconds.
+    pub seconds: f64,
+    /// The peak memory of the whole process so far, in bytes. Only Linux reports it.
+    pub peak_memory: Option<u64>,
+    /// The actions, messages and guard outcomes that the run has seen.
+    pub coverage: Coverage,
+}
+
+impl Checked {
+    /// The result of a search that found so many unique and generated states.
+    pub(crate) fn of(
+        model: &SliceModel,
+        reach: Reach,
+        violations: Vec<Violation>,
+        (unique, generated): (usize, usize),
+    ) -> Checked {
+        Checked {
+            slice: model.slice,
+            reach,
+            violations,
+            unseen: Vec::new(),
+            unique: unique as u64,
+            generated: generated as u64,
+            depth: None,
+            seconds: 0.0,
+            peak_memory: None,
+            coverage: model.coverage().clone(),
+        }
+    }
+
+    /// The verdict on the slice. An undeclared violation takes precedence. A declared violation
+    /// counts only after a complete search, because another violation might be left to find.
+    #[must_use]
+    pub fn verdict(&self) -> Verdict {
+        match (self.undeclared().next(), self.violations.first()) {
+            (Some(violation), _) => Verdict::Violated(violation.claim),
+            (None, Some(_)) if self.reach == Reach::Part => Verdict::Incomplete,
+            (None, Some(violation)) => Verdict::Violated(violation.claim),
+            (None, None) => self.reach.verdict(),
+        }
+    }
+
+    /// The verdict on one claim of the slice. A violation of another claim does not affect it.
+    #[must_use]
+    pub fn verdict_on(&self, claim: Claim) -> Verdict {
+        let fails = self.violations.iter().any(|violation| violation.claim == claim);
+        if fails { Verdict::Violated(claim) } else { self.reach.verdict() }
+    }
+
+    /// The violation of this claim, if there is one.
+    #[must_use]
+    pub fn violation(&self, claim: Claim) -> Option<&Violation> {
+        self.violations.iter().find(|violation| violation.claim == claim)
+    }
+
+    /// The violations that the slice does not declare.
+    pub fn undeclared(&self) -> impl Iterator<Item = &Violation> {
+        let declared = self.slice.declared;
+        self.violations.iter().filter(move |v| Declared::Violated(v.claim) != declared)
+    }
+
+    /// Whether the run settles this claim: the claim held, or it failed as declared. The claims
+    /// ledger counts only settled claims.
+    #[must_use]
+    pub fn settles(&self, claim: Claim) -> bool {
+        self.slice.claims.contains(claim)
+            && match self.verdict_on(claim) {
+                Verdict::Exhausted | Verdict::Bounded(_) => true,
+                Verdict::Violated(_) => self.slice.declared == Declared::Violated(claim),
+                Verdict::Incomplete => false,
+            }
+    }
+
+    /// The claims that the run settles.
+    #[must_use]
+    pub fn settled(&self) -> ClaimSet {
+        let settled = self.slice.claims.iter().filter(|claim| self.settles(*claim));
+        settled.fold(ClaimSet::NONE, |set, claim| set.union(ClaimSet::of(&[claim])))
+    }
+
+    /// The expected number of 64-bit fingerprint collisions, `n²/2^65`. TLC calls this estimate
+    /// optimistic.
+    #[must_use]
+    pub fn collision_estimate(&self) -> f64 {
+        let n = self.unique as f64;
+        n * n / 2f64.powi(65)
+    }
+
+    /// A sentence about how the run differs from what the slice declares. `None` if it does not
+    /// differ.
+    #[must_use]
+    pub fn complaint(&self) -> Option<String> {
+        let expected = declared(self.slice.declared);
+        let undeclared: Vec<_> = self.undeclared().map(|v| v.claim.name()).collect();
+        if !undeclared.is_empty() {
+            return Some(format!("is VIOLATED {}, expected {expected}", undeclared.join(", ")));
+        }
+        if !self.verdict().is(self.slice.declared) {
+            return Some(format!("is {}, expected {expected}", self.verdict()));
+        }
+        if let Some(violation) = self.violations.iter().find(|v| v.steps == 0) {
+            let claim = violation.claim;
+            return Some(format!(
+                "is VIOLATED {claim} before its first step, so the check shows nothing"
+            ));
+        }
+        if !self.unseen.is_empty() {
+            return Some(format!("never shows that {}", self.unseen.join(", or that ")));
+        }
+        let whole = self.reach == Reach::All;
+        let pinned = self.slice.pinned.filter(|pinned| whole && *pinned != self.unique)?;
+        Some(format!("has {} unique states, but {pinned} are expected", self.unique))
+    }
+}
+
+/// The verdict that a slice declares, in the words of the report.
+#[must_use]
+pub fn declared(declared: Declared) -> String {
+    match declared {
+        Declared::Exhausted => "EXHAUSTED".to_owned(),
+        Declared::Bounded(depth) => format!("BOUNDED({depth})"),
+        Declared::Violated(claim) => format!("VIOLATED {claim}"),
+    }
+}
+
+/// What no slice of these runs has checked, by kind: claims, and events that never occurred. The table
+/// of cut links checks `StableLeader`.
+#[must_use]
+pub fn not_covered(checked: &[Checked]) -> Vec<(&'static str, Vec<String>)> {
+    let seen = Coverage::default();
+    checked.iter().for_each(|run| seen.absorb(&run.coverage));
+    let links = ClaimSet::of(&[Claim::StableLeader]);
+    let settled = checked.iter().fold(links, |all, run| all.union(run.settled()));
+    let claims = Claim::ALL.into_iter().filter(|claim| !settled.contains(*claim));
+    let claims = claims.map(|claim| claim.name().to_owned()).collect();
+    let kinds = [("claims", claims)].into_iter().chain(seen.missing());
+    kinds.filter(|(_, names)| !names.is_empty()).collect()
+}

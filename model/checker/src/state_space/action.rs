@@ -1,0 +1,241 @@
+//! Defines the actions of the model: everything that can happen in a state, with a sentence for
+//! each.
+
+use std::fmt;
+
+use quorate_spec::{Envelope, Index, NodeId};
+
+use crate::server::intern::Interned;
+use crate::server::members::Members;
+use crate::state_space::render::message;
+
+/// What happens to each message that a server sends in an operation. Each message has one base-3
+/// digit; the first message has the lowest digit.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
+pub struct Fates(pub u16);
+
+/// What happens to one message.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Fate {
+    /// The message arrives at once.
+    Arrives,
+    /// The message is lost.
+    Lost,
+    /// The message is parked: it arrives later or never.
+    Parked,
+}
+
+impl Fates {
+    /// The only fates in an asynchronous network, where every message stays under way.
+    pub const ON_THEIR_WAY: Fates = Fates(0);
+
+    /// The fate of the message at this position.
+    #[must_use]
+    pub fn of(self, position: usize) -> Fate {
+        match (0..position).fold(self.0, |rest, _| rest / 3) % 3 {
+            0 => Fate::Arrives,
+            1 => Fate::Lost,
+            _ => Fate::Parked,
+        }
+    }
+
+    /// All combinations of fates for this many messages.
+    pub fn all(messages: usize) -> impl Iterator<Item = Fates> {
+        (0..3u16.pow(messages as u32)).map(Fates)
+    }
+
+    /// How many of this many messages are parked.
+    #[must_use]
+    pub fn parked(self, messages: usize) -> usize {
+        (0..messages).filter(|i| self.of(*i) == Fate::Parked).count()
+    }
+}
+
+/// What a generated request carries.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
+pub enum What {
+    /// All available entries, up to the slice's limit.
+    Entries,
+    /// No entries, even if some are available.
+    Heartbeat,
+}
+
+/// One step of a slice.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
+pub enum Action {
+    /// An election timeout passes. The server campaigns, or steps down if it was the leader.
+    Timeout(NodeId, Fates),
+    /// The leader checks whether it still hears a quorum. No time passes.
+    Tick(NodeId, Fates),
+    /// The server's promise not to vote ends. In a timed slice, all of the server's timers end that
+    /// may end by now.
+    Lapse(NodeId),
+    /// The server's clock advances by a tick.
+    Advance(NodeId),
+    /// Every server's clock advances by a tick.
+    AdvanceAll,
+    /// An operator asks the server to campaign.
+    Campaign(NodeId, Fates),
+    /// A client sends a command to the server, which is a leader.
+    Propose(NodeId, Fates),
+    /// A client requests a read from the server.
+    Read(NodeId, Fates),
+    /// An operator asks the first server, a leader, to hand its leadership over to the second.
+    Transfer(NodeId, NodeId, Fates),
+    /// An operator asks the server, a leader, to change the members to these.
+    ChangeMembers(NodeId, Members, Fates),
+    /// The server loses its disk forever.
+    Wipe(NodeId),
+    /// The server's disk reports this many pending writes as durable, oldest first.
+    Report(NodeId, u8, Fates),
+    /// The server crashes and restarts. This many of its pending writes reached the disk.
+    Crash(NodeId, u8),
+    /// The server has completed a snapshot up to this entry.
+    TakeSnapshot(NodeId, Index),
+    /// The first server has stopped transferring a snapshot to the second.
+    StopMoving(NodeId, NodeId),
+    /// A message that was under way arrives.
+    Deliver(Interned<Envelope>, Fates),
+    /// The first server generates a request, which arrives at the second.
+    Exchange(NodeId, NodeId, What, Fates),
+    /// The first server generates a request to the second, which is parked.
+    Park(NodeId, NodeId, What),
+    /// Every cut link heals.
+    Heal,
+    /// The network cuts the slice's links.
+    Break,
+}
+
+impl Action {
+    /// The position of this action's kind in [`ACTION_KINDS`](crate::rules::coverage::ACTION_KINDS).
+    #[must_use]
+    pub fn kind(&self) -> usize {
+        match self {
+            Action::Timeout(..) => 0,
+            Action::Lapse(_) => 1,
+            Action::Campaign(..) => 2,
+            Action::Propose(..) => 3,
+            Action::Report(..) => 4,
+            Action::Crash(..) => 5,
+            Action::Deliver(..) => 6,
+            Action::Exchange(..) => 7,
+            Action::Park(..) => 8,
+            Action::Heal => 9,
+            Action::Break => 10,
+            Action::Tick(..) => 11,
+            Action::TakeSnapshot(..) => 12,
+            Action::StopMoving(..) => 13,
+            Action::ChangeMembers(..) => 14,
+            Action::Wipe(_) => 15,
+            Action::Read(..) => 16,
+            Action::Transfer(..) => 17,
+            Action::Advance(_) => 18,
+            Action::AdvanceAll => 19,
+        }
+    }
+
+    /// The fates of the messages that a server sends in this action.
+    #[must_use]
+    pub fn fates(&self) -> Fates {
+        let mut copy = *self;
+        copy.fates_mut().map_or(Fates::ON_THEIR_WAY, |fates| *fates)
+    }
+
+    /// The same action, with other fates of its messages.
+    #[must_use]
+    pub(crate) fn with(mut self, fates: Fates) -> Action {
+        if let Some(old) = self.fates_mut() {
+            *old = fates;
+        }
+        self
+    }
+
+    /// Whether a server may send messages in this action.
+    #[must_use]
+    pub(crate) fn sends(mut self) -> bool {
+        self.fates_mut().is_some()
+    }
+
+    fn fates_mut(&mut self) -> Option<&mut Fates> {
+        match self {
+            Action::Timeout(_, fates)
+            | Action::Campaign(_, fates)
+            | Action::Tick(_, fates)
+            | Action::Propose(_, fates)
+            | Action::Read(_, fates)
+            | Action::Transfer(_, _, fates)
+            | Action::ChangeMembers(_, _, fates)
+            | Action::Report(_, _, fates)
+            | Action::Deliver(_, fates)
+            | Action::Exchange(_, _, _, fates) => Some(fates),
+            Action::Lapse(_)
+            | Action::Advance(_)
+            | Action::AdvanceAll
+            | Action::Crash(..)
+            | Action::Wipe(_)
+            | Action::TakeSnapshot(..)
+            | Action::StopMoving(..)
+            | Action::Park(..)
+            | Action::Heal
+            | Action::Break => None,
+        }
+    }
+}
+
+impl fmt::Display for Action {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Action::Timeout(id, _) => write!(f, "n{id}'s election timeout passes"),
+            Action::Tick(id, _) => write!(f, "n{id} checks whether it has heard from a quorum"),
+            Action::Lapse(id) => write!(f, "n{id}'s promise ends"),
+            Action::Advance(id) => write!(f, "n{id}'s clock advances"),
+            Action::AdvanceAll => f.write_str("a tick passes"),
+            Action::Campaign(id, _) => write!(f, "an operator asks n{id} to campaign"),
+            Action::Propose(id, _) => write!(f, "a client proposes a command to n{id}"),
+            Action::ChangeMembers(id, to, _) => {
+                write!(f, "an operator asks n{id} to change the members to {to}")
+            }
+            Action::Read(id, _) => write!(f, "a client asks n{id} for a read"),
+            Action::Transfer(id, to, _) => {
+                write!(f, "an operator asks n{id} to transfer its leadership to n{to}")
+            }
+            Action::Wipe(id) => write!(f, "n{id}'s disk is lost"),
+            Action::Report(id, writes, _) => {
+                write!(f, "n{id}'s disk reports {} durable", plural(*writes, "write"))
+            }
+            Action::Crash(id, 0) => {
+                write!(f, "n{id} crashes, loses what was not durable, and restarts")
+            }
+            Action::Crash(id, kept) => {
+                write!(
+                    f,
+                    "n{id} crashes with {} on disk, and restarts",
+                    plural(*kept, "more write")
+                )
+            }
+            Action::TakeSnapshot(id, index) => {
+                write!(f, "n{id}'s snapshot up to entry {index} is complete")
+            }
+            Action::StopMoving(from, to) => {
+                write!(f, "n{from} stops sending its snapshot to n{to}")
+            }
+            Action::Deliver(envelope, _) => {
+                write!(
+                    f,
+                    "n{} receives from n{}: {}",
+                    envelope.to,
+                    envelope.from,
+                    message(envelope)
+                )
+            }
+            Action::Exchange(from, to, ..) => write!(f, "n{from} sends its request to n{to}"),
+            Action::Park(from, to, _) => write!(f, "n{from}'s request to n{to} is delayed"),
+            Action::Heal => f.write_str("the network heals"),
+            Action::Break => f.write_str("links are cut for good"),
+        }
+    }
+}
+
+fn plural(n: u8, what: &str) -> String {
+    if n == 1 { format!("1 {what}") } else { format!("{n} {what}s") }
+}

@@ -1,0 +1,454 @@
+//! The Stateright model of a slice: its initial states, its actions, and their results.
+
+use std::sync::Mutex;
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+
+use quorate_spec::property::history::{Event, History};
+use quorate_spec::property::refines::restarts;
+use quorate_spec::property::{Claim, ClaimSet};
+use quorate_spec::{Configuration, Durable, Envelope, Limit, NodeId, Protocol, Role, Rules};
+use stateright::{Model, Property};
+
+use crate::rules::coverage::Coverage;
+use crate::rules::guards::Guards;
+use crate::server::intern::Interned;
+use crate::server::{Delivery, Machine, Operation, Outcome, Server};
+use crate::state_space::action::{Action, Fates, What};
+use crate::state_space::cache::{Memory, silent};
+use crate::state_space::progress::Benign;
+use crate::state_space::reduce::delivery::Deliveries;
+use crate::state_space::reduce::old_times::Timeless;
+use crate::state_space::reduce::symmetry::Canonical;
+use crate::state_space::reduce::unused::Oblivion;
+use crate::state_space::slice::{Cutting, Network, Slice};
+use crate::state_space::state::{Budget, Net, Servers, State, link};
+use crate::state_space::verdicts::Verdicts;
+
+/// A slice together with the rules to check: the sound ones, or a mutant's.
+pub struct SliceModel {
+    /// The slice's bounds and features.
+    pub slice: Slice,
+    /// Runs the protocol for one server at a time.
+    pub machine: Machine<Guards>,
+    /// The same machine without coverage recording, for steps outside the explored graph.
+    pub silent: Machine<Guards>,
+    pub(crate) benign: Benign,
+    pub(crate) canonical: Option<Canonical>,
+    oblivion: Oblivion,
+    pub(crate) timeless: Option<Timeless>,
+    pub(crate) memory: Option<Memory>,
+    pub(crate) deliveries: Deliveries,
+    pub(super) verdicts: Verdicts,
+    /// The events of the last step. `None` unless the model records them.
+    pub(crate) recorded: Option<Mutex<Vec<Event>>>,
+    visited: AtomicUsize,
+    stopped: AtomicBool,
+}
+
+impl SliceModel {
+    /// The model of a slice under these rules.
+    #[must_use]
+    pub fn new(slice: Slice, guards: Guards) -> SliceModel {
+        let coverage = guards.coverage();
+        let machine = Machine {
+            protocol: Protocol { rules: guards, params: slice.params() },
+            limit: Limit { entries: slice.entries },
+            appends: slice.appends,
+            clocks: slice.clocks,
+            coverage,
+        };
+        SliceModel {
+            benign: Benign::new(slice.servers),
+            canonical: slice.symmetric.then(|| Canonical::new(&slice)),
+            oblivion: Oblivion::default(),
+            timeless: Timeless::of_slice(&slice, &machine.protocol.rules.silent()),
+            verdicts: Verdicts::default(),
+            recorded: None,
+            visited: AtomicUsize::new(0),
+            stopped: AtomicBool::new(false),
+            memory: Some(Memory::default()),
+            deliveries: Deliveries::new(Machine { clocks: None, ..silent(&machine) }),
+            slice,
+            silent: silent(&machine),
+            machine,
+        }
+    }
+
+    /// Switches off the cache of outcomes. The search is slower and must find the same states.
+    #[must_use]
+    pub fn without_memo(self) -> SliceModel {
+        SliceModel { memory: None, ..self }
+    }
+
+    /// Records the events of each step for [`SliceModel::next_with_events`], for one thread only.
+    #[must_use]
+    pub fn recording(self) -> SliceModel {
+        SliceModel { recorded: Some(Mutex::default()), ..self }
+    }
+
+    /// The state after the action, with the step's events. `None` if the action changes nothing.
+    ///
+    /// # Panics
+    /// If another thread panicked while it recorded events.
+    #[must_use]
+    pub fn next_with_events(&self, last: &State, action: Action) -> Option<(State, Vec<Event>)> {
+        let taken = || {
+            let recorded = self.recorded.as_ref()?.lock();
+            Some(std::mem::take(&mut *recorded.expect("no thread panics here")))
+        };
+        taken();
+        let next = self.next_state(last, action)?;
+        Some((next, taken().unwrap_or_default()))
+    }
+
+    /// Counts a state that is expanded. Says whether the search goes on.
+    pub(crate) fn visit(&self) -> bool {
+        self.visited.fetch_add(1, Ordering::Relaxed);
+        !self.is_stopped()
+    }
+
+    /// How many states the search has expanded.
+    #[must_use]
+    pub fn visited(&self) -> usize {
+        self.visited.load(Ordering::Relaxed)
+    }
+
+    /// Stops a search soon. From now on no state has successors, and the run ends as INCOMPLETE.
+    pub fn stop(&self) {
+        self.stopped.store(true, Ordering::Relaxed);
+    }
+
+    /// Clears the request to stop, and returns whether there was one.
+    pub(crate) fn resume(&self) -> bool {
+        self.stopped.swap(false, Ordering::Relaxed)
+    }
+
+    /// Whether the search was stopped before it was complete.
+    #[must_use]
+    pub fn is_stopped(&self) -> bool {
+        self.stopped.load(Ordering::Relaxed)
+    }
+
+    /// The actions, messages and guard outcomes that the run has seen.
+    #[must_use]
+    pub fn coverage(&self) -> &Coverage {
+        &self.machine.coverage
+    }
+
+    pub(crate) fn delivery(&self, budget: &Budget, server: Interned<Server>) -> Delivery {
+        let sync = self.slice.pending == 0
+            || self.slice.instant_writes && budget.crashes == 0 && server.disk.pending.is_empty();
+        Delivery { sync, eager: self.slice.network == Network::Async }
+    }
+
+    pub(crate) fn act(&self, state: &State, id: NodeId, operation: Operation) -> Interned<Outcome> {
+        let server = state.server(id);
+        self.perform(server, operation, self.delivery(&state.budget, server))
+    }
+
+    /// The request that `from` would send to `to`, with the sender afterwards. `None` if nothing is
+    /// due, or if the sender's term is not durable yet.
+    pub fn request(
+        &self,
+        state: &State,
+        from: NodeId,
+        to: NodeId,
+        what: What,
+    ) -> Option<(Interned<Outcome>, Interned<Envelope>)> {
+        self.request_of(state.server(from), to, what)
+    }
+
+    /// The request that this server would send.
+    pub(crate) fn request_of(
+        &self,
+        server: Interned<Server>,
+        to: NodeId,
+        what: What,
+    ) -> Option<(Interned<Outcome>, Interned<Envelope>)> {
+        if what == What::Heartbeat && !server.node.is_leader() {
+            return None;
+        }
+        let silent = match server.node.role() {
+            Role::Follower { .. } => server.node.forwards().is_empty(),
+            Role::Leader(_) => !self.slice.appends,
+            Role::PreCandidate(_) | Role::Candidate(_) => false,
+        };
+        if silent {
+            return None;
+        }
+        let delivery = Delivery { sync: false, eager: false };
+        let operation = match what {
+            What::Entries => Operation::Transmit(to),
+            What::Heartbeat => Operation::Beat(to),
+        };
+        let outcome = self.perform(server, operation, delivery);
+        outcome.sent.first().map(|envelope| (outcome, *envelope))
+    }
+
+    /// The state after all reductions of the slice.
+    #[must_use]
+    pub fn reduced(&self, state: State) -> State {
+        self.stored(self.without_the_dead(state))
+    }
+
+    /// The state as the search stores it: without information that no server can use any more, and
+    /// under canonical server names.
+    #[must_use]
+    pub fn stored(&self, state: State) -> State {
+        let rules = &self.silent.protocol.rules;
+        // Under a mutant, a lost disk can revive votes that were settled, so nothing is forgotten.
+        let forgets = self.slice.forgets && state.budget.wipes == 0;
+        let state = if forgets { self.oblivion.of(rules, state) } else { state };
+        let state = match &self.timeless {
+            // Levelling the leader's answers can make more messages redundant.
+            Some(timeless) if self.slice.forgets => self.without_the_dead(timeless.of(state)),
+            Some(_) | None => state,
+        };
+        self.named(state)
+    }
+
+    /// The state under the canonical names of its servers.
+    pub(crate) fn named(&self, state: State) -> State {
+        match &self.canonical {
+            Some(canonical) => canonical.of(state),
+            None => state,
+        }
+    }
+
+    /// A server loses its disk. One of the slice's joiners replaces it, under another identity. The
+    /// replacement refuses messages for the lost server, so the lost server's links are cut. If a
+    /// mutant accepts those messages, the server continues with an empty disk. To the proof that is a
+    /// restart from another disk than the server's own.
+    fn wipe(&self, state: &mut State, id: NodeId) {
+        state.budget.wipes -= 1;
+        let another = NodeId(u64::MAX);
+        if self.machine.protocol.rules.is_addressed(id, another).is_err() {
+            for other in self.ids().filter(|other| *other != id) {
+                state.budget.cut |= link(id, other) | link(other, id);
+            }
+            return;
+        }
+        let empty = Durable::genesis(Configuration::default());
+        let server = self.silent.first(id, empty);
+        let own = &state.servers[id.0 as usize].disk.reported;
+        state.broken.require(Claim::Refines, restarts(own, &server.node).is_ok());
+        state.servers[id.0 as usize] = Interned::new(server);
+    }
+
+    /// The ids of all servers.
+    pub fn ids(&self) -> impl Iterator<Item = NodeId> + use<> {
+        (0..self.slice.servers as u64).map(NodeId)
+    }
+
+    /// The state after the action, before any reduction. `None` if the action changes nothing.
+    pub(crate) fn after(&self, last: &State, action: Action) -> Option<State> {
+        let mut state = last.clone();
+        let fates = action.fates();
+        match action {
+            Action::Timeout(id, _) => self.own(&mut state, id, Operation::Timeout, fates),
+            Action::Tick(id, _) => self.own(&mut state, id, Operation::Tick, fates),
+            Action::Lapse(id) => self.own(&mut state, id, self.lapse(), fates),
+            Action::Advance(id) => {
+                state.clocks = state.clocks.advance(id, self.slice.servers)?;
+                self.own(&mut state, id, Operation::Advance, fates);
+            }
+            Action::AdvanceAll => {
+                self.ids().for_each(|id| self.own(&mut state, id, Operation::Advance, fates));
+            }
+            Action::Campaign(id, _) => self.own(&mut state, id, Operation::Campaign, fates),
+            Action::Propose(id, _) => {
+                state.budget.commands -= 1;
+                self.own(&mut state, id, Operation::Propose, fates);
+            }
+            Action::ChangeMembers(id, to, _) => {
+                let operation = Operation::ChangeMembers(to);
+                if self.act(&state, id, operation).server == state.server(id) {
+                    return None;
+                }
+                state.budget.changes -= 1;
+                self.own(&mut state, id, operation, fates);
+            }
+            Action::Read(id, _) => {
+                let token = self.next_token(&state.budget);
+                state.budget.reads -= 1;
+                self.own(&mut state, id, Operation::Read(token), fates);
+            }
+            Action::Transfer(id, to, _) => {
+                state.budget.transfers -= 1;
+                self.own(&mut state, id, Operation::Transfer(to), fates);
+            }
+            Action::Wipe(id) => self.wipe(&mut state, id),
+            Action::Report(id, writes, _) => {
+                self.own(&mut state, id, Operation::Report(writes), fates);
+            }
+            Action::Crash(id, kept) => {
+                self.own(&mut state, id, Operation::Crash(kept), fates);
+                state.budget.crashes -= 1;
+            }
+            Action::TakeSnapshot(id, index) => {
+                self.own(&mut state, id, Operation::TakeSnapshot(index), fates);
+                // A refused snapshot does not count against the budget.
+                if state.servers != last.servers {
+                    state.budget.snapshots = state.budget.snapshots.saturating_sub(1);
+                }
+            }
+            Action::StopMoving(id, peer) => {
+                self.own(&mut state, id, Operation::StopMoving(peer), fates);
+            }
+            Action::Deliver(envelope, _) => {
+                if matches!(self.slice.network, Network::Pull { .. }) {
+                    state.net.retain(|other| *other != envelope);
+                }
+                self.own(&mut state, envelope.to, Operation::Receive(envelope), fates);
+            }
+            Action::Exchange(from, to, what, _) => {
+                let (sender, request) = self.request(&state, from, to, what)?;
+                state.servers[from.0 as usize] = sender.server;
+                state.broken = state.broken.union(sender.broken);
+                self.own(&mut state, to, Operation::Receive(request), fates);
+            }
+            Action::Park(from, to, what) => {
+                let (sender, request) = self.request(&state, from, to, what)?;
+                state.servers[from.0 as usize] = sender.server;
+                state.broken = state.broken.union(sender.broken);
+                state.add(request);
+            }
+            Action::Heal => state.budget.cut = 0,
+            Action::Break => state.budget.cut = self.cuts(),
+        }
+        (state != *last).then_some(state)
+    }
+
+    fn own(&self, state: &mut State, id: NodeId, operation: Operation, fates: Fates) {
+        let outcome = self.act(state, id, operation);
+        self.put(state, id, outcome, fates);
+    }
+
+    /// The slice's claims that are false in this state.
+    #[must_use]
+    pub fn false_claims(&self, state: &State) -> ClaimSet {
+        state.broken.union(self.verdicts.of(self, state)).intersection(self.slice.claims)
+    }
+
+    /// Whether the claim holds in this state.
+    #[must_use]
+    pub fn holds(&self, state: &State, claim: Claim) -> bool {
+        let in_steps = !state.broken.contains(claim);
+        in_steps
+            && !(Verdicts::DECIDES.contains(claim) && self.verdicts.of(self, state).contains(claim))
+    }
+
+    /// The initial states under the servers' original names, as traces show them. In a timed slice,
+    /// the states differ in their clocks.
+    #[must_use]
+    pub fn plain_initials(&self) -> Vec<State> {
+        let initial = self.plain_initial();
+        let clocks = self.slice.clocks.map(|clocks| clocks.initial(self.slice.servers));
+        let with = |clocks| State { clocks, ..initial.clone() };
+        clocks.map_or_else(|| vec![initial.clone()], |all| all.into_iter().map(with).collect())
+    }
+
+    /// The first initial state under the servers' original names.
+    #[must_use]
+    pub fn plain_initial(&self) -> State {
+        let first = |id| Interned::new(self.silent.first(id, self.slice.genesis(id)));
+        let servers: Servers = self.ids().map(first).collect();
+        let Slice { crashes, commands, snapshots, reads, transfers, .. } = self.slice;
+        let budget = Budget {
+            crashes,
+            commands,
+            snapshots,
+            reads,
+            transfers,
+            changes: self.slice.changes.len() as u8,
+            wipes: u8::from(self.slice.wiped.is_some()),
+            cut: 0,
+        };
+        let clocks = self.slice.clocks.and_then(|clocks| {
+            let initial = clocks.initial(self.slice.servers);
+            initial.first().copied()
+        });
+        let mut state = State {
+            servers,
+            net: Net::new(),
+            history: Interned::new(History::default()),
+            budget,
+            clocks: clocks.unwrap_or_default(),
+            broken: ClaimSet::NONE,
+        };
+        if self.slice.led {
+            state = self.elect(state);
+        }
+        if let Some(premise) = self.slice.established {
+            state = self.establish(state, premise);
+        }
+        if self.slice.cutting != Cutting::Breaks {
+            state.budget.cut = self.cuts();
+        }
+        self.without_the_dead(state)
+    }
+
+    /// The successors of `last` with their actions, under the servers' original names, as traces
+    /// show them.
+    #[must_use]
+    pub fn plain_steps(&self, last: &State) -> Vec<(Action, State)> {
+        let mut actions = Vec::new();
+        self.actions(last, &mut actions);
+        let step =
+            |action| self.after(last, action).map(|state| (action, self.without_the_dead(state)));
+        actions.into_iter().filter_map(step).collect()
+    }
+}
+
+impl Model for SliceModel {
+    type State = State;
+    type Action = Action;
+
+    fn init_states(&self) -> Vec<State> {
+        let mut stored: Vec<State> = Vec::new();
+        for state in self.plain_initials().into_iter().map(|plain| self.stored(plain)) {
+            if !stored.contains(&state) {
+                stored.push(state);
+            }
+        }
+        stored
+    }
+
+    fn actions(&self, state: &State, actions: &mut Vec<Action>) {
+        if !self.visit() {
+            return;
+        }
+        for id in self.ids() {
+            self.actions_of(state, id, actions);
+        }
+        if self.slice.clocks.is_some_and(|clocks| !clocks.are_own()) {
+            actions.push(Action::AdvanceAll);
+        }
+        self.message_actions(state, actions);
+        match self.slice.cutting {
+            Cutting::Heals if state.budget.cut != 0 => actions.push(Action::Heal),
+            Cutting::Breaks if state.budget.cut == 0 => actions.push(Action::Break),
+            Cutting::Always | Cutting::Heals | Cutting::Breaks => {}
+        }
+    }
+
+    fn next_state(&self, last: &State, action: Action) -> Option<State> {
+        self.coverage().saw_action(action.kind());
+        let state = self.reduced(self.after(last, action)?);
+        (state != *last).then_some(state)
+    }
+
+    fn properties(&self) -> Vec<Property<Self>> {
+        crate::state_space::properties::properties(self.slice.claims)
+    }
+
+    fn format_action(&self, action: &Action) -> String {
+        action.to_string()
+    }
+}
+
+impl crate::state_space::properties::HoldsModel for SliceModel {
+    fn slice_model(&self) -> &SliceModel {
+        self
+    }
+}

@@ -1,0 +1,111 @@
+//! Stores the outcome of an operation in a state: in its servers, messages, history and clocks.
+
+use quorate_spec::property::ClaimSet;
+use quorate_spec::property::history::{Event, History};
+use quorate_spec::{Envelope, NodeId};
+
+use crate::server::clocks::Moved;
+use crate::server::intern::Interned;
+use crate::server::{Delivery, Operation, Outcome, Server};
+use crate::state_space::action::{Fate, Fates};
+use crate::state_space::model::SliceModel;
+use crate::state_space::slice::Network;
+use crate::state_space::state::State;
+
+impl SliceModel {
+    /// Stores the outcome of an operation of `id` in the state. Then delivers, loses or parks each
+    /// message that the operation sent, as `fates` says.
+    pub(crate) fn put(
+        &self,
+        state: &mut State,
+        id: NodeId,
+        outcome: Interned<Outcome>,
+        fates: Fates,
+    ) {
+        self.take(state, id, outcome);
+        if let Some(recorded) = &self.recorded {
+            let mut recorded = recorded.lock().expect("no thread panics here");
+            recorded.extend(outcome.events.iter().cloned());
+        }
+        if !outcome.moved.is_nothing() {
+            self.move_times(state, id, outcome.moved);
+        }
+        for (position, envelope) in outcome.sent.iter().enumerate() {
+            match (self.slice.network, fates.of(position)) {
+                (Network::Async, _) | (Network::Pull { .. }, Fate::Parked) => state.add(*envelope),
+                (Network::Pull { .. }, Fate::Arrives) => self.arrive(state, *envelope),
+                (Network::Pull { .. }, Fate::Lost) => {}
+            }
+        }
+    }
+
+    /// Delivers a reply in the action in which it was sent. A reply never triggers a message.
+    fn arrive(&self, state: &mut State, envelope: Interned<Envelope>) {
+        if state.budget.is_open(envelope.from, envelope.to) {
+            let outcome = self.act(state, envelope.to, Operation::Receive(envelope));
+            self.put(state, envelope.to, outcome, Fates::ON_THEIR_WAY);
+        }
+    }
+
+    /// Stores the outcome of an operation of this server, and records its events in the history.
+    pub(crate) fn take(&self, state: &mut State, id: NodeId, outcome: Interned<Outcome>) {
+        state.servers[id.0 as usize] = outcome.server;
+        state.broken = state.broken.union(outcome.broken);
+        if !outcome.events.is_empty() {
+            let (history, broken) = SliceModel::observed(state.history, &outcome.events);
+            (state.history, state.broken) = (history, state.broken.union(broken));
+        }
+    }
+
+    /// The history with these events, and the claims that they violate.
+    pub(crate) fn observed(
+        history: Interned<History>,
+        events: &[Event],
+    ) -> (Interned<History>, ClaimSet) {
+        let mut history = (*history).clone();
+        let broken = events.iter().map(|event| history.observe(event));
+        let broken = broken.fold(ClaimSet::NONE, ClaimSet::union);
+        (Interned::new(history), broken)
+    }
+
+    /// Shifts all timestamps of this server's clock, in messages under way and in messages held
+    /// back by other servers.
+    pub(crate) fn move_times(&self, state: &mut State, id: NodeId, by: Moved) {
+        state.net.iter_mut().for_each(|envelope| *envelope = self.moved(*envelope, id, by));
+        state.net.sort_unstable();
+        state.net.dedup();
+        for server in &mut state.servers {
+            if server.node.id() != id && server.gate.held().next().is_some() {
+                *server = self.with_peer_clock(*server, id, by);
+            }
+        }
+    }
+
+    /// The message after this server's timestamps have moved. A request has those of its sender, and
+    /// a reply repeats them.
+    pub(crate) fn moved(
+        &self,
+        envelope: Interned<Envelope>,
+        id: NodeId,
+        by: Moved,
+    ) -> Interned<Envelope> {
+        let request = envelope.message.body.kind().is_request();
+        if id != if request { envelope.from } else { envelope.to } {
+            return envelope;
+        }
+        let mut moved = (*envelope).clone();
+        by.apply(self.machine.timed(), &mut moved.message);
+        Interned::new(moved)
+    }
+
+    /// The server after the clock of a peer has moved.
+    pub(crate) fn with_peer_clock(
+        &self,
+        server: Interned<Server>,
+        peer: NodeId,
+        by: Moved,
+    ) -> Interned<Server> {
+        let delivery = Delivery { sync: false, eager: false };
+        self.perform(server, Operation::PeerClock(peer, by), delivery).server
+    }
+}

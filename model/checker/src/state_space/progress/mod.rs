@@ -1,0 +1,496 @@
+//! Checks that the cluster can always make progress, without temporal logic.
+//!
+//! From a state, a benign scheduler runs the cluster without faults. A leader then has to commit an
+//! entry, and to bring its log and its commit index to every server that it reaches (claims
+//! NoDeadlock, CommitProgress, ReplicationProgress, SnapshotProgress: AG EF). ElectionProgress
+//! claims that some leader is elected, and that every server it reaches follows it. If the members
+//! are changing, the run continues until the change is complete (ReconfigCompletes).
+//!
+//! At the start of the run, all messages under way are lost and all writes become durable. Servers
+//! that hear a leader do not time out; the others time out one after the other. A claim is false
+//! only if it fails in every order of the servers, so the verdict does not depend on their names.
+//!
+//! The verdict depends only on the servers and the links, so it is cached by them (`verdicts`). The
+//! run is hypothetical and does not count for coverage.
+
+mod talk;
+
+use std::collections::{BTreeMap, VecDeque};
+
+use quorate_spec::property::cluster::log_matching;
+use quorate_spec::property::history::Event;
+use quorate_spec::property::{Claim, ClaimSet};
+use quorate_spec::role::{Pace, Progress};
+use quorate_spec::{Index, Kind, Log, NodeId, Role, Token};
+
+use crate::server::intern::Interned;
+use crate::server::permutations;
+use crate::server::{Delivery, Operation, Outcome, PRESENT};
+use crate::state_space::model::SliceModel;
+use crate::state_space::progress::talk::{Pair, Talk, talk};
+use crate::state_space::slice::Cutting;
+use crate::state_space::state::{Budget, MAX_SERVERS, Servers, State};
+use crate::state_space::table::Table;
+
+/// The maximum number of message rounds after each timeout: enough for an election or a repair.
+const ROUNDS: usize = 12;
+
+/// A scheduler that runs a cluster without faults.
+pub struct Benign {
+    /// Every order in which the servers can take turns.
+    orders: Vec<Vec<NodeId>>,
+    after: Table<SliceModel, Exchanged, ClaimSet>,
+    talks: Table<SliceModel, Pair, Option<Talk>>,
+}
+
+/// The servers, the cut links, the number of an order, and the rounds left in the first exchange.
+type Exchanged = (Servers, u64, usize, usize);
+
+impl Benign {
+    /// The claims that a benign run decides.
+    pub const CLAIMS: ClaimSet = ClaimSet::of(&[
+        Claim::ElectionProgress,
+        Claim::NoDeadlock,
+        Claim::CommitProgress,
+        Claim::ReplicationProgress,
+        Claim::ReconfigCompletes,
+        Claim::SnapshotProgress,
+        Claim::ReadProgress,
+        Claim::TransferProgress,
+    ]);
+
+    /// A scheduler for this many servers.
+    #[must_use]
+    pub(crate) fn new(servers: usize) -> Benign {
+        let names: Vec<usize> = (0..servers).collect();
+        let order = |names: Vec<usize>| names.into_iter().map(|name| NodeId(name as u64)).collect();
+        Benign {
+            orders: permutations(&names).into_iter().map(order).collect(),
+            after: Table::new(broken_after),
+            talks: Table::new(talk),
+        }
+    }
+
+    /// The claims that fail in the benign runs of every order. Under sound rules the first run
+    /// violates no claim, and no other run is needed.
+    pub(crate) fn progress(&self, model: &SliceModel, state: &State) -> ClaimSet {
+        let mut broken = Benign::CLAIMS;
+        for order in 0..self.orders.len() {
+            broken = broken.intersection(broken_in_turn(model, state, order));
+            if broken.is_empty() {
+                break;
+            }
+        }
+        broken
+    }
+}
+
+/// The claims that fail in the benign run with this order. Links that can heal have healed; the
+/// others stay cut.
+fn broken_in_turn(model: &SliceModel, state: &State, order: usize) -> ClaimSet {
+    let heals = model.slice.cutting == Cutting::Heals;
+    let cut = if heals { 0 } else { state.budget.cut };
+    let mut run = Run::new(model, state.servers.clone(), cut, order);
+    run.write_everything();
+    run.stop_moving_snapshots();
+    if model.slice.claims.contains(Claim::ReadProgress) && !state.history.reads.is_empty() {
+        return broken_from(&run, &state.history.reads);
+    }
+    broken_after(model, (run.servers, cut, order, ROUNDS))
+}
+
+/// Exchanges one round of messages. Many runs meet after it, so the rest is looked up.
+fn broken_after(model: &SliceModel, (servers, cut, order, rounds): Exchanged) -> ClaimSet {
+    let mut run = Run::new(model, servers, cut, order);
+    if rounds == 0 {
+        return broken_from(&run, &BTreeMap::new());
+    }
+    let rounds = if run.round() { rounds - 1 } else { 0 };
+    model.benign.after.of(model, (run.servers, cut, order, rounds))
+}
+
+/// The claims that fail in the run that begins here, with these waiting reads.
+fn broken_from(start: &Run<'_>, reads: &BTreeMap<(NodeId, Token), Index>) -> ClaimSet {
+    let (model, begin) = (start.model, || start.clone());
+    let mut run = begin();
+    let leader = run.until(Run::commits, |_, _| true);
+    let mut broken = leader.map_or(Benign::CLAIMS, |leader| run.takes_along(leader));
+    let elects = leader.is_some_and(|leader| run.is_followed(leader))
+        || begin().until(Run::leads, |_, _| true).is_some();
+    broken = broken.without(Claim::ElectionProgress);
+    broken.require(Claim::ElectionProgress, elects);
+    let Some(leader) = leader else { return broken };
+    if model.slice.claims.contains(Claim::ReadProgress) {
+        broken.require(Claim::ReadProgress, run.answers_reads(leader, reads));
+    }
+    if model.slice.claims.contains(Claim::TransferProgress) {
+        broken.require(Claim::TransferProgress, run.hands_over(leader));
+    }
+    if model.slice.claims.contains(Claim::ReconfigCompletes) {
+        let changed = run.until(Run::commits, Run::has_changed);
+        let completes = changed.is_some_and(|leader| run.dismisses(leader));
+        broken.require(Claim::ReconfigCompletes, completes);
+    }
+    broken
+}
+
+#[derive(Clone)]
+struct Run<'a> {
+    model: &'a SliceModel,
+    /// The order in which the servers take turns.
+    order: &'a [NodeId],
+    servers: Servers,
+    links: Budget,
+    /// Which servers heard the leader of their term in the last exchange.
+    heard: [bool; MAX_SERVERS],
+    /// The reads that were answered in the run, by server.
+    answered: Vec<(NodeId, Token)>,
+    /// The kind of message that every link loses.
+    loses: Option<Kind>,
+}
+
+impl<'a> Run<'a> {
+    fn new(model: &'a SliceModel, servers: Servers, cut: u64, order: usize) -> Run<'a> {
+        let order = &model.benign.orders[order];
+        Run {
+            model,
+            order,
+            servers,
+            links: Budget { cut, ..Budget::default() },
+            heard: [false; MAX_SERVERS],
+            answered: Vec::new(),
+            loses: None,
+        }
+    }
+
+    fn act(&mut self, id: NodeId, operation: Operation) -> Interned<Outcome> {
+        let delivery = Delivery { sync: true, eager: false };
+        let at = id.0 as usize;
+        let outcome = self.model.imagine(self.servers[at], operation, delivery);
+        self.servers[at] = outcome.server;
+        self.answered.extend(outcome.events.iter().filter_map(|event| match event {
+            Event::ReadAnswered { server, token, .. } => Some((*server, *token)),
+            _ => None,
+        }));
+        outcome
+    }
+
+    /// The servers, in the order of their turns.
+    fn ids(&self) -> impl Iterator<Item = NodeId> + use<'a> {
+        self.order.iter().copied()
+    }
+
+    /// Runs until `leader` returns a leader for which `holds` is true, and returns that leader.
+    fn until(
+        &mut self,
+        leader: impl Fn(&mut Self) -> Option<NodeId>,
+        holds: impl Fn(&Self, NodeId) -> bool,
+    ) -> Option<NodeId> {
+        let order = self.order;
+        for next in order.iter().cycle().take(3 * order.len()) {
+            if let Some(leader) = leader(self).filter(|leader| holds(self, *leader)) {
+                return Some(leader);
+            }
+            self.let_time_pass();
+            if let Some(leader) = leader(self).filter(|leader| holds(self, *leader)) {
+                return Some(leader);
+            }
+            self.time_out(*next);
+        }
+        leader(self).filter(|leader| holds(self, *leader))
+    }
+
+    fn write_everything(&mut self) {
+        for id in self.ids() {
+            let pending = self.servers[id.0 as usize].disk.pending.len() as u8;
+            self.act(id, Operation::Report(pending));
+        }
+    }
+
+    /// Tells each leader that its snapshot transfers are lost, like all messages.
+    fn stop_moving_snapshots(&mut self) {
+        for leader in self.ids() {
+            for peer in self.ids() {
+                if self.servers[leader.0 as usize].moves_snapshot_to(peer).is_some() {
+                    self.act(leader, Operation::StopMoving(peer));
+                }
+            }
+        }
+    }
+
+    /// Every server sends all due requests, and every reply arrives, until nothing changes.
+    fn exchange(&mut self) {
+        self.heard.fill(false);
+        (0..ROUNDS).all(|_| self.round());
+    }
+
+    /// Every server sends one request to every other one. Returns whether a server has changed.
+    fn round(&mut self) -> bool {
+        let before = Servers::from_slice(&self.servers);
+        for from in self.ids() {
+            self.ids().filter(|to| *to != from).for_each(|to| self.ask(from, to));
+        }
+        before != self.servers
+    }
+
+    /// One server sends its request to another one, and gets the reply.
+    fn ask(&mut self, from: NodeId, to: NodeId) {
+        let (i, j) = (from.0 as usize, to.0 as usize);
+        let node = &self.servers[i].node;
+        if matches!(node.role(), Role::Follower { .. }) && node.forwards().is_empty() {
+            return;
+        }
+        let open = [self.links.is_open(from, to), self.links.is_open(to, from)];
+        let pair = (self.servers[i], self.servers[j], open, self.loses);
+        match self.model.benign.talks.of(self.model, pair) {
+            Some((sender, receiver, heard)) => {
+                (self.servers[i], self.servers[j]) = (sender, receiver);
+                self.heard[j] |= heard;
+            }
+            None => self.ask_in_full(from, to),
+        }
+    }
+
+    /// Also delivers replies to third servers, and records answered reads.
+    fn ask_in_full(&mut self, from: NodeId, to: NodeId) {
+        let sent = self.act(from, Operation::Transmit(to));
+        let Some(request) = sent.sent.first().copied() else { return };
+        if !self.links.is_open(from, to) {
+            return;
+        }
+        let kind = request.message.body.kind();
+        if self.loses == Some(kind) {
+            return;
+        }
+        let append = matches!(kind, Kind::AppendEntries | Kind::InstallSnapshot);
+        let answer = self.act(to, Operation::Receive(request));
+        if append && self.servers[to.0 as usize].node.leader() == Some(from) {
+            self.heard[to.0 as usize] = true;
+        }
+        let mut replies: VecDeque<_> = answer.sent.iter().copied().collect();
+        while let Some(reply) = replies.pop_front() {
+            if self.links.is_open(reply.from, reply.to) {
+                let more = self.act(reply.to, Operation::Receive(reply));
+                replies.extend(more.sent.iter().copied());
+            }
+        }
+    }
+
+    /// Lets an election timeout pass everywhere. Promises end unless renewed, and leaders forget
+    /// the replies. No server campaigns yet: the random election timeouts are longer.
+    fn let_time_pass(&mut self) {
+        for id in self.ids() {
+            self.act(id, Operation::Lapse);
+        }
+    }
+
+    /// Makes every leader step down that hears no quorum.
+    fn look_at_leaders(&mut self) {
+        for leader in self.ids() {
+            if self.servers[leader.0 as usize].node.is_leader() {
+                self.act(leader, Operation::Tick);
+            }
+        }
+    }
+
+    /// Makes a server campaign that no leader reached.
+    fn time_out(&mut self, id: NodeId) {
+        let node = &self.servers[id.0 as usize].node;
+        let promised = node.promised_until() > PRESENT;
+        if !node.is_leader() && !promised && !self.heard[id.0 as usize] {
+            self.act(id, Operation::Timeout);
+        }
+    }
+
+    /// The leader that has committed an entry of its term, and that also commits a command from a
+    /// client now. An earlier commit alone does not prove progress.
+    fn commits(&mut self) -> Option<NodeId> {
+        self.exchange();
+        self.look_at_leaders();
+        let mut proposed = Vec::new();
+        for id in self.ids() {
+            let node = &self.servers[id.0 as usize].node;
+            let own = node.log().term_at(node.commit_index()) == Some(node.current_term());
+            if node.is_leader() && own {
+                let before = node.log().last();
+                self.act(id, Operation::Propose);
+                let entry = self.servers[id.0 as usize].node.log().last();
+                if entry != before {
+                    proposed.push((id, entry));
+                }
+            }
+        }
+        if proposed.is_empty() {
+            return None;
+        }
+        self.exchange();
+        let done = proposed.into_iter().find(|(id, entry)| {
+            let node = &self.servers[id.0 as usize].node;
+            node.is_leader() && node.commit_index() >= entry.index
+        });
+        done.map(|(id, _)| id)
+    }
+
+    /// The members that this leader reaches and that reach it.
+    fn reached(&self, leader: NodeId) -> Vec<NodeId> {
+        let configuration = self.servers[leader.0 as usize].node.log().configuration();
+        configuration.members().filter(|id| self.is_reached(leader, *id)).collect()
+    }
+
+    /// Whether all waiting reads were answered, at the leader and at every server that it reaches.
+    /// New reads need no check, because every possible read waits in some state of the slice.
+    fn answers_reads(
+        &mut self,
+        leader: NodeId,
+        waiting: &BTreeMap<(NodeId, Token), Index>,
+    ) -> bool {
+        if waiting.is_empty() {
+            return true;
+        }
+        self.exchange();
+        let reached = self.reached(leader);
+        let answered = |read: &(NodeId, Token)| self.answered.contains(read);
+        let owed = |id: NodeId| id == leader || reached.contains(&id);
+        waiting.keys().filter(|(id, _)| owed(*id)).all(answered)
+    }
+
+    /// Whether leadership transfers work. No transfer may stay under way. A transfer to any voter
+    /// that the leader reaches must make that voter the leader, with the last command in its log.
+    /// If the voter never hears of the transfer, the old leader must keep its leadership.
+    fn hands_over(&mut self, leader: NodeId) -> bool {
+        let servers = self.servers.clone();
+        let stuck = |id: NodeId| {
+            let leadership = servers[id.0 as usize].node.leadership();
+            leadership.is_some_and(|leadership| leadership.transfer.is_some())
+        };
+        let voters = &servers[leader.0 as usize].node.log().configuration().voters;
+        let mut all = !self.ids().any(stuck);
+        for to in self.reached(leader).into_iter().filter(|id| voters.contains(id)) {
+            self.act(leader, Operation::Propose);
+            self.act(leader, Operation::Transfer(to));
+            let before = self.servers[leader.0 as usize].node.log().last();
+            self.act(leader, Operation::Propose);
+            all &= self.servers[leader.0 as usize].node.log().last() == before;
+            self.exchange();
+            all &= self.servers[to.0 as usize].node.is_leader();
+            self.servers.clone_from(&servers);
+            all &= self.outlasts_transfer(leader, to);
+            self.servers.clone_from(&servers);
+        }
+        all
+    }
+
+    /// Whether the leader still leads after an election timeout in which every TimeoutNow was lost.
+    fn outlasts_transfer(&mut self, leader: NodeId, to: NodeId) -> bool {
+        self.act(leader, Operation::Transfer(to));
+        self.loses = Some(Kind::TimeoutNow);
+        // This is the leader's clock: the other servers hear it before their promises end.
+        self.act(leader, Operation::Lapse);
+        self.exchange();
+        self.look_at_leaders();
+        self.loses = None;
+        self.servers[leader.0 as usize].node.is_leader()
+    }
+
+    /// The leader that every member it reaches follows, if it and these members are a quorum.
+    fn leads(&mut self) -> Option<NodeId> {
+        self.exchange();
+        self.look_at_leaders();
+        self.ids().find(|id| {
+            let configuration = self.servers[id.0 as usize].node.log().configuration();
+            let follows = |other| other == *id || self.is_reached(*id, other);
+            self.is_followed(*id) && configuration.is_quorum(follows)
+        })
+    }
+
+    /// Whether this server leads, and every member with open links to and from it follows.
+    fn is_followed(&self, leader: NodeId) -> bool {
+        let node = &self.servers[leader.0 as usize].node;
+        let mut members = node.log().configuration().members();
+        node.is_leader()
+            && members.all(|id| {
+                let other = &self.servers[id.0 as usize].node;
+                let follows =
+                    other.current_term() == node.current_term() && other.leader() == Some(leader);
+                follows || !self.is_reached(leader, id)
+            })
+    }
+
+    /// Whether the links between two servers are open in both directions.
+    fn is_reached(&self, leader: NodeId, id: NodeId) -> bool {
+        id != leader && self.links.is_open(leader, id) && self.links.is_open(id, leader)
+    }
+
+    /// Whether no membership change is under way. The leader's latest configuration must be
+    /// committed and simple, include the leader as a voter, and have no target.
+    fn has_changed(&self, leader: NodeId) -> bool {
+        let node = &self.servers[leader.0 as usize].node;
+        let (at, latest) = node.log().latest_configuration();
+        let rests = !latest.is_joint() && latest.target.is_none();
+        rests && at <= node.commit_index() && latest.voters.contains(&leader)
+    }
+
+    /// Whether each removed server that the leader reaches learns of its removal, at the latest when it
+    /// asks for pre-votes. A server whose log lacks earlier entries is left out: it cannot win. So is a
+    /// server in a later term, because its answer would depose the leader.
+    fn dismisses(&mut self, leader: NodeId) -> bool {
+        if !self.model.slice.election.pre_vote {
+            return true;
+        }
+        self.exchange();
+        self.ids().all(|id| {
+            let node = &self.servers[leader.0 as usize].node;
+            let (at, latest) = node.log().latest_configuration();
+            let other = &self.servers[id.0 as usize].node;
+            let before = node.log().term_at(at.previous());
+            if latest.is_member(id)
+                || !self.is_reached(leader, id)
+                || other.current_term() > node.current_term()
+                || before.is_none_or(|term| other.log().term_at(at.previous()) != Some(term))
+            {
+                return true;
+            }
+            self.act(id, Operation::Lapse);
+            self.act(id, Operation::Timeout);
+            self.exchange();
+            self.servers[id.0 as usize].node.commit_index() >= at
+        })
+    }
+
+    /// The claims that fail although the leader commits. Every member that it reaches must have the
+    /// leader's log and commit index, and the leader must know it.
+    fn takes_along(&mut self, leader: NodeId) -> ClaimSet {
+        self.exchange();
+        let node = &self.servers[leader.0 as usize].node;
+        let others = self.reached(leader);
+        let other = |id: &NodeId| &self.servers[id.0 as usize].node;
+        let matched = |id: &NodeId| {
+            let Role::Leader(leadership) = node.role() else { return false };
+            let peer = leadership.peers.get(id);
+            peer.is_some_and(|peer| peer.match_index == node.log().last().index)
+                && same_log(other(id).log(), node.log())
+        };
+        let beyond_snapshot = |id: &NodeId| {
+            let Role::Leader(leadership) = node.role() else { return false };
+            let base = node.log().base().index;
+            let arrived = |peer: &Progress| {
+                peer.match_index >= base && !matches!(peer.pace, Pace::Snapshot(_))
+            };
+            leadership.peers.get(id).is_some_and(arrived)
+        };
+        let mut broken = ClaimSet::NONE;
+        broken.require(Claim::SnapshotProgress, others.iter().all(beyond_snapshot));
+        let committed = others.iter().all(|id| other(id).commit_index() == node.commit_index());
+        broken.require(Claim::CommitProgress, committed);
+        broken.require(Claim::ReplicationProgress, others.iter().all(matched));
+        broken
+    }
+}
+
+/// Whether both logs have the same last entry and configuration, and do not contradict.
+fn same_log(a: &Log, b: &Log) -> bool {
+    a.last() == b.last() && log_matching(a, b) && a.configuration() == b.configuration()
+}
+
+#[cfg(test)]
+mod tests;

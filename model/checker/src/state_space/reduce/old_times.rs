@@ -1,0 +1,158 @@
+//! Drops timestamps from states of timed slices once they can no longer affect a claim.
+//!
+//! - A server with the slice's last term on its disk never campaigns again, so its election timer
+//!   does not matter. Once it has voted in that term, its promise does not matter either.
+//! - Of the replies to a leader, only the latest ones of a quorum matter, because its lease depends
+//!   on no others.
+//! - Times matter only for a lease, and for the next leader after it. They stop mattering once no
+//!   leader below the last term has or can get a lease, and no new leader below the last term is
+//!   possible.
+//! - The leader of the last term has no successor. It does not matter whether its lease has ended,
+//!   so the lease counts as valid.
+//!
+//! The first two reductions are exact. By the third one, promises count as over, so servers may do
+//! at once what they could otherwise do some ticks later. Time can always advance, so this reaches
+//! no new behaviour. A trace shows the skipped ticks (`search::plain_trace`).
+
+use quorate_spec::property::history::History;
+use quorate_spec::{Body, Envelope, Instant, Kind, Node, Params, Role, Rules, Term};
+
+use crate::server::clocks::{Leeway, renews};
+use crate::server::intern::Interned;
+use crate::server::{PRESENT, Server};
+use crate::state_space::slice::Slice;
+use crate::state_space::state::State;
+use crate::state_space::table::Table;
+
+/// What a timed slice can forget, with a cache of the reduced servers.
+pub(crate) struct Timeless {
+    max_term: Term,
+    params: Params,
+    /// Whether the members stay the same.
+    settled: bool,
+    /// Whether a mutant lets rejections renew a lease.
+    rejections_confirm: bool,
+    /// The clocks of every state in which no time matters.
+    pub(crate) clocks: Leeway,
+    servers: Table<Timeless, (Interned<Server>, bool), Interned<Server>>,
+}
+
+/// Says whether a message with some property is under way.
+type UnderWay<'a> = &'a dyn Fn(&dyn Fn(&Envelope) -> bool) -> bool;
+
+impl Timeless {
+    /// The reduction for this slice. `None` if the slice is not timed.
+    pub(crate) fn of_slice(slice: &Slice, rules: &impl Rules) -> Option<Timeless> {
+        Some(Timeless {
+            max_term: Term(slice.max_term),
+            params: slice.params(),
+            settled: slice.changes.is_empty() && slice.established.is_none(),
+            rejections_confirm: rules.confirms(Kind::AppendStale),
+            clocks: slice.clocks?.initial(slice.servers).first().copied()?,
+            servers: Table::new(|timeless: &Timeless, (server, over)| {
+                timeless.server(server, over)
+            }),
+        })
+    }
+
+    /// The state without the times that no longer matter.
+    pub(crate) fn of(&self, mut state: State) -> State {
+        let under_way: UnderWay = &|wanted| state.net.iter().any(|it| wanted(it));
+        let over = !self.time_matters(&state.servers, &state.history, under_way);
+        state.servers.iter_mut().for_each(|it| *it = self.servers.of(self, (*it, over)));
+        if over {
+            state.clocks = self.clocks;
+        }
+        state.net.iter_mut().for_each(|it| *it = self.message(*it));
+        state.net.sort_unstable();
+        state.net.dedup();
+        state
+    }
+
+    /// The server without its unneeded times. If `over`, no time matters any more. Replies that are
+    /// older than a quorum's latest ones count as equally old.
+    pub(crate) fn server(&self, server: Interned<Server>, over: bool) -> Interned<Server> {
+        let (mut copy, on_disk) = ((*server).clone(), server.disk.reported.hard_state);
+        let last = on_disk.current_term >= self.max_term;
+        if over || last {
+            copy.node.forget_election_timer(PRESENT);
+        }
+        if over || (last && on_disk.voted_for.is_some()) {
+            copy.node.forget_promise(PRESENT);
+        }
+        if let Some(start) = self.settled.then(|| lease_start(&copy.node)).flatten() {
+            let last = copy.node.current_term() >= self.max_term;
+            copy.node.level_answers(if last { PRESENT } else { start });
+        }
+        Interned::new(copy)
+    }
+
+    /// The message without its age, if it belongs to the last term.
+    pub(crate) fn message(&self, envelope: Interned<Envelope>) -> Interned<Envelope> {
+        let is_new = envelope.message.stamp.sent.is_none_or(|sent| sent == PRESENT);
+        if is_new || envelope.message.term < self.max_term {
+            return envelope;
+        }
+        let mut copy = (*envelope).clone();
+        copy.message.stamp.sent = Some(PRESENT);
+        Interned::new(copy)
+    }
+
+    /// Whether a leader below the last term has or can get a lease, or a server can still become
+    /// such a leader.
+    pub(crate) fn time_matters(
+        &self,
+        servers: &[Interned<Server>],
+        history: &History,
+        under_way: UnderWay,
+    ) -> bool {
+        let leads = servers.iter().any(|server| {
+            let below = server.node.current_term() < self.max_term;
+            below && self.may_have_lease(&server.node, servers, under_way)
+        });
+        let passed = |server: &Interned<Server>| server.disk.reported.hard_state.current_term;
+        let passed = servers.iter().map(passed).min().unwrap_or_default();
+        // A term has only one leader, which never leads that term again.
+        let open = |term: u64| Term(term) >= passed && !history.leaders.contains_key(&Term(term));
+        leads || (1..self.max_term.0).any(open)
+    }
+
+    /// Whether the leader has a recent reply that can support a lease, or can still get one. That
+    /// is possible if a reply is under way, or if another server has not passed the leader's term.
+    fn may_have_lease(
+        &self,
+        leader: &Node,
+        servers: &[Interned<Server>],
+        under_way: UnderWay,
+    ) -> bool {
+        let Role::Leader(leadership) = leader.role() else { return false };
+        let fresh = |sent: Option<Instant>| sent.is_some_and(|sent| renews(&self.params, sent));
+        let term = leader.current_term();
+        let may_answer = |other: &Interned<Server>| {
+            other.node.id() != leader.id() && other.disk.reported.hard_state.current_term <= term
+        };
+        self.rejections_confirm
+            || servers.iter().any(may_answer)
+            || leadership.peers.values().any(|peer| fresh(peer.heard.sent))
+            || under_way(&|envelope| {
+                let answers = matches!(envelope.message.body, Body::AppendEntriesReply(_));
+                answers && envelope.to == leader.id() && envelope.message.term == term
+            })
+    }
+}
+
+/// When the leader sent the latest request that a quorum has answered, including the leader itself.
+/// `None` if there is no such request, or if the members are changing.
+fn lease_start(node: &Node) -> Option<Instant> {
+    let Role::Leader(leadership) = node.role() else { return None };
+    let configuration = node.log().configuration();
+    if configuration.is_joint() || !configuration.is_voter(node.id()) {
+        return None;
+    }
+    let voters = leadership.peers.iter().filter(|(id, _)| configuration.is_voter(**id));
+    let mut heard: Vec<Option<Instant>> = voters.map(|(_, peer)| peer.heard.sent).collect();
+    heard.sort_unstable();
+    // Together with the leader itself, this many replies are a majority.
+    let others = configuration.voters.len() / 2;
+    heard.iter().rev().nth(others.checked_sub(1)?).copied().flatten()
+}

@@ -1,0 +1,184 @@
+//! Drops information that no server can use any more. Two states that differ only in such
+//! information behave alike, so they become one state.
+//!
+//! This reduction changes stored states, not the states of a trace. Where a rule decides what
+//! matters, the code asks that rule, so it also holds for mutants. `model/tests/reductions.rs` compares
+//! the verdicts with and without this reduction.
+
+use quorate_spec::durable::HardState;
+use quorate_spec::property::history::History;
+use quorate_spec::{Envelope, Kind, Message, NodeId, Role, Rules, Term};
+
+use crate::rules::guards::Guards;
+use crate::server::Server;
+use crate::server::intern::Interned;
+use crate::state_space::model::SliceModel;
+use crate::state_space::state::State;
+use crate::state_space::table::Table;
+
+/// Tables of the reduced servers and histories.
+pub(crate) struct Oblivion {
+    servers: Table<(), (Interned<Server>, bool), Interned<Server>>,
+    histories: Table<(), (Interned<History>, Term), Interned<History>>,
+    counted: Table<Guards, (Interned<Server>, Interned<Server>), bool>,
+}
+
+impl Default for Oblivion {
+    fn default() -> Self {
+        Oblivion {
+            servers: Table::new(without_votes),
+            histories: Table::new(without_past),
+            counted: Table::new(vote_is_counted),
+        }
+    }
+}
+
+impl Oblivion {
+    /// The state without information that no server can use any more.
+    pub(crate) fn of(&self, rules: &Guards, mut state: State) -> State {
+        for at in 0..state.servers.len() {
+            renumber_rounds(&mut state, at);
+        }
+        if lets_terms_fall(rules) {
+            return state;
+        }
+        for at in 0..state.servers.len() {
+            let server = state.servers[at];
+            let spent = self.vote_is_spent(rules, server, &state);
+            let late =
+                server.last_vote.is_some_and(|(term, _)| term < on_disk(&server).current_term);
+            if spent || late {
+                state.servers[at] = self.servers.of(&(), (server, spent));
+            }
+        }
+        let passed = state.servers.iter().map(|server| on_disk(server).current_term).min();
+        state.history = self.histories.of(&(), (state.history, passed.unwrap_or_default()));
+        state
+    }
+
+    /// Whether it no longer matters for whom the server voted. A mutant might grant the same vote
+    /// again while a RequestVote for it is under way.
+    fn vote_is_spent(&self, rules: &Guards, server: Interned<Server>, state: &State) -> bool {
+        let id = server.node.id();
+        let vote = server.node.voted_for().filter(|candidate| *candidate != id);
+        let Some(candidate) = vote else { return false };
+        let asks = |envelope: &Interned<Envelope>| {
+            (envelope.from, envelope.to) == (candidate, id)
+                && envelope.message.body.kind() == Kind::RequestVote
+        };
+        self.counted.of(rules, (server, state.server(candidate))) && !state.net.iter().any(asks)
+    }
+}
+
+/// Whether a mutant lets terms fall. Then no term is ever over.
+fn lets_terms_fall(rules: &Guards) -> bool {
+    rules.term_after_install(Term(2), Term(1)) < Term(2)
+}
+
+impl SliceModel {
+    /// Whether terms can fall, so that nothing may be forgotten.
+    pub(crate) fn lets_terms_fall(&self) -> bool {
+        lets_terms_fall(&self.silent.protocol.rules)
+    }
+}
+
+/// The server without its latest sent vote, if that vote is from a past term. If `spent`, the
+/// server also forgets for whom it voted in its current term.
+pub(crate) fn without_votes(
+    (): &(),
+    (server, spent): (Interned<Server>, bool),
+) -> Interned<Server> {
+    let mut copy = (*server).clone();
+    let current = on_disk(&copy).current_term;
+    copy.last_vote = copy.last_vote.filter(|(term, _)| *term >= current);
+    if spent {
+        let me = copy.node.id();
+        copy.node.forget_for_whom();
+        copy.disk.reported.hard_state.voted_for = Some(me);
+        copy.last_vote = copy.last_vote.map(|(term, _)| (term, me));
+    }
+    Interned::new(copy)
+}
+
+/// The history without the leaders and created entries of terms that every disk has passed. No
+/// server can be elected or create an entry in such a term any more. Committed entries stay,
+/// because every later leader must have them.
+pub(crate) fn without_past(
+    (): &(),
+    (history, passed): (Interned<History>, Term),
+) -> Interned<History> {
+    let mut copy = (*history).clone();
+    copy.leaders.retain(|term, _| *term >= passed);
+    copy.created.retain(|term, _| *term >= passed);
+    for (of, by) in copy.committed.values_mut().filter(|(_, by)| *by < passed) {
+        *by = *of;
+    }
+    Interned::new(copy)
+}
+
+/// Renumbers a leader's rounds of reads, so that states no longer distinguish rounds before the
+/// oldest waiting read. This changes the leader, its messages and the replies to it in its term. A
+/// reply to a request of an earlier term keeps its number, because it belongs to another count.
+fn renumber_rounds(state: &mut State, at: usize) {
+    if state.servers[at].node.leadership().is_none_or(|leadership| leadership.round < 2) {
+        return;
+    }
+    let mut leader = (*state.servers[at]).clone();
+    let by = leader.node.renumber_rounds();
+    if by == 0 {
+        return;
+    }
+    let (id, term) = (leader.node.id(), leader.node.current_term());
+    let renumber = |from: NodeId, to: NodeId, message: &mut Message| {
+        let kind = message.body.kind();
+        let whose = if kind.is_request() { from } else { to };
+        if whose == id && message.term == term && kind != Kind::AppendStale {
+            message.stamp.round = message.stamp.round.saturating_sub(by);
+        }
+    };
+    for (to, message) in leader.gate.items_mut() {
+        renumber(id, *to, message);
+    }
+    state.servers[at] = Interned::new(leader);
+    for server in state.servers.iter_mut().filter(|server| server.gate.held().next().is_some()) {
+        let mut other = (**server).clone();
+        let from = other.node.id();
+        other.gate.items_mut().for_each(|(to, message)| renumber(from, *to, message));
+        *server = Interned::new(other);
+    }
+    for envelope in &mut state.net {
+        let mut other = (**envelope).clone();
+        renumber(other.from, other.to, &mut other.message);
+        *envelope = Interned::new(other);
+    }
+    state.net.sort_unstable();
+    state.net.dedup();
+}
+
+fn on_disk(server: &Server) -> HardState {
+    server.disk.reported.hard_state
+}
+
+/// Whether it no longer matters for whom the server voted, only that it voted, as long as no
+/// RequestVote from the candidate is under way. The candidate has counted the vote, or cannot be a
+/// candidate in that term again.
+pub(crate) fn vote_is_counted(
+    rules: &Guards,
+    (server, candidate): (Interned<Server>, Interned<Server>),
+) -> bool {
+    let (node, id) = (&server.node, server.node.id());
+    let term = node.current_term();
+    let own = HardState { current_term: term, voted_for: Some(id) };
+    let settled = server.disk.pending.is_empty() && server.gate.held().next().is_none();
+    if !settled || node.hard_state() != on_disk(&server) || rules.leads_after_restart(id, own) {
+        return false;
+    }
+    match candidate.node.role() {
+        Role::Candidate(campaign) if candidate.node.current_term() == term => {
+            campaign.granted.contains(&id)
+        }
+        Role::Candidate(_) | Role::Follower { .. } | Role::PreCandidate(_) | Role::Leader(_) => {
+            on_disk(&candidate).current_term >= term
+        }
+    }
+}

@@ -1,0 +1,121 @@
+//! Shows states to people, as a small table.
+
+use std::fmt::Write;
+
+use quorate_spec::role::Pace;
+use quorate_spec::{Envelope, Instant, Role};
+
+pub use crate::server::narrate::{changes, configuration, log, message, sending};
+use crate::server::{PRESENT, Server};
+use crate::state_space::state::State;
+
+/// The content of a message under way. In a timed slice, it includes when the message, or the
+/// request that it answers, was sent.
+#[must_use]
+pub fn under_way(state: &State, envelope: &Envelope) -> String {
+    let sent = envelope.message.stamp.sent.filter(|_| state.clocks.has_time());
+    let when = sent.map_or(String::new(), |sent| format!(", {}", made(sent)));
+    format!("{}{when}", message(envelope))
+}
+
+/// A small table of the servers, followed by the messages under way.
+#[must_use]
+pub fn table(state: &State) -> String {
+    let mut text =
+        String::from("      role          term vote log                    commit notes\n");
+    for server in &state.servers {
+        row(&mut text, server, times(state, server));
+    }
+    for envelope in &state.net {
+        // Writing into a String cannot fail.
+        let _ = writeln!(text, "   ⇢ n{}→n{} {}", envelope.from, envelope.to, message(envelope));
+    }
+    if state.budget.cut != 0 {
+        text.push_str("   links cut\n");
+    }
+    text
+}
+
+/// The times of a server in a timed slice: how long its promise lasts, when it sent the requests
+/// that its followers have answered, and how many ticks its clock may gain on each other clock.
+#[must_use]
+pub fn times(state: &State, server: &Server) -> Vec<String> {
+    let (node, clocks) = (&server.node, state.clocks);
+    let mut times = Vec::new();
+    if clocks.has_time() && node.promised_until() > PRESENT {
+        times.push(format!("promised for {}", node.promised_until().0 - PRESENT.0));
+    }
+    for (id, peer) in node.leadership().iter().flat_map(|leadership| &leadership.peers) {
+        let heard = peer.heard.sent.filter(|_| clocks.has_time());
+        times.extend(heard.map(|sent| format!("n{id} answered a request {}", made(sent))));
+    }
+    if clocks.are_counted() {
+        let others = state.servers.iter().map(|other| other.node.id());
+        let others = others.filter(|other| *other != node.id());
+        let gains = others.map(|other| format!("{} on n{other}", clocks.of(node.id(), other)));
+        times.push(format!("clock may gain {}", gains.collect::<Vec<_>>().join(", ")));
+    }
+    times
+}
+
+/// When a request was sent, by its sender's clock.
+pub fn made(sent: Instant) -> String {
+    match PRESENT.0.saturating_sub(sent.0) {
+        0 => "sent now".to_owned(),
+        1 => "sent 1 tick ago".to_owned(),
+        ticks => format!("sent {ticks} ticks ago"),
+    }
+}
+
+fn row(text: &mut String, server: &Server, times: Vec<String>) {
+    let Server { node, gate, disk, .. } = server;
+    let vote = node.voted_for().map_or("-".to_owned(), |id| format!("n{id}"));
+    let mut notes = Vec::new();
+    if times.is_empty() && node.promised_until() > PRESENT {
+        notes.push("promised".to_owned());
+    }
+    match node.role() {
+        Role::Follower { leader: Some(leader) } => notes.push(format!("follows n{leader}")),
+        Role::Follower { leader: None } => {}
+        Role::PreCandidate(campaign) | Role::Candidate(campaign) => {
+            if !campaign.granted.is_empty() {
+                notes.push(format!("granted by {:?}", campaign.granted));
+            }
+        }
+        Role::Leader(leadership) => {
+            let matched = leadership.peers.iter();
+            let list: Vec<_> = matched.map(|(id, p)| format!("n{id}:{}", p.match_index)).collect();
+            notes.push(format!("match {}", list.join(" ")));
+            let moved = leadership.peers.iter().filter_map(|(id, peer)| match peer.pace {
+                Pace::Snapshot(index) => Some(format!("snapshot {index} to n{id}")),
+                Pace::Probe | Pace::Replicate(_) => None,
+            });
+            notes.extend(moved);
+            let reads = leadership.reads.iter();
+            notes.extend(reads.map(|read| format!("read {} in round {}", read.token, read.round)));
+            notes.extend(
+                leadership.transfer.map(|it| format!("transfers leadership to n{}", it.to)),
+            );
+        }
+    }
+    notes.extend(node.forwards().iter().map(|forward| format!("asks for read {}", forward.token)));
+    if !disk.pending.is_empty() {
+        notes.push(format!("{} unwritten", disk.pending.len()));
+    }
+    notes.extend(times);
+    let waiting = gate.held().count();
+    if waiting > 0 {
+        notes.push(format!("{waiting} held back"));
+    }
+    let _ = writeln!(
+        text,
+        "   n{} {:<13} {:<4} {:<4} {:<22} {:<6} {}",
+        node.id(),
+        node.role().name(),
+        node.current_term(),
+        vote,
+        log(node.log()),
+        node.commit_index(),
+        notes.join(", ")
+    );
+}

@@ -1,0 +1,467 @@
+//! Defines a slice: a small, bounded cluster with the features that some claims need.
+
+use std::collections::BTreeMap;
+use std::fmt;
+
+use quorate_spec::property::{Claim, ClaimSet};
+use quorate_spec::{Configuration, Durable, Duration, Lease, NodeId, Params};
+
+use crate::server::E;
+use crate::server::clocks::Clocks;
+use crate::server::members::Members;
+
+/// How messages travel.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
+pub enum Network {
+    /// Any number of messages may be under way. Each may be lost, delayed, reordered or duplicated.
+    /// Servers send requests as soon as they are due.
+    Async,
+    /// Only a few messages may be delayed. A request is generated from its sender's current state
+    /// and delivered at once. Its reply is delivered at once, lost, or parked: delayed until some
+    /// later moment. A request may also be parked.
+    Pull {
+        /// How many messages may be parked at a time, `K`.
+        parked: usize,
+    },
+}
+
+/// The expected result of a slice.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Declared {
+    /// Every reachable state was checked and every claim held.
+    Exhausted,
+    /// Every state within this many steps was checked, and every claim held.
+    Bounded(usize),
+    /// This claim fails.
+    Violated(Claim),
+}
+
+/// The cut links, as pairs of sender and receiver.
+pub type Cuts = &'static [(u64, u64)];
+
+/// When the network cuts the links in [`Slice::cuts`].
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Cutting {
+    /// From the beginning, forever.
+    Always,
+    /// From the beginning until some later moment.
+    Heals,
+    /// From some moment on, forever.
+    Breaks,
+}
+
+/// The premise of NonDisruption: server 0 leads term 1, and the other servers have heard from it.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct Established {
+    /// The servers whose election timer may fire. All other servers hear the leader in time.
+    pub flaky: &'static [u64],
+    /// The members after a change by server 0, if there was one. The removed servers have not heard
+    /// of it.
+    pub members: Option<Members>,
+}
+
+/// A bounded model of a cluster.
+#[derive(Clone, Copy, Debug)]
+pub struct Slice {
+    /// The slice's name on the command line.
+    pub name: &'static str,
+    /// What the slice is about, in one sentence.
+    pub about: &'static str,
+    /// The number of servers, including learners and joiners.
+    pub servers: usize,
+    /// The number of learners. They come before the joiners.
+    pub learners: usize,
+    /// The number of joiners, the last servers. They start with an empty configuration, outside the
+    /// cluster.
+    pub joiners: usize,
+    /// The last term. No election timer fires in this term.
+    pub max_term: u64,
+    /// How many crashes may happen, each between any two effects.
+    pub crashes: u8,
+    /// How many writes may be pending on one server. A server at this limit waits for its disk.
+    /// With 0, every write is durable at once, and a crash loses nothing.
+    pub pending: usize,
+    /// How many commands clients propose.
+    pub commands: u8,
+    /// How many reads clients request, each from any server.
+    pub reads: u8,
+    /// How many leadership transfers an operator requests, each to any other server.
+    pub transfers: u8,
+    /// The length of a leader's lease in ticks. `None` switches leases off.
+    pub lease: Option<u64>,
+    /// The membership changes that an operator requests, in this order, each at any moment.
+    pub changes: &'static [Members],
+    /// The server that loses its disk at some moment. One of the joiners replaces it.
+    pub wiped: Option<u64>,
+    /// How many snapshots servers take, each up to any committed entry.
+    pub snapshots: u8,
+    /// Whether an operator may ask a server to campaign.
+    pub campaigns: bool,
+    /// The clocks of a timed slice. Without clocks, a timer may fire at any moment.
+    pub clocks: Option<Clocks>,
+    /// Whether leaders send AppendEntries.
+    pub appends: bool,
+    /// The maximum number of entries in a request.
+    pub entries: u64,
+    /// The pipeline window: how many requests with entries may be in flight to one peer. With 0,
+    /// each request waits for the reply to the previous one.
+    pub window: usize,
+    /// Whether leaders also send heartbeats while they have entries to send.
+    pub heartbeats: bool,
+    /// How the network delivers messages.
+    pub network: Network,
+    /// Whether Stateright's actors run the slice: see [`actors`](crate::actors).
+    pub actors: bool,
+    /// Whether the network may also delay pre-votes, votes and their replies.
+    pub late_votes: bool,
+    /// The links that the network cuts.
+    pub cuts: Cuts,
+    /// When the network cuts the links.
+    pub cutting: Cutting,
+    /// The premise of an established leader, if the slice has one.
+    pub established: Option<Established>,
+    /// Whether n0 already leads term 1 in the initial state. Every server then has n0's first entry
+    /// and knows that it is committed. All timestamps of that phase are the present.
+    pub led: bool,
+    /// Which election protections are on: pre-vote, stickiness, check-quorum.
+    pub election: Election,
+    /// The claims to check. For the slices of the catalogue, they follow from the slice's features.
+    pub claims: ClaimSet,
+    /// The expected result.
+    pub declared: Declared,
+    /// The expected number of unique states. Another number means that the protocol or the model
+    /// changed.
+    pub pinned: Option<u64>,
+    /// Whether the slice runs only with `--deep`.
+    pub deep: bool,
+    /// Whether states that differ only in server names count as one state.
+    pub symmetric: bool,
+    /// Whether writes are durable at once when no crash is left to come. This is a restriction:
+    /// only slices with crashes cover what happens between a step and the report of its write.
+    pub instant_writes: bool,
+    /// Whether messages that can no longer have an effect are dropped.
+    pub reduced: bool,
+    /// Whether states drop the votes and records that no server can use any more.
+    pub forgets: bool,
+}
+
+/// Which election protections are on.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct Election {
+    /// Pre-vote: a server asks for votes only after a quorum said it would grant them (thesis
+    /// §9.6).
+    pub pre_vote: bool,
+    /// Stickiness: a server that hears a leader promises not to vote (thesis §4.2.3).
+    pub stickiness: bool,
+    /// Check-quorum: a leader that hears no quorum steps down (thesis §6.2).
+    pub check_quorum: bool,
+}
+
+impl Election {
+    /// All protections, as in production.
+    pub const FULL: Election = Election { pre_vote: true, stickiness: true, check_quorum: true };
+    /// Pre-vote and stickiness.
+    pub const PRE_VOTE: Election = Election { check_quorum: false, ..Election::FULL };
+    /// No protections: the election of thesis §3.4 alone.
+    pub const NAIVE: Election =
+        Election { pre_vote: false, stickiness: false, check_quorum: false };
+}
+
+impl Slice {
+    /// The protocol's parameters. No time passes between operations. A heartbeat interval of 0
+    /// therefore makes every request due at any time, including retransmissions.
+    #[must_use]
+    pub fn params(&self) -> Params {
+        Params {
+            election_timeout: self.clocks.map_or(Duration(E), |clocks| clocks.timeout()),
+            election_jitter: Duration(1),
+            heartbeat_interval: Duration(0),
+            pre_vote: self.election.pre_vote,
+            stickiness: self.election.stickiness,
+            check_quorum: self.election.check_quorum,
+            lease: self.lease.map(|ticks| Lease {
+                duration: Duration(ticks + self.clocks.map_or(0, |clocks| clocks.late_lease())),
+                drift_ppm: 0,
+                granularity: Duration(0),
+            }),
+            max_in_flight: self.window,
+            max_uncommitted: u64::MAX,
+            catch_up_lag: 0,
+        }
+    }
+
+    /// Whether a message can arrive in the step in which it is sent. With actors it cannot.
+    pub fn delivers_at_once(&self) -> bool {
+        matches!(self.network, Network::Pull { .. }) && !self.actors
+    }
+
+    /// Whether this server's election timer may fire.
+    #[must_use]
+    pub fn is_flaky(&self, id: NodeId) -> bool {
+        self.established.is_none_or(|premise| premise.flaky.contains(&id.0))
+    }
+
+    /// Groups of interchangeable servers. The slice treats all servers of a group alike.
+    #[must_use]
+    pub fn alike(&self) -> Vec<Vec<usize>> {
+        let cut = |id: u64| self.cuts.iter().any(|(from, to)| *from == id || *to == id);
+        let leads = |id: u64| self.established.is_some() && id == 0;
+        let alone = |id: u64| cut(id) || leads(id);
+        let mut groups: BTreeMap<_, Vec<usize>> = BTreeMap::new();
+        let premise = self.established.and_then(|premise| premise.members);
+        for id in (0..self.servers as u64).filter(|id| !alone(*id)) {
+            let asked = self.changes.iter().chain(&premise);
+            let in_it = |to: &Members| (to.voters.contains(&id), to.learners.contains(&id));
+            let named: Vec<_> = asked.map(in_it).collect();
+            let part = (self.part(id as usize), self.is_flaky(NodeId(id)), self.wiped == Some(id));
+            groups.entry((part, named)).or_default().push(id as usize);
+        }
+        groups.into_values().filter(|group| group.len() > 1).collect()
+    }
+
+    /// The number of voters in the initial configuration.
+    #[must_use]
+    pub fn voters(&self) -> usize {
+        self.servers - self.learners - self.joiners
+    }
+
+    /// The initial part of a server: voter (0), learner (1) or joiner (2).
+    fn part(&self, server: usize) -> u8 {
+        u8::from(server >= self.voters()) + u8::from(server >= self.servers - self.joiners)
+    }
+
+    /// The cluster's initial configuration.
+    #[must_use]
+    pub fn first_configuration(&self) -> Configuration {
+        let of = |part| (0..self.servers).filter(move |server| self.part(*server) == part);
+        let ids = |part| of(part).map(|server| NodeId(server as u64)).collect();
+        Configuration { voters: ids(0), learners: ids(1), ..Configuration::default() }
+    }
+
+    /// The initial content of a server's disk: the first configuration, or an empty one for a
+    /// joiner.
+    #[must_use]
+    pub fn genesis(&self, id: NodeId) -> Durable {
+        let joins = self.part(id.0 as usize) == 2;
+        Durable::genesis(if joins { Configuration::default() } else { self.first_configuration() })
+    }
+
+    /// All bounds and reductions of the slice in one line. `CLAIMS.md` defines the words.
+    #[must_use]
+    pub fn bounds(&self) -> String {
+        let network = match (self.network, self.actors) {
+            (Network::Async, _) => "ASYNC".to_owned(),
+            (Network::Pull { parked }, false) => format!("PULL-{parked}"),
+            (Network::Pull { parked }, true) => {
+                format!("≤ {} under way", counted(parked as u64, "message", "s"))
+            }
+        };
+        let actors = self.actors.then(|| "Stateright actors".to_owned());
+        let mut parts = vec![self.members()];
+        parts.extend(actors.into_iter().chain([network]));
+        parts.push(format!("terms ≤ {}", self.max_term));
+        parts.push(self.election.to_string());
+        parts.extend(self.clocks.map(|clocks| clocks.to_string()));
+        if self.led {
+            parts.push("n0 leads term 1 at the beginning".to_owned());
+        }
+        parts.extend(self.premise());
+        parts.extend(self.crashes_and_writes());
+        if self.commands > 0 {
+            parts.push(counted(self.commands, "command", "s"));
+        }
+        if self.reads > 0 {
+            parts.push(counted(self.reads, "read", "s"));
+        }
+        if self.transfers > 0 {
+            parts.push(counted(self.transfers, "transfer", "s"));
+        }
+        if let Some(ticks) = self.lease {
+            parts.push(format!("a lease of {ticks}"));
+        }
+        for to in self.changes {
+            parts.push(format!("change to {to}"));
+        }
+        if let Some(id) = self.wiped {
+            parts.push(format!("n{id} loses its disk"));
+        }
+        if self.snapshots > 0 {
+            parts.push(counted(self.snapshots, "snapshot", "s"));
+        }
+        if self.campaigns && self.established.is_none() {
+            parts.push("campaigns by an operator".to_owned());
+        }
+        if !self.appends {
+            parts.push("no AppendEntries".to_owned());
+        }
+        match self.entries {
+            u64::MAX => {}
+            1 => parts.push("≤ 1 entry a request".to_owned()),
+            entries => parts.push(format!("≤ {entries} entries a request")),
+        }
+        if self.window > 0 {
+            parts.push(format!("a window of {}", self.window));
+        }
+        if self.heartbeats {
+            parts.push("heartbeats beside entries".to_owned());
+        }
+        if !self.late_votes {
+            parts.push("no vote late".to_owned());
+        }
+        parts.extend(self.links());
+        let reductions = [
+            (self.symmetric, "canonical names"),
+            (self.reduced, "dead messages dropped"),
+            (self.forgets, "spent votes forgotten"),
+        ];
+        parts.extend(reductions.iter().filter(|(on, _)| *on).map(|(_, name)| (*name).to_owned()));
+        parts.join(", ")
+    }
+
+    fn members(&self) -> String {
+        let mut members = counted(self.voters() as u64, "voter", "s");
+        for (number, name) in [(self.learners, "learner"), (self.joiners, "joiner")] {
+            if number > 0 {
+                members = format!("{members}, {}", counted(number as u64, name, "s"));
+            }
+        }
+        members
+    }
+
+    /// Describes the established leader, and whose election timer may fire.
+    fn premise(&self) -> Option<String> {
+        let premise = self.established?;
+        let flaky: Vec<_> = premise.flaky.iter().map(|id| format!("n{id}")).collect();
+        let flaky = flaky.join(" and ");
+        let timers = if self.campaigns {
+            format!("no timer runs, an operator asks {flaky} to campaign")
+        } else {
+            format!("timers run at {flaky} alone")
+        };
+        let stays = if self.crashes > 0 { " and does not crash" } else { "" };
+        let changed = premise.members.map(|to| format!(" and has changed the members to {to}"));
+        Some(format!("n0 leads term 1{}{stays}, {timers}", changed.unwrap_or_default()))
+    }
+
+    /// Describes what a crash can lose, and when writes are durable.
+    fn crashes_and_writes(&self) -> Vec<String> {
+        let at_once = |when| format!("writes at once{when}");
+        if self.pending == 0 {
+            let restarts = format!("{}, no write lost", counted(self.crashes, "restart", "s"));
+            let restarts = (self.crashes > 0).then_some(restarts);
+            return restarts.into_iter().chain([at_once("")]).collect();
+        }
+        let crashes = counted(self.crashes, "crash", "es");
+        let pending = format!("≤ {} pending", counted(self.pending as u64, "write", "s"));
+        match (self.crashes > 0, self.instant_writes) {
+            (true, true) => vec![crashes, pending, at_once(" after the last crash")],
+            (true, false) => vec![crashes, pending],
+            (false, true) => vec![at_once("")],
+            (false, false) => vec![pending],
+        }
+    }
+
+    fn links(&self) -> Option<String> {
+        let cuts: Vec<_> = self.cuts.iter().map(|(from, to)| format!("n{from}↛n{to}")).collect();
+        let when = match self.cutting {
+            Cutting::Always => "",
+            Cutting::Heals => " until it heals",
+            Cutting::Breaks => " at some moment",
+        };
+        (!cuts.is_empty()).then(|| format!("cut {}{when}", cuts.join(" ")))
+    }
+}
+
+impl fmt::Display for Election {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let parts = [
+            (self.pre_vote, "pre-vote"),
+            (self.stickiness, "promise"),
+            (self.check_quorum, "check-quorum"),
+        ];
+        let on: Vec<_> = parts.iter().filter(|(on, _)| *on).map(|(_, name)| *name).collect();
+        match (self.pre_vote || self.stickiness, on.join(" + ")) {
+            (true, on) => f.write_str(&on),
+            (false, on) if on.is_empty() => f.write_str("naive election"),
+            (false, on) => write!(f, "naive election + {on}"),
+        }
+    }
+}
+
+/// A number with its noun, such as `2 crashes`.
+fn counted(n: impl Into<u64> + Copy, one: &str, plural: &str) -> String {
+    let n: u64 = n.into();
+    if n == 1 { format!("1 {one}") } else { format!("{n} {one}{plural}") }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::slices;
+
+    /// The bounds of the `replication` slice after this change.
+    fn bounds(change: impl Fn(&mut Slice)) -> String {
+        let mut slice = slices::named("replication").expect("the slice exists");
+        change(&mut slice);
+        slice.bounds()
+    }
+
+    /// The part of the bounds about crashes and writes, between the elections and the commands.
+    fn writes(crashes: u8, pending: usize, instant_writes: bool) -> String {
+        let bounds = bounds(|slice| {
+            *slice = Slice { crashes, pending, instant_writes, ..*slice };
+        });
+        let (_, rest) = bounds.split_once("naive election, ").expect("the slice has elections");
+        rest.split_once(", 2 commands").expect("the slice has commands").0.to_owned()
+    }
+
+    #[test]
+    fn the_bounds_call_a_crash_without_lost_writes_a_restart() {
+        assert_eq!(
+            writes(1, 2, true),
+            "1 crash, ≤ 2 writes pending, writes at once after the last crash"
+        );
+        assert_eq!(
+            writes(2, 1, true),
+            "2 crashes, ≤ 1 write pending, writes at once after the last crash"
+        );
+        assert_eq!(writes(1, 0, true), "1 restart, no write lost, writes at once");
+        assert_eq!(writes(2, 0, true), "2 restarts, no write lost, writes at once");
+    }
+
+    #[test]
+    fn the_bounds_say_whether_writes_are_instant() {
+        assert_eq!(writes(0, 2, true), "writes at once");
+        assert_eq!(writes(0, 2, false), "≤ 2 writes pending");
+        assert_eq!(writes(1, 2, false), "1 crash, ≤ 2 writes pending");
+        // No write may be pending, so every write is instant with or without the flag.
+        assert_eq!(writes(0, 0, false), "writes at once");
+        assert_eq!(writes(1, 0, false), "1 restart, no write lost, writes at once");
+    }
+
+    #[test]
+    fn the_bounds_name_the_entries_per_request_and_the_window() {
+        let sent = |entries, window, heartbeats| {
+            let bounds = bounds(|slice| *slice = Slice { entries, window, heartbeats, ..*slice });
+            let (_, rest) = bounds.split_once("2 commands, ").expect("the slice has commands");
+            rest.split_once("canonical").expect("the slice has reductions").0.to_owned()
+        };
+        assert_eq!(sent(u64::MAX, 0, false), "");
+        assert_eq!(sent(1, 2, false), "≤ 1 entry a request, a window of 2, ");
+        assert_eq!(sent(3, 0, true), "≤ 3 entries a request, heartbeats beside entries, ");
+    }
+
+    #[test]
+    fn the_bounds_of_a_slice_have_a_fixed_order() {
+        assert_eq!(
+            slices::named("pipeline").expect("the slice exists").bounds(),
+            "3 voters, PULL-1, terms ≤ 2, pre-vote + promise + check-quorum, writes at once, \
+             1 command, ≤ 1 entry a request, a window of 2, canonical names, dead messages dropped, \
+             spent votes forgotten"
+        );
+        let bare = bounds(|slice| {
+            *slice = Slice { symmetric: false, reduced: false, forgets: false, ..*slice }
+        });
+        assert!(bare.ends_with("writes at once, 2 commands"), "{bare}");
+    }
+}

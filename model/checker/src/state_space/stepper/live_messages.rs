@@ -1,0 +1,151 @@
+//! Looks up what is left of each message under way. `reduce::dead_messages` defines it.
+//!
+//! The answer depends on the message and on both of its servers, so this is the largest table of a
+//! search. It has one byte for each answer, and keeps the answers of a pair of servers together.
+
+use hashbrown::HashMap;
+
+use super::parts::{Id, Numbers, Parts};
+use crate::state_space::reduce::dead_messages::{Fate, Left, fate};
+
+/// With its key, a row fills half of a cache line.
+const ROW: usize = 20;
+
+/// A row's answers. From `OTHER` on, they are positions in `others`.
+const UNKNOWN: u8 = 0;
+const DEAD: u8 = 1;
+const STAYS: u8 = 2;
+const STAYS_IF_ALONE: u8 = 3;
+const OTHER: u8 = 4;
+
+#[derive(Clone, Copy, PartialEq, Eq, Hash)]
+struct Key {
+    sender: Id,
+    receiver: Id,
+    row: u16,
+    crashes_left: bool,
+}
+
+/// One thread's table.
+#[derive(Default)]
+pub(super) struct LiveMessages {
+    rows: HashMap<Key, [u8; ROW], foldhash::fast::FixedState>,
+    /// For each message, the few fates in which it changes, or depends on other messages.
+    others: Vec<Vec<NumberedFate>>,
+    /// The messages of the present state, each with its answer.
+    answers: Vec<(Id, u8)>,
+}
+
+/// A [`Fate`] whose messages are numbers. Each has one of the three plain answers.
+#[derive(PartialEq)]
+struct NumberedFate {
+    idle_beside: Option<Vec<Id>>,
+    idle: (Id, u8),
+    otherwise: (Id, u8),
+}
+
+impl LiveMessages {
+    /// Does what `SliceModel::without_the_dead` does.
+    pub(super) fn drop_the_dead(&mut self, parts: &mut Parts, state: &mut Numbers) {
+        if !parts.model.slice.reduced || state.net.is_empty() {
+            return;
+        }
+        // All look-ups come first, so that the processor waits for their memory only once.
+        let mut answers = std::mem::take(&mut self.answers);
+        answers.clear();
+        answers.extend(state.net.iter().map(|id| (*id, self.look_up(parts, state, *id))));
+        let mut covered_links = 0;
+        for left in &mut answers {
+            if !(DEAD..OTHER).contains(&left.1) {
+                *left = self.resolve(parts, state, left.0, left.1);
+            }
+            let (message, answer) = *left;
+            covered_links |= parts.messages[message].link * u64::from(answer == STAYS);
+        }
+        let (net, mut kept, mut has_changed) = (state.net.as_mut_slice(), 0, false);
+        for (at, (message, answer)) in answers.iter().copied().enumerate() {
+            let is_alone = parts.messages[message].link & covered_links == 0;
+            let mut stays = (answer == STAYS) | ((answer == STAYS_IF_ALONE) & is_alone);
+            has_changed |= stays & (message != net[at]);
+            if has_changed {
+                stays &= net[..kept].iter().all(|other| *other != message);
+            }
+            net[kept] = message;
+            kept += usize::from(stays);
+        }
+        state.net.truncate(kept);
+        self.answers = answers;
+    }
+
+    /// Whether sending this message adds nothing: it is dead, or what is left of it is under way.
+    pub(super) fn is_redundant(&mut self, parts: &mut Parts, state: &Numbers, message: Id) -> bool {
+        if !parts.model.slice.reduced {
+            return state.net.contains(&message);
+        }
+        let (left, answer) =
+            self.resolve(parts, state, message, self.look_up(parts, state, message));
+        answer == DEAD || state.net.contains(&left)
+    }
+
+    #[inline(always)]
+    fn look_up(&self, parts: &Parts, state: &Numbers, message: Id) -> u8 {
+        let (key, column) = place(parts, state, message);
+        self.rows.get(&key).map_or(UNKNOWN, |row| row[column])
+    }
+
+    /// What is left of the message, with a plain answer.
+    fn resolve(
+        &mut self,
+        parts: &mut Parts,
+        state: &Numbers,
+        message: Id,
+        mut answer: u8,
+    ) -> (Id, u8) {
+        if answer == UNKNOWN {
+            let (key, column) = place(parts, state, message);
+            answer = self.compute(parts, message, key);
+            self.rows.entry(key).or_default()[column] = answer;
+        }
+        let Some(position) = answer.checked_sub(OTHER) else { return (message, answer) };
+        let fate = &self.others[message as usize][usize::from(position)];
+        let is_idle = |replies: &Vec<Id>| replies.iter().all(|it| state.net.contains(it));
+        if fate.idle_beside.as_ref().is_some_and(is_idle) { fate.idle } else { fate.otherwise }
+    }
+
+    #[cold]
+    fn compute(&mut self, parts: &mut Parts, message: Id, key: Key) -> u8 {
+        let (from, to) = (parts.servers[key.sender].it, parts.servers[key.receiver].it);
+        let Fate { idle_beside, idle, otherwise } =
+            fate(parts.model, (parts.messages[message].it, from, to, key.crashes_left));
+        let [idle, otherwise] = [idle, otherwise].map(|left: Option<Left>| match left {
+            Some(left) if left.replaceable => (parts.message(left.envelope), STAYS_IF_ALONE),
+            Some(left) => (parts.message(left.envelope), STAYS),
+            None => (message, DEAD),
+        });
+        if idle_beside.is_none() && otherwise.0 == message {
+            return otherwise.1;
+        }
+        let idle_beside = idle_beside.map(|all| all.iter().map(|it| parts.message(*it)).collect());
+        let fate = NumberedFate { idle_beside, idle, otherwise };
+        self.others.resize_with(self.others.len().max(message as usize + 1), Vec::new);
+        let known = &mut self.others[message as usize];
+        let position = known.iter().position(|it| *it == fate).unwrap_or_else(|| {
+            known.push(fate);
+            known.len() - 1
+        });
+        u8::try_from(position + usize::from(OTHER)).expect("a message has few fates")
+    }
+}
+
+/// The row and the column of a message's answer.
+#[inline(always)]
+fn place(parts: &Parts, state: &Numbers, message: Id) -> (Key, usize) {
+    let part = &parts.messages[message];
+    let key = Key {
+        sender: state.servers[part.from],
+        receiver: state.servers[part.to],
+        row: u16::try_from(part.rank / ROW as u32).expect("a link has under a million messages"),
+        crashes_left: parts.budgets.value(state.budget).crashes > 0,
+    };
+    (key, part.rank as usize % ROW)
+}

@@ -1,0 +1,184 @@
+//! Checks the claims about whole states, as opposed to single steps.
+//!
+//! These claims depend on servers, history and links, but not on messages under way. Many states
+//! therefore share a verdict, which is cached.
+
+use std::cell::Cell;
+use std::sync::atomic::{AtomicU64, Ordering};
+
+use dashmap::DashMap;
+use quorate_spec::property::cluster::leader_undisturbed;
+use quorate_spec::property::{Claim, ClaimSet};
+use quorate_spec::{Index, NodeId, Term};
+
+use crate::rules::witness::Witness;
+use crate::server::cluster::ClusterView;
+use crate::server::intern::{Interned, content_hash};
+use crate::server::{PRESENT, Server};
+use crate::state_space::model::SliceModel;
+use crate::state_space::progress::Benign;
+use crate::state_space::state::State;
+use crate::state_space::table::Table;
+use crate::state_space::witnessed::Shows;
+
+/// The claims that read only what [`logs_key`] covers. They cost the most, and few keys exist.
+const ABOUT_LOGS: ClaimSet = ClaimSet::of(&[
+    Claim::QuorumIntersection,
+    Claim::LogMatching,
+    Claim::CommittedIsDurable,
+    Claim::QuorumLog,
+    Claim::SnapshotCommitted,
+]);
+
+/// The other claims about several servers.
+const ABOUT_ROLES: ClaimSet = ClaimSet::of(&[
+    Claim::MatchIndexSound,
+    Claim::LinearizableRead,
+    Claim::LeaseExclusive,
+    Claim::ReadProgress,
+]);
+
+type Known = DashMap<u64, ClaimSet, foldhash::fast::FixedState>;
+
+/// The cached verdicts. Each key is a 64-bit hash, like the checker's own fingerprints.
+pub(crate) struct Verdicts {
+    /// A unique number for this model. Its address would not be unique, because another model can
+    /// reuse it.
+    owner: u64,
+    known: Known,
+    of_logs: Known,
+    logs: Table<(), Interned<Server>, u64>,
+}
+
+static OWNERS: AtomicU64 = AtomicU64::new(1);
+
+impl Default for Verdicts {
+    fn default() -> Self {
+        let owner = OWNERS.fetch_add(1, Ordering::Relaxed);
+        let logs = Table::new(|(), it: Interned<Server>| {
+            content_hash(&(it.node.log(), it.node.commit_index(), &it.disk.reported.log))
+        });
+        Verdicts { owner, known: Known::default(), of_logs: Known::default(), logs }
+    }
+}
+
+thread_local! {
+    /// This thread's last model, key and verdict. A checker asks for each claim of a state in turn.
+    static LAST: Cell<(u64, u64, ClaimSet)> = const { Cell::new((0, 0, ClaimSet::NONE)) };
+}
+
+impl Verdicts {
+    /// The claims that are decided here.
+    pub(crate) const DECIDES: ClaimSet = Benign::CLAIMS
+        .union(ABOUT_LOGS)
+        .union(ABOUT_ROLES)
+        .union(ClaimSet::of(&[Claim::NonDisruption]));
+
+    /// The claims of the model's slice that are false in this state.
+    pub(crate) fn of(&self, model: &SliceModel, state: &State) -> ClaimSet {
+        let key = content_hash(&(&state.servers, state.history, state.budget.cut));
+        let last = LAST.get();
+        if (last.0, last.1) == (self.owner, key) {
+            return last.2;
+        }
+        let verdict = cached(&self.known, key, || decide(model, state));
+        LAST.set((self.owner, key, verdict));
+        verdict
+    }
+}
+
+fn cached(known: &Known, key: u64, decide: impl FnOnce() -> ClaimSet) -> ClaimSet {
+    let found = known.get(&key).map(|known| *known);
+    found.unwrap_or_else(|| {
+        let verdict = decide();
+        known.insert(key, verdict);
+        verdict
+    })
+}
+
+/// A hash of the history, and of each server's commit index and log, in memory and on disk.
+fn logs_key(model: &SliceModel, state: &State) -> u64 {
+    let logs = state.servers.iter().map(|server| model.verdicts.logs.of(&(), *server));
+    logs.fold(state.history.content(), |key, log| content_hash(&(key, log)))
+}
+
+fn decide(model: &SliceModel, state: &State) -> ClaimSet {
+    let unseen = |witness: &Witness| !model.coverage().has_witness(*witness);
+    for witness in Witness::ALL.into_iter().filter(unseen) {
+        if witness.occurs_in(model, state) {
+            model.coverage().saw_witness(witness);
+        }
+    }
+    let mut broken = ClaimSet::NONE;
+    if !model.slice.claims.intersection(Benign::CLAIMS).is_empty() {
+        broken = broken.union(model.benign.progress(model, state));
+    }
+    let cluster = cluster(model, state);
+    let failing = |claims: ClaimSet| {
+        let mut broken = ClaimSet::NONE;
+        for claim in model.slice.claims.intersection(claims).iter() {
+            broken.require(claim, cluster.holds(claim));
+        }
+        broken
+    };
+    let of_logs = cached(&model.verdicts.of_logs, logs_key(model, state), || failing(ABOUT_LOGS));
+    broken = broken.union(of_logs).union(failing(ABOUT_ROLES));
+    if model.slice.claims.contains(Claim::NonDisruption) {
+        let undisturbed = leader_undisturbed(&state.servers[0].node, Term(1));
+        broken.require(Claim::NonDisruption, undisturbed);
+    }
+    broken
+}
+
+impl SliceModel {
+    /// The servers that would answer lease reads in this state, each with its read index. This uses
+    /// the read view that each server has published.
+    #[must_use]
+    pub fn lease_readers(&self, state: &State) -> Vec<(NodeId, Index)> {
+        cluster(self, state).lease_reads().map(|(node, index)| (node.id(), index)).collect()
+    }
+}
+
+fn cluster<'a>(model: &'a SliceModel, state: &'a State) -> ClusterView<'a> {
+    ClusterView {
+        protocol: &model.silent.protocol,
+        first: model.slice.first_configuration(),
+        history: &state.history,
+        servers: state.servers.iter().map(|server| (&**server, PRESENT)).collect(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use stateright::Model;
+
+    use super::*;
+    use crate::rules::guards::Guards;
+    use crate::rules::mutants::Mutation;
+    use crate::search::reachable::reachable;
+
+    /// A key that omits something would give a violation the verdict of an earlier, sound state.
+    #[test]
+    fn cached_verdicts_about_logs_equal_fresh_ones() {
+        let mut violated = ClaimSet::NONE;
+        for (mutation, slice) in [
+            (Mutation::CountsOwnUnwritten, "replication-crash-two"),
+            (Mutation::AppendsWithoutMatch, "replication-stepwise"),
+            (Mutation::OldMajorityDecides, "replace"),
+            (Mutation::ChangesInOneStep, "actors"),
+            (Mutation::CompactsUncommitted, "snapshots-two"),
+        ] {
+            let slice = crate::slices::named(slice).expect("the slice exists");
+            let model = SliceModel::new(slice, Guards::broken(mutation));
+            for state in reachable(model.init_states(), &|it| model.next_states(it), 10_000) {
+                for claim in ABOUT_LOGS.intersection(slice.claims).iter() {
+                    let holds = cluster(&model, &state).holds(claim);
+                    let cached = !model.verdicts.of(&model, &state).contains(claim);
+                    assert_eq!(cached, holds, "{claim} under {mutation:?}: {state:?}");
+                    violated.require(claim, holds);
+                }
+            }
+        }
+        assert_eq!(violated, ABOUT_LOGS);
+    }
+}
