@@ -58,8 +58,13 @@ async fn a_returning_node_catches_up_by_snapshot_without_an_election() {
         nodes.insert(id, open(id).await);
     }
     soon("the first node leads", async {
-        while nodes[&1].0.handle().view().leader != Some(NodeId(1)) {
-            let _ = nodes[&1].0.handle().campaign().await;
+        loop {
+            // Any node may win the first election.
+            match nodes[&1].0.handle().view().leader {
+                Some(NodeId(1)) => break,
+                Some(other) => drop(nodes[&other.0].0.handle().transfer(Some(NodeId(1))).await),
+                None => {}
+            }
             tokio::time::sleep(Duration::from_millis(20)).await;
         }
     })
