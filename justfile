@@ -3,7 +3,7 @@
 default:
     @just --list
 
-# Check the specification exhaustively (`just check --all` includes the larger slices)
+# Check the specification exhaustively (`--all` takes more slices, `--deep` also the larger ones)
 check *SLICES:
     cargo run --release -p quorate-model -- check {{SLICES}}
 
@@ -32,7 +32,7 @@ pictures:
     cargo test -p quorate-tests -F browser --test lab -- --ignored recording
     cargo test -p quorate-tests -F browser --test browser -- --ignored screenshots
 
-# All tests, also those in a browser (`just claims` checks every slice)
+# All tests, also those in a browser (`just claims` checks all slices but the larger ones)
 test:
     cargo test --features browser
 

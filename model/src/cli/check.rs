@@ -223,7 +223,7 @@ fn print_traces(run: &Checked, mutation: Option<Mutation>) {
         }
         say!("\n{}", folded(&format!("{claim} fails in {name}: {}", claim.entry().sentence)));
         if !violation.shortest {
-            say!("There may be a shorter trace: the search reached its limit.");
+            say!("There may be a shorter trace, because Stateright searches depth-first.");
         }
         match &violation.trace {
             Some(_) if steps > SHOWN => say!("   the trace has {steps} steps, too many to print"),

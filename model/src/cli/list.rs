@@ -22,7 +22,7 @@ pub(super) fn run(arguments: &Arguments) {
     let more = |text: String| if arguments.verbose { text } else { String::new() };
     for (deep, title) in [
         (false, "SLICES: small clusters. `quorate-model check NAME` visits every state of one"),
-        (true, "LARGER SLICES: minutes each. `check --deep` includes them"),
+        (true, "LARGER SLICES: about 20 minutes in all. `check --deep` includes them"),
     ] {
         let chosen = slices::all().into_iter().filter(|slice| slice.deep == deep);
         let bounds = |bounds| more(format!("\n{bounds}"));

@@ -59,7 +59,7 @@ struct Arguments {
 
 #[derive(Subcommand)]
 enum Command {
-    /// Check slices of the specification: the named ones, or all default ones
+    /// Check slices of the specification: the named ones, or a selection that covers every claim
     #[command(after_help = EXIT_CODES)]
     Check(check::Arguments),
     /// List all slices, patterns of cut links, claims and mutants
