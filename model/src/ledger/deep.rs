@@ -1,5 +1,5 @@
-//! Stores the results of slices in a file. `model/results.json` has those of the default slices, and
-//! `model/deep.json` those of the larger ones. Each result contains the hash of
+//! Stores the results of slices in a file. `model/results.json` covers `check --all`, and
+//! `model/deep.json` covers the larger slices. Each result contains the hash of
 //! the specification that it applies to.
 
 use std::path::Path;

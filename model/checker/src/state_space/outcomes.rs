@@ -81,8 +81,8 @@ impl SliceModel {
         }
     }
 
-    /// The message after this server's timestamps have moved. A request has those of its sender, and
-    /// a reply repeats them.
+    /// The message after this server's timestamps have moved. A request carries its sender's
+    /// timestamps, and the reply repeats them.
     pub(crate) fn moved(
         &self,
         envelope: Interned<Envelope>,

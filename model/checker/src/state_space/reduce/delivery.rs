@@ -22,7 +22,7 @@ use crate::state_space::table::Table;
 type Lives = smallvec::SmallVec<[Interned<Server>; 6]>;
 type Sent = Vec<Interned<Envelope>>;
 
-/// The replies to a message, and those to what is left of it.
+/// The replies to the whole message, and the replies to its reduced form.
 type Replies = (Sent, Sent);
 
 /// Replies that differ if only what is left of a message arrives. `None` if the receiver itself

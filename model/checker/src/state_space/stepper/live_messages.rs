@@ -1,4 +1,4 @@
-//! Looks up what is left of each message under way. `reduce::dead_messages` defines it.
+//! Looks up whether a message stays, is shortened or is dropped. `reduce::dead_messages` decides.
 //!
 //! The answer depends on the message and on both of its servers, so this is the largest table of a
 //! search. It has one byte for each answer, and keeps the answers of a pair of servers together.
@@ -77,7 +77,7 @@ impl LiveMessages {
         self.answers = answers;
     }
 
-    /// Whether sending this message adds nothing: it is dead, or what is left of it is under way.
+    /// Whether sending this message adds nothing: it is dead, or its reduced form is under way.
     pub(super) fn is_redundant(&mut self, parts: &mut Parts, state: &Numbers, message: Id) -> bool {
         if !parts.model.slice.reduced {
             return state.net.contains(&message);
@@ -93,7 +93,7 @@ impl LiveMessages {
         self.rows.get(&key).map_or(UNKNOWN, |row| row[column])
     }
 
-    /// What is left of the message, with a plain answer.
+    /// The reduced message, with `DEAD`, `STAYS` or `STAYS_IF_ALONE`.
     fn resolve(
         &mut self,
         parts: &mut Parts,
