@@ -5,6 +5,7 @@
 
 use std::collections::BTreeSet;
 
+use quorate_model::rules::exempt::EXEMPT;
 use quorate_model::rules::guards::{Guard, Guards};
 use quorate_model::rules::mutants::Mutation;
 use quorate_model::search::check::kill;
@@ -44,4 +45,34 @@ fn a_trace_reads_as_sentences() {
     let text = narrate::trace(&model, &trace, Mutation::VotesForEveryone.killer());
     assert!(text.contains("grants its vote to"), "{text}");
     assert!(text.contains("becomes a candidate and votes for itself in term 1"), "{text}");
+}
+
+/// The codes of bugs in a text. Each code is a letter from A to I and a number.
+fn codes(text: &str) -> BTreeSet<String> {
+    let words = text.split(|c: char| !c.is_alphanumeric() && c != '#');
+    let is_code = |word: &&str| {
+        let number = word.strip_prefix(|c: char| c.is_ascii_uppercase() && c <= 'I');
+        number.is_some_and(|n| matches!(n.len(), 1 | 2) && n.bytes().all(|b| b.is_ascii_digit()))
+    };
+    words.filter(is_code).map(str::to_owned).collect()
+}
+
+/// A reader who looks up a bug finds its mutant, or the reason why it has none.
+#[test]
+fn every_bug_has_either_a_mutant_or_a_reason_for_none() {
+    let readme = include_str!("../../spec/README.md");
+    let (_, tables) = readme.split_once("## Rules cited").expect("the section is there");
+    let rows = tables.lines().filter_map(|line| line.strip_prefix("| ")?.split(" |").next());
+    let marked: BTreeSet<String> =
+        rows.clone().filter(|row| row.ends_with('†')).flat_map(codes).collect();
+    let listed: BTreeSet<String> = rows.flat_map(codes).collect();
+    let mutants: BTreeSet<String> =
+        Mutation::ALL.iter().flat_map(|mutant| codes(mutant.bugs())).collect();
+    let exempt: Vec<String> =
+        EXEMPT.iter().flat_map(|(bugs, _)| bugs.iter().map(|bug| (*bug).to_owned())).collect();
+    let reasons: BTreeSet<String> = exempt.iter().cloned().collect();
+    assert_eq!(exempt.len(), reasons.len(), "a bug is listed twice");
+    assert_eq!(mutants.intersection(&reasons).collect::<Vec<_>>(), [""; 0]);
+    assert_eq!(&mutants | &reasons, listed);
+    assert_eq!(marked, reasons, "the README marks the bugs without a mutant");
 }

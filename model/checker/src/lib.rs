@@ -27,3 +27,8 @@ pub mod server;
 #[allow(clippy::too_many_lines, reason = "a table: an entry for each slice")]
 pub mod slices;
 pub mod state_space;
+
+/// A search mostly waits for memory. This allocator uses huge pages, which shorten the wait. It is
+/// chosen here because `cargo test` optimises this crate, and not the programs that use it.
+#[global_allocator]
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;

@@ -114,6 +114,12 @@ pub(super) fn run(arguments: &Arguments) -> Result<u8, Usage> {
     if !checked.is_empty() {
         code = worse(code, conclude(&checked, took));
     }
+    let is_missed =
+        |run: &Checked| run.undeclared().next().is_none() && run.verdict() != Verdict::Incomplete;
+    if let Some(name) = mutation.map(Mutation::name).filter(|_| checked.iter().all(is_missed)) {
+        let advice = format!("`quorate-model mutants {name}` runs a slice that catches it.");
+        say!("{}", folded(&format!("{name} breaks no claim here. {advice}")));
+    }
     Ok(if cells.is_empty() { code } else { worse(code, tell_links(&arguments.names, &cells)) })
 }
 
@@ -279,7 +285,12 @@ pub(super) fn conclude(checked: &[Checked], took: Duration) -> u8 {
         let seconds = took.as_secs_f64();
         let unique: u64 = checked.iter().map(|run| run.unique).sum();
         let (slices, unique) = (counted(checked.len(), "slice"), grouped(unique));
-        say!("\n{slices} as expected: {unique} states in {seconds:.1} s");
+        let by = if checked.iter().all(Checked::is_by_stateright) {
+            ", found by Stateright"
+        } else {
+            ""
+        };
+        say!("\n{slices} as expected: {unique} states in {seconds:.1} s{by}");
         for run in checked {
             if let (Declared::Violated(claim), Some(it)) =
                 (run.slice.declared, run.violations.first())

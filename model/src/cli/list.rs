@@ -20,15 +20,24 @@ pub(super) struct Arguments {
 /// Prints all slices, patterns of cut links, claims and mutants, with a sentence for each.
 pub(super) fn run(arguments: &Arguments) {
     let more = |text: String| if arguments.verbose { text } else { String::new() };
-    for (deep, title) in [
-        (false, "SLICES: small clusters. `quorate-model check NAME` visits every state of one"),
-        (true, "LARGER SLICES: about 20 minutes in all. `check --deep` includes them"),
+    let first = slices::first();
+    let (deep, mut others): (Vec<_>, Vec<_>) = slices::all().into_iter().partition(|it| it.deep);
+    others.retain(|slice| first.iter().all(|it| it.name != slice.name));
+    for (mut chosen, title) in [
+        (
+            first,
+            "SLICES: small clusters. `quorate-model check` runs these, and `check NAME` runs one",
+        ),
+        (others, "MORE SLICES: `check --all` adds these"),
+        (deep, "LARGER SLICES: about 20 minutes in all. `check --deep` adds these"),
     ] {
-        let chosen = slices::all().into_iter().filter(|slice| slice.deep == deep);
+        chosen.sort_by_key(|slice| slice.name);
         let bounds = |bounds| more(format!("\n{bounds}"));
         print(
             title,
-            chosen.map(|it| [it.name.to_owned(), it.about.to_owned() + &bounds(it.bounds())]),
+            chosen
+                .iter()
+                .map(|it| [it.name.to_owned(), it.about.to_owned() + &bounds(it.bounds())]),
         );
     }
     let patterns = PATTERNS.iter();

@@ -19,9 +19,10 @@ once shipped it.
 | `quorate-model explore --actors` | the same model in your browser |
 | `quorate-model claims NAME` | one claim: its code, slices, bounds, witnesses, mutants and larger slices |
 | `quorate-model list -v` | every slice with its bounds, every mutant, and the real bugs without a mutant |
-| `quorate-model check` | a result for every claim |
-| `quorate-model check --all` | every result again |
+| `quorate-model check` | a result for every claim, from the smaller slices |
+| `quorate-model check --all` | every result again, except those of the larger slices |
 | `quorate-model check --all --stateright` | the same results, found by Stateright |
+| `quorate-model check --deep` | the larger slices too |
 | `quorate-model mutants` | how each mutant is caught |
 | `quorate-model proof` | what is proved without bounds, and under which assumptions |
 | `quorate-model check links` | which protections keep a cluster working when links are cut for good |

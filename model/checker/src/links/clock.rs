@@ -15,8 +15,9 @@ type Moments = [u16; MAX_SERVERS];
 
 /// A state with its clock.
 #[derive(Clone, PartialEq, Eq, Hash)]
-pub(super) struct Timed {
-    pub(super) state: State,
+pub struct Timed {
+    /// The state without its clock.
+    pub state: State,
     pub(super) clock: TimerOrder,
 }
 

@@ -40,9 +40,9 @@ pub(super) struct Edge {
 
 /// The states of a pattern, and the steps between them.
 #[derive(Default)]
-pub(super) struct Graph {
+pub struct Graph {
     /// The states, the nearest first.
-    pub(super) states: Vec<Timed>,
+    pub states: Vec<Timed>,
     /// The step that first reached each state. `None` for the states in which the links are cut.
     pub(super) parents: Vec<Option<usize>>,
     /// The steps, sorted by the state in which they begin.
@@ -50,16 +50,16 @@ pub(super) struct Graph {
     /// The position of each state's first step.
     pub(super) first_edge: Vec<usize>,
     /// The initial states outside the quotient, each with the events that led to it.
-    pub(super) initial: Vec<(Timed, Vec<Event>)>,
+    pub initial: Vec<(Timed, Vec<Event>)>,
     /// Whether an exchange must happen in the state before time can pass.
-    pub(super) is_busy: Vec<bool>,
+    pub is_busy: Vec<bool>,
     /// Whether the graph is complete.
     pub(super) whole: bool,
 }
 
 impl Graph {
     /// Explores everything that is reachable from these states, up to `limit` states.
-    pub(super) fn explore(
+    pub fn explore(
         model: &SliceModel,
         quotient: &Quotient,
         initial: Vec<(Timed, Vec<Event>)>,
@@ -127,16 +127,16 @@ impl Graph {
 }
 
 /// The possible steps in a state.
-pub(super) struct Steps {
+pub struct Steps {
     /// Whether an exchange must happen before time can pass.
     pub(super) busy: bool,
     /// The steps, each with the state after it.
-    pub(super) after: Vec<(Action, Timed)>,
+    pub after: Vec<(Action, Timed)>,
 }
 
 impl Steps {
     /// The possible steps in this state.
-    pub(super) fn of(model: &SliceModel, timed: &Timed) -> Steps {
+    pub fn of(model: &SliceModel, timed: &Timed) -> Steps {
         let mut steps = exchanges(model, &timed.state);
         let busy = !steps.is_empty();
         if !busy {

@@ -128,7 +128,7 @@ impl Histories {
 
     /// The states in which the links may be cut, each with the events that led to it. States that
     /// differ only in numbers count once. Only the servers in `led_by` may lead in them.
-    pub(super) fn states(
+    pub fn states(
         self,
         model: &SliceModel,
         quotient: &Quotient,

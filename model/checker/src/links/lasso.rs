@@ -20,7 +20,7 @@ pub struct Lasso {
 }
 
 /// The result of the search for a lasso.
-pub(super) enum Found {
+pub enum Found {
     /// The quotient has no such cycle, so the protocol has none either.
     None,
     /// A lasso that was confirmed in concrete states.
@@ -30,7 +30,7 @@ pub(super) enum Found {
 }
 
 /// Searches for a cycle in which a leader is deposed.
-pub(super) fn find(walker: &Walker<'_>) -> Found {
+pub fn find(walker: &Walker<'_>) -> Found {
     let graph = walker.graph;
     let components = components(graph);
     let same = |edge: &&Edge| edge.deposes && components[edge.from] == components[edge.to];

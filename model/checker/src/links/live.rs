@@ -24,7 +24,7 @@ pub struct Stuck {
 }
 
 /// The result of the search.
-pub(super) enum Found {
+pub enum Found {
     /// Progress is possible from every state.
     Live,
     /// Progress is impossible from this state.
@@ -34,7 +34,7 @@ pub(super) enum Found {
 }
 
 /// Searches for a state from which no path leads to a leader, or to a leader that commits.
-pub(super) fn find(walker: &Walker<'_>) -> Found {
+pub fn find(walker: &Walker<'_>) -> Found {
     if !walker.graph.whole {
         return Found::Unclear;
     }
@@ -126,36 +126,4 @@ fn is_followed(model: &SliceModel, state: &State, leader: NodeId) -> bool {
         node.leader() == Some(leader) && node.current_term() == term
     };
     has_quorum(state, leader) && model.ids().filter(reached).all(follows)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::links::pattern::{COMBINATIONS, PATTERNS};
-    use crate::links::quotient::Quotient;
-    use crate::rules::guards::Guards;
-
-    /// If progress is possible from every state, the benign scheduler of the slices finds it too.
-    #[test]
-    fn the_benign_scheduler_makes_progress_in_every_live_pattern() {
-        for pattern in PATTERNS.iter().filter(|pattern| pattern.servers == 3) {
-            for election in COMBINATIONS {
-                let model = SliceModel::new(pattern.slice(election), Guards::sound());
-                let quotient = Quotient::new(pattern.servers, model.cuts());
-                let initial = pattern.histories.states(&model, &quotient, pattern.led_by);
-                let graph = Graph::explore(&model, &quotient, initial, usize::MAX);
-                let walker = Walker { model: &model, quotient: &quotient, graph: &graph };
-                if !matches!(find(&walker), Found::Live) {
-                    continue;
-                }
-                for state in graph.states.iter().zip(&graph.is_busy).filter(|(_, busy)| !**busy) {
-                    let broken = model.benign.progress(&model, &state.0.state);
-                    for claim in [Claim::ElectionProgress, Claim::NoDeadlock] {
-                        let state = &state.0.state;
-                        assert!(!broken.contains(claim), "{} {election}: {state:?}", pattern.name);
-                    }
-                }
-            }
-        }
-    }
 }

@@ -18,13 +18,13 @@
 //! Terms rise forever in such a cycle. So the graph consists of states modulo their numbers
 //! (`quotient`), which makes it finite. `graph` lists the assumptions about time.
 
-mod clock;
-mod graph;
+pub mod clock;
+pub mod graph;
 pub mod history;
 pub mod lasso;
 pub mod live;
 pub mod pattern;
-mod quotient;
+pub mod quotient;
 pub mod run;
 pub mod story;
 pub mod table;

@@ -18,7 +18,7 @@ use std::collections::HashMap;
 
 use quorate_spec::property::ClaimSet;
 use quorate_spec::property::history::History;
-use quorate_spec::{Index, Node, NodeId, Numbers, Rename, Renumber, Role, Term};
+use quorate_spec::{Index, Node, NodeId, Numbers, Renumber, Role, Term};
 
 use super::clock::Timed;
 use super::graph::exchanges;
@@ -35,7 +35,7 @@ type Names = Vec<usize>;
 type Renamed = HashMap<(Interned<Server>, usize), Interned<Server>, foldhash::fast::FixedState>;
 
 /// The quotient for a pattern of cut links.
-pub(super) struct Quotient {
+pub struct Quotient {
     /// Every renaming that preserves the cut links. The first one changes nothing.
     renamings: Vec<Names>,
     /// A cache of renamed servers.
@@ -44,7 +44,7 @@ pub(super) struct Quotient {
 
 impl Quotient {
     /// The quotient for this many servers with these cut links.
-    pub(super) fn new(servers: usize, cut: u64) -> Quotient {
+    pub fn new(servers: usize, cut: u64) -> Quotient {
         let ids: Vec<usize> = (0..servers).collect();
         let keeps = |names: &Names| {
             let pairs = ids.iter().flat_map(|a| ids.iter().map(move |b| (*a, *b)));
@@ -56,8 +56,13 @@ impl Quotient {
         Quotient { renamings, renamed: RefCell::default() }
     }
 
+    /// A larger quotient, in which every server keeps its name.
+    pub fn without_renaming(servers: usize) -> Quotient {
+        Quotient { renamings: vec![(0..servers).collect()], renamed: RefCell::default() }
+    }
+
     /// The state that represents all states equivalent to this one.
-    pub(super) fn of(&self, model: &SliceModel, timed: &Timed) -> Timed {
+    pub fn of(&self, model: &SliceModel, timed: &Timed) -> Timed {
         let state = normal(&timed.state);
         let is_busy = !exchanges(model, &state).is_empty();
         let clock = timed.clock;
@@ -84,11 +89,8 @@ impl Quotient {
         let mut renamed = servers.clone();
         for (old, server) in servers.iter().enumerate() {
             let mut memo = self.renamed.borrow_mut();
-            renamed[names[old]] = *memo.entry((*server, renaming)).or_insert_with(|| {
-                let mut server = (**server).clone();
-                server.rename(&|id| NodeId(names[id.0 as usize] as u64));
-                Interned::new(server)
-            });
+            renamed[names[old]] =
+                *memo.entry((*server, renaming)).or_insert_with(|| server.renamed(names));
         }
         renamed
     }
@@ -182,79 +184,4 @@ fn terms(state: &State, kept: &[u64]) -> Vec<Term> {
     terms.sort_unstable();
     terms.dedup();
     terms
-}
-
-#[cfg(test)]
-mod tests {
-    use std::collections::HashSet;
-
-    use super::*;
-    use crate::links::graph::{Graph, Steps};
-    use crate::links::lasso;
-    use crate::links::pattern::{COMBINATIONS, PATTERNS, Pattern};
-    use crate::links::walk::Walker;
-    use crate::rules::guards::Guards;
-
-    fn three() -> impl Iterator<Item = &'static Pattern> {
-        PATTERNS.iter().filter(|pattern| pattern.servers == 3)
-    }
-
-    /// Concrete states, with their own numbers and names, lead only to states of the quotient.
-    #[test]
-    fn concrete_runs_stay_within_the_quotient() {
-        let mut random = 1_u64;
-        let mut below = |bound: usize| {
-            random = random.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1);
-            (random >> 33) as usize % bound
-        };
-        // With five servers, only the combination with every protection is small enough for a test.
-        for pattern in PATTERNS {
-            let combinations = if pattern.servers == 3 { 0..8 } else { 7..8 };
-            for election in &COMBINATIONS[combinations] {
-                let model = SliceModel::new(pattern.slice(*election), Guards::sound());
-                let quotient = Quotient::new(pattern.servers, model.cuts());
-                let initial = pattern.histories.states(&model, &quotient, pattern.led_by);
-                let graph = Graph::explore(&model, &quotient, initial, usize::MAX);
-                let known: HashSet<&Timed> = graph.states.iter().collect();
-                for _ in 0..60 {
-                    let mut at = graph.initial[below(graph.initial.len())].0.clone();
-                    for _ in 0..80 {
-                        let stands = quotient.of(&model, &at);
-                        assert!(
-                            known.contains(&stands),
-                            "{} {election}: {:?}",
-                            pattern.name,
-                            at.state
-                        );
-                        let mut after = Steps::of(&model, &at).after;
-                        if after.is_empty() {
-                            break;
-                        }
-                        at = after.swap_remove(below(after.len())).1;
-                    }
-                }
-            }
-        }
-    }
-
-    #[test]
-    fn server_names_do_not_change_the_verdicts() {
-        for pattern in three() {
-            for election in COMBINATIONS {
-                let model = SliceModel::new(pattern.slice(election), Guards::sound());
-                let verdicts = |quotient: &Quotient| {
-                    let initial = pattern.histories.states(&model, quotient, pattern.led_by);
-                    let graph = Graph::explore(&model, quotient, initial, usize::MAX);
-                    let walker = Walker { model: &model, quotient, graph: &graph };
-                    let stable = matches!(lasso::find(&walker), lasso::Found::None);
-                    let live = crate::links::live::find(&walker);
-                    (stable, matches!(live, crate::links::live::Found::Live))
-                };
-                let canonical = Quotient::new(pattern.servers, model.cuts());
-                let renamings = vec![(0..pattern.servers).collect()];
-                let plain = Quotient { renamings, renamed: RefCell::default() };
-                assert_eq!(verdicts(&canonical), verdicts(&plain), "{} {election}", pattern.name);
-            }
-        }
-    }
 }

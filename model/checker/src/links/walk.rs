@@ -36,10 +36,13 @@ impl Run {
 }
 
 /// A graph, with the model and the quotient that created it.
-pub(super) struct Walker<'a> {
-    pub(super) model: &'a SliceModel,
-    pub(super) quotient: &'a Quotient,
-    pub(super) graph: &'a Graph,
+pub struct Walker<'a> {
+    /// The rules and the cut links.
+    pub model: &'a SliceModel,
+    /// Which states count as equal.
+    pub quotient: &'a Quotient,
+    /// The explored states and steps.
+    pub graph: &'a Graph,
 }
 
 impl Walker<'_> {

@@ -4,13 +4,14 @@
 //! its predecessors, so states have the same order as in a search on one thread. Counts and traces
 //! are therefore the same in every run.
 
+use std::num::NonZeroU64;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::thread;
 
-use hashbrown::HashTable;
 use quorate_spec::property::{Claim, ClaimSet};
 use stateright::Model;
 
+use crate::state_space::flat_map::FlatMap;
 use crate::state_space::model::SliceModel;
 use crate::state_space::state::State;
 use crate::state_space::stepper::Stepper;
@@ -95,18 +96,27 @@ impl Default for Search<'_> {
 
 /// The fingerprints of some states.
 #[derive(Default)]
-struct Known(HashTable<u64>);
+struct Known(FlatMap<NonZeroU64, ()>);
 
 impl Known {
+    /// Zero marks a free slot, so that a slot needs only eight bytes.
+    fn key(fingerprint: u64) -> NonZeroU64 {
+        NonZeroU64::new(fingerprint).unwrap_or(NonZeroU64::MAX)
+    }
+
+    fn prefetch(&self, fingerprint: u64) {
+        self.0.prefetch(&Known::key(fingerprint));
+    }
+
     fn contains(&self, fingerprint: u64) -> bool {
-        self.0.find(fingerprint, |it| *it == fingerprint).is_some()
+        self.0.get(&Known::key(fingerprint)).is_some()
     }
 
     /// Adds a fingerprint. Returns whether it is new.
     fn insert(&mut self, fingerprint: u64) -> bool {
         let is_new = !self.contains(fingerprint);
         if is_new {
-            self.0.insert_unique(fingerprint, fingerprint, |it| *it);
+            self.0.get_or_insert(Known::key(fingerprint), ());
         }
         is_new
     }
@@ -255,6 +265,7 @@ impl Search<'_> {
 fn merge(known: &mut Known, mut new: Vec<(usize, Vec<New>)>, ways: &mut Vec<Way>) -> Vec<Vec<New>> {
     new.sort_unstable_by_key(|(first, _)| *first);
     for (_, states) in &mut new {
+        states.iter().for_each(|it| known.prefetch(it.fingerprint));
         states.retain(|it| known.insert(it.fingerprint));
         ways.extend(states.iter().map(|it| it.way));
     }
@@ -270,7 +281,7 @@ impl Share {
         known: &Known,
         (open, fatal, goes_on): (ClaimSet, ClaimSet, bool),
     ) -> usize {
-        let (mut new, mut successors, mut is_old) = (Vec::new(), Vec::new(), Vec::new());
+        let (mut new, mut successors) = (Vec::new(), Vec::new());
         for (at, New { state, .. }) in chunk.states.iter().enumerate() {
             let number = chunk.first + at;
             let failing = if open.is_empty() { open } else { stepper.model.false_claims(state) };
@@ -284,12 +295,12 @@ impl Share {
                 continue;
             }
             stepper.step_from(state);
-            // Look-ups that follow each other closely wait for their memory together.
-            is_old.clear();
-            let seen = |it: u64| self.generated.contains(it) || known.contains(it);
-            is_old.extend(stepper.found.iter().map(|(fingerprint, _)| seen(*fingerprint)));
+            for (fingerprint, _) in &stepper.found {
+                known.prefetch(*fingerprint);
+                self.generated.prefetch(*fingerprint);
+            }
             for (successor, (fingerprint, next)) in stepper.found.iter().enumerate() {
-                if !is_old[successor] && self.generated.insert(*fingerprint) {
+                if !known.contains(*fingerprint) && self.generated.insert(*fingerprint) {
                     let (way, state) = (Way::new(number, successor), stepper.parts.state(next));
                     new.push(New { fingerprint: *fingerprint, way, state });
                 }
@@ -328,8 +339,7 @@ fn path_to(model: &SliceModel, ways: &[Way], state: usize) -> Vec<State> {
     for number in &numbers[1..] {
         let successor = (ways[*number].0 & 0xFFFF) as usize;
         let last = &path[path.len() - 1];
-        stepper.step_from(last);
-        path.push(stepper.parts.state(&stepper.found[successor].1));
+        path.push(stepper.successors(last).swap_remove(successor));
     }
     path
 }

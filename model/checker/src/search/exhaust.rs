@@ -37,7 +37,7 @@ pub(crate) fn exhaust(model: &Arc<SliceModel>, watch: &Watch<'_>, start: Instant
         Violation { claim: *claim, steps: path.len() - 1, shortest: false, trace }
     };
     let mut violations: Vec<Violation> = failing.iter().map(violation).collect();
-    violations.sort_by_key(|it| Declared::Violated(it.claim) == model.slice.declared);
+    violations.sort_by_key(|it| (Declared::Violated(it.claim) == model.slice.declared, it.steps));
     let states = (checker.unique_state_count(), checker.state_count());
     Checked::of(model, reach, violations, states)
 }

@@ -6,6 +6,7 @@ pub mod breadth_first;
 pub mod check;
 mod exhaust;
 pub mod explain;
+pub mod linearizability;
 pub mod narrate;
 pub mod parallel;
 pub mod reachable;

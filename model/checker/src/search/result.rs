@@ -115,6 +115,12 @@ pub struct Checked {
 }
 
 impl Checked {
+    /// Whether Stateright searched. Its search is depth-first, so it measures no depth.
+    #[must_use]
+    pub fn is_by_stateright(&self) -> bool {
+        self.depth.is_none()
+    }
+
     /// The result of a search that found so many unique and generated states.
     pub(crate) fn of(
         model: &SliceModel,

@@ -41,6 +41,16 @@ fn signature(server: &Server) -> u64 {
     hashes.min().unwrap_or_default()
 }
 
+impl Interned<Server> {
+    /// The server under new names, which are indexed by the old ones.
+    #[must_use]
+    pub fn renamed(self, names: &[usize]) -> Interned<Server> {
+        let mut server = (*self).clone();
+        server.rename(&|id| NodeId(names[id.0 as usize] as u64));
+        Interned::new(server)
+    }
+}
+
 /// The server with the messages at its gate sorted, so that their order of arrival does not matter.
 pub(crate) fn in_order(server: Interned<Server>) -> Interned<Server> {
     if server.gate.held().count() < 2 {
@@ -54,7 +64,7 @@ pub(crate) fn in_order(server: Interned<Server>) -> Interned<Server> {
 internable!(Envelope, |envelope| content_hash(&envelope.message));
 
 /// All permutations of the items.
-pub(crate) fn permutations(items: &[usize]) -> Vec<Vec<usize>> {
+pub fn permutations(items: &[usize]) -> Vec<Vec<usize>> {
     let Some((first, rest)) = items.split_first() else { return vec![Vec::new()] };
     let mut all = Vec::new();
     for shorter in permutations(rest) {

@@ -91,6 +91,13 @@ fn crossings() -> Vec<Slice> {
             ..base
         },
         Slice {
+            name: "lease-late-votes",
+            pinned: Some(5_480),
+            about: "a lease, and a late reply that raises a follower's term while its promise holds",
+            late_votes: true,
+            ..base
+        },
+        Slice {
             name: "lease-transfer",
             pinned: Some(2_084_732),
             about: "a lease, and leadership that is handed over late, in vain, or with success",

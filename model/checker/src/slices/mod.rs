@@ -119,7 +119,7 @@ pub fn all() -> Vec<Slice> {
 
 /// The slices of a first check. Together they check every claim and reach every witness. `check` fails
 /// if they leave something out, and `model/tests/everything.rs` compares both searches on them.
-const FIRST: [&str; 49] = [
+const FIRST: [&str; 50] = [
     "single",
     "election-two",
     "election",
@@ -166,6 +166,7 @@ const FIRST: [&str; 49] = [
     "transfer-unreachable",
     "transfer-change",
     "lease-smallest",
+    "lease-late-votes",
     "lease-transfer-two-terms",
     "lease-check-quorum",
     "lease-drift-e3-d1-global",

@@ -18,7 +18,7 @@ const NONE: Fates = Fates::ON_THEIR_WAY;
 
 impl SliceModel {
     /// The links that the slice cuts, one bit for each.
-    pub(crate) fn cuts(&self) -> u64 {
+    pub fn cuts(&self) -> u64 {
         let links = self.slice.cuts.iter().map(|(from, to)| link(NodeId(*from), NodeId(*to)));
         links.fold(0, |cut, link| cut | link)
     }
@@ -251,32 +251,21 @@ impl SliceModel {
     }
 
     /// The possible fates of these messages, if this many may be parked.
-    fn possible_fates<'a>(
+    pub(crate) fn possible_fates<'a>(
         &'a self,
         sent: &'a [Interned<Envelope>],
         room: usize,
     ) -> impl Iterator<Item = Fates> + 'a {
-        let late = move |at: usize| self.may_be_late(sent[at]);
-        Fates::all(sent.len()).filter(move |it| self.is_possible(*it, sent.len(), room, late))
-    }
-
-    /// Whether these fates are possible if this many messages may be parked. `late` says whether a
-    /// message may be.
-    pub(crate) fn is_possible(
-        &self,
-        fates: Fates,
-        messages: usize,
-        room: usize,
-        late: impl Fn(usize) -> bool,
-    ) -> bool {
         let at_once = self.slice.delivers_at_once();
-        // Between actors only requests wait for room.
-        (fates.parked(messages) <= room || !at_once)
-            && (0..messages).all(|at| match fates.of(at) {
-                Fate::Arrives => at_once,
-                Fate::Lost => true,
-                Fate::Parked => late(at),
-            })
+        Fates::all(sent.len()).filter(move |fates| {
+            // Between actors only requests wait for room.
+            (fates.parked(sent.len()) <= room || !at_once)
+                && sent.iter().enumerate().all(|(at, envelope)| match fates.of(at) {
+                    Fate::Arrives => at_once,
+                    Fate::Lost => true,
+                    Fate::Parked => self.may_be_late(*envelope),
+                })
+        })
     }
 
     /// Whether the message may be parked.

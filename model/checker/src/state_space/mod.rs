@@ -4,9 +4,8 @@
 pub mod action;
 mod cache;
 mod enabled;
+pub(crate) mod flat_map;
 mod initial;
-#[cfg(test)]
-mod linearizability;
 pub mod model;
 mod outcomes;
 pub mod progress;
@@ -15,7 +14,7 @@ pub(crate) mod reduce;
 pub mod render;
 pub mod slice;
 pub mod state;
-pub(crate) mod stepper;
+pub mod stepper;
 mod table;
-mod verdicts;
+pub mod verdicts;
 mod witnessed;

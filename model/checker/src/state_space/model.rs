@@ -6,7 +6,9 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use quorate_spec::property::history::{Event, History};
 use quorate_spec::property::refines::restarts;
 use quorate_spec::property::{Claim, ClaimSet};
-use quorate_spec::{Configuration, Durable, Envelope, Limit, NodeId, Protocol, Role, Rules};
+use quorate_spec::{
+    Body, Configuration, Durable, EntryId, Envelope, Limit, Message, NodeId, Protocol, Role, Term,
+};
 use stateright::{Model, Property};
 
 use crate::rules::coverage::Coverage;
@@ -221,18 +223,28 @@ impl SliceModel {
     /// restart from another disk than the server's own.
     fn wipe(&self, state: &mut State, id: NodeId) {
         state.budget.wipes -= 1;
-        let another = NodeId(u64::MAX);
-        if self.machine.protocol.rules.is_addressed(id, another).is_err() {
+        let empty = Durable::genesis(Configuration::default());
+        if !self.answers_for(id, &empty) {
             for other in self.ids().filter(|other| *other != id) {
                 state.budget.cut |= link(id, other) | link(other, id);
             }
             return;
         }
-        let empty = Durable::genesis(Configuration::default());
         let server = self.silent.first(id, empty);
         let own = &state.servers[id.0 as usize].disk.reported;
         state.broken.require(Claim::Refines, restarts(own, &server.node).is_ok());
         state.servers[id.0 as usize] = Interned::new(server);
+    }
+
+    /// Whether a new server reacts to a request for the lost one.
+    fn answers_for(&self, lost: NodeId, empty: &Durable) -> bool {
+        let [new, from] = [0, 1].map(|nth| NodeId(self.slice.servers as u64 + nth));
+        let body = Body::RequestVote { last: EntryId::ZERO, handover: false };
+        let request = Envelope { from, to: lost, message: Message::new(Term(1), body) };
+        let server = Interned::new(self.silent.first(new, empty.clone()));
+        let delivery = Delivery { sync: true, eager: false };
+        let outcome = self.perform(server, Operation::Receive(Interned::new(request)), delivery);
+        outcome.server != server || !outcome.sent.is_empty()
     }
 
     /// The ids of all servers.

@@ -3,8 +3,9 @@
 use std::cell::RefCell;
 use std::hash::Hash;
 
-use hashbrown::HashMap;
 use thread_local::ThreadLocal;
+
+use crate::state_space::flat_map::FlatMap;
 
 /// The known results of one function. Each thread has its own, so no thread waits for another.
 ///
@@ -17,7 +18,7 @@ use thread_local::ThreadLocal;
 /// ```
 pub(crate) struct Table<C, K: Send, V: Send> {
     compute: fn(&C, K) -> V,
-    known: ThreadLocal<RefCell<HashMap<K, V, foldhash::fast::FixedState>>>,
+    known: ThreadLocal<RefCell<FlatMap<K, V>>>,
 }
 
 impl<C, K: Clone + Eq + Hash + Send, V: Clone + Send> Table<C, K, V> {
@@ -33,7 +34,6 @@ impl<C, K: Clone + Eq + Hash + Send, V: Clone + Send> Table<C, K, V> {
             return known.clone();
         }
         let value = (self.compute)(context, key.clone());
-        table.borrow_mut().insert(key, value.clone());
-        value
+        table.borrow_mut().get_or_insert(key, value).clone()
     }
 }

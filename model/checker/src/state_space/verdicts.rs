@@ -21,8 +21,8 @@ use crate::state_space::state::State;
 use crate::state_space::table::Table;
 use crate::state_space::witnessed::Shows;
 
-/// The claims that read only what [`logs_key`] covers. They cost the most, and few keys exist.
-const ABOUT_LOGS: ClaimSet = ClaimSet::of(&[
+/// The claims that read only what `logs_key` covers. They cost the most, and few keys exist.
+pub const ABOUT_LOGS: ClaimSet = ClaimSet::of(&[
     Claim::QuorumIntersection,
     Claim::LogMatching,
     Claim::CommittedIsDurable,
@@ -111,9 +111,9 @@ fn decide(model: &SliceModel, state: &State) -> ClaimSet {
     }
     let mut broken = ClaimSet::NONE;
     if !model.slice.claims.intersection(Benign::CLAIMS).is_empty() {
-        broken = broken.union(model.benign.progress(model, state));
+        broken = broken.union(model.progress(state));
     }
-    let cluster = cluster(model, state);
+    let cluster = model.cluster(state);
     let failing = |claims: ClaimSet| {
         let mut broken = ClaimSet::NONE;
         for claim in model.slice.claims.intersection(claims).iter() {
@@ -135,50 +135,17 @@ impl SliceModel {
     /// the read view that each server has published.
     #[must_use]
     pub fn lease_readers(&self, state: &State) -> Vec<(NodeId, Index)> {
-        cluster(self, state).lease_reads().map(|(node, index)| (node.id(), index)).collect()
+        self.cluster(state).lease_reads().map(|(node, index)| (node.id(), index)).collect()
     }
-}
 
-fn cluster<'a>(model: &'a SliceModel, state: &'a State) -> ClusterView<'a> {
-    ClusterView {
-        protocol: &model.silent.protocol,
-        first: model.slice.first_configuration(),
-        history: &state.history,
-        servers: state.servers.iter().map(|server| (&**server, PRESENT)).collect(),
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use stateright::Model;
-
-    use super::*;
-    use crate::rules::guards::Guards;
-    use crate::rules::mutants::Mutation;
-    use crate::search::reachable::reachable;
-
-    /// A key that omits something would give a violation the verdict of an earlier, sound state.
-    #[test]
-    fn cached_verdicts_about_logs_equal_fresh_ones() {
-        let mut violated = ClaimSet::NONE;
-        for (mutation, slice) in [
-            (Mutation::CountsOwnUnwritten, "replication-crash-two"),
-            (Mutation::AppendsWithoutMatch, "replication-stepwise"),
-            (Mutation::OldMajorityDecides, "replace"),
-            (Mutation::ChangesInOneStep, "actors"),
-            (Mutation::CompactsUncommitted, "snapshots-two"),
-        ] {
-            let slice = crate::slices::named(slice).expect("the slice exists");
-            let model = SliceModel::new(slice, Guards::broken(mutation));
-            for state in reachable(model.init_states(), &|it| model.next_states(it), 10_000) {
-                for claim in ABOUT_LOGS.intersection(slice.claims).iter() {
-                    let holds = cluster(&model, &state).holds(claim);
-                    let cached = !model.verdicts.of(&model, &state).contains(claim);
-                    assert_eq!(cached, holds, "{claim} under {mutation:?}: {state:?}");
-                    violated.require(claim, holds);
-                }
-            }
+    /// The state as the claims about several servers see it.
+    #[must_use]
+    pub fn cluster<'a>(&'a self, state: &'a State) -> ClusterView<'a> {
+        ClusterView {
+            protocol: &self.silent.protocol,
+            first: self.slice.first_configuration(),
+            history: &state.history,
+            servers: state.servers.iter().map(|server| (&**server, PRESENT)).collect(),
         }
-        assert_eq!(violated, ABOUT_LOGS);
     }
 }

@@ -61,6 +61,7 @@ fn bit_of(guard: Guard) -> (usize, u64) {
 
 impl Coverage {
     /// Records an action, by its position in [`ACTION_KINDS`].
+    #[inline]
     pub fn saw_action(&self, kind: usize) {
         set(&self.0.actions, kind);
     }
@@ -202,6 +203,7 @@ impl Coverage {
     }
 }
 
+#[inline]
 fn set(bits: &AtomicU32, position: usize) {
     let bit = 1 << position;
     if bits.load(Ordering::Relaxed) & bit == 0 {

@@ -70,13 +70,15 @@ impl Benign {
             talks: Table::new(talk),
         }
     }
+}
 
+impl SliceModel {
     /// The claims that fail in the benign runs of every order. Under sound rules the first run
     /// violates no claim, and no other run is needed.
-    pub(crate) fn progress(&self, model: &SliceModel, state: &State) -> ClaimSet {
+    pub fn progress(&self, state: &State) -> ClaimSet {
         let mut broken = Benign::CLAIMS;
-        for order in 0..self.orders.len() {
-            broken = broken.intersection(broken_in_turn(model, state, order));
+        for order in 0..self.benign.orders.len() {
+            broken = broken.intersection(broken_in_turn(self, state, order));
             if broken.is_empty() {
                 break;
             }
@@ -491,6 +493,3 @@ impl<'a> Run<'a> {
 fn same_log(a: &Log, b: &Log) -> bool {
     a.last() == b.last() && log_matching(a, b) && a.configuration() == b.configuration()
 }
-
-#[cfg(test)]
-mod tests;

@@ -3,9 +3,8 @@
 //! The answer depends on the message and on both of its servers, so this is the largest table of a
 //! search. It has one byte for each answer, and keeps the answers of a pair of servers together.
 
-use hashbrown::HashMap;
-
 use super::parts::{Id, Numbers, Parts};
+use crate::state_space::flat_map::FlatMap;
 use crate::state_space::reduce::dead_messages::{Fate, Left, fate};
 
 /// With its key, a row fills half of a cache line.
@@ -29,7 +28,7 @@ struct Key {
 /// One thread's table.
 #[derive(Default)]
 pub(super) struct LiveMessages {
-    rows: HashMap<Key, [u8; ROW], foldhash::fast::FixedState>,
+    rows: FlatMap<Key, [u8; ROW]>,
     /// For each message, the few fates in which it changes, or depends on other messages.
     others: Vec<Vec<NumberedFate>>,
     /// The messages of the present state, each with its answer.
@@ -45,6 +44,13 @@ struct NumberedFate {
 }
 
 impl LiveMessages {
+    /// Starts to load the answer for the state's latest message.
+    pub(super) fn prefetch(&self, parts: &Parts, state: &Numbers) {
+        if let Some(message) = state.net.last() {
+            self.rows.prefetch(&place(parts, state, *message).0);
+        }
+    }
+
     /// Does what `SliceModel::without_the_dead` does.
     pub(super) fn drop_the_dead(&mut self, parts: &mut Parts, state: &mut Numbers) {
         if !parts.model.slice.reduced || state.net.is_empty() {
@@ -104,7 +110,7 @@ impl LiveMessages {
         if answer == UNKNOWN {
             let (key, column) = place(parts, state, message);
             answer = self.compute(parts, message, key);
-            self.rows.entry(key).or_default()[column] = answer;
+            self.rows.get_or_insert(key, [UNKNOWN; ROW])[column] = answer;
         }
         let Some(position) = answer.checked_sub(OTHER) else { return (message, answer) };
         let fate = &self.others[message as usize][usize::from(position)];
@@ -114,7 +120,7 @@ impl LiveMessages {
 
     #[cold]
     fn compute(&mut self, parts: &mut Parts, message: Id, key: Key) -> u8 {
-        let (from, to) = (parts.servers[key.sender].it, parts.servers[key.receiver].it);
+        let (from, to) = (*parts.servers.value(key.sender), *parts.servers.value(key.receiver));
         let Fate { idle_beside, idle, otherwise } =
             fate(parts.model, (parts.messages[message].it, from, to, key.crashes_left));
         let [idle, otherwise] = [idle, otherwise].map(|left: Option<Left>| match left {

@@ -5,268 +5,314 @@
 //! the same steps without these tables, and must find the same states.
 
 mod live_messages;
+mod memo;
 mod parts;
 mod reducer;
 
 use quorate_spec::NodeId;
 use quorate_spec::property::ClaimSet;
 
-use self::parts::{Id, Memo, Numbers, Parts};
+use self::memo::{Columns, Memo};
+use self::parts::{Effect, Id, MessagePart, Numbers, Parts, Step};
 use self::reducer::Reducer;
 use crate::server::clocks::Moved;
 use crate::server::{Delivery, Operation};
 use crate::state_space::action::{Action, Fate, Fates, What};
+use crate::state_space::flat_map::FlatMap;
 use crate::state_space::model::SliceModel;
 use crate::state_space::slice::{Cutting, Network};
-use crate::state_space::state::State;
+use crate::state_space::state::{MAX_SERVERS, State};
 
 /// One thread's tables of steps.
-pub(crate) struct Stepper<'a> {
+pub struct Stepper<'a> {
     pub(crate) model: &'a SliceModel,
     pub(crate) parts: Parts<'a>,
     reducer: Reducer,
     steps: Steps,
     /// The successors of the present state, each with its fingerprint.
     pub(crate) found: Vec<(u64, Numbers)>,
+    /// The memory of earlier successors, to use again.
+    spare: Vec<Vec<Id>>,
 }
 
 #[derive(Default)]
 struct Steps {
-    own: Memo<(Id, Id), &'static [Own]>,
-    requests: Memo<(Id, u8, What), Option<(Id, Id)>>,
-    arrivals: Memo<(Id, Id, bool), Id>,
-    ticks: Memo<(Id, Id), Id>,
+    own: Columns<&'static [Own]>,
+    requests: Columns<&'static [Request]>,
+    arrivals: Memo<(Id, Id, bool), Step>,
+    ticks: Columns<Step>,
+    fates: Columns<&'static [Fates]>,
     histories: Memo<(Id, Id), (Id, ClaimSet)>,
     moved_messages: Memo<(Id, u8, Moved), Id>,
     moved_gates: Memo<(Id, u8, Moved), Id>,
 }
 
 /// Something that a server can do by itself.
-#[derive(Clone, Copy)]
 struct Own {
     action: Action,
-    outcome: Id,
+    step: Step,
     budget: Id,
+}
+
+/// A request that is due, and the step in which its sender sends it.
+struct Request {
+    what: What,
+    message: Id,
+    step: Step,
 }
 
 /// The state whose successors are wanted.
 struct Present<'a> {
     state: &'a State,
     numbers: Numbers,
-    fingerprint: u64,
 }
 
 impl<'a> Stepper<'a> {
-    pub(crate) fn new(model: &'a SliceModel) -> Stepper<'a> {
-        let (parts, reducer) = (Parts::new(model), Reducer::new(model));
-        Stepper { model, parts, reducer, steps: Steps::default(), found: Vec::new() }
+    /// Empty tables for this model.
+    #[must_use]
+    pub fn new(model: &'a SliceModel) -> Stepper<'a> {
+        let (parts, reducer, steps) = (Parts::new(model), Reducer::new(model), Steps::default());
+        Stepper { model, parts, reducer, steps, found: Vec::new(), spare: Vec::new() }
     }
 
-    /// Finds the successors of this state, in the order of its actions. An action that changes
-    /// nothing has none.
+    /// The successors of this state, in the order of its actions. An action that changes nothing has none.
+    pub fn successors(&mut self, state: &State) -> Vec<State> {
+        self.step_from(state);
+        self.found.iter().map(|(_, next)| self.parts.state(next)).collect()
+    }
+
+    /// Breaks the table of arriving messages, as if its key omitted the receiver. The comparison with the
+    /// model has to notice that.
+    pub fn confuse_receivers(&mut self) {
+        let mut first = FlatMap::default();
+        for ((_, message, _), step) in self.steps.arrivals.0.iter_mut() {
+            *step = *first.get_or_insert(*message, *step);
+        }
+    }
+
+    /// Puts the successors of this state into `found`.
     pub(crate) fn step_from(&mut self, state: &State) {
-        self.found.clear();
+        self.spare.extend(self.found.drain(..).map(|(_, old)| old.net));
         let slice = &self.model.slice;
-        let numbers = self.parts.numbers(state);
-        let fingerprint = self.parts.fingerprint(&numbers);
-        let now = &Present { state, numbers, fingerprint };
+        let now = &Present { state, numbers: self.parts.numbers(state) };
+        for message in &now.numbers.net {
+            self.steps.arrivals.0.prefetch(&self.arrival_key(&now.numbers, *message));
+        }
         (0..slice.servers).for_each(|id| self.own_steps(now, id));
         if slice.clocks.is_some_and(|clocks| !clocks.are_own()) {
             self.advance_all(now);
         }
         (0..state.net.len()).for_each(|at| self.deliver(now, at));
         if let Network::Pull { parked } = slice.network {
-            for from in 0..slice.servers {
-                for to in (0..slice.servers).filter(|to| *to != from) {
-                    self.exchange(now, (from, to), What::Entries, parked);
-                    if slice.heartbeats {
-                        self.exchange(now, (from, to), What::Heartbeat, parked);
-                    }
-                }
-            }
+            self.exchange_all(now, state.net.len() < parked);
         }
         match slice.cutting {
             Cutting::Heals if state.budget.cut != 0 => self.plain_step(now, Action::Heal),
             Cutting::Breaks if state.budget.cut == 0 => self.plain_step(now, Action::Break),
             Cutting::Always | Cutting::Heals | Cutting::Breaks => {}
         }
+        self.reduce(&now.numbers);
     }
 
-    /// Reduces the result of an action, and keeps it if it is another state.
-    fn keep(&mut self, now: &Present, action: Action, next: &mut Numbers) {
+    /// Reduces the successors, and drops those that then equal the present state.
+    fn reduce(&mut self, now: &Numbers) {
+        let Stepper { parts, reducer, found, .. } = self;
+        found.iter().for_each(|(_, next)| reducer.live.prefetch(parts, next));
+        for (fingerprint, next) in found.iter_mut() {
+            reducer.live.drop_the_dead(parts, next);
+            reducer.store(parts, next);
+            *fingerprint = parts.fingerprint(next);
+        }
+        let present = parts.fingerprint(now);
+        found.retain(|(fingerprint, _)| *fingerprint != present);
+    }
+
+    /// Changes a copy of the present state, and keeps the copy if it differs.
+    #[inline(always)]
+    fn successor(&mut self, now: &Present, change: impl FnOnce(&mut Self, &mut Numbers)) {
+        let mut next = Numbers { net: self.spare.pop().unwrap_or_default(), ..now.numbers };
+        next.net.clone_from(&now.numbers.net);
+        change(self, &mut next);
+        if next == now.numbers { self.spare.push(next.net) } else { self.found.push((0, next)) }
+    }
+
+    fn saw(&self, action: Action) {
         self.model.coverage().saw_action(action.kind());
-        if *next == now.numbers {
-            return;
-        }
-        self.reducer.live.drop_the_dead(&mut self.parts, next);
-        self.reducer.store(&mut self.parts, next);
-        let fingerprint = self.parts.fingerprint(next);
-        if fingerprint != now.fingerprint {
-            self.found.push((fingerprint, next.clone()));
-        }
     }
 
     /// Takes a step that is too rare for a table.
     fn plain_step(&mut self, now: &Present, action: Action) {
-        let next = self.model.after(now.state, action);
-        let mut next = next.map_or(now.numbers.clone(), |next| self.parts.numbers(&next));
-        self.keep(now, action, &mut next);
+        self.saw(action);
+        if let Some(after) = self.model.after(now.state, action) {
+            self.successor(now, |it, next| *next = it.parts.numbers(&after));
+        }
     }
 
     /// Takes the steps that this server can take by itself.
     fn own_steps(&mut self, now: &Present, id: usize) {
         let key = (now.numbers.servers[id], now.numbers.budget);
-        for Own { action, outcome, budget } in self.steps.own.of(&mut self.parts, key, own_steps) {
-            let mut start = now.numbers.clone();
-            start.budget = *budget;
-            match action {
+        for Own { action, step, budget } in self.steps.own.of(&mut self.parts, key, own_steps) {
+            let clocks = match action {
                 Action::Wipe(_) => {
                     self.plain_step(now, *action);
                     continue;
                 }
-                Action::Advance(id) => match start.clocks.advance(*id, self.model.slice.servers) {
-                    Some(after) => start.clocks = after,
-                    None => continue,
-                },
-                _ => {}
-            }
-            self.with_each_fate(now, *action, &mut start, (id, *outcome));
+                Action::Advance(id) => now.state.clocks.advance(*id, self.model.slice.servers),
+                _ => Some(now.state.clocks),
+            };
+            let Some(clocks) = clocks else { continue };
+            self.with_each_fate(now, *action, (id, *step), |next| {
+                (next.budget, next.clocks) = (*budget, clocks);
+            });
         }
     }
 
     fn advance_all(&mut self, now: &Present) {
-        let mut next = now.numbers.clone();
-        for id in 0..self.model.slice.servers {
-            let key = (next.servers[id], next.budget);
-            let outcome = self.steps.ticks.of(&mut self.parts, key, |parts, (server, budget)| {
-                let server = parts.servers[server].it;
-                let delivery = parts.model.delivery(parts.budgets.value(budget), server);
-                parts.outcome(parts.model.perform(server, Operation::Advance, delivery))
-            });
-            self.put(&mut next, id, outcome, Fates::ON_THEIR_WAY);
-        }
-        self.keep(now, Action::AdvanceAll, &mut next);
+        self.saw(Action::AdvanceAll);
+        self.successor(now, |it, next| {
+            for id in 0..it.model.slice.servers {
+                let step = it.steps.ticks.of(&mut it.parts, (next.servers[id], next.budget), tick);
+                it.put(next, id, step, Fates::ON_THEIR_WAY);
+            }
+        });
     }
 
     /// Delivers the message at this position.
     fn deliver(&mut self, now: &Present, at: usize) {
-        let part = self.parts.messages[now.numbers.net[at]];
-        let receiver = now.numbers.servers[part.to];
-        if !now.state.budget.is_open(part.it.from, part.it.to)
-            || !self.parts.servers[receiver].has_room
-        {
+        let message = now.numbers.net[at];
+        let MessagePart { it, to, .. } = self.parts.messages[message];
+        let receiver = now.numbers.servers[to];
+        if !self.can_pass(&now.numbers, message) || !self.parts.servers[receiver].has_room {
             return;
         }
-        let outcome = self.arrival(&now.numbers, part.to, now.numbers.net[at]);
-        let action = Action::Deliver(part.it, Fates::ON_THEIR_WAY);
+        let step = self.arrival(&now.numbers, message);
+        let action = Action::Deliver(it, Fates::ON_THEIR_WAY);
         let stays = self.model.slice.network == Network::Async;
-        if stays && self.changes_nothing(&now.numbers, receiver, outcome) {
-            return self.model.coverage().saw_action(action.kind());
+        if stays && step.server == receiver && self.is_redundant(&now.numbers, step.effect) {
+            return self.saw(action);
         }
-        let mut start = now.numbers.clone();
-        if !stays {
-            start.net.remove(at);
-        }
-        self.with_each_fate(now, action, &mut start, (part.to, outcome));
-    }
-
-    /// Whether the outcome only sends redundant messages, as most repeated deliveries do.
-    fn changes_nothing(&mut self, state: &Numbers, server: Id, outcome: Id) -> bool {
-        let it = self.parts.outcomes[outcome];
-        let is_silent = !it.has_events && it.broken.is_empty() && it.moved.is_nothing();
-        let is_redundant =
-            |sent: &Id| self.reducer.live.is_redundant(&mut self.parts, state, *sent);
-        it.server == server && is_silent && it.sent.iter().all(is_redundant)
-    }
-
-    /// Sends a request if one is due. It arrives at once, or is parked.
-    fn exchange(&mut self, now: &Present, (from, to): (usize, usize), what: What, parked: usize) {
-        let (sender, receiver) = (NodeId(from as u64), NodeId(to as u64));
-        let parks = now.state.net.len() < parked;
-        let arrives = self.model.slice.delivers_at_once()
-            && self.parts.servers[now.numbers.servers[to]].has_room;
-        if !now.state.budget.is_open(sender, receiver) || !(parks || arrives) {
-            return;
-        }
-        let key = (now.numbers.servers[from], to as u8, what);
-        let request = self.steps.requests.of(&mut self.parts, key, |parts, (server, to, what)| {
-            let request = parts.model.request_of(parts.servers[server].it, NodeId(to.into()), what);
-            request.map(|(sent, message)| (parts.outcome(sent), parts.message(message)))
+        self.with_each_fate(now, action, (to, step), |next| {
+            if !stays {
+                next.net.remove(at);
+            }
         });
-        let Some((sent, message)) = request else { return };
-        let (sent, mut start) = (&self.parts.outcomes[sent], now.numbers.clone());
-        (start.servers[from], start.broken) = (sent.server, start.broken.union(sent.broken));
-        if parks && self.parts.messages[message].may_be_late {
-            let mut next = start.clone();
-            next.send(message);
-            self.keep(now, Action::Park(sender, receiver, what), &mut next);
-        }
-        if arrives {
-            let outcome = self.arrival(&start, to, message);
-            let action = Action::Exchange(sender, receiver, what, Fates::ON_THEIR_WAY);
-            self.with_each_fate(now, action, &mut start, (to, outcome));
-        }
     }
 
-    /// The outcome of this message at its receiver.
-    fn arrival(&mut self, state: &Numbers, to: usize, message: Id) -> Id {
-        let (server, crashes) = (state.servers[to], self.parts.budgets.value(state.budget).crashes);
-        let key = (server, message, self.parts.servers[server].sync[usize::from(crashes > 0)]);
-        self.steps.arrivals.of(&mut self.parts, key, |parts, (server, message, sync)| {
-            let delivery = Delivery { sync, eager: parts.model.slice.network == Network::Async };
-            let receive = Operation::Receive(parts.messages[message].it);
-            parts.outcome(parts.model.perform(parts.servers[server].it, receive, delivery))
-        })
+    /// Whether the message's link is open.
+    fn can_pass(&self, state: &Numbers, message: Id) -> bool {
+        let MessagePart { from, to, .. } = self.parts.messages[message];
+        self.parts.budgets.value(state.budget).is_open(NodeId(from as u64), NodeId(to as u64))
     }
 
-    /// Stores the outcome once for each combination of fates of the messages that it sent.
-    fn with_each_fate(
-        &mut self,
-        now: &Present,
-        action: Action,
-        start: &mut Numbers,
-        (id, outcome): (usize, Id),
-    ) {
-        let sent = self.parts.outcomes[outcome].sent;
-        let (Network::Pull { parked }, [_, ..]) = (self.model.slice.network, sent) else {
-            self.put(start, id, outcome, Fates::ON_THEIR_WAY);
-            return self.keep(now, action, start);
-        };
-        let under_way = now.state.net.len() - usize::from(matches!(action, Action::Deliver(..)));
-        for fates in Fates::all(sent.len()) {
-            let late = |at| self.parts.messages[sent[at]].may_be_late;
-            if self.model.is_possible(fates, sent.len(), parked.saturating_sub(under_way), late) {
-                let mut next = start.clone();
-                self.put(&mut next, id, outcome, fates);
-                self.keep(now, action, &mut next);
+    /// Whether the effect only sends redundant messages, as most repeated deliveries do.
+    fn is_redundant(&mut self, state: &Numbers, effect: Id) -> bool {
+        let (it, sent) = (self.parts.effects.value(effect), self.parts.effects[effect]);
+        let is_silent = it.events.is_none() && it.broken.is_empty() && it.moved.is_nothing();
+        is_silent
+            && sent.iter().all(|it| self.reducer.live.is_redundant(&mut self.parts, state, *it))
+    }
+
+    /// Sends each request that is due. It arrives at once, or is parked.
+    fn exchange_all(&mut self, now: &Present, parks: bool) {
+        let (slice, servers) = (&self.model.slice, &now.numbers.servers);
+        let arrives = servers.map(|it| slice.delivers_at_once() && self.parts.servers[it].has_room);
+        let mut due = [&[][..]; MAX_SERVERS];
+        for from in 0..slice.servers {
+            let is_open = |to| now.state.budget.is_open(NodeId(from as u64), NodeId(to as u64));
+            let receivers = (0..slice.servers).filter(|to| is_open(*to) && (parks || arrives[*to]));
+            let key = (servers[from], receivers.fold(0, |bits, to| bits | 1 << to));
+            due[from] = self.steps.requests.of(&mut self.parts, key, requests);
+        }
+        let due = due[..slice.servers].iter().copied().flatten();
+        for request in due.clone() {
+            self.steps.arrivals.0.prefetch(&self.arrival_key(&now.numbers, request.message));
+        }
+        for &Request { what, message, step } in due {
+            let MessagePart { from, to, may_be_late, .. } = self.parts.messages[message];
+            let (sender, receiver) = (NodeId(from as u64), NodeId(to as u64));
+            let broken = now.state.broken.union(self.parts.effects.value(step.effect).broken);
+            let send =
+                |next: &mut Numbers| (next.servers[from], next.broken) = (step.server, broken);
+            if parks && may_be_late {
+                self.saw(Action::Park(sender, receiver, what));
+                self.successor(now, |_, next| {
+                    send(next);
+                    next.send(message);
+                });
+            }
+            if arrives[to] {
+                let action = Action::Exchange(sender, receiver, what, Fates::ON_THEIR_WAY);
+                let step = self.arrival(&now.numbers, message);
+                self.with_each_fate(now, action, (to, step), send);
             }
         }
     }
 
-    /// Stores the outcome of an operation of `id`. Then delivers, loses or parks each message.
-    fn put(&mut self, state: &mut Numbers, id: usize, outcome: Id, fates: Fates) {
-        let part = self.parts.outcomes[outcome];
-        (state.servers[id], state.broken) = (part.server, state.broken.union(part.broken));
-        if part.has_events {
-            let key = (state.history, outcome);
+    /// The message's receiver, the message, and whether the receiver's writes are durable at once.
+    #[inline(always)]
+    fn arrival_key(&self, state: &Numbers, message: Id) -> (Id, Id, bool) {
+        let server = state.servers[self.parts.messages[message].to];
+        let crashes = self.parts.budgets.value(state.budget).crashes;
+        (server, message, self.parts.servers[server].sync[usize::from(crashes > 0)])
+    }
+
+    /// The step that this message causes at its receiver.
+    fn arrival(&mut self, state: &Numbers, message: Id) -> Step {
+        let key = self.arrival_key(state, message);
+        self.steps.arrivals.of(&mut self.parts, key, |parts, (server, message, sync)| {
+            let delivery = Delivery { sync, eager: parts.model.slice.network == Network::Async };
+            let receive = Operation::Receive(parts.messages[message].it);
+            parts.step(&parts.model.machine.perform(parts.servers.value(server), receive, delivery))
+        })
+    }
+
+    /// Takes the step once for each combination of fates of the messages that it sends.
+    fn with_each_fate(
+        &mut self,
+        now: &Present,
+        action: Action,
+        (id, step): (usize, Step),
+        prepare: impl Fn(&mut Numbers),
+    ) {
+        self.saw(action);
+        let all = match self.model.slice.network {
+            Network::Async => &[Fates::ON_THEIR_WAY],
+            Network::Pull { parked } => {
+                let under_way =
+                    now.state.net.len() - usize::from(matches!(action, Action::Deliver(..)));
+                let room = parked.saturating_sub(under_way) as u32;
+                self.steps.fates.of(&mut self.parts, (step.effect, room), possible_fates)
+            }
+        };
+        for fates in all {
+            self.successor(now, |it, next| {
+                prepare(next);
+                it.put(next, id, step, *fates);
+            });
+        }
+    }
+
+    /// Stores a step of server `id`. Then delivers, loses or parks each message.
+    fn put(&mut self, state: &mut Numbers, id: usize, step: Step, fates: Fates) {
+        let Effect { events, broken, moved, .. } = *self.parts.effects.value(step.effect);
+        (state.servers[id], state.broken) = (step.server, state.broken.union(broken));
+        if let Some(events) = events {
+            let key = (state.history, events);
             let (history, broken) = self.steps.histories.of(&mut self.parts, key, observed);
             (state.history, state.broken) = (history, state.broken.union(broken));
         }
-        if !part.moved.is_nothing() {
-            self.move_times(state, id, part.moved);
+        if !moved.is_nothing() {
+            self.move_times(state, id, moved);
         }
-        for (at, message) in part.sent.iter().copied().enumerate() {
+        for (at, message) in self.parts.effects[step.effect].iter().copied().enumerate() {
             let asynchronous = self.model.slice.network == Network::Async;
             match if asynchronous { Fate::Parked } else { fates.of(at) } {
                 Fate::Parked => state.send(message),
-                Fate::Arrives => {
-                    let part = self.parts.messages[message];
-                    if self.parts.budgets.value(state.budget).is_open(part.it.from, part.it.to) {
-                        let outcome = self.arrival(state, part.to, message);
-                        self.put(state, part.to, outcome, Fates::ON_THEIR_WAY);
-                    }
+                Fate::Arrives if self.can_pass(state, message) => {
+                    let step = self.arrival(state, message);
+                    self.put(state, self.parts.messages[message].to, step, Fates::ON_THEIR_WAY);
                 }
-                Fate::Lost => {}
+                Fate::Arrives | Fate::Lost => {}
             }
         }
     }
@@ -285,7 +331,7 @@ impl<'a> Stepper<'a> {
             if parts.servers[*server].holds_messages {
                 let key = (*server, id as u8, by);
                 *server = steps.moved_gates.of(parts, key, |parts, (server, id, by)| {
-                    let server = parts.servers[server].it;
+                    let server = *parts.servers.value(server);
                     parts.server(parts.model.with_peer_clock(server, NodeId(id.into()), by))
                 });
             }
@@ -294,21 +340,48 @@ impl<'a> Stepper<'a> {
 }
 
 fn own_steps(parts: &mut Parts, (server, budget): (Id, Id)) -> &'static [Own] {
-    let steps = parts.model.own_steps(parts.servers[server].it, *parts.budgets.value(budget));
+    let steps = parts.model.own_steps(*parts.servers.value(server), *parts.budgets.value(budget));
     let numbered = steps.into_iter().map(|(action, outcome, budget)| Own {
         action,
-        outcome: parts.outcome(outcome),
+        step: parts.step(&outcome),
         budget: parts.budget(budget),
     });
     numbered.collect::<Vec<_>>().leak()
 }
 
-/// The history with the events of an outcome, and the claims that they violate.
-fn observed(parts: &mut Parts, (history, outcome): (Id, Id)) -> (Id, ClaimSet) {
-    let events = &parts.outcomes.value(outcome).events;
-    let (observed, broken) = SliceModel::observed(*parts.histories.value(history), events);
-    (parts.history(observed), broken)
+fn tick(parts: &mut Parts, (server, budget): (Id, Id)) -> Step {
+    let server = *parts.servers.value(server);
+    let delivery = parts.model.delivery(parts.budgets.value(budget), server);
+    parts.step(&parts.model.perform(server, Operation::Advance, delivery))
 }
 
-#[cfg(test)]
-mod tests;
+/// The server's requests to these receivers, each of which has a bit.
+fn requests(parts: &mut Parts, (server, receivers): (Id, u32)) -> &'static [Request] {
+    let (model, server, mut due) = (parts.model, *parts.servers.value(server), Vec::new());
+    for to in model.ids().filter(|to| receivers >> to.0 & 1 == 1 && *to != server.node.id()) {
+        for what in
+            [What::Entries].into_iter().chain(model.slice.heartbeats.then_some(What::Heartbeat))
+        {
+            if let Some((outcome, message)) = model.request_of(server, to, what) {
+                due.push(Request {
+                    what,
+                    message: parts.message(message),
+                    step: parts.step(&outcome),
+                });
+            }
+        }
+    }
+    due.leak()
+}
+
+fn possible_fates(parts: &mut Parts, (effect, room): (Id, u32)) -> &'static [Fates] {
+    let sent: Vec<_> = parts.effects[effect].iter().map(|id| parts.messages[*id].it).collect();
+    parts.model.possible_fates(&sent, room as usize).collect::<Vec<_>>().leak()
+}
+
+/// The history with these events, and the claims that they violate.
+fn observed(parts: &mut Parts, (history, events): (Id, Id)) -> (Id, ClaimSet) {
+    let (history, events) = (*parts.histories.value(history), parts.events.value(events));
+    let (observed, broken) = SliceModel::observed(history, events);
+    (parts.history(observed), broken)
+}

@@ -3,46 +3,34 @@
 //! Some thousand distinct parts make up millions of states. Each thread of a search gives them small
 //! numbers, and keeps what the search asks about a part beside its number.
 
-use std::hash::{BuildHasher, Hash};
+use std::hash::Hash;
 
-use hashbrown::{HashMap, HashTable};
 use quorate_spec::property::ClaimSet;
-use quorate_spec::property::history::History;
+use quorate_spec::property::history::{Event, History};
 use quorate_spec::{Envelope, Kind};
 use smallvec::SmallVec;
 
 use crate::server::clocks::{Leeway, Moved};
 use crate::server::intern::{Interned, content_hash};
 use crate::server::{Outcome, Server, in_order};
+use crate::state_space::flat_map::FlatMap;
 use crate::state_space::model::SliceModel;
-use crate::state_space::reduce::symmetry::keys_of_message;
+use crate::state_space::reduce::symmetry::{Code, keys_of_message};
 use crate::state_space::state::{Budget, MAX_SERVERS, Net, State, link};
-
-type Fold = foldhash::fast::FixedState;
 
 /// The number of a part.
 pub(super) type Id = u32;
 
-/// Some messages, in any order.
-pub(super) type Ids = SmallVec<[Id; 24]>;
-
 /// A state whose parts are numbers.
-#[derive(PartialEq, Eq)]
+#[derive(Clone, PartialEq, Eq)]
 pub(crate) struct Numbers {
     pub(super) servers: [Id; MAX_SERVERS],
     pub(super) history: Id,
     pub(super) budget: Id,
     pub(super) clocks: Leeway,
     pub(super) broken: ClaimSet,
-    pub(super) net: Ids,
-}
-
-/// A derived `clone` would copy the messages one by one.
-impl Clone for Numbers {
-    #[inline]
-    fn clone(&self) -> Numbers {
-        Numbers { net: Ids::from_slice(&self.net), ..*self }
-    }
+    /// The messages under way, in any order.
+    pub(super) net: Vec<Id>,
 }
 
 impl Numbers {
@@ -55,7 +43,7 @@ impl Numbers {
 
     /// Replaces or drops each message under way.
     pub(super) fn change_messages(&mut self, mut change: impl FnMut(Id) -> Option<Id>) {
-        let (mut new, mut kept, net) = (Ids::new(), 0, self.net.as_mut_slice());
+        let (mut new, mut kept, net) = (SmallVec::<[Id; 16]>::new(), 0, self.net.as_mut_slice());
         for at in 0..net.len() {
             match change(net[at]) {
                 Some(same) if same == net[at] => (net[kept], kept) = (same, kept + 1),
@@ -68,38 +56,9 @@ impl Numbers {
     }
 }
 
-/// The known results of one function of parts.
-pub(super) struct Memo<K, V>(pub(super) HashMap<K, V, Fold>);
-
-impl<K, V> Default for Memo<K, V> {
-    fn default() -> Self {
-        Memo(HashMap::default())
-    }
-}
-
-impl<K: Copy + Eq + Hash, V: Copy> Memo<K, V> {
-    /// The function's result for this key. A function pointer captures nothing, so the compiler
-    /// refuses a key that omits a part of the state.
-    #[inline(always)]
-    pub(super) fn of(&mut self, parts: &mut Parts, key: K, compute: fn(&mut Parts, K) -> V) -> V {
-        match self.0.get(&key) {
-            Some(known) => *known,
-            None => self.add(parts, key, compute),
-        }
-    }
-
-    #[cold]
-    fn add(&mut self, parts: &mut Parts, key: K, compute: fn(&mut Parts, K) -> V) -> V {
-        let value = compute(parts, key);
-        self.0.insert(key, value);
-        value
-    }
-}
-
 /// What the search asks about a server.
 #[derive(Clone, Copy)]
 pub(super) struct ServerPart {
-    pub(super) it: Interned<Server>,
     fingerprint: u64,
     pub(super) signature: u64,
     /// The server that it voted for, if that is another one.
@@ -117,7 +76,7 @@ pub(super) struct ServerPart {
     /// Whether its writes are durable at once, without and with crashes left to come.
     pub(super) sync: [bool; 2],
     /// The term on its disk.
-    pub(super) term: u32,
+    pub(super) term: u8,
 }
 
 /// What the search asks about a message.
@@ -139,38 +98,44 @@ pub(super) struct MessagePart {
 
 /// An outcome whose parts are numbers.
 #[derive(Clone, Copy)]
-pub(super) struct OutcomePart {
+pub(super) struct Step {
     pub(super) server: Id,
-    pub(super) sent: &'static [Id],
+    pub(super) effect: Id,
+}
+
+/// What an operation does outside its server. Many outcomes have the same effect.
+#[derive(Clone, Copy, PartialEq, Eq, Hash)]
+pub(super) struct Effect {
+    /// The number of the list of sent messages.
+    pub(super) sent: Id,
+    /// The number of the list of events, if there are any.
+    pub(super) events: Option<Id>,
     pub(super) broken: ClaimSet,
-    pub(super) has_events: bool,
     pub(super) moved: Moved,
 }
 
 /// Distinct values, each with a number and what the search asks about it.
 pub(super) struct Numbered<T, P> {
-    numbers: HashTable<Id>,
+    numbers: FlatMap<T, Id>,
     values: Vec<T>,
     parts: Vec<P>,
 }
 
 impl<T, P> Default for Numbered<T, P> {
     fn default() -> Self {
-        Numbered { numbers: HashTable::new(), values: Vec::new(), parts: Vec::new() }
+        Numbered { numbers: FlatMap::default(), values: Vec::new(), parts: Vec::new() }
     }
 }
 
 impl<T: Clone + Eq + Hash, P> Numbered<T, P> {
-    fn number(&mut self, value: &T, part: impl FnOnce() -> P) -> Id {
-        let hash = |value: &T| Fold::default().hash_one(value);
-        if let Some(id) = self.numbers.find(hash(value), |id| self.value(*id) == value) {
+    pub(super) fn number(&mut self, value: &T, part: impl FnOnce() -> P) -> Id {
+        if let Some(id) = self.numbers.get(value) {
             return *id;
         }
         let id = self.parts.len() as Id;
         self.parts.push(part());
         self.values.push(value.clone());
-        self.numbers.insert_unique(hash(value), id, |id| hash(&self.values[*id as usize]));
-        id
+        *self.numbers.get_or_insert(value.clone(), id)
     }
 
     /// The value that has this number.
@@ -193,7 +158,11 @@ pub(crate) struct Parts<'a> {
     pub(super) messages: Numbered<Interned<Envelope>, MessagePart>,
     pub(super) histories: Numbered<Interned<History>, u64>,
     pub(super) budgets: Numbered<Budget, u64>,
-    pub(super) outcomes: Numbered<Interned<Outcome>, OutcomePart>,
+    /// Each effect, with the messages that it sends.
+    pub(super) effects: Numbered<Effect, &'static [Id]>,
+    sent: Numbered<Vec<Id>, &'static [Id]>,
+    pub(super) events: Numbered<Vec<Event>, ()>,
+    pub(super) renamings: Numbered<Code, ()>,
     ranks: [[u32; MAX_SERVERS]; MAX_SERVERS],
 }
 
@@ -205,7 +174,10 @@ impl<'a> Parts<'a> {
             messages: Numbered::default(),
             histories: Numbered::default(),
             budgets: Numbered::default(),
-            outcomes: Numbered::default(),
+            effects: Numbered::default(),
+            sent: Numbered::default(),
+            events: Numbered::default(),
+            renamings: Numbered::default(),
             ranks: Default::default(),
         }
     }
@@ -218,7 +190,6 @@ impl<'a> Parts<'a> {
             let candidate = node.voted_for().filter(|candidate| *candidate != id);
             let sync = |crashes| model.delivery(&Budget { crashes, ..Budget::default() }, it).sync;
             ServerPart {
-                it,
                 fingerprint: mixed(0, it.content()),
                 signature: it.signature(),
                 is_unsorted: in_order(it) != it,
@@ -228,7 +199,7 @@ impl<'a> Parts<'a> {
                 holds_messages: it.gate.held().next().is_some(),
                 has_room: model.has_room(&it),
                 sync: [sync(0), sync(1)],
-                term: u32::try_from(term.0).expect("a slice has few terms"),
+                term: u8::try_from(term.0).expect("a slice has few terms"),
             }
         })
     }
@@ -259,12 +230,13 @@ impl<'a> Parts<'a> {
         self.budgets.number(&it, || mixed(3, content_hash(&it)))
     }
 
-    pub(super) fn outcome(&mut self, it: Interned<Outcome>) -> Id {
-        let server = self.server(it.server);
-        let sent: Vec<Id> = it.sent.iter().map(|envelope| self.message(*envelope)).collect();
-        let (broken, has_events, moved) = (it.broken, !it.events.is_empty(), it.moved);
-        let part = || OutcomePart { server, sent: sent.leak(), broken, has_events, moved };
-        self.outcomes.number(&it, part)
+    pub(super) fn step(&mut self, it: &Outcome) -> Step {
+        let messages: Vec<Id> = it.sent.iter().map(|envelope| self.message(*envelope)).collect();
+        let sent = self.sent.number(&messages, || messages.clone().leak());
+        let events = (!it.events.is_empty()).then(|| self.events.number(&it.events, || ()));
+        let effect = Effect { sent, events, broken: it.broken, moved: it.moved };
+        let effect = self.effects.number(&effect, || self.sent[sent]);
+        Step { server: self.server(it.server), effect }
     }
 
     /// The state as numbers.
@@ -284,7 +256,7 @@ impl<'a> Parts<'a> {
         let mut net: Net = numbers.net.iter().map(|id| self.messages[*id].it).collect();
         net.sort_unstable();
         State {
-            servers: numbers.servers[..count].iter().map(|id| self.servers[*id].it).collect(),
+            servers: numbers.servers[..count].iter().map(|id| *self.servers.value(*id)).collect(),
             net,
             history: *self.histories.value(numbers.history),
             budget: *self.budgets.value(numbers.budget),

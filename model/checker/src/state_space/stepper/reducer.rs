@@ -3,7 +3,8 @@
 use quorate_spec::{Envelope, Term};
 
 use super::live_messages::LiveMessages;
-use super::parts::{Id, Memo, Numbers, Parts};
+use super::memo::{Columns, Memo};
+use super::parts::{Id, Numbers, Parts};
 use crate::server::in_order;
 use crate::state_space::model::SliceModel;
 use crate::state_space::reduce::old_times::Timeless;
@@ -22,14 +23,14 @@ const UNCHANGED: Names = [0, 1, 2, 3, 4, 5, 6];
 pub(super) struct Reducer {
     pub(super) live: LiveMessages,
     counted_votes: Memo<(Id, Id), bool>,
-    without_votes: Memo<(Id, bool), Id>,
-    without_past: Memo<(Id, u32), Id>,
-    timeless_servers: Memo<(Id, bool), Id>,
-    timeless_messages: Memo<Id, Id>,
+    without_votes: Columns<Id>,
+    without_past: Columns<Id>,
+    timeless_servers: Columns<Id>,
+    timeless_messages: Columns<Id>,
     sorted_gates: Memo<Id, Id>,
-    renamed_servers: Memo<(Id, Code), Id>,
-    renamed_messages: Memo<(Id, Code), Id>,
-    renamed_histories: Memo<(Id, Code), Id>,
+    renamed_servers: Columns<Id>,
+    renamed_messages: Columns<Id>,
+    renamed_histories: Columns<Id>,
     terms_fall: bool,
 }
 
@@ -65,7 +66,7 @@ impl Reducer {
         for at in 0..parts.model.slice.servers {
             let server = state.servers[at];
             let part = parts.servers[server];
-            passed = passed.min(part.term);
+            passed = passed.min(part.term.into());
             let spent = part.candidate.map(usize::from).is_some_and(|candidate| {
                 self.counted_votes.of(parts, (server, state.servers[candidate]), is_counted)
                     && !state.net.iter().any(|id| {
@@ -74,9 +75,10 @@ impl Reducer {
                     })
             });
             if spent || part.has_old_vote {
-                state.servers[at] = self.without_votes.of(parts, (server, spent), |parts, key| {
-                    parts.server(without_votes(&(), (parts.servers[key.0].it, key.1)))
-                });
+                state.servers[at] =
+                    self.without_votes.of(parts, (server, spent.into()), |parts, key| {
+                        parts.server(without_votes(&(), (*parts.servers.value(key.0), key.1 > 0)))
+                    });
             }
         }
         state.history = self.without_past.of(parts, (state.history, passed), |parts, key| {
@@ -87,22 +89,23 @@ impl Reducer {
     /// Drops the times that no longer matter.
     fn forget_times(&mut self, parts: &mut Parts, state: &mut Numbers) {
         let count = parts.model.slice.servers;
-        let servers = state.servers.map(|id| parts.servers[id].it);
+        let servers = state.servers.map(|id| *parts.servers.value(id));
         let is_under_way = |wanted: &dyn Fn(&Envelope) -> bool| {
             state.net.iter().any(|id| wanted(&parts.messages[*id].it))
         };
         let history = parts.histories.value(state.history);
         let over = !timeless(parts).time_matters(&servers[..count], history, &is_under_way);
         for server in &mut state.servers[..count] {
-            *server = self.timeless_servers.of(parts, (*server, over), |parts, (server, over)| {
-                parts.server(timeless(parts).server(parts.servers[server].it, over))
-            });
+            *server =
+                self.timeless_servers.of(parts, (*server, over.into()), |parts, (server, over)| {
+                    parts.server(timeless(parts).server(*parts.servers.value(server), over > 0))
+                });
         }
         if over {
             state.clocks = timeless(parts).clocks;
         }
         state.change_messages(|message| {
-            Some(self.timeless_messages.of(parts, message, |parts, message| {
+            Some(self.timeless_messages.of(parts, (message, 0), |parts, (message, _)| {
                 parts.message(timeless(parts).message(parts.messages[message].it))
             }))
         });
@@ -150,35 +153,36 @@ impl Reducer {
 
     fn rename(&mut self, parts: &mut Parts, state: &mut Numbers, names: Names) {
         let names = &names[..parts.model.slice.servers];
-        let code = Code::of(names);
+        let code = parts.renamings.number(&Code::of(names), || ());
         for (server, new) in state.servers.into_iter().zip(names) {
             state.servers[usize::from(*new)] =
                 self.renamed_servers.of(parts, (server, code), |parts, (server, code)| {
-                    let renamed = parts.server(code.renamed(parts.servers[server].it));
+                    let renamed = parts
+                        .server(parts.renamings.value(code).renamed(*parts.servers.value(server)));
                     with_sorted_gate(parts, renamed)
                 });
         }
         for message in &mut state.net {
             *message = self.renamed_messages.of(parts, (*message, code), |parts, (id, code)| {
-                parts.message(code.renamed(parts.messages[id].it))
+                parts.message(parts.renamings.value(code).renamed(parts.messages[id].it))
             });
         }
         state.history = self.renamed_histories.of(parts, (state.history, code), |parts, key| {
-            parts.history(key.1.renamed(*parts.histories.value(key.0)))
+            parts.history(parts.renamings.value(key.1).renamed(*parts.histories.value(key.0)))
         });
         state.clocks = state.clocks.renamed(names);
     }
 }
 
 fn is_counted(parts: &mut Parts, (voter, candidate): (Id, Id)) -> bool {
-    let servers = (parts.servers[voter].it, parts.servers[candidate].it);
+    let servers = (*parts.servers.value(voter), *parts.servers.value(candidate));
     vote_is_counted(&parts.model.silent.protocol.rules, servers)
 }
 
 /// Only an asynchronous network ignores the order in which messages leave a gate.
 fn with_sorted_gate(parts: &mut Parts, server: Id) -> Id {
     match parts.model.slice.network {
-        Network::Async => parts.server(in_order(parts.servers[server].it)),
+        Network::Async => parts.server(in_order(*parts.servers.value(server))),
         Network::Pull { .. } => server,
     }
 }

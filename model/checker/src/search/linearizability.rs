@@ -11,7 +11,6 @@ use stateright::semantics::register::{Register, RegisterOp, RegisterRet};
 use stateright::semantics::{ConsistencyTester, LinearizabilityTester};
 
 use crate::rules::guards::Guards;
-use crate::rules::mutants::Mutation;
 use crate::server::intern::{Interned, internable};
 use crate::slices;
 use crate::state_space::action::Action;
@@ -110,7 +109,11 @@ fn created(event: &Event) -> Option<EntryId> {
 
 /// Explores the slice under these rules until both the claim and the tester have found a violation.
 /// Returns whether each found one, and the number of histories.
-fn compare(guards: Guards) -> (bool, bool, usize) {
+///
+/// # Panics
+/// If the tester finds a violation that the claim misses.
+#[must_use]
+pub fn compare(guards: Guards) -> (bool, bool, usize) {
     let reads = slices::named("reads").expect("the slice exists");
     let network = Network::Pull { parked: 0 };
     // A history distinguishes reads and servers by their names, so canonical names are off.
@@ -151,23 +154,4 @@ fn compare(guards: Guards) -> (bool, bool, usize) {
         }
     }
     (claim_fails, tester_fails, seen.len())
-}
-
-#[test]
-fn both_checkers_accept_every_history_under_the_sound_rules() {
-    let (claim_fails, tester_fails, histories) = compare(Guards::sound());
-    assert!(!claim_fails && !tester_fails);
-    assert!(histories > 10_000, "only {histories} histories");
-}
-
-#[test]
-fn both_checkers_find_a_stale_read_under_a_mutant() {
-    for mutation in [
-        Mutation::ReadsUnconfirmed,
-        Mutation::ReadsBeforeOwnCommit,
-        Mutation::ConfirmsByEarlierRound,
-    ] {
-        let (claim_fails, tester_fails, _) = compare(Guards::broken(mutation));
-        assert!(claim_fails && tester_fails, "{}", mutation.name());
-    }
 }

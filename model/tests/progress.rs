@@ -1,37 +1,20 @@
 //! The verdict of the fault-free run does not depend on the names of the servers.
 
-use std::collections::HashSet;
-
-use quorate_spec::Rename;
+use quorate_model::rules::guards::Guards;
+use quorate_model::rules::mutants::Mutation;
+use quorate_model::search::reachable::reachable;
+use quorate_model::server::permutations;
+use quorate_model::slices;
+use quorate_model::state_space::model::SliceModel;
+use quorate_model::state_space::slice::Slice;
+use quorate_model::state_space::state::State;
 use stateright::Model;
-
-use super::*;
-use crate::rules::guards::Guards;
-use crate::rules::mutants::Mutation;
-use crate::server::Server;
-use crate::slices;
-use crate::state_space::slice::Slice;
-
-/// At most this many states, the nearest first.
-fn states(model: &SliceModel, most: usize) -> Vec<State> {
-    let mut states = model.init_states();
-    let mut seen: HashSet<State> = states.iter().cloned().collect();
-    let mut at = 0;
-    while at < states.len() && states.len() < most {
-        let next = model.next_states(&states[at]);
-        states.extend(next.into_iter().filter(|state| seen.insert(state.clone())));
-        at += 1;
-    }
-    states
-}
 
 /// The state under other server names. The verdict depends only on the servers.
 fn renamed(state: &State, names: &[usize]) -> State {
     let mut servers = state.servers.clone();
     for (old, server) in state.servers.iter().enumerate() {
-        let mut server: Server = (**server).clone();
-        server.rename(&|id| NodeId(names[id.0 as usize] as u64));
-        servers[names[old]] = Interned::new(server);
+        servers[names[old]] = server.renamed(names);
     }
     State { servers, ..state.clone() }
 }
@@ -39,13 +22,12 @@ fn renamed(state: &State, names: &[usize]) -> State {
 /// Compares the verdicts under all server names. Returns the number of states with a violation.
 fn compare(slice: Slice, mutation: Mutation, most: usize) -> usize {
     let model = SliceModel::new(slice, Guards::broken(mutation));
-    let benign = Benign::new(slice.servers);
     let names: Vec<usize> = (0..slice.servers).collect();
     let mut stuck = 0;
-    for state in states(&model, most) {
-        let verdict = benign.progress(&model, &state);
+    for state in reachable(model.init_states(), &|it| model.next_states(it), most) {
+        let verdict = model.progress(&state);
         for names in permutations(&names) {
-            let other = benign.progress(&model, &renamed(&state, &names));
+            let other = model.progress(&renamed(&state, &names));
             assert_eq!(verdict, other, "{} as {names:?}: {state:?}", mutation.name());
         }
         stuck += usize::from(!verdict.is_empty());

@@ -1,0 +1,82 @@
+//! The tables give the steps that the model takes without them, in every slice and for every mutant.
+
+use quorate_model::rules::guards::Guards;
+use quorate_model::rules::mutants::Mutation;
+use quorate_model::search::reachable::reachable;
+use quorate_model::slices;
+use quorate_model::state_space::model::SliceModel;
+use quorate_model::state_space::slice::Slice;
+use quorate_model::state_space::state::State;
+use quorate_model::state_space::stepper::Stepper;
+use quorate_model::state_space::verdicts::ABOUT_LOGS;
+use quorate_spec::property::ClaimSet;
+use stateright::Model;
+
+/// Whether the tables give the same successors as the model itself, in the same order.
+fn agrees(model: &SliceModel, stepper: &mut Stepper<'_>, state: &State) -> bool {
+    stepper.successors(state) == model.next_states(state)
+}
+
+/// The nearest states, at most this many.
+fn nearest(model: &SliceModel, most: usize) -> Vec<State> {
+    reachable(model.init_states(), &|state| model.next_states(state), most)
+}
+
+fn assert_agreement(slice: Slice, guards: Guards, most: usize) {
+    let model = SliceModel::new(slice, guards);
+    let mut stepper = Stepper::new(&model);
+    for state in nearest(&model, most) {
+        assert!(agrees(&model, &mut stepper, &state), "other steps in {}: {state:?}", slice.name);
+    }
+}
+
+#[test]
+fn the_tables_agree_with_the_model_in_every_slice() {
+    slices::all().into_iter().for_each(|slice| assert_agreement(slice, Guards::sound(), 500));
+}
+
+#[test]
+fn the_tables_agree_with_the_model_for_every_mutant() {
+    for mutation in Mutation::ALL {
+        let slice = slices::named(mutation.slices()[0]).expect("the slice exists");
+        assert_agreement(slice, Guards::broken(*mutation), 500);
+    }
+}
+
+/// A key without the receiver would find the effect of a message on another server.
+#[test]
+fn an_incomplete_table_key_is_caught() {
+    let slice = slices::named("election-async").expect("the slice exists");
+    let model = SliceModel::new(slice, Guards::sound());
+    let mut stepper = Stepper::new(&model);
+    let states = nearest(&model, 500);
+    assert!(states.iter().all(|state| agrees(&model, &mut stepper, state)));
+    stepper.confuse_receivers();
+    let noticed = states.iter().filter(|state| !agrees(&model, &mut stepper, state)).count();
+    assert!(noticed > 50, "only {noticed} wrong look-ups were noticed");
+}
+
+/// A key that omits something would give a violation the verdict of an earlier, sound state.
+#[test]
+fn cached_verdicts_about_logs_equal_fresh_ones() {
+    let mut violated = ClaimSet::NONE;
+    for (mutation, slice) in [
+        (Mutation::CountsOwnUnwritten, "replication-crash-two"),
+        (Mutation::AppendsWithoutMatch, "replication-stepwise"),
+        (Mutation::OldMajorityDecides, "replace"),
+        (Mutation::ChangesInOneStep, "actors"),
+        (Mutation::CompactsUncommitted, "snapshots-two"),
+    ] {
+        let slice = slices::named(slice).expect("the slice exists");
+        let model = SliceModel::new(slice, Guards::broken(mutation));
+        for state in nearest(&model, 10_000) {
+            for claim in ABOUT_LOGS.intersection(slice.claims).iter() {
+                let holds = model.cluster(&state).holds(claim);
+                let cached = model.holds(&state, claim);
+                assert_eq!(cached, holds, "{claim} under {mutation:?}: {state:?}");
+                violated.require(claim, holds);
+            }
+        }
+    }
+    assert_eq!(violated, ABOUT_LOGS);
+}
