@@ -1,4 +1,4 @@
-//! The words in which a slice states its bounds.
+//! Tests the text that describes a slice's bounds.
 
 use quorate_model::slices;
 use quorate_model::state_space::slice::Slice;

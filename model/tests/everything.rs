@@ -22,12 +22,11 @@ use stateright::Model;
 
 use crate::common::WATCH;
 
-/// This is a single test, so that its parts do not compete for the processor.
 #[test]
 #[ignore = "half an hour: cargo test --workspace --test model everything -- --ignored"]
 fn every_result_matches_the_recorded_claims() {
     let checked = both_searches(slices::all().into_iter().filter(|slice| !slice.deep).collect());
-    mutants();
+    assert_eq!(not_covered(&checked), []);
     cut_links();
     let root = Path::new(env!("CARGO_MANIFEST_DIR"));
     let again = "`cargo run --release -p quorate-model -- claims` writes it again";
@@ -40,8 +39,7 @@ fn every_result_matches_the_recorded_claims() {
     }
 }
 
-/// Both searches give the expected result for each slice, and they count the same states. Together the
-/// slices cover everything.
+/// Both searches give the expected result for each slice, and they count the same states.
 fn both_searches(slices: Vec<Slice>) -> Vec<Checked> {
     const ALONE: Watch = Watch { threads: 1, ..WATCH };
     let run = |&slice: &Slice| {
@@ -57,14 +55,18 @@ fn both_searches(slices: Vec<Slice>) -> Vec<Checked> {
         }
         checked
     };
-    let checked = in_parallel(WATCH.threads, &slices, run, |_| {});
-    assert_eq!(not_covered(&checked), []);
-    checked
+    in_parallel(WATCH.threads, &slices, run, |_| {})
 }
 
 #[test]
 fn the_first_check_has_full_coverage_and_agrees_with_stateright() {
-    both_searches(slices::first());
+    assert_eq!(not_covered(&both_searches(slices::first())), []);
+}
+
+/// The first slice stores states with dead messages. In the second one, the only claim fails.
+#[test]
+fn both_searches_agree_in_two_cases_that_the_first_check_lacks() {
+    both_searches(["reads-async", "lease-drift-e3-d2-global-past"].map(slices::family).concat());
 }
 
 /// `claims --check` finds each mutant in the slices that the mutant names. Here the others are tried.
@@ -93,7 +95,9 @@ fn the_first_check_also_catches_the_mutants_that_name_larger_slices() {
 }
 
 /// Every mutant violates the claim that it names, and its trace can be replayed in Stateright.
-fn mutants() {
+#[test]
+#[ignore = "minutes: cargo test --workspace --test model everything -- --ignored"]
+fn both_searches_catch_every_mutant() {
     let replay = |mutation: &Mutation| replayed(*mutation, &kill(*mutation));
     in_parallel(WATCH.threads, Mutation::ALL, replay, |()| {});
 }

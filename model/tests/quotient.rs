@@ -1,4 +1,4 @@
-//! Compares the graphs of cut links with concrete runs, with other names, and with the benign scheduler.
+//! Tests that the abstract graphs of cut links agree with concrete runs.
 
 use std::collections::HashSet;
 

@@ -28,7 +28,7 @@ pub mod server;
 pub mod slices;
 pub mod state_space;
 
-/// A search mostly waits for memory. This allocator uses huge pages, which shorten the wait. It is
-/// chosen here because `cargo test` optimises this crate, and not the programs that use it.
+/// A search mostly waits for memory. This allocator uses huge pages, which shorten the wait. This crate
+/// sets the allocator, because `cargo test` does not optimise the programs that use the crate.
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;

@@ -116,7 +116,10 @@ pub(super) fn run(arguments: &Arguments) -> Result<u8, Usage> {
     }
     let is_missed =
         |run: &Checked| run.undeclared().next().is_none() && run.verdict() != Verdict::Incomplete;
-    if let Some(name) = mutation.map(Mutation::name).filter(|_| checked.iter().all(is_missed)) {
+    if let Some(name) = mutation
+        .map(Mutation::name)
+        .filter(|_| !checked.is_empty() && checked.iter().all(is_missed))
+    {
         let advice = format!("`quorate-model mutants {name}` runs a slice that catches it.");
         say!("{}", folded(&format!("{name} breaks no claim here. {advice}")));
     }

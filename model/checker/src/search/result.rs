@@ -221,7 +221,9 @@ impl Checked {
         if !self.unseen.is_empty() {
             return Some(format!("never shows that {}", self.unseen.join(", or that ")));
         }
-        let whole = self.reach == Reach::All;
+        // A search ends once every claim has failed. Stateright gets there by another way.
+        let ends_early = self.violations.len() == self.slice.claims.iter().count();
+        let whole = self.reach == Reach::All && !(ends_early && self.is_by_stateright());
         let pinned = self.slice.pinned.filter(|pinned| whole && *pinned != self.unique)?;
         Some(format!("has {} unique states, but {pinned} are expected", self.unique))
     }

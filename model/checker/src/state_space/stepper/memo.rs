@@ -33,8 +33,8 @@ impl<K: Copy + Eq + Hash, V: Copy> Memo<K, V> {
     }
 }
 
-/// The known results of a function of one part and a small number. Each number has a column, in which
-/// parts that the search met together lie together.
+/// The known results of a function of one part and a small number. Each number has a column, indexed by
+/// part. Parts that were found at the same time are close in memory.
 pub(super) struct Columns<V>(Vec<Vec<Option<V>>>);
 
 type Cell = (Id, u32);

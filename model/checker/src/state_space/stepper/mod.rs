@@ -31,7 +31,7 @@ pub struct Stepper<'a> {
     steps: Steps,
     /// The successors of the present state, each with its fingerprint.
     pub(crate) found: Vec<(u64, Numbers)>,
-    /// The memory of earlier successors, to use again.
+    /// Message buffers of earlier successors, for reuse.
     spare: Vec<Vec<Id>>,
 }
 
@@ -81,8 +81,8 @@ impl<'a> Stepper<'a> {
         self.found.iter().map(|(_, next)| self.parts.state(next)).collect()
     }
 
-    /// Breaks the table of arriving messages, as if its key omitted the receiver. The comparison with the
-    /// model has to notice that.
+    /// For tests: breaks the table of arriving messages, as if its key omitted the receiver.
+    #[doc(hidden)]
     pub fn confuse_receivers(&mut self) {
         let mut first = FlatMap::default();
         for ((_, message, _), step) in self.steps.arrivals.0.iter_mut() {
@@ -102,7 +102,8 @@ impl<'a> Stepper<'a> {
         if slice.clocks.is_some_and(|clocks| !clocks.are_own()) {
             self.advance_all(now);
         }
-        (0..state.net.len()).for_each(|at| self.deliver(now, at));
+        let may_skip = slice.network == Network::Async && !self.has_dead_messages(now);
+        (0..state.net.len()).for_each(|at| self.deliver(now, at, may_skip));
         if let Network::Pull { parked } = slice.network {
             self.exchange_all(now, state.net.len() < parked);
         }
@@ -177,8 +178,15 @@ impl<'a> Stepper<'a> {
         });
     }
 
-    /// Delivers the message at this position.
-    fn deliver(&mut self, now: &Present, at: usize) {
+    /// Whether a later reduction has left dead messages behind. Even a redundant delivery drops them.
+    fn has_dead_messages(&mut self, now: &Present) -> bool {
+        let mut reduced = now.numbers.clone();
+        self.reducer.live.drop_the_dead(&mut self.parts, &mut reduced);
+        reduced != now.numbers
+    }
+
+    /// Delivers the message at this position. With `may_skip`, a redundant delivery has no successor.
+    fn deliver(&mut self, now: &Present, at: usize, may_skip: bool) {
         let message = now.numbers.net[at];
         let MessagePart { it, to, .. } = self.parts.messages[message];
         let receiver = now.numbers.servers[to];
@@ -188,7 +196,7 @@ impl<'a> Stepper<'a> {
         let step = self.arrival(&now.numbers, message);
         let action = Action::Deliver(it, Fates::ON_THEIR_WAY);
         let stays = self.model.slice.network == Network::Async;
-        if stays && step.server == receiver && self.is_redundant(&now.numbers, step.effect) {
+        if may_skip && step.server == receiver && self.is_redundant(&now.numbers, step.effect) {
             return self.saw(action);
         }
         self.with_each_fate(now, action, (to, step), |next| {
@@ -355,7 +363,7 @@ fn tick(parts: &mut Parts, (server, budget): (Id, Id)) -> Step {
     parts.step(&parts.model.perform(server, Operation::Advance, delivery))
 }
 
-/// The server's requests to these receivers, each of which has a bit.
+/// The server's due requests. `receivers` has one bit for each server.
 fn requests(parts: &mut Parts, (server, receivers): (Id, u32)) -> &'static [Request] {
     let (model, server, mut due) = (parts.model, *parts.servers.value(server), Vec::new());
     for to in model.ids().filter(|to| receivers >> to.0 & 1 == 1 && *to != server.node.id()) {
