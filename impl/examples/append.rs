@@ -24,11 +24,11 @@ use std::time::{Duration, Instant};
 use quorate::Limits;
 use quorate::disk::DiskOptions;
 use quorate::disk::DiskStorage;
-use quorate::storage::{Content, MachineState, Progress, Record, Storage};
-use quorate_spec::durable::{LogWrite, SnapshotWrite, Write};
-use quorate_spec::{
+use quorate::spec::durable::{LogWrite, SnapshotWrite, Write};
+use quorate::spec::{
     Configuration, Entries, EntryId, Index, NodeId, Persist, Snapshot, Term, WriteId,
 };
+use quorate::storage::{Content, MachineState, Progress, Record, Storage};
 use tokio::sync::watch;
 
 const LENGTH: usize = 256;

@@ -5,8 +5,7 @@
 use std::io::{self, Read, Write};
 use std::time::{Duration, Instant};
 
-use quorate::{Cluster, Command, Handle, Response, StateMachine, clock::span};
-use quorate_spec::{NodeId, Params};
+use quorate::{Cluster, Command, Handle, NodeId, Params, Response, StateMachine, clock::span};
 
 /// Counts the bytes of all commands.
 struct Counter(u64);

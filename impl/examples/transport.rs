@@ -14,10 +14,10 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use quorate::disk::Register;
+use quorate::spec::{Body, Entries, EntryId, Envelope, Index, Message, NodeId, Term};
 use quorate::storage::{ChunkStore, Content, Record};
 use quorate::tcp::{Addresses, ClusterId, NetLimits, Security, TcpOptions, TcpTransport, Tls};
 use quorate::transport::{Inbox, Packet, Transport};
-use quorate_spec::{Body, Entries, EntryId, Envelope, Index, Message, NodeId, Term};
 
 const ONE: NodeId = NodeId(1);
 const TWO: NodeId = NodeId(2);

@@ -6,11 +6,11 @@ use std::sync::Arc;
 
 use quorate::disk::DiskOptions;
 use quorate::disk::DiskStorage;
+use quorate::spec::{Configuration, NodeId};
 use quorate::storage::{Storage, Syncs};
 use quorate::tcp::{Addresses, ClusterId, NetLimits, Security, TcpOptions, TcpTransport};
 use quorate::transport::Wire;
 use quorate::{Builder, Command, Handle, Response, RunningNode, StateMachine};
-use quorate_spec::{Configuration, NodeId};
 
 use crate::Failure;
 

@@ -25,9 +25,8 @@ use std::error::Error;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use quorate::Builder;
 use quorate::clock::span;
-use quorate_spec::{NodeId, Params};
+use quorate::{Builder, NodeId, Params};
 
 use self::cluster::Cluster;
 use self::load::{Kind, Measured};

@@ -11,8 +11,7 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use quorate::tcp::{Addresses, ClusterId, Security};
-use quorate::{Begin, Builder, Handle, Limits, Node, Site};
-use quorate_spec::{Index, NodeId};
+use quorate::{Begin, Builder, Handle, Index, Limits, Node, NodeId, Site};
 
 use crate::store::Store;
 use crate::{Failure, Options, machine};
@@ -23,7 +22,7 @@ pub(crate) const NEW: NodeId = NodeId(3);
 pub(crate) const ALL: [NodeId; 3] = [LEADER, FOLLOWER, NEW];
 
 /// The longest time to wait for anything. Nothing should take this long.
-const PATIENCE: Duration = Duration::from_secs(900);
+const PATIENCE: Duration = Duration::from_secs(3600);
 
 /// The first argument of the other processes.
 pub(crate) const MEMBER: &str = "--member";
@@ -66,9 +65,14 @@ pub(crate) async fn member(arguments: &[String]) -> Result<(), Failure> {
         addresses: [one.clone(), two.clone(), three.clone()],
         entries_per_snapshot: every.parse()?,
     };
-    let node = setup.open(NodeId(id.parse()?)).await?;
+    let id = NodeId(id.parse()?);
+    let node = setup.open(id).await?;
     let over = tokio::task::spawn_blocking(|| std::io::stdin().read_line(&mut String::new()));
     while !over.is_finished() {
+        if node.handle().view().leader == Some(id) {
+            // The first node must lead. The loop retries a failed transfer.
+            let _ = node.handle().transfer(LEADER).await;
+        }
         let heard = node.network().status().heard;
         let received: u64 = heard.values().map(|heard| heard.snapshot_bytes).sum();
         println!("{} {received}", node.handle().vitals().now().applied);
@@ -153,15 +157,8 @@ impl Cluster {
         };
         let follower = Member::start(FOLLOWER, &setup)?;
         let leader = setup.open(LEADER).await?;
-        let handle = leader.handle().clone();
-        until("the first node leads", async || {
-            let leads = handle.view().leader == Some(LEADER);
-            if !leads {
-                let _ = handle.campaign().await;
-            }
-            Ok(leads)
-        })
-        .await?;
+        until("the first node leads", async || Ok(leader.handle().view().leader == Some(LEADER)))
+            .await?;
         Ok(Cluster { setup, leader, follower })
     }
 

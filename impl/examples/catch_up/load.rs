@@ -6,8 +6,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
-use quorate::Handle;
-use quorate_spec::Index;
+use quorate::{Handle, Index};
 use tokio::task::JoinHandle;
 
 use crate::latencies::Latencies;

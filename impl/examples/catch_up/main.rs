@@ -39,11 +39,11 @@ mod report;
 mod store;
 
 use std::error::Error;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::process::ExitCode;
 use std::time::{Duration, Instant};
 
-use quorate_spec::Index;
+use quorate::Index;
 use tokio::task::JoinSet;
 
 use self::cluster::{ALL, Cluster, MEMBER, Member, NEW, figure, until};
@@ -82,7 +82,7 @@ async fn main() -> Result<ExitCode, Failure> {
     let fdatasync = machine::Limit::measured(folder.path(), Duration::from_secs(1))?.syncs;
     let cluster = Cluster::open(folder.path(), &options).await?;
     let leader = cluster.leader();
-    let values = fill(&cluster, folder.path(), options.state).await?;
+    let values = fill(&cluster, options.state).await?;
     eprintln!("both nodes have a state of {} MiB", options.state);
 
     let term = leader.status().await?.term;
@@ -96,9 +96,10 @@ async fn main() -> Result<ExitCode, Failure> {
     let mut part = |name: &'static str| {
         let (writes, took) = load.part();
         let commit = writes.commits.at(0.99);
-        let [p99, of_commits] = [writes.took.at(0.99), commit].map(|it| 1e3 * it.as_secs_f64());
-        let term = leader.vitals().now().term;
-        eprintln!("{name}: p99 {p99:.1} ms, of commits {of_commits:.1} ms, term {term}");
+        let [p50, p95, p99] = [0.5, 0.95, 0.99].map(|share| writes.commits.at(share));
+        eprintln!(
+            "{name}, {took:.0?}: commits took {p50:.1?} (p50), {p95:.1?} (p95) and {p99:.1?} (p99)"
+        );
         parts.push(Part { name, writes, commit, took, bare: control.longest() });
     };
     let begins = async || Ok(figure(&leader, "quorate_snapshot_bytes")? > 0.0);
@@ -146,7 +147,7 @@ async fn main() -> Result<ExitCode, Failure> {
 }
 
 /// Fills the state machines. Returns the number of large values.
-async fn fill(cluster: &Cluster, folder: &Path, mebibytes: u64) -> Result<u64, Failure> {
+async fn fill(cluster: &Cluster, mebibytes: u64) -> Result<u64, Failure> {
     let (leader, mut last) = (cluster.leader(), Index::ZERO);
     let commands = (mebibytes << 20).div_ceil(VALUE as u64 * VALUES_PER_COMMAND);
     for number in 0..commands {
@@ -154,13 +155,6 @@ async fn fill(cluster: &Cluster, folder: &Path, mebibytes: u64) -> Result<u64, F
     }
     let applied = async || Ok(cluster.follower.applied() >= last);
     until("the other node has applied the writes", applied).await?;
-    // Otherwise the disk would be busy with the state while the first writes are measured.
-    for file in std::fs::read_dir(folder)? {
-        let path = file?.path();
-        if path.is_file() {
-            std::fs::File::open(path)?.sync_all()?;
-        }
-    }
     Ok(commands * VALUES_PER_COMMAND)
 }
 

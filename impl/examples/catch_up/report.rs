@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use quorate_spec::Term;
+use quorate::Term;
 
 use crate::{Options, load};
 

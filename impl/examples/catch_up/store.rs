@@ -6,17 +6,13 @@
 //! are in the node's log too.
 
 use std::collections::BTreeMap;
-use std::fs::File;
 use std::io::{self, Read, Write};
 use std::path::Path;
-use std::sync::mpsc::{self, RecvTimeoutError};
-use std::sync::{Mutex, PoisonError};
-use std::thread;
-use std::time::Duration;
+use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use quorate::{Command, Response, StateMachine};
 use redb::{
-    Builder, Database, Durability, ReadableDatabase, ReadableTable, Table, TableDefinition,
+    Builder, Database, ReadableDatabase, ReadableTable, StorageError, Table, TableDefinition,
 };
 
 /// The size of a large value in bytes. One fits into a page of the store.
@@ -35,22 +31,18 @@ const DATA: TableDefinition<u64, &[u8]> = TableDefinition::new("data");
 /// How much of the store is in memory.
 const CACHE: usize = 64 << 20;
 
-/// The store remembers in memory which pages are not durable. So there is a durable commit after this
-/// many bytes.
-const BYTES_PER_SYNC: usize = 16 << 20;
-
-const SYNC_INTERVAL: Duration = Duration::from_millis(100);
-
 /// How many bytes are written in one transaction. While a snapshot is written, the store copies each
-/// page that a transaction changes, so small transactions write more. During a large one, clients wait.
+/// page that a transaction changes, so small transactions write more. A large transaction delays the
+/// node's log. Every transaction is synced, so unwritten pages never pile up.
 const BYTES_PER_TRANSACTION: usize = 128 << 10;
+
+/// No client waits for a store that is being restored, so its transactions may be larger.
+const BYTES_PER_RESTORING_TRANSACTION: usize = 512 << 10;
 
 /// The state machine.
 pub(crate) struct Store {
     database: Database,
     recent: Mutex<Recent>,
-    /// Ends the thread that writes the changes to the disk.
-    _syncer: mpsc::Sender<()>,
 }
 
 /// The changes that are not in the database yet.
@@ -59,8 +51,27 @@ struct Recent {
     values: BTreeMap<u64, Vec<u8>>,
     /// The length of all values written since the last transaction.
     bytes: usize,
-    /// The bytes written since the last durable transaction.
-    unsynced: usize,
+}
+
+impl Recent {
+    fn insert(&mut self, key: u64, value: Vec<u8>) {
+        self.bytes += value.len();
+        self.values.insert(key, value);
+    }
+
+    fn apply(&mut self, command: &Command<'_>) {
+        let Some((kind, rest)) = command.bytes.split_first() else { return };
+        let Some((number, rest)) = rest.split_first_chunk() else { return };
+        let number = u64::from_le_bytes(*number);
+        match *kind {
+            // After the large values.
+            WRITE => self.insert(u64::MAX - number % RING, rest.to_vec()),
+            FILL => {
+                (number..number + VALUES_PER_COMMAND).for_each(|key| self.insert(key, value(key)))
+            }
+            _ => self.insert(number, value(!number)),
+        }
+    }
 }
 
 /// A command of `length` bytes that overwrites one small value.
@@ -100,85 +111,49 @@ impl Store {
         // The file of an earlier start, if there was one.
         let _ = std::fs::remove_file(file);
         let database = Builder::new().set_cache_size(CACHE).create(file)?;
-        // On ext4, a sync of the node's log can wait for all new data of the file system. So the
-        // changes go to the disk in small portions.
-        let (syncer, end) = mpsc::channel();
-        let changes = File::open(file)?;
-        thread::spawn(move || {
-            while end.recv_timeout(SYNC_INTERVAL) == Err(RecvTimeoutError::Timeout) {
-                // An error concerns only the speed.
-                let _ = changes.sync_data();
-            }
-        });
-        Ok(Store { database, recent: Mutex::default(), _syncer: syncer })
+        Ok(Store { database, recent: Mutex::default() })
     }
 
-    /// Changes a value. It is in the database after [`Store::write_recent`].
-    fn insert(&self, key: u64, value: Vec<u8>) -> Result<(), redb::Error> {
-        let mut recent = self.recent.lock().unwrap_or_else(PoisonError::into_inner);
-        recent.bytes += value.len();
-        recent.values.insert(key, value);
-        if recent.bytes >= BYTES_PER_TRANSACTION {
-            self.write_recent(&mut recent)?;
+    fn recent(&self) -> MutexGuard<'_, Recent> {
+        self.recent.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Moves the recent changes into the database, if they have at least this many bytes.
+    fn write_recent(&self, least: usize) -> Result<(), redb::Error> {
+        if self.recent().bytes < least {
+            return Ok(());
         }
-        Ok(())
-    }
-
-    fn write_recent(&self, recent: &mut Recent) -> Result<(), redb::Error> {
-        let values = std::mem::take(&mut recent.values);
-        self.commit(recent, |data| {
-            values.iter().try_for_each(|(key, value)| data.insert(key, &**value).map(drop))?;
-            Ok(())
+        let Recent { values, .. } = std::mem::take(&mut *self.recent());
+        self.commit(|data| {
+            values.iter().try_for_each(|(key, value)| data.insert(key, &**value).map(drop))
         })
     }
 
-    /// Changes the database in one transaction. It need not be durable, because the log is.
+    /// Changes the database in one transaction.
     fn commit(
         &self,
-        recent: &mut Recent,
-        change: impl FnOnce(&mut Table<'_, u64, &'static [u8]>) -> Result<(), redb::Error>,
+        change: impl FnOnce(&mut Table<'_, u64, &'static [u8]>) -> Result<(), StorageError>,
     ) -> Result<(), redb::Error> {
-        let mut transaction = self.database.begin_write()?;
-        recent.unsynced += std::mem::take(&mut recent.bytes);
-        if recent.unsynced < BYTES_PER_SYNC {
-            transaction.set_durability(Durability::None)?;
-        } else {
-            recent.unsynced = 0;
-        }
+        let transaction = self.database.begin_write()?;
         change(&mut transaction.open_table(DATA)?)?;
         Ok(transaction.commit()?)
-    }
-
-    fn apply_one(&self, command: &Command<'_>) -> Result<(), redb::Error> {
-        let Some((kind, rest)) = command.bytes.split_first() else { return Ok(()) };
-        let Some((number, rest)) = rest.split_first_chunk() else { return Ok(()) };
-        let number = u64::from_le_bytes(*number);
-        match *kind {
-            // After the large values.
-            WRITE => self.insert(u64::MAX - number % RING, rest.to_vec()),
-            FILL => {
-                let mut keys = number..number + VALUES_PER_COMMAND;
-                keys.try_for_each(|key| self.insert(key, value(key)))
-            }
-            _ => self.insert(number, value(!number)),
-        }
     }
 }
 
 impl StateMachine for Store {
     fn apply(&mut self, commands: &[Command<'_>]) -> Vec<Response> {
         let apply = |command| {
+            self.recent().apply(command);
             // A node that cannot apply a command must stop, or its state would differ from the others'.
-            self.apply_one(command).expect("the store accepts the command");
+            self.write_recent(BYTES_PER_TRANSACTION).expect("the store accepts the command");
             Vec::new()
         };
         commands.iter().map(apply).collect()
     }
 
     fn snapshot(&self) -> impl FnOnce(&mut dyn Write) -> io::Result<()> + Send + 'static {
-        let mut recent = self.recent.lock().unwrap_or_else(PoisonError::into_inner);
         // Otherwise the state would lack these changes from now on.
-        self.write_recent(&mut recent).expect("the store accepts the changes");
+        self.write_recent(0).expect("the store accepts the changes");
         let view = self.database.begin_read();
         move |out: &mut dyn Write| {
             let data =
@@ -195,10 +170,8 @@ impl StateMachine for Store {
     }
 
     fn restore(&mut self, state: &mut dyn Read) -> io::Result<()> {
-        let mut recent = Recent::default();
-        self.commit(&mut recent, |data| Ok(data.retain(|_, _| false)?))
-            .map_err(io::Error::other)?;
-        self.recent = Mutex::new(recent);
+        self.recent = Mutex::default();
+        self.commit(|data| data.retain(|_, _| false)).map_err(io::Error::other)?;
         let mut key = [0; 8];
         while state.read(&mut key[..1])? > 0 {
             state.read_exact(&mut key[1..])?;
@@ -206,7 +179,8 @@ impl StateMachine for Store {
             state.read_exact(&mut length)?;
             let mut value = vec![0; u32::from_le_bytes(length) as usize];
             state.read_exact(&mut value)?;
-            self.insert(u64::from_le_bytes(key), value).map_err(io::Error::other)?;
+            self.recent().insert(u64::from_le_bytes(key), value);
+            self.write_recent(BYTES_PER_RESTORING_TRANSACTION).map_err(io::Error::other)?;
         }
         Ok(())
     }

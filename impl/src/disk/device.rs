@@ -80,6 +80,9 @@ pub(crate) trait DiskFile: Send + Sync + 'static {
     fn uncache(&self) -> io::Result<()> {
         Ok(())
     }
+
+    /// Turns off read-ahead, because large reads delay a sync of the log.
+    fn stop_reading_ahead(&self) {}
 }
 
 /// A folder in the file system.
@@ -195,5 +198,11 @@ impl DiskFile for File {
     #[cfg(target_os = "linux")]
     fn uncache(&self) -> io::Result<()> {
         Ok(rustix::fs::fadvise(self, 0, None, rustix::fs::Advice::DontNeed)?)
+    }
+
+    #[cfg(target_os = "linux")]
+    fn stop_reading_ahead(&self) {
+        // An error concerns only the speed.
+        let _ = rustix::fs::fadvise(self, 0, None, rustix::fs::Advice::Random);
     }
 }

@@ -19,6 +19,7 @@ use crate::disk::device::{Disk, DiskFile};
 use crate::disk::error::OpenError;
 use crate::disk::format::{put, put_id};
 use crate::disk::log_writer::Job;
+use crate::runtime::background::{BYTES_PER_PAUSE, is_slow, pause};
 use crate::runtime::lock::lock;
 use crate::storage::StorageError;
 use crate::storage::chunks::{ChunkFiles, ChunkName, ChunkStore};
@@ -217,6 +218,7 @@ fn write_file(disk: &impl Disk, (temporary, name): (&str, &str), bytes: &[u8]) -
         for (piece, at) in bytes.chunks(BYTES_PER_SYNC).zip((0..).step_by(BYTES_PER_SYNC)) {
             file.write_at(at, piece)?;
             file.sync()?;
+            pause();
         }
         // An error concerns only the speed.
         let _ = file.uncache();
@@ -229,7 +231,14 @@ fn write_file(disk: &impl Disk, (temporary, name): (&str, &str), bytes: &[u8]) -
 fn read_file(disk: &impl Disk, name: &str) -> io::Result<Vec<u8>> {
     let file = disk.open(name)?;
     let mut bytes = vec![0; usize::try_from(file.length()?).map_err(io::Error::other)?];
-    let read = file.read_at(0, &mut bytes)?;
+    if is_slow() {
+        file.stop_reading_ahead();
+    }
+    let mut read = 0;
+    for piece in bytes.chunks_mut(BYTES_PER_PAUSE) {
+        read += file.read_at(read as u64, piece)?;
+        pause();
+    }
     bytes.truncate(read);
     // An error concerns only the speed.
     let _ = file.uncache();

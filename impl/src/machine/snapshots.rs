@@ -4,7 +4,7 @@ use std::io::{self, Write};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 use std::thread;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use quorate_spec::{EntryId, Index};
 use tokio::sync::{mpsc, watch};
@@ -48,8 +48,6 @@ impl Snapshots {
             cutter: Cutter::new(&self.chunks),
             node: self.taken.clone(),
             metrics: Arc::clone(&self.metrics),
-            since: Instant::now(),
-            paused_at: 0,
             counted: 0,
         };
         let (chunks, metrics) = (self.chunks.clone(), Arc::clone(&self.metrics));
@@ -104,21 +102,11 @@ fn written(
     }
 }
 
-/// After this many bytes, the thread sleeps this many times as long as they took. The log needs the same
-/// disk, and the node the same processors. Many short pauses disturb both less than a few long ones. But a
-/// chunk is written as a whole.
-const BYTES_PER_PAUSE: u64 = 128 << 10;
-const PAUSE_FACTOR: u32 = 2;
-const LONGEST_PAUSE: Duration = Duration::from_secs(1);
-
 /// Takes the bytes that the state machine writes.
 struct Page {
     cutter: Cutter,
     node: mpsc::Sender<Taken>,
     metrics: Arc<Metrics>,
-    /// The end of the last pause: the time, and the bytes written by then.
-    since: Instant,
-    paused_at: u64,
     /// How many new bytes the metric has.
     counted: u64,
 }
@@ -137,10 +125,6 @@ impl Write for Page {
             return Err(io::Error::other("the node has stopped"));
         }
         let count = self.cutter.write(bytes)?;
-        if self.cutter.length - self.paused_at >= BYTES_PER_PAUSE {
-            thread::sleep((self.since.elapsed() * PAUSE_FACTOR).min(LONGEST_PAUSE));
-            (self.since, self.paused_at) = (Instant::now(), self.cutter.length);
-        }
         self.count();
         Ok(count)
     }

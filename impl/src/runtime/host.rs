@@ -9,6 +9,8 @@ use quorate_spec::{Effects, Input, Moment, Node, Protocol};
 use tokio::sync::mpsc;
 use tracing::Span;
 
+use crate::runtime::background::slowly;
+
 /// The threads, the random numbers and the protocol of a node. Production uses the defaults.
 pub(crate) trait Host: Clone + Send + Sync + 'static {
     /// A random number. It does not depend on the node's seed, which may be the same after a
@@ -17,14 +19,12 @@ pub(crate) trait Host: Clone + Send + Sync + 'static {
         RandomState::new().build_hasher().finish()
     }
 
-    /// Does the work on a thread of its own.
+    /// Does the work [`slowly`], on a thread of its own.
     ///
     /// # Errors
     /// The system has no thread left.
     fn spawn(&self, work: impl FnOnce() + Send + 'static) -> io::Result<()> {
-        // Log lines of the thread belong to this node.
-        let node = Span::current();
-        thread::Builder::new().spawn(move || node.in_scope(work)).map(drop)
+        start_thread(|| slowly(work))
     }
 
     /// Passes each item of the queue to `work`, on a thread of its own. The thread ends when the
@@ -34,7 +34,7 @@ pub(crate) trait Host: Clone + Send + Sync + 'static {
         mut queue: mpsc::Receiver<T>,
         mut work: impl FnMut(T) -> bool + Send + 'static,
     ) {
-        let started = self.spawn(move || while queue.blocking_recv().is_some_and(&mut work) {});
+        let started = start_thread(move || while queue.blocking_recv().is_some_and(&mut work) {});
         started.expect("the system has a thread for the state machine");
     }
 
@@ -56,3 +56,29 @@ pub(crate) trait Host: Clone + Send + Sync + 'static {
 pub(crate) struct Process;
 
 impl Host for Process {}
+
+fn start_thread(work: impl FnOnce() + Send + 'static) -> io::Result<()> {
+    // Log lines of the thread belong to this node.
+    let node = Span::current();
+    thread::Builder::new().spawn(move || node.in_scope(work)).map(drop)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::runtime::background::is_slow;
+
+    #[tokio::test]
+    async fn snapshots_are_slowed_down_and_the_state_machine_is_not() {
+        let (answer, mut answers) = mpsc::unbounded_channel();
+        let of_snapshot = answer.clone();
+        Process
+            .spawn(move || assert!(of_snapshot.send(is_slow()).is_ok()))
+            .expect("a thread starts");
+        assert_eq!(answers.recv().await, Some(true));
+        let (work, queue) = mpsc::channel(1);
+        Process.serve(queue, move |()| answer.send(is_slow()).is_ok());
+        work.send(()).await.expect("the thread waits for work");
+        assert_eq!(answers.recv().await, Some(false));
+    }
+}

@@ -9,9 +9,10 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, Weak};
 use std::time::{Duration, Instant};
 
-use ring::digest::{SHA256, SHA256_OUTPUT_LEN, digest};
+use ring::digest::{Context, SHA256, SHA256_OUTPUT_LEN};
 use serde::{Deserialize, Serialize};
 
+use crate::runtime::background::{BYTES_PER_PAUSE, pause};
 use crate::runtime::lock::lock;
 use crate::storage::state::StateBytes;
 
@@ -32,7 +33,12 @@ pub(crate) struct ChunkName {
 impl ChunkName {
     pub(crate) fn of(bytes: &[u8]) -> ChunkName {
         let mut sha256 = [0; SHA256_OUTPUT_LEN];
-        sha256.copy_from_slice(digest(&SHA256, bytes).as_ref());
+        let mut hash = Context::new(&SHA256);
+        for piece in bytes.chunks(BYTES_PER_PAUSE) {
+            hash.update(piece);
+            pause();
+        }
+        sha256.copy_from_slice(hash.finish().as_ref());
         ChunkName { sha256, length: bytes.len() as u32 }
     }
 
@@ -217,21 +223,18 @@ impl ChunkStore {
     ///
     /// # Errors
     /// The disk is full or faulty. [`BrokenPipe`](io::ErrorKind::BrokenPipe) if the node has stopped.
-    pub(crate) fn put(&self, mut bytes: Vec<u8>, before: u64) -> io::Result<(Arc<Chunk>, bool)> {
-        let name = ChunkName::of(&bytes);
+    pub(crate) fn put(&self, bytes: &[u8], before: u64) -> io::Result<(Arc<Chunk>, bool)> {
+        let name = ChunkName::of(bytes);
         let mut chunks = self.lock();
         let known = chunks.get(name);
         if let Some(chunk) = known.as_ref().filter(|chunk| chunk.is_intact()) {
             return Ok((Arc::clone(chunk), false));
         }
         let location = match &self.0.files {
-            None => {
-                bytes.shrink_to_fit();
-                Location::Memory(bytes)
-            }
+            None => Location::Memory(bytes.to_vec()),
             Some(_) if !chunks.is_open => return Err(io::ErrorKind::BrokenPipe.into()),
             Some(files) => {
-                files.write(name, &bytes, before)?;
+                files.write(name, bytes, before)?;
                 Location::Disk { files: Arc::clone(files), is_intact: AtomicBool::new(true) }
             }
         };
@@ -254,7 +257,7 @@ impl ChunkStore {
     pub(crate) fn adopt(&self, state: &StateBytes) -> io::Result<StateBytes> {
         let chunks = state.chunks().iter().map(|chunk| match self.find_intact(chunk.name) {
             Some(known) => Ok(known),
-            None => Ok(self.put(chunk.read()?.into_owned(), 0)?.0),
+            None => Ok(self.put(&chunk.read()?, 0)?.0),
         });
         Ok(StateBytes::of(chunks.collect::<io::Result<_>>()?))
     }
@@ -296,6 +299,7 @@ impl ChunkStore {
             unused.map(|(name, _)| *name).collect()
         };
         for name in unused {
+            pause();
             // Others may store chunks between two removals.
             let mut chunks = self.lock();
             if chunks.is_open && chunks.known.get(&name).is_some_and(is_unused) {

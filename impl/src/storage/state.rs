@@ -9,6 +9,7 @@ use std::thread;
 
 use fastcdc::v2020::FastCDC;
 
+use crate::runtime::background::{BYTES_PER_PAUSE, pause};
 use crate::storage::chunks::{Chunk, ChunkName, ChunkStore};
 
 /// Snapshots with more bytes than this are freed on another thread. It takes a while, and the last
@@ -123,11 +124,9 @@ impl Cutter {
         let mean = self.store.mean();
         let first = FastCDC::new(&self.rest, mean / 2, mean, 2 * mean).next();
         let length = first.map_or(self.rest.len(), |chunk| chunk.length);
-        let mut rest = Vec::with_capacity(2 * mean);
-        rest.extend_from_slice(&self.rest[length..]);
-        let mut chunk = std::mem::replace(&mut self.rest, rest);
-        chunk.truncate(length);
-        let stored = self.store.put(chunk, self.new_bytes);
+        pause();
+        let stored = self.store.put(&self.rest[..length], self.new_bytes);
+        self.rest.drain(..length);
         let (chunk, is_new) = stored.inspect_err(|_| self.has_failed = true)?;
         self.new_bytes += if is_new { length as u64 } else { 0 };
         self.chunks.push(chunk);
@@ -158,7 +157,10 @@ impl Write for Cutter {
         if self.rest.len() == longest {
             self.cut()?;
         }
-        let bytes = &bytes[..bytes.len().min(longest - self.rest.len())];
+        let bytes = &bytes[..bytes.len().min(longest - self.rest.len()).min(BYTES_PER_PAUSE)];
+        if self.rest.len() % BYTES_PER_PAUSE + bytes.len() >= BYTES_PER_PAUSE {
+            pause();
+        }
         self.rest.extend_from_slice(bytes);
         self.length += bytes.len() as u64;
         Ok(bytes.len())
@@ -305,8 +307,8 @@ mod tests {
     #[test]
     fn a_chunk_that_cannot_be_read_is_never_skipped() {
         let store = ChunkStore::on(Arc::new(FullOnce::default()), 512, Vec::new());
-        let (lost, _) = store.put(vec![1; 300], 0).expect("the disk has room for one chunk");
-        let (there, _) = ChunkStore::default().put(vec![2; 300], 0).expect("it is in memory");
+        let (lost, _) = store.put(&[1; 300], 0).expect("the disk has room for one chunk");
+        let (there, _) = ChunkStore::default().put(&[2; 300], 0).expect("it is in memory");
         let state = StateBytes::of(vec![Arc::clone(&there), lost, there]);
         let mut reader = state.reader();
         let mut bytes = [0; 300];

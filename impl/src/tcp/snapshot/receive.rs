@@ -11,6 +11,7 @@ use tokio::task::{JoinError, JoinHandle};
 use tracing::{Instrument, info, info_span, warn};
 
 use super::{ATTEMPTS, NAMED_AT_ONCE, Offer, missing};
+use crate::runtime::background::slowly;
 use crate::runtime::lock::lock;
 use crate::storage::chunks::{Chunk, ChunkName, ChunkStore, MEAN_LENGTH};
 use crate::storage::state::StateBytes;
@@ -203,7 +204,7 @@ impl Arriving<'_> {
         let (is_known, before) = (self.is_known, self.stored);
         self.stored += u64::from(name.length);
         let stored = self.in_background(move |store| {
-            let (chunk, _) = store.put(bytes, before)?;
+            let (chunk, _) = slowly(|| store.put(&bytes, before))?;
             if chunk.name != name {
                 return Ok(None);
             }

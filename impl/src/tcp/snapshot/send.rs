@@ -12,6 +12,7 @@ use tokio::time::{Instant, sleep_until, timeout};
 use tracing::{Instrument, info, info_span, warn};
 
 use super::{ATTEMPTS, NAMED_AT_ONCE, Offer};
+use crate::runtime::background::slowly;
 use crate::runtime::lock::lock;
 use crate::storage::chunks::{Chunk, ChunkName};
 use crate::storage::state::StateBytes;
@@ -267,7 +268,7 @@ async fn attempt(
 /// Reads a chunk on a thread that may wait for the disk.
 async fn read(shared: &Shared, chunk: &Arc<Chunk>) -> Result<Vec<u8>, Fault> {
     let chunk = Arc::clone(chunk);
-    let read = tokio::task::spawn_blocking(move || chunk.read().map(Cow::into_owned));
+    let read = tokio::task::spawn_blocking(move || slowly(|| chunk.read().map(Cow::into_owned)));
     // Fails only if the runtime is shutting down.
     let read = read.await.map_err(|_| Fault::Closed)?;
     read.map_err(|error| {
