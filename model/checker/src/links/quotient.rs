@@ -9,7 +9,7 @@
 //! - Information that no server can see is dropped.
 //!
 //! A gap between two terms, or between the ends of two logs, represents every wider gap.
-//! [`widened_terms`] and [`widened_logs`] create the states with a wider gap, and the search
+//! `widened_terms` and `widened_logs` create the states with a wider gap, and the search
 //! continues from them too. So the quotient has every run of the protocol, and perhaps more. A
 //! cycle counts only after it was replayed in concrete states (`lasso.rs`).
 
