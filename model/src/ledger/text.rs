@@ -20,7 +20,7 @@ once shipped it.
 | `quorate-model claims NAME` | one claim: its code, slices, bounds, witnesses, mutants and larger slices |
 | `quorate-model list -v` | every slice with its bounds, every mutant, and the real bugs without a mutant |
 | `quorate-model check` | a result for every claim, from the smaller slices |
-| `quorate-model check --all` | every result again, except those of the larger slices |
+| `quorate-model check --all` | the results of all slices except the larger slices |
 | `quorate-model check --all --stateright` | the same results, found by Stateright |
 | `quorate-model check --deep` | the larger slices too |
 | `quorate-model mutants` | how each mutant is caught |
