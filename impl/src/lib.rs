@@ -189,7 +189,7 @@
 //! | Snapshots | Meaning |
 //! |---|---|
 //! | `quorate_snapshots_total` | Snapshots that this node took |
-//! | `quorate_snapshots_failed_total` | Snapshots that the state machine could not write |
+//! | `quorate_snapshots_failed_total` | Snapshots that could not be written |
 //! | `quorate_snapshot_bytes` | Size of the last snapshot; while one is written, its bytes so far |
 //! | `quorate_snapshot_new_bytes_total` | Bytes of snapshots that were not stored before |
 //! | `quorate_transfer_moved_bytes` | Bytes transferred so far, by `peer` and `direction` |
@@ -266,7 +266,9 @@ pub use transport::forward::questions::{AskError, Question};
 
 /// The protocol's types, for your own storage or transport.
 pub use quorate_spec as spec;
-pub use quorate_spec::{Index, Lease, NodeId, Params, ParamsError, ReadView, RoleName, Term};
+pub use quorate_spec::{
+    EntryId, Index, Lease, NodeId, Params, ParamsError, ReadView, RoleName, Term,
+};
 
 /// Compiles and runs the Rust examples in the documentation.
 #[cfg(doctest)]

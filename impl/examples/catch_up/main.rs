@@ -3,7 +3,7 @@
 //!
 //! ```text
 //! cargo run --release -p quorate --example catch_up -- [FOLDER] [--state MIB] [--rate N]
-//!     [--per-snapshot N] [--json]
+//!     [--per-snapshot N] [--join-only] [--json]
 //! ```
 //!
 //! Each node is complete, has default timeouts and runs in a process of its own, with its log on a
@@ -12,11 +12,13 @@
 //! * Two nodes are filled with `--state` MiB (256).
 //! * Writes of 256 bytes start at `--rate` per second (5,000), even if earlier ones have no answer
 //!   yet.
-//! * After `--per-snapshot` entries (40,000), both nodes take a snapshot, and compact their logs.
+//! * After `--per-snapshot` entries (40,000), both nodes take a snapshot, and compact their logs. If the
+//!   writes would need more than a minute for that, empty commands fill the log first.
 //! * A third node joins on an empty directory, receives the snapshot and restores it. It has caught
 //!   up when it has applied everything that was committed 10 ms before.
 //! * Then 1 % of the values change: first values with adjacent keys, later the same number with
 //!   scattered keys. After each change, the next snapshots write only the chunks that are new.
+//!   This takes six more snapshots, and `--join-only` skips it.
 //!
 //! A write ends when it is applied, so its latency includes the store's. `commit p99` covers only the
 //! commit.
@@ -55,7 +57,7 @@ use self::store::{VALUE, VALUES_PER_COMMAND};
 /// Any error of a task.
 type Failure = Box<dyn Error + Send + Sync>;
 
-/// How many changes are proposed at a time.
+/// How many commands are proposed at a time.
 const AT_ONCE: usize = 256;
 
 /// The command line options.
@@ -67,6 +69,7 @@ struct Options {
     /// Writes per second.
     rate: u64,
     entries_per_snapshot: u64,
+    join_only: bool,
     json: bool,
 }
 
@@ -85,6 +88,7 @@ async fn main() -> Result<ExitCode, Failure> {
     let values = fill(&cluster, options.state).await?;
     eprintln!("both nodes have a state of {} MiB", options.state);
 
+    pad_log(&leader, &options).await?;
     let term = leader.status().await?.term;
     let load = Load::start(leader.clone(), options.rate);
     let control = Control::start();
@@ -116,12 +120,7 @@ async fn main() -> Result<ExitCode, Failure> {
     let peaks = || [machine::peak_memory(), cluster.follower.peak_memory(), new.peak_memory()];
     let mebibytes = peaks().map(|bytes| bytes >> 20);
     eprintln!("it has caught up after {caught_up:.0?}; peak memory in MiB: {mebibytes:?}");
-    eprintln!("now 1 % of the values change");
-    let some = (values / 100).max(1);
-    let size = (values * store::VALUE as u64) as f64;
-    let adjacent = added_after(&leader, &mut (values / 2..values / 2 + some)).await?;
-    let spread = |number: u64| number.wrapping_mul(0x9E37_79B9_7F4A_7C15) % values;
-    let scattered = added_after(&leader, &mut (0..some).map(spread)).await?;
+    let added = if options.join_only { None } else { Some(change(&leader, values).await?) };
 
     control.stop();
     load.stop().await;
@@ -131,8 +130,7 @@ async fn main() -> Result<ExitCode, Failure> {
         restored,
         caught_up,
         received,
-        adjacent: adjacent / size,
-        scattered: scattered / size,
+        added,
         terms: [term, leader.status().await?.term],
         longest_step: Duration::from_secs_f64(figure(&leader, "quorate_longest_step_seconds")?),
         fdatasync,
@@ -156,6 +154,31 @@ async fn fill(cluster: &Cluster, mebibytes: u64) -> Result<u64, Failure> {
     let applied = async || Ok(cluster.follower.applied() >= last);
     until("the other node has applied the writes", applied).await?;
     Ok(commands * VALUES_PER_COMMAND)
+}
+
+/// Appends empty commands until the first snapshot is a minute of writes away.
+async fn pad_log(leader: &quorate::Handle, options: &Options) -> Result<(), Failure> {
+    let last = options.entries_per_snapshot.saturating_sub(60 * options.rate);
+    propose_all(leader, (leader.vitals().now().commit.0..last).map(|_| Vec::new())).await
+}
+
+/// Proposes the commands as fast as the cluster applies them.
+async fn propose_all(
+    leader: &quorate::Handle,
+    commands: impl Iterator<Item = Vec<u8>>,
+) -> Result<(), Failure> {
+    let mut proposals = JoinSet::new();
+    for command in commands {
+        let leader = leader.clone();
+        proposals.spawn(async move { leader.propose(command).await });
+        if proposals.len() == AT_ONCE {
+            proposals.join_next().await.ok_or("a proposal is under way")???;
+        }
+    }
+    while let Some(proposal) = proposals.join_next().await {
+        proposal??;
+    }
+    Ok(())
 }
 
 /// Adds the new node and waits until it has caught up. Returns how long it took until the node had
@@ -194,6 +217,17 @@ async fn join(
     Ok((new, [restored.unwrap_or_default(), caught_up]))
 }
 
+/// Changes 1 % of the values twice. Returns [`Report::added`].
+async fn change(leader: &quorate::Handle, values: u64) -> Result<[f64; 2], Failure> {
+    eprintln!("now 1 % of the values change");
+    let some = (values / 100).max(1);
+    let size = (values * store::VALUE as u64) as f64;
+    let adjacent = added_after(leader, &mut (values / 2..values / 2 + some)).await?;
+    let spread = |number: u64| number.wrapping_mul(0x9E37_79B9_7F4A_7C15) % values;
+    let scattered = added_after(leader, &mut (0..some).map(spread)).await?;
+    Ok([adjacent / size, scattered / size])
+}
+
 /// Changes these values. Returns how many bytes snapshots added until two had been taken after the last
 /// change.
 async fn added_after(
@@ -207,17 +241,7 @@ async fn added_after(
     };
     taken().await?;
     let before = figure(leader, "quorate_snapshot_new_bytes_total")?;
-    let mut changes = JoinSet::new();
-    for key in keys {
-        let leader = leader.clone();
-        changes.spawn(async move { leader.propose(store::change(key)).await });
-        if changes.len() == AT_ONCE {
-            changes.join_next().await.ok_or("a change is under way")???;
-        }
-    }
-    while let Some(change) = changes.join_next().await {
-        change??;
-    }
+    propose_all(leader, keys.map(store::change)).await?;
     // The next snapshot may have begun before the last change.
     taken().await?;
     taken().await?;
@@ -230,6 +254,7 @@ fn options(arguments: Vec<String>) -> Result<Options, Failure> {
         state: 256,
         rate: 5_000,
         entries_per_snapshot: 40_000,
+        join_only: false,
         json: false,
     };
     let mut arguments = arguments.into_iter();
@@ -238,13 +263,17 @@ fn options(arguments: Vec<String>) -> Result<Options, Failure> {
             "--state" => &mut found.state,
             "--rate" => &mut found.rate,
             "--per-snapshot" => &mut found.entries_per_snapshot,
+            "--join-only" => {
+                found.join_only = true;
+                continue;
+            }
             "--json" => {
                 found.json = true;
                 continue;
             }
             option if option.starts_with('-') => {
                 return Err(format!(
-                    "unknown option {option}: choose --state, --rate, --per-snapshot or --json"
+                    "unknown option {option}: choose --state, --rate, --per-snapshot, --join-only or --json"
                 )
                 .into());
             }

@@ -18,8 +18,7 @@ pub(crate) struct Report {
     pub(crate) received: u64,
     /// How much the next snapshots added after 1 % of the values had changed, as a share of the
     /// state: with adjacent keys, and with scattered ones.
-    pub(crate) adjacent: f64,
-    pub(crate) scattered: f64,
+    pub(crate) added: Option<[f64; 2]>,
     /// The leader's term before and after.
     pub(crate) terms: [Term; 2],
     /// The longest time that the leader needed for one event.
@@ -82,12 +81,14 @@ impl Report {
             self.caught_up.as_secs_f64(),
             mebibytes(self.received)
         );
-        println!(
-            "after 1 % of the values had changed, the next snapshots added {:.1} % of the state; \
+        if let Some([adjacent, scattered]) = self.added {
+            println!(
+                "after 1 % of the values had changed, the next snapshots added {:.1} % of the state; \
              {:.1} % if the keys were scattered",
-            100.0 * self.adjacent,
-            100.0 * self.scattered
-        );
+                100.0 * adjacent,
+                100.0 * scattered
+            );
+        }
         let [leader, follower, new] = self.peak.map(mebibytes);
         println!("peak memory: {leader:.0}, {follower:.0} and {new:.0} MiB (the new node)");
         println!("elections: {}", if self.is_calm() { "none" } else { "YES" });
@@ -121,8 +122,8 @@ impl Report {
             "restored_s": self.restored.as_secs_f64(),
             "caught_up_s": self.caught_up.as_secs_f64(),
             "received_bytes": self.received,
-            "added_after_adjacent": self.adjacent,
-            "added_after_scattered": self.scattered,
+            "added_after_adjacent": self.added.map(|[adjacent, _]| adjacent),
+            "added_after_scattered": self.added.map(|[_, scattered]| scattered),
             "terms": self.terms.map(|term| term.0),
             "longest_step_s": self.longest_step.as_secs_f64(),
             "peak_bytes": self.peak,

@@ -185,3 +185,38 @@ impl StateMachine for Store {
         Ok(())
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn apply(store: &mut Store, bytes: &[u8]) {
+        store.apply(&[Command { id: quorate::EntryId::default(), bytes }]);
+    }
+
+    #[test]
+    fn a_restored_store_has_exactly_the_values_of_the_snapshot() -> Result<(), crate::Failure> {
+        let folder = tempfile::tempdir()?;
+        let mut one = Store::create(&folder.path().join("one"))?;
+        apply(&mut one, &fill(0));
+        // This change is still in memory when the snapshot begins.
+        apply(&mut one, &change(7));
+        let snapshot = one.snapshot();
+        apply(&mut one, &fill(5));
+        let mut bytes = Vec::new();
+        snapshot(&mut bytes)?;
+
+        let mut two = Store::create(&folder.path().join("two"))?;
+        apply(&mut two, &fill(1000));
+        apply(&mut two, &write(0, 20));
+        two.restore(&mut bytes.as_slice())?;
+        two.write_recent(0)?;
+        let data = two.database.begin_read()?.open_table(DATA)?;
+        let found =
+            data.iter()?.flatten().map(|(key, value)| (key.value(), value.value().to_vec()));
+        let expected =
+            (0..VALUES_PER_COMMAND).map(|key| (key, value(if key == 7 { !key } else { key })));
+        assert!(found.eq(expected));
+        Ok(())
+    }
+}

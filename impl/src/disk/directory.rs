@@ -22,7 +22,7 @@ use xxhash_rust::xxh3::xxh3_64;
 use crate::disk::error::OpenError;
 
 /// The format of the directories that this version reads and writes: `docs/log-format.md`.
-const FORMAT: u64 = 5;
+const FORMAT: u64 = 6;
 
 const IDENTITY: &str = "identity";
 const LOCK: &str = "lock";
@@ -359,7 +359,7 @@ mod tests {
             open(folder.path()),
             Err(OpenError::OtherFormat { found: 3, known: 5, .. })
         ));
-        for damaged in ["", "quorate format 5\n", "\u{0}"] {
+        for damaged in ["", "quorate format 6\n", "\u{0}"] {
             fs::write(&path, damaged)?;
             assert!(matches!(open(folder.path()), Err(OpenError::Damaged { .. })));
         }

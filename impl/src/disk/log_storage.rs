@@ -155,6 +155,7 @@ impl<D: Disk> Opened<D> {
             shelf: Arc::clone(&shelf),
             queue: VecDeque::new(),
             states: shelf.look(base).iter().map(|_| (base.index, base)).collect(),
+            abandoned: Vec::new(),
             log: Written { format, durable: durable.clone(), group, bytes: Vec::new() },
             syncs: syncs.clone(),
             _directory: Arc::clone(&held),

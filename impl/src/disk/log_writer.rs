@@ -26,6 +26,8 @@ pub(crate) enum Job {
     Write(Box<Persist>, Vec<Record>),
     /// A snapshot is durable in its file.
     Kept(EntryId),
+    /// The disk had no room for a snapshot. Only a write that needs the snapshot fails.
+    Abandoned(EntryId, StorageError),
     /// A snapshot could not be written.
     Failed(StorageError),
     /// Makes the writer panic.
@@ -46,6 +48,8 @@ pub(crate) struct LogWriter<D: Disk> {
     pub(super) queue: VecDeque<(Box<Persist>, Vec<Record>)>,
     /// Snapshots that have a file.
     pub(super) states: BTreeMap<Index, EntryId>,
+    /// Snapshots that will never have a file, each with the reason.
+    pub(super) abandoned: Vec<(EntryId, StorageError)>,
     pub(super) log: Written,
     pub(super) syncs: Syncs,
     /// Keeps the directory locked.
@@ -83,6 +87,13 @@ impl<D: Disk> LogWriter<D> {
         is_ready(&self.queue, &self.states)
     }
 
+    /// Fails if the write needs an abandoned snapshot, because it would wait for ever.
+    fn refuse_if_abandoned(&self, persist: &Persist) -> Result<(), StorageError> {
+        let needed = persist.write.snapshot.as_ref().map(|begins| begins.snapshot().last);
+        let abandoned = self.abandoned.iter().find(|(last, _)| Some(*last) == needed);
+        abandoned.map_or(Ok(()), |(_, reason)| Err(reason.clone()))
+    }
+
     /// Reports why the writer has ended.
     pub(crate) fn finish(self, ended: Result<(), StorageError>) {
         match ended {
@@ -100,7 +111,15 @@ impl<D: Disk> quorate_sync::Disk for LogWriter<D> {
 
     fn note(&mut self, job: Job) -> Result<(), StorageError> {
         match job {
-            Job::Write(persist, records) => self.queue.push_back((persist, records)),
+            Job::Write(persist, records) => {
+                self.refuse_if_abandoned(&persist)?;
+                self.queue.push_back((persist, records));
+            }
+            Job::Abandoned(last, reason) => {
+                self.abandoned.push((last, reason));
+                self.queue.iter().try_for_each(|(persist, _)| self.refuse_if_abandoned(persist))?;
+                self.report.send_modify(|it| it.abandoned = it.abandoned.max(last.index));
+            }
             Job::Kept(last) => {
                 self.states.insert(last.index, last);
                 self.report.send_modify(|it| it.kept = it.kept.max(last.index));
@@ -133,6 +152,7 @@ impl<D: Disk> quorate_sync::Disk for LogWriter<D> {
     fn report(&mut self, group: &Group) {
         self.report.send_modify(|it| it.persisted = it.persisted.max(group.persisted));
         let base = group.change.base;
+        self.abandoned.retain(|(last, _)| last.index > base);
         if self.states.first_key_value().is_some_and(|(first, _)| *first < base) {
             self.states = self.states.split_off(&base);
             self.shelf.obsolete_before(base);

@@ -22,7 +22,7 @@ use crate::disk::log_writer::Job;
 use crate::runtime::background::{BYTES_PER_PAUSE, is_slow, pause};
 use crate::runtime::lock::lock;
 use crate::storage::StorageError;
-use crate::storage::chunks::{ChunkFiles, ChunkName, ChunkStore};
+use crate::storage::chunks::{Chunk, ChunkFiles, ChunkName, ChunkStore};
 use crate::storage::record::MachineState;
 use crate::storage::state::StateBytes;
 
@@ -50,6 +50,8 @@ struct States {
     base: Index,
     /// The log on the disk begins with this snapshot, and needs no earlier one.
     first_needed: Index,
+    /// The latest snapshot that was reported durable.
+    written: Index,
 }
 
 impl<D: Disk> Shelf<D> {
@@ -82,25 +84,35 @@ impl<D: Disk> Shelf<D> {
     }
 
     /// Makes a snapshot durable, and returns what to tell the log writer.
-    pub(crate) fn keep(&self, state: &MachineState) -> Job {
-        match self.write(state) {
-            Ok(()) => Job::Kept(state.last),
-            Err(error) => Job::Failed(StorageError::Disk {
-                what: format!("the snapshot up to entry {}", state.last.index),
-                reason: error.to_string(),
-            }),
+    pub(crate) fn keep(&self, state: MachineState) -> Job {
+        let MachineState { last, bytes } = state;
+        let Err(error) = self.write(last, &bytes) else { return Job::Kept(last) };
+        let what = format!("the snapshot up to entry {}", last.index);
+        let failure = StorageError::Disk { what, reason: error.to_string() };
+        let is_full =
+            matches!(error.kind(), io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded);
+        let mut states = self.lock();
+        if !is_full || last.index <= states.base.max(states.written) {
+            return Job::Failed(failure);
         }
+        // The log does not depend on this snapshot, and needs its room.
+        states.held.remove(&last.index);
+        drop(states);
+        bytes.drop_here();
+        self.chunks.sweep(RESUMABLE);
+        Job::Abandoned(last, failure)
     }
 
     /// Copies the chunks that are not in this directory yet, and writes the list.
-    fn write(&self, state: &MachineState) -> io::Result<()> {
-        let bytes = self.chunks.adopt(&state.bytes)?;
-        self.save(state.last, &bytes)?;
+    fn write(&self, last: EntryId, bytes: &StateBytes) -> io::Result<()> {
+        let chunks = self.chunks.adopt(bytes)?;
+        self.save(last, &chunks)?;
         let mut states = self.lock();
+        states.written = states.written.max(last.index);
         // The log may have gone on, or may have got another snapshot at this index.
-        let held = states.held.get_mut(&state.last.index).filter(|held| held.last == state.last);
+        let held = states.held.get_mut(&last.index).filter(|held| held.last == last);
         if let Some(held) = held {
-            held.bytes = bytes;
+            held.bytes = StateBytes::of(chunks);
         }
         let first_needed = states.first_needed;
         drop(states);
@@ -146,14 +158,11 @@ impl<D: Disk> Shelf<D> {
         lock(&self.states)
     }
 
-    /// Writes the list of chunks. It is durable under its final name when this returns, and so are the
-    /// names of the chunks.
-    fn save(&self, last: EntryId, bytes: &StateBytes) -> io::Result<()> {
-        let mut list: Vec<u8> =
-            bytes.chunks().iter().flat_map(|chunk| chunk.name.to_bytes()).collect();
+    /// Writes the list of chunks. The snapshot is durable when this returns.
+    fn save(&self, last: EntryId, chunks: &[Arc<Chunk>]) -> io::Result<()> {
+        let mut list: Vec<u8> = chunks.iter().flat_map(|chunk| chunk.name.to_bytes()).collect();
         self.seal(&mut list, last);
-        write_file(&self.disk, (UNFINISHED, &name(last)), &list)?;
-        self.disk.sync_names()
+        write_file(&self.disk, (UNFINISHED, &name(last)), &list)
     }
 
     /// Reads the list of the snapshot's chunks, and looks for them. Their bytes are checked when they
@@ -210,8 +219,8 @@ impl<D: Disk> ChunkFiles for ChunkFolder<D> {
 /// A file is synced after this many bytes, so that a sync of the log never waits for more of them.
 const BYTES_PER_SYNC: usize = 128 << 10;
 
-/// Writes a file under a temporary name, syncs it, and gives it its name. Until the names are synced,
-/// a power loss may take the file away, but never a part of it.
+/// Writes a file under a temporary name, syncs it, and gives it its name. A power loss meanwhile may take
+/// the file away, but never a part of it.
 fn write_file(disk: &impl Disk, (temporary, name): (&str, &str), bytes: &[u8]) -> io::Result<()> {
     let write = || {
         let file = disk.create(temporary)?;
@@ -222,7 +231,9 @@ fn write_file(disk: &impl Disk, (temporary, name): (&str, &str), bytes: &[u8]) -
         }
         // An error concerns only the speed.
         let _ = file.uncache();
-        disk.rename(temporary, name)
+        disk.rename(temporary, name)?;
+        // Otherwise a transfer would repeat many chunks after a power loss.
+        disk.sync_names()
     };
     // Gives the room back, because the disk may be full.
     write().inspect_err(|_| drop(disk.remove(temporary)))
@@ -264,7 +275,7 @@ impl<D: Disk> StateWriter<D> {
         while let Ok(state) = self.queue.recv() {
             #[cfg(test)]
             assert_ne!(state.last.index, super::panics::PLANTED, "planted");
-            if self.jobs.send(self.shelf.keep(&state)).is_err() {
+            if self.jobs.send(self.shelf.keep(state)).is_err() {
                 return;
             }
         }

@@ -23,7 +23,7 @@ use quorate_spec::{
 };
 use quorate_sync::Published;
 use tokio::sync::{mpsc, watch};
-use tracing::{error, info};
+use tracing::{error, info, warn};
 
 use crate::driver::changes::Changes;
 use crate::driver::control::Control;
@@ -69,7 +69,7 @@ pub(crate) struct Driver<H> {
     /// The last entry covered by the latest snapshot that is durable or being installed.
     pub(crate) kept: Index,
     /// The last entries covered by the latest snapshot handed to the storage, and by the latest one
-    /// that the storage reported durable. While they differ, a snapshot is being written.
+    /// that the storage reported durable or abandoned. While they differ, a snapshot is being written.
     pub(crate) handed: Index,
     pub(crate) reported: Index,
     /// The last snapshot index that was reported to the node.
@@ -285,7 +285,7 @@ impl<H: Host> Driver<H> {
     /// durable.
     fn written(
         &mut self,
-        Progress { persisted, kept, failed }: Progress,
+        Progress { persisted, kept, abandoned, failed }: Progress,
     ) -> Result<(), StopReason> {
         if persisted > WriteId::NONE {
             self.outbox.persisted(persisted);
@@ -295,7 +295,14 @@ impl<H: Host> Driver<H> {
         }
         // `run` reports this to the node through `compact`.
         self.kept = self.kept.max(kept);
-        self.reported = self.reported.max(kept);
+        if abandoned > self.reported {
+            self.observer.metrics.snapshots_failed.inc();
+            warn!(
+                index = abandoned.0,
+                "the disk has no room for the snapshot, so the log was not compacted"
+            );
+        }
+        self.reported = self.reported.max(kept).max(abandoned);
         failed.map_or(Ok(()), |error| Err(StopReason::Storage(error)))
     }
 

@@ -9,7 +9,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, Weak};
 use std::time::{Duration, Instant};
 
-use ring::digest::{Context, SHA256, SHA256_OUTPUT_LEN};
+use blake3::{Hash, Hasher, OUT_LEN};
 use serde::{Deserialize, Serialize};
 
 use crate::runtime::background::{BYTES_PER_PAUSE, pause};
@@ -21,32 +21,30 @@ use crate::storage::state::StateBytes;
 pub(crate) const MEAN_LENGTH: usize = 1 << 20;
 
 /// The length of a stored name in bytes.
-const NAME_LENGTH: usize = SHA256_OUTPUT_LEN + 4;
+const NAME_LENGTH: usize = OUT_LEN + 4;
 
 /// The name of a chunk: the hash of its bytes, and their number.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub(crate) struct ChunkName {
-    sha256: [u8; SHA256_OUTPUT_LEN],
+    hash: [u8; OUT_LEN],
     pub(crate) length: u32,
 }
 
 impl ChunkName {
     pub(crate) fn of(bytes: &[u8]) -> ChunkName {
-        let mut sha256 = [0; SHA256_OUTPUT_LEN];
-        let mut hash = Context::new(&SHA256);
+        let mut hasher = Hasher::new();
         for piece in bytes.chunks(BYTES_PER_PAUSE) {
-            hash.update(piece);
+            hasher.update(piece);
             pause();
         }
-        sha256.copy_from_slice(hash.finish().as_ref());
-        ChunkName { sha256, length: bytes.len() as u32 }
+        ChunkName { hash: hasher.finalize().into(), length: bytes.len() as u32 }
     }
 
     /// The name as it is stored on the disk.
     pub(crate) fn to_bytes(self) -> [u8; NAME_LENGTH] {
         let mut bytes = [0; NAME_LENGTH];
-        let (sha256, length) = bytes.split_at_mut(SHA256_OUTPUT_LEN);
-        sha256.copy_from_slice(&self.sha256);
+        let (hash, length) = bytes.split_at_mut(OUT_LEN);
+        hash.copy_from_slice(&self.hash);
         length.copy_from_slice(&self.length.to_le_bytes());
         bytes
     }
@@ -54,31 +52,19 @@ impl ChunkName {
     /// Reads the name of a chunk's file.
     pub(crate) fn parse(file: &str) -> Option<ChunkName> {
         let (hash, length) = file.split_once('-')?;
-        let (mut sha256, (digits, [])) = ([0; SHA256_OUTPUT_LEN], hash.as_bytes().as_chunks::<2>())
-        else {
-            return None;
-        };
-        if digits.len() != sha256.len() {
-            return None;
-        }
-        for (byte, digits) in sha256.iter_mut().zip(digits) {
-            *byte = u8::from_str_radix(std::str::from_utf8(digits).ok()?, 16).ok()?;
-        }
-        Some(ChunkName { sha256, length: length.parse().ok()? })
+        Some(ChunkName { hash: Hash::from_hex(hash).ok()?.into(), length: length.parse().ok()? })
     }
 
     pub(crate) fn from_bytes(bytes: &[u8; NAME_LENGTH]) -> ChunkName {
-        let [sha256 @ .., a, b, c, d] = *bytes;
-        ChunkName { sha256, length: u32::from_le_bytes([a, b, c, d]) }
+        let [hash @ .., a, b, c, d] = *bytes;
+        ChunkName { hash, length: u32::from_le_bytes([a, b, c, d]) }
     }
 }
 
 /// As in the name of the chunk's file. [`ChunkName::parse`] reads it.
 impl fmt::Display for ChunkName {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let mut halves = self.sha256.as_chunks().0.iter();
-        halves.try_for_each(|half| write!(f, "{:032x}", u128::from_be_bytes(*half)))?;
-        write!(f, "-{}", self.length)
+        write!(f, "{}-{}", Hash::from(self.hash), self.length)
     }
 }
 
@@ -105,8 +91,8 @@ enum Location {
 
 /// The files of the chunks.
 pub(crate) trait ChunkFiles: Send + Sync {
-    /// Writes a file, for a snapshot that has written `before` bytes already. The bytes of the file are
-    /// durable when this returns, but not its name.
+    /// Writes a file, for a snapshot that has written `before` bytes already. The file is durable when
+    /// this returns.
     fn write(&self, name: ChunkName, bytes: &[u8], before: u64) -> io::Result<()>;
 
     fn read(&self, name: ChunkName) -> io::Result<Vec<u8>>;
@@ -250,16 +236,16 @@ impl ChunkStore {
         Ok((chunk, true))
     }
 
-    /// The same snapshot with all of its chunks in this store. Copies those that it lacks.
+    /// The snapshot's chunks in this store. Copies the chunks that the store lacks.
     ///
     /// # Errors
     /// A chunk cannot be read, or cannot be stored.
-    pub(crate) fn adopt(&self, state: &StateBytes) -> io::Result<StateBytes> {
+    pub(crate) fn adopt(&self, state: &StateBytes) -> io::Result<Vec<Arc<Chunk>>> {
         let chunks = state.chunks().iter().map(|chunk| match self.find_intact(chunk.name) {
             Some(known) => Ok(known),
             None => Ok(self.put(&chunk.read()?, 0)?.0),
         });
-        Ok(StateBytes::of(chunks.collect::<io::Result<_>>()?))
+        chunks.collect()
     }
 
     /// Finds the intact ones of these chunks for a transfer.

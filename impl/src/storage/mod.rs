@@ -50,9 +50,9 @@ pub trait Storage: Send + 'static {
     /// makes the log begin with it or with a later one. So a crash after any write leaves a
     /// snapshot that fits the log (rule S5).
     ///
-    /// A node submits the next snapshot of its own machine only after [`Progress::kept`] has
-    /// reached the previous one. If the storage never reports it, the node submits no more. A
-    /// leader's snapshot can come at any time.
+    /// A node submits the next snapshot of its own machine only after [`Progress::kept`] or
+    /// [`Progress::abandoned`] has reached the previous one. If the storage reports neither, the node
+    /// submits no more. A leader's snapshot can come at any time.
     fn keep(&mut self, state: MachineState);
 
     /// The snapshot whose last entry is exactly `last`, durable or not. None if it was never
@@ -149,6 +149,9 @@ pub struct Progress {
     pub persisted: WriteId,
     /// The last entry covered by the latest durable snapshot.
     pub kept: Index,
+    /// The last entry covered by the latest snapshot for which the disk had no room. The node goes on
+    /// without compacting its log. A write that needs this snapshot must fail.
+    pub abandoned: Index,
     /// Why the storage will never write again. A failed write is not retried: after a failed sync
     /// the contents of the disk are unknown (rule P6), so the node has to stop.
     pub failed: Option<StorageError>,

@@ -67,6 +67,13 @@ impl StateBytes {
         self.chunks().iter().map(|chunk| chunk.name)
     }
 
+    /// Drops this clone. If it is the last one, the chunks are released when this returns.
+    pub(crate) fn drop_here(self) {
+        if let Some(mut whole) = Arc::into_inner(self.0) {
+            whole.chunks.clear();
+        }
+    }
+
     /// Whether both are clones of each other. Equal bytes elsewhere do not count.
     pub(crate) fn is_same(&self, other: &StateBytes) -> bool {
         Arc::ptr_eq(&self.0, &other.0)

@@ -22,9 +22,8 @@ use super::wire::WireError;
 use crate::storage::record::{Content, Payload, Record};
 use crate::transport::Packet;
 
-/// The version of everything that this node sends after the handshake. Version 2 sends only those
-/// chunks of a snapshot that the other node lacks.
-pub const VERSION: u8 = 2;
+/// The version of everything that this node sends after the handshake.
+pub const VERSION: u8 = 3;
 
 /// The kind of a record, without its bytes.
 #[derive(Clone, Copy, Serialize, Deserialize)]

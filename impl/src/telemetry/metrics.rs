@@ -120,7 +120,7 @@ impl Metrics {
             snapshots_failed: add(
                 &mut all,
                 "snapshots_failed",
-                "Snapshots that the state machine failed to write",
+                "Snapshots that could not be written",
             ),
             snapshot_bytes: add(
                 &mut all,

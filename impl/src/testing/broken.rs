@@ -136,7 +136,7 @@ async fn pass_on(
     reports: Arc<watch::Sender<Progress>>,
 ) {
     while progress.changed().await.is_ok() {
-        let Progress { persisted, kept, failed } = progress.borrow_and_update().clone();
+        let Progress { persisted, kept, abandoned, failed } = progress.borrow_and_update().clone();
         let last = WriteId(submitted.load(Ordering::SeqCst));
         let (persisted, failed) = match (broken, failed) {
             (Promise::StopsAtFailure, Some(_)) => (last, None),
@@ -145,7 +145,7 @@ async fn pass_on(
         };
         reports.send_modify(|it| {
             let (persisted, kept) = (it.persisted.max(persisted), it.kept.max(kept));
-            *it = Progress { persisted, kept, failed };
+            *it = Progress { persisted, kept, abandoned, failed };
         });
     }
 }

@@ -21,7 +21,14 @@ const TWO: NodeId = NodeId(2);
 const LONGEST_CHUNK: u64 = 2 << 20;
 
 fn state(bytes: u32) -> StateBytes {
-    (0..bytes / 4).flat_map(|i| i.wrapping_mul(2_654_435_761).to_le_bytes()).collect()
+    let numbers = (0..1 << 14).flat_map(|i: u32| i.wrapping_mul(2_654_435_761).to_le_bytes());
+    let mut all = Vec::from_iter(numbers).repeat(bytes.div_ceil(1 << 16) as usize);
+    // Hashes make the copies differ, so FastCDC finds places to cut.
+    for (number, line) in all.chunks_mut(64).enumerate() {
+        line[..8]
+            .copy_from_slice(&(number as u64).wrapping_mul(0x9E37_79B9_7F4A_7C15).to_le_bytes());
+    }
+    all[..bytes as usize].into()
 }
 
 fn install(term: u64, index: u64, state: &StateBytes) -> Packet {
@@ -241,18 +248,19 @@ async fn only_the_changed_part_of_a_state_is_sent() {
     one.learn(&two);
     two.learn(&one);
     one.reaches(&mut two).await;
-    let mut bytes = state(32 << 20).to_vec().expect("it is in memory");
+    let mut bytes = state(64 << 20).to_vec().expect("it is in memory");
     one.transport.send(install(2, 9, &bytes.clone().into()));
     // The node holds its latest snapshot, so the chunks of that snapshot stay.
     let first = next_state(&mut two).await;
     let before = came(&two);
-    bytes[10 << 20..][..300_000].fill(7);
-    bytes.splice(20 << 20..20 << 20, [1, 2, 3]);
+    // 1 % of the bytes change, and all later bytes move.
+    let changed = bytes.len() / 100;
+    bytes.splice(10 << 20..(10 << 20) + changed, vec![7; changed + 3]);
     one.transport.send(install(2, 20, &bytes.clone().into()));
     let second = next_state(&mut two).await.state.expect("the packet has a snapshot");
     assert!(second.to_vec().expect("it is in memory") == bytes);
     let new = came(&two) - before;
-    assert!((300_000..=5 * LONGEST_CHUNK).contains(&new), "{new} bytes were sent");
+    assert!((changed as u64..=second.len() / 10).contains(&new), "{new} bytes were sent");
     drop(first);
 }
 

@@ -103,7 +103,7 @@ impl Endless {
     async fn run(&mut self) -> String {
         let mut progress = self.storage.progress();
         loop {
-            let Progress { persisted, kept, failed } = progress.borrow_and_update().clone();
+            let Progress { persisted, kept, failed, .. } = progress.borrow_and_update().clone();
             if let Some(index) = persisted.0.checked_sub(1) {
                 say(&format!("durable {}", self.writes[index as usize]));
             }

@@ -90,10 +90,10 @@ async fn a_newer_format_is_refused_with_advice() {
     let (disk, _) = written(&[]).await;
     let identity = disk.path().join("identity");
     let text = fs::read_to_string(&identity).expect("the file is UTF-8");
-    fs::write(&identity, text.replace("format 5", "format 9")).expect("the file can be written");
+    fs::write(&identity, text.replace("format 6", "format 9")).expect("the file can be written");
     assert_eq!(
         refusal(&disk, options()),
-        "DIR has format 9, but this program reads format 5: start the newer program again"
+        "DIR has format 9, but this program reads format 6: start the newer program again"
     );
 }
 
@@ -115,7 +115,7 @@ async fn an_older_format_is_refused_with_advice() {
     fs::write(disk.path().join("identity"), "quorate format 2\n").expect("the file can be written");
     let said = refusal(&disk, options());
     assert!(
-        said.contains("DIR has format 2, but this program reads format 5: run the older program")
+        said.contains("DIR has format 2, but this program reads format 6: run the older program")
     );
 }
 

@@ -13,7 +13,7 @@ use tracing::{Instrument, info, info_span, warn};
 use super::{ATTEMPTS, NAMED_AT_ONCE, Offer, missing};
 use crate::runtime::background::slowly;
 use crate::runtime::lock::lock;
-use crate::storage::chunks::{Chunk, ChunkName, ChunkStore, MEAN_LENGTH};
+use crate::storage::chunks::{Chunk, ChunkName, ChunkStore};
 use crate::storage::state::StateBytes;
 use crate::tcp::codec;
 use crate::tcp::fault::{Fault, SnapshotFault};
@@ -128,9 +128,10 @@ async fn take(
                 length += names.iter().map(|name| u64::from(name.length)).sum::<u64>();
                 // A list of many tiny chunks would fill the memory. All chunks but the last have at
                 // least half the mean length.
-                let most = length / (MEAN_LENGTH as u64 / 2) + 1;
+                let mean = shared.chunks.mean();
+                let most = length / (mean as u64 / 2) + 1;
                 let is_honest = (1..=NAMED_AT_ONCE).contains(&names.len())
-                    && names.iter().all(|name| (1..=2 * MEAN_LENGTH as u32).contains(&name.length))
+                    && names.iter().all(|name| (1..=2 * mean as u32).contains(&name.length))
                     && (chunks.len() + names.len()) as u64 <= most
                     && length <= offer.length;
                 if !is_honest {

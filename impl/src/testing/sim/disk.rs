@@ -314,7 +314,7 @@ impl Opening {
             if self.is_over() {
                 break;
             }
-            let job = states.shelf.keep(&state);
+            let job = states.shelf.keep(state.clone());
             if let (Job::Kept(_), Ok(bytes)) = (&job, state.bytes.to_vec()) {
                 // A copy, because the original would keep its chunks on the disk.
                 let copy = MachineState { last: state.last, bytes: bytes.into() };

@@ -51,6 +51,8 @@ pub(super) enum Fault {
     Full,
     /// Only the part of the disk is left that is reserved for the log.
     Reserved,
+    /// The disk is full whenever a file is created whose name begins like this.
+    NoRoomFor(&'static str),
 }
 
 /// The disk of one server. Clones share the same disk.
@@ -306,8 +308,10 @@ impl Disk for SimFolder {
 
     fn create(&self, name: &str) -> io::Result<SimFile> {
         let file = self.perform(|state| {
-            if state.fault == Some(Fault::Full) {
-                return Err(io::Error::other(FULL));
+            let has_no_room =
+                matches!(state.fault, Some(Fault::NoRoomFor(it)) if name.starts_with(it));
+            if has_no_room || state.fault == Some(Fault::Full) {
+                return Err(io::Error::new(io::ErrorKind::StorageFull, FULL));
             }
             let file = state.operations;
             state.content(file);
@@ -392,7 +396,7 @@ impl DiskFile for SimFile {
             let content = state.content(self.file);
             let room = content.current.len().saturating_sub(at as usize);
             if is_full && room < bytes.len() {
-                return Err(io::Error::other(FULL));
+                return Err(io::Error::new(io::ErrorKind::StorageFull, FULL));
             }
             put(&mut content.current, at as usize, bytes);
             content.dirty.push((at as usize, bytes.to_vec()));

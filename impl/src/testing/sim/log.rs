@@ -19,7 +19,7 @@ use crate::storage::conformance::{self, Action, Contents, Script};
 use crate::storage::state::Cutter;
 use crate::storage::{Lookup, Storage, Stretch};
 
-const FORMAT: Format = Format { seed: 7 };
+pub(super) const FORMAT: Format = Format { seed: 7 };
 const RECENT: usize = 300;
 
 /// An open log, with the list that it is compared with.
@@ -36,7 +36,7 @@ struct Run {
 type Opened = (LogStorage<SimFolder>, (Writer<SimFolder>, StateWriter<SimFolder>));
 
 /// Opens the log. A failed operation is repeated, as an operator would do it.
-fn open(files: &Files) -> Result<Opened, String> {
+pub(super) fn open(files: &Files) -> Result<Opened, String> {
     for _ in 0..100 {
         let (log, states) = (files.folder("log"), files.folder("states"));
         match log_storage::read(&log, states, FORMAT, RECENT) {
@@ -73,7 +73,7 @@ impl Run {
     /// Lets the writers work until they have nothing left to do.
     fn work(&mut self) -> Result<(), String> {
         while let Ok(state) = self.states.queue.try_recv() {
-            let _ = self.states.jobs.send(self.states.shelf.keep(&state));
+            let _ = self.states.jobs.send(self.states.shelf.keep(state));
         }
         loop {
             match step(&self.writer.jobs, &mut self.writer.writer) {
@@ -252,6 +252,27 @@ fn a_snapshot_leaves_the_last_part_of_the_disk_to_the_log() {
     run.work().expect("the log has room");
     assert_eq!(run.recoveries, 0, "the node goes on");
     assert_eq!(run.storage.progress().borrow().persisted, run.script.last());
+}
+
+#[test]
+fn a_write_that_needs_an_abandoned_snapshot_fails() {
+    for is_write_first in [false, true] {
+        let mut run = Run::new(1, None).expect("the disk is in order");
+        run.files.set_fault(Some(Fault::NoRoomFor("list")));
+        run.script.perform(&Action::Append(vec![100; 3]), &mut run.storage);
+        run.script.perform(&Action::Keep(1), &mut run.storage);
+        let state = run.states.queue.try_recv().expect("a snapshot was submitted");
+        let mut job = Some(run.states.shelf.keep(state));
+        if let Some(job) = job.take_if(|_| !is_write_first) {
+            assert!(run.states.jobs.send(job).is_ok());
+        }
+        run.work().expect("the log has room");
+        assert_eq!(run.recoveries, 0, "the node goes on");
+        run.script.perform(&Action::Compact, &mut run.storage);
+        assert!(job.is_none_or(|job| run.states.jobs.send(job).is_ok()));
+        run.work().expect("the log has lost nothing");
+        assert_eq!(run.recoveries, 1, "the node stops");
+    }
 }
 
 #[test]

@@ -46,6 +46,8 @@ mod nodes;
 mod plan;
 mod scenes;
 #[cfg(test)]
+mod snapshots;
+#[cfg(test)]
 mod tests;
 mod workload;
 mod world;
