@@ -7,7 +7,7 @@
 #![no_main]
 
 use libfuzzer_sys::fuzz_target;
-use quorate::tcp::codec::{decode, encode};
+use quorate::tcp::codec::{VERSION, decode, encode};
 use quorate_spec::property::refines::refines;
 use quorate_spec::{
     Configuration, Durable, Duration, Effects, Input, Instant, Limit, Moment, Node, NodeId,
@@ -50,7 +50,7 @@ fn moment(now: u64) -> Moment {
 }
 
 fn frame(body: &[u8]) -> Vec<u8> {
-    let mut bytes = vec![b'Q', b'f', 1, 1];
+    let mut bytes = vec![b'Q', b'f', VERSION, 1];
     bytes.extend(u32::try_from(body.len()).unwrap_or(u32::MAX).to_le_bytes());
     bytes.extend(crc32c::crc32c_append(crc32c::crc32c(&bytes), body).to_le_bytes());
     bytes.extend_from_slice(body);

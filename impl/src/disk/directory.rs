@@ -349,15 +349,15 @@ mod tests {
     fn another_format_and_damage_are_different_errors() -> Result<(), Box<dyn std::error::Error>> {
         let folder = tempfile::tempdir()?;
         let path = folder.path().join(IDENTITY);
-        fs::write(&path, "quorate format 6\nwhatever it says\n")?;
+        fs::write(&path, "quorate format 99\nwhatever it says\n")?;
         assert!(matches!(
             open(folder.path()),
-            Err(OpenError::OtherFormat { found: 6, known: 5, .. })
+            Err(OpenError::OtherFormat { found: 99, known: FORMAT, .. })
         ));
         fs::write(&path, "quorate format 3\nwhatever it says\n")?;
         assert!(matches!(
             open(folder.path()),
-            Err(OpenError::OtherFormat { found: 3, known: 5, .. })
+            Err(OpenError::OtherFormat { found: 3, known: FORMAT, .. })
         ));
         for damaged in ["", "quorate format 6\n", "\u{0}"] {
             fs::write(&path, damaged)?;

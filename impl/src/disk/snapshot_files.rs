@@ -5,7 +5,7 @@
 //! all, and snapshots share the chunks that they have in common.
 
 use std::any::Any;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::convert::Infallible;
 use std::io;
 use std::sync::{Arc, Mutex, MutexGuard, mpsc};
@@ -50,8 +50,8 @@ struct States {
     base: Index,
     /// The log on the disk begins with this snapshot, and needs no earlier one.
     first_needed: Index,
-    /// The latest snapshot that was reported durable.
-    written: Index,
+    /// The durable snapshots. They are never abandoned, even if they are submitted again.
+    written: BTreeSet<Index>,
 }
 
 impl<D: Disk> Shelf<D> {
@@ -79,6 +79,7 @@ impl<D: Disk> Shelf<D> {
             })?;
             shelf.hold(MachineState { last: base, bytes });
             shelf.lock().base = base.index;
+            shelf.lock().written.insert(base.index);
         }
         Ok(shelf)
     }
@@ -92,10 +93,10 @@ impl<D: Disk> Shelf<D> {
         let is_full =
             matches!(error.kind(), io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded);
         let mut states = self.lock();
-        if !is_full || last.index <= states.base.max(states.written) {
+        if !is_full || last.index == states.base || states.written.contains(&last.index) {
             return Job::Failed(failure);
         }
-        // The log does not depend on this snapshot, and needs its room.
+        // The log needs the room more.
         states.held.remove(&last.index);
         drop(states);
         bytes.drop_here();
@@ -108,7 +109,7 @@ impl<D: Disk> Shelf<D> {
         let chunks = self.chunks.adopt(bytes)?;
         self.save(last, &chunks)?;
         let mut states = self.lock();
-        states.written = states.written.max(last.index);
+        states.written.insert(last.index);
         // The log may have gone on, or may have got another snapshot at this index.
         let held = states.held.get_mut(&last.index).filter(|held| held.last == last);
         if let Some(held) = held {
@@ -140,6 +141,7 @@ impl<D: Disk> Shelf<D> {
     pub(super) fn obsolete_before(&self, index: Index) {
         let mut states = self.lock();
         states.first_needed = index;
+        states.written.retain(|written| *written >= index);
         let needed = states.held.split_off(&index);
         let obsolete = std::mem::replace(&mut states.held, needed);
         drop(states);

@@ -150,7 +150,8 @@ pub struct Progress {
     /// The last entry covered by the latest durable snapshot.
     pub kept: Index,
     /// The last entry covered by the latest snapshot for which the disk had no room. The node goes on
-    /// without compacting its log. A write that needs this snapshot must fail.
+    /// without compacting its log, and never submits this snapshot again. A write that needs the snapshot
+    /// must fail.
     pub abandoned: Index,
     /// Why the storage will never write again. A failed write is not retried: after a failed sync
     /// the contents of the disk are unknown (rule P6), so the node has to stop.

@@ -140,7 +140,10 @@ async fn reports_are_cumulative<D: CrashingDisk>(disk: &mut D) -> Checked {
         run.perform(&script::random(&mut random));
         tokio::task::yield_now().await;
         let now = run.progress.borrow().clone();
-        if now.persisted < before.persisted || now.kept < before.kept {
+        if now.persisted < before.persisted
+            || now.kept < before.kept
+            || now.abandoned < before.abandoned
+        {
             return Err(format!("after {before:?} it reports {now:?}"));
         }
         if now.persisted > run.script.last() {

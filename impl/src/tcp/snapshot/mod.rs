@@ -5,14 +5,14 @@
 //!  Offer    last entry, length             ──▶
 //!  Names    of the next chunks             ──▶     looks for them on its disk
 //!                                          ◀──     Missing  which of them it lacks
-//!  Part     of a missing chunk             ──▶     checks and stores each whole chunk
-//!  …                                       ◀──     Missing  none, or those that arrived damaged
+//!  Part     of the first missing chunk     ──▶     checks and stores the whole chunk
+//!  …                                       ◀──     Missing  which of them it still lacks
 //!  Finish   the message                    ──▶     delivers one packet
 //!                                          ◀──     Done     or Declined, with the reason
 //! ```
 //! So nothing is sent that the follower has, from an earlier snapshot or from a connection that
 //! broke. This also works after a restart of the follower, and when another leader offers the same
-//! state. Both sides have one chunk in memory at a time.
+//! state. Only one chunk is under way at a time, so a crash repeats at most that chunk.
 //!
 //! The message at the end is the leader's latest one about this snapshot, in the leader's current
 //! term. The protocol gets a single packet, as if the snapshot had arrived at once, and decides

@@ -173,16 +173,16 @@ impl Arriving<'_> {
         for chunk in found.iter().flatten() {
             self.shown.came(chunk.name.length as usize);
         }
-        for _ in 0..=ATTEMPTS {
+        let mut damaged = 0;
+        while damaged < ATTEMPTS {
             let missing = missing(&found);
             answer(self.shared, self.frames, Kind::Missing, |body| codec::put(&missing, body))
                 .await?;
-            if missing == 0 {
+            let Some(first) = found.iter().position(Option::is_none) else {
                 return Ok(found.into_iter().flatten().collect());
-            }
-            for (name, chunk) in names.iter().zip(&mut found).filter(|(_, it)| it.is_none()) {
-                *chunk = self.chunk(*name).await?;
-            }
+            };
+            found[first] = self.chunk(names[first]).await?;
+            damaged = if found[first].is_some() { 0 } else { damaged + 1 };
         }
         Err(SnapshotFault::Checksum.into())
     }

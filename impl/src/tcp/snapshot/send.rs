@@ -232,26 +232,31 @@ async fn attempt(
         let mut missing = wire.missing(chunks.len()).await?;
         let there = chunks.iter().enumerate().filter(|(bit, _)| missing & (1 << bit) == 0);
         peer.snapshot.has(there.map(|(_, chunk)| chunk.name.length as usize).sum(), furthest);
-        for _ in 0..ATTEMPTS {
-            if missing == 0 {
-                break;
-            }
-            let wanted = chunks.iter().enumerate().filter(|(bit, _)| missing & (1 << bit) != 0);
-            for (_, chunk) in wanted {
-                for part in read(shared, chunk).await?.chunks(limits.part_of_chunk()) {
-                    if peer.snapshot.latest(state).is_none() {
-                        return Ok(None);
-                    }
-                    let put = |body: &mut Vec<u8>| {
-                        body.extend_from_slice(part);
-                        Ok(())
-                    };
-                    wire.write(Kind::Part, put).await?;
-                    peer.snapshot.has(part.len(), furthest);
-                    sleep_until(pace.after(part.len(), Instant::now())).await;
+        let first = |missing: u64| chunks.get(missing.trailing_zeros() as usize);
+        let mut ahead = None;
+        for _ in 0..ATTEMPTS * chunks.len() {
+            let Some(chunk) = first(missing) else { break };
+            let bytes = match ahead.take().filter(|(name, _)| *name == chunk.name) {
+                Some((_, bytes)) => bytes,
+                None => read(shared, chunk).await?,
+            };
+            for part in bytes.chunks(limits.part_of_chunk()) {
+                if peer.snapshot.latest(state).is_none() {
+                    return Ok(None);
                 }
+                let put = |body: &mut Vec<u8>| {
+                    body.extend_from_slice(part);
+                    Ok(())
+                };
+                wire.write(Kind::Part, put).await?;
+                peer.snapshot.has(part.len(), furthest);
+                sleep_until(pace.after(part.len(), Instant::now())).await;
             }
-            // The other side has stored the chunks that arrived intact.
+            drop(bytes);
+            // Reads the next missing chunk while the other side stores this one.
+            if let Some(next) = first(missing & (missing - 1)) {
+                ahead = Some((next.name, read(shared, next).await?));
+            }
             missing = wire.missing(chunks.len()).await?;
         }
         if missing != 0 {
@@ -322,6 +327,9 @@ impl Wire {
     }
 }
 
+/// A transfer makes up for this much waiting, which is about what storing a chunk takes.
+const CATCH_UP: Duration = Duration::from_millis(20);
+
 /// Limits the rate of a transfer: returns when the next part of a chunk may be sent.
 struct Pace {
     rate: u64,
@@ -331,8 +339,7 @@ struct Pace {
 impl Pace {
     fn after(&mut self, bytes: usize, now: Instant) -> Instant {
         let takes = Duration::from_secs_f64(bytes as f64 / self.rate as f64);
-        // Time that was lost because the other side was slow is not made up for.
-        let earliest = now.checked_sub(takes).unwrap_or(self.next);
+        let earliest = now.checked_sub(takes.max(CATCH_UP)).unwrap_or(self.next);
         self.next = self.next.max(earliest) + takes;
         self.next
     }

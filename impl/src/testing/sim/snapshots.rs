@@ -11,6 +11,7 @@ use quorate_spec::{
     Body, Configuration, EntryId, Envelope, Index, Message, NodeId, Snapshot, Term,
 };
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::net::tcp::{ReadHalf, WriteHalf};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::time::{sleep, timeout};
 
@@ -89,7 +90,7 @@ struct Pair {
 
 #[derive(Default)]
 struct LinkFaults {
-    /// The link breaks one connection after this many more bytes.
+    /// The link breaks one connection after this many more bytes, in either direction.
     cut_after: Option<usize>,
     /// The link damages this many more chunks. Their frames keep a valid checksum.
     damages: usize,
@@ -111,6 +112,7 @@ impl Pair {
                 limits: NetLimits {
                     first_backoff: Duration::from_millis(1),
                     silence: PATIENCE,
+                    ping_interval: PATIENCE / 3,
                     ..NetLimits::default()
                 },
                 register: Register::default(),
@@ -150,6 +152,10 @@ impl Pair {
         let arrived = arrived.ok().flatten().expect("the snapshot arrives");
         assert_eq!(arrived, *sent);
         arrived.state.map(|state| state.to_vec().expect("each chunk has its hash"));
+        let has_ended = async || self.sender.0.status().peers[&RECEIVER].snapshot.is_none();
+        until("the sender learns of the arrival", has_ended).await;
+        // The snapshot arrives again if the last answer was lost.
+        while timeout(Duration::ZERO, self.receiver.1.packets.recv()).await.is_ok() {}
         self.received() - before
     }
 
@@ -171,15 +177,15 @@ async fn carry(
     mut near: TcpStream,
     mut far: TcpStream,
     faults: Arc<Mutex<LinkFaults>>,
-) -> io::Result<u64> {
+) -> io::Result<()> {
     /// Adding the generator of CRC-32C to a frame does not change its checksum.
     const GENERATOR: [u8; 5] = [0xF1, 0x76, 0xEC, 0x05, 0x01];
     near.set_nodelay(true)?;
     far.set_nodelay(true)?;
-    let ((mut near_in, mut near_out), (mut far_in, mut far_out)) = (near.split(), far.split());
-    let there = async {
+    let ((near_in, near_out), (far_in, far_out)) = (near.split(), far.split());
+    let forward = async |mut from: ReadHalf<'_>, mut to: WriteHalf<'_>| {
         let mut buffer = [0; 4096];
-        while let read @ 1.. = near_in.read(&mut buffer).await? {
+        while let read @ 1.. = from.read(&mut buffer).await? {
             let passes = {
                 let LinkFaults { cut_after, damages, last_operation } = &mut *lock(&faults);
                 if last_operation.as_ref().is_some_and(|(files, last)| files.operations() >= *last)
@@ -196,16 +202,16 @@ async fn carry(
                 *cut_after = cut_after.and_then(|left| left.checked_sub(read));
                 passes
             };
-            far_out.write_all(&buffer[..passes]).await?;
+            to.write_all(&buffer[..passes]).await?;
             if passes < read {
                 break;
             }
         }
-        Ok(0)
+        Ok(())
     };
     tokio::select! {
-        ended = there => ended,
-        ended = tokio::io::copy(&mut far_in, &mut near_out) => ended,
+        ended = forward(near_in, far_out) => ended,
+        ended = forward(far_in, near_out) => ended,
     }
 }
 
@@ -221,6 +227,7 @@ async fn a_link_that_is_cut_at_any_byte_repeats_at_most_one_chunk() {
             "{received} bytes after a cut at byte {at}"
         );
         if lock(&pair.faults).cut_after.is_some() {
+            assert!(at > 3 * CHUNK, "only {at} cuts");
             return println!("{at} cuts");
         }
         storage.chunks().sweep(Duration::ZERO);
@@ -257,7 +264,6 @@ async fn a_power_loss_at_any_disk_operation_repeats_at_most_one_chunk() {
             "{received} bytes after a crash in operation {at}"
         );
     }
-    println!("{operations} crashes");
 }
 
 #[tokio::test]
@@ -309,6 +315,19 @@ async fn both_sides_of_a_transfer_leave_time_for_commits() {
     let [from, to] = files.clone().map(|file| ChunkStore::on(file, CHUNK as usize, Vec::new()));
     Pair::start(to).await.transfer(&snapshot(&from, 9, 1)).await;
     assert_eq!(files.map(|file| file.was_slow.load(SeqCst)), [true; 2]);
+}
+
+#[tokio::test]
+#[expect(clippy::await_holding_lock, reason = "the lock lets the receiver's disk hang")]
+async fn a_chunk_is_sent_only_after_the_previous_one_is_stored() {
+    let file = Arc::new(OneFile::default());
+    let pair = Pair::start(ChunkStore::on(file.clone(), CHUNK as usize, Vec::new())).await;
+    let _hangs = lock(&file.bytes);
+    pair.sender.0.send(snapshot(&ChunkStore::default(), 9, 3));
+    until("the first chunk arrives", async || pair.received() == CHUNK).await;
+    sleep(Duration::from_millis(200)).await;
+    let transfer = pair.sender.0.status().peers[&RECEIVER].snapshot.clone();
+    assert_eq!(transfer.map(|transfer| transfer.bytes), Some(CHUNK));
 }
 
 /// A state machine whose snapshot has several chunks, and never changes.
