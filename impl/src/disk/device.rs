@@ -39,6 +39,9 @@ pub(crate) trait Disk: Clone + Send + Sync + 'static {
 
     fn remove(&self, name: &str) -> io::Result<()>;
 
+    /// Closes a file whose removal is durable. The disk may get the room back a little later.
+    fn free(&self, _removed: Self::File) {}
+
     /// Whether a snapshot may grow that has written this many bytes. The last part of a disk is for the
     /// log. A small snapshot may use some of it, because the log gets shorter afterwards.
     fn has_room_for_snapshot(&self, written: u64) -> bool {
@@ -126,6 +129,11 @@ impl Disk for Folder {
 
     fn remove(&self, name: &str) -> io::Result<()> {
         fs::remove_file(self.path(name))
+    }
+
+    #[cfg(unix)]
+    fn free(&self, removed: File) {
+        super::removed_files::free_slowly(removed);
     }
 
     fn sync_names(&self) -> io::Result<()> {

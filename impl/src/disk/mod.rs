@@ -29,6 +29,8 @@ mod panics;
 mod peer_directories;
 mod recent_entries;
 mod recovery;
+#[cfg(unix)]
+mod removed_files;
 mod segments;
 pub(crate) mod snapshot_files;
 

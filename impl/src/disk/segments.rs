@@ -109,8 +109,9 @@ impl<D: Disk> End<D> {
     /// Takes the first segment out of the log, if the log begins after it. Returns whether it did.
     pub(super) fn retire_first(&mut self) -> io::Result<bool> {
         let Some((segment, unused)) = self.places.drop_obsolete() else { return Ok(false) };
-        let has_room = self.spares.len() < MOST_SPARES && !self.disk.is_nearly_full();
-        if let Some(file) = unused.filter(|_| has_room) {
+        // A nearly full disk needs the room at once.
+        let mut unused = unused.filter(|_| !self.disk.is_nearly_full());
+        if let Some(file) = unused.take_if(|_| self.spares.len() < MOST_SPARES) {
             let spare = format!("{SPARE_PREFIX}{}", name(segment));
             self.disk.rename(&name(segment), &spare)?;
             self.spares.push((spare, file));
@@ -118,7 +119,11 @@ impl<D: Disk> End<D> {
             self.disk.remove(&name(segment))?;
         }
         // Segments disappear in order, and before they are overwritten, also after a power loss.
-        self.disk.sync_names().map(|()| true)
+        self.disk.sync_names()?;
+        if let Some(removed) = unused {
+            self.disk.free(removed);
+        }
+        Ok(true)
     }
 }
 

@@ -355,6 +355,11 @@ impl Disk for SimFolder {
         })
     }
 
+    /// The file loses its bytes, even if a power loss brings its name back.
+    fn free(&self, removed: SimFile) {
+        let _ = self.perform(|state| Ok(std::mem::take(state.content(removed.file))));
+    }
+
     fn sync_names(&self) -> io::Result<()> {
         self.perform(|state| {
             if state.broken != Some(Promise::SyncsNames) {

@@ -1,0 +1,61 @@
+//! Gives the room of removed files back in small steps, on a thread of its own.
+//!
+//! Freeing a whole segment can keep the disk busy for many milliseconds, and one compaction may remove
+//! hundreds of segments. Commits would wait for each of them.
+
+use std::fs::File;
+use std::io;
+use std::os::unix::fs::MetadataExt;
+use std::sync::LazyLock;
+use std::sync::mpsc::{SyncSender, sync_channel};
+use std::thread;
+
+use crate::runtime::background::{pause, slowly};
+
+const BYTES_PER_STEP: u64 = 256 << 10;
+
+/// Limits the room that removed files still take: 4 GiB of segments.
+const MOST_WAITING: usize = 256;
+
+/// One thread serves all nodes of the process.
+static QUEUE: LazyLock<SyncSender<File>> = LazyLock::new(|| {
+    let (queue, files) = sync_channel(MOST_WAITING);
+    // After an error, closing the file frees the rest.
+    let work = || files.into_iter().for_each(|file| drop(slowly(|| shrink(&file, pause))));
+    let _ = thread::Builder::new().name("quorate-remove".to_owned()).spawn(work);
+    queue
+});
+
+/// Frees the file in the background. Frees it at once if the queue is full or has no thread.
+pub(super) fn free_slowly(removed: File) {
+    let _ = QUEUE.try_send(removed);
+}
+
+fn shrink(file: &File, mut after_step: impl FnMut()) -> io::Result<()> {
+    let metadata = file.metadata()?;
+    // An operator may have given the file another name.
+    if metadata.nlink() == 0 {
+        for steps_left in (0..metadata.len().div_ceil(BYTES_PER_STEP)).rev() {
+            file.set_len(steps_left * BYTES_PER_STEP)?;
+            after_step();
+        }
+    }
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_file_shrinks_in_steps_once_it_has_no_name() -> io::Result<()> {
+        let (file, name) = tempfile::NamedTempFile::new()?.into_parts();
+        file.set_len(2 * BYTES_PER_STEP + 1)?;
+        shrink(&file, || panic!("the file still has a name"))?;
+        name.close()?;
+        let mut lengths = Vec::new();
+        shrink(&file, || lengths.extend(file.metadata().map(|it| it.len())))?;
+        assert_eq!(lengths, [2 * BYTES_PER_STEP, BYTES_PER_STEP, 0]);
+        Ok(())
+    }
+}
