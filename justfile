@@ -60,7 +60,7 @@ bench *ARGUMENTS:
 failover:
     cargo run --release -p quorate --example failover
 
-# A new node catches up by 256 MiB under 5,000 writes a second (a minute, 2 GiB of disk)
+# A new node catches up by 256 MiB under 5,000 writes a second (two minutes, 2 GiB of disk)
 catch-up *ARGUMENTS:
     cargo run --release -p quorate --example catch_up -- {{ARGUMENTS}}
 

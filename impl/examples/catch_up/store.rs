@@ -6,9 +6,10 @@
 //! are in the node's log too.
 
 use std::collections::BTreeMap;
+use std::fs::File;
 use std::io::{self, Read, Write};
 use std::path::Path;
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use quorate::{Command, Response, StateMachine};
 use redb::{
@@ -39,9 +40,13 @@ const BYTES_PER_TRANSACTION: usize = 128 << 10;
 /// No client waits for a store that is being restored, so its transactions may be larger.
 const BYTES_PER_RESTORING_TRANSACTION: usize = 512 << 10;
 
+/// Writing or restoring a snapshot calls [`uncache`] after this many values.
+const VALUES_PER_UNCACHING: usize = 1024;
+
 /// The state machine.
 pub(crate) struct Store {
     database: Database,
+    file: Arc<File>,
     recent: Mutex<Recent>,
 }
 
@@ -104,6 +109,16 @@ fn value(seed: u64) -> Vec<u8> {
     words.take(VALUE / 8).flat_map(u64::to_le_bytes).collect()
 }
 
+/// Removes the store's file from the system's memory. The store has a cache of its own, and a pass over
+/// the whole state would otherwise fill the memory of the machine.
+fn uncache(file: &File) {
+    // An error concerns only the speed.
+    #[cfg(target_os = "linux")]
+    let _ = rustix::fs::fadvise(file, 0, None, rustix::fs::Advice::DontNeed);
+    #[cfg(not(target_os = "linux"))]
+    let _ = file;
+}
+
 impl Store {
     /// Creates an empty store. The node fills it from its latest snapshot and its log, so the store
     /// need not survive a restart.
@@ -111,7 +126,7 @@ impl Store {
         // The file of an earlier start, if there was one.
         let _ = std::fs::remove_file(file);
         let database = Builder::new().set_cache_size(CACHE).create(file)?;
-        Ok(Store { database, recent: Mutex::default() })
+        Ok(Store { database, file: Arc::new(File::open(file)?), recent: Mutex::default() })
     }
 
     fn recent(&self) -> MutexGuard<'_, Recent> {
@@ -154,11 +169,14 @@ impl StateMachine for Store {
     fn snapshot(&self) -> impl FnOnce(&mut dyn Write) -> io::Result<()> + Send + 'static {
         // Otherwise the state would lack these changes from now on.
         self.write_recent(0).expect("the store accepts the changes");
-        let view = self.database.begin_read();
+        let (view, file) = (self.database.begin_read(), Arc::clone(&self.file));
         move |out: &mut dyn Write| {
             let data =
                 view.map_err(io::Error::other)?.open_table(DATA).map_err(io::Error::other)?;
-            for item in data.iter().map_err(io::Error::other)? {
+            for (count, item) in data.iter().map_err(io::Error::other)?.enumerate() {
+                if count % VALUES_PER_UNCACHING == 0 {
+                    uncache(&file);
+                }
                 let (key, value) = item.map_err(io::Error::other)?;
                 let value = value.value();
                 out.write_all(&key.value().to_le_bytes())?;
@@ -172,8 +190,12 @@ impl StateMachine for Store {
     fn restore(&mut self, state: &mut dyn Read) -> io::Result<()> {
         self.recent = Mutex::default();
         self.commit(|data| data.retain(|_, _| false)).map_err(io::Error::other)?;
-        let mut key = [0; 8];
+        let (mut key, mut count) = ([0; 8], 0);
         while state.read(&mut key[..1])? > 0 {
+            count += 1;
+            if count % VALUES_PER_UNCACHING == 0 {
+                uncache(&self.file);
+            }
             state.read_exact(&mut key[1..])?;
             let mut length = [0; 4];
             state.read_exact(&mut length)?;
