@@ -236,7 +236,7 @@ mod tests {
             let mut then = |step: &dyn Fn(&mut Founders)| {
                 let mut state = self.clone();
                 step(&mut state);
-                next.push(state);
+                next.extend((state != *self).then_some(state));
             };
             then(&|state| {
                 let late = state.late.take();

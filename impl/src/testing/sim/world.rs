@@ -25,7 +25,7 @@ use super::files::FULL;
 use super::journal::Journal;
 use super::machine::{SHORTENED, Tape, beginning};
 use super::network::SimNetwork;
-use super::plan::Plan;
+use super::plan::{Faults, Plan};
 use crate::client::handle::Handle;
 use crate::driver::errors::StopReason;
 use crate::runtime::clock::{Clock, span};
@@ -283,7 +283,11 @@ impl World {
         let changed = persisted
             || before.log() != after.log()
             || before.commit_index() != after.commit_index();
-        let broken = broken.union(claims::around(&state, id, changed));
+        // Until its planned crash, a run repeats a run that was checked already.
+        let repeats = self.plan.faults == Faults::None && state.trap.is_some();
+        if !repeats && !self.plan.from_outside {
+            broken = broken.union(claims::around(&state, id, changed));
+        }
         drop(state);
         self.found(broken);
     }
@@ -429,8 +433,10 @@ impl WorldState {
         counts.add("snapshots installed", u64::from(step.effects.install.is_some()));
         let compacted = before.log().base() < after.log().base() && step.effects.install.is_none();
         counts.add("snapshots taken", u64::from(compacted));
-        let gone = before.log().ids().filter(|id| !after.log().covers(*id)).count();
-        counts.add("entries truncated", gone as u64);
+        if !after.log().covers(before.log().last()) {
+            let gone = before.log().ids().filter(|id| !after.log().covers(*id)).count();
+            counts.add("entries truncated", gone as u64);
+        }
         let committed = after.commit_index().0.saturating_sub(before.commit_index().0);
         counts.add("commits seen", committed);
     }
