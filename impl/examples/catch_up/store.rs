@@ -4,6 +4,9 @@
 //!
 //! Changes stay in memory until there is enough for a transaction. A crash loses nothing, because they
 //! are in the node's log too.
+//!
+//! The benchmark never reads. To add reads, put the store behind a lock that `apply`, `snapshot` and
+//! `restore` hold until they return. Otherwise a read could miss changes that are moving to the database.
 
 use std::collections::BTreeMap;
 use std::fs::File;
@@ -109,7 +112,7 @@ fn value(seed: u64) -> Vec<u8> {
     words.take(VALUE / 8).flat_map(u64::to_le_bytes).collect()
 }
 
-/// Removes the store's file from the system's memory. The store has a cache of its own, and a pass over
+/// Removes the store's file from the page cache. The store has a cache of its own, and a pass over
 /// the whole state would otherwise fill the memory of the machine.
 fn uncache(file: &File) {
     // An error concerns only the speed.

@@ -133,7 +133,7 @@ impl Disk for Folder {
 
     #[cfg(unix)]
     fn free(&self, removed: File) {
-        super::removed_files::free_slowly(removed);
+        super::removed_files::free_slowly(removed, self.clone());
     }
 
     fn sync_names(&self) -> io::Result<()> {

@@ -10,6 +10,7 @@ use std::sync::LazyLock;
 use std::sync::mpsc::{SyncSender, sync_channel};
 use std::thread;
 
+use crate::disk::device::{Disk, Folder};
 use crate::runtime::background::{pause, slowly};
 
 const BYTES_PER_STEP: u64 = 256 << 10;
@@ -18,26 +19,36 @@ const BYTES_PER_STEP: u64 = 256 << 10;
 const MOST_WAITING: usize = 256;
 
 /// One thread serves all nodes of the process.
-static QUEUE: LazyLock<SyncSender<File>> = LazyLock::new(|| {
+static QUEUE: LazyLock<SyncSender<(File, Folder)>> = LazyLock::new(|| {
     let (queue, files) = sync_channel(MOST_WAITING);
-    // After an error, closing the file frees the rest.
-    let work = || files.into_iter().for_each(|file| drop(slowly(|| shrink(&file, pause))));
+    let free = |(file, folder): (File, Folder)| {
+        let goes_on = || {
+            pause();
+            !folder.is_nearly_full()
+        };
+        // Closing the file frees the rest.
+        let _ = slowly(|| shrink(&file, goes_on));
+    };
+    let work = move || files.into_iter().for_each(free);
     let _ = thread::Builder::new().name("quorate-remove".to_owned()).spawn(work);
     queue
 });
 
 /// Frees the file in the background. Frees it at once if the queue is full or has no thread.
-pub(super) fn free_slowly(removed: File) {
-    let _ = QUEUE.try_send(removed);
+pub(super) fn free_slowly(removed: File, folder: Folder) {
+    let _ = QUEUE.try_send((removed, folder));
 }
 
-fn shrink(file: &File, mut after_step: impl FnMut()) -> io::Result<()> {
+/// Shortens the file step by step, as long as `goes_on` allows it.
+fn shrink(file: &File, mut goes_on: impl FnMut() -> bool) -> io::Result<()> {
     let metadata = file.metadata()?;
-    // An operator may have given the file another name.
+    // An operator may have made a hard link to the file.
     if metadata.nlink() == 0 {
         for steps_left in (0..metadata.len().div_ceil(BYTES_PER_STEP)).rev() {
             file.set_len(steps_left * BYTES_PER_STEP)?;
-            after_step();
+            if !goes_on() {
+                break;
+            }
         }
     }
     Ok(())
@@ -54,8 +65,11 @@ mod tests {
         shrink(&file, || panic!("the file still has a name"))?;
         name.close()?;
         let mut lengths = Vec::new();
-        shrink(&file, || lengths.extend(file.metadata().map(|it| it.len())))?;
-        assert_eq!(lengths, [2 * BYTES_PER_STEP, BYTES_PER_STEP, 0]);
+        shrink(&file, || {
+            lengths.extend(file.metadata().map(|it| it.len()));
+            lengths.len() < 2
+        })?;
+        assert_eq!(lengths, [2 * BYTES_PER_STEP, BYTES_PER_STEP]);
         Ok(())
     }
 }

@@ -96,7 +96,7 @@ impl<D: Disk> Shelf<D> {
         if !is_full || last.index == states.base || states.written.contains(&last.index) {
             return Job::Failed(failure);
         }
-        // The log needs the room more.
+        // Frees the chunks for the log. The log writer refuses any write that needs this snapshot.
         states.held.remove(&last.index);
         drop(states);
         bytes.drop_here();

@@ -327,7 +327,7 @@ impl Wire {
     }
 }
 
-/// A transfer makes up for this much waiting, which is about what storing a chunk takes.
+/// After a wait, the sender may burst to recover this much time. Storing a chunk takes about as long.
 const CATCH_UP: Duration = Duration::from_millis(20);
 
 /// Limits the rate of a transfer: returns when the next part of a chunk may be sent.
@@ -362,6 +362,9 @@ mod tests {
         let later = start + second * 60;
         assert_eq!(pace.after(1_000, later), later, "it was due, and is now");
         assert_eq!(pace.after(1_000, later), later + second, "the one after waits its time");
+        let later = later + second * 60;
+        let burst = (0..).take_while(|_| pace.after(1, later) <= later).count();
+        assert_eq!(burst as u128, CATCH_UP.as_millis(), "a byte takes a millisecond");
     }
 
     fn packet(state: &StateBytes) -> Packet {
