@@ -355,9 +355,14 @@ impl Disk for SimFolder {
         })
     }
 
-    /// The file loses its bytes, even if a power loss brings its name back.
+    /// The file loses its second half, even if a power loss brings its name back.
     fn free(&self, removed: SimFile) {
-        let _ = self.perform(|state| Ok(std::mem::take(state.content(removed.file))));
+        let _ = self.perform(|state| {
+            let Content { current, durable, .. } = state.content(removed.file);
+            durable.truncate(durable.len() / 2);
+            current.clone_from(durable);
+            Ok(())
+        });
     }
 
     fn sync_names(&self) -> io::Result<()> {

@@ -175,6 +175,8 @@ fn script() -> Vec<Action> {
         Action::Append(vec![40; 9]),
     ];
     actions.extend(actions.clone());
+    // More segments become obsolete than are kept as spares.
+    actions.extend(vec![Action::Append(vec![2100]); 8]);
     // A log without entries goes on to the next segment.
     actions.push(Action::Install(0));
     actions.extend(vec![Action::Vote; 20]);
