@@ -39,9 +39,10 @@ const REDRAW: Duration = Duration::from_millis(250);
 pub(super) struct Arguments {
     /// The slices to check. A prefix such as `lease` selects all slices whose names begin with it.
     /// `links` checks the table of cut links, and `links/one-link` explains why one pattern is not
-    /// live or stable. Default: slices that together check every claim, and the table
+    /// live or stable. Default: slices that together check every claim, and the table for three
+    /// servers
     names: Vec<String>,
-    /// Check all slices except the larger ones
+    /// Check all slices except the larger ones, and the whole table of cut links
     #[arg(long, conflicts_with_all = ["names", "deep"])]
     all: bool,
     /// Check all slices, also those with larger bounds
@@ -79,7 +80,10 @@ fn seconds(text: &str) -> Result<u64, String> {
 pub(super) fn run(arguments: &Arguments) -> Result<u8, Usage> {
     let all = arguments.names.is_empty();
     let (named, names) = links::choose(&arguments.names)?;
-    let patterns = if all { PATTERNS.iter().collect() } else { named };
+    // The patterns with five servers would take a third of a first check.
+    let by_default =
+        PATTERNS.iter().filter(|it| arguments.all || arguments.deep || it.servers == 3);
+    let patterns = if all { by_default.collect() } else { named };
     let chosen = if all || !names.is_empty() { choose(&names, arguments)? } else { vec![] };
     let mutation = arguments.mutant.as_deref().map(mutation_named).transpose()?;
     let threads = threads(arguments.threads);

@@ -172,12 +172,15 @@ const FIRST: [&str; 50] = [
     "lease-drift-e3-d1-global",
 ];
 
-/// The slices of a first check, the smallest ones first.
+/// The slices of a first check. The small ones come first.
 #[must_use]
 pub fn first() -> Vec<Slice> {
     let mut slices = all();
     slices.retain(|slice| FIRST.contains(&slice.name));
     slices.sort_by_key(|slice| slice.pinned);
+    // If the largest slice began last, all other threads would wait for it.
+    let large = slices.partition_point(|slice| slice.pinned < Some(300_000));
+    slices[large..].reverse();
     slices
 }
 
