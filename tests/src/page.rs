@@ -55,6 +55,13 @@ impl Drop for Chromedriver {
     }
 }
 
+impl Drop for Page {
+    fn drop(&mut self) {
+        // After a panic, the client would wait two minutes for its own runtime to end the session.
+        let _ = self.driver.clone().leak();
+    }
+}
+
 /// The paths of the browser and its driver, or what is missing.
 fn installed() -> Result<(PathBuf, PathBuf), String> {
     let path = std::env::var_os("PATH").unwrap_or_default();
@@ -63,9 +70,9 @@ fn installed() -> Result<(PathBuf, PathBuf), String> {
         let mut places = names.iter().flat_map(|name| folders().map(move |it| it.join(name)));
         places.find(|place| place.is_file())
     };
-    let browsers = ["chromium", "chromium-browser", "google-chrome"];
-    let browser =
-        found(&browsers).ok_or("no chromium, chromium-browser or google-chrome on PATH")?;
+    // The shell has no windows or toolbars, so it needs half the processor time.
+    let browsers = ["chromium-headless-shell", "chromium", "chromium-browser", "google-chrome"];
+    let browser = found(&browsers).ok_or_else(|| format!("none of {browsers:?} is on PATH"))?;
     let driver = found(&["chromedriver"]).ok_or("no chromedriver on PATH")?;
     Ok((browser, driver))
 }
@@ -110,6 +117,13 @@ impl Page {
         // The browser would not reload an address that differs only in its hash.
         self.driver.goto("about:blank").await.expect("the empty page opens");
         self.driver.goto(link).await.expect("the page opens");
+        self.ready().await;
+    }
+
+    /// Follows a link within the page, without loading the page again.
+    pub async fn follow(&self, hash: &str) {
+        self.evaluate(&format!("document.body.dataset.ready = 'false', location.hash = {hash:?}"))
+            .await;
         self.ready().await;
     }
 
@@ -196,7 +210,7 @@ impl Page {
     /// The accessibility rules that the page breaks according to axe, with the elements.
     pub async fn violations(&self, axe: &str) -> Vec<String> {
         let script = format!(
-            "{axe}; const done = arguments[arguments.length - 1]; \
+            "if (!window.axe) {{ {axe}\n}} const done = arguments[arguments.length - 1]; \
              window.axe.run(document, {{ resultTypes: ['violations'] }}).then((result) => done(\
              result.violations.map((it) => it.id + ': ' + it.nodes.map((node) => node.html).join(' | '))));"
         );

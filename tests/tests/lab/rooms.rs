@@ -69,10 +69,11 @@ async fn a_bug_can_be_broken_watched_and_repaired() {
 #[tokio::test]
 async fn every_counterexample_shows_its_violation() {
     let Some(page) = Lab::open().await else { return };
+    page.visit("#audit").await;
     for mutation in Mutation::ALL {
         let name = mutation.name();
         let shown = Break::of(*mutation).expect("every mutant has a counterexample");
-        page.visit(&format!("#break={name}&t=60000")).await;
+        page.follow(&format!("#break={name}&t=60000")).await;
         let broken = page.text("[data-lane='0'] .broken").await;
         assert!(broken.contains(mutation.killer().name()), "{name}: {broken}");
         let sentence = shown.run.verdict.sentence.replace('`', "");
@@ -127,11 +128,12 @@ async fn the_pages_fit_every_width() {
     let Some(page) = Lab::open().await else { return };
     for width in [360, 700, 1000, 1440] {
         page.size(width, 844).await;
+        page.visit("#audit").await;
         for address in scenes()
             .map(|scene| format!("scene={scene}"))
             .chain(["scene=own".to_owned(), "break=IgnoresLogs&rule=on".to_owned()])
         {
-            page.visit(&format!("#{address}&t=1300")).await;
+            page.follow(&format!("#{address}&t=1300")).await;
             let wide = number(&page.evaluate("document.documentElement.scrollWidth").await);
             assert!(wide <= f64::from(width), "{address}: {wide} pixels in {width}");
         }
@@ -146,6 +148,7 @@ async fn axe_finds_nothing() {
     for (width, scheme) in [(390, "dark"), (1440, "light"), (1440, "dark"), (390, "light")] {
         page.size(width, 900).await;
         page.prefer("prefers-color-scheme", scheme).await;
+        page.visit("#scene=own&t=0").await;
         let stage = [
             "prologue&t=700",
             "pre-vote&t=2700",
@@ -162,7 +165,7 @@ async fn axe_finds_nothing() {
             .into_iter()
             .chain(others.map(str::to_owned));
         for address in all {
-            page.visit(&format!("#{address}")).await;
+            page.follow(&format!("#{address}")).await;
             let found = page.violations(&axe).await;
             assert_eq!(found, Vec::<String>::new(), "{address}, {width} wide, {scheme}");
         }
