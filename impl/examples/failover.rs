@@ -9,35 +9,18 @@
 //! answer.
 
 use std::error::Error;
-use std::io::{self, Read, Write};
 use std::time::{Duration, Instant};
 
 use quorate::clock::span;
-use quorate::{Cluster, Command, NodeId, Params, Response, StateMachine};
+use quorate::testing::NoState;
+use quorate::{Cluster, NodeId, Params};
 
 const ROUNDS: usize = 50;
-
-/// Has no state: only the time counts.
-struct Nothing;
-
-impl StateMachine for Nothing {
-    fn apply(&mut self, commands: &[Command<'_>]) -> Vec<Response> {
-        commands.iter().map(|_| Vec::new()).collect()
-    }
-
-    fn snapshot(&self) -> impl FnOnce(&mut dyn Write) -> io::Result<()> + Send + 'static {
-        |_: &mut dyn Write| Ok(())
-    }
-
-    fn restore(&mut self, _: &mut dyn Read) -> io::Result<()> {
-        Ok(())
-    }
-}
 
 #[tokio::main]
 async fn main() -> Result<(), Box<dyn Error>> {
     let params = Params::new(span(Duration::from_secs(1)), span(Duration::from_millis(100)));
-    let mut cluster = Cluster::new(3, params, 1, |_| Nothing);
+    let mut cluster = Cluster::new(3, params, 1, |_| NoState);
     cluster.start_all()?;
     let mut waits = Vec::new();
     for round in 1..=ROUNDS {

@@ -2,7 +2,6 @@
 //! anyone listens to a log line.
 
 use std::fmt::Debug;
-use std::io::{self, Read, Write};
 use std::path::Path;
 use std::sync::{Arc, Mutex, PoisonError};
 
@@ -10,7 +9,8 @@ use quorate::disk::Register;
 use quorate::storage::ChunkStore;
 use quorate::tcp::tls::certificate_name;
 use quorate::tcp::{Addresses, ClusterId, NetLimits, Security, TcpOptions, TcpTransport, Tls};
-use quorate::{Begin, Builder, Command, Node, Response, Site, StateMachine};
+use quorate::testing::NoState;
+use quorate::{Begin, Builder, Node, Site};
 use quorate_spec::NodeId;
 use tokio::io::AsyncWriteExt;
 use tokio::net::{TcpListener, TcpStream};
@@ -60,23 +60,6 @@ struct Text(String);
 impl Visit for Text {
     fn record_debug(&mut self, field: &Field, value: &dyn Debug) {
         self.0 += &format!("{}={value:?} ", field.name());
-    }
-}
-
-/// A state machine that does nothing.
-struct Nothing;
-
-impl StateMachine for Nothing {
-    fn apply(&mut self, commands: &[Command<'_>]) -> Vec<Response> {
-        commands.iter().map(|_| Response::default()).collect()
-    }
-
-    fn snapshot(&self) -> impl FnOnce(&mut dyn Write) -> io::Result<()> + Send + 'static {
-        |_: &mut dyn Write| Ok(())
-    }
-
-    fn restore(&mut self, _: &mut dyn Read) -> io::Result<()> {
-        Ok(())
     }
 }
 
@@ -159,7 +142,7 @@ async fn a_waiting_founder_logs_the_missing_founders() {
     let few = Duration::from_millis(20);
     let builder =
         Builder::new(NodeId(1)).network(NetLimits { silence: few, ..NetLimits::default() });
-    let node = builder.open(site(folder.path(), &[1, 2]), Nothing).await.expect("the node starts");
+    let node = builder.open(site(folder.path(), &[1, 2]), NoState).await.expect("the node starts");
     let begins = "the new cluster has not begun";
     let told = || warnings.all().into_iter().find(|it| it.contains(begins));
     while told().is_none() {
@@ -176,7 +159,7 @@ async fn a_changed_list_of_founders_is_logged() {
     let folder = tempfile::tempdir().expect("a temporary directory can be created");
     let told = || warnings.all().into_iter().filter(|it| it.contains("founders")).count();
     for (founders, expected) in [(&[1][..], 0), (&[1], 0), (&[1, 2], 1)] {
-        let node = Node::open(NodeId(1), site(folder.path(), founders), Nothing)
+        let node = Node::open(NodeId(1), site(folder.path(), founders), NoState)
             .await
             .expect("the node starts");
         node.shutdown().await;

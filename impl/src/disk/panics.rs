@@ -12,7 +12,7 @@ use crate::memory::Network;
 use crate::node::builder::Builder;
 use crate::storage::record::MachineState;
 use crate::storage::{Storage, StorageError};
-use crate::testing::laws::Nothing;
+use crate::testing::NoState;
 
 /// The snapshot thread panics when it is asked to write the snapshot up to this entry.
 pub(super) const PLANTED: Index = Index(0xDEAD);
@@ -27,7 +27,7 @@ fn storage() -> (tempfile::TempDir, DiskStorage) {
 
 async fn stopped(storage: DiskStorage, harm: impl FnOnce()) -> StopReason {
     let wire = Network::new(7).attach(NodeId(1), 16);
-    let node = Builder::new(NodeId(1)).start(storage, wire, Nothing).expect("the node starts");
+    let node = Builder::new(NodeId(1)).start(storage, wire, NoState).expect("the node starts");
     harm();
     let reason = timeout(Duration::from_secs(20), node.handle().stopped()).await;
     reason.expect("the node stops when its storage panics")

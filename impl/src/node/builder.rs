@@ -13,25 +13,15 @@ use crate::tcp::NetLimits;
 /// Configures a node before it starts.
 ///
 /// ```
-/// # use std::io::{self, Read, Write};
-/// # use quorate::{Command, Builder, Response, StateMachine};
+/// # use quorate::Builder;
+/// # use quorate::testing::NoState;
 /// # use quorate::memory::{MemoryDisk, Network};
 /// # use quorate_spec::{Configuration, NodeId};
-/// # struct Nothing;
-/// # impl StateMachine for Nothing {
-/// #     fn apply(&mut self, commands: &[Command<'_>]) -> Vec<Response> {
-/// #         commands.iter().map(|_| Vec::new()).collect()
-/// #     }
-/// #     fn snapshot(&self) -> impl FnOnce(&mut dyn Write) -> io::Result<()> + Send + 'static {
-/// #         |_: &mut dyn Write| Ok(())
-/// #     }
-/// #     fn restore(&mut self, _: &mut dyn Read) -> io::Result<()> { Ok(()) }
-/// # }
 /// # tokio::runtime::Runtime::new()?.block_on(async {
 /// let id = NodeId(1);
 /// let wire = Network::new(7).attach(id, 1024);
 /// let disk = MemoryDisk::new(Configuration::of([id]));
-/// let node = Builder::new(id).start(disk.open(), wire, Nothing)?;
+/// let node = Builder::new(id).start(disk.open(), wire, NoState)?;
 /// node.handle().campaign().await.ok();
 /// node.shutdown().await;
 /// # Ok::<_, Box<dyn std::error::Error>>(())

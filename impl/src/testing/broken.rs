@@ -11,15 +11,20 @@ use quorate_spec::{
 use tokio::sync::watch;
 
 use crate::driver::{Drive, Driver, Driving};
+use crate::machine::StateMachine;
+use crate::node::builder::Builder;
+use crate::node::{RunningNode, StartError};
 use crate::runtime::host::Host;
 use crate::runtime::lock::lock;
 use crate::storage::chunks::ChunkStore;
+use crate::storage::erased::AnyStorage;
 use crate::storage::record::{MachineState, Record};
 use crate::storage::{Lookup, Progress, Storage, StorageError, Stretch};
+use crate::transport::Wire;
 
 /// A promise of the driver.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(super) enum Promise {
+pub enum Promise {
     /// A message waits for the writes that it depends on: the vote and the term (rule P1), or the
     /// acknowledged entries (rule P2).
     WritesBeforeSending,
@@ -54,6 +59,21 @@ impl Promise {
         Promise::KeepsStateBeforeCompaction,
         Promise::PublishesFirst,
     ];
+}
+
+impl Builder {
+    /// Like [`Builder::start`], but the node breaks this promise. Only for the tests of this crate.
+    #[doc(hidden)]
+    pub fn start_breaking(
+        self,
+        promise: Promise,
+        storage: impl Storage,
+        wire: Wire,
+        machine: impl StateMachine,
+    ) -> Result<RunningNode, StartError> {
+        let storage = AnyStorage::new(Liar::new(storage, Some(promise)));
+        self.start_in(Falsifier::new(Some(promise)), storage, wire, machine)
+    }
 }
 
 /// Takes the steps of one life of a node, with effects that break the promise.

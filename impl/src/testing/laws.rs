@@ -5,17 +5,15 @@
 //! Each function decodes the bytes and returns whether they are valid. It panics if the property is
 //! violated. Every decoder refuses invalid bytes, which violates nothing.
 
-use std::io;
-
 use quorate_spec::{EntryId, Index, Term};
 
 use crate::machine::sessions::envelope::{self, Request};
 use crate::machine::sessions::table::Table;
 use crate::machine::sessions::{Name, SessionId, Sessions};
-use crate::machine::{Command, Response, StateMachine};
 use crate::runtime::limits::SessionLimits;
 use crate::tcp::Identity;
 use crate::tcp::greeting::{Greeting, LENGTH};
+use crate::testing::NoState;
 use crate::transport::forward::letter::Letter;
 
 /// Encoding a decoded greeting and decoding it again returns the same greeting. Judging it never
@@ -69,7 +67,7 @@ pub fn entry(bytes: &[u8]) -> bool {
         assert_eq!(&written[..], bytes);
     }
     assert!(envelope::command_length(bytes) <= bytes.len());
-    let mut machine = Sessions::new(Nothing, SessionLimits::default());
+    let mut machine = Sessions::new(NoState, SessionLimits::default());
     let opened = envelope::open();
     let id = |index| EntryId { term: Term(1), index: Index(index) };
     let batch = [(id(1), &opened[..]), (id(2), bytes), (id(3), bytes)];
@@ -109,23 +107,6 @@ fn written(table: &Table) -> Vec<u8> {
     // Writing to memory cannot fail.
     let _ = table.write(&mut bytes);
     bytes
-}
-
-/// A state machine without a state.
-pub(crate) struct Nothing;
-
-impl StateMachine for Nothing {
-    fn apply(&mut self, commands: &[Command<'_>]) -> Vec<Response> {
-        commands.iter().map(|_| Vec::new()).collect()
-    }
-
-    fn snapshot(&self) -> impl FnOnce(&mut dyn io::Write) -> io::Result<()> + Send + 'static {
-        |_: &mut dyn io::Write| Ok(())
-    }
-
-    fn restore(&mut self, _: &mut dyn io::Read) -> io::Result<()> {
-        Ok(())
-    }
 }
 
 #[cfg(test)]

@@ -56,19 +56,22 @@
 //! simulation.check(0..3);
 //! ```
 
-// Also in this folder: the tests that run the real node under simulated faults, and break the driver's
-// promises one at a time.
+// Also in this folder: the tests that run the real node under simulated faults, and the means to break
+// the driver's promises one at a time.
 #[cfg(any(test, feature = "testing"))]
-#[cfg_attr(not(test), allow(dead_code, reason = "only this crate's tests break promises"))]
+#[cfg_attr(not(test), allow(dead_code, reason = "only this crate's tests list the promises"))]
 mod broken;
 #[cfg(any(test, fuzzing))]
 #[doc(hidden)]
 pub mod laws;
-#[cfg(test)]
-mod promises;
+mod no_state;
 #[cfg(any(test, feature = "testing"))]
 #[cfg_attr(not(test), allow(dead_code, reason = "this crate's tests use the rest"))]
 mod sim;
 
+#[cfg(any(test, feature = "testing"))]
+#[doc(hidden)]
+pub use self::broken::Promise;
+pub use self::no_state::NoState;
 #[cfg(any(test, feature = "testing"))]
 pub use self::sim::kit::{Client, Faults, Simulation, Violation};

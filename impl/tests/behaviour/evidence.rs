@@ -2,6 +2,7 @@
 //! moment.
 
 use std::collections::BTreeMap;
+use std::fmt::Debug;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use quorate::memory::MemoryDisk;
@@ -72,7 +73,21 @@ impl Evidence {
         let bytes = packet.records.iter().map(Record::len).sum();
         let mut seen = self.lock();
         seen.longest = seen.longest.max(bytes);
-        seen.watch(&packet.envelope);
+        let from = packet.envelope.from;
+        // The task that publishes also sends, so this is the view that readers have now.
+        let view = seen.views.get(&from).map(|view| *view.borrow());
+        let disk = seen.disks[&from].durable();
+        seen.check(&packet.envelope, &disk, view);
+    }
+
+    /// Checks a message against the disk and the view that its sender had when it left.
+    pub(crate) fn check(&self, envelope: &Envelope, disk: &Durable, view: ReadView) {
+        self.lock().check(envelope, disk, Some(view));
+    }
+
+    /// Notes a violation of this claim, unless it holds.
+    pub(crate) fn require(&self, claim: &str, holds: bool, about: &dyn Debug) {
+        self.lock().require(claim, holds, about);
     }
 
     /// Every message that left a node, in order.
@@ -96,20 +111,18 @@ impl Evidence {
 }
 
 impl Seen {
-    fn watch(&mut self, envelope: &Envelope) {
+    fn check(&mut self, envelope: &Envelope, disk: &Durable, view: Option<ReadView>) {
         let Envelope { from, message, .. } = envelope;
         let kind = message.body.kind();
         self.sent.push(Sent { from: *from, kind, term: message.term });
-        let disk = self.disks[from].durable();
-        self.require("MessageTermPersisted", message_term_persisted(envelope, &disk), envelope);
-        self.require("AckDurability", acknowledges_what_it_has(envelope, &disk), envelope);
-        // The task that publishes also sends, so this is the view that readers have now.
-        if let Some(view) = self.views.get(from).map(|view| *view.borrow()) {
+        self.require("MessageTermPersisted", message_term_persisted(envelope, disk), envelope);
+        self.require("AckDurability", acknowledges_what_it_has(envelope, disk), envelope);
+        if let Some(view) = view {
             self.require("PublishedFirst", shows_what_it_says(envelope, view), envelope);
         }
         if let Some(vote) = vote_in(envelope) {
             let last = self.last_votes.insert(*from, vote);
-            self.require("VoteDurability", vote_durability(vote, &disk), envelope);
+            self.require("VoteDurability", vote_durability(vote, disk), envelope);
             self.require("VoteOncePerTerm", vote_once_per_term(vote, last), envelope);
         }
         if kind == Kind::AppendEntries {
@@ -118,9 +131,9 @@ impl Seen {
         }
     }
 
-    fn require(&mut self, claim: &str, holds: bool, envelope: &Envelope) {
+    fn require(&mut self, claim: &str, holds: bool, about: &dyn Debug) {
         if !holds {
-            self.violations.push(format!("{claim} is broken by {envelope:?}"));
+            self.violations.push(format!("{claim} is broken by {about:?}"));
         }
     }
 }

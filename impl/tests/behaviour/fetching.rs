@@ -52,13 +52,13 @@ async fn a_leader_keeps_leading_while_it_reads_entries_for_a_slow_peer() {
     for command in ["two", "three", "four", "five"] {
         commit(&mut solo, command).await;
     }
-    solo.away.entries(5);
-    solo.away.hold(true);
+    solo.storage.evict_up_to(5);
+    solo.storage.hold_fetches(true);
     let accepted = AppendOutcome::Accepted { match_index: Index(1) };
     solo.say(BEHIND, 1, Body::AppendEntriesReply(accepted), Vec::new()).await;
     // The clock must not advance before the leader has processed this reply, or the leader would
     // send the first entry again.
-    let begun = async || Some(solo.away.fetched()).filter(|fetched| !fetched.is_empty());
+    let begun = async || Some(solo.storage.fetched()).filter(|fetched| !fetched.is_empty());
     let begun = eventually("the node starts to read from the disk", begun).await;
     assert_eq!(begun, [id(1, 2)], "the node reads one entry at a time");
     // Heartbeats, proposals and reads continue. The peer that is behind gets only heartbeats.
@@ -73,9 +73,9 @@ async fn a_leader_keeps_leading_while_it_reads_entries_for_a_slow_peer() {
     }
     assert_eq!(read.await.expect("the task does not panic"), Ok(Index(6)));
     assert_eq!(next_heartbeat(&mut solo, BEHIND).await.packet.records, []);
-    assert_eq!(solo.away.fetched(), [], "once");
+    assert_eq!(solo.storage.fetched(), [], "once");
 
-    solo.away.hold(false);
+    solo.storage.hold_fetches(false);
     let mut arrived = Vec::new();
     while arrived.last() != Some(&6) {
         let sent = solo.next_to(BEHIND, Kind::AppendEntries).await;
@@ -86,7 +86,7 @@ async fn a_leader_keeps_leading_while_it_reads_entries_for_a_slow_peer() {
         arrived.extend(new);
     }
     assert_eq!(arrived, [2, 3, 4, 5, 6]);
-    assert_eq!(solo.away.fetched(), [id(1, 4)], "the last entry was still in memory");
+    assert_eq!(solo.storage.fetched(), [id(1, 4)], "the last entry was still in memory");
 }
 
 /// A disk with this many entries, all of term 1.
@@ -112,8 +112,8 @@ async fn a_node_keeps_replicating_while_its_state_machine_waits_for_the_disk() {
         Limits { entries_per_fetch: 3, entries_per_batch: 2, batches: 1, ..Limits::default() };
     let disk = disk_with(10).await;
     let mut solo = Solo::start_on(disk, params(), limits, machine.clone());
-    solo.away.entries(10);
-    solo.away.hold(true);
+    solo.storage.evict_up_to(10);
+    solo.storage.hold_fetches(true);
     solo.say(PEER, 1, heartbeat(id(1, 10)), Vec::new()).await;
     solo.status("it knows what is committed", |it| it.commit_index == Index(10)).await;
     // The node accepts another entry, and asks for votes.
@@ -127,12 +127,12 @@ async fn a_node_keeps_replicating_while_its_state_machine_waits_for_the_disk() {
     solo.clock.advance(election_timeout);
     solo.handle().campaign().await.expect("the promise not to vote has ended");
     while solo.next_sent().await.kind() != Kind::PreVote {}
-    assert_eq!((machine.commands(), solo.away.fetched()), (vec![], vec![id(1, 1)]));
+    assert_eq!((machine.commands(), solo.storage.fetched()), (vec![], vec![id(1, 1)]));
 
-    solo.away.hold(false);
+    solo.storage.hold_fetches(false);
     solo.status("the node has applied all commands", |it| it.applied == Index(11)).await;
     assert_eq!(machine.commands(), commands(11), "the commands are applied in order");
-    assert_eq!(solo.away.fetched(), [id(1, 4), id(1, 7), id(1, 10)]);
+    assert_eq!(solo.storage.fetched(), [id(1, 4), id(1, 7), id(1, 10)]);
 }
 
 /// The only voter, on a real directory. Its clock stops once the node may lead, so the node stays

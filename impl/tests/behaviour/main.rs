@@ -1,7 +1,6 @@
 //! What users see of a node and of a cluster. No test depends on time: each one waits for a
 //! condition. To show that something never happens, a test checks everything that left a node.
 
-mod away;
 mod compaction;
 mod durability;
 mod elections;
@@ -14,6 +13,7 @@ mod members;
 mod membership;
 #[path = "../common/patience.rs"]
 mod patience;
+mod promises;
 mod questions;
 mod reads;
 mod replication;
@@ -22,4 +22,5 @@ mod sessions;
 mod snapshots;
 mod solo;
 mod transfers;
+mod watched_storage;
 mod watching;

@@ -118,7 +118,7 @@ async fn a_removed_node_is_notified_even_if_the_entry_left_memory() {
     let handle = solo.handle().clone();
     let change = async move { handle.change_members(ids(&[1, 2]), []).await };
     assert_eq!(solo.accepting(&[PEER], change).await, Ok(()));
-    solo.away.entries(u64::MAX);
+    solo.storage.evict_up_to(u64::MAX);
     while solo.sent.try_recv().is_ok() {}
     let last = EntryId { term: Term(1), index: Index(3) };
     solo.say(OTHER, 1, Body::PreVote { last, round: Instant(7) }, Vec::new()).await;

@@ -252,7 +252,7 @@ async fn a_commit_is_visible_to_readers_before_it_is_acknowledged() {
     for command in commands("published", 20) {
         solo.handle().propose(command).await.expect("the node leads");
     }
-    let read = solo.away.read();
+    let read = solo.storage.read();
     assert_eq!(read.iter().filter(|(id, _)| id.index > Index(1)).count(), 20);
     for (id, shown) in read {
         assert!(shown >= id.index, "{id:?} reaches the state machine while readers see {shown:?}");

@@ -7,6 +7,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use quorate::clock::Clock;
 use quorate::memory::MemoryDisk;
 use quorate::storage::{Content, Record, StateBytes};
+use quorate::testing::{NoState, Promise};
 use quorate::transport::inbox;
 use quorate::transport::{InboxSender, Packet, Transport, Wire};
 use quorate::{
@@ -21,8 +22,8 @@ use quorate_spec::{
 use tokio::sync::mpsc;
 use tokio::task::JoinHandle;
 
-use crate::away::{Away, AwayStorage, Published};
-use crate::lab::{Recorder, eventually, params, soon};
+use crate::lab::{eventually, params, soon};
+use crate::watched_storage::{Published, StorageControl, WatchedStorage};
 
 pub(crate) const ME: NodeId = NodeId(1);
 
@@ -117,7 +118,7 @@ pub(crate) struct Solo {
     pub(crate) sent: mpsc::UnboundedReceiver<Sent>,
     inbox: InboxSender<Packet>,
     /// Controls which data on the node's disk is not in memory.
-    pub(crate) away: Arc<Away>,
+    pub(crate) storage: Arc<StorageControl>,
 }
 
 impl Solo {
@@ -145,14 +146,25 @@ impl Solo {
         machine: impl StateMachine,
     ) -> Solo {
         let clock = Arc::new(ManualClock::default());
-        Solo::try_start(disk, clock, params, limits, machine).expect("the parameters are valid")
+        Solo::try_start(disk, clock, params, limits, None, machine)
+            .expect("the parameters are valid")
+    }
+
+    /// Starts node 1 on this disk, at time zero. The node breaks this promise, if there is one.
+    pub(crate) fn start_breaking(
+        broken: Option<Promise>,
+        disk: MemoryDisk,
+        limits: Limits,
+    ) -> Solo {
+        Solo::try_start(disk, Arc::default(), params(), limits, broken, NoState)
+            .expect("the parameters are valid")
     }
 
     /// The error when a node with these parameters starts. The clock counts suspended time or not.
     pub(crate) fn refused(params: Params, counts_suspended_time: bool) -> StartError {
         let disk = MemoryDisk::new(Configuration::of([ME]));
         let clock = Arc::new(ManualClock(AtomicU64::new(0), counts_suspended_time));
-        let started = Solo::try_start(disk, clock, params, Limits::default(), Recorder::default());
+        let started = Solo::try_start(disk, clock, params, Limits::default(), None, NoState);
         started.err().expect("the parameters are refused")
     }
 
@@ -161,14 +173,18 @@ impl Solo {
         clock: Arc<ManualClock>,
         params: Params,
         limits: Limits,
+        broken: Option<Promise>,
         machine: impl StateMachine,
     ) -> Result<Solo, StartError> {
         let (sender, sent) = mpsc::unbounded_channel();
         let (inbox, packets) = inbox(16, 1 << 20);
         let view = Published::default();
-        let (away, moved) = (Arc::new(Away::default()), Arc::new(AtomicU64::new(0)));
-        let storage =
-            AwayStorage { storage: disk.open(), away: Arc::clone(&away), view: Arc::clone(&view) };
+        let (control, moved) = (Arc::new(StorageControl::default()), Arc::new(AtomicU64::new(0)));
+        let storage = WatchedStorage {
+            storage: disk.open(),
+            control: Arc::clone(&control),
+            view: Arc::clone(&view),
+        };
         let transport = Outlet {
             moved: Arc::clone(&moved),
             disk: disk.clone(),
@@ -177,9 +193,12 @@ impl Solo {
         };
         let wire = Wire { transport: Arc::new(transport), packets, letters: None };
         let builder = Builder::new(ME).params(params).limits(limits).clock(clock.clone()).seed(7);
-        let node = builder.start(storage, wire, machine)?;
+        let node = match broken {
+            Some(promise) => builder.start_breaking(promise, storage, wire, machine)?,
+            None => builder.start(storage, wire, machine)?,
+        };
         view.set(node.handle().watch()).expect("the view is set once");
-        Ok(Solo { moved, node, disk, clock, sent, inbox, away })
+        Ok(Solo { moved, node, disk, clock, sent, inbox, storage: control })
     }
 
     /// Sends packets to the node.
@@ -306,7 +325,7 @@ impl Solo {
 
     /// The entries that the node has read from its storage since the last call.
     pub(crate) fn reads(&self) -> Vec<EntryId> {
-        self.away.read().into_iter().map(|(id, _)| id).collect()
+        self.storage.read().into_iter().map(|(id, _)| id).collect()
     }
 
     /// Waits until the writer hangs in a write, and until the node has had time to process the
@@ -317,6 +336,27 @@ impl Solo {
         for _ in 0..10 {
             self.handle().status().await.expect("the node runs");
             tokio::task::yield_now().await;
+        }
+    }
+
+    /// Waits until the node is idle: inputs taken, writes finished or stalled, and commits applied.
+    pub(crate) async fn settle(&self) {
+        let pause = || tokio::time::sleep(std::time::Duration::from_millis(1));
+        for _ in 0..5_000 {
+            let taken = self.inbox.level().things() == 0;
+            // A stopped node is idle.
+            let Ok(status) = self.handle().status().await else { return };
+            let written =
+                status.unwritten as u64 <= self.storage.withheld() || self.disk.is_waiting();
+            if taken && written && status.applied >= status.commit_index {
+                break;
+            }
+            pause().await;
+        }
+        // Leaves time for messages between threads.
+        for _ in 0..10 {
+            let _ = self.handle().status().await;
+            pause().await;
         }
     }
 

@@ -25,7 +25,7 @@
 //! the network or a client, and its task ends at its next poll.
 //!
 //! The simulation has no preemption: one thread cannot run a task between two effects of another.
-//! What other threads see there is checked by `testing/promises` and by loom. Suspended processes,
+//! What other threads see there is checked by `tests/behaviour/promises.rs` and by loom. Suspended processes,
 //! and membership changes are not simulated either.
 
 mod boundary;

@@ -1,11 +1,11 @@
-//! A storage whose reads the test can observe and delay.
+//! A storage whose reads the test can observe and delay, and whose writes it can withhold.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 
 use quorate::memory::MemoryStorage;
 use quorate::storage::{Lookup, MachineState, Progress, Record, Storage, StorageError, Stretch};
-use quorate_spec::{Durable, EntryId, Index, Persist, ReadView};
+use quorate_spec::{Durable, EntryId, Index, Persist, ReadView, WriteId};
 use tokio::sync::watch;
 
 /// The view that the node publishes, once the node runs.
@@ -13,23 +13,36 @@ pub(crate) type Published = Arc<OnceLock<watch::Receiver<ReadView>>>;
 
 /// Which data is not in memory, whether fetches are delayed, and what the node has read.
 #[derive(Default)]
-pub(crate) struct Away {
+pub(crate) struct StorageControl {
     /// The entries up to this index are only on disk.
     entries: AtomicU64,
     held: watch::Sender<bool>,
     read: Mutex<Vec<(EntryId, Index)>>,
     fetched: Mutex<Vec<EntryId>>,
+    /// The last write that reaches the disk, if there is a limit.
+    last_write: OnceLock<WriteId>,
+    withheld: AtomicU64,
 }
 
-impl Away {
+impl StorageControl {
     /// Removes the entries up to this index from memory. They must be durable.
-    pub(crate) fn entries(&self, up_to: u64) {
+    pub(crate) fn evict_up_to(&self, up_to: u64) {
         self.entries.store(up_to, Ordering::SeqCst);
     }
 
     /// Delays all fetches, or lets them finish.
-    pub(crate) fn hold(&self, held: bool) {
+    pub(crate) fn hold_fetches(&self, held: bool) {
         self.held.send_replace(held);
+    }
+
+    /// Keeps all writes after this one from the disk.
+    pub(crate) fn withhold_after(&self, last: WriteId) {
+        self.last_write.set(last).expect("the limit is set once");
+    }
+
+    /// The number of writes that were kept from the disk.
+    pub(crate) fn withheld(&self) -> u64 {
+        self.withheld.load(Ordering::SeqCst)
     }
 
     /// The entries that the node has read from memory since the last call, in order. Each one comes
@@ -48,13 +61,13 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-pub(crate) struct AwayStorage {
+pub(crate) struct WatchedStorage {
     pub(crate) storage: MemoryStorage,
-    pub(crate) away: Arc<Away>,
+    pub(crate) control: Arc<StorageControl>,
     pub(crate) view: Published,
 }
 
-impl Storage for AwayStorage {
+impl Storage for WatchedStorage {
     fn recovered(&self) -> Durable {
         self.storage.recovered()
     }
@@ -64,7 +77,11 @@ impl Storage for AwayStorage {
     }
 
     fn submit(&mut self, persist: Persist, records: Vec<Record>) {
-        self.storage.submit(persist, records);
+        if self.control.last_write.get().is_some_and(|last| persist.id > *last) {
+            self.control.withheld.fetch_add(1, Ordering::SeqCst);
+        } else {
+            self.storage.submit(persist, records);
+        }
     }
 
     fn keep(&mut self, state: MachineState) {
@@ -77,12 +94,12 @@ impl Storage for AwayStorage {
 
     fn read(&self, id: EntryId) -> Lookup<Record> {
         match self.storage.read(id) {
-            Lookup::Here(_) if id.index.0 <= self.away.entries.load(Ordering::SeqCst) => {
+            Lookup::Here(_) if id.index.0 <= self.control.entries.load(Ordering::SeqCst) => {
                 Lookup::Away
             }
             found => {
                 let shown = self.view.get().map_or(Index::ZERO, |view| view.borrow().commit_index);
-                lock(&self.away.read).push((id, shown));
+                lock(&self.control.read).push((id, shown));
                 found
             }
         }
@@ -92,8 +109,8 @@ impl Storage for AwayStorage {
         &self,
         stretch: Stretch,
     ) -> impl Future<Output = Result<Vec<Record>, StorageError>> + Send + 'static {
-        lock(&self.away.fetched).push(stretch.first);
-        let (mut held, fetch) = (self.away.held.subscribe(), self.storage.fetch(stretch));
+        lock(&self.control.fetched).push(stretch.first);
+        let (mut held, fetch) = (self.control.held.subscribe(), self.storage.fetch(stretch));
         async move {
             // After the test has ended, nothing is delayed.
             let _ = held.wait_for(|held| !held).await;
