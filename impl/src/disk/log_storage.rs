@@ -23,7 +23,7 @@ use crate::disk::segments::End;
 use crate::disk::snapshot_files::{Shelf, StateWriter};
 use crate::storage::chunks::ChunkStore;
 use crate::storage::record::{MachineState, Record};
-use crate::storage::{Lookup, Progress, Storage, StorageError, Stretch};
+use crate::storage::{FetchFuture, Lookup, Progress, Storage, Stretch};
 use crate::telemetry::syncs::Syncs;
 
 /// The number of concurrent reads from disk: one for the state machine, and three for peers.
@@ -236,11 +236,8 @@ impl<D: Disk> Storage for LogStorage<D> {
         }
     }
 
-    fn fetch(
-        &self,
-        stretch: Stretch,
-    ) -> impl Future<Output = Result<Vec<Record>, StorageError>> + Send + 'static {
-        self.reading.clone().records(stretch)
+    fn fetch(&self, stretch: Stretch) -> FetchFuture {
+        Box::pin(self.reading.clone().records(stretch))
     }
 
     async fn close(self) {

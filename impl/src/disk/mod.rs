@@ -55,7 +55,7 @@ use self::log_storage::LogStorage;
 use self::peer_directories::OnDisk;
 use crate::storage::chunks::ChunkStore;
 use crate::storage::record::{MachineState, Record};
-use crate::storage::{Lookup, Progress, Storage, StorageError, Stretch};
+use crate::storage::{FetchFuture, Lookup, Progress, Storage, Stretch};
 use crate::telemetry::syncs::Syncs;
 
 /// The owner of a directory, and how much of it is kept in memory.
@@ -197,10 +197,7 @@ impl Storage for DiskStorage {
         self.log.read(id)
     }
 
-    fn fetch(
-        &self,
-        stretch: Stretch,
-    ) -> impl Future<Output = Result<Vec<Record>, StorageError>> + Send + 'static {
+    fn fetch(&self, stretch: Stretch) -> FetchFuture {
         self.log.fetch(stretch)
     }
 

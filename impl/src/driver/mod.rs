@@ -39,10 +39,9 @@ use crate::runtime::clock::{Clock, until};
 use crate::runtime::host::{Host, Process};
 use crate::runtime::limits::Limits;
 use crate::runtime::random::Random;
-use crate::storage::erased::AnyStorage;
 use crate::storage::fetches::{Consumer, Fetched, Fetches};
 use crate::storage::record::{MachineState, Payload, Source};
-use crate::storage::{Progress, Storage, StorageError};
+use crate::storage::{AnyStorage, Progress, StorageError};
 use crate::telemetry::observer::Observer;
 use crate::transport::Packet;
 use crate::transport::inbox::Inbox;
@@ -54,7 +53,7 @@ pub(crate) struct Driver<H> {
     pub(crate) limits: Limits,
     pub(crate) clock: Arc<dyn Clock>,
     pub(crate) random: Random,
-    pub(crate) storage: AnyStorage,
+    pub(crate) storage: Box<dyn AnyStorage>,
     pub(crate) fetches: Fetches,
     pub(crate) outbox: Outbox,
     pub(crate) delivery: Delivery,
@@ -169,7 +168,7 @@ impl<H: Host> Driver<H> {
         self.reads.forsake_all();
         self.pending.forsake_all();
         self.fetches.give_up();
-        self.storage.close().await;
+        self.storage.close_boxed().await;
         reason
     }
 
@@ -316,7 +315,7 @@ impl<H: Host> Driver<H> {
     /// Continues the work that waited for this fetch. Entries for a peer are sent by a step,
     /// because the protocol is only asked for requests right after a step.
     fn fetched(&mut self, fetched: Fetched) -> Result<(), StopReason> {
-        match self.fetches.take_in(fetched, &self.storage) {
+        match self.fetches.take_in(fetched, &*self.storage) {
             Ok(Some(Consumer::Machine)) => self.deliver(),
             Ok(Some(Consumer::Peer(_))) => self.step(Input::Tick, Source::Protocol),
             Ok(None) => Ok(()),

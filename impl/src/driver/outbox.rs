@@ -8,17 +8,17 @@ use prometheus_client::metrics::counter::Counter;
 use quorate_spec::{EntryId, Envelope, Gate, NodeId, Outgoing, Room, WriteId};
 
 use crate::runtime::limits::{Limits, Most};
+use crate::storage::Lookup;
 use crate::storage::fetches::AtHand;
 use crate::storage::record::Record;
 use crate::storage::state::StateBytes;
-use crate::storage::{Lookup, Storage};
 use crate::transport::{Packet, Transport};
 
 /// The room in one request, in entries and in bytes. One entry always fits, because a large one
 /// could never be sent otherwise. An entry that is not in memory does not fit: until it is fetched
 /// from disk, the peer gets only heartbeats.
-pub(crate) struct RequestRoom<'a, S> {
-    at_hand: AtHand<'a, S>,
+pub(crate) struct RequestRoom<'a> {
+    at_hand: AtHand<'a>,
     limits: &'a Limits,
     /// The last entry of the snapshot that replaces compacted entries. `None` while a snapshot is
     /// on its way to the peer.
@@ -35,12 +35,8 @@ pub(crate) struct Found {
     pub(crate) want: Option<EntryId>,
 }
 
-impl<'a, S> RequestRoom<'a, S> {
-    pub(crate) fn of(
-        at_hand: AtHand<'a, S>,
-        limits: &'a Limits,
-        snapshot: Option<EntryId>,
-    ) -> Self {
+impl<'a> RequestRoom<'a> {
+    pub(crate) fn of(at_hand: AtHand<'a>, limits: &'a Limits, snapshot: Option<EntryId>) -> Self {
         RequestRoom { at_hand, limits, snapshot, found: RefCell::default() }
     }
 
@@ -49,7 +45,7 @@ impl<'a, S> RequestRoom<'a, S> {
     }
 }
 
-impl<S: Storage> Room for &RequestRoom<'_, S> {
+impl Room for &RequestRoom<'_> {
     fn fits(&self, entries: &mut dyn Iterator<Item = EntryId>) -> u64 {
         let most = usize::try_from(self.limits.entries_per_request).unwrap_or(usize::MAX);
         let Found { records, want, .. } = &mut *self.found.borrow_mut();

@@ -15,7 +15,6 @@ use crate::machine::apply::Missing;
 use crate::machine::errors::ProposeError;
 use crate::machine::pending::Answer;
 use crate::runtime::host::Host;
-use crate::storage::Storage;
 use crate::storage::fetches::Consumer;
 use crate::storage::record::{Content, MachineState, Record, Source};
 use crate::telemetry::metrics::signed;
@@ -170,7 +169,7 @@ impl<H: Host> Driver<H> {
     /// Hands committed entries to the state machine, as many as its queue has room for.
     pub(super) fn deliver(&mut self) -> Result<(), StopReason> {
         let (log, pending) = (self.node.log(), &mut self.pending);
-        let advanced = self.delivery.advance(log, &self.storage, &mut self.fetches, pending);
+        let advanced = self.delivery.advance(log, &*self.storage, &mut self.fetches, pending);
         advanced.map_err(|Missing(index)| self.missing(index))
     }
 
@@ -188,13 +187,13 @@ impl<H: Host> Driver<H> {
         for peer in self.protocol.recipients(&self.node) {
             let consumer = Consumer::Peer(peer);
             loop {
-                let at_hand = self.fetches.at_hand(consumer, &self.storage);
+                let at_hand = self.fetches.at_hand(consumer, &*self.storage);
                 let snapshot = self.snapshot_for(peer);
                 let room = RequestRoom::of(at_hand, &self.limits, snapshot);
                 let request = self.protocol.poll_transmit(&mut self.node, peer, now, &room);
                 let Found { records, state, want } = room.found();
                 if let Some(first) = want {
-                    self.fetches.begin(consumer, first, &self.storage);
+                    self.fetches.begin(consumer, first, &*self.storage);
                 }
                 let Some(request) = request else { break };
                 if state.is_some() {

@@ -115,7 +115,7 @@ impl Delivery {
     pub(crate) fn advance(
         &mut self,
         log: &Log,
-        storage: &impl Storage,
+        storage: &dyn Storage,
         fetches: &mut Fetches,
         pending: &mut Pending,
     ) -> Result<(), Missing> {
@@ -148,7 +148,7 @@ impl Delivery {
 fn next_batch(
     delivery: &Delivery,
     log: &Log,
-    at_hand: &AtHand<'_, impl Storage>,
+    at_hand: &AtHand<'_>,
     pending: &mut Pending,
 ) -> Result<(Vec<Committed>, Option<EntryId>), Missing> {
     let Most { count, bytes } = delivery.most;

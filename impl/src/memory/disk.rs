@@ -13,7 +13,7 @@ use tokio::sync::watch;
 
 use crate::runtime::lock::lock;
 use crate::storage::record::{MachineState, Record};
-use crate::storage::{Lookup, NOT_THERE, Progress, Storage, StorageError, Stretch};
+use crate::storage::{FetchFuture, Lookup, NOT_THERE, Progress, Storage, StorageError, Stretch};
 
 /// The disk. Clones share the same disk.
 #[derive(Clone, Debug)]
@@ -184,11 +184,8 @@ impl Storage for MemoryStorage {
 
     // Everything is in memory, so a node never fetches. A storage that wraps this one may.
 
-    fn fetch(
-        &self,
-        stretch: Stretch,
-    ) -> impl Future<Output = Result<Vec<Record>, StorageError>> + Send + 'static {
-        future::ready(self.contents.stretch(stretch))
+    fn fetch(&self, stretch: Stretch) -> FetchFuture {
+        Box::pin(future::ready(self.contents.stretch(stretch)))
     }
 
     async fn close(self) {

@@ -30,9 +30,8 @@ use crate::node::builder::Builder;
 use crate::runtime::host::Process;
 use crate::runtime::limits::{LimitsError, SessionLimits};
 use crate::runtime::random::Random;
-use crate::storage::Storage;
-use crate::storage::erased::AnyStorage;
 use crate::storage::fetches::Fetches;
+use crate::storage::{AnyStorage, Storage};
 use crate::telemetry::metrics::Metrics;
 use crate::telemetry::observer::Observer;
 use crate::telemetry::vitals::VitalsWatch;
@@ -102,14 +101,14 @@ impl Builder {
         wire: Wire,
         machine: M,
     ) -> Result<RunningNode, StartError> {
-        self.start_in(Process, AnyStorage::new(storage), wire, machine)
+        self.start_in(Process, Box::new(storage), wire, machine)
     }
 
     /// Like [`Builder::start`], in this process or in a simulated one.
     pub(crate) fn start_in<M: StateMachine>(
         self,
         host: impl Drive,
-        storage: AnyStorage,
+        storage: Box<dyn AnyStorage>,
         Wire { transport, packets, letters }: Wire,
         machine: M,
     ) -> Result<RunningNode, StartError> {
@@ -127,7 +126,7 @@ impl Builder {
         let moment = Moment { now: clock.now(), draw: random.next() };
         let node = protocol.start(id, storage.recovered(), moment);
         let (base, committed) = (node.log().base(), node.commit_index());
-        let machine = restored(machine, limits.sessions, base, &storage)?;
+        let machine = restored(machine, limits.sessions, base, &*storage)?;
 
         let metrics = Arc::new(Metrics::of(id, &storage.syncs()));
         let observer = Observer::new(Arc::clone(&metrics), &node, params.election_timeout);
@@ -221,7 +220,7 @@ fn restored<M: StateMachine>(
     machine: M,
     limits: SessionLimits,
     last: EntryId,
-    storage: &impl Storage,
+    storage: &dyn Storage,
 ) -> Result<Sessions<M>, StartError> {
     let mut machine = Sessions::new(machine, limits);
     if last.index > Index::ZERO {

@@ -63,13 +63,17 @@ impl Fetches {
     }
 
     /// What the consumer can read without waiting.
-    pub(crate) fn at_hand<'a, S>(&'a self, consumer: Consumer, storage: &'a S) -> AtHand<'a, S> {
+    pub(crate) fn at_hand<'a>(
+        &'a self,
+        consumer: Consumer,
+        storage: &'a dyn Storage,
+    ) -> AtHand<'a> {
         AtHand { storage, slot: self.slots.get(&consumer) }
     }
 
     /// Starts to fetch the entries from `first` on for the consumer, unless the same fetch is already
     /// under way. Drops what the consumer had before.
-    pub(crate) fn begin(&mut self, consumer: Consumer, first: EntryId, storage: &impl Storage) {
+    pub(crate) fn begin(&mut self, consumer: Consumer, first: EntryId, storage: &dyn Storage) {
         if matches!(self.slots.get(&consumer), Some(FetchStatus::UnderWay { first: it, .. }) if *it == first)
         {
             return;
@@ -93,7 +97,7 @@ impl Fetches {
     pub(crate) fn take_in(
         &mut self,
         fetched: Fetched,
-        storage: &impl Storage,
+        storage: &dyn Storage,
     ) -> Result<Option<Consumer>, StorageError> {
         let (ended, outcome) = match fetched {
             Ok((ended, outcome)) => (ended, Some(outcome)),
@@ -183,12 +187,12 @@ impl FetchStatus {
 
 /// What a consumer can read without waiting: the entries that the storage has in memory, and those
 /// that were fetched for this consumer.
-pub(crate) struct AtHand<'a, S> {
-    storage: &'a S,
+pub(crate) struct AtHand<'a> {
+    storage: &'a dyn Storage,
     slot: Option<&'a FetchStatus>,
 }
 
-impl<S: Storage> AtHand<'_, S> {
+impl AtHand<'_> {
     pub(crate) fn read(&self, id: EntryId) -> Lookup<Record> {
         let found = self.storage.read(id);
         match (&found, self.slot) {
@@ -222,8 +226,8 @@ mod tests {
     use tokio::sync::watch;
 
     use super::*;
-    use crate::storage::Progress;
     use crate::storage::record::{Content, MachineState};
+    use crate::storage::{FetchFuture, Progress};
 
     /// A storage whose entries up to the index `log` are all on disk. Each fetch returns `comes`.
     struct Played {
@@ -255,12 +259,9 @@ mod tests {
             if id.index.0 <= self.log { Lookup::Away } else { Lookup::Gone }
         }
 
-        fn fetch(
-            &self,
-            _: Stretch,
-        ) -> impl Future<Output = Result<Vec<Record>, StorageError>> + Send + 'static {
+        fn fetch(&self, _: Stretch) -> FetchFuture {
             let comes = self.comes.clone();
-            async move { comes.expect("this panic is part of the test") }
+            Box::pin(async move { comes.expect("this panic is part of the test") })
         }
 
         async fn close(self) {}

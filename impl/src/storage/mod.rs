@@ -2,10 +2,11 @@
 
 pub(crate) mod chunks;
 pub mod conformance;
-pub(crate) mod erased;
 pub(crate) mod fetches;
 pub(crate) mod record;
 pub(crate) mod state;
+
+use std::pin::Pin;
 
 use quorate_spec::{Durable, EntryId, Index, Persist, WriteId};
 use thiserror::Error;
@@ -81,10 +82,7 @@ pub trait Storage: Send + 'static {
     /// that entry meanwhile, which would be harmless. The node checks it: it calls
     /// [`Storage::read`] again, and stops only if the answer is still [`Lookup::Away`]. Then
     /// durable data is unreadable.
-    fn fetch(
-        &self,
-        stretch: Stretch,
-    ) -> impl Future<Output = Result<Vec<Record>, StorageError>> + Send + 'static;
+    fn fetch(&self, stretch: Stretch) -> FetchFuture;
 
     /// How often the log is synced and how long that takes, for the metrics. The default suits a
     /// storage that does not measure it.
@@ -93,7 +91,24 @@ pub trait Storage: Send + 'static {
     }
 
     /// Finishes every submitted write, unless one fails, then releases the disk.
-    fn close(self) -> impl Future<Output = ()> + Send;
+    fn close(self) -> impl Future<Output = ()> + Send
+    where
+        Self: Sized;
+}
+
+/// The result of [`Storage::fetch`]. Create it with [`Box::pin`].
+pub type FetchFuture = Pin<Box<dyn Future<Output = Result<Vec<Record>, StorageError>> + Send>>;
+
+/// A storage that can be closed although its type is unknown. The driver holds one, so it is compiled
+/// once, in this crate, and not again in every program that starts a node.
+pub(crate) trait AnyStorage: Storage {
+    fn close_boxed(self: Box<Self>) -> Pin<Box<dyn Future<Output = ()> + Send>>;
+}
+
+impl<S: Storage> AnyStorage for S {
+    fn close_boxed(self: Box<Self>) -> Pin<Box<dyn Future<Output = ()> + Send>> {
+        Box::pin((*self).close())
+    }
 }
 
 /// The immediate answer of a storage to a lookup.

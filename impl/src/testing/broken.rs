@@ -17,9 +17,8 @@ use crate::node::{RunningNode, StartError};
 use crate::runtime::host::Host;
 use crate::runtime::lock::lock;
 use crate::storage::chunks::ChunkStore;
-use crate::storage::erased::AnyStorage;
 use crate::storage::record::{MachineState, Record};
-use crate::storage::{Lookup, Progress, Storage, StorageError, Stretch};
+use crate::storage::{FetchFuture, Lookup, Progress, Storage, Stretch};
 use crate::transport::Wire;
 
 /// A promise of the driver.
@@ -71,7 +70,7 @@ impl Builder {
         wire: Wire,
         machine: impl StateMachine,
     ) -> Result<RunningNode, StartError> {
-        let storage = AnyStorage::new(Liar::new(storage, Some(promise)));
+        let storage = Box::new(Liar::new(storage, Some(promise)));
         self.start_in(Falsifier::new(Some(promise)), storage, wire, machine)
     }
 }
@@ -228,10 +227,7 @@ impl<S: Storage> Storage for Liar<S> {
         self.storage.read(id)
     }
 
-    fn fetch(
-        &self,
-        stretch: Stretch,
-    ) -> impl Future<Output = Result<Vec<Record>, StorageError>> + Send + 'static {
+    fn fetch(&self, stretch: Stretch) -> FetchFuture {
         self.storage.fetch(stretch)
     }
 

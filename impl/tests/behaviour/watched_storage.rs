@@ -4,7 +4,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 
 use quorate::memory::MemoryStorage;
-use quorate::storage::{Lookup, MachineState, Progress, Record, Storage, StorageError, Stretch};
+use quorate::storage::{FetchFuture, Lookup, MachineState, Progress, Record, Storage, Stretch};
 use quorate_spec::{Durable, EntryId, Index, Persist, ReadView, WriteId};
 use tokio::sync::watch;
 
@@ -105,17 +105,14 @@ impl Storage for WatchedStorage {
         }
     }
 
-    fn fetch(
-        &self,
-        stretch: Stretch,
-    ) -> impl Future<Output = Result<Vec<Record>, StorageError>> + Send + 'static {
+    fn fetch(&self, stretch: Stretch) -> FetchFuture {
         lock(&self.control.fetched).push(stretch.first);
         let (mut held, fetch) = (self.control.held.subscribe(), self.storage.fetch(stretch));
-        async move {
+        Box::pin(async move {
             // After the test has ended, nothing is delayed.
             let _ = held.wait_for(|held| !held).await;
             fetch.await
-        }
+        })
     }
 
     async fn close(self) {

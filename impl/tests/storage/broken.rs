@@ -9,7 +9,7 @@ use std::time::Duration;
 use quorate::memory::MemoryDisk;
 use quorate::memory::MemoryStorage;
 use quorate::storage::conformance::{CrashingDisk, Law};
-use quorate::storage::{Lookup, MachineState, Progress, Record, Storage, StorageError, Stretch};
+use quorate::storage::{FetchFuture, Lookup, MachineState, Progress, Record, Storage, Stretch};
 use quorate_spec::durable::Write;
 use quorate_spec::{Durable, EntryId, Persist, WriteId};
 use tokio::sync::{mpsc, watch};
@@ -257,10 +257,7 @@ impl Storage for Broken {
         }
     }
 
-    fn fetch(
-        &self,
-        stretch: Stretch,
-    ) -> impl Future<Output = Result<Vec<Record>, StorageError>> + Send + 'static {
+    fn fetch(&self, stretch: Stretch) -> FetchFuture {
         let (flaw, asked) = (self.flaw, stretch);
         let wider = match flaw {
             Flaw::FetchesTooMany => Stretch { entries: asked.entries + 1, ..asked },
@@ -270,7 +267,7 @@ impl Storage for Broken {
         let (fetch, every, mut progress) =
             (self.inner.fetch(wider), self.every.clone(), self.inner.progress());
         let going_on = (flaw == Flaw::WaitsForFetches).then(|| self.fetching.clone());
-        async move {
+        Box::pin(async move {
             let first = every.iter().find(|record| record.id.index == asked.first.index);
             match flaw {
                 Flaw::FetchesByIndex => return Ok(first.cloned().into_iter().collect()),
@@ -301,7 +298,7 @@ impl Storage for Broken {
                 _ => {}
             }
             Ok(records)
-        }
+        })
     }
 
     async fn close(self) {

@@ -18,7 +18,6 @@ use super::boundary::{Boundary, Hook};
 use super::dice::Dice;
 use super::files::{Fault, Files, SimFolder};
 use crate::disk::OpenError;
-use crate::disk::background_reads::Reading;
 use crate::disk::format::Format;
 use crate::disk::log_storage::{self, LogStorage, Opened, Writer};
 use crate::disk::log_writer::{Job, LogWriter};
@@ -27,7 +26,7 @@ use crate::memory::Contents;
 use crate::runtime::lock::lock;
 use crate::storage::chunks::ChunkStore;
 use crate::storage::record::{MachineState, Record};
-use crate::storage::{Lookup, Progress, Storage, StorageError, Stretch};
+use crate::storage::{FetchFuture, Lookup, Progress, Storage, StorageError, Stretch};
 
 const FORMAT: Format = Format { seed: 7 };
 
@@ -354,33 +353,6 @@ pub(super) struct SimStorage {
 }
 
 impl SimStorage {
-    /// Reads from the disk after a random delay, which may be longer than an election. While the
-    /// disk hangs, the read hangs too.
-    fn fetched<T: Send + 'static>(
-        &self,
-        read: impl FnOnce(&Reading<SimFolder>) -> Result<T, StorageError> + Send + 'static,
-    ) -> impl Future<Output = Result<T, StorageError>> + Send + 'static {
-        let (this, reading) = (self.this.clone(), self.log.reading.clone());
-        async move {
-            let (takes, still) = {
-                let mut state = this.disk.lock();
-                let most = match state.dice.below(20) {
-                    0 => 500,
-                    1..4 => 40,
-                    _ => 3,
-                };
-                (state.dice.millis(0, most), state.still_until)
-            };
-            sleep(takes).await;
-            if let Some(still) = still {
-                sleep_until(still).await;
-            }
-            let found = read(&reading);
-            (this.hook)(Boundary::Fetched);
-            found
-        }
-    }
-
     fn submitted(&self) {
         self.this.disk.0.changed.notify_waiters();
         (self.this.hook)(Boundary::Submitted);
@@ -421,11 +393,28 @@ impl Storage for SimStorage {
         self.log.read(id)
     }
 
-    fn fetch(
-        &self,
-        stretch: Stretch,
-    ) -> impl Future<Output = Result<Vec<Record>, StorageError>> + Send + 'static {
-        self.fetched(move |reading| reading.read(stretch, &|| false))
+    /// Reads from the disk after a random delay, which may be longer than an election. While the
+    /// disk hangs, the read hangs too.
+    fn fetch(&self, stretch: Stretch) -> FetchFuture {
+        let (this, reading) = (self.this.clone(), self.log.reading.clone());
+        Box::pin(async move {
+            let (takes, still) = {
+                let mut state = this.disk.lock();
+                let most = match state.dice.below(20) {
+                    0 => 500,
+                    1..4 => 40,
+                    _ => 3,
+                };
+                (state.dice.millis(0, most), state.still_until)
+            };
+            sleep(takes).await;
+            if let Some(still) = still {
+                sleep_until(still).await;
+            }
+            let found = reading.read(stretch, &|| false);
+            (this.hook)(Boundary::Fetched);
+            found
+        })
     }
 
     async fn close(self) {

@@ -20,7 +20,6 @@ use crate::node::builder::Builder;
 use crate::node::{RunningNode, StartError};
 use crate::runtime::host::Host;
 use crate::runtime::lock::lock;
-use crate::storage::erased::AnyStorage;
 use crate::storage::record::Payload;
 use crate::testing::broken::{Falsifier, Liar};
 use crate::transport::inbox::{MOST_BYTES, inbox};
@@ -99,7 +98,7 @@ fn start(
     let builder = Builder::new(id).params(plan.params()).limits(plan.limits());
     let running = builder.clock(clock).seed(seed).start_in(
         here,
-        AnyStorage::new(Liar::new(storage, plan.broken)),
+        Box::new(Liar::new(storage, plan.broken)),
         wire,
         machine,
     )?;
