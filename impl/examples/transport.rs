@@ -8,6 +8,10 @@
 //! With `tls`, set `QUORATE_CERTIFICATES` to a folder with the files `authority.pem`, `node-1.pem`,
 //! `node-1.key`, `node-2.pem` and `node-2.key`.
 
+#[path = "bench/machine.rs"]
+#[allow(dead_code, reason = "this example needs only the CPU time")]
+mod machine;
+
 use std::error::Error;
 use std::path::Path;
 use std::sync::Arc;
@@ -18,6 +22,8 @@ use quorate::spec::{Body, Entries, EntryId, Envelope, Index, Message, NodeId, Te
 use quorate::storage::{ChunkStore, Content, Record};
 use quorate::tcp::{Addresses, ClusterId, NetLimits, Security, TcpOptions, TcpTransport, Tls};
 use quorate::transport::{Inbox, Packet, Transport};
+
+use crate::machine::processor_time;
 
 const ONE: NodeId = NodeId(1);
 const TWO: NodeId = NodeId(2);
@@ -118,17 +124,4 @@ fn packet(count: u64) -> Packet {
         records,
         state: None,
     }
-}
-
-/// The CPU time of this process. Zero on systems other than Linux.
-fn processor_time() -> Duration {
-    let stat = std::fs::read_to_string("/proc/self/stat").unwrap_or_default();
-    let after_name = stat.rsplit(')').next().unwrap_or_default();
-    let ticks: u64 = after_name
-        .split_whitespace()
-        .skip(11)
-        .take(2)
-        .filter_map(|it| it.parse::<u64>().ok())
-        .sum();
-    Duration::from_millis(ticks * 10)
 }

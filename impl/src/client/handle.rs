@@ -184,7 +184,7 @@ impl Handle {
             proposal_bytes: self.proposer.waiting_bytes(),
             waiting_reads: self.reads.waiting(),
             forwarded: self.forwarder.as_ref().map_or(0, Forwarder::len),
-            packets: self.inbox.things(),
+            packets: self.inbox.items(),
             packet_bytes: self.inbox.bytes(),
             traffic: self.transport.upgrade().map(|it| it.traffic()).unwrap_or_default(),
         })

@@ -41,9 +41,25 @@ impl<D: Disk> Clone for Reading<D> {
 
 impl<D: Disk> Reading<D> {
     /// The records of this stretch, up to the first unreadable one. An error is returned only if
-    /// the first record is unreadable.
+    /// the first record is unreadable. They are read on a thread that may wait for the disk, and that
+    /// stops early once nobody waits for the result.
     pub(super) async fn records(self, stretch: Stretch) -> Result<Vec<Record>, StorageError> {
-        in_background(self, move |reading, is_over| reading.read(stretch, is_over)).await
+        let (answer, outcome) = oneshot::channel();
+        let turn = Arc::clone(&self.turns).acquire_owned().await;
+        tokio::task::spawn_blocking(move || {
+            let read = self.read(stretch, &|| answer.is_closed());
+            drop(turn);
+            // Must come before the answer: the caller may close the storage as soon as it has the
+            // result.
+            drop(self);
+            // The caller may have cancelled the read.
+            let _ = answer.send(read);
+        });
+        outcome.await.unwrap_or_else(|_| {
+            let (what, reason) =
+                ("the log".to_owned(), "the thread that read it panicked".to_owned());
+            Err(StorageError::Unreadable { what, reason })
+        })
     }
 
     /// Like [`Reading::records`], on this thread.
@@ -86,29 +102,6 @@ impl<D: Disk> Reading<D> {
             Ok(entry.record())
         })
     }
-}
-
-/// Runs `read` on a thread that may wait for the disk. `read` can stop early once nobody waits for
-/// its result.
-async fn in_background<D: Disk, T: Send + 'static>(
-    reading: Reading<D>,
-    read: impl FnOnce(&Reading<D>, &dyn Fn() -> bool) -> Result<T, StorageError> + Send + 'static,
-) -> Result<T, StorageError> {
-    let (answer, outcome) = oneshot::channel();
-    let turn = Arc::clone(&reading.turns).acquire_owned().await;
-    tokio::task::spawn_blocking(move || {
-        let read = read(&reading, &|| answer.is_closed());
-        drop(turn);
-        // Must come before the answer: the caller may close the storage as soon as it has the
-        // result.
-        drop(reading);
-        // The caller may have cancelled the read.
-        let _ = answer.send(read);
-    });
-    outcome.await.unwrap_or_else(|_| {
-        let (what, reason) = ("the log".to_owned(), "the thread that read it panicked".to_owned());
-        Err(StorageError::Unreadable { what, reason })
-    })
 }
 
 #[cfg(test)]

@@ -36,7 +36,7 @@ use crate::telemetry::metrics::Metrics;
 use crate::telemetry::observer::Observer;
 use crate::telemetry::vitals::VitalsWatch;
 use crate::transport::Wire;
-use crate::transport::forward::{ForwardLimits, Forwarder};
+use crate::transport::forward::Forwarder;
 
 /// Why a node did not start.
 #[derive(Clone, PartialEq, Eq, Debug, Error)]
@@ -155,10 +155,8 @@ impl Builder {
         let handle = Handle {
             id,
             forwarder: letters.map(|letters| {
-                let (most, patience) = (limits.forwarded_proposals, limits.forward_patience);
-                let limits = ForwardLimits { most, patience };
                 let (transport, proposer) = (Arc::clone(&transport), proposer.clone());
-                Forwarder::start(transport, letters, proposer, view.clone(), limits, host.unique())
+                Forwarder::start(transport, letters, proposer, view.clone(), &limits, host.unique())
             }),
             proposer,
             control,

@@ -7,3 +7,4 @@ pub(crate) mod limits;
 pub(crate) mod lock;
 pub(crate) mod random;
 pub(crate) mod stopped;
+pub(crate) mod task;

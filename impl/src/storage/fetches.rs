@@ -9,9 +9,10 @@
 use std::collections::{BTreeMap, VecDeque};
 
 use quorate_spec::{EntryId, Index, Node, NodeId};
-use tokio::task::{self, AbortHandle, JoinError, JoinSet};
+use tokio::task::{self, JoinError, JoinSet};
 
 use crate::runtime::limits::{Limits, Most};
+use crate::runtime::task::AbortOnDrop;
 use crate::storage::record::Record;
 use crate::storage::state::StateBytes;
 use crate::storage::{Lookup, Storage, StorageError, Stretch};
@@ -38,19 +39,9 @@ enum FetchStatus {
     /// The entries from `first` on are being read.
     UnderWay {
         first: EntryId,
-        task: Task,
+        task: AbortOnDrop,
     },
     Fetched(VecDeque<Record>),
-}
-
-/// Aborts the fetch when dropped.
-#[derive(Debug)]
-struct Task(AbortHandle);
-
-impl Drop for Task {
-    fn drop(&mut self) {
-        self.0.abort();
-    }
 }
 
 /// The result of a fetch that has ended or panicked, with the id of its task. The consumer may have
@@ -82,7 +73,7 @@ impl Fetches {
         let Most { count: entries, bytes } = self.most;
         let fetch = storage.fetch(Stretch { first, entries, bytes });
         let task = self.tasks.spawn(fetch);
-        self.slots.insert(consumer, FetchStatus::UnderWay { first, task: Task(task) });
+        self.slots.insert(consumer, FetchStatus::UnderWay { first, task: AbortOnDrop(task) });
     }
 
     /// Waits until a fetch ends. Returns `None` if none is under way. Safe to cancel.

@@ -1,5 +1,6 @@
 //! Serves the connections that other nodes open: the handshake, then packets, letters or snapshots.
 
+use std::convert::Infallible;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
@@ -202,8 +203,8 @@ async fn converse(shared: &Shared, visitor: Visitor, from: SocketAddr) {
                 let (reader, writer) = tokio::io::split(stream);
                 let frames = FrameReader::new(reader, version, limit, patience);
                 tokio::select! {
-                    fault = hear_letters(shared, frames, id) => fault,
-                    fault = keep_alive(&shared.limits, writer) => fault,
+                    Err(fault) = hear_letters(shared, frames, id) => fault,
+                    Err(fault) = keep_alive(&shared.limits, writer) => fault,
                 }
             }
             // Snapshots arrive in short frames, and use none of the room for long ones.
@@ -305,47 +306,37 @@ async fn hear_letters(
     shared: &Shared,
     mut frames: FrameReader<ReadHalf<Stream>>,
     from: NodeId,
-) -> Fault {
+) -> Result<Infallible, Fault> {
     loop {
-        if let Err(fault) = hear_letter(shared, &mut frames, from).await {
-            return fault;
+        let header = frames.header().await?;
+        let share = match header.long() {
+            // Long packets must not wait for letters, so letters leave half of the room to them.
+            Some(length) => {
+                Some(shared.room.share(length, room_for(shared, from, Long::Letter)).await?)
+            }
+            None => None,
+        };
+        match frames.rest(header, share).await? {
+            (Kind::Letter, body) => {
+                // Drops the letter if the node does not read its letters.
+                let letter = || (from, body.into());
+                let _ = shared.letters.try_send_with(inbox::weight(body), letter);
+            }
+            (Kind::Ping, _) => {}
+            _ => return Err(WireError::OutOfTurn.into()),
         }
-    }
-}
-
-async fn hear_letter(
-    shared: &Shared,
-    frames: &mut FrameReader<ReadHalf<Stream>>,
-    from: NodeId,
-) -> Result<(), Fault> {
-    let header = frames.header().await?;
-    let share = match header.long() {
-        // Long packets must not wait for letters, so letters leave half of the room to them.
-        Some(length) => {
-            Some(shared.room.share(length, room_for(shared, from, Long::Letter)).await?)
-        }
-        None => None,
-    };
-    match frames.rest(header, share).await? {
-        (Kind::Letter, body) => {
-            // Drops the letter if the node does not read its letters.
-            let letter = || (from, body.into());
-            let _ = shared.letters.try_send_with(inbox::weight(body), letter);
-            Ok(())
-        }
-        (Kind::Ping, _) => Ok(()),
-        _ => Err(WireError::OutOfTurn.into()),
     }
 }
 
 /// Sends pongs without being asked. A ping may have to wait behind a letter for longer than the
 /// other side's patience.
-async fn keep_alive(limits: &NetLimits, mut writer: WriteHalf<Stream>) -> Fault {
+async fn keep_alive(
+    limits: &NetLimits,
+    mut writer: WriteHalf<Stream>,
+) -> Result<Infallible, Fault> {
     loop {
         tokio::time::sleep(limits.ping_interval).await;
-        if let Err(fault) = pong(limits, &mut writer).await {
-            return fault;
-        }
+        pong(limits, &mut writer).await?;
     }
 }
 

@@ -32,6 +32,7 @@ use super::tls::{Security, TlsError};
 use crate::disk::Register;
 use crate::runtime::limits::LimitsError;
 use crate::runtime::lock::lock;
+use crate::runtime::task::AbortOnDrop;
 use crate::storage::ChunkStore;
 use crate::storage::record::Payload;
 use crate::telemetry::traffic::Traffic;
@@ -217,7 +218,7 @@ impl TcpTransport {
             peers: peers.iter().map(|(id, peer)| (*id, peer.status())).collect(),
             heard: self.shared.visits.heard(),
             receiving: self.shared.receiving.all(),
-            inbox: inbox.things(),
+            inbox: inbox.items(),
             inbox_bytes: inbox.bytes(),
             missing_founders: self.shared.register.missing_founders(),
             turned_away,
@@ -346,13 +347,7 @@ struct PeerTasks(BTreeMap<NodeId, PeerTask>);
 
 struct PeerTask {
     address: String,
-    task: JoinHandle<()>,
-}
-
-impl Drop for PeerTask {
-    fn drop(&mut self) {
-        self.task.abort();
-    }
+    _running: AbortOnDrop,
 }
 
 impl PeerTasks {
@@ -373,7 +368,7 @@ impl PeerTasks {
                 let peer = Arc::new(Peer::new(*id, address.clone(), snapshot, shared));
                 peers.insert(*id, Arc::clone(&peer));
                 let task = tokio::spawn(peer::run(Arc::clone(shared), peer));
-                PeerTask { address: address.clone(), task }
+                PeerTask { address: address.clone(), _running: AbortOnDrop(task.abort_handle()) }
             });
         }
     }

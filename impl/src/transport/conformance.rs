@@ -17,9 +17,9 @@ use quorate_spec::{
 };
 use thiserror::Error;
 use tokio::sync::mpsc;
-use tokio::task::AbortHandle;
 use tokio::time::timeout;
 
+use crate::runtime::task::AbortOnDrop;
 use crate::storage::record::{Content, Record};
 use crate::storage::state::StateBytes;
 use crate::transport::inbox::Inbox;
@@ -160,7 +160,7 @@ pub async fn check(network: &mut impl Network, patience: Duration) -> Result<See
     }
     bench.move_state(first, second).await?;
 
-    bench.unseat(third);
+    bench.transports.remove(&third);
     network.leave(third).await;
     bench.shout(first, third).await?;
     bench.reach(first, second).await?;
@@ -179,7 +179,7 @@ fn links(ids: &[NodeId]) -> Vec<(NodeId, NodeId)> {
 /// The nodes, and the packets that arrived at them.
 struct Bench {
     patience: Duration,
-    transports: BTreeMap<NodeId, (Arc<dyn Transport>, AbortHandle)>,
+    transports: BTreeMap<NodeId, (Arc<dyn Transport>, AbortOnDrop)>,
     arrived_in: mpsc::UnboundedSender<(NodeId, Packet)>,
     arrived: mpsc::UnboundedReceiver<(NodeId, Packet)>,
     judge: Judge,
@@ -200,13 +200,7 @@ impl Bench {
                 let _ = arrived.send((id, packet));
             }
         });
-        self.transports.insert(id, (transport, hears.abort_handle()));
-    }
-
-    fn unseat(&mut self, id: NodeId) {
-        if let Some((_, hears)) = self.transports.remove(&id) {
-            hears.abort();
-        }
+        self.transports.insert(id, (transport, AbortOnDrop(hears.abort_handle())));
     }
 
     fn knowledge(&self, ids: &[NodeId]) -> Result<(), Violation> {
@@ -303,12 +297,6 @@ impl Bench {
             Ok(Ok(())) => Ok(()),
             _ => Err(Violation::Waits(to)),
         }
-    }
-}
-
-impl Drop for Bench {
-    fn drop(&mut self) {
-        self.transports.values().for_each(|(_, hears)| hears.abort());
     }
 }
 

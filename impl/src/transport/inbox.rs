@@ -55,31 +55,31 @@ pub(crate) const MOST_BYTES: usize = u32::MAX as usize;
 /// Creates an inbox for at most `most` items, which may have `bytes` bytes in total.
 #[must_use]
 pub fn inbox<T: Weighed>(most: usize, bytes: usize) -> (InboxSender<T>, Inbox<T>) {
-    let (sender, things) = mpsc::channel(most.max(1));
+    let (sender, items) = mpsc::channel(most.max(1));
     let bytes = u32::try_from(bytes.max(1)).unwrap_or(u32::MAX);
     let room = Arc::new(Semaphore::new(bytes as usize));
-    let level = Level { things: Arc::default(), room: Arc::clone(&room), bytes };
-    (InboxSender { things: sender, level: level.clone() }, Inbox { things, level })
+    let level = Level { items: Arc::default(), room: Arc::clone(&room), bytes };
+    (InboxSender { items: sender, level: level.clone() }, Inbox { items, level })
 }
 
 /// The receiving end of an inbox. Items come out in the order of arrival.
 #[derive(Debug)]
 pub struct Inbox<T> {
-    things: mpsc::Receiver<Placed<T>>,
+    items: mpsc::Receiver<(T, Place)>,
     level: Level,
 }
 
 /// The sending end of an inbox. Clones send to the same inbox.
 #[derive(Debug)]
 pub struct InboxSender<T> {
-    things: mpsc::Sender<Placed<T>>,
+    items: mpsc::Sender<(T, Place)>,
     level: Level,
 }
 
 /// Shows how full an inbox is. Clones show the same inbox.
 #[derive(Clone, Debug)]
 pub struct Level {
-    things: Arc<AtomicUsize>,
+    items: Arc<AtomicUsize>,
     room: Arc<Semaphore>,
     bytes: u32,
 }
@@ -99,22 +99,16 @@ pub enum NotTaken {
 #[derive(Debug)]
 pub(crate) struct Reservation(OwnedSemaphorePermit);
 
-/// An item and its place. The place is free again when the item is taken out.
-#[derive(Debug)]
-struct Placed<T> {
-    thing: T,
-    place: Place,
-}
-
+/// The place of an item in the inbox. Dropping it frees the place.
 #[derive(Debug)]
 struct Place {
-    things: Arc<AtomicUsize>,
+    items: Arc<AtomicUsize>,
     _bytes: OwnedSemaphorePermit,
 }
 
 impl Drop for Place {
     fn drop(&mut self) {
-        self.things.fetch_sub(1, Ordering::Relaxed);
+        self.items.fetch_sub(1, Ordering::Relaxed);
     }
 }
 
@@ -123,9 +117,9 @@ impl<T: Weighed> InboxSender<T> {
     ///
     /// # Errors
     /// [`NotTaken::Gone`] if the receiving end was dropped.
-    pub async fn send(&self, thing: T) -> Result<(), NotTaken> {
-        let room = self.room(thing.bytes()).await?;
-        self.put(thing, room).await
+    pub async fn send(&self, item: T) -> Result<(), NotTaken> {
+        let room = self.room(item.bytes()).await?;
+        self.put(item, room).await
     }
 
     /// Waits until this many bytes are free, and reserves them for an item that does not exist yet.
@@ -138,19 +132,19 @@ impl<T: Weighed> InboxSender<T> {
     /// Sends an item for which room was reserved.
     pub(crate) async fn put(
         &self,
-        thing: T,
+        item: T,
         Reservation(bytes): Reservation,
     ) -> Result<(), NotTaken> {
         let place = self.level.place(bytes);
-        self.things.send(Placed { thing, place }).await.map_err(|_| NotTaken::Gone)
+        self.items.send((item, place)).await.map_err(|_| NotTaken::Gone)
     }
 
     /// Sends the item if there is room now.
     ///
     /// # Errors
     /// The item was dropped. The error says why.
-    pub fn try_send(&self, thing: T) -> Result<(), NotTaken> {
-        self.try_send_with(thing.bytes(), || thing)
+    pub fn try_send(&self, item: T) -> Result<(), NotTaken> {
+        self.try_send_with(item.bytes(), || item)
     }
 
     /// Creates and sends an item of this size, if there is room now.
@@ -164,7 +158,7 @@ impl<T: Weighed> InboxSender<T> {
         let gone = self.level.room.is_closed();
         let bytes = bytes.map_err(|_| if gone { NotTaken::Gone } else { NotTaken::Full });
         let place = self.level.place(bytes?);
-        self.things.try_send(Placed { thing: make(), place }).map_err(|error| match error {
+        self.items.try_send((make(), place)).map_err(|error| match error {
             mpsc::error::TrySendError::Full(_) => NotTaken::Full,
             mpsc::error::TrySendError::Closed(_) => NotTaken::Gone,
         })
@@ -179,7 +173,7 @@ impl<T: Weighed> InboxSender<T> {
 
 impl<T> Clone for InboxSender<T> {
     fn clone(&self) -> InboxSender<T> {
-        InboxSender { things: self.things.clone(), level: self.level.clone() }
+        InboxSender { items: self.items.clone(), level: self.level.clone() }
     }
 }
 
@@ -187,12 +181,12 @@ impl<T> Inbox<T> {
     /// Returns the oldest item, or waits for one. Returns `None` once no more items can arrive.
     /// Dropping the future loses no item.
     pub async fn recv(&mut self) -> Option<T> {
-        self.things.recv().await.map(Placed::taken)
+        self.items.recv().await.map(|(item, _place)| item)
     }
 
     /// Returns the oldest item, or `None` if the inbox is empty.
     pub fn try_recv(&mut self) -> Option<T> {
-        self.things.try_recv().ok().map(Placed::taken)
+        self.items.try_recv().ok().map(|(item, _place)| item)
     }
 
     /// How full the inbox is.
@@ -209,18 +203,11 @@ impl<T> Drop for Inbox<T> {
     }
 }
 
-impl<T> Placed<T> {
-    fn taken(self) -> T {
-        drop(self.place);
-        self.thing
-    }
-}
-
 impl Level {
     /// The number of items in the inbox.
     #[must_use]
-    pub fn things(&self) -> usize {
-        self.things.load(Ordering::Relaxed)
+    pub fn items(&self) -> usize {
+        self.items.load(Ordering::Relaxed)
     }
 
     /// The bytes of these items. An item that is longer than the whole inbox counts as the whole
@@ -235,8 +222,8 @@ impl Level {
     }
 
     fn place(&self, bytes: OwnedSemaphorePermit) -> Place {
-        self.things.fetch_add(1, Ordering::Relaxed);
-        Place { things: Arc::clone(&self.things), _bytes: bytes }
+        self.items.fetch_add(1, Ordering::Relaxed);
+        Place { items: Arc::clone(&self.items), _bytes: bytes }
     }
 }
 
@@ -269,10 +256,10 @@ mod tests {
             assert_eq!(sender.try_send(letter(bytes)), Ok(()));
         }
         let level = inbox.level();
-        assert_eq!((level.things(), level.bytes()), (3, 1_000));
+        assert_eq!((level.items(), level.bytes()), (3, 1_000));
         assert_eq!(sender.try_send(letter(128)), Err(NotTaken::Full));
         assert_eq!(inbox.recv().await, Some(letter(300)));
-        assert_eq!((level.things(), level.bytes()), (2, 700));
+        assert_eq!((level.items(), level.bytes()), (2, 700));
         assert_eq!(sender.try_send(letter(301)), Err(NotTaken::Full), "bytes");
         assert_eq!(sender.try_send(letter(128)), Ok(()));
         assert_eq!(sender.try_send(letter(128)), Err(NotTaken::Full), "pieces");

@@ -343,7 +343,7 @@ impl Solo {
     pub(crate) async fn settle(&self) {
         let pause = || tokio::time::sleep(std::time::Duration::from_millis(1));
         for _ in 0..5_000 {
-            let taken = self.inbox.level().things() == 0;
+            let taken = self.inbox.level().items() == 0;
             // A stopped node is idle.
             let Ok(status) = self.handle().status().await else { return };
             let written =

@@ -22,20 +22,12 @@ use self::questions::{AskError, Question, Questions};
 use crate::machine::Applied;
 use crate::machine::errors::ProposeError;
 use crate::machine::pending::Proposer;
+use crate::runtime::limits::Limits;
 use crate::runtime::lock::lock;
 use crate::runtime::stopped::Stopped;
 use crate::storage::record::Payload;
 use crate::transport::Transport;
 use crate::transport::inbox::Inbox;
-
-/// The limits for forwarding.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct ForwardLimits {
-    /// How many forwarded commands may wait for the leader's answer. As many commands from other
-    /// nodes may wait on this node.
-    pub(crate) most: usize,
-    pub(crate) patience: Duration,
-}
 
 /// Forwards commands, and returns each answer to the client that waits for it.
 #[derive(Clone)]
@@ -121,18 +113,18 @@ impl Forwarder {
         letters: Inbox<(NodeId, Payload)>,
         proposer: Proposer,
         view: watch::Receiver<ReadView>,
-        limits: ForwardLimits,
+        limits: &Limits,
         first: u64,
     ) -> Forwarder {
         let shared = Shared {
             next: AtomicU64::new(first),
-            room: Semaphore::new(limits.most),
+            room: Semaphore::new(limits.forwarded_proposals),
             waiting: Mutex::default(),
         };
-        let (shared, patience) = (Arc::new(shared), limits.patience);
+        let (shared, patience) = (Arc::new(shared), limits.forward_patience);
         let questions = Arc::new(Questions::new(first));
         let forwarder = Forwarder { transport, proposer, shared, questions, view, patience };
-        tokio::spawn(forwarder.clone().serve(letters, limits.most));
+        tokio::spawn(forwarder.clone().serve(letters, limits.forwarded_proposals));
         forwarder
     }
 
@@ -349,9 +341,10 @@ mod tests {
         let (proposals_in, proposals) = mpsc::channel(16);
         let bytes = Arc::new(Semaphore::new(1 << 20));
         let proposer = Proposer { proposals: proposals_in, bytes, most_bytes: 1 << 20 };
-        let limits = ForwardLimits { most: 16, patience: NEVER };
+        let limits =
+            Limits { forwarded_proposals: 16, forward_patience: NEVER, ..Limits::default() };
         let (view_in, view) = watch::channel(view(1, Some(LEADER)));
-        let forwarder = Forwarder::start(transport, inbox, proposer, view, limits, 7);
+        let forwarder = Forwarder::start(transport, inbox, proposer, view, &limits, 7);
         Desk { forwarder, posted, letters, view: view_in, proposals, connection }
     }
 
