@@ -25,6 +25,7 @@ use std::error::Error;
 use std::path::PathBuf;
 use std::time::Duration;
 
+use clap::Parser;
 use quorate::clock::span;
 use quorate::{Builder, NodeId, Params};
 
@@ -39,16 +40,24 @@ type Failure = Box<dyn Error + Send + Sync>;
 const CLIENTS: [usize; 4] = [1, 16, 64, 256];
 const KINDS: [Kind; 3] = [Kind::Proposal, Kind::LeaseRead, Kind::ReadIndex];
 
-/// The command line arguments.
+/// Measures the throughput of three nodes on this machine.
+#[derive(Parser)]
 struct Arguments {
+    /// The nodes keep their data in a new folder inside this one.
+    #[arg(default_value = ".")]
     folder: PathBuf,
-    span: Duration,
+    /// The length of each measurement.
+    #[arg(long, default_value_t = 3)]
+    seconds: u64,
+    /// Prints the results as JSON.
+    #[arg(long)]
     json: bool,
 }
 
 #[tokio::main]
 async fn main() -> Result<(), Failure> {
-    let Arguments { folder, span, json } = arguments()?;
+    let Arguments { folder, seconds, json } = Arguments::parse();
+    let span = Duration::from_secs(seconds.max(1));
     let folder = tempfile::Builder::new().prefix("bench-").tempdir_in(folder)?;
     let lines = (KINDS.len() * CLIENTS.len()) as u64;
     eprintln!("{lines} measurements of {} s each", span.as_secs());
@@ -75,26 +84,4 @@ fn leased(id: NodeId) -> Builder {
     let (timeout, heartbeat) = (Duration::from_secs(1), Duration::from_millis(100));
     let params = Params::new(span(timeout), span(heartbeat));
     Builder::new(id).params(params.with_lease(200, span(Duration::from_millis(1))))
-}
-
-fn arguments() -> Result<Arguments, Failure> {
-    let mut found =
-        Arguments { folder: PathBuf::from("."), span: Duration::from_secs(3), json: false };
-    let mut arguments = std::env::args().skip(1);
-    while let Some(argument) = arguments.next() {
-        match argument.as_str() {
-            "--json" => found.json = true,
-            "--seconds" => {
-                let seconds = arguments.next().unwrap_or_default();
-                let seconds: u64 =
-                    seconds.parse().map_err(|_| "--seconds takes a number of seconds")?;
-                found.span = Duration::from_secs(seconds.max(1));
-            }
-            option if option.starts_with('-') => {
-                return Err(format!("unknown option {option}: choose --seconds or --json").into());
-            }
-            folder => found.folder = PathBuf::from(folder),
-        }
-    }
-    Ok(found)
 }

@@ -45,6 +45,7 @@ use std::path::PathBuf;
 use std::process::ExitCode;
 use std::time::{Duration, Instant};
 
+use clap::{Parser, value_parser};
 use quorate::Index;
 use tokio::task::JoinSet;
 
@@ -60,16 +61,26 @@ type Failure = Box<dyn Error + Send + Sync>;
 /// How many commands are proposed at a time.
 const AT_ONCE: usize = 256;
 
-/// The command line options.
-#[derive(Clone, Debug)]
+/// Measures how a new node catches up through a large snapshot.
+#[derive(Clone, Debug, Parser)]
 struct Options {
+    /// The nodes keep their data in a new folder inside this one.
+    #[arg(default_value = ".")]
     folder: PathBuf,
     /// The size of the state in MiB.
+    #[arg(long, default_value_t = 256, value_parser = value_parser!(u64).range(1..))]
     state: u64,
     /// Writes per second.
+    #[arg(long, default_value_t = 5_000, value_parser = value_parser!(u64).range(1..))]
     rate: u64,
+    /// The number of entries between two snapshots.
+    #[arg(long = "per-snapshot", default_value_t = 40_000, value_parser = value_parser!(u64).range(1..))]
     entries_per_snapshot: u64,
+    /// Ends when the new node has caught up.
+    #[arg(long)]
     join_only: bool,
+    /// Prints the results as JSON.
+    #[arg(long)]
     json: bool,
 }
 
@@ -80,7 +91,7 @@ async fn main() -> Result<ExitCode, Failure> {
         cluster::member(member).await?;
         return Ok(ExitCode::SUCCESS);
     }
-    let options = options(arguments)?;
+    let options = Options::parse();
     let folder = tempfile::Builder::new().prefix("catch-up-").tempdir_in(&options.folder)?;
     let fdatasync = machine::Limit::measured(folder.path(), Duration::from_secs(1))?.syncs;
     let cluster = Cluster::open(folder.path(), &options).await?;
@@ -246,46 +257,4 @@ async fn added_after(
     taken().await?;
     taken().await?;
     Ok(figure(leader, "quorate_snapshot_new_bytes_total")? - before)
-}
-
-fn options(arguments: Vec<String>) -> Result<Options, Failure> {
-    let mut found = Options {
-        folder: PathBuf::from("."),
-        state: 256,
-        rate: 5_000,
-        entries_per_snapshot: 40_000,
-        join_only: false,
-        json: false,
-    };
-    let mut arguments = arguments.into_iter();
-    while let Some(argument) = arguments.next() {
-        let number = match argument.as_str() {
-            "--state" => &mut found.state,
-            "--rate" => &mut found.rate,
-            "--per-snapshot" => &mut found.entries_per_snapshot,
-            "--join-only" => {
-                found.join_only = true;
-                continue;
-            }
-            "--json" => {
-                found.json = true;
-                continue;
-            }
-            option if option.starts_with('-') => {
-                return Err(format!(
-                    "unknown option {option}: choose --state, --rate, --per-snapshot, --join-only or --json"
-                )
-                .into());
-            }
-            folder => {
-                found.folder = PathBuf::from(folder);
-                continue;
-            }
-        };
-        let value = arguments.next().and_then(|value| value.parse().ok());
-        *number = value
-            .filter(|it| *it > 0)
-            .ok_or_else(|| format!("{argument} needs a number of at least 1"))?;
-    }
-    Ok(found)
 }
