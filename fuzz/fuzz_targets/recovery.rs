@@ -11,7 +11,7 @@ use std::sync::OnceLock;
 
 use libfuzzer_sys::fuzz_target;
 use quorate::disk::DiskOptions;
-use quorate::storage::conformance::{self, Action, Script};
+use quorate::storage::conformance::{self, Script, ScriptAction};
 use quorate::disk::DiskStorage;
 use quorate::storage::Storage;
 use quorate_spec::{Configuration, NodeId, WriteId};
@@ -46,13 +46,13 @@ async fn write() -> Original {
     let mut storage = DiskStorage::open(folder.path(), options()).expect("it is new");
     let mut script = Script::new(storage.recovered(), 1);
     let actions = [
-        Action::Append(vec![30, 200, 7]),
-        Action::Configure(3),
-        Action::Keep(1),
-        Action::Compact,
-        Action::Overwrite(0, vec![100, 20]),
-        Action::Append(vec![5; 3]),
-        Action::Vote,
+        ScriptAction::Append(vec![30, 200, 7]),
+        ScriptAction::Configure(3),
+        ScriptAction::Keep(1),
+        ScriptAction::Compact,
+        ScriptAction::Overwrite(0, vec![100, 20]),
+        ScriptAction::Append(vec![5; 3]),
+        ScriptAction::Vote,
     ];
     for action in &actions {
         script.perform(action, &mut storage);

@@ -28,7 +28,7 @@ use quorate::spec::durable::{LogWrite, SnapshotWrite, Write};
 use quorate::spec::{
     Configuration, Entries, EntryId, Index, NodeId, Persist, Snapshot, Term, WriteId,
 };
-use quorate::storage::{Content, MachineState, Progress, Record, Storage};
+use quorate::storage::{Content, MachineState, Record, Storage, WriteProgress};
 use tokio::sync::watch;
 
 const LENGTH: usize = 256;
@@ -227,7 +227,7 @@ impl Beside {
 /// A storage and the position at the end of its log.
 struct Log {
     storage: DiskStorage,
-    progress: watch::Receiver<Progress>,
+    progress: watch::Receiver<WriteProgress>,
     id: WriteId,
     keep: Index,
     content: Content,

@@ -7,7 +7,7 @@
 //! # Where to start
 //!
 //! * [`StateMachine`] is the trait that you implement.
-//! * [`Node::open`] runs a node in production: its log is on disk, and it reaches its peers over
+//! * [`TcpNode::open`] runs a node in production: its log is on disk, and it reaches its peers over
 //!   TCP.
 //! * [`Handle`] talks to a running node. It proposes commands, reads, changes the members,
 //!   transfers leadership and reports metrics.
@@ -253,7 +253,7 @@ pub use machine::sessions::SessionId;
 pub use machine::{Applied, Command, Response, StateMachine};
 pub use memory::Cluster;
 pub use node::builder::Builder;
-pub use node::open::{Begin, Node, NodeError, Site};
+pub use node::open::{Begin, NodeError, Site, TcpNode};
 pub use node::salvage::{Salvage, SalvageError};
 pub use node::{RunningNode, StartError};
 pub use runtime::clock;

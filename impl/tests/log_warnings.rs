@@ -10,7 +10,7 @@ use quorate::storage::ChunkStore;
 use quorate::tcp::tls::certificate_name;
 use quorate::tcp::{Addresses, ClusterId, NetLimits, Security, TcpOptions, TcpTransport, Tls};
 use quorate::testing::NoState;
-use quorate::{Begin, Builder, Node, Site};
+use quorate::{Begin, Builder, Site, TcpNode};
 use quorate_spec::NodeId;
 use tokio::io::AsyncWriteExt;
 use tokio::net::{TcpListener, TcpStream};
@@ -159,7 +159,7 @@ async fn a_changed_list_of_founders_is_logged() {
     let folder = tempfile::tempdir().expect("a temporary directory can be created");
     let told = || warnings.all().into_iter().filter(|it| it.contains("founders")).count();
     for (founders, expected) in [(&[1][..], 0), (&[1], 0), (&[1, 2], 1)] {
-        let node = Node::open(NodeId(1), site(folder.path(), founders), NoState)
+        let node = TcpNode::open(NodeId(1), site(folder.path(), founders), NoState)
             .await
             .expect("the node starts");
         node.shutdown().await;

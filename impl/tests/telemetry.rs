@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use quorate::clock::span;
 use quorate::tcp::{Addresses, ClusterId, NetLimits, Security};
-use quorate::{Begin, Builder, Command, Limits, Node, Response, Site, StateMachine};
+use quorate::{Begin, Builder, Command, Limits, Response, Site, StateMachine, TcpNode};
 use quorate_spec::{NodeId, Params};
 use tracing::field::{Field, Visit};
 use tracing::span::{Attributes, Id, Record};
@@ -98,7 +98,7 @@ impl StateMachine for Tape {
 const SLOW: u64 = 4 << 10;
 const FAST: u64 = 64 << 20;
 
-async fn open(id: u64, folder: &Path, peers: &Addresses, begin: Begin, rate: u64) -> Node {
+async fn open(id: u64, folder: &Path, peers: &Addresses, begin: Begin, rate: u64) -> TcpNode {
     let params = Params::new(span(Duration::from_millis(500)), span(Duration::from_millis(50)));
     let network = NetLimits { snapshot_rate: rate, ..NetLimits::default() };
     let limits = Limits { entries_per_snapshot: 8, entries_kept_for_peers: 1, ..Limits::default() };
@@ -118,21 +118,21 @@ async fn open(id: u64, folder: &Path, peers: &Addresses, begin: Begin, rate: u64
 
 /// The value of a metric, by its name and some of its labels. `None` if the text does not contain
 /// it.
-fn figure(node: &Node, name: &str, labels: &str) -> Option<f64> {
+fn figure(node: &TcpNode, name: &str, labels: &str) -> Option<f64> {
     let text = node.handle().metrics();
     let is_it = |line: &&str| line.split_once('{').is_some_and(|(is, _)| is == name);
     let line = text.lines().filter(is_it).find(|line| line.contains(labels))?;
     line.rsplit(' ').next()?.parse().ok()
 }
 
-async fn propose(node: &Node, command: Vec<u8>) {
+async fn propose(node: &TcpNode, command: Vec<u8>) {
     // Retries, because a slow disk may cost the node its leadership for a while.
     eventually_async("it is applied", async || node.handle().propose(command.clone()).await.ok())
         .await;
 }
 
 /// Waits until both nodes show the progress of the snapshot that node 1 sends to node 2.
-async fn snapshot_is_seen_on_its_way(one: &Node, two: &Node) {
+async fn snapshot_is_seen_on_its_way(one: &TcpNode, two: &TcpNode) {
     for (node, labels) in
         [(one, "peer=\"2\",direction=\"to\""), (two, "peer=\"1\",direction=\"from\"")]
     {
@@ -157,8 +157,8 @@ async fn slow_operations_have_spans_and_metrics() {
     let folder = tempfile::tempdir().expect("a temporary directory can be created");
     let peers = Addresses::new([] as [(NodeId, String); 0]);
     let one = open(1, folder.path(), &peers, Begin::found([NodeId(1)]), SLOW).await;
-    let syncs = |node: &Node| figure(node, "quorate_sync_seconds_count", "").unwrap_or_default();
-    let seconds = |node: &Node| figure(node, "quorate_sync_seconds_sum", "").unwrap_or_default();
+    let syncs = |node: &TcpNode| figure(node, "quorate_sync_seconds_count", "").unwrap_or_default();
+    let seconds = |node: &TcpNode| figure(node, "quorate_sync_seconds_sum", "").unwrap_or_default();
     propose(&one, vec![7; 1_000]).await;
     let before = (syncs(&one), seconds(&one));
     for _ in 0..20 {

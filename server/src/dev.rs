@@ -5,13 +5,13 @@ use std::path::PathBuf;
 use clap::Args;
 use tokio::task::JoinSet;
 
-use crate::serve::Server;
-use crate::serve::options::{self, Member, TlsFiles};
-use crate::{Failure, stop_signal};
+use crate::serve::KeyValueServer;
+use crate::serve::options::{self, MemberAddress, TlsFiles};
+use crate::{CommandError, stop_signal};
 
 /// The options of `quorate dev`.
 #[derive(Args, Debug)]
-pub(crate) struct Options {
+pub(crate) struct DevOptions {
     /// The directory for the data of all nodes
     #[arg(long, default_value = "quorate-dev", value_name = "DIRECTORY")]
     data: PathBuf,
@@ -24,14 +24,14 @@ pub(crate) struct Options {
 const PEERS: u16 = 1_000;
 const ADMIN: u16 = 2_000;
 
-pub(crate) async fn run(Options { data, port }: Options) -> Result<(), Failure> {
+pub(crate) async fn run(DevOptions { data, port }: DevOptions) -> Result<(), CommandError> {
     let highest = port.checked_add(2 + ADMIN);
     highest.ok_or("the port is too high: choose one below 63,000")?;
     let address = |id: u16, distance| format!("127.0.0.1:{}", port + id - 1 + distance);
-    let members: Vec<Member> = (1..=3)
-        .map(|id| Member { id: quorate::NodeId(id.into()), address: address(id, PEERS) })
+    let members: Vec<MemberAddress> = (1..=3)
+        .map(|id| MemberAddress { id: quorate::NodeId(id.into()), address: address(id, PEERS) })
         .collect();
-    let options = |id: u16| options::Options {
+    let options = |id: u16| options::ServeOptions {
         id: id.into(),
         data: data.join(id.to_string()),
         members: members.clone(),
@@ -45,7 +45,7 @@ pub(crate) async fn run(Options { data, port }: Options) -> Result<(), Failure> 
     };
     let mut servers = Vec::new();
     for id in 1..=3 {
-        servers.push(Server::start(&options(id)).await?);
+        servers.push(KeyValueServer::start(&options(id)).await?);
     }
     println!("Three nodes run. Their data is in {}.", data.display());
     println!("  redis-cli -p {port} set colour blue");

@@ -23,31 +23,31 @@ use clap::{Parser, Subcommand};
 use tokio::signal::unix::{SignalKind, signal};
 use tracing::level_filters::LevelFilter;
 
-use crate::serve::Server;
+use crate::serve::KeyValueServer;
 
 /// What a command reports when it fails: what happened, and what to do next.
-type Failure = Box<dyn std::error::Error + Send + Sync>;
+type CommandError = Box<dyn std::error::Error + Send + Sync>;
 
 /// A replicated key-value server for Redis clients, and the commands to operate it.
 #[derive(Parser, Debug)]
 #[command(version, name = "quorate")]
-struct Arguments {
+struct CommandLine {
     /// The least important log lines to print: error, warn, info or debug. By default, `serve` prints
     /// info, and the other commands warnings
     #[arg(long, global = true, value_name = "LEVEL")]
     log: Option<LevelFilter>,
     #[command(subcommand)]
-    command: Command,
+    command: ServerCommand,
 }
 
 #[derive(Subcommand, Debug)]
-enum Command {
+enum ServerCommand {
     /// Runs one node until SIGTERM. A leader then hands over first, so that clients notice nothing
-    Serve(serve::options::Options),
+    Serve(serve::options::ServeOptions),
     /// Runs three nodes in this process, for a first look
-    Dev(dev::Options),
+    Dev(dev::DevOptions),
     /// Shows all nodes: who leads, and how far each one is
-    Status(operator::Status),
+    Status(operator::StatusCommand),
     /// Changes the members of the cluster
     Members(operator::MembersCommand),
     /// Hands leadership over to another node
@@ -61,9 +61,9 @@ enum Command {
 }
 
 fn main() -> ExitCode {
-    let Arguments { log, command } = Arguments::parse();
+    let CommandLine { log, command } = CommandLine::parse();
     let usual = match command {
-        Command::Serve(_) => LevelFilter::INFO,
+        ServerCommand::Serve(_) => LevelFilter::INFO,
         _ => LevelFilter::WARN,
     };
     let log = log.unwrap_or(usual);
@@ -78,10 +78,10 @@ fn main() -> ExitCode {
     }
 }
 
-async fn run(command: Command) -> Result<(), Failure> {
+async fn run(command: ServerCommand) -> Result<(), CommandError> {
     match command {
-        Command::Serve(options) => {
-            let server = Server::start(&options).await?;
+        ServerCommand::Serve(options) => {
+            let server = KeyValueServer::start(&options).await?;
             tokio::select! {
                 stopped = stop_signal() => stopped?,
                 reason = server.stopped() => return Err(reason.into()),
@@ -90,18 +90,18 @@ async fn run(command: Command) -> Result<(), Failure> {
             server.stop().await;
             Ok(())
         }
-        Command::Dev(options) => dev::run(options).await,
-        Command::Status(status) => status.run().await,
-        Command::Members(members) => members.run().await,
-        Command::Transfer(transfer) => transfer.run().await,
-        Command::Backup(backup) => backup.run().await,
-        Command::Restore(restore) => restore.run().await,
-        Command::Recover(recover) => recover.run().await,
+        ServerCommand::Dev(options) => dev::run(options).await,
+        ServerCommand::Status(status) => status.run().await,
+        ServerCommand::Members(members) => members.run().await,
+        ServerCommand::Transfer(transfer) => transfer.run().await,
+        ServerCommand::Backup(backup) => backup.run().await,
+        ServerCommand::Restore(restore) => restore.run().await,
+        ServerCommand::Recover(recover) => recover.run().await,
     }
 }
 
 /// Waits until the process is asked to stop.
-async fn stop_signal() -> Result<(), Failure> {
+async fn stop_signal() -> Result<(), CommandError> {
     let (mut terminate, mut interrupt) =
         (signal(SignalKind::terminate())?, signal(SignalKind::interrupt())?);
     tokio::select! {

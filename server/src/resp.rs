@@ -10,7 +10,7 @@ use thiserror::Error;
 
 /// The version of the protocol that a client has chosen with `HELLO`.
 #[derive(Clone, Copy, Serialize, Deserialize, PartialEq, Eq, Default, Debug)]
-pub(crate) enum Protocol {
+pub(crate) enum RespVersion {
     #[default]
     Resp2,
     Resp3,
@@ -33,10 +33,10 @@ pub(crate) enum Malformed {
 }
 
 /// A request, and the number of its bytes.
-type Request<'a> = (Vec<&'a [u8]>, usize);
+type RespRequest<'a> = (Vec<&'a [u8]>, usize);
 
 /// Reads the first request. `None` if its end has not arrived yet.
-pub(crate) fn request(bytes: &[u8]) -> Result<Option<Request<'_>>, Malformed> {
+pub(crate) fn request(bytes: &[u8]) -> Result<Option<RespRequest<'_>>, Malformed> {
     let Some((first, mut at)) = line(bytes)? else { return Ok(None) };
     let Some(count) = first.strip_prefix(b"*") else {
         // People who type into `nc`, and `redis-benchmark`, send words.
@@ -85,14 +85,14 @@ fn number(digits: &[u8]) -> Result<usize, Malformed> {
 
 /// Replies to a client, one after the other.
 #[derive(Default, Debug)]
-pub(crate) struct Replies {
+pub(crate) struct RespReplies {
     pub(crate) bytes: Vec<u8>,
-    pub(crate) protocol: Protocol,
+    pub(crate) protocol: RespVersion,
 }
 
-impl Replies {
-    pub(crate) fn new(protocol: Protocol) -> Replies {
-        Replies { bytes: Vec::new(), protocol }
+impl RespReplies {
+    pub(crate) fn new(protocol: RespVersion) -> RespReplies {
+        RespReplies { bytes: Vec::new(), protocol }
     }
 
     pub(crate) fn ok(&mut self) {
@@ -122,8 +122,8 @@ impl Replies {
 
     pub(crate) fn null(&mut self) {
         self.bytes.extend_from_slice(match self.protocol {
-            Protocol::Resp2 => b"$-1\r\n",
-            Protocol::Resp3 => b"_\r\n",
+            RespVersion::Resp2 => b"$-1\r\n",
+            RespVersion::Resp3 => b"_\r\n",
         });
     }
 
@@ -135,8 +135,8 @@ impl Replies {
     /// Begins a map of so many pairs of replies.
     pub(crate) fn map(&mut self, length: usize) {
         match self.protocol {
-            Protocol::Resp2 => self.line('*', 2 * length),
-            Protocol::Resp3 => self.line('%', length),
+            RespVersion::Resp2 => self.line('*', 2 * length),
+            RespVersion::Resp3 => self.line('%', length),
         }
     }
 

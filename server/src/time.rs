@@ -2,10 +2,10 @@
 
 use std::time::{SystemTime, UNIX_EPOCH};
 
-use crate::store::operation::Moment;
+use crate::store::operation::UnixMillis;
 
 /// Milliseconds since 1970.
-pub(crate) fn now() -> Moment {
+pub(crate) fn now() -> UnixMillis {
     let since = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
-    Moment::try_from(since.as_millis()).unwrap_or(Moment::MAX)
+    UnixMillis::try_from(since.as_millis()).unwrap_or(UnixMillis::MAX)
 }

@@ -11,7 +11,7 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use quorate::tcp::{Addresses, ClusterId, Security};
-use quorate::{Begin, Builder, Handle, Index, Limits, Node, NodeId, Site};
+use quorate::{Begin, Builder, Handle, Index, Limits, NodeId, Site, TcpNode};
 
 use crate::store::Store;
 use crate::{Failure, Options, machine};
@@ -35,7 +35,7 @@ struct Setup {
 }
 
 impl Setup {
-    async fn open(&self, id: NodeId) -> Result<Node, Failure> {
+    async fn open(&self, id: NodeId) -> Result<TcpNode, Failure> {
         let Setup { folder, addresses, entries_per_snapshot } = self;
         let at = |id: NodeId| addresses[id.0 as usize - 1].clone();
         let site = Site {
@@ -140,7 +140,7 @@ impl Drop for Member {
 /// The cluster of the leader and the follower, until the third node joins.
 pub(crate) struct Cluster {
     setup: Setup,
-    leader: Node,
+    leader: TcpNode,
     pub(crate) follower: Member,
 }
 

@@ -9,7 +9,7 @@ use std::time::Duration;
 use crate::client::handle::Handle;
 use crate::machine::Applied;
 use crate::machine::errors::ProposeError;
-use crate::machine::sessions::{self, Name, SessionId};
+use crate::machine::sessions::{self, CommandName, SessionId};
 use crate::runtime::lock::lock;
 
 /// A session with the cluster. Its commands can go through the [`Handle`] of any node.
@@ -125,7 +125,7 @@ impl Numbered<'_> {
     /// true of every attempt so far.
     pub async fn send(&self, handle: &Handle) -> Result<Applied, ProposeError> {
         let open_from = self.session.serials().open.first().copied().unwrap_or(self.serial);
-        let name = Name { session: self.session.id, serial: self.serial, open_from };
+        let name = CommandName { session: self.session.id, serial: self.serial, open_from };
         // Count the attempt first: if its future is dropped, the attempt stays open.
         self.open_attempts.fetch_add(1, Ordering::SeqCst);
         let outcome = handle.submit(sessions::named(name, self.command.clone())).await;

@@ -5,19 +5,19 @@ use std::convert::Infallible;
 use std::sync::Arc;
 
 use quorate_spec::Index;
-use quorate_sync::Places;
+use quorate_sync::RecordPlaces;
 use tokio::sync::{Semaphore, mpsc, oneshot};
 
-use crate::disk::device::Disk;
-use crate::disk::format::{Body, Format};
+use crate::disk::device::DiskFolder;
+use crate::disk::format::{Format, RecordBody};
 use crate::disk::segments::Window;
 use crate::storage::record::Record;
 use crate::storage::{StorageError, Stretch};
 
 /// Everything that a read needs. The order of the fields is the order in which they are dropped:
 /// `_busy` must be last, because the directory can be opened again once every `_busy` is gone.
-pub(crate) struct Reading<D: Disk> {
-    pub(super) places: Arc<Places<D::File>>,
+pub(crate) struct SegmentReader<D: DiskFolder> {
+    pub(super) places: Arc<RecordPlaces<D::File>>,
     pub(super) format: Format,
     /// Limits how many threads read at a time. A cancelled read keeps its thread while the disk
     /// hangs, so repeated retries could otherwise use up all threads.
@@ -27,9 +27,9 @@ pub(crate) struct Reading<D: Disk> {
 }
 
 // A derived implementation would require that `D::File` can be cloned.
-impl<D: Disk> Clone for Reading<D> {
-    fn clone(&self) -> Reading<D> {
-        Reading {
+impl<D: DiskFolder> Clone for SegmentReader<D> {
+    fn clone(&self) -> SegmentReader<D> {
+        SegmentReader {
             places: Arc::clone(&self.places),
             format: self.format,
             turns: Arc::clone(&self.turns),
@@ -39,7 +39,7 @@ impl<D: Disk> Clone for Reading<D> {
     }
 }
 
-impl<D: Disk> Reading<D> {
+impl<D: DiskFolder> SegmentReader<D> {
     /// The records of this stretch, up to the first unreadable one. An error is returned only if
     /// the first record is unreadable. They are read on a thread that may wait for the disk, and that
     /// stops early once nobody waits for the result.
@@ -62,7 +62,7 @@ impl<D: Disk> Reading<D> {
         })
     }
 
-    /// Like [`Reading::records`], on this thread.
+    /// Like [`SegmentReader::records`], on this thread.
     pub(crate) fn read(
         &self,
         stretch: Stretch,
@@ -93,7 +93,7 @@ impl<D: Disk> Reading<D> {
                 other => &mut other.insert((place.segment, Window::reading(file, ahead))).1,
             };
             let record = window.record(self.format, place).map_err(|error| error.to_string())?;
-            let Some((_, Body::Entry(entry))) = record else {
+            let Some((_, RecordBody::Entry(entry))) = record else {
                 return Err("the checksum does not match".to_owned());
             };
             if entry.id.index.0 != index || index == first.index.0 && entry.id != first {

@@ -15,7 +15,7 @@ use crate::disk::directory::sync_folder_of;
 use crate::storage::chunks;
 
 /// A folder on a disk. Clones share the same folder.
-pub(crate) trait Disk: Clone + Send + Sync + 'static {
+pub(crate) trait DiskFolder: Clone + Send + Sync + 'static {
     /// An open file.
     type File: DiskFile;
 
@@ -26,7 +26,7 @@ pub(crate) trait Disk: Clone + Send + Sync + 'static {
     /// The mean length of a snapshot's chunks in bytes.
     const CHUNK: usize = chunks::MEAN_LENGTH;
 
-    /// Creates an empty file. Its name is durable after [`Disk::sync_names`].
+    /// Creates an empty file. Its name is durable after [`DiskFolder::sync_names`].
     fn create(&self, name: &str) -> io::Result<Self::File>;
 
     fn open(&self, name: &str) -> io::Result<Self::File>;
@@ -105,7 +105,7 @@ impl Folder {
 #[cfg(target_os = "linux")]
 const RESERVED: u64 = 256 << 20;
 
-impl Disk for Folder {
+impl DiskFolder for Folder {
     type File = File;
 
     fn create(&self, name: &str) -> io::Result<File> {

@@ -35,7 +35,7 @@ const UNFINISHED: [&str; 5] = [LOCK, "log", "states", "register", "register.new"
 
 /// The owner of a directory. A new directory gets a new identity (thesis §3.8).
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub struct Identity {
+pub struct DirectoryIdentity {
     /// The cluster, as a number that its operator chose once.
     pub cluster: u64,
     /// The node.
@@ -49,7 +49,7 @@ pub struct Identity {
 #[derive(Debug)]
 pub(super) struct Directory {
     pub(super) path: PathBuf,
-    pub(super) identity: Identity,
+    pub(super) identity: DirectoryIdentity,
     /// The directory was just created, and the caller must fill it.
     pub(super) is_new: bool,
     _lock: Lock,
@@ -163,7 +163,7 @@ fn sync_name(path: &Path) -> io::Result<()> {
 }
 
 /// Starts to create a directory. First removes the remains of an interrupted attempt.
-fn begin(path: &Path, cluster: u64, node: NodeId) -> Result<Identity, OpenError> {
+fn begin(path: &Path, cluster: u64, node: NodeId) -> Result<DirectoryIdentity, OpenError> {
     // The interrupted attempt may have ended before the directory's own name was durable.
     let named = fs::canonicalize(path).and_then(|path| sync_name(&path));
     named.map_err(OpenError::io("sync the folder of", path))?;
@@ -177,7 +177,7 @@ fn begin(path: &Path, cluster: u64, node: NodeId) -> Result<Identity, OpenError>
     }
     // Zero means that there is no directory.
     let incarnation = RandomState::new().hash_one(node).max(1);
-    let identity = Identity { cluster, node, incarnation };
+    let identity = DirectoryIdentity { cluster, node, incarnation };
     let draft = path.join(DRAFT);
     write_synced(&draft, print(&identity).as_bytes())
         .and_then(|()| sync_folder_of(&draft))
@@ -259,13 +259,13 @@ pub(super) fn sync_folder_of(path: &Path) -> io::Result<()> {
     }
 }
 
-fn print(Identity { cluster, node, incarnation }: &Identity) -> String {
+fn print(DirectoryIdentity { cluster, node, incarnation }: &DirectoryIdentity) -> String {
     sealed(format!(
         "quorate format {FORMAT}\ncluster {cluster:016x}\nnode {node}\nincarnation {incarnation:016x}\n"
     ))
 }
 
-fn parse(path: &Path, text: &str) -> Result<Identity, OpenError> {
+fn parse(path: &Path, text: &str) -> Result<DirectoryIdentity, OpenError> {
     // Check the format first, because this version cannot read anything else in other formats.
     let format = text.lines().next().and_then(|line| line.strip_prefix("quorate format "));
     if let Some(found) = format.and_then(|format| format.parse().ok())
@@ -279,7 +279,7 @@ fn parse(path: &Path, text: &str) -> Result<Identity, OpenError> {
         let cluster = hex(lines.next()?, "cluster ")?;
         let node = NodeId(lines.next()?.strip_prefix("node ")?.parse().ok()?);
         let incarnation = hex(lines.next()?, "incarnation ")?;
-        Some(Identity { cluster, node, incarnation })
+        Some(DirectoryIdentity { cluster, node, incarnation })
     };
     let identity = read().filter(|identity| print(identity) == text);
     identity.ok_or_else(|| OpenError::damaged(&path.join(IDENTITY), "the content is invalid"))
@@ -363,7 +363,8 @@ mod tests {
             fs::write(&path, damaged)?;
             assert!(matches!(open(folder.path()), Err(OpenError::Damaged { .. })));
         }
-        let mut text = print(&Identity { cluster: CLUSTER, node: NodeId(1), incarnation: 5 });
+        let mut text =
+            print(&DirectoryIdentity { cluster: CLUSTER, node: NodeId(1), incarnation: 5 });
         fs::write(&path, &text)?;
         open(folder.path())?;
         text = text.replace("incarnation 0000000000000005", "incarnation 0000000000000006");

@@ -10,7 +10,7 @@ use std::io;
 
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
-use crate::disk::device::{Disk, DiskFile};
+use crate::disk::device::{DiskFile, DiskFolder};
 
 /// The name of the file.
 pub(super) const NAME: &str = "mark";
@@ -21,22 +21,28 @@ const SECTOR: u64 = 512;
 const LENGTH: usize = 16;
 
 #[derive(Debug)]
-pub(super) struct Mark<F> {
+pub(super) struct DurableMarker<F> {
     file: F,
     seed: u64,
 }
 
-impl<F: DiskFile> Mark<F> {
+impl<F: DiskFile> DurableMarker<F> {
     /// Creates the file. It marks no group.
-    pub(super) fn create(disk: &impl Disk<File = F>, seed: u64) -> io::Result<Mark<F>> {
-        let mark = Mark { file: disk.create(NAME)?, seed };
+    pub(super) fn create(
+        disk: &impl DiskFolder<File = F>,
+        seed: u64,
+    ) -> io::Result<DurableMarker<F>> {
+        let mark = DurableMarker { file: disk.create(NAME)?, seed };
         mark.advance(0)?;
         mark.sync()?;
         Ok(mark)
     }
 
-    pub(super) fn open(disk: &impl Disk<File = F>, seed: u64) -> io::Result<Mark<F>> {
-        let mark = Mark { file: disk.open(NAME)?, seed };
+    pub(super) fn open(
+        disk: &impl DiskFolder<File = F>,
+        seed: u64,
+    ) -> io::Result<DurableMarker<F>> {
+        let mark = DurableMarker { file: disk.open(NAME)?, seed };
         mark.file.settle()?;
         Ok(mark)
     }
@@ -81,20 +87,24 @@ mod tests {
     fn a_torn_mark_falls_back_to_the_previous_one() -> Result<(), Box<dyn std::error::Error>> {
         let folder = tempfile::tempdir()?;
         let (disk, path) = (Folder::open(folder.path())?, folder.path().join(NAME));
-        let mark = Mark::create(&disk, 7)?;
+        let mark = DurableMarker::create(&disk, 7)?;
         assert_eq!(mark.read()?, Some(0));
         for group in 1..=5 {
             mark.advance(group)?;
         }
-        assert_eq!(Mark::open(&disk, 7)?.read()?, Some(5));
-        assert_eq!(Mark::open(&disk, 8)?.read()?, None, "the mark belongs to another directory");
+        assert_eq!(DurableMarker::open(&disk, 7)?.read()?, Some(5));
+        assert_eq!(
+            DurableMarker::open(&disk, 8)?.read()?,
+            None,
+            "the mark belongs to another directory"
+        );
         let mut bytes = fs::read(&path)?;
         bytes[SECTOR as usize + 3] ^= 1;
         fs::write(&path, &bytes)?;
-        assert_eq!(Mark::open(&disk, 7)?.read()?, Some(4));
+        assert_eq!(DurableMarker::open(&disk, 7)?.read()?, Some(4));
         bytes[3] ^= 1;
         fs::write(&path, &bytes)?;
-        assert_eq!(Mark::open(&disk, 7)?.read()?, None);
+        assert_eq!(DurableMarker::open(&disk, 7)?.read()?, None);
         Ok(())
     }
 }

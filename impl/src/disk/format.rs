@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use quorate_spec::small::Set;
 use quorate_spec::{Configuration, EntryId, HardState, Index, NodeId, Snapshot, Target, Term};
-use quorate_sync::Place;
+use quorate_sync::RecordPlace;
 use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
 
 use crate::storage::record::{Content, Record};
@@ -22,7 +22,7 @@ pub(super) const ALIGNMENT: usize = 8;
 
 /// The header of a record, after its checksum was checked.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(super) struct Header {
+pub(super) struct RecordHeader {
     /// The length of the body in bytes.
     pub(super) length: usize,
     kind: u32,
@@ -33,25 +33,25 @@ pub(super) struct Header {
 
 /// A decoded body.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub(super) enum Body<'a> {
-    Entry(Entry<'a>),
+pub(super) enum RecordBody<'a> {
+    Entry(StoredEntry<'a>),
     Head(Head),
 }
 
 /// A log entry as stored on disk.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub(super) struct Entry<'a> {
+pub(super) struct StoredEntry<'a> {
     pub(super) id: EntryId,
     /// The term of the previous entry. It links each entry to its predecessor: recovery accepts an
     /// entry only after the one that it was written after. An entry's id identifies the whole log
     /// before it.
     pub(super) previous: Term,
-    pub(super) content: Stored<'a>,
+    pub(super) content: StoredContent<'a>,
 }
 
 /// The content of a stored entry.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub(super) enum Stored<'a> {
+pub(super) enum StoredContent<'a> {
     NoOp,
     Command(&'a [u8]),
     Configuration(Configuration),
@@ -79,7 +79,7 @@ impl Format {
     pub(super) fn put_entry(
         self,
         bytes: &mut Vec<u8>,
-        (place, group): (Place, u64),
+        (place, group): (RecordPlace, u64),
         (record, previous): (&Record, Term),
         configuration: Option<&Configuration>,
     ) {
@@ -100,7 +100,7 @@ impl Format {
     }
 
     /// Appends the head that completes a group.
-    pub(super) fn put_head(self, bytes: &mut Vec<u8>, at: (Place, u64), head: &Head) {
+    pub(super) fn put_head(self, bytes: &mut Vec<u8>, at: (RecordPlace, u64), head: &Head) {
         self.put(bytes, at, HEAD, |bytes| {
             put(bytes, head.hard_state.current_term.0);
             put_option(bytes, head.hard_state.voted_for, |bytes, id| put(bytes, id.0));
@@ -113,7 +113,7 @@ impl Format {
     fn put(
         self,
         bytes: &mut Vec<u8>,
-        (place, group): (Place, u64),
+        (place, group): (RecordPlace, u64),
         kind: u32,
         fill: impl FnOnce(&mut Vec<u8>),
     ) {
@@ -132,56 +132,56 @@ impl Format {
     }
 
     /// The checksum of a header, which is valid only at its own place.
-    fn seal(self, place: Place, header: &[u8]) -> u64 {
+    fn seal(self, place: RecordPlace, header: &[u8]) -> u64 {
         let place = u64::from(place.segment) << 32 | u64::from(place.offset);
         xxh3_64_with_seed(header, self.seed ^ place)
     }
 
     /// Reads the header of the record at this place. None if there is no record.
-    pub(super) fn header(self, place: Place, bytes: &[u8]) -> Option<Header> {
+    pub(super) fn header(self, place: RecordPlace, bytes: &[u8]) -> Option<RecordHeader> {
         let bytes = bytes.get(..HEADER)?;
-        let mut rest = Reader(bytes);
+        let mut rest = ByteReader(bytes);
         let [length, kind] = [rest.short()?, rest.short()?];
         let (group, checksum, sealed) = (rest.number()?, rest.number()?, rest.number()?);
         let is_valid = (NO_OP..=HEAD).contains(&kind) && self.seal(place, &bytes[..24]) == sealed;
-        is_valid.then_some(Header { length: length as usize, kind, group, checksum })
+        is_valid.then_some(RecordHeader { length: length as usize, kind, group, checksum })
     }
 }
 
-impl Header {
+impl RecordHeader {
     /// The length of the whole record in bytes.
     pub(super) fn record(self) -> usize {
         (HEADER + self.length).next_multiple_of(ALIGNMENT)
     }
 
     /// Checks and decodes the body. None if it is damaged.
-    pub(super) fn read(self, body: &[u8]) -> Option<Body<'_>> {
+    pub(super) fn read(self, body: &[u8]) -> Option<RecordBody<'_>> {
         if body.len() != self.length || xxh3_64(body) != self.checksum {
             return None;
         }
-        let mut rest = Reader(body);
+        let mut rest = ByteReader(body);
         let body = if self.kind == HEAD {
-            Body::Head(rest.head()?)
+            RecordBody::Head(rest.head()?)
         } else {
             let (id, previous) = (rest.id()?, Term(rest.number()?));
             let content = match self.kind {
-                COMMAND => Stored::Command(std::mem::take(&mut rest.0)),
-                CONFIGURATION => Stored::Configuration(rest.configuration()?),
-                _ => Stored::NoOp,
+                COMMAND => StoredContent::Command(std::mem::take(&mut rest.0)),
+                CONFIGURATION => StoredContent::Configuration(rest.configuration()?),
+                _ => StoredContent::NoOp,
             };
-            Body::Entry(Entry { id, previous, content })
+            RecordBody::Entry(StoredEntry { id, previous, content })
         };
         rest.0.is_empty().then_some(body)
     }
 }
 
-impl Entry<'_> {
+impl StoredEntry<'_> {
     /// The record as a node uses it.
     pub(super) fn record(&self) -> Record {
         let content = match &self.content {
-            Stored::NoOp => Content::NoOp,
-            Stored::Command(payload) => Content::Command(Arc::from(*payload)),
-            Stored::Configuration(_) => Content::Configuration,
+            StoredContent::NoOp => Content::NoOp,
+            StoredContent::Command(payload) => Content::Command(Arc::from(*payload)),
+            StoredContent::Configuration(_) => Content::Configuration,
         };
         Record { id: self.id, content }
     }
@@ -220,9 +220,9 @@ fn put_configuration(bytes: &mut Vec<u8>, configuration: &Configuration) {
 }
 
 /// Reads numbers from the beginning of some bytes. Each method returns `None` if too few are left.
-pub(super) struct Reader<'a>(pub(super) &'a [u8]);
+pub(super) struct ByteReader<'a>(pub(super) &'a [u8]);
 
-impl Reader<'_> {
+impl ByteReader<'_> {
     pub(super) fn chunk<const N: usize>(&mut self) -> Option<[u8; N]> {
         let (chunk, rest) = self.0.split_first_chunk()?;
         self.0 = rest;
@@ -290,7 +290,7 @@ mod tests {
     use super::*;
 
     const FORMAT: Format = Format { seed: 7 };
-    const PLACE: Place = Place { segment: 3, offset: 64 };
+    const PLACE: RecordPlace = RecordPlace { segment: 3, offset: 64 };
 
     fn servers(g: &mut Gen) -> Set<NodeId> {
         Vec::<u64>::arbitrary(g).into_iter().map(NodeId).collect()
@@ -343,14 +343,14 @@ mod tests {
     }
 
     /// Decodes a record, and returns it as it would be encoded again.
-    fn again(format: Format, place: Place, bytes: &[u8]) -> Option<Vec<u8>> {
+    fn again(format: Format, place: RecordPlace, bytes: &[u8]) -> Option<Vec<u8>> {
         let header = format.header(place, bytes)?;
         let body = header.read(bytes.get(HEADER..HEADER + header.length)?)?;
         Some(encoded(&match body {
-            Body::Head(head) => Any::Head(head),
-            Body::Entry(entry) => {
+            RecordBody::Head(head) => Any::Head(head),
+            RecordBody::Entry(entry) => {
                 let configuration = match &entry.content {
-                    Stored::Configuration(configuration) => Some(configuration.clone()),
+                    StoredContent::Configuration(configuration) => Some(configuration.clone()),
                     _ => None,
                 };
                 Any::Entry(entry.record(), entry.previous, configuration)
@@ -373,7 +373,7 @@ mod tests {
 
         fn a_record_is_valid_only_in_its_place(any: Any, seed: u64, offset: u32) -> bool {
             let bytes = encoded(&any);
-            let other = Place { offset, ..PLACE };
+            let other = RecordPlace { offset, ..PLACE };
             (seed == FORMAT.seed || again(Format { seed }, PLACE, &bytes).is_none())
                 && (other == PLACE || again(FORMAT, other, &bytes).is_none())
         }

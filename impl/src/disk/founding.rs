@@ -40,7 +40,7 @@ use super::peer_directories::DirectoryId;
 
 /// What a node knows about another node with this directory.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) enum Known {
+pub(crate) enum DirectoryMatch {
     /// The id was never met.
     No,
     /// The id was met with the same directory.
@@ -51,7 +51,7 @@ pub(crate) enum Known {
 
 /// See the module's documentation.
 #[derive(Clone, PartialEq, Eq, Hash, Debug, Default)]
-pub(super) struct Notes {
+pub(super) struct PeerRecords {
     /// The first directory of each id. A node without a directory, as in tests, has none.
     pub(super) met: BTreeMap<NodeId, Option<DirectoryId>>,
     /// The founders that this node was started with. A node that joined has none.
@@ -60,19 +60,19 @@ pub(super) struct Notes {
     pub(super) missing: BTreeSet<NodeId>,
 }
 
-impl Notes {
+impl PeerRecords {
     /// The notes of a node on an empty directory.
-    pub(super) fn fresh(own: NodeId, founders: BTreeSet<NodeId>) -> Notes {
+    pub(super) fn fresh(own: NodeId, founders: BTreeSet<NodeId>) -> PeerRecords {
         let missing = founders.iter().copied().filter(|id| *id != own).collect();
-        Notes { met: BTreeMap::new(), founders, missing }
+        PeerRecords { met: BTreeMap::new(), founders, missing }
     }
 
     /// Compares the node's directory with the first one.
-    pub(super) fn judge(&self, id: NodeId, directory: Option<DirectoryId>) -> Known {
+    pub(super) fn judge(&self, id: NodeId, directory: Option<DirectoryId>) -> DirectoryMatch {
         match self.met.get(&id) {
-            None => Known::No,
-            Some(first) if *first == directory => Known::Same,
-            Some(_) => Known::Other,
+            None => DirectoryMatch::No,
+            Some(first) if *first == directory => DirectoryMatch::Same,
+            Some(_) => DirectoryMatch::Other,
         }
     }
 
@@ -112,7 +112,7 @@ mod tests {
     struct Founder {
         /// The number of the directory, which grows each time the disk is emptied.
         directory: u64,
-        notes: Notes,
+        notes: PeerRecords,
         /// The cluster whose data it has.
         cluster: Option<u64>,
     }
@@ -151,7 +151,7 @@ mod tests {
 
         /// A founder on an empty directory.
         fn empty(&self, id: NodeId, directory: u64) -> Founder {
-            let mut notes = Notes::fresh(id, ALL.into());
+            let mut notes = PeerRecords::fresh(id, ALL.into());
             if !self.ask {
                 notes.missing.clear();
             }
@@ -171,19 +171,19 @@ mod tests {
         }
 
         /// What the first node has noted about the second one.
-        fn known(&self, id: NodeId, other: NodeId) -> Known {
+        fn known(&self, id: NodeId, other: NodeId) -> DirectoryMatch {
             self.of(id).notes.judge(other, DirectoryId::new(self.of(other).directory))
         }
 
         fn accepts(&self, id: NodeId, other: NodeId) -> bool {
-            self.takes_part(id) && self.known(id, other) == Known::Same
+            self.takes_part(id) && self.known(id, other) == DirectoryMatch::Same
         }
 
         /// The answer of `from` to `to`, which has connected.
         fn answer(&self, from: NodeId, to: NodeId) -> Option<Answer> {
             let (directory, known) = (self.of(from).directory, self.known(from, to));
-            let confirms = known == Known::Same;
-            (known != Known::Other).then_some(Answer { from, directory, to, confirms })
+            let confirms = known == DirectoryMatch::Same;
+            (known != DirectoryMatch::Other).then_some(Answer { from, directory, to, confirms })
         }
 
         fn arrive(&mut self, answer: Option<Answer>) {
@@ -191,9 +191,9 @@ mod tests {
             let notes = &mut self.change(to).notes;
             let directory = DirectoryId::new(directory);
             match notes.judge(from, directory) {
-                Known::No => drop(notes.met.insert(from, directory)),
-                Known::Same => {}
-                Known::Other => return,
+                DirectoryMatch::No => drop(notes.met.insert(from, directory)),
+                DirectoryMatch::Same => {}
+                DirectoryMatch::Other => return,
             }
             if confirms {
                 notes.missing.remove(&from);
@@ -205,7 +205,7 @@ mod tests {
             self.late.take_if(|answer| answer.to == id);
             let notes = &mut self.change(id).notes;
             if !notes.missing.is_empty() {
-                notes.missing = Notes::fresh(id, ALL.into()).missing;
+                notes.missing = PeerRecords::fresh(id, ALL.into()).missing;
             }
         }
 
@@ -296,11 +296,11 @@ mod tests {
     #[test]
     fn founders_with_different_lists_do_not_match() {
         let (own, two, three) = (NodeId(1), NodeId(2), NodeId(3));
-        let all = Notes::fresh(own, [own, two, three].into());
-        let pair = Notes::fresh(own, [own, two].into());
+        let all = PeerRecords::fresh(own, [own, two, three].into());
+        let pair = PeerRecords::fresh(own, [own, two].into());
         assert!(all.fits(two, all.fingerprint()));
         assert!(!all.fits(two, pair.fingerprint()) && !pair.fits(two, all.fingerprint()));
-        assert!(Notes::default().fits(two, all.fingerprint()));
+        assert!(PeerRecords::default().fits(two, all.fingerprint()));
         assert!(!all.fits(two, None), "node 2 is a founder, but has no list of founders");
         assert!(all.fits(NodeId(4), None), "node 4 is no founder, so it can join");
     }

@@ -1,4 +1,4 @@
-//! The storage of a node on any [`Disk`]. It starts no threads: its two writers run where the caller
+//! The storage of a node on any [`DiskFolder`]. It starts no threads: its two writers run where the caller
 //! wants them.
 
 use std::any::Any;
@@ -8,60 +8,60 @@ use std::io;
 use std::sync::{Arc, mpsc};
 
 use quorate_spec::{Configuration, Durable, EntryId, Index, Persist};
-use quorate_sync::{Place, Places, Taker};
+use quorate_sync::{Receiver, RecordPlace, RecordPlaces};
 use tokio::sync::{Semaphore, watch};
 
-use crate::disk::background_reads::Reading;
-use crate::disk::device::Disk;
-use crate::disk::durable_marker::{self, Mark};
+use crate::disk::background_reads::SegmentReader;
+use crate::disk::device::DiskFolder;
+use crate::disk::durable_marker::{self, DurableMarker};
 use crate::disk::error::OpenError;
 use crate::disk::format::Format;
-use crate::disk::log_writer::{Job, LogWriter, Written};
-use crate::disk::recent_entries::Recent;
+use crate::disk::log_writer::{GroupEncoder, Job, LogWriter};
+use crate::disk::recent_entries::RecentEntries;
 use crate::disk::recovery::{Recovered, recover};
-use crate::disk::segments::End;
-use crate::disk::snapshot_files::{Shelf, StateWriter};
+use crate::disk::segments::LogEnd;
+use crate::disk::snapshot_files::{SnapshotFiles, StateWriter};
 use crate::storage::chunks::ChunkStore;
 use crate::storage::record::{MachineState, Record};
-use crate::storage::{FetchFuture, Lookup, Progress, Storage, Stretch};
+use crate::storage::{FetchFuture, Lookup, Storage, Stretch, WriteProgress};
 use crate::telemetry::syncs::Syncs;
 
 /// The number of concurrent reads from disk: one for the state machine, and three for peers.
 pub(super) const READERS: usize = 4;
 
 /// The log of a node.
-pub(crate) struct LogStorage<D: Disk> {
+pub(crate) struct LogStorage<D: DiskFolder> {
     pub(super) recovered: Durable,
     /// The log with everything that was submitted.
     submitted: Durable,
-    recent: Recent,
-    pub(crate) reading: Reading<D>,
-    shelf: Arc<Shelf<D>>,
+    recent: RecentEntries,
+    pub(crate) reading: SegmentReader<D>,
+    snapshots: Arc<SnapshotFiles<D>>,
     /// Closes when no read is under way any more.
     idle: tokio::sync::mpsc::Receiver<Infallible>,
     pub(super) jobs: quorate_sync::Sender<Job>,
     states: mpsc::Sender<MachineState>,
     /// Closes when the writer ends, even after a panic.
-    progress: watch::Receiver<Progress>,
+    progress: watch::Receiver<WriteProgress>,
     syncs: Syncs,
 }
 
 /// Creates an empty log.
-pub(crate) fn create<D: Disk>(
+pub(crate) fn create<D: DiskFolder>(
     disk: &D,
     format: Format,
     configuration: Configuration,
 ) -> Result<(), OpenError> {
     let write = || {
-        let places = Arc::new(Places::new(Index(1), VecDeque::new(), BTreeMap::new()));
-        let place = Place::default();
+        let places = Arc::new(RecordPlaces::new(Index(1), VecDeque::new(), BTreeMap::new()));
+        let place = RecordPlace::default();
         let mut end =
-            End { disk: disk.clone(), places, file: None, place, length: 0, spares: Vec::new() };
+            LogEnd { disk: disk.clone(), places, file: None, place, length: 0, spares: Vec::new() };
         let durable = Durable::genesis(configuration);
-        let mut log = Written { format, durable, group: 1, bytes: Vec::new() };
+        let mut log = GroupEncoder { format, durable, group: 1, bytes: Vec::new() };
         log.complete(end.next());
         end.append(&log.bytes)?;
-        Mark::create(disk, format.seed)?.advance(log.group)?;
+        DurableMarker::create(disk, format.seed)?.advance(log.group)?;
         disk.sync_names()
     };
     write().map_err(OpenError::io("create", &disk.path("")))
@@ -69,14 +69,14 @@ pub(crate) fn create<D: Disk>(
 
 /// Reads and checks the log, and finds the snapshot that it begins with. The last entries stay in
 /// memory, up to `recent` bytes.
-pub(crate) fn read<D: Disk>(
+pub(crate) fn read<D: DiskFolder>(
     disk: &D,
     states: D,
     format: Format,
     recent: usize,
 ) -> Result<Opened<D>, OpenError> {
     let path = disk.path(durable_marker::NAME);
-    let mark = Mark::open(disk, format.seed).map_err(|error| match error.kind() {
+    let mark = DurableMarker::open(disk, format.seed).map_err(|error| match error.kind() {
         io::ErrorKind::NotFound => OpenError::damaged(&path, "it is missing"),
         _ => OpenError::io("open", &path)(error),
     })?;
@@ -86,33 +86,33 @@ pub(crate) fn read<D: Disk>(
     })?;
     let log = recover(disk, format, marked, recent)?;
     let base = log.durable.log.base();
-    let shelf = Arc::new(Shelf::open(states, format.seed, base)?);
-    Ok(Opened { format, mark, log, recent, shelf })
+    let snapshots = Arc::new(SnapshotFiles::open(states, format.seed, base)?);
+    Ok(Opened { format, mark, log, recent, snapshots })
 }
 
 /// A log that was read, and that nothing writes to yet.
-pub(crate) struct Opened<D: Disk> {
+pub(crate) struct Opened<D: DiskFolder> {
     format: Format,
-    mark: Mark<D::File>,
+    mark: DurableMarker<D::File>,
     log: Recovered<D>,
     recent: usize,
-    shelf: Arc<Shelf<D>>,
+    snapshots: Arc<SnapshotFiles<D>>,
 }
 
 /// The log writer, with the queue that it empties.
-pub(crate) struct Writer<D: Disk> {
+pub(crate) struct Writer<D: DiskFolder> {
     pub(crate) writer: LogWriter<D>,
-    pub(crate) jobs: Taker<Job>,
+    pub(crate) jobs: Receiver<Job>,
 }
 
-impl<D: Disk> Writer<D> {
+impl<D: DiskFolder> Writer<D> {
     /// Writes until the storage is closed or fails.
     pub(crate) fn run(self) {
         self.writer.run(&self.jobs);
     }
 }
 
-impl<D: Disk> Opened<D> {
+impl<D: DiskFolder> Opened<D> {
     /// What a node starts from.
     #[cfg(any(test, feature = "testing"))]
     pub(crate) fn durable(&self) -> &Durable {
@@ -124,17 +124,17 @@ impl<D: Disk> Opened<D> {
         self,
         held: Arc<dyn Any + Send + Sync>,
     ) -> (LogStorage<D>, (Writer<D>, StateWriter<D>)) {
-        let Opened { format, mark, log, recent, shelf } = self;
+        let Opened { format, mark, log, recent, snapshots } = self;
         let Recovered { durable, group, end, recent: count } = log;
         let (busy, idle) = tokio::sync::mpsc::channel(1);
-        let reading = Reading {
+        let reading = SegmentReader {
             places: Arc::clone(&end.places),
             format,
             turns: Arc::new(Semaphore::new(READERS)),
             _directory: Arc::clone(&held),
             _busy: busy,
         };
-        let mut recent = Recent::new(recent);
+        let mut recent = RecentEntries::new(recent);
         let first = durable.log.last().index.0 + 1 - count as u64;
         if let Some(term) = durable.log.term_at(Index(first)) {
             let first = EntryId { term, index: Index(first) };
@@ -145,25 +145,25 @@ impl<D: Disk> Opened<D> {
                 records.into_iter().for_each(|record| recent.recovered(record));
             }
         }
-        let (jobs, taker) = quorate_sync::queue();
-        let (report, progress) = watch::channel(Progress::default());
+        let (jobs, receiver) = quorate_sync::queue();
+        let (report, progress) = watch::channel(WriteProgress::default());
         let syncs = Syncs::default();
         let base = durable.log.base();
         let writer = LogWriter {
             end,
             mark,
-            shelf: Arc::clone(&shelf),
+            snapshots: Arc::clone(&snapshots),
             queue: VecDeque::new(),
-            states: shelf.look(base).iter().map(|_| (base.index, base)).collect(),
+            states: snapshots.find(base).iter().map(|_| (base.index, base)).collect(),
             abandoned: Vec::new(),
-            log: Written { format, durable: durable.clone(), group, bytes: Vec::new() },
+            log: GroupEncoder { format, durable: durable.clone(), group, bytes: Vec::new() },
             syncs: syncs.clone(),
             _directory: Arc::clone(&held),
             report,
         };
         let (states, queue) = mpsc::channel();
         let state_writer = StateWriter {
-            shelf: Arc::clone(&shelf),
+            snapshots: Arc::clone(&snapshots),
             queue,
             _directory: held,
             jobs: jobs.clone(),
@@ -175,18 +175,18 @@ impl<D: Disk> Opened<D> {
             submitted,
             recent,
             reading,
-            shelf,
+            snapshots,
             idle,
             jobs,
             states,
             progress,
             syncs,
         };
-        (storage, (Writer { writer, jobs: taker }, state_writer))
+        (storage, (Writer { writer, jobs: receiver }, state_writer))
     }
 }
 
-impl<D: Disk> Storage for LogStorage<D> {
+impl<D: DiskFolder> Storage for LogStorage<D> {
     fn recovered(&self) -> Durable {
         self.recovered.clone()
     }
@@ -196,17 +196,17 @@ impl<D: Disk> Storage for LogStorage<D> {
     }
 
     fn chunks(&self) -> ChunkStore {
-        self.shelf.chunks.clone()
+        self.snapshots.chunks.clone()
     }
 
-    fn progress(&self) -> watch::Receiver<Progress> {
+    fn progress(&self) -> watch::Receiver<WriteProgress> {
         self.progress.clone()
     }
 
     fn submit(&mut self, persist: Persist, records: Vec<Record>) {
         self.submitted.apply(&persist.write);
         if let Some(snapshot) = &persist.write.snapshot {
-            self.shelf.begin_with(snapshot.snapshot().last.index);
+            self.snapshots.begin_with(snapshot.snapshot().last.index);
         }
         let persisted = self.progress.borrow().persisted;
         self.recent.write(&persist, &records, persisted);
@@ -215,13 +215,13 @@ impl<D: Disk> Storage for LogStorage<D> {
     }
 
     fn keep(&mut self, state: MachineState) {
-        self.shelf.hold(state.clone());
+        self.snapshots.hold(state.clone());
         // If the thread for snapshots has ended, the writer ends too.
         let _ = self.states.send(state);
     }
 
     fn state(&self, last: EntryId) -> Option<MachineState> {
-        self.shelf.look(last)
+        self.snapshots.find(last)
     }
 
     fn read(&self, id: EntryId) -> Lookup<Record> {

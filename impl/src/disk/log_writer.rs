@@ -8,16 +8,16 @@ use std::time::Instant;
 
 use quorate_spec::durable::{SnapshotWrite, Write};
 use quorate_spec::{Durable, EntryId, Index, Persist, Term, WriteId};
-use quorate_sync::{Change, Place, Taker};
+use quorate_sync::{LogChange, Receiver, RecordPlace};
 use tokio::sync::watch;
 
-use crate::disk::device::Disk;
-use crate::disk::durable_marker::Mark;
+use crate::disk::device::DiskFolder;
+use crate::disk::durable_marker::DurableMarker;
 use crate::disk::format::{Format, Head};
-use crate::disk::segments::End;
-use crate::disk::snapshot_files::Shelf;
+use crate::disk::segments::LogEnd;
+use crate::disk::snapshot_files::SnapshotFiles;
 use crate::storage::record::Record;
-use crate::storage::{Progress, StorageError};
+use crate::storage::{StorageError, WriteProgress};
 use crate::telemetry::syncs::Syncs;
 
 /// A request to the log writer.
@@ -41,24 +41,24 @@ const BYTES_PER_GROUP: usize = 4 << 20;
 
 /// The log writer. The order of the fields is the order in which they are dropped: `report` must be
 /// last, because the directory can be opened again once `report` is gone.
-pub(crate) struct LogWriter<D: Disk> {
-    pub(super) end: End<D>,
-    pub(super) mark: Mark<D::File>,
-    pub(super) shelf: Arc<Shelf<D>>,
+pub(crate) struct LogWriter<D: DiskFolder> {
+    pub(super) end: LogEnd<D>,
+    pub(super) mark: DurableMarker<D::File>,
+    pub(super) snapshots: Arc<SnapshotFiles<D>>,
     pub(super) queue: VecDeque<(Box<Persist>, Vec<Record>)>,
     /// Snapshots that have a file.
     pub(super) states: BTreeMap<Index, EntryId>,
     /// Snapshots that will never have a file, each with the reason.
     pub(super) abandoned: Vec<(EntryId, StorageError)>,
-    pub(super) log: Written,
+    pub(super) log: GroupEncoder,
     pub(super) syncs: Syncs,
     /// Keeps the directory locked.
     pub(super) _directory: Arc<dyn Any + Send + Sync>,
-    pub(super) report: watch::Sender<Progress>,
+    pub(super) report: watch::Sender<WriteProgress>,
 }
 
 /// What is on the disk, including the group that is being written.
-pub(super) struct Written {
+pub(super) struct GroupEncoder {
     pub(super) format: Format,
     pub(super) durable: Durable,
     /// The number of the last group.
@@ -71,13 +71,13 @@ pub(super) struct Written {
 pub(crate) struct Group {
     /// The last write in the group.
     pub(crate) persisted: WriteId,
-    change: Change,
+    change: LogChange,
 }
 
-impl<D: Disk> LogWriter<D> {
+impl<D: DiskFolder> LogWriter<D> {
     /// Writes until the storage is closed and the queue is empty, until the storage is dropped, or
     /// until a write fails.
-    pub(super) fn run(mut self, jobs: &Taker<Job>) {
+    pub(super) fn run(mut self, jobs: &Receiver<Job>) {
         let ended = quorate_sync::run(jobs, &mut self);
         self.finish(ended);
     }
@@ -104,7 +104,7 @@ impl<D: Disk> LogWriter<D> {
     }
 }
 
-impl<D: Disk> quorate_sync::Disk for LogWriter<D> {
+impl<D: DiskFolder> quorate_sync::GroupWriter for LogWriter<D> {
     type Job = Job;
     type Group = Group;
     type Failure = StorageError;
@@ -155,7 +155,7 @@ impl<D: Disk> quorate_sync::Disk for LogWriter<D> {
         self.abandoned.retain(|(last, _)| last.index > base);
         if self.states.first_key_value().is_some_and(|(first, _)| *first < base) {
             self.states = self.states.split_off(&base);
-            self.shelf.obsolete_before(base);
+            self.snapshots.obsolete_before(base);
         }
     }
 
@@ -181,17 +181,17 @@ fn is_ready(
     })
 }
 
-impl Written {
+impl GroupEncoder {
     /// Takes everything that can be written now from the queue, and encodes it as one group.
     fn next(
         &mut self,
         queue: &mut VecDeque<(Box<Persist>, Vec<Record>)>,
         states: &BTreeMap<Index, EntryId>,
-        start: Place,
+        start: RecordPlace,
     ) -> Group {
         self.group += 1;
         self.bytes.clear();
-        let mut group = Group { persisted: WriteId::NONE, change: Change::default() };
+        let mut group = Group { persisted: WriteId::NONE, change: LogChange::default() };
         while self.bytes.len() < BYTES_PER_GROUP && is_ready(queue, states) {
             let Some((persist, records)) = queue.pop_front() else { break };
             self.apply(&persist.write, &records, &mut group.change, start);
@@ -204,7 +204,7 @@ impl Written {
     }
 
     /// Ends the group with a head.
-    pub(super) fn complete(&mut self, start: Place) {
+    pub(super) fn complete(&mut self, start: RecordPlace) {
         let Durable { hard_state, log } = &self.durable;
         let head = Head { hard_state: *hard_state, base: log.snapshot(), last: log.last() };
         let place = self.place(start);
@@ -212,13 +212,19 @@ impl Written {
     }
 
     /// The place of the next record.
-    fn place(&self, start: Place) -> Place {
+    fn place(&self, start: RecordPlace) -> RecordPlace {
         let length = u32::try_from(self.bytes.len()).expect("a group has less than 4 GiB");
-        Place { offset: start.offset + length, ..start }
+        RecordPlace { offset: start.offset + length, ..start }
     }
 
     /// Applies a write to `durable` and encodes its entries.
-    fn apply(&mut self, write: &Write, records: &[Record], change: &mut Change, start: Place) {
+    fn apply(
+        &mut self,
+        write: &Write,
+        records: &[Record],
+        change: &mut LogChange,
+        start: RecordPlace,
+    ) {
         self.durable.apply(write);
         let replaced = match (&write.snapshot, &write.log) {
             (Some(SnapshotWrite::Install(_)), _) => Some(Index::ZERO),

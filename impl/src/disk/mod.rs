@@ -42,9 +42,9 @@ use quorate_spec::{Configuration, Durable, EntryId, NodeId, Persist};
 use tokio::sync::watch;
 use tracing::{info, info_span};
 
-pub use self::directory::Identity;
+pub use self::directory::DirectoryIdentity;
 pub use self::error::OpenError;
-pub(crate) use self::founding::Known;
+pub(crate) use self::founding::DirectoryMatch;
 pub(crate) use self::peer_directories::NotNoted;
 pub use self::peer_directories::{DirectoryId, Register, forget};
 
@@ -55,7 +55,7 @@ use self::log_storage::LogStorage;
 use self::peer_directories::OnDisk;
 use crate::storage::chunks::ChunkStore;
 use crate::storage::record::{MachineState, Record};
-use crate::storage::{FetchFuture, Lookup, Progress, Storage, Stretch};
+use crate::storage::{FetchFuture, Lookup, Storage, Stretch, WriteProgress};
 use crate::telemetry::syncs::Syncs;
 
 /// The owner of a directory, and how much of it is kept in memory.
@@ -87,14 +87,14 @@ impl DiskOptions {
 
 /// A storage on a real disk, with its directory open.
 pub struct DiskStorage {
-    identity: Identity,
+    identity: DirectoryIdentity,
     register: Register,
     log: LogStorage<Folder>,
 }
 
 /// Keeps other processes out of the directory. The order of the fields is the order in which they are
 /// dropped: another process may open the directory once it is unlocked.
-struct Held {
+struct OpenDirectory {
     _register: OnDisk,
     _directory: Directory,
 }
@@ -126,7 +126,8 @@ impl DiskStorage {
         if is_new {
             directory.finish()?;
         }
-        let held = Arc::new(Held { _register: OnDisk(register.clone()), _directory: directory });
+        let held =
+            Arc::new(OpenDirectory { _register: OnDisk(register.clone()), _directory: directory });
         let (log, writers) = opened.start(held);
         let Durable { hard_state, log: entries } = &log.recovered;
         let (first, last) = (entries.base().index.next().0, entries.last().index.0);
@@ -156,7 +157,7 @@ impl DiskStorage {
 
     /// The owner of the directory.
     #[must_use]
-    pub fn identity(&self) -> Identity {
+    pub fn identity(&self) -> DirectoryIdentity {
         self.identity
     }
 
@@ -177,7 +178,7 @@ impl Storage for DiskStorage {
         self.log.chunks()
     }
 
-    fn progress(&self) -> watch::Receiver<Progress> {
+    fn progress(&self) -> watch::Receiver<WriteProgress> {
         self.log.progress()
     }
 

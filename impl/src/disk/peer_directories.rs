@@ -25,9 +25,9 @@ use std::sync::{Arc, Mutex, MutexGuard};
 use quorate_spec::NodeId;
 use thiserror::Error;
 
-use crate::disk::directory::{self, Directory, Identity};
+use crate::disk::directory::{self, Directory, DirectoryIdentity};
 use crate::disk::error::OpenError;
-use crate::disk::founding::{Known, Notes};
+use crate::disk::founding::{DirectoryMatch, PeerRecords};
 use crate::runtime::lock::lock;
 
 /// The number of a directory: a random number, not zero, that is drawn when the directory is
@@ -56,19 +56,19 @@ impl fmt::Display for DirectoryId {
 /// other after every restart. But a node that first came with a directory is refused without one,
 /// and the other way round.
 #[derive(Clone, Debug, Default)]
-pub struct Register(Arc<Inner>);
+pub struct Register(Arc<RegisterState>);
 
 #[derive(Debug, Default)]
-struct Inner {
+struct RegisterState {
     own: Option<DirectoryId>,
-    notes: Mutex<Notes>,
+    notes: Mutex<PeerRecords>,
     /// Where the notes are written. A writer holds this lock as long as the disk takes, but locks
     /// `notes` only to read or replace them. So readers never wait for the disk.
-    file: Mutex<File>,
+    file: Mutex<RegisterFile>,
 }
 
 #[derive(Debug, Default)]
-enum File {
+enum RegisterFile {
     #[default]
     None,
     At(PathBuf),
@@ -88,20 +88,20 @@ pub(crate) enum NotNoted {
 
 impl Register {
     /// The contents of a new file. A node that joins later has no founders.
-    pub(super) fn fresh(own: &Identity, founders: BTreeSet<NodeId>) -> Vec<u8> {
-        print(own.incarnation, &Notes::fresh(own.node, founders)).into_bytes()
+    pub(super) fn fresh(own: &DirectoryIdentity, founders: BTreeSet<NodeId>) -> Vec<u8> {
+        print(own.incarnation, &PeerRecords::fresh(own.node, founders)).into_bytes()
     }
 
     /// Reads the register from its file.
-    pub(super) fn open(path: &Path, own: &Identity) -> Result<Register, OpenError> {
+    pub(super) fn open(path: &Path, own: &DirectoryIdentity) -> Result<Register, OpenError> {
         let text = directory::text_of(path)?;
         let text = text.ok_or_else(|| OpenError::damaged(path, "it is missing"))?;
         let notes = parse(own, &text);
         let notes = notes.ok_or_else(|| OpenError::damaged(path, "the content is invalid"))?;
-        let inner = Inner {
+        let inner = RegisterState {
             own: DirectoryId::new(own.incarnation),
             notes: Mutex::new(notes),
-            file: Mutex::new(File::At(path.to_path_buf())),
+            file: Mutex::new(RegisterFile::At(path.to_path_buf())),
         };
         Ok(Register(Arc::new(inner)))
     }
@@ -118,7 +118,7 @@ impl Register {
     }
 
     /// Compares the node's directory with the saved one. Never waits for the disk.
-    pub(crate) fn judge(&self, id: NodeId, directory: Option<DirectoryId>) -> Known {
+    pub(crate) fn judge(&self, id: NodeId, directory: Option<DirectoryId>) -> DirectoryMatch {
         self.notes().judge(id, directory)
     }
 
@@ -144,11 +144,11 @@ impl Register {
         &self,
         id: NodeId,
         directory: Option<DirectoryId>,
-    ) -> Result<Known, NotNoted> {
+    ) -> Result<DirectoryMatch, NotNoted> {
         let file = lock(&self.0.file);
         // The node may have come on two connections at the same time.
         let known = self.judge(id, directory);
-        if known == Known::No {
+        if known == DirectoryMatch::No {
             let mut notes = self.notes().clone();
             notes.met.insert(id, directory);
             self.write(&file, notes)?;
@@ -172,12 +172,12 @@ impl Register {
     }
 
     /// Replaces the notes, first on disk and then in memory.
-    fn write(&self, file: &File, notes: Notes) -> Result<(), NotNoted> {
+    fn write(&self, file: &RegisterFile, notes: PeerRecords) -> Result<(), NotNoted> {
         match (file, self.0.own) {
-            (File::At(path), Some(DirectoryId(own))) => {
+            (RegisterFile::At(path), Some(DirectoryId(own))) => {
                 directory::replace(path, print(own.get(), &notes).as_bytes())?;
             }
-            (File::Closed, _) => return Err(NotNoted::Stopped),
+            (RegisterFile::Closed, _) => return Err(NotNoted::Stopped),
             _ => {}
         }
         *self.notes() = notes;
@@ -189,7 +189,7 @@ impl Register {
         self.0.own.is_some()
     }
 
-    fn notes(&self) -> MutexGuard<'_, Notes> {
+    fn notes(&self) -> MutexGuard<'_, PeerRecords> {
         lock(&self.0.notes)
     }
 }
@@ -220,7 +220,7 @@ pub(super) struct OnDisk(pub(super) Register);
 
 impl Drop for OnDisk {
     fn drop(&mut self) {
-        *lock(&self.0.0.file) = File::Closed;
+        *lock(&self.0.0.file) = RegisterFile::Closed;
     }
 }
 
@@ -229,7 +229,7 @@ impl Drop for OnDisk {
 const FOUNDING: &str = "founding";
 const FOUNDED: &str = "founded";
 
-fn print(own: u64, notes: &Notes) -> String {
+fn print(own: u64, notes: &PeerRecords) -> String {
     // The first line contains the directory's number, so the file of another directory is invalid
     // here.
     let mut text = format!("quorate register of {own:016x}\n");
@@ -249,14 +249,14 @@ fn print(own: u64, notes: &Notes) -> String {
     directory::sealed(text)
 }
 
-fn parse(own: &Identity, text: &str) -> Option<Notes> {
-    let mut notes = Notes::default();
+fn parse(own: &DirectoryIdentity, text: &str) -> Option<PeerRecords> {
+    let mut notes = PeerRecords::default();
     for line in text.lines().skip(1) {
         let (word, rest) = line.split_once(' ')?;
         match word {
             FOUNDING | FOUNDED => {
                 let ids = rest.split(' ').map(|id| id.parse().ok().map(NodeId));
-                notes = Notes::fresh(own.node, ids.collect::<Option<_>>()?);
+                notes = PeerRecords::fresh(own.node, ids.collect::<Option<_>>()?);
                 if word == FOUNDED {
                     notes.missing.clear();
                 }
@@ -278,7 +278,8 @@ mod tests {
 
     use super::*;
 
-    const OWN: Identity = Identity { cluster: 7, node: NodeId(9), incarnation: 0xfeed };
+    const OWN: DirectoryIdentity =
+        DirectoryIdentity { cluster: 7, node: NodeId(9), incarnation: 0xfeed };
     const ONE: NodeId = NodeId(1);
     const TWO: NodeId = NodeId(2);
 
@@ -299,24 +300,28 @@ mod tests {
         let folder = tempfile::tempdir()?;
         let (path, register) = fresh(folder.path())?;
         assert_eq!(register.own(), directory(OWN.incarnation));
-        assert_eq!(register.judge(ONE, directory(5)), Known::No);
-        assert_eq!(register.meet(ONE, directory(5))?, Known::No);
-        assert_eq!(register.meet(TWO, None)?, Known::No);
+        assert_eq!(register.judge(ONE, directory(5)), DirectoryMatch::No);
+        assert_eq!(register.meet(ONE, directory(5))?, DirectoryMatch::No);
+        assert_eq!(register.meet(TWO, None)?, DirectoryMatch::No);
         for register in [register, Register::open(&path, &OWN)?] {
             assert_eq!(register.count(|_| true), 2);
             assert_eq!(register.count(|id| id == TWO), 1);
-            assert_eq!(register.judge(ONE, directory(5)), Known::Same);
-            assert_eq!(register.judge(ONE, directory(6)), Known::Other);
-            assert_eq!(register.judge(ONE, None), Known::Other, "node 1 had a directory before");
-            assert_eq!(register.judge(TWO, None), Known::Same);
+            assert_eq!(register.judge(ONE, directory(5)), DirectoryMatch::Same);
+            assert_eq!(register.judge(ONE, directory(6)), DirectoryMatch::Other);
+            assert_eq!(
+                register.judge(ONE, None),
+                DirectoryMatch::Other,
+                "node 1 had a directory before"
+            );
+            assert_eq!(register.judge(TWO, None), DirectoryMatch::Same);
             assert_eq!(
                 register.judge(TWO, directory(5)),
-                Known::Other,
+                DirectoryMatch::Other,
                 "node 2 had no directory before"
             );
             assert_eq!(
                 register.meet(ONE, directory(6))?,
-                Known::Other,
+                DirectoryMatch::Other,
                 "the register keeps the first directory"
             );
         }
@@ -352,8 +357,8 @@ mod tests {
     fn a_register_in_memory_remembers_peers() {
         let register = Register::default();
         assert_eq!((register.own(), register.is_on_disk()), (None, false));
-        assert!(matches!(register.meet(ONE, directory(5)), Ok(Known::No)));
-        assert_eq!(register.clone().judge(ONE, directory(6)), Known::Other);
+        assert!(matches!(register.meet(ONE, directory(5)), Ok(DirectoryMatch::No)));
+        assert_eq!(register.clone().judge(ONE, directory(6)), DirectoryMatch::Other);
     }
 
     #[test]
@@ -373,7 +378,7 @@ mod tests {
         }
         fs::write(&path, &whole)?;
         Register::open(&path, &OWN)?;
-        let of_another = Register::open(&path, &Identity { incarnation: 5, ..OWN });
+        let of_another = Register::open(&path, &DirectoryIdentity { incarnation: 5, ..OWN });
         assert!(matches!(of_another, Err(OpenError::Damaged { .. })));
         fs::remove_file(&path)?;
         let missing = Register::open(&path, &OWN);
@@ -390,11 +395,11 @@ mod tests {
         let in_the_way = path.with_extension("new");
         fs::create_dir(&in_the_way)?;
         assert!(matches!(register.meet(TWO, directory(6)), Err(NotNoted::Disk(_))));
-        assert_eq!(register.judge(TWO, directory(6)), Known::No);
-        assert_eq!(register.judge(ONE, directory(5)), Known::Same);
+        assert_eq!(register.judge(TWO, directory(6)), DirectoryMatch::No);
+        assert_eq!(register.judge(ONE, directory(5)), DirectoryMatch::Same);
         fs::remove_dir(&in_the_way)?;
-        assert_eq!(register.meet(TWO, directory(6))?, Known::No);
-        assert_eq!(Register::open(&path, &OWN)?.judge(TWO, directory(6)), Known::Same);
+        assert_eq!(register.meet(TWO, directory(6))?, DirectoryMatch::No);
+        assert_eq!(Register::open(&path, &OWN)?.judge(TWO, directory(6)), DirectoryMatch::Same);
         Ok(())
     }
 
@@ -429,8 +434,12 @@ mod tests {
         assert!(forget(folder.path(), ONE)?);
         assert!(!forget(folder.path(), ONE)?, "the node was already removed");
         let register = Register::open(&path, &own)?;
-        assert_eq!(register.judge(ONE, directory(6)), Known::No);
-        assert_eq!(register.judge(TWO, None), Known::Same, "the other nodes stay in the register");
+        assert_eq!(register.judge(ONE, directory(6)), DirectoryMatch::No);
+        assert_eq!(
+            register.judge(TWO, None),
+            DirectoryMatch::Same,
+            "the other nodes stay in the register"
+        );
         Ok(())
     }
 

@@ -14,7 +14,7 @@ const OVERHEAD: usize = 64;
 
 /// The end of the log, without gaps. Records that are not durable stay, even above the limit.
 #[derive(Debug)]
-pub(super) struct Recent {
+pub(super) struct RecentEntries {
     records: VecDeque<(WriteId, Record)>,
     bytes: usize,
     limit: usize,
@@ -23,9 +23,9 @@ pub(super) struct Recent {
 /// More records than this are freed on another thread.
 const MANY: usize = 1024;
 
-impl Recent {
-    pub(super) fn new(limit: usize) -> Recent {
-        Recent { records: VecDeque::new(), bytes: 0, limit }
+impl RecentEntries {
+    pub(super) fn new(limit: usize) -> RecentEntries {
+        RecentEntries { records: VecDeque::new(), bytes: 0, limit }
     }
 
     /// Adds the next record while the log is being recovered.
@@ -100,7 +100,7 @@ mod tests {
     use super::*;
     use crate::storage::record::Content;
 
-    fn append(recent: &mut Recent, id: u64, keep: u64, count: u64, persisted: u64) {
+    fn append(recent: &mut RecentEntries, id: u64, keep: u64, count: u64, persisted: u64) {
         let entries = Entries::of_term(Index(keep), Term(id), count);
         let record = |id| Record { id, content: Content::Command(Arc::from([0; 36].as_slice())) };
         let records: Vec<Record> = entries.ids(Index(keep)).map(record).collect();
@@ -109,14 +109,14 @@ mod tests {
         recent.write(&persist, &records, WriteId(persisted));
     }
 
-    fn held(recent: &Recent) -> Vec<(u64, u64)> {
+    fn held(recent: &RecentEntries) -> Vec<(u64, u64)> {
         let held = (0..20).filter_map(|index| recent.at(Index(index)));
         held.map(|record| (record.id.term.0, record.id.index.0)).collect()
     }
 
     #[test]
     fn the_cache_evicts_the_oldest_durable_entries_only() {
-        let mut recent = Recent::new(250);
+        let mut recent = RecentEntries::new(250);
         append(&mut recent, 1, 0, 3, 0);
         append(&mut recent, 2, 3, 2, 0);
         assert_eq!(held(&recent), [(1, 1), (1, 2), (1, 3), (2, 4), (2, 5)]);
@@ -129,7 +129,7 @@ mod tests {
 
     #[test]
     fn overwritten_and_compacted_entries_leave_the_cache() {
-        let mut recent = Recent::new(10_000);
+        let mut recent = RecentEntries::new(10_000);
         append(&mut recent, 1, 0, 5, 0);
         append(&mut recent, 2, 3, 1, 0);
         assert_eq!(held(&recent), [(1, 1), (1, 2), (1, 3), (2, 4)]);

@@ -10,28 +10,30 @@ use std::sync::Arc;
 
 use quorate_spec::log::Run;
 use quorate_spec::{Configuration, Durable, Entries, EntryId, Index, Log, Term};
-use quorate_sync::{Place, Places};
+use quorate_sync::{RecordPlace, RecordPlaces};
 use tracing::{info, warn};
 
-use crate::disk::device::{Disk, DiskFile};
+use crate::disk::device::{DiskFile, DiskFolder};
 use crate::disk::error::OpenError;
-use crate::disk::format::{ALIGNMENT, Body, Entry, Format, HEADER, Head, Stored};
+use crate::disk::format::{
+    ALIGNMENT, Format, HEADER, Head, RecordBody, StoredContent, StoredEntry,
+};
 use crate::disk::recent_entries::weight;
-use crate::disk::segments::{self, End, Window};
+use crate::disk::segments::{self, LogEnd, Window};
 
 /// The recovered state.
-pub(super) struct Recovered<D: Disk> {
+pub(super) struct Recovered<D: DiskFolder> {
     pub(super) durable: Durable,
     /// The number of the last group of writes.
     pub(super) group: u64,
-    pub(super) end: End<D>,
+    pub(super) end: LogEnd<D>,
     /// How many of the last entries stay in memory. A starting node applies these next.
     pub(super) recent: usize,
 }
 
 /// Recovers the log. `marked` is the last group that is known to have been durable. The entries that
 /// stay in memory have at most `recent` bytes.
-pub(super) fn recover<D: Disk>(
+pub(super) fn recover<D: DiskFolder>(
     disk: &D,
     format: Format,
     marked: u64,
@@ -45,7 +47,7 @@ pub(super) fn recover<D: Disk>(
     segments::remove_spares(disk).map_err(OpenError::io("remove a file in", &disk.path("")))?;
     let mut replay = Replay::default();
     let mut files = BTreeMap::new();
-    let mut end = Place::default();
+    let mut end = RecordPlace::default();
     for (position, segment) in numbers.iter().copied().enumerate() {
         let path = disk.path(&segments::name(segment));
         if position > 0 && segment != end.segment + 1 {
@@ -63,24 +65,24 @@ pub(super) fn recover<D: Disk>(
             .segment(format, segment, &mut window)
             .map_err(io)?
             .map_err(|what| OpenError::damaged(&path, what))?;
-        let here = Place { segment, offset };
+        let here = RecordPlace { segment, offset };
         let rest = match offset >= D::SEGMENT {
-            true => Rest::Nothing,
-            false => Rest::read(format, here, replay.group, &mut window).map_err(io)?,
+            true => SegmentTail::Nothing,
+            false => SegmentTail::read(format, here, replay.group, &mut window).map_err(io)?,
         };
         let was_durable = match rest {
-            Rest::Nothing if is_last && marked > replay.group => {
+            SegmentTail::Nothing if is_last && marked > replay.group => {
                 Some(format!("group {marked} was durable, but the log ends with {}", replay.group))
             }
-            Rest::Nothing => None,
-            Rest::Later(group) => Some(format!("group {group} comes after the damage")),
-            Rest::Bytes { .. } if !is_last => {
+            SegmentTail::Nothing => None,
+            SegmentTail::Later(group) => Some(format!("group {group} comes after the damage")),
+            SegmentTail::Bytes { .. } if !is_last => {
                 Some("the next segment comes after the damage".to_owned())
             }
-            Rest::Bytes { .. } if marked > replay.group => {
+            SegmentTail::Bytes { .. } if marked > replay.group => {
                 Some(format!("group {marked} was durable"))
             }
-            Rest::Bytes { until, is_torn } => {
+            SegmentTail::Bytes { until, is_torn } => {
                 if is_torn {
                     warn!(file = %path.display(), from = offset, "cut off an incomplete write");
                 } else {
@@ -113,13 +115,13 @@ pub(super) fn recover<D: Disk>(
     let (durable, first, entries) = replay
         .finish()
         .map_err(|what| OpenError::damaged(&disk.path(""), format!("{what}; {whole}")))?;
-    let places = Arc::new(Places::new(first, entries, files));
-    let end = End { disk: disk.clone(), places, file, place: end, length, spares: Vec::new() };
+    let places = Arc::new(RecordPlaces::new(first, entries, files));
+    let end = LogEnd { disk: disk.clone(), places, file, place: end, length, spares: Vec::new() };
     Ok(Recovered { durable, group, end, recent })
 }
 
 /// What follows the last complete group of a segment.
-enum Rest {
+enum SegmentTail {
     /// Only zeros follow, or the segment is full.
     Nothing,
     /// An incomplete group, or what a reused file held before.
@@ -132,28 +134,29 @@ enum Rest {
     Later(u64),
 }
 
-impl Rest {
+impl SegmentTail {
     fn read<F: DiskFile>(
         format: Format,
-        end: Place,
+        end: RecordPlace,
         group: u64,
         window: &mut Window<F>,
-    ) -> std::io::Result<Rest> {
+    ) -> std::io::Result<SegmentTail> {
         let (mut last, mut is_torn) = (None, false);
         let mut at = end.offset;
         loop {
             let bytes = window.get(at.into(), HEADER)?;
             if bytes.is_empty() {
-                return Ok(last.map_or(Rest::Nothing, |until| Rest::Bytes { until, is_torn }));
+                return Ok(last
+                    .map_or(SegmentTail::Nothing, |until| SegmentTail::Bytes { until, is_torn }));
             }
             let length = bytes.len().min(ALIGNMENT);
             if bytes[..length].iter().any(|byte| *byte != 0) {
                 last = Some(u64::from(at) + length as u64);
-                let place = Place { offset: at, ..end };
+                let place = RecordPlace { offset: at, ..end };
                 let header = format.header(place, bytes);
                 is_torn |= header.is_some();
                 if let Some(header) = header.filter(|header| header.group > group + 1) {
-                    return Ok(Rest::Later(header.group));
+                    return Ok(SegmentTail::Later(header.group));
                 }
             }
             at += length as u32;
@@ -175,24 +178,24 @@ struct Replay {
     head: Option<Head>,
     /// The first of `entries`.
     first: Index,
-    entries: VecDeque<Known>,
+    entries: VecDeque<RecoveredEntry>,
     configurations: BTreeMap<Index, Configuration>,
 }
 
 /// An entry that was read.
-struct Known {
+struct RecoveredEntry {
     term: Term,
-    place: Place,
+    place: RecordPlace,
     /// The length of the command in bytes.
     length: u32,
 }
 
 /// An entry of a group whose head was not read yet.
-struct Pending {
+struct UnconfirmedEntry {
     index: Index,
     previous: Term,
     configuration: Option<Configuration>,
-    entry: Known,
+    entry: RecoveredEntry,
 }
 
 impl Replay {
@@ -204,7 +207,7 @@ impl Replay {
         window: &mut Window<F>,
     ) -> std::io::Result<Result<u32, String>> {
         let mut complete = 0;
-        let mut place = Place { segment, offset: 0 };
+        let mut place = RecordPlace { segment, offset: 0 };
         let mut pending = Vec::new();
         // The oldest segment may begin with any group.
         let mut group = self.head.as_ref().map(|_| self.group + 1);
@@ -214,16 +217,21 @@ impl Replay {
             }
             let next = place.offset + header.record() as u32;
             match body {
-                Body::Entry(Entry { id, previous, content }) => {
+                RecordBody::Entry(StoredEntry { id, previous, content }) => {
                     let (configuration, length) = match content {
-                        Stored::Configuration(configuration) => (Some(configuration), 0),
-                        Stored::Command(command) => (None, command.len() as u32),
-                        Stored::NoOp => (None, 0),
+                        StoredContent::Configuration(configuration) => (Some(configuration), 0),
+                        StoredContent::Command(command) => (None, command.len() as u32),
+                        StoredContent::NoOp => (None, 0),
                     };
-                    let entry = Known { term: id.term, place, length };
-                    pending.push(Pending { index: id.index, previous, configuration, entry });
+                    let entry = RecoveredEntry { term: id.term, place, length };
+                    pending.push(UnconfirmedEntry {
+                        index: id.index,
+                        previous,
+                        configuration,
+                        entry,
+                    });
                 }
-                Body::Head(head) => {
+                RecordBody::Head(head) => {
                     if let Err(what) = self.apply(pending.drain(..), head) {
                         return Ok(Err(format!("{what}; {}", self.whole())));
                     }
@@ -238,13 +246,17 @@ impl Replay {
 
     /// Applies a complete group. The log may lack entries at its beginning until a later group has
     /// compacted them.
-    fn apply(&mut self, entries: impl Iterator<Item = Pending>, head: Head) -> Result<(), String> {
+    fn apply(
+        &mut self,
+        entries: impl Iterator<Item = UnconfirmedEntry>,
+        head: Head,
+    ) -> Result<(), String> {
         let base = head.base.last;
         while self.first <= base.index && self.entries.pop_front().is_some() {
             self.first = self.first.next();
         }
         self.configurations = self.configurations.split_off(&base.index.next());
-        for Pending { index, previous, configuration, entry } in entries {
+        for UnconfirmedEntry { index, previous, configuration, entry } in entries {
             if index <= base.index {
                 continue;
             }
@@ -300,7 +312,7 @@ impl Replay {
     }
 
     /// The recovered state, the first entry, and the places of all entries.
-    fn finish(self) -> Result<(Durable, Index, VecDeque<Place>), String> {
+    fn finish(self) -> Result<(Durable, Index, VecDeque<RecordPlace>), String> {
         let Head { hard_state, base, last } = self.head.ok_or("it has no complete group")?;
         let mut log = Log::from_snapshot(base);
         let first = log.base().index.next();
@@ -312,7 +324,7 @@ impl Replay {
         }
         let configurations = self.configurations.into_iter().collect();
         let mut entries = Entries { runs: Vec::new(), configurations };
-        for (last, Known { term, .. }) in (first.0..).map(Index).zip(&self.entries) {
+        for (last, RecoveredEntry { term, .. }) in (first.0..).map(Index).zip(&self.entries) {
             match entries.runs.last_mut() {
                 Some(run) if run.term == *term => run.last = last,
                 _ => entries.runs.push(Run { term: *term, last }),

@@ -10,7 +10,7 @@ use std::sync::LazyLock;
 use std::sync::mpsc::{SyncSender, sync_channel};
 use std::thread;
 
-use crate::disk::device::{Disk, Folder};
+use crate::disk::device::{DiskFolder, Folder};
 use crate::runtime::background::{pause, slowly};
 
 const BYTES_PER_STEP: u64 = 256 << 10;

@@ -3,10 +3,10 @@
 use std::io;
 use std::sync::Arc;
 
-use quorate_sync::{Place, Places};
+use quorate_sync::{RecordPlace, RecordPlaces};
 
-use crate::disk::device::{Disk, DiskFile};
-use crate::disk::format::{Body, Format, HEADER, Header};
+use crate::disk::device::{DiskFile, DiskFolder};
+use crate::disk::format::{Format, HEADER, RecordBody, RecordHeader};
 
 /// How much of a file is read at once.
 const READ_AHEAD: usize = 1 << 20;
@@ -30,7 +30,7 @@ pub(super) fn name(segment: u32) -> String {
 }
 
 /// The numbers of all segments, in order.
-pub(super) fn list(disk: &impl Disk) -> io::Result<Vec<u32>> {
+pub(super) fn list(disk: &impl DiskFolder) -> io::Result<Vec<u32>> {
     let names = disk.list()?.into_iter();
     let numbers = names.filter_map(|it| it.parse().ok().filter(|number| name(*number) == it));
     let mut segments: Vec<u32> = numbers.collect();
@@ -40,33 +40,33 @@ pub(super) fn list(disk: &impl Disk) -> io::Result<Vec<u32>> {
 
 /// Deletes the spare segments. A spare may hold a group that was written before its rename was durable.
 /// Reusing the spare could make that group valid.
-pub(super) fn remove_spares(disk: &impl Disk) -> io::Result<()> {
+pub(super) fn remove_spares(disk: &impl DiskFolder) -> io::Result<()> {
     disk.list()?.iter().filter(|it| it.starts_with(SPARE_PREFIX)).try_for_each(|it| disk.remove(it))
 }
 
 /// The end of the log, where the next group is written.
-pub(super) struct End<D: Disk> {
+pub(super) struct LogEnd<D: DiskFolder> {
     pub(super) disk: D,
-    pub(super) places: Arc<Places<D::File>>,
+    pub(super) places: Arc<RecordPlaces<D::File>>,
     /// The last segment. None before the first group.
     pub(super) file: Option<Arc<D::File>>,
-    pub(super) place: Place,
+    pub(super) place: RecordPlace,
     /// The length of the file. No valid record comes after `place`.
     pub(super) length: u64,
     /// Obsolete segments with their present names.
     pub(super) spares: Vec<(String, D::File)>,
 }
 
-impl<D: Disk> End<D> {
+impl<D: DiskFolder> LogEnd<D> {
     /// The place of the next group. A full segment ends before it.
-    pub(super) fn next(&self) -> Place {
+    pub(super) fn next(&self) -> RecordPlace {
         match self.file {
             Some(_) if self.place.offset < D::SEGMENT => self.place,
-            _ => Place { segment: self.place.segment + 1, offset: 0 },
+            _ => RecordPlace { segment: self.place.segment + 1, offset: 0 },
         }
     }
 
-    /// Writes a group to the place that [`End::next`] returned. It is durable after this.
+    /// Writes a group to the place that [`LogEnd::next`] returned. It is durable after this.
     pub(super) fn append(&mut self, group: &[u8]) -> io::Result<()> {
         let place = self.next();
         let is_new = place != self.place;
@@ -102,7 +102,7 @@ impl<D: Disk> End<D> {
             self.disk.sync_names()?;
         }
         let offset = u32::try_from(end).map_err(|_| io::ErrorKind::FileTooLarge)?;
-        self.place = Place { offset, ..place };
+        self.place = RecordPlace { offset, ..place };
         Ok(())
     }
 
@@ -166,8 +166,8 @@ impl<F: DiskFile> Window<F> {
     pub(super) fn record(
         &mut self,
         format: Format,
-        place: Place,
-    ) -> io::Result<Option<(Header, Body<'_>)>> {
+        place: RecordPlace,
+    ) -> io::Result<Option<(RecordHeader, RecordBody<'_>)>> {
         let at = u64::from(place.offset);
         let Some(header) = format.header(place, self.get(at, HEADER)?) else { return Ok(None) };
         let body = self.get(at, HEADER + header.length)?.get(HEADER..).unwrap_or_default();

@@ -15,14 +15,14 @@ use std::time::Duration;
 use quorate_spec::{EntryId, Index};
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
-use crate::disk::device::{Disk, DiskFile};
+use crate::disk::device::{DiskFile, DiskFolder};
 use crate::disk::error::OpenError;
 use crate::disk::format::{put, put_id};
 use crate::disk::log_writer::Job;
 use crate::runtime::background::{BYTES_PER_PAUSE, is_slow, pause};
 use crate::runtime::lock::lock;
 use crate::storage::StorageError;
-use crate::storage::chunks::{Chunk, ChunkFiles, ChunkName, ChunkStore};
+use crate::storage::chunks::{ChunkFiles, ChunkName, ChunkStore, SnapshotChunk};
 use crate::storage::record::MachineState;
 use crate::storage::state::StateBytes;
 
@@ -34,15 +34,15 @@ const UNFINISHED: &str = "list.part";
 const UNFINISHED_CHUNK: &str = "chunk.part";
 
 /// The snapshots of a node.
-pub(crate) struct Shelf<D> {
+pub(crate) struct SnapshotFiles<D> {
     disk: D,
     seed: u64,
     pub(crate) chunks: ChunkStore,
-    states: Mutex<States>,
+    states: Mutex<SnapshotIndex>,
 }
 
 #[derive(Debug, Default)]
-struct States {
+struct SnapshotIndex {
     /// The snapshots that the node has submitted, and the one that the log on the disk begins with.
     /// Their chunks stay on the disk for as long as they are here.
     held: BTreeMap<Index, MachineState>,
@@ -54,10 +54,10 @@ struct States {
     written: BTreeSet<Index>,
 }
 
-impl<D: Disk> Shelf<D> {
+impl<D: DiskFolder> SnapshotFiles<D> {
     /// Finds the snapshot that the log begins with, and deletes the lists of all others. Keeps all
     /// chunks, because a broken transfer may continue with them.
-    pub(super) fn open(disk: D, seed: u64, base: EntryId) -> Result<Shelf<D>, OpenError> {
+    pub(super) fn open(disk: D, seed: u64, base: EntryId) -> Result<SnapshotFiles<D>, OpenError> {
         let list = (base.index > Index::ZERO).then(|| name(base));
         let mut there = Vec::new();
         for file in disk.list().map_err(OpenError::io("list", &disk.path("")))? {
@@ -68,20 +68,20 @@ impl<D: Disk> Shelf<D> {
             }
         }
         let chunks = ChunkStore::on(Arc::new(ChunkFolder(disk.clone())), D::CHUNK, there);
-        let shelf = Shelf { disk, seed, chunks, states: Mutex::default() };
+        let snapshots = SnapshotFiles { disk, seed, chunks, states: Mutex::default() };
         if let Some(list) = list {
-            let path = shelf.disk.path(&list);
-            let bytes = shelf.load(base).map_err(|error| match error.kind() {
+            let path = snapshots.disk.path(&list);
+            let bytes = snapshots.load(base).map_err(|error| match error.kind() {
                 io::ErrorKind::InvalidData | io::ErrorKind::NotFound => {
                     OpenError::damaged(&path, error.to_string())
                 }
                 _ => OpenError::io("read", &path)(error),
             })?;
-            shelf.hold(MachineState { last: base, bytes });
-            shelf.lock().base = base.index;
-            shelf.lock().written.insert(base.index);
+            snapshots.hold(MachineState { last: base, bytes });
+            snapshots.lock().base = base.index;
+            snapshots.lock().written.insert(base.index);
         }
-        Ok(shelf)
+        Ok(snapshots)
     }
 
     /// Makes a snapshot durable, and returns what to tell the log writer.
@@ -149,19 +149,19 @@ impl<D: Disk> Shelf<D> {
     }
 
     /// Looks up the snapshot with exactly this last entry.
-    pub(crate) fn look(&self, last: EntryId) -> Option<MachineState> {
+    pub(crate) fn find(&self, last: EntryId) -> Option<MachineState> {
         let states = self.lock();
         let held = states.held.get(&last.index).filter(|_| last.index >= states.base);
         held.filter(|state| state.last == last).cloned()
     }
 
-    fn lock(&self) -> MutexGuard<'_, States> {
+    fn lock(&self) -> MutexGuard<'_, SnapshotIndex> {
         // No code panics while it holds this lock.
         lock(&self.states)
     }
 
     /// Writes the list of chunks. The snapshot is durable when this returns.
-    fn save(&self, last: EntryId, chunks: &[Arc<Chunk>]) -> io::Result<()> {
+    fn save(&self, last: EntryId, chunks: &[Arc<SnapshotChunk>]) -> io::Result<()> {
         let mut list: Vec<u8> = chunks.iter().flat_map(|chunk| chunk.name.to_bytes()).collect();
         self.seal(&mut list, last);
         write_file(&self.disk, (UNFINISHED, &name(last)), &list)
@@ -199,7 +199,7 @@ const SEAL_LENGTH: usize = 24;
 /// The chunks of a node, each in a file.
 struct ChunkFolder<D>(D);
 
-impl<D: Disk> ChunkFiles for ChunkFolder<D> {
+impl<D: DiskFolder> ChunkFiles for ChunkFolder<D> {
     fn write(&self, name: ChunkName, bytes: &[u8], before: u64) -> io::Result<()> {
         if !self.0.has_room_for_snapshot(before) {
             let what = "the rest of the disk is reserved for the log";
@@ -223,7 +223,11 @@ const BYTES_PER_SYNC: usize = 128 << 10;
 
 /// Writes a file under a temporary name, syncs it, and gives it its name. A power loss meanwhile may take
 /// the file away, but never a part of it.
-fn write_file(disk: &impl Disk, (temporary, name): (&str, &str), bytes: &[u8]) -> io::Result<()> {
+fn write_file(
+    disk: &impl DiskFolder,
+    (temporary, name): (&str, &str),
+    bytes: &[u8],
+) -> io::Result<()> {
     let write = || {
         let file = disk.create(temporary)?;
         for (piece, at) in bytes.chunks(BYTES_PER_SYNC).zip((0..).step_by(BYTES_PER_SYNC)) {
@@ -241,7 +245,7 @@ fn write_file(disk: &impl Disk, (temporary, name): (&str, &str), bytes: &[u8]) -
     write().inspect_err(|_| drop(disk.remove(temporary)))
 }
 
-fn read_file(disk: &impl Disk, name: &str) -> io::Result<Vec<u8>> {
+fn read_file(disk: &impl DiskFolder, name: &str) -> io::Result<Vec<u8>> {
     let file = disk.open(name)?;
     let mut bytes = vec![0; usize::try_from(file.length()?).map_err(io::Error::other)?];
     if is_slow() {
@@ -262,22 +266,22 @@ fn read_file(disk: &impl Disk, name: &str) -> io::Result<Vec<u8>> {
 /// fields is the order in which they are dropped: the directory can be opened again once the last
 /// `_busy` is gone.
 pub(crate) struct StateWriter<D> {
-    pub(crate) shelf: Arc<Shelf<D>>,
+    pub(crate) snapshots: Arc<SnapshotFiles<D>>,
     pub(crate) queue: mpsc::Receiver<MachineState>,
     pub(super) _directory: Arc<dyn Any + Send + Sync>,
     pub(crate) jobs: quorate_sync::Sender<Job>,
     pub(super) _busy: tokio::sync::mpsc::Sender<Infallible>,
 }
 
-impl<D: Disk> StateWriter<D> {
+impl<D: DiskFolder> StateWriter<D> {
     /// Writes until the storage is closed, or until the log writer has ended.
     pub(crate) fn run(self) {
         // Reports a panic of this thread through `jobs`.
-        let _alarm = Alarm(&self.jobs);
+        let _alarm = PanicReporter(&self.jobs);
         while let Ok(state) = self.queue.recv() {
             #[cfg(test)]
             assert_ne!(state.last.index, super::panics::PLANTED, "planted");
-            if self.jobs.send(self.shelf.keep(state)).is_err() {
+            if self.jobs.send(self.snapshots.keep(state)).is_err() {
                 return;
             }
         }
@@ -287,15 +291,15 @@ impl<D: Disk> StateWriter<D> {
 impl<D> Drop for StateWriter<D> {
     fn drop(&mut self) {
         // Another process may open the directory soon.
-        self.shelf.chunks.close();
+        self.snapshots.chunks.close();
     }
 }
 
 /// Reports a panic of the snapshot thread to the log writer. Otherwise nobody would notice, and a
 /// write that needs a snapshot would wait for ever.
-struct Alarm<'a>(&'a quorate_sync::Sender<Job>);
+struct PanicReporter<'a>(&'a quorate_sync::Sender<Job>);
 
-impl Drop for Alarm<'_> {
+impl Drop for PanicReporter<'_> {
     fn drop(&mut self) {
         if thread::panicking() {
             // If the log writer has ended too, the node already knows.

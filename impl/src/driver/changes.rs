@@ -7,12 +7,12 @@ use tracing::{Span, info, info_span};
 use crate::driver::errors::ChangeError;
 
 /// The channel to a waiting operator.
-pub(crate) type Answer = oneshot::Sender<Result<(), ChangeError>>;
+pub(crate) type ChangeAnswer = oneshot::Sender<Result<(), ChangeError>>;
 
 /// The membership change that an operator waits for, at most one at a time.
 #[derive(Debug, Default)]
 pub(crate) struct Changes {
-    waiting: Option<(Term, Target, Answer, Span)>,
+    waiting: Option<(Term, Target, ChangeAnswer, Span)>,
 }
 
 impl Changes {
@@ -23,7 +23,7 @@ impl Changes {
         node: &Node,
         target: Target,
         refused: Option<Refusal>,
-        answer: Answer,
+        answer: ChangeAnswer,
     ) {
         // The operator may have stopped waiting, here and below.
         match refused {

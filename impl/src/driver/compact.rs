@@ -5,10 +5,10 @@ use quorate_spec::{Index, Input, Instant, NodeId, role};
 
 use super::Driver;
 use crate::driver::errors::StopReason;
-use crate::runtime::host::Host;
-use crate::storage::record::Source;
+use crate::runtime::host::NodeHost;
+use crate::storage::record::ContentSource;
 
-impl<H: Host> Driver<H> {
+impl<H: NodeHost> Driver<H> {
     /// Tells the node that its latest snapshot is durable, so that it can compact its log.
     ///
     /// The specification allows compaction at any time: a follower that lacks the entries gets the
@@ -21,7 +21,7 @@ impl<H: Host> Driver<H> {
             return Ok(());
         }
         self.offered = self.kept;
-        self.step(Input::SnapshotTaken { index: self.kept }, Source::Protocol)
+        self.step(Input::SnapshotTaken { index: self.kept }, ContentSource::Protocol)
     }
 
     /// Whether an active peer still needs entries up to `index` and the log is short enough to keep

@@ -13,7 +13,7 @@ pub(crate) enum Control {
     Campaign(oneshot::Sender<Option<Refusal>>),
     ChangeMembers(Target, oneshot::Sender<Result<(), ChangeError>>),
     /// To this voter, or to the one that can take over soonest.
-    Transfer(Option<NodeId>, transfers::Answer),
+    Transfer(Option<NodeId>, transfers::TransferAnswer),
     Shutdown,
 }
 

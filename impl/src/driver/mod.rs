@@ -28,20 +28,20 @@ use tracing::{error, info, warn};
 use crate::driver::changes::Changes;
 use crate::driver::control::Control;
 use crate::driver::errors::StopReason;
-use crate::driver::outbox::Outbox;
-use crate::driver::reads::{Reader, Reads};
+use crate::driver::outbox::PacketOutbox;
+use crate::driver::reads::{ReadRounds, WaitingReader};
 use crate::driver::transfers::Transfers;
-use crate::machine::apply::Delivery;
+use crate::machine::apply::ApplyQueue;
 use crate::machine::errors::ProposeError;
-use crate::machine::pending::{Pending, Proposal};
-use crate::machine::snapshots::Taken;
+use crate::machine::pending::{PendingProposals, Proposal};
+use crate::machine::snapshots::SnapshotResult;
 use crate::runtime::clock::{Clock, until};
-use crate::runtime::host::{Host, Process};
+use crate::runtime::host::{NodeHost, Process};
 use crate::runtime::limits::Limits;
-use crate::runtime::random::Random;
+use crate::runtime::random::SplitMix;
 use crate::storage::fetches::{Consumer, Fetched, Fetches};
-use crate::storage::record::{MachineState, Payload, Source};
-use crate::storage::{AnyStorage, Progress, StorageError};
+use crate::storage::record::{ContentSource, MachineState, Payload};
+use crate::storage::{AnyStorage, StorageError, WriteProgress};
 use crate::telemetry::observer::Observer;
 use crate::transport::Packet;
 use crate::transport::inbox::Inbox;
@@ -52,15 +52,15 @@ pub(crate) struct Driver<H> {
     pub(crate) node: Node,
     pub(crate) limits: Limits,
     pub(crate) clock: Arc<dyn Clock>,
-    pub(crate) random: Random,
+    pub(crate) random: SplitMix,
     pub(crate) storage: Box<dyn AnyStorage>,
     pub(crate) fetches: Fetches,
-    pub(crate) outbox: Outbox,
-    pub(crate) delivery: Delivery,
-    pub(crate) pending: Pending,
+    pub(crate) outbox: PacketOutbox,
+    pub(crate) delivery: ApplyQueue,
+    pub(crate) pending: PendingProposals,
     pub(crate) changes: Changes,
     pub(crate) transfers: Transfers,
-    pub(crate) reads: Reads,
+    pub(crate) reads: ReadRounds,
     pub(crate) inputs: Inputs,
     pub(crate) published: Arc<Published>,
     pub(crate) view: watch::Sender<ReadView>,
@@ -74,7 +74,7 @@ pub(crate) struct Driver<H> {
     /// The last snapshot index that was reported to the node.
     pub(crate) offered: Index,
     /// Snapshots being sent, by receiving peer.
-    pub(crate) moving: BTreeMap<NodeId, Moving>,
+    pub(crate) moving: BTreeMap<NodeId, SnapshotInFlight>,
     pub(crate) observer: Observer,
     pub(crate) host: H,
 }
@@ -82,20 +82,20 @@ pub(crate) struct Driver<H> {
 /// All sources of a node's inputs except its clock.
 pub(crate) struct Inputs {
     pub(crate) control: mpsc::Receiver<Control>,
-    pub(crate) progress: watch::Receiver<Progress>,
+    pub(crate) progress: watch::Receiver<WriteProgress>,
     pub(crate) packets: Inbox<Packet>,
     pub(crate) proposals: mpsc::Receiver<Proposal>,
-    pub(crate) readers: mpsc::Receiver<Reader>,
+    pub(crate) readers: mpsc::Receiver<WaitingReader>,
     /// Snapshots taken by the local state machine.
-    pub(crate) snapshots: mpsc::Receiver<Taken>,
+    pub(crate) snapshots: mpsc::Receiver<SnapshotResult>,
     /// Proposals taken from the queue for the next step.
     pub(crate) taken: Vec<Proposal>,
     /// Reads taken from the queue for the next step.
-    pub(crate) came: Vec<Reader>,
+    pub(crate) came: Vec<WaitingReader>,
 }
 
 /// A snapshot that is being sent to a peer.
-pub(crate) struct Moving {
+pub(crate) struct SnapshotInFlight {
     /// The last entry that the snapshot covers.
     last: Index,
     /// The transport's byte counter when the transfer began.
@@ -115,7 +115,7 @@ pub(crate) type Driving = Pin<Box<dyn Future<Output = StopReason> + Send>>;
 
 /// A host that runs drivers. Each host implements this itself, so the driver is compiled once, in this
 /// crate, and not again in every program that starts a node.
-pub(crate) trait Drive: Host {
+pub(crate) trait Drive: NodeHost {
     fn drive(driver: Driver<Self>) -> Driving;
 }
 
@@ -126,9 +126,9 @@ impl Drive for Process {
 }
 
 /// An event that the task has to handle.
-enum Event {
+enum DriverEvent {
     Control(Control),
-    Written(Progress),
+    Written(WriteProgress),
     Deadline,
     Packet(Packet),
     Proposals,
@@ -139,7 +139,7 @@ enum Event {
     MachineGone,
 }
 
-impl<H: Host> Driver<H> {
+impl<H: NodeHost> Driver<H> {
     /// Runs the node until it is shut down or has to stop. Then finishes the storage's queued
     /// writes and answers every waiting client.
     pub(crate) async fn run(mut self) -> StopReason {
@@ -147,8 +147,8 @@ impl<H: Host> Driver<H> {
         let mut ticked = false;
         let reason = loop {
             let event = self.next_event(ticked).await;
-            ticked = matches!(event, Event::Deadline);
-            if matches!(event, Event::Proposals) {
+            ticked = matches!(event, DriverEvent::Deadline);
+            if matches!(event, DriverEvent::Proposals) {
                 self.gather_proposals().await;
             }
             let handled =
@@ -183,7 +183,7 @@ impl<H: Host> Driver<H> {
     /// A deadline that has already passed gets a branch of its own, because tokio's timer is never
     /// ready at its first poll. That branch is skipped after each deadline event, so that other
     /// events get a turn.
-    async fn next_event(&mut self, ticked: bool) -> Event {
+    async fn next_event(&mut self, ticked: bool) -> DriverEvent {
         let deadline = self.next_deadline();
         let Inputs { control, progress, packets, proposals, readers, snapshots, taken, came } =
             &mut self.inputs;
@@ -200,49 +200,49 @@ impl<H: Host> Driver<H> {
         tokio::select! {
             biased;
             // The last handle was dropped: nobody can use this node any more.
-            asked = control.recv() => Event::Control(asked.unwrap_or(Control::Shutdown)),
-            changed = progress.changed() => Event::Written(match changed {
+            asked = control.recv() => DriverEvent::Control(asked.unwrap_or(Control::Shutdown)),
+            changed = progress.changed() => DriverEvent::Written(match changed {
                 Ok(()) => progress.borrow_and_update().clone(),
                 Err(_) => gone(&progress.borrow()),
             }),
             // Must come before `room`: a queue without a receiver would report room for ever.
-            () = self.delivery.machine_gone() => Event::MachineGone,
-            () = std::future::ready(()), if sleep.is_zero() && !ticked => Event::Deadline,
-            () = tokio::time::sleep(sleep) => Event::Deadline,
-            Some(fetched) = self.fetches.next() => Event::Fetched(fetched),
-            Some(packet) = packets.recv() => Event::Packet(packet),
-            1.. = proposals.recv_many(taken, batch), if has_room => Event::Proposals,
-            1.. = readers.recv_many(came, most) => Event::Reads,
+            () = self.delivery.machine_gone() => DriverEvent::MachineGone,
+            () = std::future::ready(()), if sleep.is_zero() && !ticked => DriverEvent::Deadline,
+            () = tokio::time::sleep(sleep) => DriverEvent::Deadline,
+            Some(fetched) = self.fetches.next() => DriverEvent::Fetched(fetched),
+            Some(packet) = packets.recv() => DriverEvent::Packet(packet),
+            1.. = proposals.recv_many(taken, batch), if has_room => DriverEvent::Proposals,
+            1.. = readers.recv_many(came, most) => DriverEvent::Reads,
             Some(taken) = snapshots.recv(), if is_kept => {
-                taken.map_or(Event::MachineGone, Event::Snapshot)
+                taken.map_or(DriverEvent::MachineGone, DriverEvent::Snapshot)
             }
-            () = self.delivery.room(), if self.delivery.needs_room() => Event::MachineReady,
+            () = self.delivery.room(), if self.delivery.needs_room() => DriverEvent::MachineReady,
         }
     }
 
-    fn handle(&mut self, event: Event) -> Result<(), StopReason> {
+    fn handle(&mut self, event: DriverEvent) -> Result<(), StopReason> {
         match event {
-            Event::Control(asked) => self.asked(asked),
-            Event::Written(progress) => self.written(progress),
-            Event::Deadline => {
+            DriverEvent::Control(asked) => self.asked(asked),
+            DriverEvent::Written(progress) => self.written(progress),
+            DriverEvent::Deadline => {
                 for _ in 0..ARRIVED_FIRST {
                     let Some(packet) = self.inputs.packets.try_recv() else { break };
                     self.receive(packet)?;
                 }
                 self.give_up_moving()?;
-                self.step(Input::Tick, Source::Protocol)
+                self.step(Input::Tick, ContentSource::Protocol)
             }
-            Event::Packet(packet) => self.receive(packet),
-            Event::Proposals => self.propose(),
+            DriverEvent::Packet(packet) => self.receive(packet),
+            DriverEvent::Proposals => self.propose(),
             // `run` passes the reads on after every event.
-            Event::Reads => Ok(()),
-            Event::Snapshot(state) => {
+            DriverEvent::Reads => Ok(()),
+            DriverEvent::Snapshot(state) => {
                 self.keep(state);
                 Ok(())
             }
-            Event::Fetched(fetched) => self.fetched(fetched),
-            Event::MachineReady => self.deliver(),
-            Event::MachineGone => Err(match self.delivery.complaint() {
+            DriverEvent::Fetched(fetched) => self.fetched(fetched),
+            DriverEvent::MachineReady => self.deliver(),
+            DriverEvent::MachineGone => Err(match self.delivery.complaint() {
                 Some(why) => StopReason::MachineFailed(why.clone()),
                 None => StopReason::MachineGone,
             }),
@@ -270,7 +270,7 @@ impl<H: Host> Driver<H> {
         }
         for (peer, index) in over {
             self.moving.remove(&peer);
-            self.step(Input::SnapshotFailed { peer, index }, Source::Protocol)?;
+            self.step(Input::SnapshotFailed { peer, index }, ContentSource::Protocol)?;
         }
         Ok(())
     }
@@ -284,11 +284,11 @@ impl<H: Host> Driver<H> {
     /// durable.
     fn written(
         &mut self,
-        Progress { persisted, kept, abandoned, failed }: Progress,
+        WriteProgress { persisted, kept, abandoned, failed }: WriteProgress,
     ) -> Result<(), StopReason> {
         if persisted > WriteId::NONE {
             self.outbox.persisted(persisted);
-            let now = self.take_step(Input::Persisted(persisted), Source::Protocol)?;
+            let now = self.take_step(Input::Persisted(persisted), ContentSource::Protocol)?;
             self.observer.persisted(persisted, now);
             self.transmit(now);
         }
@@ -317,7 +317,7 @@ impl<H: Host> Driver<H> {
     fn fetched(&mut self, fetched: Fetched) -> Result<(), StopReason> {
         match self.fetches.take_in(fetched, &*self.storage) {
             Ok(Some(Consumer::Machine)) => self.deliver(),
-            Ok(Some(Consumer::Peer(_))) => self.step(Input::Tick, Source::Protocol),
+            Ok(Some(Consumer::Peer(_))) => self.step(Input::Tick, ContentSource::Protocol),
             Ok(None) => Ok(()),
             Err(why) => Err(StopReason::Storage(self.failure().unwrap_or(why))),
         }
@@ -341,9 +341,9 @@ impl<H: Host> Driver<H> {
         }
         let Packet { envelope, records, state } = packet;
         let source = match state {
-            Some(bytes) => Source::Snapshot(bytes),
-            None if records.is_empty() => Source::Protocol,
-            None => Source::Message(records),
+            Some(bytes) => ContentSource::Snapshot(bytes),
+            None if records.is_empty() => ContentSource::Protocol,
+            None => ContentSource::Message(records),
         };
         self.step(Input::Receive(envelope), source)
     }
@@ -365,7 +365,7 @@ impl<H: Host> Driver<H> {
         let taken = &self.inputs.taken;
         let count = taken.len() as u64;
         let payloads = taken.iter().map(|proposal| Payload::clone(&proposal.payload)).collect();
-        let now = self.take_step(Input::Propose { count }, Source::Clients(payloads))?;
+        let now = self.take_step(Input::Propose { count }, ContentSource::Clients(payloads))?;
         // Includes waiting reads, so that their heartbeat round travels with the entries and a
         // flood of proposals cannot starve them.
         while let Ok(reader) = self.inputs.readers.try_recv() {
@@ -389,7 +389,7 @@ impl<H: Host> Driver<H> {
         self.reads.queue(self.inputs.came.drain(..));
         let mut asked = None;
         while let Some(token) = self.reads.ask() {
-            asked = Some(self.take_step(Input::Read(token), Source::Protocol)?);
+            asked = Some(self.take_step(Input::Read(token), ContentSource::Protocol)?);
         }
         Ok(asked)
     }
@@ -407,7 +407,7 @@ impl<H: Host> Driver<H> {
 const PATIENCE: u64 = 8;
 
 /// The last report of a writer that has ended, marked as a failure.
-fn gone(last: &Progress) -> Progress {
+fn gone(last: &WriteProgress) -> WriteProgress {
     let failed = Some(last.failed.clone().unwrap_or(StorageError::WriterGone));
-    Progress { failed, ..last.clone() }
+    WriteProgress { failed, ..last.clone() }
 }

@@ -7,10 +7,10 @@ use super::Driver;
 use crate::driver::control::{Control, Status};
 use crate::driver::errors::{ChangeError, StopReason};
 use crate::driver::transfers;
-use crate::runtime::host::Host;
-use crate::storage::record::Source;
+use crate::runtime::host::NodeHost;
+use crate::storage::record::ContentSource;
 
-impl<H: Host> Driver<H> {
+impl<H: NodeHost> Driver<H> {
     /// Handles one request. Membership changes and transfers are answered when they complete. The
     /// caller may have gone by then, so a failed answer is ignored.
     pub(super) fn asked(&mut self, control: Control) -> Result<(), StopReason> {
@@ -19,7 +19,7 @@ impl<H: Host> Driver<H> {
                 let _ = answer.send(self.status());
             }
             Control::Campaign(answer) => {
-                self.step(Input::Campaign, Source::Protocol)?;
+                self.step(Input::Campaign, ContentSource::Protocol)?;
                 let _ = answer.send(self.effects.refused.first().copied());
             }
             Control::ChangeMembers(target, answer) => {
@@ -27,7 +27,7 @@ impl<H: Host> Driver<H> {
                     let _ = answer.send(Err(ChangeError::Unknown(unknown)));
                     return Ok(());
                 }
-                self.step(Input::ChangeMembers(target.clone()), Source::Protocol)?;
+                self.step(Input::ChangeMembers(target.clone()), ContentSource::Protocol)?;
                 let refused = self.effects.refused.first().copied();
                 self.changes.asked(&self.node, target, refused, answer);
                 self.changes.look(&self.node);
@@ -39,7 +39,7 @@ impl<H: Host> Driver<H> {
                 let successor = || transfers::successor(&self.node, params, now);
                 // Without a successor, the protocol refuses with the reason.
                 let to = to.or_else(successor).unwrap_or(self.node.id());
-                self.step(Input::TransferLeadership(to), Source::Protocol)?;
+                self.step(Input::TransferLeadership(to), ContentSource::Protocol)?;
                 let refused = self.effects.refused.first().copied();
                 self.transfers.asked(&self.node, to, refused, answer, until);
                 self.transfers.look(&self.node, now);

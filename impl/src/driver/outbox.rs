@@ -7,9 +7,9 @@ use std::sync::Arc;
 use prometheus_client::metrics::counter::Counter;
 use quorate_spec::{EntryId, Envelope, Gate, NodeId, Outgoing, Room, WriteId};
 
-use crate::runtime::limits::{Limits, Most};
+use crate::runtime::limits::{Limits, SizeLimit};
 use crate::storage::Lookup;
-use crate::storage::fetches::AtHand;
+use crate::storage::fetches::EntriesInMemory;
 use crate::storage::record::Record;
 use crate::storage::state::StateBytes;
 use crate::transport::{Packet, Transport};
@@ -18,17 +18,17 @@ use crate::transport::{Packet, Transport};
 /// could never be sent otherwise. An entry that is not in memory does not fit: until it is fetched
 /// from disk, the peer gets only heartbeats.
 pub(crate) struct RequestRoom<'a> {
-    at_hand: AtHand<'a>,
+    in_memory: EntriesInMemory<'a>,
     limits: &'a Limits,
     /// The last entry of the snapshot that replaces compacted entries. `None` while a snapshot is
     /// on its way to the peer.
     snapshot: Option<EntryId>,
-    found: RefCell<Found>,
+    found: RefCell<RequestContents>,
 }
 
 /// What the protocol has asked for: the contents of the request, or what has to be fetched first.
 #[derive(Default)]
-pub(crate) struct Found {
+pub(crate) struct RequestContents {
     pub(crate) records: Vec<Record>,
     pub(crate) state: Option<StateBytes>,
     /// The first entry that has to be fetched.
@@ -36,11 +36,15 @@ pub(crate) struct Found {
 }
 
 impl<'a> RequestRoom<'a> {
-    pub(crate) fn of(at_hand: AtHand<'a>, limits: &'a Limits, snapshot: Option<EntryId>) -> Self {
-        RequestRoom { at_hand, limits, snapshot, found: RefCell::default() }
+    pub(crate) fn of(
+        in_memory: EntriesInMemory<'a>,
+        limits: &'a Limits,
+        snapshot: Option<EntryId>,
+    ) -> Self {
+        RequestRoom { in_memory, limits, snapshot, found: RefCell::default() }
     }
 
-    pub(crate) fn found(self) -> Found {
+    pub(crate) fn found(self) -> RequestContents {
         self.found.into_inner()
     }
 }
@@ -48,10 +52,10 @@ impl<'a> RequestRoom<'a> {
 impl Room for &RequestRoom<'_> {
     fn fits(&self, entries: &mut dyn Iterator<Item = EntryId>) -> u64 {
         let most = usize::try_from(self.limits.entries_per_request).unwrap_or(usize::MAX);
-        let Found { records, want, .. } = &mut *self.found.borrow_mut();
+        let RequestContents { records, want, .. } = &mut *self.found.borrow_mut();
         let mut bytes = 0;
         for id in entries.take(most) {
-            let record = match self.at_hand.read(id) {
+            let record = match self.in_memory.read(id) {
                 Lookup::Here(record) => record,
                 Lookup::Away if records.is_empty() => {
                     *want = Some(id);
@@ -71,14 +75,14 @@ impl Room for &RequestRoom<'_> {
     fn fits_snapshot(&self) -> bool {
         // The protocol also asks while a snapshot is on its way. It sends no other one then.
         let Some(last) = self.snapshot else { return true };
-        let state = self.at_hand.state(last);
+        let state = self.in_memory.state(last);
         let fits = state.is_some();
         self.found.borrow_mut().state = state;
         fits
     }
 }
 
-pub(crate) struct Outbox {
+pub(crate) struct PacketOutbox {
     id: NodeId,
     /// The packets that wait for a write. Each has its contents, because fetched data may be gone
     /// when the packet leaves.
@@ -86,21 +90,21 @@ pub(crate) struct Outbox {
     persisted: WriteId,
     /// The limit for packets that wait for a write. The node answers each heartbeat separately, so
     /// its replies would pile up behind a disk that hangs.
-    most: Most,
+    most: SizeLimit,
     transport: Arc<dyn Transport>,
     /// Counts the dropped messages of the whole node.
     dropped: Counter,
 }
 
-impl Outbox {
+impl PacketOutbox {
     pub(crate) fn new(
         id: NodeId,
         transport: Arc<dyn Transport>,
-        most: Most,
+        most: SizeLimit,
         dropped: Counter,
-    ) -> Outbox {
+    ) -> PacketOutbox {
         let (gate, persisted) = (Gate::default(), WriteId::NONE);
-        Outbox { id, gate, persisted, most, transport, dropped }
+        PacketOutbox { id, gate, persisted, most, transport, dropped }
     }
 
     /// Sends the message with its contents, now or as soon as its write is durable. Drops it if too
@@ -120,7 +124,7 @@ impl Outbox {
     }
 
     fn has_room_for(&self, packet: &Packet) -> bool {
-        let (Most { count, bytes }, length) = (self.most, packet.contents_len());
+        let (SizeLimit { count, bytes }, length) = (self.most, packet.contents_len());
         let before = || self.gate.held().map(|(_, held)| held.contents_len()).sum::<usize>();
         let fits = |before: usize| before == 0 || before.saturating_add(length) <= bytes;
         self.held() < count && (length == 0 || fits(before()))
@@ -172,13 +176,13 @@ mod tests {
         }
     }
 
-    fn outbox(sent: &Arc<Sent>, (count, bytes): (usize, usize)) -> Outbox {
+    fn outbox(sent: &Arc<Sent>, (count, bytes): (usize, usize)) -> PacketOutbox {
         let transport = Arc::clone(sent) as Arc<dyn Transport>;
-        Outbox::new(NodeId(1), transport, Most { count, bytes }, Counter::default())
+        PacketOutbox::new(NodeId(1), transport, SizeLimit { count, bytes }, Counter::default())
     }
 
     /// Posts the first entry, which has four bytes. The message waits for the first write.
-    fn post_entry(outbox: &mut Outbox, sent: u64) {
+    fn post_entry(outbox: &mut PacketOutbox, sent: u64) {
         let entries = Entries::of_term(Index(0), Term(1), 1);
         let body = Body::AppendEntries { prev: EntryId::ZERO, entries, leader_commit: Index(0) };
         let mut message = Message::new(Term(1), body);

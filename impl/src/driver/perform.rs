@@ -8,21 +8,21 @@ use quorate_spec::{
 };
 use tracing::trace_span;
 
-use super::{Driver, Moving};
+use super::{Driver, SnapshotInFlight};
 use crate::driver::errors::StopReason;
-use crate::driver::outbox::{Found, RequestRoom};
-use crate::machine::apply::Missing;
+use crate::driver::outbox::{RequestContents, RequestRoom};
+use crate::machine::apply::MissingEntry;
 use crate::machine::errors::ProposeError;
-use crate::machine::pending::Answer;
-use crate::runtime::host::Host;
+use crate::machine::pending::ProposalAnswer;
+use crate::runtime::host::NodeHost;
 use crate::storage::fetches::Consumer;
-use crate::storage::record::{Content, MachineState, Record, Source};
+use crate::storage::record::{Content, ContentSource, MachineState, Record};
 use crate::telemetry::metrics::signed;
 use crate::telemetry::vitals::Vitals;
 
-impl<H: Host> Driver<H> {
+impl<H: NodeHost> Driver<H> {
     /// Takes one step with this input, performs its effects, then sends the requests that are due.
-    pub(super) fn step(&mut self, input: Input, source: Source) -> Result<(), StopReason> {
+    pub(super) fn step(&mut self, input: Input, source: ContentSource) -> Result<(), StopReason> {
         let now = self.take_step(input, source)?;
         self.transmit(now);
         Ok(())
@@ -31,7 +31,7 @@ impl<H: Host> Driver<H> {
     pub(super) fn take_step(
         &mut self,
         input: Input,
-        source: Source,
+        source: ContentSource,
     ) -> Result<Instant, StopReason> {
         let moment = Moment { now: self.clock.now(), draw: self.random.next() };
         self.observer.wakes(moment.now);
@@ -56,7 +56,7 @@ impl<H: Host> Driver<H> {
     fn perform(
         &mut self,
         effects: &mut Effects,
-        source: Source,
+        source: ContentSource,
         now: Instant,
     ) -> Result<(), StopReason> {
         if let Some(fatal) = effects.fatal {
@@ -142,11 +142,11 @@ impl<H: Host> Driver<H> {
     fn persist(
         &mut self,
         persist: Persist,
-        source: Source,
+        source: ContentSource,
     ) -> Result<Option<MachineState>, StopReason> {
         if let Some(SnapshotWrite::Install(snapshot)) = &persist.write.snapshot {
             let last = snapshot.last;
-            let Source::Snapshot(bytes) = source else {
+            let ContentSource::Snapshot(bytes) = source else {
                 return Err(StopReason::ContentMissing(last.index));
             };
             (self.kept, self.offered) = (last.index, last.index);
@@ -170,7 +170,7 @@ impl<H: Host> Driver<H> {
     pub(super) fn deliver(&mut self) -> Result<(), StopReason> {
         let (log, pending) = (self.node.log(), &mut self.pending);
         let advanced = self.delivery.advance(log, &*self.storage, &mut self.fetches, pending);
-        advanced.map_err(|Missing(index)| self.missing(index))
+        advanced.map_err(|MissingEntry(index)| self.missing(index))
     }
 
     /// The last entry of the snapshot that this peer would get; none while a snapshot is being sent
@@ -187,11 +187,11 @@ impl<H: Host> Driver<H> {
         for peer in self.protocol.recipients(&self.node) {
             let consumer = Consumer::Peer(peer);
             loop {
-                let at_hand = self.fetches.at_hand(consumer, &*self.storage);
+                let in_memory = self.fetches.in_memory(consumer, &*self.storage);
                 let snapshot = self.snapshot_for(peer);
-                let room = RequestRoom::of(at_hand, &self.limits, snapshot);
+                let room = RequestRoom::of(in_memory, &self.limits, snapshot);
                 let request = self.protocol.poll_transmit(&mut self.node, peer, now, &room);
-                let Found { records, state, want } = room.found();
+                let RequestContents { records, state, want } = room.found();
                 if let Some(first) = want {
                     self.fetches.begin(consumer, first, &*self.storage);
                 }
@@ -200,7 +200,7 @@ impl<H: Host> Driver<H> {
                     let (last, moved) = (self.node.log().base().index, self.outbox.moved(peer));
                     // If no bytes have moved by then, the transfer has failed and is started again.
                     let until = now.after(self.patience());
-                    self.moving.insert(peer, Moving { last, begun: moved, moved, until });
+                    self.moving.insert(peer, SnapshotInFlight { last, begun: moved, moved, until });
                 }
                 self.outbox.post(request, records, state);
             }
@@ -209,7 +209,7 @@ impl<H: Host> Driver<H> {
 }
 
 /// Tells clients why the protocol refused their proposals.
-fn refuse(answers: impl Iterator<Item = Answer>, refused: &[Refusal]) {
+fn refuse(answers: impl Iterator<Item = ProposalAnswer>, refused: &[Refusal]) {
     let reason = refused.iter().find_map(|refusal| match refusal {
         Refusal::NotLeader { leader } => Some(ProposeError::NotLeader { leader: *leader }),
         Refusal::TransferInFlight => Some(ProposeError::HandingOver),

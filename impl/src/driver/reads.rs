@@ -46,7 +46,7 @@ pub enum ReadError {
 }
 
 /// The channel to a waiting client. The client cancels its read by dropping its end.
-pub(crate) type Reader = oneshot::Sender<Result<Index, ReadError>>;
+pub(crate) type WaitingReader = oneshot::Sender<Result<Index, ReadError>>;
 
 /// Everything that a client needs to read.
 #[derive(Clone)]
@@ -54,7 +54,7 @@ pub(crate) struct ReadPath {
     clock: Arc<dyn Clock>,
     published: Arc<Published>,
     applied: watch::Receiver<Index>,
-    readers: mpsc::Sender<Reader>,
+    readers: mpsc::Sender<WaitingReader>,
     /// One permit for each read that may wait.
     room: Arc<Semaphore>,
     most: usize,
@@ -67,7 +67,7 @@ impl ReadPath {
         clock: Arc<dyn Clock>,
         published: Arc<Published>,
         applied: watch::Receiver<Index>,
-    ) -> (ReadPath, mpsc::Receiver<Reader>) {
+    ) -> (ReadPath, mpsc::Receiver<WaitingReader>) {
         let (readers, queue) = mpsc::channel(most.max(1));
         let room = Arc::new(Semaphore::new(most));
         (ReadPath { clock, published, applied, readers, room, most }, queue)
@@ -133,22 +133,22 @@ const UNDER_WAY: usize = 4;
 
 /// Groups the reads on the owner's side. All reads since the last round share one token.
 #[derive(Debug)]
-pub(crate) struct Reads {
+pub(crate) struct ReadRounds {
     next: Token,
-    queued: Vec<Reader>,
-    asked: BTreeMap<Token, Vec<Reader>>,
+    queued: Vec<WaitingReader>,
+    asked: BTreeMap<Token, Vec<WaitingReader>>,
 }
 
-impl Reads {
+impl ReadRounds {
     /// Creates an empty queue whose tokens start at `first`. An answer to a token from an earlier
     /// life of this node may still arrive and must not match a new read (rule R7). So `first` must
     /// differ in each life, and must not depend on the node's seed.
-    pub(crate) fn new(first: u64) -> Reads {
-        Reads { next: Token(first), queued: Vec::new(), asked: BTreeMap::new() }
+    pub(crate) fn new(first: u64) -> ReadRounds {
+        ReadRounds { next: Token(first), queued: Vec::new(), asked: BTreeMap::new() }
     }
 
     /// Adds reads to the next round.
-    pub(crate) fn queue(&mut self, readers: impl Iterator<Item = Reader>) {
+    pub(crate) fn queue(&mut self, readers: impl Iterator<Item = WaitingReader>) {
         self.queued.extend(readers);
         self.queued.retain(|reader| !reader.is_closed());
     }
@@ -191,11 +191,11 @@ impl Reads {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::runtime::host::{Host, Process};
+    use crate::runtime::host::{NodeHost, Process};
 
     type Client = oneshot::Receiver<Result<Index, ReadError>>;
 
-    fn clients(count: usize) -> (Vec<Reader>, Vec<Client>) {
+    fn clients(count: usize) -> (Vec<WaitingReader>, Vec<Client>) {
         (0..count).map(|_| oneshot::channel()).unzip()
     }
 
@@ -206,7 +206,7 @@ mod tests {
     #[test]
     fn concurrent_reads_share_a_token_and_later_reads_do_not() {
         let (mut reads, (first, mut early), (second, mut late)) =
-            (Reads::new(7), clients(3), clients(1));
+            (ReadRounds::new(7), clients(3), clients(1));
         reads.queue(first.into_iter());
         let name = reads.ask().expect("three have come");
         reads.queue(second.into_iter());
@@ -219,7 +219,7 @@ mod tests {
 
     #[test]
     fn reads_wait_while_too_many_rounds_are_in_flight() {
-        let mut reads = Reads::new(7);
+        let mut reads = ReadRounds::new(7);
         let (readers, _clients) = clients(UNDER_WAY + 2);
         let mut names = Vec::new();
         for reader in readers {
@@ -234,7 +234,7 @@ mod tests {
 
     #[test]
     fn a_read_whose_client_has_gone_is_dropped() {
-        let (mut reads, (readers, clients)) = (Reads::new(7), clients(2));
+        let (mut reads, (readers, clients)) = (ReadRounds::new(7), clients(2));
         reads.queue(readers.into_iter());
         drop(clients);
         assert_eq!((reads.ask(), reads.len()), (None, 0));
@@ -244,7 +244,7 @@ mod tests {
     fn a_restarted_node_never_reuses_read_tokens() {
         let name = || {
             let first = Process.unique();
-            let (mut reads, (readers, _clients)) = (Reads::new(first), clients(1));
+            let (mut reads, (readers, _clients)) = (ReadRounds::new(first), clients(1));
             reads.queue(readers.into_iter());
             reads.ask()
         };

@@ -63,21 +63,21 @@ pub(crate) fn successor(node: &Node, params: &Params, now: Instant) -> Option<No
 }
 
 /// The channel to a waiting operator.
-pub(crate) type Answer = oneshot::Sender<Result<(), TransferError>>;
+pub(crate) type TransferAnswer = oneshot::Sender<Result<(), TransferError>>;
 
 /// The transfer that an operator waits for, at most one at a time.
 #[derive(Debug, Default)]
 pub(crate) struct Transfers {
-    waiting: Option<Waiting>,
+    waiting: Option<PendingTransfer>,
 }
 
 #[derive(Debug)]
-struct Waiting {
+struct PendingTransfer {
     term: Term,
     to: NodeId,
     /// See [`deadline`]. Without a majority, no node ever leads.
     until: Instant,
-    answer: Answer,
+    answer: TransferAnswer,
     span: Span,
 }
 
@@ -96,7 +96,7 @@ impl Transfers {
         node: &Node,
         to: NodeId,
         refused: Option<Refusal>,
-        answer: Answer,
+        answer: TransferAnswer,
         until: Instant,
     ) {
         match refused {
@@ -109,14 +109,14 @@ impl Transfers {
                 let term = node.current_term();
                 let span = info_span!("transfer_leadership", term = term.0, %to);
                 span.in_scope(|| info!("the leadership transfer begins"));
-                self.waiting = Some(Waiting { term, to, until, answer, span });
+                self.waiting = Some(PendingTransfer { term, to, until, answer, span });
             }
         }
     }
 
     /// Checks after each step whether the transfer has ended.
     pub(crate) fn look(&mut self, node: &Node, now: Instant) {
-        let Some(Waiting { term, to, until, .. }) = &self.waiting else { return };
+        let Some(PendingTransfer { term, to, until, .. }) = &self.waiting else { return };
         let (term, to) = (*term, *to);
         let leadership = node.leadership().filter(|_| node.current_term() == term);
         let outcome = match (leadership, node.leader()) {
@@ -128,7 +128,7 @@ impl Transfers {
             (None, Some(leader)) if leader == node.id() => Err(TransferError::GivenUp { to }),
             (None, Some(leader)) => Err(TransferError::AnotherLeads { to, leader }),
         };
-        if let Some(Waiting { answer, span, .. }) = self.waiting.take() {
+        if let Some(PendingTransfer { answer, span, .. }) = self.waiting.take() {
             span.in_scope(|| info!(?outcome, "the leadership transfer has ended"));
             let _ = answer.send(outcome);
         }

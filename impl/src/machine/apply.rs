@@ -7,14 +7,14 @@ use quorate_spec::{EntryId, Index, Log};
 use quorate_sync::Published;
 use tokio::sync::{mpsc, watch};
 
-use crate::machine::pending::{Answer, Pending};
+use crate::machine::pending::{PendingProposals, ProposalAnswer};
 use crate::machine::sessions::Sessions;
-use crate::machine::snapshots::{Snapshots, Taken};
+use crate::machine::snapshots::{SnapshotResult, Snapshots};
 use crate::machine::{Applied, StateMachine};
-use crate::runtime::host::Host;
-use crate::runtime::limits::{Limits, Most};
+use crate::runtime::host::NodeHost;
+use crate::runtime::limits::{Limits, SizeLimit};
 use crate::storage::chunks::ChunkStore;
-use crate::storage::fetches::{AtHand, Consumer, Fetches};
+use crate::storage::fetches::{Consumer, EntriesInMemory, Fetches};
 use crate::storage::record::{Content, MachineState, Payload};
 use crate::storage::{Lookup, Storage};
 use crate::telemetry::metrics::Metrics;
@@ -24,12 +24,12 @@ use crate::telemetry::metrics::Metrics;
 pub(crate) struct Committed {
     id: EntryId,
     command: Option<Payload>,
-    answer: Option<Answer>,
+    answer: Option<ProposalAnswer>,
 }
 
 /// A job for the state machine's thread.
 #[derive(Debug)]
-enum Work {
+enum MachineWork {
     /// Applies these entries.
     Apply(Vec<Committed>),
     /// Replaces the machine's state by this snapshot.
@@ -38,14 +38,14 @@ enum Work {
 
 /// A committed entry is missing in the storage, although the protocol knows it.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Missing(pub(crate) Index);
+pub(crate) struct MissingEntry(pub(crate) Index);
 
 /// The owner's end of the queue to the state machine. The queue is short, and the owner never
 /// blocks on it: entries that do not fit stay in the log until there is room.
 #[derive(Debug)]
-pub(crate) struct Delivery {
-    queue: mpsc::Sender<Work>,
-    complaint: Complaint,
+pub(crate) struct ApplyQueue {
+    queue: mpsc::Sender<MachineWork>,
+    complaint: MachineFailure,
     delivered: Index,
     commit_index: Index,
     /// A snapshot to restore before any later entry.
@@ -53,21 +53,21 @@ pub(crate) struct Delivery {
     /// The next entry is being fetched from disk, so room in the queue is of no use yet.
     waits: bool,
     /// The maximum size of a batch. A single entry may be larger.
-    most: Most,
+    most: SizeLimit,
 }
 
-impl Delivery {
+impl ApplyQueue {
     /// Delivers the entries after `from`. Also returns the thread's end of the queue.
-    fn new(from: Index, limits: &Limits) -> (Delivery, mpsc::Receiver<Work>) {
+    fn new(from: Index, limits: &Limits) -> (ApplyQueue, mpsc::Receiver<MachineWork>) {
         let (queue, work) = mpsc::channel(limits.batches);
-        let delivery = Delivery {
+        let delivery = ApplyQueue {
             queue,
-            complaint: Complaint::default(),
+            complaint: MachineFailure::default(),
             delivered: from,
             commit_index: from,
             restore: None,
             waits: false,
-            most: limits.most_in_batch(),
+            most: limits.batch_limit(),
         };
         (delivery, work)
     }
@@ -117,21 +117,21 @@ impl Delivery {
         log: &Log,
         storage: &dyn Storage,
         fetches: &mut Fetches,
-        pending: &mut Pending,
-    ) -> Result<(), Missing> {
+        pending: &mut PendingProposals,
+    ) -> Result<(), MissingEntry> {
         self.waits = false;
         while self.is_behind() {
             let Ok(permit) = self.queue.try_reserve() else { break };
             if let Some(state) = self.restore.take() {
                 self.delivered = state.last.index;
-                permit.send(Work::Restore(state));
+                permit.send(MachineWork::Restore(state));
                 continue;
             }
-            let at_hand = fetches.at_hand(Consumer::Machine, storage);
-            let (batch, away) = next_batch(self, log, &at_hand, pending)?;
+            let in_memory = fetches.in_memory(Consumer::Machine, storage);
+            let (batch, away) = next_batch(self, log, &in_memory, pending)?;
             if let Some(last) = batch.last() {
                 self.delivered = last.id.index;
-                permit.send(Work::Apply(batch));
+                permit.send(MachineWork::Apply(batch));
             } else if let Some(first) = away {
                 self.waits = true;
                 fetches.begin(Consumer::Machine, first, storage);
@@ -146,21 +146,21 @@ impl Delivery {
 /// The next batch of entries. Also returns the entry that ended the batch because it must be
 /// fetched from disk.
 fn next_batch(
-    delivery: &Delivery,
+    delivery: &ApplyQueue,
     log: &Log,
-    at_hand: &AtHand<'_>,
-    pending: &mut Pending,
-) -> Result<(Vec<Committed>, Option<EntryId>), Missing> {
-    let Most { count, bytes } = delivery.most;
+    in_memory: &EntriesInMemory<'_>,
+    pending: &mut PendingProposals,
+) -> Result<(Vec<Committed>, Option<EntryId>), MissingEntry> {
+    let SizeLimit { count, bytes } = delivery.most;
     let (mut batch, mut length, mut index) = (Vec::new(), 0_usize, delivery.delivered);
     while index < delivery.commit_index && batch.len() < count {
         index = index.next();
-        let term = log.term_at(index).ok_or(Missing(index))?;
+        let term = log.term_at(index).ok_or(MissingEntry(index))?;
         let id = EntryId { term, index };
-        let record = match at_hand.read(id) {
+        let record = match in_memory.read(id) {
             Lookup::Here(record) => record,
             Lookup::Away => return Ok((batch, Some(id))),
-            Lookup::Gone => return Err(Missing(index)),
+            Lookup::Gone => return Err(MissingEntry(index)),
         };
         length = length.saturating_add(record.len());
         if length > bytes && !batch.is_empty() {
@@ -185,7 +185,7 @@ pub(crate) struct Applier {
 }
 
 /// Why the state machine's thread has ended, unless it panicked.
-type Complaint = Arc<OnceLock<String>>;
+type MachineFailure = Arc<OnceLock<String>>;
 
 impl Applier {
     /// Starts the thread with a machine that has applied everything up to `from`. Also returns the
@@ -197,14 +197,14 @@ impl Applier {
         published: Arc<Published>,
         metrics: Arc<Metrics>,
         chunks: ChunkStore,
-        host: &impl Host,
-    ) -> (Applier, Delivery, mpsc::Receiver<Taken>) {
+        host: &impl NodeHost,
+    ) -> (Applier, ApplyQueue, mpsc::Receiver<SnapshotResult>) {
         let (alive, applied) = watch::channel(from);
         let (taken, snapshots) = mpsc::channel(1);
-        let (delivery, queue) = Delivery::new(from, limits);
+        let (delivery, queue) = ApplyQueue::new(from, limits);
         let killed = Arc::new(AtomicBool::new(false));
         let (kill, complaint) = (Arc::clone(&killed), Arc::clone(&delivery.complaint));
-        let mut apply = Apply {
+        let mut apply = MachineThread {
             machine,
             covered: from,
             every: limits.entries_per_snapshot.max(1),
@@ -236,7 +236,7 @@ impl Applier {
 }
 
 /// The state of the machine's thread.
-struct Apply<M, H> {
+struct MachineThread<M, H> {
     machine: Sessions<M>,
     /// The last entry that a snapshot covers.
     covered: Index,
@@ -247,10 +247,10 @@ struct Apply<M, H> {
     snapshots: Snapshots,
 }
 
-impl<M: StateMachine, H: Host> Apply<M, H> {
-    fn perform(&mut self, work: Work) -> Result<(), String> {
+impl<M: StateMachine, H: NodeHost> MachineThread<M, H> {
+    fn perform(&mut self, work: MachineWork) -> Result<(), String> {
         match work {
-            Work::Restore(state) => {
+            MachineWork::Restore(state) => {
                 let last = state.last.index;
                 let restored = self.machine.restore(state.bytes.reader());
                 restored.map_err(|error| {
@@ -260,7 +260,7 @@ impl<M: StateMachine, H: Host> Apply<M, H> {
                 self.applied(last);
                 Ok(())
             }
-            Work::Apply(batch) => self.batch(batch),
+            MachineWork::Apply(batch) => self.batch(batch),
         }
     }
 
@@ -320,12 +320,13 @@ mod tests {
 
         let limits =
             Limits { batches: 8, entries_per_batch: 3, bytes_per_batch: 9, ..Limits::default() };
-        let (mut delivery, mut batches) = Delivery::new(Index(0), &limits);
+        let (mut delivery, mut batches) = ApplyQueue::new(Index(0), &limits);
         delivery.commit(Index(lengths.len() as u64));
-        let (mut fetches, mut pending) = (Fetches::new(&Limits::default()), Pending::default());
+        let (mut fetches, mut pending) =
+            (Fetches::new(&Limits::default()), PendingProposals::default());
         delivery.advance(&log, &storage, &mut fetches, &mut pending).expect("it is all there");
         let mut delivered = Vec::new();
-        while let Ok(Work::Apply(batch)) = batches.try_recv() {
+        while let Ok(MachineWork::Apply(batch)) = batches.try_recv() {
             delivered.push(batch.iter().map(|it| it.id.index.0).collect::<Vec<u64>>());
         }
         assert_eq!(delivered, [vec![1, 2, 3], vec![4], vec![5], vec![6, 7, 8], vec![9]]);

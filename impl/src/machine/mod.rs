@@ -60,7 +60,7 @@ pub trait StateMachine: Send + 'static {
 
     /// Replaces the whole state by a snapshot, which any node of the cluster may have written. The
     /// node calls this after a restart, and when it has fallen behind and the leader sends its
-    /// snapshot. This method may take its time. At a start, [`Node::open`](crate::Node::open) runs
+    /// snapshot. This method may take its time. At a start, [`TcpNode::open`](crate::TcpNode::open) runs
     /// it on its own thread, and returns afterwards.
     ///
     /// # Errors

@@ -14,15 +14,15 @@ use crate::storage::record::Payload;
 
 /// The channel to a waiting client, and the room that its command occupies until it has an answer.
 #[derive(Debug)]
-pub(crate) struct Answer {
+pub(crate) struct ProposalAnswer {
     pub(crate) client: oneshot::Sender<Result<Applied, ProposeError>>,
     pub(crate) room: OwnedSemaphorePermit,
 }
 
-impl Answer {
+impl ProposalAnswer {
     /// Frees the room first: the client may use it as soon as it has the answer.
     pub(crate) fn send(self, outcome: Result<Applied, ProposeError>) {
-        let Answer { client, room } = self;
+        let ProposalAnswer { client, room } = self;
         drop(room);
         // The client may have stopped waiting.
         let _ = client.send(outcome);
@@ -33,7 +33,7 @@ impl Answer {
 #[derive(Debug)]
 pub(crate) struct Proposal {
     pub(crate) payload: Payload,
-    pub(crate) answer: Answer,
+    pub(crate) answer: ProposalAnswer,
 }
 
 /// Sends proposals to the task that owns this node. It never forwards them to another node.
@@ -57,7 +57,7 @@ impl Proposer {
     pub(crate) async fn propose(&self, payload: Payload) -> Result<Applied, ProposeError> {
         let room = self.room_for(&payload)?;
         let (answer, outcome) = oneshot::channel();
-        let answer = Answer { client: answer, room };
+        let answer = ProposalAnswer { client: answer, room };
         self.proposals.try_send(Proposal { payload, answer }).map_err(|refused| match refused {
             mpsc::error::TrySendError::Full(_) => ProposeError::Overloaded,
             mpsc::error::TrySendError::Closed(_) => ProposeError::Stopped,
@@ -102,17 +102,17 @@ impl Proposer {
 
 /// The clients that wait for a commit, by the index and the term of their entries.
 #[derive(Debug, Default)]
-pub(crate) struct Pending {
-    waiting: BTreeMap<Index, (Term, Answer)>,
+pub(crate) struct PendingProposals {
+    waiting: BTreeMap<Index, (Term, ProposalAnswer)>,
 }
 
-impl Pending {
+impl PendingProposals {
     pub(crate) fn len(&self) -> usize {
         self.waiting.len()
     }
 
     /// Stores the clients of newly proposed entries.
-    pub(crate) fn proposed(&mut self, proposed: Proposed, answers: Vec<Answer>) {
+    pub(crate) fn proposed(&mut self, proposed: Proposed, answers: Vec<ProposalAnswer>) {
         let Proposed { first: EntryId { term, index }, count } = proposed;
         for (index, answer) in (index.0..index.0.saturating_add(count)).zip(answers) {
             let before = self.waiting.insert(Index(index), (term, answer));
@@ -122,7 +122,7 @@ impl Pending {
 
     /// The entry is committed. Returns its client, which gets the answer once the entry is applied.
     /// A client that waited for another entry at this index gets [`ProposeError::Lost`].
-    pub(crate) fn committed(&mut self, id: EntryId) -> Option<Answer> {
+    pub(crate) fn committed(&mut self, id: EntryId) -> Option<ProposalAnswer> {
         let (term, answer) = self.waiting.remove(&id.index)?;
         if term == id.term {
             return Some(answer);
@@ -156,7 +156,7 @@ impl Pending {
     }
 }
 
-fn forsake(waiting: Option<(Term, Answer)>) {
+fn forsake(waiting: Option<(Term, ProposalAnswer)>) {
     if let Some((_, answer)) = waiting {
         answer.send(Err(ProposeError::OutcomeUnknown));
     }
@@ -180,15 +180,15 @@ mod tests {
     }
 
     /// Three clients that wait for the entries 4, 5 and 6 of term 2.
-    fn three() -> (Pending, Vec<oneshot::Receiver<Result<Applied, ProposeError>>>) {
+    fn three() -> (PendingProposals, Vec<oneshot::Receiver<Result<Applied, ProposeError>>>) {
         let room = Arc::new(Semaphore::new(3));
         let channel = |_| {
             let (client, outcome) = oneshot::channel();
             let room = Arc::clone(&room).try_acquire_owned().expect("there is room for three");
-            (Answer { client, room }, outcome)
+            (ProposalAnswer { client, room }, outcome)
         };
         let (answers, clients) = (0..3).map(channel).unzip();
-        let mut pending = Pending::default();
+        let mut pending = PendingProposals::default();
         pending.proposed(Proposed { first: id(2, 4), count: 3 }, answers);
         (pending, clients)
     }

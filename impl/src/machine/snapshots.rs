@@ -12,20 +12,20 @@ use tracing::{info, info_span, warn};
 
 use crate::machine::StateMachine;
 use crate::machine::sessions::Sessions;
-use crate::runtime::host::Host;
+use crate::runtime::host::NodeHost;
 use crate::storage::chunks::ChunkStore;
 use crate::storage::record::MachineState;
 use crate::storage::state::Cutter;
 use crate::telemetry::metrics::{Metrics, signed};
 
 /// A snapshot for the owner of the node, or the panic of the state machine that was writing it.
-pub(crate) type Taken = thread::Result<MachineState>;
+pub(crate) type SnapshotResult = thread::Result<MachineState>;
 
 /// Takes snapshots of the state machine.
 pub(crate) struct Snapshots {
     /// Has room for one snapshot. The room is reserved while a snapshot is being written, so there
     /// is never a second one.
-    pub(crate) taken: mpsc::Sender<Taken>,
+    pub(crate) taken: mpsc::Sender<SnapshotResult>,
     pub(crate) metrics: Arc<Metrics>,
     pub(crate) chunks: ChunkStore,
     /// Each thread holds a clone until its captured state is dropped.
@@ -40,11 +40,11 @@ impl Snapshots {
         &self,
         machine: &Sessions<impl StateMachine>,
         last: EntryId,
-        host: &impl Host,
+        host: &impl NodeHost,
     ) -> bool {
         let Ok(room) = self.taken.clone().try_reserve_owned() else { return false };
         let write = machine.snapshot();
-        let page = Page {
+        let page = SnapshotSink {
             cutter: Cutter::new(&self.chunks),
             node: self.taken.clone(),
             metrics: Arc::clone(&self.metrics),
@@ -80,7 +80,7 @@ impl Snapshots {
 fn written(
     last: EntryId,
     write: impl FnOnce(&mut dyn Write) -> io::Result<()>,
-    mut page: Page,
+    mut page: SnapshotSink,
 ) -> Option<MachineState> {
     let index = last.index.0;
     let _within = info_span!("snapshot", index).entered();
@@ -103,15 +103,15 @@ fn written(
 }
 
 /// Takes the bytes that the state machine writes.
-struct Page {
+struct SnapshotSink {
     cutter: Cutter,
-    node: mpsc::Sender<Taken>,
+    node: mpsc::Sender<SnapshotResult>,
     metrics: Arc<Metrics>,
     /// How many new bytes the metric has.
     counted: u64,
 }
 
-impl Page {
+impl SnapshotSink {
     fn count(&mut self) {
         self.metrics.snapshot_bytes.set(signed(self.cutter.length));
         self.metrics.snapshot_new_bytes.inc_by(self.cutter.new_bytes - self.counted);
@@ -119,7 +119,7 @@ impl Page {
     }
 }
 
-impl Write for Page {
+impl Write for SnapshotSink {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         if self.node.is_closed() {
             return Err(io::Error::other("the node has stopped"));

@@ -13,16 +13,18 @@ use tokio::sync::watch;
 
 use crate::runtime::lock::lock;
 use crate::storage::record::{MachineState, Record};
-use crate::storage::{FetchFuture, Lookup, NOT_THERE, Progress, Storage, StorageError, Stretch};
+use crate::storage::{
+    FetchFuture, Lookup, NOT_THERE, Storage, StorageError, Stretch, WriteProgress,
+};
 
 /// The disk. Clones share the same disk.
 #[derive(Clone, Debug)]
 pub struct MemoryDisk {
-    platter: Arc<Platter>,
+    platter: Arc<SharedDisk>,
 }
 
 #[derive(Debug)]
-struct Platter {
+struct SharedDisk {
     state: Mutex<DiskState>,
     changed: Condvar,
 }
@@ -30,7 +32,7 @@ struct Platter {
 #[derive(Debug)]
 struct DiskState {
     durable: Durable,
-    contents: Contents,
+    contents: DiskContents,
     /// Incremented whenever the disk is opened or crashes. Only the latest opening may write.
     opening: u64,
     syncs: u64,
@@ -46,7 +48,7 @@ impl MemoryDisk {
     pub fn new(configuration: Configuration) -> MemoryDisk {
         let state = DiskState {
             durable: Durable::genesis(configuration),
-            contents: Contents::default(),
+            contents: DiskContents::default(),
             opening: 0,
             syncs: 0,
             stalled: false,
@@ -54,7 +56,7 @@ impl MemoryDisk {
             fails: false,
         };
         MemoryDisk {
-            platter: Arc::new(Platter { state: Mutex::new(state), changed: Condvar::new() }),
+            platter: Arc::new(SharedDisk { state: Mutex::new(state), changed: Condvar::new() }),
         }
     }
 
@@ -71,7 +73,7 @@ impl MemoryDisk {
         };
         self.platter.changed.notify_all();
         let (jobs, queue) = mpsc::channel();
-        let (report, progress) = watch::channel(Progress::default());
+        let (report, progress) = watch::channel(WriteProgress::default());
         let platter = Arc::clone(&self.platter);
         thread::spawn(move || write_all(&platter, opening, &queue, &report));
         MemoryStorage { recovered, contents, jobs, progress }
@@ -136,20 +138,20 @@ pub struct MemoryStorage {
     recovered: Durable,
     /// The contents after all submitted writes. Reads must see writes that are not durable yet,
     /// because a leader may send entries before it has written them (rule P3).
-    contents: Contents,
-    jobs: mpsc::Sender<Job>,
-    progress: watch::Receiver<Progress>,
+    contents: DiskContents,
+    jobs: mpsc::Sender<MemoryJob>,
+    progress: watch::Receiver<WriteProgress>,
 }
 
 /// The records and snapshots on a disk.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Contents {
+pub(crate) struct DiskContents {
     pub(crate) records: BTreeMap<Index, Record>,
     pub(crate) states: BTreeMap<Index, MachineState>,
 }
 
 #[derive(Debug)]
-enum Job {
+enum MemoryJob {
     Write(Box<Persist>, Vec<Record>),
     Keep(MachineState),
 }
@@ -159,19 +161,19 @@ impl Storage for MemoryStorage {
         self.recovered.clone()
     }
 
-    fn progress(&self) -> watch::Receiver<Progress> {
+    fn progress(&self) -> watch::Receiver<WriteProgress> {
         self.progress.clone()
     }
 
     fn submit(&mut self, persist: Persist, records: Vec<Record>) {
         self.contents.write(&persist.write, &records);
         // After a failure the writer is gone. It has already reported the error.
-        let _ = self.jobs.send(Job::Write(Box::new(persist), records));
+        let _ = self.jobs.send(MemoryJob::Write(Box::new(persist), records));
     }
 
     fn keep(&mut self, state: MachineState) {
         self.contents.keep(&state);
-        let _ = self.jobs.send(Job::Keep(state));
+        let _ = self.jobs.send(MemoryJob::Keep(state));
     }
 
     fn state(&self, last: EntryId) -> Option<MachineState> {
@@ -198,10 +200,10 @@ impl Storage for MemoryStorage {
 
 /// Writes for one opening: takes everything queued, syncs it once and reports.
 fn write_all(
-    platter: &Platter,
+    platter: &SharedDisk,
     opening: u64,
-    queue: &mpsc::Receiver<Job>,
-    report: &watch::Sender<Progress>,
+    queue: &mpsc::Receiver<MemoryJob>,
+    report: &watch::Sender<WriteProgress>,
 ) {
     while let Ok(first) = queue.recv() {
         let mut state = platter.ready(opening);
@@ -220,7 +222,7 @@ fn write_all(
     }
 }
 
-impl Platter {
+impl SharedDisk {
     fn lock(&self) -> MutexGuard<'_, DiskState> {
         // Nothing panics while it holds the lock, except a failing test.
         lock(&self.state)
@@ -239,7 +241,10 @@ impl Platter {
 
 impl DiskState {
     /// Performs the jobs in order, as one sync. Returns the last write and the last snapshot.
-    fn sync(&mut self, group: impl Iterator<Item = Job>) -> Result<(WriteId, Index), StorageError> {
+    fn sync(
+        &mut self,
+        group: impl Iterator<Item = MemoryJob>,
+    ) -> Result<(WriteId, Index), StorageError> {
         if std::mem::take(&mut self.fails) {
             let (what, reason) = ("a group".to_owned(), "the test planted a failure".to_owned());
             return Err(StorageError::Disk { what, reason });
@@ -247,12 +252,12 @@ impl DiskState {
         let (mut persisted, mut kept) = (WriteId::NONE, Index::ZERO);
         for job in group {
             match job {
-                Job::Write(persist, records) => {
+                MemoryJob::Write(persist, records) => {
                     self.durable.apply(&persist.write);
                     self.contents.write(&persist.write, &records);
                     persisted = persist.id;
                 }
-                Job::Keep(state) => {
+                MemoryJob::Keep(state) => {
                     self.contents.keep(&state);
                     kept = kept.max(state.last.index);
                 }
@@ -263,7 +268,7 @@ impl DiskState {
     }
 }
 
-impl Contents {
+impl DiskContents {
     /// Applies a write. A snapshot removes the records that it covers; then the new entries replace
     /// all records after `keep`.
     pub(crate) fn write(&mut self, write: &Write, records: &[Record]) {

@@ -6,6 +6,6 @@ mod network;
 
 pub use cluster::Cluster;
 #[cfg(any(test, feature = "testing"))]
-pub(crate) use disk::Contents;
+pub(crate) use disk::DiskContents;
 pub use disk::{MemoryDisk, MemoryStorage};
 pub use network::{Network, Tap};

@@ -7,7 +7,7 @@ use std::sync::{Arc, Mutex, MutexGuard};
 use quorate_spec::NodeId;
 
 use crate::runtime::lock::lock;
-use crate::runtime::random::Random;
+use crate::runtime::random::SplitMix;
 use crate::storage::record::Payload;
 use crate::transport::inbox::{InboxSender, MOST_BYTES, inbox};
 use crate::transport::{Packet, Transport, Wire};
@@ -22,7 +22,7 @@ struct NetworkState {
     inboxes: BTreeMap<NodeId, Inboxes>,
     cut: BTreeSet<(NodeId, NodeId)>,
     loss_percent: u64,
-    random: Random,
+    random: SplitMix,
     tap: Option<Tap>,
 }
 
@@ -49,7 +49,7 @@ impl Network {
             inboxes: BTreeMap::new(),
             cut: BTreeSet::new(),
             loss_percent: 0,
-            random: Random::seeded(seed),
+            random: SplitMix::seeded(seed),
             tap: None,
         };
         Network { state: Arc::new(Mutex::new(state)) }

@@ -6,7 +6,7 @@ use std::time::Duration;
 use quorate_spec::{NodeId, Params};
 
 use crate::runtime::clock::{Clock, MonotonicClock, span};
-use crate::runtime::host::{Host, Process};
+use crate::runtime::host::{NodeHost, Process};
 use crate::runtime::limits::Limits;
 use crate::tcp::NetLimits;
 

@@ -18,18 +18,18 @@ use crate::client::handle::Handle;
 use crate::driver::changes::Changes;
 use crate::driver::control::Control;
 use crate::driver::errors::StopReason;
-use crate::driver::outbox::Outbox;
-use crate::driver::reads::{ReadPath, Reads};
+use crate::driver::outbox::PacketOutbox;
+use crate::driver::reads::{ReadPath, ReadRounds};
 use crate::driver::transfers::Transfers;
 use crate::driver::{Drive, Driver, Inputs};
 use crate::machine::StateMachine;
 use crate::machine::apply::Applier;
-use crate::machine::pending::{Pending, Proposer};
+use crate::machine::pending::{PendingProposals, Proposer};
 use crate::machine::sessions::Sessions;
 use crate::node::builder::Builder;
 use crate::runtime::host::Process;
 use crate::runtime::limits::{LimitsError, SessionLimits};
-use crate::runtime::random::Random;
+use crate::runtime::random::SplitMix;
 use crate::storage::fetches::Fetches;
 use crate::storage::{AnyStorage, Storage};
 use crate::telemetry::metrics::Metrics;
@@ -122,7 +122,7 @@ impl Builder {
         let span = info_span!("node", %id);
         let within = span.enter();
         let protocol = Protocol { rules: Sound, params };
-        let mut random = Random::seeded(seed);
+        let mut random = SplitMix::seeded(seed);
         let moment = Moment { now: clock.now(), draw: random.next() };
         let node = protocol.start(id, storage.recovered(), moment);
         let (base, committed) = (node.log().base(), node.commit_index());
@@ -185,11 +185,11 @@ impl Builder {
             handed: Index::ZERO,
             reported: Index::ZERO,
             fetches: Fetches::new(&limits),
-            outbox: Outbox::new(id, transport, limits.most_held(), metrics.dropped.clone()),
-            pending: Pending::default(),
+            outbox: PacketOutbox::new(id, transport, limits.held_limit(), metrics.dropped.clone()),
+            pending: PendingProposals::default(),
             changes: Changes::default(),
             transfers: Transfers::default(),
-            reads: Reads::new(host.unique()),
+            reads: ReadRounds::new(host.unique()),
             effects: Effects::default(),
             moving: BTreeMap::new(),
             protocol,

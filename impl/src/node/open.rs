@@ -120,7 +120,7 @@ pub enum NodeError {
 ///
 /// ```no_run
 /// use quorate::tcp::{Addresses, ClusterId, Security};
-/// use quorate::{Begin, Node, NodeId, ReadLevel, Site, StateMachine};
+/// use quorate::{Begin, NodeId, ReadLevel, Site, StateMachine, TcpNode};
 ///
 /// # async fn run(machine: impl StateMachine) -> Result<(), Box<dyn std::error::Error>> {
 /// let peers = [(1, "10.0.0.1:7000"), (2, "10.0.0.2:7000"), (3, "10.0.0.3:7000")];
@@ -132,7 +132,7 @@ pub enum NodeError {
 ///     security: Security::Open,
 ///     begin: Begin::found([1, 2, 3].map(NodeId)),
 /// };
-/// let node = Node::open(NodeId(1), site, machine).await?;
+/// let node = TcpNode::open(NodeId(1), site, machine).await?;
 /// node.handle().propose("set a 1").await?;
 /// node.handle().read(ReadLevel::ReadIndex).await?;
 /// println!("{:?}", node.network().status());
@@ -141,12 +141,12 @@ pub enum NodeError {
 /// # }
 /// ```
 #[derive(Debug)]
-pub struct Node {
+pub struct TcpNode {
     running: RunningNode,
     network: Arc<TcpTransport>,
 }
 
-impl Node {
+impl TcpNode {
     /// Opens the node on the current tokio runtime. The node reads its whole directory, listens,
     /// restores its state machine from the latest snapshot, and takes part in the cluster. For a
     /// new cluster, this method returns before the cluster has begun: see [`Begin::Found`]. To
@@ -161,7 +161,7 @@ impl Node {
         id: NodeId,
         site: Site,
         machine: M,
-    ) -> Result<Node, NodeError> {
+    ) -> Result<TcpNode, NodeError> {
         Builder::new(id).open(site, machine).await
     }
 
@@ -187,14 +187,14 @@ impl Node {
 }
 
 impl Builder {
-    /// Opens the node with these parameters: see [`Node::open`].
+    /// Opens the node with these parameters: see [`TcpNode::open`].
     ///
     /// # Errors
     /// [`NodeError`] says what is wrong, and what to do next.
     ///
     /// # Panics
     /// Outside a tokio runtime.
-    pub async fn open<M: StateMachine>(self, site: Site, machine: M) -> Result<Node, NodeError> {
+    pub async fn open<M: StateMachine>(self, site: Site, machine: M) -> Result<TcpNode, NodeError> {
         let (id, limits) = (self.id, self.network);
         if !cfg!(target_os = "linux") {
             tracing::warn!(
@@ -229,7 +229,7 @@ impl Builder {
             error => error.into(),
         })?;
         if let Begin::Found(members) = &begin {
-            goes_by_its_directory(id, members, &storage.recovered());
+            warn_of_other_founders(id, members, &storage.recovered());
         }
         let (register, chunks) = (storage.register(), storage.chunks());
         let listening = match early {
@@ -255,7 +255,7 @@ impl Builder {
         };
         let mut progress = storage.progress();
         match on_a_thread(|| self.start(storage, wire, machine)).await {
-            Ok(running) => Ok(Node { running, network }),
+            Ok(running) => Ok(TcpNode { running, network }),
             Err(error) => {
                 // Waits until the directory is released. The storage is dropped by now, and its
                 // last thread ends this loop.
@@ -287,7 +287,7 @@ async fn on_a_thread<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'stati
 
 /// Warns if the directory has other members than the list of founders. The members may have been
 /// changed since, or the node may have been founded with another list.
-fn goes_by_its_directory(id: NodeId, founders: &BTreeSet<NodeId>, recovered: &Durable) {
+fn warn_of_other_founders(id: NodeId, founders: &BTreeSet<NodeId>, recovered: &Durable) {
     let members: BTreeSet<NodeId> = recovered.log.configuration().members().collect();
     if members != *founders && !members.is_empty() {
         let list = |ids: &BTreeSet<NodeId>| {

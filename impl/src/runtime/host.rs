@@ -12,7 +12,7 @@ use tracing::Span;
 use crate::runtime::background::slowly;
 
 /// The threads, the random numbers and the protocol of a node. Production uses the defaults.
-pub(crate) trait Host: Clone + Send + Sync + 'static {
+pub(crate) trait NodeHost: Clone + Send + Sync + 'static {
     /// A random number. It does not depend on the node's seed, which may be the same after a
     /// restart.
     fn unique(&self) -> u64 {
@@ -55,7 +55,7 @@ pub(crate) trait Host: Clone + Send + Sync + 'static {
 #[derive(Clone, Copy)]
 pub(crate) struct Process;
 
-impl Host for Process {}
+impl NodeHost for Process {}
 
 fn start_thread(work: impl FnOnce() + Send + 'static) -> io::Result<()> {
     // Log lines of the thread belong to this node.

@@ -204,25 +204,25 @@ impl Limits {
 
 /// A maximum number of items, and a maximum of bytes in them.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Most {
+pub(crate) struct SizeLimit {
     pub(crate) count: usize,
     pub(crate) bytes: usize,
 }
 
 impl Limits {
     /// The maximum size of a batch for the state machine.
-    pub(crate) fn most_in_batch(&self) -> Most {
-        Most { count: self.entries_per_batch, bytes: self.bytes_per_batch }
+    pub(crate) fn batch_limit(&self) -> SizeLimit {
+        SizeLimit { count: self.entries_per_batch, bytes: self.bytes_per_batch }
     }
 
     /// The maximum size of one read from disk.
-    pub(crate) fn most_fetched(&self) -> Most {
-        Most { count: self.entries_per_fetch, bytes: self.bytes_per_fetch }
+    pub(crate) fn fetch_limit(&self) -> SizeLimit {
+        SizeLimit { count: self.entries_per_fetch, bytes: self.bytes_per_fetch }
     }
 
     /// The maximum size of all messages that wait for a write.
-    pub(crate) fn most_held(&self) -> Most {
-        Most { count: self.held_messages, bytes: self.held_bytes }
+    pub(crate) fn held_limit(&self) -> SizeLimit {
+        SizeLimit { count: self.held_messages, bytes: self.held_bytes }
     }
 }
 

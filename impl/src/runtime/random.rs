@@ -3,11 +3,11 @@
 
 /// SplitMix64 (Steele, Lea, Flood 2014). Good enough for election timeouts; not for secrets.
 #[derive(Clone, Debug)]
-pub(crate) struct Random(u64);
+pub(crate) struct SplitMix(u64);
 
-impl Random {
-    pub(crate) fn seeded(seed: u64) -> Random {
-        Random(seed)
+impl SplitMix {
+    pub(crate) fn seeded(seed: u64) -> SplitMix {
+        SplitMix(seed)
     }
 
     /// The next number, uniformly distributed.

@@ -75,7 +75,7 @@ impl fmt::Debug for ChunkName {
 }
 
 /// A part of a snapshot.
-pub(crate) struct Chunk {
+pub(crate) struct SnapshotChunk {
     pub(crate) name: ChunkName,
     location: Location,
 }
@@ -100,7 +100,7 @@ pub(crate) trait ChunkFiles: Send + Sync {
     fn remove(&self, name: ChunkName);
 }
 
-impl Chunk {
+impl SnapshotChunk {
     /// Reads the bytes, and checks them.
     pub(crate) fn read(&self) -> io::Result<Cow<'_, [u8]>> {
         let (files, is_intact) = match &self.location {
@@ -137,9 +137,9 @@ impl Chunk {
 /// A chunk stays for as long as a snapshot contains it. Chunks of a broken transfer stay for
 /// [`NetLimits::snapshot_patience`](crate::tcp::NetLimits::snapshot_patience).
 #[derive(Clone)]
-pub struct ChunkStore(Arc<Shared>);
+pub struct ChunkStore(Arc<ChunkStoreState>);
 
-struct Shared {
+struct ChunkStoreState {
     /// None if the chunks are in memory.
     files: Option<Arc<dyn ChunkFiles>>,
     mean: usize,
@@ -149,9 +149,9 @@ struct Shared {
 /// Files are written and removed while this is locked, so no chunk is removed that somebody has just
 /// written. The task that owns the node never locks it.
 struct Chunks {
-    known: BTreeMap<ChunkName, Weak<Chunk>>,
+    known: BTreeMap<ChunkName, Weak<SnapshotChunk>>,
     /// Received chunks, with which a broken transfer can continue.
-    resumable: Vec<Arc<Chunk>>,
+    resumable: Vec<Arc<SnapshotChunk>>,
     /// When a transfer last stored a chunk or looked for one.
     last_use: Instant,
     /// Whether files may still be written and removed.
@@ -181,12 +181,14 @@ impl ChunkStore {
             is_intact: AtomicBool::new(false),
         };
         let found = files.iter().flat_map(|files| {
-            there.iter().map(move |name| Arc::new(Chunk { name: *name, location: location(files) }))
+            there
+                .iter()
+                .map(move |name| Arc::new(SnapshotChunk { name: *name, location: location(files) }))
         });
-        let resumable: Vec<Arc<Chunk>> = found.collect();
+        let resumable: Vec<Arc<SnapshotChunk>> = found.collect();
         let known = resumable.iter().map(|chunk| (chunk.name, Arc::downgrade(chunk))).collect();
         let chunks = Chunks { known, resumable, last_use: Instant::now(), is_open: true };
-        ChunkStore(Arc::new(Shared { files, mean, chunks: Mutex::new(chunks) }))
+        ChunkStore(Arc::new(ChunkStoreState { files, mean, chunks: Mutex::new(chunks) }))
     }
 
     /// The mean length of a chunk in bytes.
@@ -195,12 +197,12 @@ impl ChunkStore {
     }
 
     /// The chunk with this name. Its bytes may be damaged.
-    pub(crate) fn get(&self, name: ChunkName) -> Option<Arc<Chunk>> {
+    pub(crate) fn get(&self, name: ChunkName) -> Option<Arc<SnapshotChunk>> {
         self.lock().get(name)
     }
 
     /// The chunk with this name, if its bytes are right.
-    pub(crate) fn find_intact(&self, name: ChunkName) -> Option<Arc<Chunk>> {
+    pub(crate) fn find_intact(&self, name: ChunkName) -> Option<Arc<SnapshotChunk>> {
         self.get(name).filter(|chunk| chunk.is_intact())
     }
 
@@ -209,7 +211,7 @@ impl ChunkStore {
     ///
     /// # Errors
     /// The disk is full or faulty. [`BrokenPipe`](io::ErrorKind::BrokenPipe) if the node has stopped.
-    pub(crate) fn put(&self, bytes: &[u8], before: u64) -> io::Result<(Arc<Chunk>, bool)> {
+    pub(crate) fn put(&self, bytes: &[u8], before: u64) -> io::Result<(Arc<SnapshotChunk>, bool)> {
         let name = ChunkName::of(bytes);
         let mut chunks = self.lock();
         let known = chunks.get(name);
@@ -231,7 +233,7 @@ impl ChunkStore {
             }
             return Ok((chunk, true));
         }
-        let chunk = Arc::new(Chunk { name, location });
+        let chunk = Arc::new(SnapshotChunk { name, location });
         chunks.known.insert(name, Arc::downgrade(&chunk));
         Ok((chunk, true))
     }
@@ -240,7 +242,7 @@ impl ChunkStore {
     ///
     /// # Errors
     /// A chunk cannot be read, or cannot be stored.
-    pub(crate) fn adopt(&self, state: &StateBytes) -> io::Result<Vec<Arc<Chunk>>> {
+    pub(crate) fn adopt(&self, state: &StateBytes) -> io::Result<Vec<Arc<SnapshotChunk>>> {
         let chunks = state.chunks().iter().map(|chunk| match self.find_intact(chunk.name) {
             Some(known) => Ok(known),
             None => Ok(self.put(&chunk.read()?, 0)?.0),
@@ -249,14 +251,14 @@ impl ChunkStore {
     }
 
     /// Finds the intact ones of these chunks for a transfer.
-    pub(crate) fn resume(&self, names: &[ChunkName]) -> Vec<Option<Arc<Chunk>>> {
+    pub(crate) fn resume(&self, names: &[ChunkName]) -> Vec<Option<Arc<SnapshotChunk>>> {
         let found = names.iter().map(|name| self.find_intact(*name)).collect();
         self.lock().last_use = Instant::now();
         found
     }
 
     /// Keeps a chunk for the next attempt, in case the transfer breaks.
-    pub(crate) fn keep_resumable(&self, chunk: Arc<Chunk>) {
+    pub(crate) fn keep_resumable(&self, chunk: Arc<SnapshotChunk>) {
         let mut chunks = self.lock();
         chunks.resumable.push(chunk);
         chunks.last_use = Instant::now();
@@ -278,7 +280,7 @@ impl ChunkStore {
                 chunks.resumable.clear();
             }
         }
-        let is_unused = |chunk: &Weak<Chunk>| chunk.strong_count() == 0;
+        let is_unused = |chunk: &Weak<SnapshotChunk>| chunk.strong_count() == 0;
         let unused: Vec<ChunkName> = {
             let chunks = self.lock();
             let unused = chunks.known.iter().filter(|(_, chunk)| is_unused(chunk));
@@ -308,7 +310,7 @@ impl ChunkStore {
 }
 
 impl Chunks {
-    fn get(&self, name: ChunkName) -> Option<Arc<Chunk>> {
+    fn get(&self, name: ChunkName) -> Option<Arc<SnapshotChunk>> {
         self.known.get(&name)?.upgrade()
     }
 }

@@ -11,7 +11,7 @@ use std::collections::{BTreeMap, VecDeque};
 use quorate_spec::{EntryId, Index, Node, NodeId};
 use tokio::task::{self, JoinError, JoinSet};
 
-use crate::runtime::limits::{Limits, Most};
+use crate::runtime::limits::{Limits, SizeLimit};
 use crate::runtime::task::AbortOnDrop;
 use crate::storage::record::Record;
 use crate::storage::state::StateBytes;
@@ -28,7 +28,7 @@ pub(crate) enum Consumer {
 
 /// The fetched data, and the fetches under way.
 pub(crate) struct Fetches {
-    most: Most,
+    most: SizeLimit,
     tasks: JoinSet<Result<Vec<Record>, StorageError>>,
     slots: BTreeMap<Consumer, FetchStatus>,
 }
@@ -50,16 +50,16 @@ pub(crate) type Fetched = Result<(task::Id, Result<Vec<Record>, StorageError>), 
 
 impl Fetches {
     pub(crate) fn new(limits: &Limits) -> Fetches {
-        Fetches { most: limits.most_fetched(), tasks: JoinSet::new(), slots: BTreeMap::new() }
+        Fetches { most: limits.fetch_limit(), tasks: JoinSet::new(), slots: BTreeMap::new() }
     }
 
     /// What the consumer can read without waiting.
-    pub(crate) fn at_hand<'a>(
+    pub(crate) fn in_memory<'a>(
         &'a self,
         consumer: Consumer,
         storage: &'a dyn Storage,
-    ) -> AtHand<'a> {
-        AtHand { storage, slot: self.slots.get(&consumer) }
+    ) -> EntriesInMemory<'a> {
+        EntriesInMemory { storage, slot: self.slots.get(&consumer) }
     }
 
     /// Starts to fetch the entries from `first` on for the consumer, unless the same fetch is already
@@ -70,7 +70,7 @@ impl Fetches {
             return;
         }
         self.slots.remove(&consumer);
-        let Most { count: entries, bytes } = self.most;
+        let SizeLimit { count: entries, bytes } = self.most;
         let fetch = storage.fetch(Stretch { first, entries, bytes });
         let task = self.tasks.spawn(fetch);
         self.slots.insert(consumer, FetchStatus::UnderWay { first, task: AbortOnDrop(task) });
@@ -178,12 +178,12 @@ impl FetchStatus {
 
 /// What a consumer can read without waiting: the entries that the storage has in memory, and those
 /// that were fetched for this consumer.
-pub(crate) struct AtHand<'a> {
+pub(crate) struct EntriesInMemory<'a> {
     storage: &'a dyn Storage,
     slot: Option<&'a FetchStatus>,
 }
 
-impl AtHand<'_> {
+impl EntriesInMemory<'_> {
     pub(crate) fn read(&self, id: EntryId) -> Lookup<Record> {
         let found = self.storage.read(id);
         match (&found, self.slot) {
@@ -218,7 +218,7 @@ mod tests {
 
     use super::*;
     use crate::storage::record::{Content, MachineState};
-    use crate::storage::{FetchFuture, Progress};
+    use crate::storage::{FetchFuture, WriteProgress};
 
     /// A storage whose entries up to the index `log` are all on disk. Each fetch returns `comes`.
     struct Played {
@@ -234,8 +234,8 @@ mod tests {
             Durable::genesis(quorate_spec::Configuration::default())
         }
 
-        fn progress(&self) -> watch::Receiver<Progress> {
-            watch::channel(Progress::default()).1
+        fn progress(&self) -> watch::Receiver<WriteProgress> {
+            watch::channel(WriteProgress::default()).1
         }
 
         fn submit(&mut self, _: Persist, _: Vec<Record>) {}
@@ -279,8 +279,8 @@ mod tests {
 
     /// The indices of the entries that the consumer can read without waiting.
     fn held(fetches: &Fetches, consumer: Consumer, storage: &Played) -> Vec<u64> {
-        let at_hand = fetches.at_hand(consumer, storage);
-        (1..=9).filter(|index| at_hand.read(id(*index)).here().is_some()).collect()
+        let in_memory = fetches.in_memory(consumer, storage);
+        (1..=9).filter(|index| in_memory.read(id(*index)).here().is_some()).collect()
     }
 
     async fn fetched(
@@ -299,7 +299,7 @@ mod tests {
         assert_eq!(held(&fetches, MACHINE, &storage), [2, 3, 4], "no more than was asked for");
         assert_eq!(held(&fetches, PEER, &storage), []);
         let other = EntryId { term: Term(2), ..id(3) };
-        assert_eq!(fetches.at_hand(MACHINE, &storage).read(other), Lookup::Away, "by its name");
+        assert_eq!(fetches.in_memory(MACHINE, &storage).read(other), Lookup::Away, "by its name");
         fetches.has(MACHINE, Index(2));
         assert_eq!(held(&fetches, MACHINE, &storage), [3, 4]);
         fetches.truncated(Index(3));

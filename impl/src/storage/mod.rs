@@ -35,7 +35,7 @@ pub trait Storage: Send + 'static {
     }
 
     /// Reports on the writes. They are cumulative, so a reader may skip some.
-    fn progress(&self) -> watch::Receiver<Progress>;
+    fn progress(&self) -> watch::Receiver<WriteProgress>;
 
     /// Queues a write and returns at once. `records` holds the contents of the appended entries, in
     /// order and one for each entry. They become durable together with the write.
@@ -51,8 +51,8 @@ pub trait Storage: Send + 'static {
     /// makes the log begin with it or with a later one. So a crash after any write leaves a
     /// snapshot that fits the log (rule S5).
     ///
-    /// A node submits the next snapshot of its own machine only after [`Progress::kept`] or
-    /// [`Progress::abandoned`] has reached the previous one. If the storage reports neither, the node
+    /// A node submits the next snapshot of its own machine only after [`WriteProgress::kept`] or
+    /// [`WriteProgress::abandoned`] has reached the previous one. If the storage reports neither, the node
     /// submits no more. A leader's snapshot can come at any time.
     fn keep(&mut self, state: MachineState);
 
@@ -159,7 +159,7 @@ impl Stretch {
 
 /// How far the storage has come with its writes.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
-pub struct Progress {
+pub struct WriteProgress {
     /// Every write up to this one is durable.
     pub persisted: WriteId,
     /// The last entry covered by the latest durable snapshot.

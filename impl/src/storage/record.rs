@@ -62,7 +62,7 @@ pub struct MachineState {
 
 /// Where the contents of the entries in a step's write come from.
 #[derive(Debug)]
-pub(crate) enum Source {
+pub(crate) enum ContentSource {
     /// The protocol itself: no-ops and configurations need no content from outside.
     Protocol,
     /// The clients whose proposals the step took, in order.
@@ -73,12 +73,12 @@ pub(crate) enum Source {
     Snapshot(StateBytes),
 }
 
-impl Source {
+impl ContentSource {
     /// The records for the entries that `write` appends. None if they do not match these contents.
     pub(crate) fn records(self, write: &LogWrite) -> Option<Vec<Record>> {
         let ids: Vec<EntryId> = write.entries.ids(write.keep).collect();
         let records: Vec<Record> = match self {
-            Source::Protocol => {
+            ContentSource::Protocol => {
                 let changes = |id: &EntryId| {
                     write.entries.configurations.iter().any(|(at, _)| *at == id.index)
                 };
@@ -88,15 +88,15 @@ impl Source {
                 };
                 ids.iter().map(|id| Record { id: *id, content: content(id) }).collect()
             }
-            Source::Clients(payloads) => ids
+            ContentSource::Clients(payloads) => ids
                 .iter()
                 .zip(payloads)
                 .map(|(id, payload)| Record { id: *id, content: Content::Command(payload) })
                 .collect(),
-            Source::Message(records) => {
+            ContentSource::Message(records) => {
                 records.into_iter().filter(|record| record.id.index > write.keep).collect()
             }
-            Source::Snapshot(_) => Vec::new(),
+            ContentSource::Snapshot(_) => Vec::new(),
         };
         records.iter().map(|record| record.id).eq(ids).then_some(records)
     }
@@ -122,25 +122,28 @@ mod tests {
 
     #[test]
     fn a_write_takes_only_its_own_records_from_a_message() {
-        let message = Source::Message(vec![record(2, 4), record(2, 5), record(2, 6)]);
+        let message = ContentSource::Message(vec![record(2, 4), record(2, 5), record(2, 6)]);
         assert_eq!(message.records(&write(4, 2, 2)), Some(vec![record(2, 5), record(2, 6)]));
     }
 
     #[test]
     fn a_record_of_another_term_is_refused() {
-        let message = Source::Message(vec![record(1, 5), record(2, 6)]);
+        let message = ContentSource::Message(vec![record(1, 5), record(2, 6)]);
         assert_eq!(message.records(&write(4, 2, 2)), None);
     }
 
     #[test]
     fn missing_records_are_refused() {
-        assert_eq!(Source::Clients(vec![Arc::from([7].as_slice())]).records(&write(4, 2, 2)), None);
-        assert_eq!(Source::Message(vec![record(2, 5)]).records(&write(4, 2, 2)), None);
+        assert_eq!(
+            ContentSource::Clients(vec![Arc::from([7].as_slice())]).records(&write(4, 2, 2)),
+            None
+        );
+        assert_eq!(ContentSource::Message(vec![record(2, 5)]).records(&write(4, 2, 2)), None);
     }
 
     #[test]
     fn entries_without_a_client_are_no_ops() {
         let no_op = Record { id: id(3, 5), content: Content::NoOp };
-        assert_eq!(Source::Protocol.records(&write(4, 3, 1)), Some(vec![no_op]));
+        assert_eq!(ContentSource::Protocol.records(&write(4, 3, 1)), Some(vec![no_op]));
     }
 }

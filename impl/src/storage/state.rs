@@ -10,7 +10,7 @@ use std::thread;
 use fastcdc::v2020::FastCDC;
 
 use crate::runtime::background::{BYTES_PER_PAUSE, pause};
-use crate::storage::chunks::{Chunk, ChunkName, ChunkStore};
+use crate::storage::chunks::{ChunkName, ChunkStore, SnapshotChunk};
 
 /// Snapshots with more bytes than this are freed on another thread. It takes a while, and the last
 /// owner may be the task that owns the node.
@@ -18,17 +18,17 @@ const LARGE: u64 = 4 << 20;
 
 /// The bytes of a snapshot. Clones share them.
 #[derive(Clone)]
-pub struct StateBytes(Arc<Whole>);
+pub struct StateBytes(Arc<ChunkList>);
 
-struct Whole {
-    chunks: Vec<Arc<Chunk>>,
+struct ChunkList {
+    chunks: Vec<Arc<SnapshotChunk>>,
     length: u64,
 }
 
 impl StateBytes {
-    pub(crate) fn of(chunks: Vec<Arc<Chunk>>) -> StateBytes {
+    pub(crate) fn of(chunks: Vec<Arc<SnapshotChunk>>) -> StateBytes {
         let length = chunks.iter().map(|chunk| u64::from(chunk.name.length)).sum();
-        StateBytes(Arc::new(Whole { chunks, length }))
+        StateBytes(Arc::new(ChunkList { chunks, length }))
     }
 
     /// The number of bytes.
@@ -46,7 +46,7 @@ impl StateBytes {
     /// Reads all bytes in order. Has one chunk of about a MiB in memory at a time.
     #[must_use]
     pub fn reader(&self) -> impl Read + '_ {
-        Reader { chunk: Cow::Borrowed(&[]), read: 0, rest: self.chunks() }
+        ChunkReader { chunk: Cow::Borrowed(&[]), read: 0, rest: self.chunks() }
     }
 
     /// Copies all bytes into one vector. Use this only for small snapshots.
@@ -59,7 +59,7 @@ impl StateBytes {
         Ok(bytes)
     }
 
-    pub(crate) fn chunks(&self) -> &[Arc<Chunk>] {
+    pub(crate) fn chunks(&self) -> &[Arc<SnapshotChunk>] {
         &self.0.chunks
     }
 
@@ -80,14 +80,14 @@ impl StateBytes {
     }
 }
 
-struct Reader<'a> {
+struct ChunkReader<'a> {
     chunk: Cow<'a, [u8]>,
     /// How many bytes of the chunk were read.
     read: usize,
-    rest: &'a [Arc<Chunk>],
+    rest: &'a [Arc<SnapshotChunk>],
 }
 
-impl Read for Reader<'_> {
+impl Read for ChunkReader<'_> {
     fn read(&mut self, into: &mut [u8]) -> io::Result<usize> {
         if self.read == self.chunk.len() {
             let Some((next, rest)) = self.rest.split_first() else { return Ok(0) };
@@ -108,7 +108,7 @@ impl Read for Reader<'_> {
 /// a change in one place leaves the chunks elsewhere as they were.
 pub(crate) struct Cutter {
     store: ChunkStore,
-    chunks: Vec<Arc<Chunk>>,
+    chunks: Vec<Arc<SnapshotChunk>>,
     /// The bytes after the last chunk.
     rest: Vec<u8>,
     /// The number of bytes written.
@@ -184,7 +184,7 @@ pub(crate) fn let_go(of: impl Send + 'static) {
     let _ = thread::Builder::new().name("quorate-free".to_owned()).spawn(move || drop(of));
 }
 
-impl Drop for Whole {
+impl Drop for ChunkList {
     fn drop(&mut self) {
         if self.length > LARGE {
             let_go(std::mem::take(&mut self.chunks));
@@ -239,11 +239,11 @@ mod tests {
     use std::sync::atomic::{AtomicU64, Ordering};
 
     use super::*;
-    use crate::runtime::random::Random;
+    use crate::runtime::random::SplitMix;
     use crate::storage::chunks::{ChunkFiles, MEAN_LENGTH};
 
     fn bytes(length: usize) -> Vec<u8> {
-        let mut random = Random::seeded(length as u64);
+        let mut random = SplitMix::seeded(length as u64);
         (0..length / 8 + 1).flat_map(|_| random.next().to_le_bytes()).take(length).collect()
     }
 

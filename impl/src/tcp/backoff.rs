@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use crate::runtime::random::Random;
+use crate::runtime::random::SplitMix;
 
 /// Waiting times that double, each shortened by a random part. Nodes that lost their connections at
 /// the same moment would otherwise always retry at the same moment.
@@ -10,12 +10,12 @@ pub(crate) struct Backoff {
     next: Duration,
     first: Duration,
     longest: Duration,
-    random: Random,
+    random: SplitMix,
 }
 
 impl Backoff {
     pub(crate) fn new(first: Duration, longest: Duration, seed: u64) -> Backoff {
-        Backoff { next: first, first, longest, random: Random::seeded(seed) }
+        Backoff { next: first, first, longest, random: SplitMix::seeded(seed) }
     }
 
     /// The next waiting time: between half of its full length and all of it.

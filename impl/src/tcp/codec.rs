@@ -17,8 +17,8 @@ use quorate_spec::{AppendOutcome, Body, EntryId, Envelope, Index, Message, Term}
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
-use super::frame::{self, Kind};
-use super::wire::WireError;
+use super::frame::{self, FrameKind};
+use super::wire_error::WireError;
 use crate::storage::record::{Content, Payload, Record};
 use crate::transport::Packet;
 
@@ -27,7 +27,7 @@ pub const VERSION: u8 = 3;
 
 /// The kind of a record, without its bytes.
 #[derive(Clone, Copy, Serialize, Deserialize)]
-enum Shape {
+enum ContentKind {
     NoOp,
     Configuration,
     Command(u32),
@@ -46,7 +46,7 @@ const LENGTH: usize = 4;
 /// [`WireError::TooLong`] if the body is longer than `limit`, or the head longer than [`MAX_HEAD`].
 /// The buffer is then unchanged.
 pub fn encode(packet: &Packet, limit: usize, buffer: &mut Vec<u8>) -> Result<(), WireError> {
-    frame::append(buffer, (VERSION, Kind::Packet), limit, |buffer| put_packet(packet, buffer))
+    frame::append(buffer, (VERSION, FrameKind::Packet), limit, |buffer| put_packet(packet, buffer))
 }
 
 /// Decodes one whole frame. The packet takes the memory of its commands, and some dozens of bytes
@@ -56,7 +56,7 @@ pub fn encode(packet: &Packet, limit: usize, buffer: &mut Vec<u8>) -> Result<(),
 /// The reason why no honest node sends these bytes.
 pub fn decode(bytes: &[u8], limit: usize) -> Result<Packet, WireError> {
     match frame::only(bytes, VERSION, limit)? {
-        (Kind::Packet, body) => decode_body(body),
+        (FrameKind::Packet, body) => decode_body(body),
         _ => Err(WireError::OutOfTurn),
     }
 }
@@ -107,10 +107,10 @@ fn put_packet(
     for Record { id, content } in records {
         let length = |payload: &Payload| u32::try_from(payload.len());
         let shape = match content {
-            Content::NoOp => Shape::NoOp,
-            Content::Configuration => Shape::Configuration,
+            Content::NoOp => ContentKind::NoOp,
+            Content::Configuration => ContentKind::Configuration,
             Content::Command(payload) => {
-                Shape::Command(length(payload).map_err(|_| WireError::Malformed)?)
+                ContentKind::Command(length(payload).map_err(|_| WireError::Malformed)?)
             }
         };
         put(&(*id, shape), to)?;
@@ -144,12 +144,12 @@ fn take_records(names: &[u8], mut commands: &[u8]) -> Result<Vec<Record>, WireEr
     }
     let mut records = Vec::with_capacity(count);
     for _ in 0..count {
-        let ((id, shape), after) = take::<(EntryId, Shape)>(names)?;
+        let ((id, shape), after) = take::<(EntryId, ContentKind)>(names)?;
         names = after;
         let content = match shape {
-            Shape::NoOp => Content::NoOp,
-            Shape::Configuration => Content::Configuration,
-            Shape::Command(length) => {
+            ContentKind::NoOp => Content::NoOp,
+            ContentKind::Configuration => Content::Configuration,
+            ContentKind::Command(length) => {
                 let length = usize::try_from(length).map_err(|_| WireError::Malformed)?;
                 let split = commands.split_at_checked(length).ok_or(WireError::Malformed)?;
                 commands = split.1;
@@ -190,7 +190,7 @@ fn is_plausible(message: &Message) -> bool {
 /// Appends a value in postcard's format.
 pub(crate) fn put(value: &impl Serialize, to: &mut Vec<u8>) -> Result<(), WireError> {
     // Fails only for values whose length is unknown, and there are none here.
-    postcard::serialize_with_flavor(value, Tail(to)).map_err(|_| WireError::Malformed)
+    postcard::serialize_with_flavor(value, BufferAppender(to)).map_err(|_| WireError::Malformed)
 }
 
 /// Decodes a value. Also returns the bytes after it.
@@ -199,9 +199,9 @@ pub(crate) fn take<T: DeserializeOwned>(bytes: &[u8]) -> Result<(T, &[u8]), Wire
 }
 
 /// Lets postcard append to a buffer.
-struct Tail<'a>(&'a mut Vec<u8>);
+struct BufferAppender<'a>(&'a mut Vec<u8>);
 
-impl Flavor for Tail<'_> {
+impl Flavor for BufferAppender<'_> {
     type Output = ();
 
     fn try_push(&mut self, byte: u8) -> postcard::Result<()> {

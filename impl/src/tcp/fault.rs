@@ -8,7 +8,7 @@ use thiserror::Error;
 
 use super::greeting::Objection;
 use super::tls::TlsFault;
-use super::wire::WireError;
+use super::wire_error::WireError;
 
 /// Why there is no connection, or why it has ended. A fault concerns only this one connection.
 #[derive(Clone, PartialEq, Eq, Debug, Error)]

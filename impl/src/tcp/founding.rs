@@ -1,5 +1,5 @@
 //! Founds a new cluster: until every founder has confirmed this node, the transport uses no
-//! connection. [`Notes`](crate::disk) has the rules, and the reason why they never allow a second
+//! connection. `disk/founding.rs` has the rules, and the reason why they never allow a second
 //! cluster.
 
 use std::sync::Arc;
@@ -9,18 +9,18 @@ use quorate_spec::NodeId;
 
 use super::fault::Fault;
 use super::peer_verification::note;
-use super::shared::Shared;
+use super::shared::TransportState;
 
 /// How often the log names the missing founders.
 const REMINDER: Duration = Duration::from_secs(30);
 
 /// Whether this node still waits for founders.
-pub(crate) fn goes_on(shared: &Shared) -> bool {
+pub(crate) fn goes_on(shared: &TransportState) -> bool {
     !shared.register.missing_founders().is_empty()
 }
 
 /// Stores that `peer` has saved this node's directory. This node has already saved the peer's.
-pub(crate) async fn confirmed_by(shared: &Shared, peer: NodeId) -> Result<(), Fault> {
+pub(crate) async fn confirmed_by(shared: &TransportState, peer: NodeId) -> Result<(), Fault> {
     if !shared.register.missing_founders().contains(&peer) {
         return Ok(());
     }
@@ -31,7 +31,7 @@ pub(crate) async fn confirmed_by(shared: &Shared, peer: NodeId) -> Result<(), Fa
 }
 
 /// Logs the missing founders, until there are none.
-pub(crate) async fn name_missing(shared: Arc<Shared>) {
+pub(crate) async fn name_missing(shared: Arc<TransportState>) {
     let mut wait = shared.limits.silence;
     while goes_on(&shared) {
         tokio::time::sleep(wait).await;

@@ -11,8 +11,8 @@ use tokio::io::{AsyncRead, AsyncReadExt};
 use tokio::time::{Duration, Instant, timeout_at};
 
 use super::fault::Fault;
-use super::room::Share;
-use super::wire::WireError;
+use super::frame_budget::FrameReservation;
+use super::wire_error::WireError;
 
 /// The length of the header, which precedes the body.
 pub(crate) const HEADER: usize = 12;
@@ -20,7 +20,7 @@ const MAGIC: [u8; 2] = *b"Qf";
 
 /// The kind of a frame.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) enum Kind {
+pub(crate) enum FrameKind {
     /// A packet of the protocol: see [`codec`](super::codec).
     Packet = 1,
     /// Asks whether the other side is still there. Pings keep a quiet connection open and detect a
@@ -46,23 +46,23 @@ pub(crate) enum Kind {
     Missing = 11,
 }
 
-impl Kind {
-    const ALL: [Kind; 11] = [
-        Kind::Packet,
-        Kind::Ping,
-        Kind::Pong,
-        Kind::Offer,
-        Kind::Names,
-        Kind::Part,
-        Kind::Finish,
-        Kind::Done,
-        Kind::Declined,
-        Kind::Letter,
-        Kind::Missing,
+impl FrameKind {
+    const ALL: [FrameKind; 11] = [
+        FrameKind::Packet,
+        FrameKind::Ping,
+        FrameKind::Pong,
+        FrameKind::Offer,
+        FrameKind::Names,
+        FrameKind::Part,
+        FrameKind::Finish,
+        FrameKind::Done,
+        FrameKind::Declined,
+        FrameKind::Letter,
+        FrameKind::Missing,
     ];
 
-    fn of(byte: u8) -> Result<Kind, WireError> {
-        Kind::ALL.into_iter().find(|kind| *kind as u8 == byte).ok_or(WireError::Kind(byte))
+    fn of(byte: u8) -> Result<FrameKind, WireError> {
+        FrameKind::ALL.into_iter().find(|kind| *kind as u8 == byte).ok_or(WireError::Kind(byte))
     }
 }
 
@@ -70,7 +70,7 @@ impl Kind {
 /// if the body is longer than `limit`, the buffer stays unchanged.
 pub(crate) fn append(
     buffer: &mut Vec<u8>,
-    (version, kind): (u8, Kind),
+    (version, kind): (u8, FrameKind),
     limit: usize,
     body: impl FnOnce(&mut Vec<u8>) -> Result<(), WireError>,
 ) -> Result<(), WireError> {
@@ -100,7 +100,7 @@ pub(crate) fn append(
 }
 
 /// A frame without a body.
-pub(crate) fn bare(version: u8, kind: Kind) -> Vec<u8> {
+pub(crate) fn bare(version: u8, kind: FrameKind) -> Vec<u8> {
     let mut buffer = Vec::with_capacity(HEADER);
     // Cannot fail, because an empty body is never too long.
     let _ = append(&mut buffer, (version, kind), 0, |_| Ok(()));
@@ -113,19 +113,19 @@ fn checksum(head: &[u8], body: &[u8]) -> u32 {
 
 /// The header of a frame.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) struct Header {
-    kind: Kind,
+pub(crate) struct FrameHeader {
+    kind: FrameKind,
     length: usize,
     checksum: u32,
 }
 
-impl Header {
+impl FrameHeader {
     /// Decodes a header. Refuses a length above `limit`.
     pub(crate) fn read(
         bytes: &[u8; HEADER],
         version: u8,
         limit: usize,
-    ) -> Result<Header, WireError> {
+    ) -> Result<FrameHeader, WireError> {
         let [m, n, of, kind, a, b, c, d, e, f, g, h] = *bytes;
         if [m, n] != MAGIC {
             return Err(WireError::Magic);
@@ -133,12 +133,12 @@ impl Header {
         if of != version {
             return Err(WireError::Version { got: of, agreed: version });
         }
-        let kind = Kind::of(kind)?;
+        let kind = FrameKind::of(kind)?;
         let length = usize::try_from(u32::from_le_bytes([a, b, c, d])).unwrap_or(usize::MAX);
         if length > limit {
             return Err(WireError::TooLong { length, limit });
         }
-        Ok(Header { kind, length, checksum: u32::from_le_bytes([e, f, g, h]) })
+        Ok(FrameHeader { kind, length, checksum: u32::from_le_bytes([e, f, g, h]) })
     }
 
     /// The length of the body, if the body is so long that it needs a share of the room.
@@ -153,9 +153,13 @@ impl Header {
 }
 
 /// Decodes bytes that are exactly one frame. Returns its kind and its body.
-pub(crate) fn only(bytes: &[u8], version: u8, limit: usize) -> Result<(Kind, &[u8]), WireError> {
+pub(crate) fn only(
+    bytes: &[u8],
+    version: u8,
+    limit: usize,
+) -> Result<(FrameKind, &[u8]), WireError> {
     let (head, body) = bytes.split_first_chunk::<HEADER>().ok_or(WireError::Malformed)?;
-    let header = Header::read(head, version, limit)?;
+    let header = FrameHeader::read(head, version, limit)?;
     if body.len() != header.length {
         return Err(WireError::Malformed);
     }
@@ -177,7 +181,7 @@ pub(crate) struct FrameReader<R> {
     /// The length of the body that was returned last. This body ends at `start`.
     given: usize,
     /// The share of the room that the current long frame uses.
-    share: Option<Share>,
+    share: Option<FrameReservation>,
 }
 
 /// How many bytes are read at once, and how many at most beyond the end of a frame.
@@ -208,28 +212,28 @@ impl<R: AsyncRead + Unpin> FrameReader<R> {
 
     /// Returns the next frame, of any length up to the limit. Dropping the future loses none of the
     /// received bytes.
-    pub(crate) async fn next(&mut self) -> Result<(Kind, &[u8]), Fault> {
+    pub(crate) async fn next(&mut self) -> Result<(FrameKind, &[u8]), Fault> {
         let header = self.header().await?;
         self.rest(header, None).await
     }
 
     /// Returns the header of the next frame. The header stays the next one until
     /// [`rest`](Self::rest) has returned its frame.
-    pub(crate) async fn header(&mut self) -> Result<Header, Fault> {
+    pub(crate) async fn header(&mut self) -> Result<FrameHeader, Fault> {
         self.let_go();
         self.fill(HEADER, None).await?;
         let head: &[u8; HEADER] =
             self.buffer[self.start..].first_chunk().expect("`fill` has read a whole header");
-        Ok(Header::read(head, self.version, self.limit)?)
+        Ok(FrameHeader::read(head, self.version, self.limit)?)
     }
 
     /// Reads the rest of the frame with this header. If the frame has a share of the room, it must
     /// arrive at the lowest rate or faster.
     pub(crate) async fn rest(
         &mut self,
-        header: Header,
-        share: Option<Share>,
-    ) -> Result<(Kind, &[u8]), Fault> {
+        header: FrameHeader,
+        share: Option<FrameReservation>,
+    ) -> Result<(FrameKind, &[u8]), Fault> {
         let began = share.is_some().then(Instant::now);
         self.share = share;
         self.fill(HEADER + header.length, began).await?;
@@ -310,9 +314,9 @@ mod tests {
     use tokio::time::timeout;
 
     use super::*;
-    use crate::tcp::room::{FrameBudget, Long};
+    use crate::tcp::frame_budget::{FrameBudget, LongFrame};
 
-    fn frame(kind: Kind, body: &[u8]) -> Vec<u8> {
+    fn frame(kind: FrameKind, body: &[u8]) -> Vec<u8> {
         let mut buffer = Vec::new();
         let put = |buffer: &mut Vec<u8>| {
             buffer.extend_from_slice(body);
@@ -324,14 +328,18 @@ mod tests {
 
     #[tokio::test]
     async fn frames_survive_any_split_of_the_stream() {
-        let bytes = [frame(Kind::Ping, b""), frame(Kind::Part, b"abc"), frame(Kind::Pong, b"")];
+        let bytes = [
+            frame(FrameKind::Ping, b""),
+            frame(FrameKind::Part, b"abc"),
+            frame(FrameKind::Pong, b""),
+        ];
         let bytes = bytes.concat();
         for cut in 0..bytes.len() {
             let (head, tail) = bytes.split_at(cut);
             let mut reader = FrameReader::new(head.chain(tail), 1, 100, None);
-            assert_eq!(reader.next().await, Ok((Kind::Ping, b"".as_slice())));
-            assert_eq!(reader.next().await, Ok((Kind::Part, b"abc".as_slice())));
-            assert_eq!(reader.next().await, Ok((Kind::Pong, b"".as_slice())));
+            assert_eq!(reader.next().await, Ok((FrameKind::Ping, b"".as_slice())));
+            assert_eq!(reader.next().await, Ok((FrameKind::Part, b"abc".as_slice())));
+            assert_eq!(reader.next().await, Ok((FrameKind::Pong, b"".as_slice())));
             assert_eq!(reader.next().await, Err(Fault::Closed));
         }
     }
@@ -343,8 +351,8 @@ mod tests {
             buffer.resize(buffer.len() + length, 7);
             Ok(())
         };
-        append(&mut bytes, (1, Kind::Part), length, put).expect("the body is short");
-        bytes.extend_from_slice(&bare(1, Kind::Ping).repeat(tail / HEADER + 1)[..tail]);
+        append(&mut bytes, (1, FrameKind::Part), length, put).expect("the body is short");
+        bytes.extend_from_slice(&bare(1, FrameKind::Ping).repeat(tail / HEADER + 1)[..tail]);
         bytes
     }
 
@@ -364,7 +372,7 @@ mod tests {
     ) -> Result<usize, Fault> {
         let header = reader.header().await?;
         let share = match header.long() {
-            Some(length) => Some(room.share(length, Long::Packet).await?),
+            Some(length) => Some(room.share(length, LongFrame::Packet).await?),
             None => None,
         };
         reader.rest(header, share).await.map(|(_, body)| body.len())
@@ -433,7 +441,7 @@ mod tests {
 
     #[test]
     fn a_flipped_bit_in_a_frame_is_always_detected() {
-        let whole = frame(Kind::Part, b"abc");
+        let whole = frame(FrameKind::Part, b"abc");
         assert!(only(&whole, 1, 100).is_ok());
         for bit in 0..8 * whole.len() {
             let mut damaged = whole.clone();
@@ -444,7 +452,7 @@ mod tests {
 
     #[test]
     fn each_damage_to_a_frame_has_its_own_error() {
-        let whole = frame(Kind::Part, b"abc");
+        let whole = frame(FrameKind::Part, b"abc");
         let with = |at: usize, byte: u8| {
             let mut bytes = whole.clone();
             bytes[at] = byte;
@@ -465,7 +473,7 @@ mod tests {
             buffer.extend_from_slice(&[0; 101]);
             Ok(())
         };
-        let refused = append(&mut buffer, (1, Kind::Part), 100, put);
+        let refused = append(&mut buffer, (1, FrameKind::Part), 100, put);
         assert_eq!(refused, Err(WireError::TooLong { length: 101, limit: 100 }));
         assert_eq!(buffer, b"before");
     }

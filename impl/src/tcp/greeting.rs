@@ -22,7 +22,7 @@ use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use super::codec::VERSION;
 use super::fault::Fault;
 use super::identity::{ClusterId, Identity, Incarnation};
-use super::wire::WireError;
+use super::wire_error::WireError;
 use crate::disk::DirectoryId;
 
 /// The first bytes of a greeting.

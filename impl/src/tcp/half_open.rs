@@ -18,11 +18,11 @@ use crate::runtime::lock::lock;
 /// The places of all half-open connections.
 pub(crate) struct HalfOpen {
     most: usize,
-    taken: Mutex<BTreeMap<u64, Taken>>,
+    taken: Mutex<BTreeMap<u64, SlotHolder>>,
 }
 
 /// What is known about the connection that has a place.
-struct Taken {
+struct SlotHolder {
     from: IpAddr,
     is_peer: bool,
     /// Dropping it tells the connection that it has lost its place.
@@ -30,7 +30,7 @@ struct Taken {
 }
 
 /// The place of one connection. Dropping it frees the place.
-pub(crate) struct Place {
+pub(crate) struct HandshakeSlot {
     all: Arc<HalfOpen>,
     number: u64,
     lost: oneshot::Receiver<()>,
@@ -43,21 +43,21 @@ impl HalfOpen {
 
     /// Gives a place to a new connection. If there are too many, another connection loses its
     /// place.
-    pub(crate) fn enter(self: &Arc<HalfOpen>, from: IpAddr, is_peer: bool) -> Place {
+    pub(crate) fn enter(self: &Arc<HalfOpen>, from: IpAddr, is_peer: bool) -> HandshakeSlot {
         let (keeps, lost) = oneshot::channel();
         let mut taken = lock(&self.taken);
         // Numbers grow with time, so the lowest is the oldest.
         let number = taken.last_key_value().map_or(0, |(last, _)| last + 1);
-        taken.insert(number, Taken { from: network(from), is_peer, _keeps: keeps });
+        taken.insert(number, SlotHolder { from: network(from), is_peer, _keeps: keeps });
         if taken.len() > self.most {
             evict(&mut taken);
         }
         drop(taken);
-        Place { all: Arc::clone(self), number, lost }
+        HandshakeSlot { all: Arc::clone(self), number, lost }
     }
 }
 
-fn evict(taken: &mut BTreeMap<u64, Taken>) {
+fn evict(taken: &mut BTreeMap<u64, SlotHolder>) {
     let mut places: BTreeMap<IpAddr, usize> = BTreeMap::new();
     taken.values().for_each(|it| *places.entry(it.from).or_default() += 1);
     // Among equal connections, this finds the first one, which is the oldest.
@@ -74,14 +74,14 @@ fn network(address: IpAddr) -> IpAddr {
     }
 }
 
-impl Place {
+impl HandshakeSlot {
     /// Waits until another connection has taken the place.
     pub(crate) async fn lost(&mut self) {
         let _ = (&mut self.lost).await;
     }
 }
 
-impl Drop for Place {
+impl Drop for HandshakeSlot {
     fn drop(&mut self) {
         lock(&self.all.taken).remove(&self.number);
     }
@@ -93,11 +93,11 @@ mod tests {
 
     const LOUD: [u8; 4] = [10, 0, 0, 9];
 
-    fn enter(all: &Arc<HalfOpen>, from: impl Into<IpAddr>, is_peer: bool) -> Place {
+    fn enter(all: &Arc<HalfOpen>, from: impl Into<IpAddr>, is_peer: bool) -> HandshakeSlot {
         all.enter(from.into(), is_peer)
     }
 
-    fn has_place(place: &mut Place) -> bool {
+    fn has_place(place: &mut HandshakeSlot) -> bool {
         place.lost.try_recv() == Err(oneshot::error::TryRecvError::Empty)
     }
 
@@ -105,7 +105,7 @@ mod tests {
     fn the_address_with_the_most_connections_loses_its_oldest() {
         let all = Arc::new(HalfOpen::new(4));
         let mut quiet = enter(&all, [10, 0, 0, 1], false);
-        let mut loud: Vec<Place> = (0..10).map(|_| enter(&all, LOUD, false)).collect();
+        let mut loud: Vec<HandshakeSlot> = (0..10).map(|_| enter(&all, LOUD, false)).collect();
         assert!(has_place(&mut quiet));
         let kept: Vec<bool> = loud.iter_mut().map(has_place).collect();
         assert_eq!(kept.iter().rposition(|kept| !kept), Some(6), "the last three stay");
@@ -115,7 +115,7 @@ mod tests {
     fn a_flood_from_strangers_does_not_displace_a_peer() {
         let all = Arc::new(HalfOpen::new(4));
         let mut peer = enter(&all, [10, 0, 0, 1], true);
-        let strangers: Vec<Place> =
+        let strangers: Vec<HandshakeSlot> =
             (2..200).map(|host| enter(&all, [10, 0, 0, host], false)).collect();
         assert!(has_place(&mut peer));
         drop((peer, strangers));
@@ -127,7 +127,8 @@ mod tests {
         let all = Arc::new(HalfOpen::new(3));
         let mut quiet = enter(&all, Ipv6Addr::new(1, 1, 1, 1, 0, 0, 0, 1), false);
         let host = |last| Ipv6Addr::new(2, 2, 2, 2, 0, 0, 0, last);
-        let _loud: Vec<Place> = (0..20).map(|last| enter(&all, host(last), false)).collect();
+        let _loud: Vec<HandshakeSlot> =
+            (0..20).map(|last| enter(&all, host(last), false)).collect();
         assert!(has_place(&mut quiet));
     }
 }

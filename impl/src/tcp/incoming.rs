@@ -14,18 +14,18 @@ use tracing::{Instrument, info_span};
 
 use super::codec;
 use super::fault::Fault;
-use super::frame::{self, FrameReader, KEPT, Kind};
+use super::frame::{self, FrameKind, FrameReader, KEPT};
+use super::frame_budget::LongFrame;
 use super::greeting::{Greeting, Objection, Purpose};
-use super::half_open::Place;
+use super::half_open::HandshakeSlot;
 use super::limits::NetLimits;
 use super::peer::write;
-use super::peer_verification::{Unmet, Way, meet};
-use super::room::Long;
-use super::seats::Seated;
-use super::shared::{Duplex, Life, Shared, Stream};
+use super::peer_verification::{OpenedBy, VerificationFailure, meet};
+use super::seats::SeatGuard;
+use super::shared::{Duplex, PeerProcess, Stream, TransportState};
 use super::snapshot;
 use super::tls::{self, Security};
-use super::wire::WireError;
+use super::wire_error::WireError;
 use crate::transport::inbox;
 use tokio_rustls::rustls::pki_types::CertificateDer;
 
@@ -34,17 +34,17 @@ struct Visitor {
     stream: Stream,
     version: u8,
     greeting: Greeting,
-    seat: Seated,
+    seat: SeatGuard,
     /// Its place among the strangers, if its address is unknown.
     stranger: Option<OwnedSemaphorePermit>,
 }
 
 /// Serves one connection, from its first byte to its end. Hostile bytes only end this connection.
 pub(crate) async fn serve(
-    shared: Arc<Shared>,
+    shared: Arc<TransportState>,
     stream: TcpStream,
     from: SocketAddr,
-    mut half_open: Place,
+    mut half_open: HandshakeSlot,
 ) {
     let patience = shared.limits.handshake_patience;
     let admitted = tokio::select! {
@@ -79,7 +79,7 @@ pub(crate) async fn serve(
 /// The first byte of every TLS connection.
 const TLS_HANDSHAKE: u8 = 0x16;
 
-async fn admit(shared: &Shared, stream: TcpStream) -> Result<Visitor, Fault> {
+async fn admit(shared: &TransportState, stream: TcpStream) -> Result<Visitor, Fault> {
     stream.set_nodelay(true).map_err(Fault::of_io)?;
     let mut first = [0];
     if stream.peek(&mut first).await.map_err(Fault::of_io)? == 0 {
@@ -119,7 +119,7 @@ async fn admit(shared: &Shared, stream: TcpStream) -> Result<Visitor, Fault> {
 
 /// Reads the greeting and answers it.
 async fn welcome(
-    shared: &Shared,
+    shared: &TransportState,
     mut stream: Stream,
     is: impl Fn(NodeId) -> bool,
 ) -> Result<Visitor, Fault> {
@@ -128,7 +128,7 @@ async fn welcome(
     let proven = || is(greeting.sender.id).then_some(()).ok_or(Objection::Certificate);
     let judged = greeting.judge(&shared.me).and_then(|version| proven().map(|()| version));
     let met = match judged {
-        Ok(version) => meet(shared, &greeting.sender, Way::In).await.map(|()| version),
+        Ok(version) => meet(shared, &greeting.sender, OpenedBy::In).await.map(|()| version),
         Err(objection) => Err(objection.into()),
     };
     match met {
@@ -145,7 +145,7 @@ async fn welcome(
             answer.write(&mut stream).await?;
             Ok(Visitor { stream, version, greeting, seat, stranger })
         }
-        Err(Unmet { objection, fault }) => {
+        Err(VerificationFailure { objection, fault }) => {
             tell(stream, answer, objection).await?;
             Err(fault)
         }
@@ -188,7 +188,7 @@ async fn farewell(mut stream: impl Duplex) {
     let _ = timeout(Duration::from_secs(1), drain).await;
 }
 
-async fn converse(shared: &Shared, visitor: Visitor, from: SocketAddr) {
+async fn converse(shared: &TransportState, visitor: Visitor, from: SocketAddr) {
     let Visitor { stream, version, greeting, seat, stranger: _stranger } = visitor;
     let (id, purpose) = (greeting.sender.id, greeting.purpose);
     let (limit, patience) = (shared.limits.max_frame, Some(shared.limits.silence));
@@ -238,10 +238,10 @@ async fn converse(shared: &Shared, visitor: Visitor, from: SocketAddr) {
 }
 
 /// Stores which process of the node has connected.
-fn announce(shared: &Shared, greeting: &Greeting, from: SocketAddr) -> Life {
+fn announce(shared: &TransportState, greeting: &Greeting, from: SocketAddr) -> PeerProcess {
     let (me, peer, incarnation) = (shared.me.id, greeting.sender.id, greeting.sender.incarnation);
     let life = shared.visits.began(greeting, from);
-    let restarted = life == Life::New;
+    let restarted = life == PeerProcess::New;
     // Any number of nodes with unknown addresses may connect, so they do not fill the log.
     if shared.addresses.knows(peer) {
         tracing::info!(node = %me, %peer, %from, %incarnation, restarted, "this peer has connected");
@@ -253,10 +253,10 @@ fn announce(shared: &Shared, greeting: &Greeting, from: SocketAddr) -> Life {
 
 /// Passes every packet to the node until the connection ends. Waits while the node is busy.
 async fn hear_packets(
-    shared: &Shared,
+    shared: &TransportState,
     mut frames: FrameReader<Stream>,
     from: NodeId,
-    life: Life,
+    life: PeerProcess,
 ) -> Fault {
     loop {
         if let Err(fault) = hear_packet(shared, &mut frames, from).await {
@@ -264,7 +264,7 @@ async fn hear_packets(
         }
         // The handshake alone proves nothing, because a process may have ended before it got the
         // answer.
-        let twice = life == Life::Earlier;
+        let twice = life == PeerProcess::Earlier;
         let log = || shared.may_log(from);
         if let Some(suppressed) = twice.then(|| shared.visits.runs_twice(from, log)).flatten() {
             tracing::warn!(
@@ -277,33 +277,34 @@ async fn hear_packets(
 }
 
 async fn hear_packet(
-    shared: &Shared,
+    shared: &TransportState,
     frames: &mut FrameReader<Stream>,
     from: NodeId,
 ) -> Result<(), Fault> {
     let header = frames.header().await?;
     let share = match header.long() {
         Some(length) => {
-            let share = shared.room.share(length, room_for(shared, from, Long::Packet));
+            let share =
+                shared.frame_budget.share(length, room_for(shared, from, LongFrame::Packet));
             Some(meanwhile(&shared.limits, frames.stream(), share).await??)
         }
         None => None,
     };
     match frames.rest(header, share).await?.0 {
-        Kind::Packet => take_in(shared, frames, from).await,
-        Kind::Ping => pong(&shared.limits, frames.stream()).await,
+        FrameKind::Packet => take_in(shared, frames, from).await,
+        FrameKind::Ping => pong(&shared.limits, frames.stream()).await,
         _ => Err(WireError::OutOfTurn.into()),
     }
 }
 
 /// Which room a long frame of this node needs: the one of its kind, or the one of strangers.
-fn room_for(shared: &Shared, from: NodeId, kind: Long) -> Long {
-    if shared.addresses.knows(from) { kind } else { Long::FromStranger }
+fn room_for(shared: &TransportState, from: NodeId, kind: LongFrame) -> LongFrame {
+    if shared.addresses.knows(from) { kind } else { LongFrame::FromStranger }
 }
 
 /// Passes every letter to the node until the connection ends.
 async fn hear_letters(
-    shared: &Shared,
+    shared: &TransportState,
     mut frames: FrameReader<ReadHalf<Stream>>,
     from: NodeId,
 ) -> Result<Infallible, Fault> {
@@ -311,18 +312,21 @@ async fn hear_letters(
         let header = frames.header().await?;
         let share = match header.long() {
             // Long packets must not wait for letters, so letters leave half of the room to them.
-            Some(length) => {
-                Some(shared.room.share(length, room_for(shared, from, Long::Letter)).await?)
-            }
+            Some(length) => Some(
+                shared
+                    .frame_budget
+                    .share(length, room_for(shared, from, LongFrame::Letter))
+                    .await?,
+            ),
             None => None,
         };
         match frames.rest(header, share).await? {
-            (Kind::Letter, body) => {
+            (FrameKind::Letter, body) => {
                 // Drops the letter if the node does not read its letters.
                 let letter = || (from, body.into());
                 let _ = shared.letters.try_send_with(inbox::weight(body), letter);
             }
-            (Kind::Ping, _) => {}
+            (FrameKind::Ping, _) => {}
             _ => return Err(WireError::OutOfTurn.into()),
         }
     }
@@ -343,7 +347,7 @@ async fn keep_alive(
 /// Passes the received packet to the node. The packet is decoded only when there is room for it, so
 /// that a waiting packet takes no more memory than its bytes.
 async fn take_in(
-    shared: &Shared,
+    shared: &TransportState,
     frames: &mut FrameReader<Stream>,
     from: NodeId,
 ) -> Result<(), Fault> {
@@ -379,5 +383,5 @@ async fn meanwhile<T>(
 }
 
 async fn pong(limits: &NetLimits, stream: &mut (impl AsyncWrite + Unpin)) -> Result<(), Fault> {
-    write(stream, &frame::bare(codec::VERSION, Kind::Pong), limits.silence).await
+    write(stream, &frame::bare(codec::VERSION, FrameKind::Pong), limits.silence).await
 }

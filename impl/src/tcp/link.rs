@@ -8,12 +8,12 @@ use super::fault::Fault;
 use super::founding;
 use super::greeting::{Greeting, Objection, Purpose};
 use super::identity::Incarnation;
-use super::peer_verification::{Way, meet};
-use super::shared::{Shared, Stream};
+use super::peer_verification::{OpenedBy, meet};
+use super::shared::{Stream, TransportState};
 use super::tls::Security;
 
 /// A connection after the handshake.
-pub(crate) struct Link {
+pub(crate) struct PeerConnection {
     pub(crate) stream: Stream,
     pub(crate) version: u8,
     /// The current life of the other node.
@@ -22,11 +22,11 @@ pub(crate) struct Link {
 
 /// Connects to the node at this address.
 pub(crate) async fn open(
-    shared: &Shared,
+    shared: &TransportState,
     to: NodeId,
     address: &str,
     purpose: Purpose,
-) -> Result<Link, Fault> {
+) -> Result<PeerConnection, Fault> {
     let unreachable = |error: String| Fault::Unreachable { address: address.to_owned(), error };
     let stream = timeout(shared.limits.connect_patience, TcpStream::connect(address))
         .await
@@ -41,11 +41,11 @@ pub(crate) async fn open(
 }
 
 async fn greet(
-    shared: &Shared,
+    shared: &TransportState,
     stream: TcpStream,
     to: NodeId,
     purpose: Purpose,
-) -> Result<Link, Fault> {
+) -> Result<PeerConnection, Fault> {
     stream.set_nodelay(true).map_err(Fault::of_io)?;
     let mut stream: Stream = match &shared.security {
         Security::Open => Box::new(stream),
@@ -71,7 +71,7 @@ async fn greet(
     if answer.sender.id != to {
         return Err(Fault::TurnedAway(Objection::WrongNode));
     }
-    meet(shared, &answer.sender, Way::Out).await.map_err(|unmet| unmet.fault)?;
+    meet(shared, &answer.sender, OpenedBy::Out).await.map_err(|unmet| unmet.fault)?;
     // Every other answer shows that the other node has saved this node's directory.
     if answer.verdict != Some(Objection::NotMet) {
         founding::confirmed_by(shared, to).await?;
@@ -79,6 +79,6 @@ async fn greet(
     match answer.verdict {
         Some(objection) => Err(Fault::Refused(objection)),
         None if founding::goes_on(shared) => Err(Fault::TurnedAway(Objection::Founding)),
-        None => Ok(Link { stream, version, incarnation: answer.sender.incarnation }),
+        None => Ok(PeerConnection { stream, version, incarnation: answer.sender.incarnation }),
     }
 }

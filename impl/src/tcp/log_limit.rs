@@ -13,9 +13,9 @@ const LINES: u32 = 10;
 const WINDOW: Duration = Duration::from_secs(60);
 
 /// Counts the lines of the current window.
-pub(crate) struct LogLimit(Mutex<Window>);
+pub(crate) struct LogLimit(Mutex<LogPeriod>);
 
-struct Window {
+struct LogPeriod {
     since: Instant,
     lines: u32,
     suppressed: u64,
@@ -23,7 +23,7 @@ struct Window {
 
 impl Default for LogLimit {
     fn default() -> LogLimit {
-        LogLimit(Mutex::new(Window { since: Instant::now(), lines: 0, suppressed: 0 }))
+        LogLimit(Mutex::new(LogPeriod { since: Instant::now(), lines: 0, suppressed: 0 }))
     }
 }
 

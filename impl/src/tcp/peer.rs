@@ -16,14 +16,14 @@ use tracing::{Instrument, info_span};
 use super::backoff::Backoff;
 use super::codec;
 use super::fault::Fault;
-use super::frame::{self, FrameReader, Kind};
+use super::frame::{self, FrameKind, FrameReader};
 use super::greeting::Purpose;
-use super::link::{self, Link};
-use super::queue::Queue;
-use super::shared::Shared;
+use super::link::{self, PeerConnection};
+use super::queue::SendQueue;
+use super::shared::TransportState;
 use super::snapshot;
-use super::status::{LinkState, PeerStatus, Transfer};
-use super::wire::WireError;
+use super::status::{LinkState, PeerStatus, SnapshotTransfer};
+use super::wire_error::WireError;
 use crate::runtime::lock::lock;
 use crate::storage::record::Payload;
 use crate::telemetry::traffic::{Moved, PeerTraffic};
@@ -34,8 +34,8 @@ use crate::transport::inbox::Weighed;
 pub(crate) struct Peer {
     pub(crate) id: NodeId,
     pub(crate) address: String,
-    packets: Queue<Packet>,
-    pub(crate) letters: Queue<Payload>,
+    packets: SendQueue<Packet>,
+    pub(crate) letters: SendQueue<Payload>,
     pub(crate) snapshot: Arc<snapshot::OutgoingSnapshot>,
     link: Mutex<LinkState>,
     /// The address that the last connection was opened to. No handshake has confirmed it.
@@ -49,13 +49,13 @@ impl Peer {
         id: NodeId,
         address: String,
         snapshot: Arc<snapshot::OutgoingSnapshot>,
-        shared: &Shared,
+        shared: &TransportState,
     ) -> Peer {
         Peer {
             id,
             address,
-            packets: Queue::new(&shared.limits),
-            letters: Queue::new(&shared.limits),
+            packets: SendQueue::new(&shared.limits),
+            letters: SendQueue::new(&shared.limits),
             snapshot,
             link: Mutex::new(LinkState::Connecting),
             reached_at: Mutex::default(),
@@ -90,7 +90,7 @@ impl Peer {
 
     pub(crate) fn traffic(&self) -> PeerTraffic {
         let PeerStatus { queued, queued_bytes, snapshot, .. } = self.status();
-        let sending = snapshot.map(|Transfer { bytes, of, .. }| Moved { bytes, of });
+        let sending = snapshot.map(|SnapshotTransfer { bytes, of, .. }| Moved { bytes, of });
         PeerTraffic { queued, queued_bytes, sending, receiving: None }
     }
 
@@ -113,11 +113,11 @@ impl Peer {
 }
 
 /// Sends everything that the peer should get, forever.
-pub(crate) async fn run(shared: Arc<Shared>, peer: Arc<Peer>) {
+pub(crate) async fn run(shared: Arc<TransportState>, peer: Arc<Peer>) {
     tokio::join!(send_packets(&shared, &peer), snapshot::send(&shared, &peer));
 }
 
-async fn send_packets(shared: &Shared, peer: &Peer) {
+async fn send_packets(shared: &TransportState, peer: &Peer) {
     let limits = &shared.limits;
     let seed = shared.me.incarnation.0 ^ peer.id.0;
     let mut backoff = Backoff::new(limits.first_backoff, limits.longest_backoff, seed);
@@ -169,7 +169,7 @@ async fn send_packets(shared: &Shared, peer: &Peer) {
 
 /// Sends letters as long as there is a connection for packets. If only the connection for letters
 /// breaks, the packets do not notice.
-async fn send_letters(shared: &Shared, peer: &Peer) -> ! {
+async fn send_letters(shared: &TransportState, peer: &Peer) -> ! {
     let limits = &shared.limits;
     let seed = shared.me.incarnation.0.rotate_left(32) ^ peer.id.0;
     let mut backoff = Backoff::new(limits.first_backoff, limits.longest_backoff, seed);
@@ -198,10 +198,10 @@ type Encode<T> = fn(&T, usize, &mut Vec<u8>) -> Result<(), WireError>;
 
 /// Sends the queued items and pings, until the connection ends.
 async fn talk<T: Weighed>(
-    shared: &Shared,
+    shared: &TransportState,
     peer: &Peer,
-    link: Link,
-    queue: &Queue<T>,
+    link: PeerConnection,
+    queue: &SendQueue<T>,
     encode: Encode<T>,
 ) -> Fault {
     let limits = &shared.limits;
@@ -225,7 +225,7 @@ async fn talk<T: Weighed>(
                 let now = heard.load(Ordering::Relaxed);
                 if before != Some(now) {
                     (before, asked) = (Some(now), Instant::now());
-                    buffer = frame::bare(link.version, Kind::Ping);
+                    buffer = frame::bare(link.version, FrameKind::Ping);
                 } else if asked.elapsed() > limits.silence {
                     return Fault::Silent;
                 }
@@ -251,7 +251,7 @@ const KEPT: usize = 1 << 20;
 
 /// Encodes the items. Drops an item that is too long, because the peer would refuse it.
 fn encode_all<T>(
-    shared: &Shared,
+    shared: &TransportState,
     peer: &Peer,
     items: &[T],
     encode: Encode<T>,
@@ -273,7 +273,7 @@ fn encode_all<T>(
 }
 
 fn put_letter(letter: &Payload, limit: usize, buffer: &mut Vec<u8>) -> Result<(), WireError> {
-    frame::append(buffer, (codec::VERSION, Kind::Letter), limit, |body| {
+    frame::append(buffer, (codec::VERSION, FrameKind::Letter), limit, |body| {
         body.extend_from_slice(letter);
         Ok(())
     })
@@ -287,7 +287,7 @@ where
 {
     loop {
         match frames.next().await {
-            Ok((Kind::Pong, _)) => heard.fetch_add(1, Ordering::Relaxed),
+            Ok((FrameKind::Pong, _)) => heard.fetch_add(1, Ordering::Relaxed),
             Ok(_) => return WireError::OutOfTurn.into(),
             Err(fault) => return fault,
         };

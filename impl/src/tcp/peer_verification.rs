@@ -17,8 +17,8 @@ use super::fault::Fault;
 use super::founding;
 use super::greeting::Objection;
 use super::identity::Identity;
-use super::shared::Shared;
-use crate::disk::{Known, NotNoted, Register};
+use super::shared::TransportState;
+use crate::disk::{DirectoryMatch, NotNoted, Register};
 
 /// The maximum number of saved nodes whose address is unknown. So a stranger with invented ids
 /// cannot fill the disk.
@@ -26,7 +26,7 @@ const STRANGERS: usize = 1024;
 
 /// Which node has opened the connection.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) enum Way {
+pub(crate) enum OpenedBy {
     /// This node, to the address that it knows of the other one.
     Out,
     /// The other node, from any address.
@@ -36,48 +36,54 @@ pub(crate) enum Way {
 /// Why this node refused another one: the reason that the other node gets, and the one for this
 /// node's own log.
 #[derive(Debug)]
-pub(crate) struct Unmet {
+pub(crate) struct VerificationFailure {
     pub(crate) objection: Objection,
     pub(crate) fault: Fault,
 }
 
-impl From<Objection> for Unmet {
-    fn from(objection: Objection) -> Unmet {
-        Unmet { objection, fault: Fault::TurnedAway(objection) }
+impl From<Objection> for VerificationFailure {
+    fn from(objection: Objection) -> VerificationFailure {
+        VerificationFailure { objection, fault: Fault::TurnedAway(objection) }
     }
 }
 
 /// Meets a node that has proven its id. At the first meeting, this node saves the peer's directory
 /// durably. No packet is sent or accepted before that.
-pub(crate) async fn meet(shared: &Shared, peer: &Identity, way: Way) -> Result<(), Unmet> {
+pub(crate) async fn meet(
+    shared: &TransportState,
+    peer: &Identity,
+    way: OpenedBy,
+) -> Result<(), VerificationFailure> {
     let (id, directory) = (peer.id, peer.directory);
     let knows = |id| shared.addresses.knows(id);
     let known = match shared.register.judge(id, directory) {
         // The peer is not saved: once it is started with the right list, it will have a new
         // directory.
-        Known::No | Known::Same if !shared.register.fits(id, peer.founders) => {
+        DirectoryMatch::No | DirectoryMatch::Same if !shared.register.fits(id, peer.founders) => {
             return Err(Objection::OtherFounders.into());
         }
-        Known::No if way == Way::In && knows(id) => return Err(Objection::NotMet.into()),
-        Known::No if !knows(id) && shared.register.count(|id| !knows(id)) >= STRANGERS => {
+        DirectoryMatch::No if way == OpenedBy::In && knows(id) => {
+            return Err(Objection::NotMet.into());
+        }
+        DirectoryMatch::No if !knows(id) && shared.register.count(|id| !knows(id)) >= STRANGERS => {
             return Err(Objection::Stranger.into());
         }
-        Known::No => {
-            let unmet = |fault| Unmet { objection: Objection::NotNoted, fault };
+        DirectoryMatch::No => {
+            let unmet = |fault| VerificationFailure { objection: Objection::NotNoted, fault };
             note(shared, move |it| it.meet(id, directory)).await.map_err(unmet)?
         }
         known => known,
     };
     match known {
-        Known::No => {
+        DirectoryMatch::No => {
             let directory = directory.map(tracing::field::display);
             tracing::info!(node = %shared.me.id, peer = %id, directory, "verified this peer for the first time, and saved its directory");
         }
-        Known::Same => {}
-        Known::Other => return Err(Objection::OtherDirectory.into()),
+        DirectoryMatch::Same => {}
+        DirectoryMatch::Other => return Err(Objection::OtherDirectory.into()),
     }
     // This answer tells the peer that it was saved. The peer then tries again.
-    if way == Way::In && founding::goes_on(shared) {
+    if way == OpenedBy::In && founding::goes_on(shared) {
         return Err(Objection::Founding.into());
     }
     Ok(())
@@ -86,7 +92,7 @@ pub(crate) async fn meet(shared: &Shared, peer: &Identity, way: Way) -> Result<(
 /// Changes the register. If the register is on disk, a thread that may block writes it. Only one
 /// thread does so at a time, however many nodes connect while the disk hangs.
 pub(crate) async fn note<T: Send + 'static>(
-    shared: &Shared,
+    shared: &TransportState,
     change: impl FnOnce(&Register) -> Result<T, NotNoted> + Send + 'static,
 ) -> Result<T, Fault> {
     let register = shared.register.clone();

@@ -13,15 +13,15 @@ use crate::transport::inbox::Weighed;
 /// there is no connection, because the data would be outdated later. The protocol repeats what
 /// still matters.
 #[derive(Debug)]
-pub(crate) struct Queue<T> {
-    waiting: Mutex<Waiting<T>>,
+pub(crate) struct SendQueue<T> {
+    waiting: Mutex<SendBacklog<T>>,
     came: Notify,
     most: usize,
     most_bytes: usize,
 }
 
 #[derive(Debug)]
-struct Waiting<T> {
+struct SendBacklog<T> {
     items: VecDeque<T>,
     bytes: usize,
     /// Dropped when the connection ends, which tells everyone who watches it. `None` while there is
@@ -31,7 +31,7 @@ struct Waiting<T> {
 }
 
 /// The state of a queue at one moment.
-pub(crate) struct Counts {
+pub(crate) struct QueueLevel {
     /// The number of waiting items.
     pub(crate) items: usize,
     /// The bytes of the waiting items.
@@ -40,10 +40,11 @@ pub(crate) struct Counts {
     pub(crate) dropped: u64,
 }
 
-impl<T: Weighed> Queue<T> {
-    pub(crate) fn new(limits: &NetLimits) -> Queue<T> {
-        let waiting = Waiting { items: VecDeque::new(), bytes: 0, connection: None, dropped: 0 };
-        Queue {
+impl<T: Weighed> SendQueue<T> {
+    pub(crate) fn new(limits: &NetLimits) -> SendQueue<T> {
+        let waiting =
+            SendBacklog { items: VecDeque::new(), bytes: 0, connection: None, dropped: 0 };
+        SendQueue {
             waiting: Mutex::new(waiting),
             came: Notify::new(),
             most: limits.queued_packets,
@@ -69,9 +70,9 @@ impl<T: Weighed> Queue<T> {
     }
 
     /// Opens the queue until the returned value is dropped.
-    pub(crate) fn open(&self) -> Open<'_, T> {
+    pub(crate) fn open(&self) -> OpenQueue<'_, T> {
         self.lock().connection = Some(watch::Sender::new(()));
-        Open(self)
+        OpenQueue(self)
     }
 
     /// Watches the current connection, whose end closes the returned channel. `None` if there is no
@@ -91,20 +92,20 @@ impl<T: Weighed> Queue<T> {
         }
     }
 
-    pub(crate) fn counts(&self) -> Counts {
+    pub(crate) fn counts(&self) -> QueueLevel {
         let waiting = self.lock();
-        let Waiting { bytes, dropped, .. } = *waiting;
-        Counts { items: waiting.items.len(), bytes, dropped }
+        let SendBacklog { bytes, dropped, .. } = *waiting;
+        QueueLevel { items: waiting.items.len(), bytes, dropped }
     }
 }
 
-impl<T> Queue<T> {
-    fn lock(&self) -> MutexGuard<'_, Waiting<T>> {
+impl<T> SendQueue<T> {
+    fn lock(&self) -> MutexGuard<'_, SendBacklog<T>> {
         lock(&self.waiting)
     }
 }
 
-impl<T: Weighed> Waiting<T> {
+impl<T: Weighed> SendBacklog<T> {
     fn take(&mut self, bytes: usize) -> Vec<T> {
         let (mut taken, mut sum) = (Vec::new(), 0);
         while let Some(item) = self.items.front() {
@@ -121,9 +122,9 @@ impl<T: Weighed> Waiting<T> {
 }
 
 /// Keeps the queue open.
-pub(crate) struct Open<'a, T>(&'a Queue<T>);
+pub(crate) struct OpenQueue<'a, T>(&'a SendQueue<T>);
 
-impl<T> Drop for Open<'_, T> {
+impl<T> Drop for OpenQueue<'_, T> {
     fn drop(&mut self) {
         let mut waiting = self.0.lock();
         waiting.dropped += waiting.items.len() as u64;
@@ -150,13 +151,13 @@ mod tests {
         Packet { envelope, records: vec![Record { id, content }], state: None }
     }
 
-    fn queue(queued_packets: usize, queued_bytes: usize) -> Queue<Packet> {
-        Queue::new(&NetLimits { queued_packets, queued_bytes, ..NetLimits::default() })
+    fn queue(queued_packets: usize, queued_bytes: usize) -> SendQueue<Packet> {
+        SendQueue::new(&NetLimits { queued_packets, queued_bytes, ..NetLimits::default() })
     }
 
     /// The number of waiting packets, and of dropped ones.
-    fn counts(queue: &Queue<Packet>) -> (usize, u64) {
-        let Counts { items, dropped, .. } = queue.counts();
+    fn counts(queue: &SendQueue<Packet>) -> (usize, u64) {
+        let QueueLevel { items, dropped, .. } = queue.counts();
         (items, dropped)
     }
 

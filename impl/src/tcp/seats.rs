@@ -10,12 +10,12 @@ use tokio::sync::{Mutex as AsyncMutex, OwnedMutexGuard, watch};
 use super::greeting::Purpose;
 use crate::runtime::lock::lock;
 
-type Key = (NodeId, Purpose);
+type SeatKey = (NodeId, Purpose);
 
 /// The seats of all connected nodes. A connection must have its seat before it may deliver
 /// anything.
 #[derive(Default)]
-pub(crate) struct Seats(Arc<Mutex<BTreeMap<Key, Arc<Seat>>>>);
+pub(crate) struct Seats(Arc<Mutex<BTreeMap<SeatKey, Arc<Seat>>>>);
 
 #[derive(Default)]
 struct Seat {
@@ -25,9 +25,9 @@ struct Seat {
 }
 
 /// A connection that has its seat, until a newer one asks for it.
-pub(crate) struct Seated {
-    seats: Arc<Mutex<BTreeMap<Key, Arc<Seat>>>>,
-    key: Key,
+pub(crate) struct SeatGuard {
+    seats: Arc<Mutex<BTreeMap<SeatKey, Arc<Seat>>>>,
+    key: SeatKey,
     seat: Option<Arc<Seat>>,
     turn: u64,
     taken: Option<OwnedMutexGuard<()>>,
@@ -35,7 +35,7 @@ pub(crate) struct Seated {
 
 impl Seats {
     /// Asks the connection that has the seat to end, waits until it has ended, and takes the seat.
-    pub(crate) async fn take(&self, id: NodeId, purpose: Purpose) -> Seated {
+    pub(crate) async fn take(&self, id: NodeId, purpose: Purpose) -> SeatGuard {
         let key = (id, purpose);
         let seat = {
             let mut seats = lock(&self.0);
@@ -48,7 +48,7 @@ impl Seats {
         });
         let lock = Arc::clone(&seat.taken);
         let mut seated =
-            Seated { seats: Arc::clone(&self.0), key, seat: Some(seat), turn, taken: None };
+            SeatGuard { seats: Arc::clone(&self.0), key, seat: Some(seat), turn, taken: None };
         seated.taken = Some(lock.lock_owned().await);
         seated
     }
@@ -60,7 +60,7 @@ impl Seats {
     }
 }
 
-impl Seated {
+impl SeatGuard {
     /// Waits until a newer connection asks for the seat.
     pub(crate) async fn lost(&self) {
         if let Some(seat) = &self.seat {
@@ -70,7 +70,7 @@ impl Seated {
     }
 }
 
-impl Drop for Seated {
+impl Drop for SeatGuard {
     fn drop(&mut self) {
         let mut seats = lock(&self.seats);
         self.taken = None;

@@ -11,12 +11,12 @@ use tokio::sync::Semaphore;
 
 use super::addresses::Addresses;
 use super::fault::Fault;
+use super::frame_budget::FrameBudget;
 use super::greeting::Greeting;
 use super::identity::{Identity, Incarnation};
 use super::limits::NetLimits;
 use super::log_limit::LogLimit;
 use super::peer::Peer;
-use super::room::FrameBudget;
 use super::seats::Seats;
 use super::snapshot::{Receiving, TransferPermits};
 use super::status::Heard;
@@ -37,7 +37,7 @@ impl<T: AsyncRead + AsyncWrite + Send + Unpin> Duplex for T {}
 pub(crate) type Stream = Box<dyn Duplex>;
 
 /// The state that all tasks of one transport share.
-pub(crate) struct Shared {
+pub(crate) struct TransportState {
     pub(crate) me: Identity,
     pub(crate) security: Security,
     pub(crate) limits: NetLimits,
@@ -47,7 +47,7 @@ pub(crate) struct Shared {
     pub(crate) noting: Arc<Semaphore>,
     pub(crate) inbox: InboxSender<Packet>,
     pub(crate) letters: InboxSender<(NodeId, Payload)>,
-    pub(crate) room: FrameBudget,
+    pub(crate) frame_budget: FrameBudget,
     pub(crate) seats: Seats,
     pub(crate) chunks: ChunkStore,
     pub(crate) transfers: TransferPermits,
@@ -60,7 +60,7 @@ pub(crate) struct Shared {
     pub(crate) log_limit: LogLimit,
 }
 
-impl Shared {
+impl TransportState {
     pub(crate) fn peers(&self) -> MutexGuard<'_, BTreeMap<NodeId, Arc<Peer>>> {
         lock(&self.peers)
     }
@@ -83,7 +83,7 @@ impl Shared {
 
 /// How a node's process relates to those that connected before.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) enum Life {
+pub(crate) enum PeerProcess {
     /// The first process that has connected, or the same one as last time.
     Same,
     /// A process that has not connected before. The other node was restarted.
@@ -112,7 +112,7 @@ pub(crate) struct Visits {
 
 impl Visits {
     /// The node has connected to send packets. Returns how its process relates to the earlier ones.
-    pub(crate) fn began(&self, greeting: &Greeting, from: SocketAddr) -> Life {
+    pub(crate) fn began(&self, greeting: &Greeting, from: SocketAddr) -> PeerProcess {
         let Identity { id, incarnation, .. } = greeting.sender;
         let new = Heard { incarnation, from, packets: 0, snapshot_bytes: 0, ended: None };
         let mut heard = lock(&self.heard);
@@ -120,13 +120,13 @@ impl Visits {
         let last = visit.heard.incarnation;
         visit.heard = Heard { incarnation, from, ended: None, ..visit.heard.clone() };
         if last == incarnation {
-            return Life::Same;
+            return PeerProcess::Same;
         }
         match visit.earlier.replace(last) {
-            Some(earlier) if earlier == incarnation => Life::Earlier,
+            Some(earlier) if earlier == incarnation => PeerProcess::Earlier,
             _ => {
                 visit.told = false;
-                Life::New
+                PeerProcess::New
             }
         }
     }

@@ -56,7 +56,7 @@ pub struct PeerStatus {
     /// The bytes of these packets and letters.
     pub queued_bytes: usize,
     /// The snapshot that is being sent.
-    pub snapshot: Option<Transfer>,
+    pub snapshot: Option<SnapshotTransfer>,
     /// The number of snapshot bytes that were sent.
     pub snapshot_bytes: u64,
 }
@@ -74,7 +74,7 @@ pub enum LinkState {
 
 /// The transfer of a snapshot.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub struct Transfer {
+pub struct SnapshotTransfer {
     /// The last entry that the snapshot covers.
     pub last: EntryId,
     /// The bytes that the receiver has or that are on their way.

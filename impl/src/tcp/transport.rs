@@ -16,6 +16,7 @@ use tokio::task::{JoinHandle, JoinSet};
 
 use super::addresses::Addresses;
 use super::founding;
+use super::frame_budget::FrameBudget;
 use super::greeting::Purpose;
 use super::half_open::HalfOpen;
 use super::identity::{ClusterId, Identity, Incarnation, NoRandomness};
@@ -23,9 +24,8 @@ use super::incoming;
 use super::limits::NetLimits;
 use super::log_limit::LogLimit;
 use super::peer::{self, Peer};
-use super::room::FrameBudget;
 use super::seats::Seats;
-use super::shared::{Shared, Visits};
+use super::shared::{TransportState, Visits};
 use super::snapshot::{Receiving, TransferPermits};
 use super::status::TransportStatus;
 use super::tls::{Security, TlsError};
@@ -37,7 +37,7 @@ use crate::storage::ChunkStore;
 use crate::storage::record::Payload;
 use crate::telemetry::traffic::Traffic;
 use crate::transport::inbox::{Inbox, inbox};
-use crate::transport::{Broken, Packet, Transport};
+use crate::transport::{Disconnection, Packet, Transport};
 
 /// The options of a TCP transport.
 #[derive(Clone, Debug)]
@@ -100,7 +100,7 @@ pub struct Arrivals {
 
 /// A transport that connects nodes over TCP. Dropping it closes all connections.
 pub struct TcpTransport {
-    shared: Arc<Shared>,
+    shared: Arc<TransportState>,
     listening: SocketAddr,
     root: Mutex<Option<JoinHandle<()>>>,
 }
@@ -162,7 +162,7 @@ impl TcpTransport {
         let (inbox, packets) = inbox(limits.inbox, limits.inbox_bytes);
         let (letters_in, letters) =
             crate::transport::inbox::inbox(limits.inbox, limits.inbox_bytes);
-        let shared = Arc::new(Shared {
+        let shared = Arc::new(TransportState {
             me,
             security,
             limits,
@@ -171,7 +171,7 @@ impl TcpTransport {
             noting: Arc::new(Semaphore::new(1)),
             inbox,
             letters: letters_in,
-            room: FrameBudget::new(limits.inbox_bytes),
+            frame_budget: FrameBudget::new(limits.inbox_bytes),
             seats: Seats::default(),
             chunks,
             transfers: TransferPermits::default(),
@@ -271,7 +271,7 @@ impl Transport for TcpTransport {
         self.shared.peer(to).is_some_and(|peer| peer.letters.put(letter))
     }
 
-    fn watch_connection(&self, with: NodeId) -> Option<Broken> {
+    fn watch_connection(&self, with: NodeId) -> Option<Disconnection> {
         let mut there = self.shared.peer(with)?.letters.connection()?;
         let mut back = self.shared.seats.connection(with, Purpose::Letters)?;
         Some(Box::pin(async move {
@@ -302,7 +302,7 @@ impl fmt::Debug for TcpTransport {
 
 /// Accepts connections, and follows changes of the addresses. All other tasks of the transport
 /// belong to this one and end with it.
-async fn run(shared: Arc<Shared>, listener: TcpListener, mut tasks: PeerTasks) {
+async fn run(shared: Arc<TransportState>, listener: TcpListener, mut tasks: PeerTasks) {
     let limits = &shared.limits;
     let half_open = Arc::new(HalfOpen::new(limits.handshakes));
     let mut visitors = JoinSet::new();
@@ -353,7 +353,7 @@ struct PeerTask {
 impl PeerTasks {
     /// Starts and ends tasks until there is exactly one for each address. A snapshot that waits for
     /// a peer is sent to the peer's new address.
-    fn follow(&mut self, shared: &Arc<Shared>, known: &BTreeMap<NodeId, String>) {
+    fn follow(&mut self, shared: &Arc<TransportState>, known: &BTreeMap<NodeId, String>) {
         let (mut peers, mut slots) = (shared.peers(), BTreeMap::new());
         self.0.retain(|id, task| {
             let stays = known.get(id) == Some(&task.address);

@@ -14,11 +14,11 @@ use crate::driver::{Drive, Driver, Driving};
 use crate::machine::StateMachine;
 use crate::node::builder::Builder;
 use crate::node::{RunningNode, StartError};
-use crate::runtime::host::Host;
+use crate::runtime::host::NodeHost;
 use crate::runtime::lock::lock;
 use crate::storage::chunks::ChunkStore;
 use crate::storage::record::{MachineState, Record};
-use crate::storage::{FetchFuture, Lookup, Progress, Storage, Stretch};
+use crate::storage::{FetchFuture, Lookup, Storage, Stretch, WriteProgress};
 use crate::transport::Wire;
 
 /// A promise of the driver.
@@ -114,7 +114,7 @@ impl Drive for Falsifier {
     }
 }
 
-impl Host for Falsifier {
+impl NodeHost for Falsifier {
     fn step(
         &self,
         protocol: &Protocol,
@@ -134,7 +134,7 @@ pub(super) struct Liar<S> {
     broken: Option<Promise>,
     /// The last write that the node has submitted.
     submitted: Arc<AtomicU64>,
-    reports: Arc<watch::Sender<Progress>>,
+    reports: Arc<watch::Sender<WriteProgress>>,
 }
 
 impl<S: Storage> Liar<S> {
@@ -150,12 +150,13 @@ impl<S: Storage> Liar<S> {
 /// Passes the storage's reports on, falsified.
 async fn pass_on(
     broken: Promise,
-    mut progress: watch::Receiver<Progress>,
+    mut progress: watch::Receiver<WriteProgress>,
     submitted: Arc<AtomicU64>,
-    reports: Arc<watch::Sender<Progress>>,
+    reports: Arc<watch::Sender<WriteProgress>>,
 ) {
     while progress.changed().await.is_ok() {
-        let Progress { persisted, kept, abandoned, failed } = progress.borrow_and_update().clone();
+        let WriteProgress { persisted, kept, abandoned, failed } =
+            progress.borrow_and_update().clone();
         let last = WriteId(submitted.load(Ordering::SeqCst));
         let (persisted, failed) = match (broken, failed) {
             (Promise::StopsAtFailure, Some(_)) => (last, None),
@@ -164,7 +165,7 @@ async fn pass_on(
         };
         reports.send_modify(|it| {
             let (persisted, kept) = (it.persisted.max(persisted), it.kept.max(kept));
-            *it = Progress { persisted, kept, abandoned, failed };
+            *it = WriteProgress { persisted, kept, abandoned, failed };
         });
     }
 }
@@ -182,7 +183,7 @@ impl<S: Storage> Storage for Liar<S> {
         self.storage.chunks()
     }
 
-    fn progress(&self) -> watch::Receiver<Progress> {
+    fn progress(&self) -> watch::Receiver<WriteProgress> {
         let progress = self.storage.progress();
         match self.broken {
             Some(

@@ -7,9 +7,9 @@
 
 use quorate_spec::{EntryId, Index, Term};
 
-use crate::machine::sessions::envelope::{self, Request};
-use crate::machine::sessions::table::Table;
-use crate::machine::sessions::{Name, SessionId, Sessions};
+use crate::machine::sessions::envelope::{self, LoggedRequest};
+use crate::machine::sessions::table::SessionTable;
+use crate::machine::sessions::{CommandName, SessionId, Sessions};
 use crate::runtime::limits::SessionLimits;
 use crate::tcp::Identity;
 use crate::tcp::greeting::{Greeting, LENGTH};
@@ -58,11 +58,11 @@ pub fn entry(bytes: &[u8]) -> bool {
     let is_read = request.is_some();
     if let Some(request) = request {
         let written = match request {
-            Request::Plain(command) => envelope::plain(command.to_vec()),
-            Request::Named(name, command) => envelope::named(name, command.to_vec()),
-            Request::Open => envelope::open(),
-            Request::Close(session) => envelope::close(session),
-            Request::Piece(piece) => envelope::piece(piece),
+            LoggedRequest::Plain(command) => envelope::plain(command.to_vec()),
+            LoggedRequest::Named(name, command) => envelope::named(name, command.to_vec()),
+            LoggedRequest::Open => envelope::open(),
+            LoggedRequest::Close(session) => envelope::close(session),
+            LoggedRequest::Piece(piece) => envelope::piece(piece),
         };
         assert_eq!(&written[..], bytes);
     }
@@ -83,26 +83,26 @@ pub fn entry(bytes: &[u8]) -> bool {
 /// The property is violated.
 pub fn sessions(bytes: &[u8]) -> bool {
     let limits = SessionLimits { sessions: 3, open_commands: 2, answer_bytes: 2 };
-    let fresh = written(&Table::new(limits));
+    let fresh = written(&SessionTable::new(limits));
     let mut is_read = false;
     // Tries the bytes as they are, and also after a valid beginning.
     for bytes in [bytes.to_vec(), [&fresh[..fresh.len() - 8], bytes].concat()] {
-        let Ok(mut table) = Table::read(limits, &mut &bytes[..]) else { continue };
+        let Ok(mut table) = SessionTable::read(limits, &mut &bytes[..]) else { continue };
         is_read = true;
-        let again = Table::read(limits, &mut &written(&table)[..]);
+        let again = SessionTable::read(limits, &mut &written(&table)[..]);
         assert!(again.is_ok_and(|again| again == table), "it is read as it would be written");
         let next = table.next_index();
         for at in 0..8 {
             let at = Index(next.0.saturating_add(at));
             table.open(at);
-            let name = Name { session: SessionId(at.0), serial: 0, open_from: 0 };
+            let name = CommandName { session: SessionId(at.0), serial: 0, open_from: 0 };
             let _ = table.admit(Index(at.0.saturating_add(1)), name);
         }
     }
     is_read
 }
 
-fn written(table: &Table) -> Vec<u8> {
+fn written(table: &SessionTable) -> Vec<u8> {
     let mut bytes = Vec::new();
     // Writing to memory cannot fail.
     let _ = table.write(&mut bytes);

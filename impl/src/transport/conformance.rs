@@ -26,16 +26,16 @@ use crate::transport::inbox::Inbox;
 use crate::transport::{Packet, Transport};
 
 /// The network under test.
-pub trait Network: Send {
+pub trait NetworkUnderTest: Send {
     /// A node joins, or comes back after it left. From now on the other nodes know it.
-    fn join(&mut self, id: NodeId) -> impl Future<Output = Member> + Send;
+    fn join(&mut self, id: NodeId) -> impl Future<Output = Endpoint> + Send;
 
     /// The node leaves, as if its process had ended. The other nodes still know it.
     fn leave(&mut self, id: NodeId) -> impl Future<Output = ()> + Send;
 }
 
 /// A node's connection to the network.
-pub struct Member {
+pub struct Endpoint {
     /// Sends packets to the other nodes.
     pub transport: Arc<dyn Transport>,
     /// Receives packets from the other nodes.
@@ -44,7 +44,7 @@ pub struct Member {
 
 /// A promise that the transport broke.
 #[derive(Clone, PartialEq, Eq, Debug, Error)]
-pub enum Violation {
+pub enum TransportViolation {
     /// No packet arrived, although packets were repeated.
     #[error("no packet from node {from} to node {to} arrived, although packets were repeated")]
     Deaf {
@@ -136,10 +136,13 @@ const SHOUTS: u64 = 20_000;
 ///
 /// # Errors
 /// The first violation.
-pub async fn check(network: &mut impl Network, patience: Duration) -> Result<Seen, Violation> {
+pub async fn check(
+    network: &mut impl NetworkUnderTest,
+    patience: Duration,
+) -> Result<Seen, TransportViolation> {
     let ids = [NodeId(1), NodeId(2), NodeId(3)];
     let (first, second, third) = (ids[0], ids[1], ids[2]);
-    let mut bench = Bench::new(patience);
+    let mut bench = TestCluster::new(patience);
     for id in ids {
         bench.seat(id, network.join(id).await);
     }
@@ -177,22 +180,22 @@ fn links(ids: &[NodeId]) -> Vec<(NodeId, NodeId)> {
 }
 
 /// The nodes, and the packets that arrived at them.
-struct Bench {
+struct TestCluster {
     patience: Duration,
     transports: BTreeMap<NodeId, (Arc<dyn Transport>, AbortOnDrop)>,
     arrived_in: mpsc::UnboundedSender<(NodeId, Packet)>,
     arrived: mpsc::UnboundedReceiver<(NodeId, Packet)>,
-    judge: Judge,
+    judge: ArrivalChecker,
 }
 
-impl Bench {
-    fn new(patience: Duration) -> Bench {
+impl TestCluster {
+    fn new(patience: Duration) -> TestCluster {
         let (arrived_in, arrived) = mpsc::unbounded_channel();
-        let (transports, judge) = (BTreeMap::new(), Judge::default());
-        Bench { patience, transports, arrived_in, arrived, judge }
+        let (transports, judge) = (BTreeMap::new(), ArrivalChecker::default());
+        TestCluster { patience, transports, arrived_in, arrived, judge }
     }
 
-    fn seat(&mut self, id: NodeId, Member { transport, mut packets }: Member) {
+    fn seat(&mut self, id: NodeId, Endpoint { transport, mut packets }: Endpoint) {
         let arrived = self.arrived_in.clone();
         let hears = tokio::spawn(async move {
             while let Some(packet) = packets.recv().await {
@@ -203,13 +206,13 @@ impl Bench {
         self.transports.insert(id, (transport, AbortOnDrop(hears.abort_handle())));
     }
 
-    fn knowledge(&self, ids: &[NodeId]) -> Result<(), Violation> {
+    fn knowledge(&self, ids: &[NodeId]) -> Result<(), TransportViolation> {
         let stranger = NodeId(99);
         for (id, (transport, _)) in &self.transports {
             let others = ids.iter().filter(|other| *other != id).map(|other| (*other, true));
             for (of, right) in others.chain([(stranger, false)]) {
                 if transport.knows(of) != right {
-                    return Err(Violation::Knows { of, said: !right });
+                    return Err(TransportViolation::Knows { of, said: !right });
                 }
             }
         }
@@ -233,7 +236,7 @@ impl Bench {
     }
 
     /// Checks all packets that have arrived so far.
-    fn look(&mut self) -> Result<(), Violation> {
+    fn look(&mut self) -> Result<(), TransportViolation> {
         while let Ok((at, packet)) = self.arrived.try_recv() {
             self.judge.received(at, packet)?;
         }
@@ -241,9 +244,10 @@ impl Bench {
     }
 
     /// Repeats packets until one of them arrives.
-    async fn reach(&mut self, from: NodeId, to: NodeId) -> Result<(), Violation> {
+    async fn reach(&mut self, from: NodeId, to: NodeId) -> Result<(), TransportViolation> {
         let since = self.say(from, to);
-        let has_come = |judge: &Judge| judge.latest.get(&(from, to)).is_some_and(|at| *at >= since);
+        let has_come =
+            |judge: &ArrivalChecker| judge.latest.get(&(from, to)).is_some_and(|at| *at >= since);
         let patience = self.patience;
         let repeated = async {
             while !has_come(&self.judge) {
@@ -256,11 +260,11 @@ impl Bench {
             }
             Ok(())
         };
-        timeout(patience, repeated).await.unwrap_or(Err(Violation::Deaf { from, to }))
+        timeout(patience, repeated).await.unwrap_or(Err(TransportViolation::Deaf { from, to }))
     }
 
     /// Repeats a snapshot until it arrives.
-    async fn move_state(&mut self, from: NodeId, to: NodeId) -> Result<(), Violation> {
+    async fn move_state(&mut self, from: NodeId, to: NodeId) -> Result<(), TransportViolation> {
         let state: StateBytes = (0..3_000_000_u32).map(|i| (i / 7).to_le_bytes()[0]).collect();
         let patience = self.patience;
         let repeated = async {
@@ -274,11 +278,11 @@ impl Bench {
             }
             Ok(())
         };
-        timeout(patience, repeated).await.unwrap_or(Err(Violation::NoState { from, to }))
+        timeout(patience, repeated).await.unwrap_or(Err(TransportViolation::NoState { from, to }))
     }
 
     /// Sends more packets than any buffer can hold to a node that has left.
-    async fn shout(&mut self, from: NodeId, to: NodeId) -> Result<(), Violation> {
+    async fn shout(&mut self, from: NodeId, to: NodeId) -> Result<(), TransportViolation> {
         let Some((transport, _)) = self.transports.get(&from) else { return Ok(()) };
         let sent = self.judge.sent.entry((from, to)).or_default();
         let first = sent.len() as u64 + 1;
@@ -295,37 +299,37 @@ impl Bench {
         });
         match timeout(self.patience, done).await {
             Ok(Ok(())) => Ok(()),
-            _ => Err(Violation::Waits(to)),
+            _ => Err(TransportViolation::Waits(to)),
         }
     }
 }
 
-type Link = (NodeId, NodeId);
+type NodePair = (NodeId, NodeId);
 
 /// The packets that were sent, and which of them arrived.
 #[derive(Default)]
-struct Judge {
-    sent: BTreeMap<Link, Vec<Packet>>,
+struct ArrivalChecker {
+    sent: BTreeMap<NodePair, Vec<Packet>>,
     /// The number of the latest packet without a snapshot.
-    latest: BTreeMap<Link, u64>,
-    arrived: BTreeSet<(Link, u64)>,
+    latest: BTreeMap<NodePair, u64>,
+    arrived: BTreeSet<(NodePair, u64)>,
     seen: Seen,
 }
 
-impl Judge {
-    fn received(&mut self, at: NodeId, packet: Packet) -> Result<(), Violation> {
+impl ArrivalChecker {
+    fn received(&mut self, at: NodeId, packet: Packet) -> Result<(), TransportViolation> {
         let Envelope { from, to, message } = &packet.envelope;
         let (from, to, number) = (*from, *to, message.stamp.round);
         if to != at {
-            return Err(Violation::Misdelivered { to, at });
+            return Err(TransportViolation::Misdelivered { to, at });
         }
         let place = usize::try_from(number.wrapping_sub(1)).unwrap_or(usize::MAX);
         let sent = self.sent.get(&(from, to)).and_then(|sent| sent.get(place));
         if sent != Some(&packet) {
-            return Err(Violation::Changed { from, to, number });
+            return Err(TransportViolation::Changed { from, to, number });
         }
         if !self.arrived.insert(((from, to), number)) {
-            return Err(Violation::Twice { from, to, number });
+            return Err(TransportViolation::Twice { from, to, number });
         }
         self.seen.arrived += 1;
         if packet.state.is_some() {
@@ -335,7 +339,7 @@ impl Judge {
         let latest = self.latest.entry((from, to)).or_default();
         let after = std::mem::replace(latest, number);
         if after > number {
-            return Err(Violation::OutOfOrder { from, to, number, after });
+            return Err(TransportViolation::OutOfOrder { from, to, number, after });
         }
         Ok(())
     }

@@ -65,14 +65,14 @@ pub fn inbox<T: Weighed>(most: usize, bytes: usize) -> (InboxSender<T>, Inbox<T>
 /// The receiving end of an inbox. Items come out in the order of arrival.
 #[derive(Debug)]
 pub struct Inbox<T> {
-    items: mpsc::Receiver<(T, Place)>,
+    items: mpsc::Receiver<(T, InboxSlot)>,
     level: Level,
 }
 
 /// The sending end of an inbox. Clones send to the same inbox.
 #[derive(Debug)]
 pub struct InboxSender<T> {
-    items: mpsc::Sender<(T, Place)>,
+    items: mpsc::Sender<(T, InboxSlot)>,
     level: Level,
 }
 
@@ -101,12 +101,12 @@ pub(crate) struct Reservation(OwnedSemaphorePermit);
 
 /// The place of an item in the inbox. Dropping it frees the place.
 #[derive(Debug)]
-struct Place {
+struct InboxSlot {
     items: Arc<AtomicUsize>,
     _bytes: OwnedSemaphorePermit,
 }
 
-impl Drop for Place {
+impl Drop for InboxSlot {
     fn drop(&mut self) {
         self.items.fetch_sub(1, Ordering::Relaxed);
     }
@@ -221,9 +221,9 @@ impl Level {
         u32::try_from(bytes).unwrap_or(u32::MAX).min(self.bytes)
     }
 
-    fn place(&self, bytes: OwnedSemaphorePermit) -> Place {
+    fn place(&self, bytes: OwnedSemaphorePermit) -> InboxSlot {
         self.items.fetch_add(1, Ordering::Relaxed);
-        Place { items: Arc::clone(&self.items), _bytes: bytes }
+        InboxSlot { items: Arc::clone(&self.items), _bytes: bytes }
     }
 }
 

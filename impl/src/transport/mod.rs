@@ -58,7 +58,7 @@ pub struct Wire {
 }
 
 /// Ends when a connection breaks.
-pub type Broken = Pin<Box<dyn Future<Output = ()> + Send>>;
+pub type Disconnection = Pin<Box<dyn Future<Output = ()> + Send>>;
 
 /// Sends packets and letters to the other nodes. A *letter* carries a proposal that a follower
 /// forwards to the leader, a question of its program, or an answer.
@@ -103,7 +103,7 @@ pub trait Transport: Send + Sync + 'static {
     /// them breaks, because letters may be lost then.
     ///
     /// The default never ends. A client whose letter was lost then waits for the timeout.
-    fn watch_connection(&self, with: NodeId) -> Option<Broken> {
+    fn watch_connection(&self, with: NodeId) -> Option<Disconnection> {
         let _ = with;
         Some(Box::pin(std::future::pending()))
     }

@@ -3,11 +3,11 @@
 
 use std::collections::VecDeque;
 
-use crate::care::Care;
-use crate::queue::{Feed, Taker};
+use crate::promises::Promises;
+use crate::queue::{QueueState, Receiver};
 
 /// The disk that the writer thread uses, and how it groups jobs.
-pub trait Disk {
+pub trait GroupWriter {
     /// A request to the writer thread.
     type Job;
     /// A batch of jobs that becomes durable as a whole or not at all.
@@ -61,7 +61,10 @@ pub enum Next {
 ///
 /// # Errors
 /// The first failure. Nothing is reported as durable after it (rule P6).
-pub fn run<D: Disk, C: Care>(jobs: &Taker<D::Job, C>, disk: &mut D) -> Result<(), D::Failure> {
+pub fn run<D: GroupWriter, C: Promises>(
+    jobs: &Receiver<D::Job, C>,
+    disk: &mut D,
+) -> Result<(), D::Failure> {
     loop {
         match step(jobs, disk)? {
             Next::Continue => {}
@@ -75,19 +78,22 @@ pub fn run<D: Disk, C: Care>(jobs: &Taker<D::Job, C>, disk: &mut D) -> Result<()
 ///
 /// # Errors
 /// The first failure. Do not call this again after it.
-pub fn step<D: Disk, C: Care>(jobs: &Taker<D::Job, C>, disk: &mut D) -> Result<Next, D::Failure> {
+pub fn step<D: GroupWriter, C: Promises>(
+    jobs: &Receiver<D::Job, C>,
+    disk: &mut D,
+) -> Result<Next, D::Failure> {
     let mut came = VecDeque::new();
-    let feed = jobs.take(&mut came);
+    let queue_state = jobs.take(&mut came);
     for job in came {
         disk.note(job)?;
     }
-    if feed == Feed::Abandoned {
+    if queue_state == QueueState::Abandoned {
         return Ok(Next::End);
     }
     let Some(group) = disk.group() else {
         let is_tidy = !disk.tidy()?;
-        return Ok(match feed {
-            Feed::Closed => Next::End,
+        return Ok(match queue_state {
+            QueueState::Closed => Next::End,
             _ if is_tidy => Next::Wait,
             _ => Next::Continue,
         });

@@ -6,11 +6,11 @@ use std::sync::Arc;
 
 use quorate_spec::Index;
 
-use crate::prim::{Mutex, lock};
+use crate::primitives::{Mutex, lock};
 
 /// The place of a record: an offset in a segment.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Default)]
-pub struct Place {
+pub struct RecordPlace {
     /// The number of the segment.
     pub segment: u32,
     /// The offset in bytes.
@@ -19,7 +19,7 @@ pub struct Place {
 
 /// How a group of writes changes the log.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
-pub struct Change {
+pub struct LogChange {
     /// The log begins after this entry.
     pub base: Index,
     /// The last entry of the log.
@@ -27,28 +27,32 @@ pub struct Change {
     /// The first entry that the group contains. It replaces all entries from there on.
     pub first: Index,
     /// The places of the group's entries, in order.
-    pub places: Vec<Place>,
+    pub places: Vec<RecordPlace>,
 }
 
 /// The places of all durable entries, and the open segments.
 #[derive(Debug)]
-pub struct Places<F> {
-    state: Mutex<Layout<F>>,
+pub struct RecordPlaces<F> {
+    state: Mutex<SegmentLayout<F>>,
 }
 
 #[derive(Debug)]
-struct Layout<F> {
+struct SegmentLayout<F> {
     /// The index of the first entry in `entries`.
     first: Index,
-    entries: VecDeque<Place>,
+    entries: VecDeque<RecordPlace>,
     segments: BTreeMap<u32, Arc<F>>,
 }
 
-impl<F> Places<F> {
+impl<F> RecordPlaces<F> {
     /// The places of a log that begins with entry `first`, and its segments.
     #[must_use]
-    pub fn new(first: Index, entries: VecDeque<Place>, segments: BTreeMap<u32, Arc<F>>) -> Self {
-        Places { state: Mutex::new(Layout { first, entries, segments }) }
+    pub fn new(
+        first: Index,
+        entries: VecDeque<RecordPlace>,
+        segments: BTreeMap<u32, Arc<F>>,
+    ) -> Self {
+        RecordPlaces { state: Mutex::new(SegmentLayout { first, entries, segments }) }
     }
 
     /// Adds a new segment.
@@ -57,7 +61,7 @@ impl<F> Places<F> {
     }
 
     /// Shows a durable group to readers.
-    pub fn change(&self, change: &Change) {
+    pub fn change(&self, change: &LogChange) {
         let mut state = lock(&self.state);
         state.begin_after(change.base);
         if !change.places.is_empty() {
@@ -71,7 +75,7 @@ impl<F> Places<F> {
 
     /// The place of this entry, and its segment.
     #[must_use]
-    pub fn find(&self, index: Index) -> Option<(Place, Arc<F>)> {
+    pub fn find(&self, index: Index) -> Option<(RecordPlace, Arc<F>)> {
         let state = lock(&self.state);
         let position = usize::try_from(index.0.checked_sub(state.first.0)?).ok()?;
         let place = *state.entries.get(position)?;
@@ -89,7 +93,7 @@ impl<F> Places<F> {
     }
 }
 
-impl<F> Layout<F> {
+impl<F> SegmentLayout<F> {
     fn begin_after(&mut self, base: Index) {
         let covered = base.next().0.saturating_sub(self.first.0);
         let covered = usize::try_from(covered).unwrap_or(usize::MAX).min(self.entries.len());

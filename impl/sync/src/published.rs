@@ -11,19 +11,19 @@ use std::sync::atomic::Ordering;
 
 use quorate_spec::{Duration, Index, Instant, ReadView, Refusal, Term};
 
-use crate::care::{Care, Sound};
-use crate::prim::AtomicU64;
+use crate::primitives::AtomicU64;
+use crate::promises::{KeepsPromises, Promises};
 
 /// A number that threads share. A thread that sees a new number also sees everything that was
 /// written before it.
-pub trait Shared: From<u64> {
+pub trait SharedNumber: From<u64> {
     /// Sets the number.
     fn put(&self, number: u64);
     /// Reads the number.
     fn get(&self) -> u64;
 }
 
-impl Shared for AtomicU64 {
+impl SharedNumber for AtomicU64 {
     fn put(&self, number: u64) {
         self.store(number, Ordering::Release);
     }
@@ -36,20 +36,20 @@ impl Shared for AtomicU64 {
 /// The shared numbers. The owner of the node writes the view, and the state machine's thread writes
 /// what it has applied.
 #[derive(Debug)]
-pub struct Published<N = AtomicU64, C = Sound> {
+pub struct Published<N = AtomicU64, C = KeepsPromises> {
     commit_index: N,
     /// 0 if there is no lease, because no instant is before 0.
     lease_until: N,
     applied: N,
-    care: PhantomData<C>,
+    promises: PhantomData<C>,
 }
 
-impl<N: Shared, C: Care> Published<N, C> {
+impl<N: SharedNumber, C: Promises> Published<N, C> {
     /// Starts with this view, and a state machine that has applied everything up to `applied`.
     #[must_use]
     pub fn new(view: ReadView, applied: Index) -> Published<N, C> {
         let (commit_index, lease_until, applied) = (N::from(0), N::from(0), N::from(applied.0));
-        let published = Published { commit_index, lease_until, applied, care: PhantomData };
+        let published = Published { commit_index, lease_until, applied, promises: PhantomData };
         published.publish(view);
         published
     }

@@ -4,7 +4,9 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 
 use quorate::memory::MemoryStorage;
-use quorate::storage::{FetchFuture, Lookup, MachineState, Progress, Record, Storage, Stretch};
+use quorate::storage::{
+    FetchFuture, Lookup, MachineState, Record, Storage, Stretch, WriteProgress,
+};
 use quorate_spec::{Durable, EntryId, Index, Persist, ReadView, WriteId};
 use tokio::sync::watch;
 
@@ -72,7 +74,7 @@ impl Storage for WatchedStorage {
         self.storage.recovered()
     }
 
-    fn progress(&self) -> watch::Receiver<Progress> {
+    fn progress(&self) -> watch::Receiver<WriteProgress> {
         self.storage.progress()
     }
 

@@ -8,7 +8,7 @@ use std::time::Duration;
 use quorate::memory::Network;
 use quorate::storage::Content;
 use quorate::tcp::{Addresses, Security, TcpOptions, TcpTransport};
-use quorate::transport::conformance::{self, Member, Seen, Violation, check};
+use quorate::transport::conformance::{self, Endpoint, Seen, TransportViolation, check};
 use quorate::transport::inbox;
 use quorate::transport::{InboxSender, Packet, Transport, Wire};
 use quorate_spec::NodeId;
@@ -29,8 +29,8 @@ impl Tcp {
     }
 }
 
-impl conformance::Network for Tcp {
-    async fn join(&mut self, id: NodeId) -> Member {
+impl conformance::NetworkUnderTest for Tcp {
+    async fn join(&mut self, id: NodeId) -> Endpoint {
         let security = match &self.authority {
             Some(authority) => Security::Tls(authority.vouches(id.0)),
             None => Security::Open,
@@ -41,7 +41,7 @@ impl conformance::Network for Tcp {
         self.addresses.set(id, transport.listening().to_string());
         let transport = Arc::new(transport);
         self.running.insert(id, Arc::clone(&transport));
-        Member { transport, packets: arrivals.packets }
+        Endpoint { transport, packets: arrivals.packets }
     }
 
     async fn leave(&mut self, id: NodeId) {
@@ -135,8 +135,8 @@ impl Channels {
     }
 }
 
-impl conformance::Network for Channels {
-    async fn join(&mut self, id: NodeId) -> Member {
+impl conformance::NetworkUnderTest for Channels {
+    async fn join(&mut self, id: NodeId) -> Endpoint {
         let Wire { transport: network, packets: mut carried, .. } = self.network.attach(id, 10_000);
         let (inbox, packets) = inbox(10_000, 1 << 30);
         self.inboxes.lock().unwrap_or_else(PoisonError::into_inner).insert(id, inbox.clone());
@@ -148,7 +148,7 @@ impl conformance::Network for Channels {
         });
         let (fault, inboxes) = (self.fault, Arc::clone(&self.inboxes));
         let transport = Arc::new(Faulty { network, fault, inboxes, held: Mutex::default() });
-        Member { transport, packets }
+        Endpoint { transport, packets }
     }
 
     async fn leave(&mut self, id: NodeId) {
@@ -221,41 +221,44 @@ impl Transport for Faulty {
     }
 }
 
-async fn found(fault: Fault) -> Violation {
+async fn found(fault: Fault) -> TransportViolation {
     found_within(fault, LONG).await
 }
 
-async fn found_within(fault: Fault, patience: Duration) -> Violation {
+async fn found_within(fault: Fault, patience: Duration) -> TransportViolation {
     let mut channels = Channels::new(Network::new(1), fault);
     check(&mut channels, patience).await.expect_err("the check finds the fault")
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_suite_detects_each_fault_of_a_transport() {
-    assert!(matches!(found(Fault::Repeats).await, Violation::Twice { .. }));
-    assert!(matches!(found(Fault::Overtakes).await, Violation::OutOfOrder { .. }));
-    assert!(matches!(found(Fault::Damages).await, Violation::Changed { .. }));
-    assert!(matches!(found(Fault::Mixes).await, Violation::Changed { .. }));
+    assert!(matches!(found(Fault::Repeats).await, TransportViolation::Twice { .. }));
+    assert!(matches!(found(Fault::Overtakes).await, TransportViolation::OutOfOrder { .. }));
+    assert!(matches!(found(Fault::Damages).await, TransportViolation::Changed { .. }));
+    assert!(matches!(found(Fault::Mixes).await, TransportViolation::Changed { .. }));
     // The redirected packet may look like another packet that was sent there.
     let redirected = found(Fault::Redirects).await;
     let (twice, late) = (
-        matches!(redirected, Violation::Twice { .. }),
-        matches!(redirected, Violation::OutOfOrder { .. }),
+        matches!(redirected, TransportViolation::Twice { .. }),
+        matches!(redirected, TransportViolation::OutOfOrder { .. }),
     );
-    assert!(twice || late || matches!(redirected, Violation::Changed { .. }), "{redirected}");
-    assert!(matches!(found(Fault::Misdelivers).await, Violation::Misdelivered { .. }));
+    assert!(
+        twice || late || matches!(redirected, TransportViolation::Changed { .. }),
+        "{redirected}"
+    );
+    assert!(matches!(found(Fault::Misdelivers).await, TransportViolation::Misdelivered { .. }));
     assert!(matches!(
         found(Fault::KnowsAll).await,
-        Violation::Knows { of: NodeId(99), said: true }
+        TransportViolation::Knows { of: NodeId(99), said: true }
     ));
-    assert!(matches!(found(Fault::KnowsNone).await, Violation::Knows { said: false, .. }));
+    assert!(matches!(found(Fault::KnowsNone).await, TransportViolation::Knows { said: false, .. }));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_suite_detects_a_transport_that_delivers_nothing_or_blocks() {
     let deaf = found_within(Fault::IsDeaf, SHORT).await;
-    assert!(matches!(deaf, Violation::Deaf { to: NodeId(2), .. }), "{deaf}");
+    assert!(matches!(deaf, TransportViolation::Deaf { to: NodeId(2), .. }), "{deaf}");
     let loses = found_within(Fault::LosesStates, LONG / 6).await;
-    assert!(matches!(loses, Violation::NoState { .. }), "{loses}");
-    assert_eq!(found_within(Fault::Waits, LONG / 6).await, Violation::Waits(NodeId(3)));
+    assert!(matches!(loses, TransportViolation::NoState { .. }), "{loses}");
+    assert_eq!(found_within(Fault::Waits, LONG / 6).await, TransportViolation::Waits(NodeId(3)));
 }

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use quorate::clock::span;
 use quorate::tcp::Addresses;
-use quorate::{Begin, Builder, Handle, Limits, Node, Site};
+use quorate::{Begin, Builder, Handle, Limits, Site, TcpNode};
 use quorate_spec::{NodeId, Params};
 
 use crate::rig::{Journal, eventually, propose, site, soon};
@@ -34,7 +34,7 @@ async fn keep_writing(leader: Handle, stop: Arc<AtomicBool>, written: Arc<Atomic
 }
 
 /// The value of a node's metric.
-fn figure(node: &Node, name: &str) -> f64 {
+fn figure(node: &TcpNode, name: &str) -> f64 {
     let text = node.handle().metrics();
     let line = text.lines().find(|line| line.starts_with(name)).expect("the metric exists");
     line.rsplit(' ').next().and_then(|value| value.parse().ok()).expect("the text is a number")

@@ -4,7 +4,7 @@ use std::env;
 use std::process::Command;
 
 use quorate::storage::StorageError;
-use quorate::{Node, StopReason};
+use quorate::{StopReason, TcpNode};
 use quorate_spec::NodeId;
 
 use crate::rig::{Journal, eventually_async, open, propose, site, soon};
@@ -22,7 +22,7 @@ fn command(number: u64) -> Vec<u8> {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn fills_its_disk() {
     let Ok(folder) = env::var(FOLDER) else { return };
-    let node = Node::open(NodeId(1), site(folder.as_ref()), Journal::default()).await;
+    let node = TcpNode::open(NodeId(1), site(folder.as_ref()), Journal::default()).await;
     let node = node.expect("the directory is intact");
     let handle = node.handle();
     // A slow disk may cost the node its leadership for a while. The session repeats a command until

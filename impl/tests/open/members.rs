@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use quorate::tcp::Addresses;
-use quorate::{Begin, Node, ReadLevel, Site};
+use quorate::{Begin, ReadLevel, Site, TcpNode};
 use quorate_spec::NodeId;
 use tempfile::TempDir;
 
@@ -13,7 +13,7 @@ use crate::rig::{Journal, change_members, eventually, eventually_async, open, pr
 struct Nodes {
     folder: TempDir,
     peers: Addresses,
-    nodes: BTreeMap<u64, (Node, Journal)>,
+    nodes: BTreeMap<u64, (TcpNode, Journal)>,
 }
 
 impl Nodes {
@@ -33,7 +33,7 @@ impl Nodes {
         self.nodes.insert(id, (node, journal));
     }
 
-    fn node(&self, id: u64) -> &Node {
+    fn node(&self, id: u64) -> &TcpNode {
         &self.nodes[&id].0
     }
 

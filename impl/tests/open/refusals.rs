@@ -11,7 +11,7 @@ use quorate::tcp::{
     TlsFault, TransportError,
 };
 use quorate::{
-    Begin, Builder, Command, Limits, Node, NodeError, Response, Site, StartError, StateMachine,
+    Begin, Builder, Command, Limits, NodeError, Response, Site, StartError, StateMachine, TcpNode,
 };
 use quorate_spec::{Duration, NodeId, Params};
 use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, IsCa, KeyPair};
@@ -186,7 +186,7 @@ async fn a_state_machine_that_cannot_restore_leaves_the_directory_closed() {
 }
 
 /// Waits until the connection between two nodes is down for this reason.
-async fn down(from: &Node, to: u64, reason: &Fault) {
+async fn down(from: &TcpNode, to: u64, reason: &Fault) {
     eventually("the connection is refused", || {
         let status = from.network().status();
         let link = &status.peers.get(&NodeId(to))?.link;
@@ -196,7 +196,7 @@ async fn down(from: &Node, to: u64, reason: &Fault) {
 }
 
 /// Nodes 1 and 2. Each is a cluster of its own, and each has the other one as a peer.
-async fn strangers(folder: &Path, first: Site, second: Site) -> (Node, Node) {
+async fn strangers(folder: &Path, first: Site, second: Site) -> (TcpNode, TcpNode) {
     let peers = Addresses::new([] as [(NodeId, String); 0]);
     let first = Site { directory: folder.join("1"), peers: peers.clone(), ..first };
     let begin = Begin::found([NodeId(2)]);

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use quorate::clock::span;
 use quorate::tcp::{Addresses, ClusterId, NetLimits, Security};
-use quorate::{Begin, Builder, Command, Limits, Node, NodeError, Response, Site, StateMachine};
+use quorate::{Begin, Builder, Command, Limits, NodeError, Response, Site, StateMachine, TcpNode};
 use quorate_spec::{NodeId, Params};
 
 use crate::changes::are_voters;
@@ -72,7 +72,7 @@ pub(crate) fn site(directory: &Path) -> Site {
 }
 
 /// Opens a node with short timeouts, which takes snapshots often.
-pub(crate) async fn open(id: u64, site: Site, journal: &Journal) -> Result<Node, NodeError> {
+pub(crate) async fn open(id: u64, site: Site, journal: &Journal) -> Result<TcpNode, NodeError> {
     let params = Params::new(span(Duration::from_millis(300)), span(Duration::from_millis(30)));
     let network = NetLimits {
         first_backoff: Duration::from_millis(5),
@@ -85,7 +85,7 @@ pub(crate) async fn open(id: u64, site: Site, journal: &Journal) -> Result<Node,
 }
 
 /// Makes these servers the voters of the cluster.
-pub(crate) async fn change_members(nodes: &[&Node], voters: &[NodeId]) {
+pub(crate) async fn change_members(nodes: &[&TcpNode], voters: &[NodeId]) {
     eventually_async("the members change", async || {
         for node in nodes {
             if are_voters(node.handle(), voters).await {
@@ -98,7 +98,7 @@ pub(crate) async fn change_members(nodes: &[&Node], voters: &[NodeId]) {
 }
 
 /// Applies a command exactly once, and retries until that succeeds.
-pub(crate) async fn propose(node: &Node, command: impl Into<Vec<u8>>) {
+pub(crate) async fn propose(node: &TcpNode, command: impl Into<Vec<u8>>) {
     let handle = node.handle();
     let proposed = async {
         let session = loop {

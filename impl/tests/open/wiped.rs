@@ -6,7 +6,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use quorate::tcp::{Addresses, Fault, LinkState, Objection};
-use quorate::{Begin, Node, Site};
+use quorate::{Begin, Site, TcpNode};
 use quorate_spec::{NodeId, RoleName};
 use tempfile::TempDir;
 
@@ -18,7 +18,7 @@ const ALL: [u64; 3] = [1, 2, 3];
 pub(crate) struct Nodes {
     folder: TempDir,
     peers: Addresses,
-    running: BTreeMap<u64, (Node, Journal)>,
+    running: BTreeMap<u64, (TcpNode, Journal)>,
 }
 
 impl Nodes {
@@ -58,7 +58,7 @@ impl Nodes {
         node.shutdown().await;
     }
 
-    pub(crate) fn node(&self, id: u64) -> &Node {
+    pub(crate) fn node(&self, id: u64) -> &TcpNode {
         &self.running[&id].0
     }
 

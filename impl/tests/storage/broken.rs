@@ -9,7 +9,9 @@ use std::time::Duration;
 use quorate::memory::MemoryDisk;
 use quorate::memory::MemoryStorage;
 use quorate::storage::conformance::{CrashingDisk, Law};
-use quorate::storage::{FetchFuture, Lookup, MachineState, Progress, Record, Storage, Stretch};
+use quorate::storage::{
+    FetchFuture, Lookup, MachineState, Record, Storage, Stretch, WriteProgress,
+};
 use quorate_spec::durable::Write;
 use quorate_spec::{Durable, EntryId, Persist, WriteId};
 use tokio::sync::{mpsc, watch};
@@ -86,7 +88,7 @@ struct Broken {
     inner: MemoryStorage,
     disk: MemoryDisk,
     flaw: Flaw,
-    own: watch::Sender<Progress>,
+    own: watch::Sender<WriteProgress>,
     waiting: Option<Submitted>,
     every: Vec<Record>,
     states: Vec<MachineState>,
@@ -122,7 +124,7 @@ impl CrashingDisk for BrokenDisk {
             inner,
             disk: self.disk.clone(),
             flaw: self.flaw,
-            own: watch::channel(Progress::default()).0,
+            own: watch::channel(WriteProgress::default()).0,
             waiting: None,
             every: Vec::new(),
             states: Vec::new(),
@@ -167,7 +169,7 @@ impl Storage for Broken {
         self.inner.recovered()
     }
 
-    fn progress(&self) -> watch::Receiver<Progress> {
+    fn progress(&self) -> watch::Receiver<WriteProgress> {
         match self.flaw {
             Flaw::ReportsEarly | Flaw::ReportsGoBack => self.own.subscribe(),
             Flaw::ReportsAFailedWrite => {

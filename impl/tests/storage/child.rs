@@ -8,7 +8,7 @@ use std::process::{Command, Stdio};
 
 use quorate::disk::DiskStorage;
 use quorate::storage::conformance;
-use quorate::storage::{Content, MachineState, Progress, Record, Storage};
+use quorate::storage::{Content, MachineState, Record, Storage, WriteProgress};
 use quorate_spec::durable::{HardState, LogWrite, SnapshotWrite, Write};
 use quorate_spec::{Entries, EntryId, Index, Persist, Term, WriteId};
 
@@ -103,7 +103,8 @@ impl Endless {
     async fn run(&mut self) -> String {
         let mut progress = self.storage.progress();
         loop {
-            let Progress { persisted, kept, failed, .. } = progress.borrow_and_update().clone();
+            let WriteProgress { persisted, kept, failed, .. } =
+                progress.borrow_and_update().clone();
             if let Some(index) = persisted.0.checked_sub(1) {
                 say(&format!("durable {}", self.writes[index as usize]));
             }

@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use proptest::prelude::*;
 use proptest::test_runner::TestRunner;
 use quorate::disk::OpenError;
-use quorate::storage::conformance::{self, Action, Script};
+use quorate::storage::conformance::{self, Script, ScriptAction};
 use quorate::storage::{Storage, StorageError};
 use tokio::runtime::Runtime;
 
@@ -33,15 +33,15 @@ fn flip(path: &Path, at: usize, bit: u32) {
     fs::write(path, bytes).expect("the file can be written");
 }
 
-fn actions() -> Vec<Action> {
+fn actions() -> Vec<ScriptAction> {
     vec![
-        Action::Append(vec![300, 20, 4000, 7]),
-        Action::Configure(3),
-        Action::Keep(1),
-        Action::Compact,
-        Action::Overwrite(0, vec![100, 200]),
-        Action::Append(vec![50; 3]),
-        Action::Vote,
+        ScriptAction::Append(vec![300, 20, 4000, 7]),
+        ScriptAction::Configure(3),
+        ScriptAction::Keep(1),
+        ScriptAction::Compact,
+        ScriptAction::Overwrite(0, vec![100, 200]),
+        ScriptAction::Append(vec![50; 3]),
+        ScriptAction::Vote,
     ]
 }
 
@@ -98,8 +98,8 @@ async fn a_read_reports_where_an_old_entry_has_rotted() {
     let disk = Copies::new();
     let mut storage = disk.open().expect("the directory is new");
     let mut script = Script::new(storage.recovered(), 1);
-    perform(&mut storage, &mut script, &[Action::Append(vec![60_000; 20])]).await;
-    perform(&mut storage, &mut script, &[Action::Append(vec![60_000; 20])]).await;
+    perform(&mut storage, &mut script, &[ScriptAction::Append(vec![60_000; 20])]).await;
+    perform(&mut storage, &mut script, &[ScriptAction::Append(vec![60_000; 20])]).await;
     flip(&disk.segment(), 10 * 60_000, 3);
     // The directory is still open. A fetch detects the damage, and a node would stop.
     let mut failed = None;

@@ -6,14 +6,18 @@ use std::path::PathBuf;
 
 use quorate::disk::DiskOptions;
 use quorate::disk::{DiskStorage, OpenError};
-use quorate::storage::conformance::{self, Action, Script};
+use quorate::storage::conformance::{self, Script, ScriptAction};
 use quorate::storage::{Lookup, Storage};
 use quorate_spec::{Durable, NodeId};
 
 use crate::copies::{CLUSTER, Copies, configuration, options};
 
 /// Performs the actions, and waits until they are durable.
-pub(crate) async fn perform(storage: &mut DiskStorage, script: &mut Script, actions: &[Action]) {
+pub(crate) async fn perform(
+    storage: &mut DiskStorage,
+    script: &mut Script,
+    actions: &[ScriptAction],
+) {
     for action in actions {
         script.perform(action, storage);
     }
@@ -23,7 +27,7 @@ pub(crate) async fn perform(storage: &mut DiskStorage, script: &mut Script, acti
 }
 
 /// A closed directory with these writes.
-pub(crate) async fn written(actions: &[Action]) -> (Copies, Script) {
+pub(crate) async fn written(actions: &[ScriptAction]) -> (Copies, Script) {
     let disk = Copies::new();
     let mut storage = disk.open().expect("the directory is new");
     let mut script = Script::new(storage.recovered(), 1);
@@ -59,7 +63,7 @@ async fn a_directory_can_be_open_only_once_at_a_time() {
 
 #[tokio::test]
 async fn a_directory_of_another_node_or_cluster_is_refused_with_advice() {
-    let (disk, _) = written(&[Action::Append(vec![1])]).await;
+    let (disk, _) = written(&[ScriptAction::Append(vec![1])]).await;
     let other_cluster = DiskOptions { cluster: 7, ..options() };
     assert_eq!(
         refusal(&disk, other_cluster),
@@ -100,7 +104,9 @@ async fn a_newer_format_is_refused_with_advice() {
 #[tokio::test]
 async fn a_missing_file_is_named_in_the_error() {
     for part in ["log", "log/mark", "log/0000000001", "register", "states", "identity"] {
-        let (disk, _) = written(&[Action::Append(vec![1]), Action::Keep(0), Action::Compact]).await;
+        let (disk, _) =
+            written(&[ScriptAction::Append(vec![1]), ScriptAction::Keep(0), ScriptAction::Compact])
+                .await;
         let path = disk.path().join(part);
         if path.is_dir() { fs::remove_dir_all(path) } else { fs::remove_file(path) }
             .expect("the file existed");
@@ -142,12 +148,12 @@ async fn a_new_log_with_a_flipped_bit_is_refused_unchanged() {
 #[tokio::test]
 async fn a_reopened_directory_has_everything_that_was_written() {
     let actions = [
-        Action::Append(vec![3, 70_00, 0]),
-        Action::Configure(4),
-        Action::Keep(1),
-        Action::Compact,
-        Action::Overwrite(1, vec![9, 9]),
-        Action::Vote,
+        ScriptAction::Append(vec![3, 70_00, 0]),
+        ScriptAction::Configure(4),
+        ScriptAction::Keep(1),
+        ScriptAction::Compact,
+        ScriptAction::Overwrite(1, vec![9, 9]),
+        ScriptAction::Vote,
     ];
     let (disk, script) = written(&actions).await;
     let storage = disk.open().expect("the directory was closed");
@@ -165,7 +171,7 @@ async fn a_reopened_directory_has_everything_that_was_written() {
 
 #[tokio::test]
 async fn opening_a_directory_loads_the_end_of_the_log() {
-    let (disk, script) = written(&[Action::Append(vec![100; 10])]).await;
+    let (disk, script) = written(&[ScriptAction::Append(vec![100; 10])]).await;
     let ids: Vec<_> = script.contents().durable.log.ids().collect();
     for (recent_bytes, count) in [(options().recent_bytes, 3), (64 << 20, 10), (0, 0)] {
         let options = DiskOptions { recent_bytes, ..options() };
@@ -185,7 +191,7 @@ fn chunks(disk: &Copies) -> Vec<PathBuf> {
 
 #[tokio::test]
 async fn a_missing_chunk_is_refused_and_a_damaged_one_cannot_be_read() {
-    let actions = [Action::Append(vec![1; 30]), Action::Keep(0), Action::Compact];
+    let actions = [ScriptAction::Append(vec![1; 30]), ScriptAction::Keep(0), ScriptAction::Compact];
     let (disk, script) = written(&actions).await;
     let base = script.contents().durable.log.base();
     let chunk = chunks(&disk).pop().expect("the snapshot has a chunk");
@@ -210,7 +216,8 @@ async fn snapshots_share_chunks_and_obsolete_chunks_are_removed() {
     let mut script = Script::new(storage.recovered(), 1);
     let mut all = BTreeSet::new();
     for _ in 0..20 {
-        let actions = [Action::Append(vec![1; 5]), Action::Keep(0), Action::Compact];
+        let actions =
+            [ScriptAction::Append(vec![1; 5]), ScriptAction::Keep(0), ScriptAction::Compact];
         perform(&mut storage, &mut script, &actions).await;
         all.extend(chunks(&disk));
     }

@@ -6,30 +6,30 @@ use std::fs;
 use proptest::prelude::*;
 use quorate::disk::OpenError;
 use quorate::storage::Storage;
-use quorate::storage::conformance::{self, Action, Script};
+use quorate::storage::conformance::{self, Script, ScriptAction};
 use quorate_spec::WriteId;
 use tokio::runtime::Runtime;
 
 use crate::copies::Copies;
 use crate::opening::perform;
 
-fn log_action() -> impl Strategy<Value = Action> {
+fn log_action() -> impl Strategy<Value = ScriptAction> {
     // Each action changes something, so the state after each write is unique.
     let lengths = |least: usize| prop::collection::vec(0u16..9000, least..4);
     prop_oneof![
-        4 => lengths(1).prop_map(Action::Append),
-        1 => Just(Action::Vote),
-        2 => (0u8..5, lengths(0)).prop_map(|(back, lengths)| Action::Overwrite(back, lengths)),
-        1 => (0u8..4).prop_map(Action::Configure),
+        4 => lengths(1).prop_map(ScriptAction::Append),
+        1 => Just(ScriptAction::Vote),
+        2 => (0u8..5, lengths(0)).prop_map(|(back, lengths)| ScriptAction::Overwrite(back, lengths)),
+        1 => (0u8..4).prop_map(ScriptAction::Configure),
     ]
 }
 
-fn action() -> impl Strategy<Value = Action> {
+fn action() -> impl Strategy<Value = ScriptAction> {
     prop_oneof![
         5 => log_action(),
-        1 => (0u8..4).prop_map(Action::Keep),
-        1 => Just(Action::Compact),
-        1 => (0u8..5).prop_map(Action::Install),
+        1 => (0u8..4).prop_map(ScriptAction::Keep),
+        1 => Just(ScriptAction::Compact),
+        1 => (0u8..5).prop_map(ScriptAction::Install),
     ]
 }
 
@@ -66,7 +66,7 @@ struct Groups {
 }
 
 impl Groups {
-    async fn written(actions: &[Action]) -> Groups {
+    async fn written(actions: &[ScriptAction]) -> Groups {
         let disk = Copies::new();
         let mut storage = disk.open().expect("the directory is new");
         let mut script = Script::new(storage.recovered(), 1);
@@ -237,7 +237,7 @@ impl Groups {
 #[test]
 fn the_test_notices_a_missing_byte_at_the_end() {
     run(async {
-        let groups = Groups::written(&[Action::Append(vec![5]), Action::Vote]).await;
+        let groups = Groups::written(&[ScriptAction::Append(vec![5]), ScriptAction::Vote]).await;
         let log = &groups.log;
         let one = groups.with(&log[..groups.ends[1]], true);
         assert_eq!(recovered(&one, &groups.script).await.ok(), Some(WriteId(1)));

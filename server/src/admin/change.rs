@@ -12,12 +12,12 @@ use quorate::tcp::LinkState;
 use quorate::{NodeId, ReadLevel, Status};
 use tokio::time::{Instant, sleep};
 
-use super::report::{Change, Leader, Members, Transfer};
+use super::report::{Leader, MembersRequest, Membership, TransferRequest};
 use super::{Admin, Refused};
-use crate::resp::Protocol;
-use crate::store::operation::Operation;
+use crate::resp::RespVersion;
+use crate::store::operation::StoreOperation;
 
-type Ids = BTreeSet<u64>;
+type NodeIds = BTreeSet<u64>;
 
 /// How long a new member may take to accept a connection of the leader, and the pause between two looks.
 const CONNECTS: Duration = Duration::from_secs(10);
@@ -25,7 +25,10 @@ const PAUSE: Duration = Duration::from_millis(20);
 
 impl Admin {
     /// Changes the members. Only the leader can. First every node learns the addresses of the new ones.
-    pub(super) async fn change_members(&self, change: &Change) -> Result<Members, Refused> {
+    pub(super) async fn change_members(
+        &self,
+        change: &MembersRequest,
+    ) -> Result<Membership, Refused> {
         let turn = self.changes.lock().await;
         // A new leader can change the members once it has committed an entry.
         self.proposals.read(ReadLevel::ReadIndex).await.map_err(Refused::unavailable)?;
@@ -39,8 +42,8 @@ impl Admin {
 
         let known = self.proposals.store.nodes();
         let new = change.add.iter();
-        let mut addresses: Vec<Operation<'_>> = new
-            .map(|(id, address)| Operation::SetNode { id: *id, address: Some(address) })
+        let mut addresses: Vec<StoreOperation<'_>> = new
+            .map(|(id, address)| StoreOperation::SetNode { id: *id, address: Some(address) })
             .collect();
         // A removed node keeps its address until the next change, so that it hears of its removal.
         let is_member = |id: &u64| {
@@ -49,14 +52,15 @@ impl Admin {
                 || after.learners.contains(id)
         };
         let gone = known.keys().filter(|id| !is_member(id));
-        addresses.extend(gone.map(|id| Operation::SetNode { id: *id, address: None }));
+        addresses.extend(gone.map(|id| StoreOperation::SetNode { id: *id, address: None }));
         if !addresses.is_empty() {
-            let told = self.proposals.execute(addresses, Protocol::Resp2, ReadLevel::Stale).await;
+            let told =
+                self.proposals.execute(addresses, RespVersion::Resp2, ReadLevel::Stale).await;
             told.map_err(Refused::unavailable)?;
         }
         drop(tried);
 
-        let nodes = |ids: &Ids| ids.iter().copied().map(NodeId).collect::<Vec<_>>();
+        let nodes = |ids: &NodeIds| ids.iter().copied().map(NodeId).collect::<Vec<_>>();
         let mut changed =
             pin!(self.node.change_members(nodes(&after.voters), nodes(&after.learners)));
         // The first poll hands the change to the node. Later changes can then replace it.
@@ -70,14 +74,15 @@ impl Admin {
     }
 
     /// The state of this leader, and the members after the change.
-    async fn plan(&self, change: &Change) -> Result<(Status, Members), Refused> {
+    async fn plan(&self, change: &MembersRequest) -> Result<(Status, Membership), Refused> {
         let status = self.node.status().await.map_err(Refused::unavailable)?;
         if status.leader != Some(status.id) {
             return Err(not_leader());
         }
         let present = status.configuration.destination();
-        let ids = |ids: &mut dyn Iterator<Item = NodeId>| -> Ids { ids.map(|id| id.0).collect() };
-        let before = Members {
+        let ids =
+            |ids: &mut dyn Iterator<Item = NodeId>| -> NodeIds { ids.map(|id| id.0).collect() };
+        let before = Membership {
             voters: ids(&mut present.voters.iter().copied()),
             learners: ids(&mut present.learners.iter().copied()),
         };
@@ -86,9 +91,13 @@ impl Admin {
     }
 
     /// Connects to a new member. Without a connection, the change would never end.
-    async fn reach<'a>(&'a self, id: NodeId, address: &'a str) -> Result<Tried<'a>, Refused> {
+    async fn reach<'a>(
+        &'a self,
+        id: NodeId,
+        address: &'a str,
+    ) -> Result<TentativeAddress<'a>, Refused> {
         let addresses = self.network.addresses();
-        let tried = Tried { admin: self, id, address, before: addresses.of(id) };
+        let tried = TentativeAddress { admin: self, id, address, before: addresses.of(id) };
         addresses.set(id, address);
         let end = Instant::now() + CONNECTS;
         loop {
@@ -110,7 +119,10 @@ impl Admin {
     }
 
     /// Hands leadership over, and answers once the other node leads. Succeeds if it leads already.
-    pub(super) async fn transfer(&self, Transfer { to }: &Transfer) -> Result<Leader, Refused> {
+    pub(super) async fn transfer(
+        &self,
+        TransferRequest { to }: &TransferRequest,
+    ) -> Result<Leader, Refused> {
         let leader = self.node.view().leader;
         if leader != Some(self.node.id()) {
             return Err(not_leader());
@@ -124,14 +136,14 @@ impl Admin {
 
 /// A new address that the leader tries. When this value ends, the address from before returns, unless the
 /// log has the new one.
-struct Tried<'a> {
+struct TentativeAddress<'a> {
     admin: &'a Admin,
     id: NodeId,
     address: &'a str,
     before: Option<String>,
 }
 
-impl Drop for Tried<'_> {
+impl Drop for TentativeAddress<'_> {
     fn drop(&mut self) {
         let (id, addresses) = (self.id, self.admin.network.addresses());
         let logged = self.admin.proposals.store.nodes();
@@ -143,10 +155,10 @@ impl Drop for Tried<'_> {
     }
 }
 
-impl Members {
+impl Membership {
     /// These members after a change, or why the change makes no sense.
-    fn after(&self, change: &Change) -> Result<Members, String> {
-        let Members { mut voters, mut learners } = self.clone();
+    fn after(&self, change: &MembersRequest) -> Result<Membership, String> {
+        let Membership { mut voters, mut learners } = self.clone();
         for id in &change.remove {
             if !voters.remove(id) && !learners.remove(id) {
                 return Err(format!("node {id} is no member, so it cannot be removed"));
@@ -168,7 +180,7 @@ impl Members {
                 voters.insert(*id)
             };
         }
-        Ok(Members { voters, learners })
+        Ok(Membership { voters, learners })
     }
 }
 

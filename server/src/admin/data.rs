@@ -14,8 +14,8 @@ use tokio::sync::mpsc;
 
 use super::report::Restored;
 use super::{Admin, Refused};
-use crate::resp::Protocol;
-use crate::store::operation::{Expiry, Operation};
+use crate::resp::RespVersion;
+use crate::store::operation::{Expiry, StoreOperation};
 use crate::store::{backup, count};
 
 /// A restore writes batches of about this size to the log.
@@ -27,13 +27,13 @@ pub(super) async fn backup(State(admin): State<Arc<Admin>>) -> Result<Body, Refu
     let data = admin.proposals.store.now();
     let (sender, pieces) = mpsc::channel(4);
     tokio::task::spawn_blocking(move || {
-        let out = io::BufWriter::with_capacity(64 << 10, Pieces(sender.clone()));
+        let out = io::BufWriter::with_capacity(64 << 10, BackupWriter(sender.clone()));
         if let Err(error) = backup::write(&data, out) {
             // The operator's tool sees that the backup is incomplete.
             let _ = sender.blocking_send(Err(error));
         }
     });
-    Ok(Body::new(Stream(pieces)))
+    Ok(Body::new(BackupBody(pieces)))
 }
 
 /// Sets all keys of a backup. Unless the query is `overwrite`, the cluster must have no keys.
@@ -56,10 +56,11 @@ pub(super) async fn restore(
     let mut all = data.all().peekable();
     while let Some((key, value, end)) = all.next() {
         bytes += key.len() + value.len();
-        batch.push(Operation::put(key, value, end.map_or(Expiry::Never, Expiry::At)));
+        batch.push(StoreOperation::put(key, value, end.map_or(Expiry::Never, Expiry::At)));
         if bytes >= BATCH_BYTES || all.peek().is_none() {
             let batch = std::mem::take(&mut batch);
-            let set = admin.proposals.execute(batch, Protocol::Resp2, admin.proposals.reads).await;
+            let set =
+                admin.proposals.execute(batch, RespVersion::Resp2, admin.proposals.reads).await;
             set.map_err(|error| {
                 Refused::unavailable(format!("{error}. Some keys are restored: use --overwrite"))
             })?;
@@ -83,9 +84,9 @@ pub(super) fn bytes_in(directory: &Path) -> u64 {
 }
 
 /// Passes what a thread writes on to a connection.
-struct Pieces(mpsc::Sender<io::Result<Bytes>>);
+struct BackupWriter(mpsc::Sender<io::Result<Bytes>>);
 
-impl Write for Pieces {
+impl Write for BackupWriter {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         let sent = self.0.blocking_send(Ok(Bytes::copy_from_slice(bytes)));
         sent.map(|()| bytes.len()).map_err(|_| io::ErrorKind::BrokenPipe.into())
@@ -96,10 +97,10 @@ impl Write for Pieces {
     }
 }
 
-/// The other end of [`Pieces`].
-struct Stream(mpsc::Receiver<io::Result<Bytes>>);
+/// The other end of [`BackupWriter`].
+struct BackupBody(mpsc::Receiver<io::Result<Bytes>>);
 
-impl hyper::body::Body for Stream {
+impl hyper::body::Body for BackupBody {
     type Data = Bytes;
     type Error = io::Error;
 

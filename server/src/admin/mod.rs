@@ -26,8 +26,8 @@ use tokio::sync::Mutex;
 use tokio::time::{sleep, timeout};
 use tracing::{debug, warn};
 
-use self::report::{Problem, Report};
-use crate::Failure;
+use self::report::{NodeReport, Problem};
+use crate::CommandError;
 use crate::serve::listen_on;
 use crate::serve::proposals::Proposals;
 
@@ -76,7 +76,10 @@ impl IntoResponse for Refused {
 }
 
 /// Listens on the address. Without TLS it must be one of this machine alone.
-pub(crate) async fn listen(address: &str, security: &Security) -> Result<TcpListener, Failure> {
+pub(crate) async fn listen(
+    address: &str,
+    security: &Security,
+) -> Result<TcpListener, CommandError> {
     let listener = listen_on(address, "--admin").await?;
     if matches!(security, Security::Open) && !listener.local_addr()?.ip().is_loopback() {
         let error = "without certificates, everybody who reaches the admin interface could change \
@@ -170,7 +173,7 @@ async fn metrics(State(admin): State<Arc<Admin>>) -> impl IntoResponse {
 
 impl Admin {
     /// The state of this node.
-    async fn report(&self) -> Result<Report, Refused> {
+    async fn report(&self) -> Result<NodeReport, Refused> {
         let status = self.node.status().await.map_err(Refused::unavailable)?;
         let network = self.network.status();
         let numbers = |ids: &mut dyn Iterator<Item = NodeId>| ids.map(|id| id.0).collect();
@@ -180,7 +183,7 @@ impl Admin {
             LinkState::Down(fault) => Some((id.0, fault.to_string())),
         });
         let members = status.configuration.destination();
-        Ok(Report {
+        Ok(NodeReport {
             id: status.id.0,
             cluster: self.cluster.to_string(),
             version: env!("CARGO_PKG_VERSION").to_owned(),

@@ -15,19 +15,21 @@ use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 
 use super::change::not_leader;
-use super::report::{Change, Leader, Members, Report, Row, Transfer};
+use super::report::{
+    Leader, MemberReport, MembersRequest, Membership, NodeReport, TransferRequest,
+};
 use super::{Admin, PATIENCE, Refused};
 
 /// What one node asks of another, as JSON.
 #[derive(Serialize, Deserialize, Debug)]
-enum Errand {
+enum AdminRequest {
     Report,
-    ChangeMembers(Change),
-    Transfer(Transfer),
+    ChangeMembers(MembersRequest),
+    Transfer(TransferRequest),
 }
 
 /// What the other node answers, as JSON. An error has an HTTP status and a text.
-type Answer<T> = Result<T, (u16, String)>;
+type AdminAnswer<T> = Result<T, (u16, String)>;
 
 /// How long an operator's request waits for a leader, and the pause between two attempts.
 const ELECTION: Duration = Duration::from_secs(10);
@@ -36,49 +38,50 @@ const PAUSE: Duration = Duration::from_millis(50);
 const TRANSFER: Duration = Duration::from_secs(20);
 
 /// The state of this node: `GET /status`.
-pub(super) async fn status(State(admin): State<Arc<Admin>>) -> Result<Json<Report>, Refused> {
+pub(super) async fn status(State(admin): State<Arc<Admin>>) -> Result<Json<NodeReport>, Refused> {
     admin.report().await.map(Json)
 }
 
 /// The states of all members, as far as this node can reach them: `GET /nodes`.
 pub(super) async fn nodes(
     State(admin): State<Arc<Admin>>,
-) -> Result<Json<BTreeMap<u64, Row>>, Refused> {
+) -> Result<Json<BTreeMap<u64, MemberReport>>, Refused> {
     let own = admin.report().await?;
     let mut asked = JoinSet::new();
     for id in own.voters.union(&own.learners).copied().filter(|id| *id != own.id) {
         let admin = Arc::clone(&admin);
         asked.spawn(async move {
-            let report = timeout(PATIENCE, admin.ask(NodeId(id), &Errand::Report)).await;
+            let report = timeout(PATIENCE, admin.ask(NodeId(id), &AdminRequest::Report)).await;
             (id, report.ok().and_then(Result::ok))
         });
     }
-    let row = |(id, report): (u64, Option<Box<Report>>)| match report {
-        Some(report) => (id, Row::Node(report)),
+    let row = |(id, report): (u64, Option<Box<NodeReport>>)| match report {
+        Some(report) => (id, MemberReport::Node(report)),
         None => {
             let why = own.unreachable.get(&id).cloned();
-            (id, Row::Unreachable(why.unwrap_or_else(|| "it does not answer".to_owned())))
+            (id, MemberReport::Unreachable(why.unwrap_or_else(|| "it does not answer".to_owned())))
         }
     };
-    let mut rows: BTreeMap<u64, Row> = asked.join_all().await.into_iter().map(row).collect();
-    rows.insert(own.id, Row::Node(Box::new(own)));
+    let mut rows: BTreeMap<u64, MemberReport> =
+        asked.join_all().await.into_iter().map(row).collect();
+    rows.insert(own.id, MemberReport::Node(Box::new(own)));
     Ok(Json(rows))
 }
 
 /// Changes the members: `POST /members`.
 pub(super) async fn members(
     State(admin): State<Arc<Admin>>,
-    Json(change): Json<Change>,
-) -> Result<Json<Members>, Refused> {
-    admin.ask_leader(&Errand::ChangeMembers(change)).await.map(Json)
+    Json(change): Json<MembersRequest>,
+) -> Result<Json<Membership>, Refused> {
+    admin.ask_leader(&AdminRequest::ChangeMembers(change)).await.map(Json)
 }
 
 /// Hands leadership over: `POST /transfer`.
 pub(super) async fn transfer(
     State(admin): State<Arc<Admin>>,
-    Json(transfer): Json<Transfer>,
+    Json(transfer): Json<TransferRequest>,
 ) -> Result<Json<Leader>, Refused> {
-    let errand = Errand::Transfer(transfer);
+    let errand = AdminRequest::Transfer(transfer);
     let outcome = timeout(TRANSFER, admin.ask_leader(&errand)).await;
     let late = |_| Refused::unavailable("no other node leads yet: look at `quorate status`");
     outcome.map_err(late)?.map(Json)
@@ -107,8 +110,8 @@ impl Admin {
     }
 
     /// Only members may pass on what changes the cluster. A removed node still has its certificate.
-    async fn check(&self, from: NodeId, errand: &Errand) -> Result<(), Refused> {
-        if matches!(errand, Errand::Report) {
+    async fn check(&self, from: NodeId, errand: &AdminRequest) -> Result<(), Refused> {
+        if matches!(errand, AdminRequest::Report) {
             return Ok(());
         }
         let status = self.node.status().await.map_err(Refused::unavailable)?;
@@ -124,16 +127,20 @@ impl Admin {
         }
     }
 
-    async fn run(&self, errand: &Errand) -> Vec<u8> {
+    async fn run(&self, errand: &AdminRequest) -> Vec<u8> {
         match errand {
-            Errand::Report => json(self.report().await),
-            Errand::ChangeMembers(change) => json(self.change_members(change).await),
-            Errand::Transfer(transfer) => json(self.transfer(transfer).await),
+            AdminRequest::Report => json(self.report().await),
+            AdminRequest::ChangeMembers(change) => json(self.change_members(change).await),
+            AdminRequest::Transfer(transfer) => json(self.transfer(transfer).await),
         }
     }
 
     /// Has a node do something.
-    async fn ask<T: DeserializeOwned>(&self, node: NodeId, errand: &Errand) -> Result<T, Refused> {
+    async fn ask<T: DeserializeOwned>(
+        &self,
+        node: NodeId,
+        errand: &AdminRequest,
+    ) -> Result<T, Refused> {
         let answer = if node == self.node.id() {
             self.run(errand).await
         } else {
@@ -143,7 +150,8 @@ impl Admin {
                 _ => Refused::unavailable(error),
             })?
         };
-        let answer: Answer<T> = serde_json::from_slice(&answer).map_err(Refused::unavailable)?;
+        let answer: AdminAnswer<T> =
+            serde_json::from_slice(&answer).map_err(Refused::unavailable)?;
         answer.map_err(|(status, error)| {
             Refused(StatusCode::from_u16(status).unwrap_or(StatusCode::CONFLICT), error)
         })
@@ -151,7 +159,7 @@ impl Admin {
 
     /// Has the leader do something. During an election, waits for the next leader. Never asks again after
     /// a leader may have begun.
-    async fn ask_leader<T: DeserializeOwned>(&self, errand: &Errand) -> Result<T, Refused> {
+    async fn ask_leader<T: DeserializeOwned>(&self, errand: &AdminRequest) -> Result<T, Refused> {
         let end = Instant::now() + ELECTION;
         loop {
             match self.ask(self.leader(end).await?, errand).await {
@@ -174,6 +182,6 @@ impl Admin {
 }
 
 fn json<T: Serialize>(result: Result<T, Refused>) -> Vec<u8> {
-    let answer: Answer<T> = result.map_err(|Refused(status, error)| (status.as_u16(), error));
+    let answer: AdminAnswer<T> = result.map_err(|Refused(status, error)| (status.as_u16(), error));
     serde_json::to_vec(&answer).expect("all of it is plain data")
 }

@@ -7,14 +7,14 @@ use serde::{Deserialize, Serialize};
 /// A member, as far as it can be reached.
 #[derive(Clone, Serialize, Deserialize, Debug)]
 #[serde(rename_all = "lowercase")]
-pub(crate) enum Row {
-    Node(Box<Report>),
+pub(crate) enum MemberReport {
+    Node(Box<NodeReport>),
     Unreachable(String),
 }
 
 /// The state of one node.
 #[derive(Clone, Serialize, Deserialize, Debug)]
-pub(crate) struct Report {
+pub(crate) struct NodeReport {
     pub(crate) id: u64,
     pub(crate) cluster: String,
     pub(crate) version: String,
@@ -47,7 +47,7 @@ pub(crate) struct Report {
 /// A change of the members: `POST /members`. All of it happens, or nothing.
 #[derive(Clone, Default, Serialize, Deserialize, Debug)]
 #[serde(default, deny_unknown_fields)]
-pub(crate) struct Change {
+pub(crate) struct MembersRequest {
     /// New nodes, with their addresses for other nodes.
     pub(crate) add: BTreeMap<u64, String>,
     /// Whether the new nodes become learners, which have no vote.
@@ -59,7 +59,7 @@ pub(crate) struct Change {
 
 /// The members after a change.
 #[derive(Clone, Serialize, Deserialize, Debug)]
-pub(crate) struct Members {
+pub(crate) struct Membership {
     pub(crate) voters: BTreeSet<u64>,
     pub(crate) learners: BTreeSet<u64>,
 }
@@ -67,7 +67,7 @@ pub(crate) struct Members {
 /// A transfer of leadership: `POST /transfer`.
 #[derive(Clone, Serialize, Deserialize, Debug)]
 #[serde(deny_unknown_fields)]
-pub(crate) struct Transfer {
+pub(crate) struct TransferRequest {
     /// The next leader. Without it, the leader chooses.
     pub(crate) to: Option<u64>,
 }

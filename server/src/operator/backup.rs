@@ -11,9 +11,9 @@ use hyper::Method;
 use serde::Serialize;
 use tokio::sync::mpsc;
 
-use super::client::{Client, Target};
+use super::client::{AdminClient, AdminTarget};
 use super::show;
-use crate::Failure;
+use crate::CommandError;
 use crate::admin::report::Restored;
 use crate::store::{backup, count};
 
@@ -22,7 +22,7 @@ use crate::store::{backup, count};
 pub(crate) struct Backup {
     file: PathBuf,
     #[command(flatten)]
-    target: Target,
+    target: AdminTarget,
 }
 
 /// Loads a backup into a cluster without keys
@@ -33,7 +33,7 @@ pub(crate) struct Restore {
     #[arg(long)]
     overwrite: bool,
     #[command(flatten)]
-    target: Target,
+    target: AdminTarget,
 }
 
 #[derive(Serialize)]
@@ -43,9 +43,9 @@ struct Saved<'a> {
 }
 
 impl Backup {
-    pub(crate) async fn run(self) -> Result<(), Failure> {
+    pub(crate) async fn run(self) -> Result<(), CommandError> {
         let Backup { file, target } = self;
-        let client = Client::new(&target)?;
+        let client = AdminClient::new(&target)?;
         let mut answer = client.send(Method::GET, "/backup", Bytes::new()).await?;
         let (sender, mut pieces) = mpsc::channel::<Bytes>(4);
         let path = file.clone();
@@ -74,10 +74,10 @@ impl Backup {
 }
 
 impl Restore {
-    pub(crate) async fn run(self) -> Result<(), Failure> {
+    pub(crate) async fn run(self) -> Result<(), CommandError> {
         let Restore { file, overwrite, target } = self;
         checked(&file)?;
-        let client = Client::new(&target)?;
+        let client = AdminClient::new(&target)?;
         let path = if overwrite { "/restore?overwrite" } else { "/restore" };
         let restored: Restored = client.post(path, fs::read(&file)?).await?;
         show(&target, &restored, || format!("Restored {}.", count(restored.keys)))
@@ -88,7 +88,7 @@ impl Restore {
 pub(super) fn save(
     file: &Path,
     write: impl FnOnce(&mut dyn Write) -> io::Result<()>,
-) -> Result<u64, Failure> {
+) -> Result<u64, CommandError> {
     let draft = file.with_extension("part");
     let failed = |error| format!("cannot write {}: {error}", draft.display());
     let mut out = BufWriter::new(File::create(&draft).map_err(failed)?);
@@ -101,7 +101,7 @@ pub(super) fn save(
 }
 
 /// The length of an undamaged backup.
-fn checked(path: &Path) -> Result<u64, Failure> {
+fn checked(path: &Path) -> Result<u64, CommandError> {
     let unreadable = |error| format!("{}: {error}", path.display());
     let file = File::open(path).map_err(unreadable)?;
     let length = file.metadata().map_err(unreadable)?.len();

@@ -15,13 +15,13 @@ use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 
-use crate::Failure;
+use crate::CommandError;
 use crate::admin::report::Problem;
 use crate::serve::options::TlsFiles;
 
 /// Which cluster a command is for, and how it prints its result.
 #[derive(Args, Clone, Debug)]
-pub(crate) struct Target {
+pub(crate) struct AdminTarget {
     /// The admin address of any node, as HOST:PORT. With certificates, add the node's id: ID=HOST:PORT
     #[arg(long, default_value = "127.0.0.1:8379", value_name = "ADDRESS")]
     admin: String,
@@ -36,7 +36,7 @@ pub(crate) struct Target {
 }
 
 /// The admin interface of one node, which passes requests on to the others.
-pub(super) struct Client {
+pub(super) struct AdminClient {
     security: Security,
     cluster: ClusterId,
     address: String,
@@ -47,8 +47,8 @@ pub(super) struct Client {
 /// How long a node may take to accept a connection.
 const CONNECT: Duration = Duration::from_secs(3);
 
-impl Client {
-    pub(super) fn new(target: &Target) -> Result<Client, Failure> {
+impl AdminClient {
+    pub(super) fn new(target: &AdminTarget) -> Result<AdminClient, CommandError> {
         let (security, cluster) = (target.tls.security()?, ClusterId::new(&target.cluster)?);
         let (id, address) = match target.admin.split_once('=') {
             Some((id, address)) => {
@@ -58,10 +58,10 @@ impl Client {
             }
             None => (None, target.admin.as_str()),
         };
-        Ok(Client { security, cluster, address: address.to_owned(), id })
+        Ok(AdminClient { security, cluster, address: address.to_owned(), id })
     }
 
-    pub(super) async fn get<T: DeserializeOwned>(&self, path: &str) -> Result<T, Failure> {
+    pub(super) async fn get<T: DeserializeOwned>(&self, path: &str) -> Result<T, CommandError> {
         let answer = self.send(Method::GET, path, Bytes::new()).await?;
         Ok(serde_json::from_slice(&answer.into_body().collect().await?.to_bytes())?)
     }
@@ -70,7 +70,7 @@ impl Client {
         &self,
         path: &str,
         body: impl Into<Bytes>,
-    ) -> Result<T, Failure> {
+    ) -> Result<T, CommandError> {
         let answer = self.send(Method::POST, path, body.into()).await?;
         Ok(serde_json::from_slice(&answer.into_body().collect().await?.to_bytes())?)
     }
@@ -81,7 +81,7 @@ impl Client {
         method: Method,
         path: &str,
         body: Bytes,
-    ) -> Result<Response<Incoming>, Failure> {
+    ) -> Result<Response<Incoming>, CommandError> {
         let address = &self.address;
         let unreachable = |why: String| {
             format!(
@@ -98,7 +98,7 @@ impl Client {
             .header(header::HOST, address)
             .header(header::CONTENT_TYPE, "application/json")
             .body(Full::new(body))?;
-        let failed = |error: Failure, advice: &str| format!("{address}: {error}. {advice}");
+        let failed = |error: CommandError, advice: &str| format!("{address}: {error}. {advice}");
         let answer = match (&self.security, self.id) {
             (Security::Open, _) => exchange(stream, request).await.map_err(|error| {
                 failed(error, "Is this the node's --admin address, and does it need certificates?")
@@ -130,7 +130,7 @@ impl Client {
 async fn exchange(
     stream: impl AsyncRead + AsyncWrite + Send + Unpin + 'static,
     request: Request<Full<Bytes>>,
-) -> Result<Response<Incoming>, Failure> {
+) -> Result<Response<Incoming>, CommandError> {
     let (mut sender, connection) = http1::handshake(TokioIo::new(stream)).await?;
     tokio::spawn(connection);
     Ok(sender.send_request(request).await?)

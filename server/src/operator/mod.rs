@@ -11,13 +11,13 @@ use clap::{Args, Subcommand};
 use serde::Serialize;
 
 pub(crate) use self::backup::{Backup, Restore};
-use self::client::Client;
-pub(crate) use self::client::Target;
+use self::client::AdminClient;
+pub(crate) use self::client::AdminTarget;
 pub(crate) use self::recover::Recover;
-pub(crate) use self::status::Status;
-use crate::Failure;
-use crate::admin::report::{Change, Leader, Members, Transfer};
-use crate::serve::options::Member;
+pub(crate) use self::status::StatusCommand;
+use crate::CommandError;
+use crate::admin::report::{Leader, MembersRequest, Membership, TransferRequest};
+use crate::serve::options::MemberAddress;
 
 /// Changes the members of the cluster
 #[derive(Args, Debug)]
@@ -32,61 +32,66 @@ enum MembersChange {
     Add {
         /// The new nodes, as ID=HOST:PORT. The address is the one for other nodes
         #[arg(required = true)]
-        nodes: Vec<Member>,
+        nodes: Vec<MemberAddress>,
         /// Adds them without a vote: they receive all data, but no decision needs them
         #[arg(long)]
         learner: bool,
         #[command(flatten)]
-        target: Target,
+        target: AdminTarget,
     },
     /// Removes nodes. Stop them afterwards
     Remove {
         #[arg(required = true)]
         nodes: Vec<u64>,
         #[command(flatten)]
-        target: Target,
+        target: AdminTarget,
     },
     /// Replaces a node by a new one, which was started with `--join`, in one step
     Replace {
         /// The node that goes. It may be dead
         old: u64,
         /// The new node, as ID=HOST:PORT
-        new: Member,
+        new: MemberAddress,
         #[command(flatten)]
-        target: Target,
+        target: AdminTarget,
     },
     /// Gives learners a vote
     Promote {
         #[arg(required = true)]
         nodes: Vec<u64>,
         #[command(flatten)]
-        target: Target,
+        target: AdminTarget,
     },
 }
 
 impl MembersCommand {
-    pub(crate) async fn run(self) -> Result<(), Failure> {
-        let added = |nodes: Vec<Member>| -> BTreeMap<u64, String> {
+    pub(crate) async fn run(self) -> Result<(), CommandError> {
+        let added = |nodes: Vec<MemberAddress>| -> BTreeMap<u64, String> {
             nodes.into_iter().map(|node| (node.id.0, node.address)).collect()
         };
         let (change, target) = match self.change {
             MembersChange::Add { nodes, learner, target } => {
                 let add = added(nodes);
-                (Change { add, as_learners: learner, ..Change::default() }, target)
+                (MembersRequest { add, as_learners: learner, ..MembersRequest::default() }, target)
             }
-            MembersChange::Remove { nodes, target } => {
-                (Change { remove: nodes.into_iter().collect(), ..Change::default() }, target)
-            }
+            MembersChange::Remove { nodes, target } => (
+                MembersRequest { remove: nodes.into_iter().collect(), ..MembersRequest::default() },
+                target,
+            ),
             MembersChange::Replace { old, new, target } => {
                 let (add, remove) = (added(vec![new]), [old].into());
-                (Change { add, remove, ..Change::default() }, target)
+                (MembersRequest { add, remove, ..MembersRequest::default() }, target)
             }
-            MembersChange::Promote { nodes, target } => {
-                (Change { promote: nodes.into_iter().collect(), ..Change::default() }, target)
-            }
+            MembersChange::Promote { nodes, target } => (
+                MembersRequest {
+                    promote: nodes.into_iter().collect(),
+                    ..MembersRequest::default()
+                },
+                target,
+            ),
         };
-        let client = Client::new(&target)?;
-        let members: Members = client.post("/members", serde_json::to_vec(&change)?).await?;
+        let client = AdminClient::new(&target)?;
+        let members: Membership = client.post("/members", serde_json::to_vec(&change)?).await?;
         show(&target, &members, || {
             let list = |ids: &std::collections::BTreeSet<u64>| {
                 ids.iter().map(u64::to_string).collect::<Vec<_>>().join(", ")
@@ -109,13 +114,13 @@ pub(crate) struct TransferCommand {
     /// The next leader. By default the present one chooses
     to: Option<u64>,
     #[command(flatten)]
-    target: Target,
+    target: AdminTarget,
 }
 
 impl TransferCommand {
-    pub(crate) async fn run(self) -> Result<(), Failure> {
-        let client = Client::new(&self.target)?;
-        let transfer = serde_json::to_vec(&Transfer { to: self.to })?;
+    pub(crate) async fn run(self) -> Result<(), CommandError> {
+        let client = AdminClient::new(&self.target)?;
+        let transfer = serde_json::to_vec(&TransferRequest { to: self.to })?;
         let now: Leader = client.post("/transfer", transfer).await?;
         show(&self.target, &now, || match now.leader {
             Some(leader) => format!("Node {leader} leads now."),
@@ -126,10 +131,10 @@ impl TransferCommand {
 
 /// Prints a result, as JSON or as text.
 fn show(
-    target: &Target,
+    target: &AdminTarget,
     result: &impl Serialize,
     text: impl FnOnce() -> String,
-) -> Result<(), Failure> {
+) -> Result<(), CommandError> {
     let line = if target.json { serde_json::to_string(result)? } else { text() };
     println!("{line}");
     Ok(())

@@ -10,7 +10,7 @@ use quorate::{NodeId, SessionLimits};
 use serde::Serialize;
 
 use super::backup::save;
-use crate::Failure;
+use crate::CommandError;
 use crate::store::{Store, backup, count};
 
 /// Saves the data of one stopped node, after a majority of the nodes was lost for good
@@ -37,7 +37,7 @@ pub(crate) struct Recover {
 
 /// What was recovered, and up to which entry.
 #[derive(Serialize)]
-struct Recovered {
+struct RecoveryResult {
     keys: u64,
     term: u64,
     index: u64,
@@ -56,7 +56,7 @@ start it, and nothing is lost.
 ";
 
 impl Recover {
-    pub(crate) async fn run(self) -> Result<(), Failure> {
+    pub(crate) async fn run(self) -> Result<(), CommandError> {
         let Recover { file, id, data, cluster, yes, json } = self;
         if !yes {
             eprint!("{WARNING}\nType yes to go on: ");
@@ -73,7 +73,8 @@ impl Recover {
         let last = salvage.read(store.clone()).await?;
         let found = store.now();
         save(&file, |out| backup::write(&found, out))?;
-        let result = Recovered { keys: found.len() as u64, term: last.term.0, index: last.index.0 };
+        let result =
+            RecoveryResult { keys: found.len() as u64, term: last.term.0, index: last.index.0 };
         println!(
             "{}",
             match json {

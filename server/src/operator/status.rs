@@ -7,23 +7,23 @@ use clap::Args;
 use comfy_table::{CellAlignment, Table, presets};
 use tokio::time::sleep;
 
-use super::client::{Client, Target};
-use crate::Failure;
-use crate::admin::report::Row;
+use super::client::{AdminClient, AdminTarget};
+use crate::CommandError;
+use crate::admin::report::MemberReport;
 
 /// Shows all nodes: who leads, and how far each one is
 #[derive(Args, Debug)]
-pub(crate) struct Status {
+pub(crate) struct StatusCommand {
     /// Shows the table again every second
     #[arg(long)]
     watch: bool,
     #[command(flatten)]
-    target: Target,
+    target: AdminTarget,
 }
 
-impl Status {
-    pub(crate) async fn run(self) -> Result<(), Failure> {
-        let client = Client::new(&self.target)?;
+impl StatusCommand {
+    pub(crate) async fn run(self) -> Result<(), CommandError> {
+        let client = AdminClient::new(&self.target)?;
         loop {
             match client.get("/nodes").await {
                 // A node that is being restarted comes back.
@@ -47,11 +47,11 @@ impl Status {
 }
 
 /// The table, and below it what an operator should know.
-fn text(rows: &BTreeMap<u64, Row>) -> String {
+fn text(rows: &BTreeMap<u64, MemberReport>) -> String {
     let nodes = || {
         rows.values().filter_map(|row| match row {
-            Row::Node(report) => Some(report),
-            Row::Unreachable(_) => None,
+            MemberReport::Node(report) => Some(report),
+            MemberReport::Unreachable(_) => None,
         })
     };
     let committed = nodes().map(|node| node.committed).max().unwrap_or(0);
@@ -61,7 +61,7 @@ fn text(rows: &BTreeMap<u64, Row>) -> String {
     ]);
     for (id, row) in rows {
         match row {
-            Row::Node(node) => {
+            MemberReport::Node(node) => {
                 let role = if node.learners.contains(id) { "learner" } else { &node.role };
                 table.add_row([
                     id.to_string(),
@@ -75,7 +75,9 @@ fn text(rows: &BTreeMap<u64, Row>) -> String {
                     node.clients.clone(),
                 ]);
             }
-            Row::Unreachable(_) => drop(table.add_row([id.to_string(), "unreachable".to_owned()])),
+            MemberReport::Unreachable(_) => {
+                table.add_row([id.to_string(), "unreachable".to_owned()]);
+            }
         }
     }
     for column in 2..=7 {
@@ -86,8 +88,8 @@ fn text(rows: &BTreeMap<u64, Row>) -> String {
     let mut text = table.trim_fmt();
     for (id, row) in rows {
         match row {
-            Row::Unreachable(why) => text.push_str(&format!("\nnode {id}: {why}")),
-            Row::Node(node) => {
+            MemberReport::Unreachable(why) => text.push_str(&format!("\nnode {id}: {why}")),
+            MemberReport::Node(node) => {
                 for founder in &node.missing_founders {
                     let line = format!("\nnode {id} waits for node {founder} to found the cluster");
                     text.push_str(&line);

@@ -15,12 +15,12 @@ use quorate::{NodeId, ReadLevel};
 use tokio::time::sleep;
 use tracing::{info, warn};
 
-use super::options::Member;
+use super::options::MemberAddress;
 use super::proposals::Proposals;
-use crate::Failure;
-use crate::resp::Protocol;
+use crate::CommandError;
+use crate::resp::RespVersion;
 use crate::store::Store;
-use crate::store::operation::Operation;
+use crate::store::operation::StoreOperation;
 
 /// The file with the addresses from the log, beside the node's own directory.
 pub(super) fn file(data: &Path) -> PathBuf {
@@ -28,13 +28,13 @@ pub(super) fn file(data: &Path) -> PathBuf {
 }
 
 /// The addresses that this node has learned before.
-pub(super) fn remembered(file: &Path) -> Result<BTreeMap<NodeId, String>, Failure> {
+pub(super) fn remembered(file: &Path) -> Result<BTreeMap<NodeId, String>, CommandError> {
     let text = match std::fs::read_to_string(file) {
         Err(error) if error.kind() == std::io::ErrorKind::NotFound => return Ok(BTreeMap::new()),
         text => text.map_err(|error| format!("cannot read {}: {error}", file.display()))?,
     };
     let member = |line: &str| {
-        let member: Member =
+        let member: MemberAddress =
             line.parse().map_err(|error| format!("{}: {error}", file.display()))?;
         Ok((member.id, member.address))
     };
@@ -87,9 +87,9 @@ pub(super) async fn announce(proposals: Arc<Proposals>, own: String) {
             && proposals.store.nodes().get(&id) != Some(&own)
         {
             info!(address = own, "telling the other nodes a new address");
-            let set = Operation::SetNode { id, address: Some(&own) };
+            let set = StoreOperation::SetNode { id, address: Some(&own) };
             // After an error the loop tries again.
-            let _ = proposals.execute(vec![set], Protocol::Resp2, ReadLevel::Stale).await;
+            let _ = proposals.execute(vec![set], RespVersion::Resp2, ReadLevel::Stale).await;
         }
         sleep(Duration::from_millis(100)).await;
     }

@@ -2,10 +2,12 @@
 
 use serde_bytes::Bytes;
 
-use crate::store::operation::{Condition, Expiry, Moment, Operation, SetReply, Text, Unit};
+use crate::store::operation::{
+    Expiry, SetCondition, SetReply, StoreOperation, Text, TimeUnit, UnixMillis,
+};
 
 /// A command whose arguments are wrong, as a reply for the client.
-type Wrong = String;
+type ErrorReply = String;
 
 const SYNTAX: &str = "ERR syntax error";
 
@@ -13,52 +15,52 @@ const SYNTAX: &str = "ERR syntax error";
 pub(super) fn operation<'a>(
     name: &str,
     arguments: &[&'a [u8]],
-    now: Moment,
-) -> Option<Result<Operation<'a>, Wrong>> {
+    now: UnixMillis,
+) -> Option<Result<StoreOperation<'a>, ErrorReply>> {
     let texts: Vec<Text<'a>> = arguments.iter().map(|argument| Bytes::new(argument)).collect();
     let set = |key, value, condition, expiry, reply| {
-        Ok(Operation::Set { key, value, condition, expiry, reply })
+        Ok(StoreOperation::Set { key, value, condition, expiry, reply })
     };
     let add = |key, amount: Option<i64>| match amount {
-        Some(amount) => Ok(Operation::Add { key, amount }),
+        Some(amount) => Ok(StoreOperation::Add { key, amount }),
         None => Err(not_a_number()),
     };
     let with_end = |key, value, duration: Text<'a>, unit| {
         let expiry = Expiry::At(end(duration, unit, now).ok_or_else(|| bad_expiry(name))?);
-        set(key, value, Condition::Always, expiry, SetReply::Done)
+        set(key, value, SetCondition::Always, expiry, SetReply::Done)
     };
     let expire = |key, duration: Text<'a>, unit| {
         // A key whose end has passed is removed at once.
         let is_over = number(duration).is_some_and(|duration| duration <= 0);
         let at = if is_over { Some(now) } else { end(duration, unit, now) };
-        at.map(|at| Operation::Expire { key, at: Some(at) }).ok_or_else(not_a_number)
+        at.map(|at| StoreOperation::Expire { key, at: Some(at) }).ok_or_else(not_a_number)
     };
-    let time_to_live = |key, unit| Ok(Operation::TimeToLive { key, now, unit });
+    let time_to_live = |key, unit| Ok(StoreOperation::TimeToLive { key, now, unit });
     let never = Expiry::Never;
     Some(match (name, &texts[..]) {
-        ("GET", [key]) => Ok(Operation::Get(key)),
-        ("MGET", [_, ..]) => Ok(Operation::GetAll(texts)),
-        ("EXISTS", [_, ..]) => Ok(Operation::Exists(texts)),
-        ("TTL", [key]) => time_to_live(key, Unit::Seconds),
-        ("PTTL", [key]) => time_to_live(key, Unit::Milliseconds),
-        ("DBSIZE", []) => Ok(Operation::Size),
+        ("GET", [key]) => Ok(StoreOperation::Get(key)),
+        ("MGET", [_, ..]) => Ok(StoreOperation::GetAll(texts)),
+        ("EXISTS", [_, ..]) => Ok(StoreOperation::Exists(texts)),
+        ("TTL", [key]) => time_to_live(key, TimeUnit::Seconds),
+        ("PTTL", [key]) => time_to_live(key, TimeUnit::Milliseconds),
+        ("DBSIZE", []) => Ok(StoreOperation::Size),
         ("SET", [key, value, options @ ..]) => set_with(key, value, options, now),
-        ("SETNX", [key, value]) => set(key, value, Condition::Absent, never, SetReply::Number),
-        ("GETSET", [key, value]) => set(key, value, Condition::Always, never, SetReply::Before),
-        ("SETEX", [key, seconds, value]) => with_end(key, value, seconds, Unit::Seconds),
-        ("PSETEX", [key, millis, value]) => with_end(key, value, millis, Unit::Milliseconds),
+        ("SETNX", [key, value]) => set(key, value, SetCondition::Absent, never, SetReply::Number),
+        ("GETSET", [key, value]) => set(key, value, SetCondition::Always, never, SetReply::Before),
+        ("SETEX", [key, seconds, value]) => with_end(key, value, seconds, TimeUnit::Seconds),
+        ("PSETEX", [key, millis, value]) => with_end(key, value, millis, TimeUnit::Milliseconds),
         ("MSET", [_, _, ..]) if texts.len().is_multiple_of(2) => {
-            Ok(Operation::SetAll(texts.chunks(2).map(|pair| (pair[0], pair[1])).collect()))
+            Ok(StoreOperation::SetAll(texts.chunks(2).map(|pair| (pair[0], pair[1])).collect()))
         }
-        ("DEL" | "UNLINK", [_, ..]) => Ok(Operation::Delete(texts)),
-        ("DELIFEQ", [key, expected]) => Ok(Operation::DeleteIfEqual { key, expected }),
+        ("DEL" | "UNLINK", [_, ..]) => Ok(StoreOperation::Delete(texts)),
+        ("DELIFEQ", [key, expected]) => Ok(StoreOperation::DeleteIfEqual { key, expected }),
         ("INCR", [key]) => add(key, Some(1)),
         ("DECR", [key]) => add(key, Some(-1)),
         ("INCRBY", [key, amount]) => add(key, number(amount)),
         ("DECRBY", [key, amount]) => add(key, number(amount).and_then(i64::checked_neg)),
-        ("EXPIRE", [key, seconds]) => expire(key, seconds, Unit::Seconds),
-        ("PEXPIRE", [key, millis]) => expire(key, millis, Unit::Milliseconds),
-        ("PERSIST", [key]) => Ok(Operation::Expire { key, at: None }),
+        ("EXPIRE", [key, seconds]) => expire(key, seconds, TimeUnit::Seconds),
+        ("PEXPIRE", [key, millis]) => expire(key, millis, TimeUnit::Milliseconds),
+        ("PERSIST", [key]) => Ok(StoreOperation::Expire { key, at: None }),
         _ if NAMES.contains(&name) => Err(wrong_arguments(name)),
         _ => return None,
     })
@@ -76,8 +78,8 @@ fn set_with<'a>(
     key: Text<'a>,
     value: Text<'a>,
     options: &[Text<'a>],
-    now: Moment,
-) -> Result<Operation<'a>, Wrong> {
+    now: UnixMillis,
+) -> Result<StoreOperation<'a>, ErrorReply> {
     let (mut condition, mut expiry, mut reply) = (None, None, SetReply::Done);
     let mut options = options.iter().copied();
     while let Some(option) = options.next() {
@@ -87,9 +89,9 @@ fn set_with<'a>(
                 reply = SetReply::Before;
                 continue;
             }
-            "NX" => Some(Condition::Absent),
-            "XX" => Some(Condition::Present),
-            "IFEQ" => Some(Condition::Equal(options.next().ok_or(SYNTAX)?)),
+            "NX" => Some(SetCondition::Absent),
+            "XX" => Some(SetCondition::Present),
+            "IFEQ" => Some(SetCondition::Equal(options.next().ok_or(SYNTAX)?)),
             _ => None,
         };
         // At most one condition, and one end.
@@ -102,7 +104,8 @@ fn set_with<'a>(
         let chosen = match name.as_str() {
             "KEEPTTL" => Expiry::Keep,
             "EX" | "PX" | "EXAT" | "PXAT" => {
-                let unit = if name.starts_with('E') { Unit::Seconds } else { Unit::Milliseconds };
+                let unit =
+                    if name.starts_with('E') { TimeUnit::Seconds } else { TimeUnit::Milliseconds };
                 let from = if name.ends_with("AT") { 0 } else { now };
                 let at = end(options.next().ok_or(SYNTAX)?, unit, from);
                 Expiry::At(at.ok_or_else(|| bad_expiry("SET"))?)
@@ -114,33 +117,33 @@ fn set_with<'a>(
         }
     }
     let (condition, expiry) =
-        (condition.unwrap_or(Condition::Always), expiry.unwrap_or(Expiry::Never));
-    Ok(Operation::Set { key, value, condition, expiry, reply })
+        (condition.unwrap_or(SetCondition::Always), expiry.unwrap_or(Expiry::Never));
+    Ok(StoreOperation::Set { key, value, condition, expiry, reply })
 }
 
 /// The moment at this distance after `from`. `None` if the distance is not a positive number.
-fn end(distance: Text<'_>, unit: Unit, from: Moment) -> Option<Moment> {
+fn end(distance: Text<'_>, unit: TimeUnit, from: UnixMillis) -> Option<UnixMillis> {
     let distance = u64::try_from(number(distance)?).ok().filter(|distance| *distance > 0)?;
     let millis = match unit {
-        Unit::Seconds => distance.checked_mul(1000)?,
-        Unit::Milliseconds => distance,
+        TimeUnit::Seconds => distance.checked_mul(1000)?,
+        TimeUnit::Milliseconds => distance,
     };
-    from.checked_add(millis).filter(|end| *end < Moment::MAX)
+    from.checked_add(millis).filter(|end| *end < UnixMillis::MAX)
 }
 
 fn number(text: Text<'_>) -> Option<i64> {
     std::str::from_utf8(text).ok()?.parse().ok()
 }
 
-fn not_a_number() -> Wrong {
+fn not_a_number() -> ErrorReply {
     "ERR value is not an integer or out of range".to_owned()
 }
 
-fn bad_expiry(name: &str) -> Wrong {
+fn bad_expiry(name: &str) -> ErrorReply {
     format!("ERR invalid expire time in '{}' command", name.to_lowercase())
 }
 
 /// The reply of Redis to too few or too many arguments.
-pub(super) fn wrong_arguments(name: &str) -> Wrong {
+pub(super) fn wrong_arguments(name: &str) -> ErrorReply {
     format!("ERR wrong number of arguments for '{}' command", name.to_lowercase())
 }

@@ -11,8 +11,8 @@ use tokio::sync::watch;
 
 use super::commands;
 use super::proposals::Proposals;
-use crate::resp::{self, Replies};
-use crate::store::operation::Operation;
+use crate::resp::{self, RespReplies};
+use crate::store::operation::StoreOperation;
 use crate::time;
 
 /// Operations of one client are written to the log in batches of about this size. A longer entry
@@ -25,7 +25,7 @@ const READ_BYTES: usize = 16 << 10;
 pub(super) struct Connection {
     pub(super) id: u64,
     pub(super) proposals: Arc<Proposals>,
-    pub(super) replies: Replies,
+    pub(super) replies: RespReplies,
     pub(super) level: ReadLevel,
     /// The requests since `MULTI`.
     pub(super) transaction: Option<Transaction>,
@@ -41,15 +41,15 @@ pub(super) struct Transaction {
 
 /// Operations that wait for the end of their batch.
 #[derive(Default)]
-struct Waiting<'a> {
-    operations: Vec<Operation<'a>>,
+struct PendingBatch<'a> {
+    operations: Vec<StoreOperation<'a>>,
     bytes: usize,
 }
 
 impl Connection {
     pub(super) fn new(id: u64, proposals: Arc<Proposals>) -> Connection {
         let level = proposals.reads;
-        let (replies, transaction, is_over) = (Replies::default(), None, false);
+        let (replies, transaction, is_over) = (RespReplies::default(), None, false);
         Connection { id, proposals, replies, level, transaction, is_over }
     }
 
@@ -83,7 +83,7 @@ impl Connection {
 
     /// Answers all complete requests, and returns the number of their bytes.
     async fn answer(&mut self, buffer: &[u8]) -> usize {
-        let (mut at, mut waiting) = (0, Waiting::default());
+        let (mut at, mut waiting) = (0, PendingBatch::default());
         while !self.is_over {
             let (arguments, length) = match resp::request(&buffer[at..]) {
                 Ok(Some(request)) => request,
@@ -128,7 +128,7 @@ impl Connection {
     }
 
     /// Executes the operations that wait, and replies to them.
-    async fn flush(&mut self, waiting: &mut Waiting<'_>) {
+    async fn flush(&mut self, waiting: &mut PendingBatch<'_>) {
         let operations = std::mem::take(waiting).operations;
         let count = operations.len();
         if count == 0 {
@@ -173,8 +173,8 @@ impl Transaction {
         &mut self,
         request: &[u8],
         name: &str,
-        operation: Option<Result<Operation<'_>, String>>,
-        replies: &mut Replies,
+        operation: Option<Result<StoreOperation<'_>, String>>,
+        replies: &mut RespReplies,
     ) {
         let wrong = match operation {
             Some(Ok(_)) if self.requests.len() + request.len() > resp::LONGEST_REQUEST => {

@@ -5,7 +5,7 @@ use quorate::ReadLevel;
 
 use super::commands::{NAMES, wrong_arguments};
 use super::connection::{Connection, Transaction};
-use crate::resp::Protocol;
+use crate::resp::RespVersion;
 
 /// The version of Redis whose commands this server understands. Clients choose their commands by it.
 const REDIS_VERSION: &str = "7.2.0";
@@ -104,11 +104,11 @@ impl Connection {
         }
         self.replies.protocol = match version {
             None => self.replies.protocol,
-            Some("2") => Protocol::Resp2,
-            Some("3") => Protocol::Resp3,
+            Some("2") => RespVersion::Resp2,
+            Some("3") => RespVersion::Resp3,
             Some(_) => return self.replies.error("NOPROTO unsupported protocol version"),
         };
-        let proto = if self.replies.protocol == Protocol::Resp3 { 3 } else { 2 };
+        let proto = if self.replies.protocol == RespVersion::Resp3 { 3 } else { 2 };
         self.replies.map(7);
         for (name, text) in [("server", "redis"), ("version", REDIS_VERSION)] {
             self.replies.bulk(name);

@@ -8,8 +8,8 @@ use quorate::ReadLevel;
 use tokio::time::{sleep, timeout};
 
 use super::proposals::Proposals;
-use crate::resp::Protocol;
-use crate::store::operation::Operation;
+use crate::resp::RespVersion;
+use crate::store::operation::StoreOperation;
 use crate::time;
 
 /// How often a node looks whether it leads.
@@ -24,9 +24,9 @@ pub(super) async fn remove_expired(proposals: Arc<Proposals>) {
         let leads = proposals.node.view().leader == Some(proposals.node.id());
         match next {
             Some(end) if leads && end <= now => {
-                let remove = vec![Operation::RemoveExpired(now)];
+                let remove = vec![StoreOperation::RemoveExpired(now)];
                 // After an error the loop tries again.
-                let _ = proposals.execute(remove, Protocol::Resp2, ReadLevel::Stale).await;
+                let _ = proposals.execute(remove, RespVersion::Resp2, ReadLevel::Stale).await;
                 sleep(PAUSE).await;
             }
             next => {

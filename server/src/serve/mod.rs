@@ -12,7 +12,7 @@ pub(crate) mod proposals;
 use std::sync::Arc;
 use std::time::Duration;
 
-use quorate::{Node, NodeId, StopReason};
+use quorate::{NodeId, StopReason, TcpNode};
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use tokio::net::TcpListener;
 use tokio::sync::{Mutex, watch};
@@ -21,9 +21,9 @@ use tokio::time::{sleep, timeout};
 use tracing::{info, warn};
 
 use self::connection::Connection;
-use self::options::Options;
+use self::options::ServeOptions;
 use self::proposals::Proposals;
-use crate::Failure;
+use crate::CommandError;
 use crate::admin::{self, Admin};
 use crate::store::Store;
 
@@ -33,17 +33,17 @@ const MOST_CLIENTS: usize = 4_000;
 const FAREWELL: Duration = Duration::from_secs(5);
 
 /// A running node, its clients and its operators.
-pub(crate) struct Server {
-    node: Node,
+pub(crate) struct KeyValueServer {
+    node: TcpNode,
     clients: JoinHandle<()>,
     /// Everything else, which ends with this value.
     _tasks: JoinSet<()>,
     stopping: watch::Sender<bool>,
 }
 
-impl Server {
+impl KeyValueServer {
     /// Opens the node, and begins to accept clients and operators.
-    pub(crate) async fn start(options: &Options) -> Result<Server, Failure> {
+    pub(crate) async fn start(options: &ServeOptions) -> Result<KeyValueServer, CommandError> {
         let listener = listen_on(&options.clients, "--clients").await?;
         let security = options.tls.security()?;
         let operators = admin::listen(&options.admin, &security).await?;
@@ -84,7 +84,7 @@ impl Server {
         tasks.spawn(Arc::clone(&admin).serve_nodes());
         tasks.spawn(admin::serve(operators, admin));
         let clients = tokio::spawn(accept(listener, proposals, stops));
-        Ok(Server { node, clients, _tasks: tasks, stopping })
+        Ok(KeyValueServer { node, clients, _tasks: tasks, stopping })
     }
 
     /// Waits until the node stops by itself, for example because its disk is full.
@@ -120,7 +120,7 @@ impl Server {
 }
 
 /// Listens on the address of this option.
-pub(crate) async fn listen_on(address: &str, option: &str) -> Result<TcpListener, Failure> {
+pub(crate) async fn listen_on(address: &str, option: &str) -> Result<TcpListener, CommandError> {
     TcpListener::bind(address).await.map_err(|error| {
         let advice = "Choose an address of this machine that no other program uses";
         format!("cannot listen on {address}: {error}. {advice}, with {option}").into()

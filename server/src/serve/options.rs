@@ -10,11 +10,11 @@ use quorate::clock::span;
 use quorate::tcp::{Addresses, ClusterId, Security, Tls};
 use quorate::{Begin, Builder, NodeId, Params, ReadLevel, Site};
 
-use crate::Failure;
+use crate::CommandError;
 
 /// The options of `quorate serve`.
 #[derive(Args, Clone, Debug)]
-pub(crate) struct Options {
+pub(crate) struct ServeOptions {
     /// The node's number. Never use it again for a node on another disk
     #[arg(long)]
     pub(crate) id: u64,
@@ -23,7 +23,7 @@ pub(crate) struct Options {
     pub(crate) data: PathBuf,
     /// The address of every node for the other nodes, as 1=HOST:PORT,2=HOST:PORT,3=HOST:PORT
     #[arg(long, value_delimiter = ',', required = true, value_name = "LIST")]
-    pub(crate) members: Vec<Member>,
+    pub(crate) members: Vec<MemberAddress>,
     /// Waits until `quorate members add` adds this node to a cluster that exists
     #[arg(long)]
     pub(crate) join: bool,
@@ -63,19 +63,19 @@ pub(crate) struct TlsFiles {
 
 /// The id of a node and its address.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub(crate) struct Member {
+pub(crate) struct MemberAddress {
     pub(crate) id: NodeId,
     pub(crate) address: String,
 }
 
-impl FromStr for Member {
+impl FromStr for MemberAddress {
     type Err = String;
 
-    fn from_str(text: &str) -> Result<Member, String> {
+    fn from_str(text: &str) -> Result<MemberAddress, String> {
         let (id, address) = text.split_once('=').unwrap_or_default();
         let port = address.rsplit_once(':').and_then(|(_, port)| port.parse::<u16>().ok());
         match (id.parse(), port) {
-            (Ok(id), Some(_)) => Ok(Member { id: NodeId(id), address: address.to_owned() }),
+            (Ok(id), Some(_)) => Ok(MemberAddress { id: NodeId(id), address: address.to_owned() }),
             _ => Err(format!("`{text}` is not ID=HOST:PORT, for example 1=10.0.0.1:7000")),
         }
     }
@@ -85,7 +85,7 @@ impl FromStr for Member {
 const ELECTION_TIMEOUT: Duration = Duration::from_millis(1_000);
 const HEARTBEAT: Duration = Duration::from_millis(100);
 
-impl Options {
+impl ServeOptions {
     /// The configuration of the node.
     pub(crate) fn builder(&self) -> Builder {
         let params = Params::new(span(ELECTION_TIMEOUT), span(HEARTBEAT));
@@ -106,9 +106,9 @@ impl Options {
         &self,
         security: Security,
         known: BTreeMap<NodeId, String>,
-    ) -> Result<Site, Failure> {
+    ) -> Result<Site, CommandError> {
         let mut members: BTreeMap<NodeId, String> = BTreeMap::new();
-        for Member { id, address } in &self.members {
+        for MemberAddress { id, address } in &self.members {
             if members.insert(*id, address.clone()).is_some() {
                 return Err(format!("node {id} is listed twice in --members").into());
             }
@@ -131,7 +131,7 @@ impl Options {
 }
 
 impl TlsFiles {
-    pub(crate) fn security(&self) -> Result<Security, Failure> {
+    pub(crate) fn security(&self) -> Result<Security, CommandError> {
         let TlsFiles { authority: Some(authority), certificate: Some(certificate), key: Some(key) } =
             self
         else {

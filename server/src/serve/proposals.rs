@@ -7,9 +7,9 @@ use quorate::{Handle, ProposeError, ReadLevel, Session};
 use thiserror::Error;
 use tokio::time::{Instant, sleep};
 
-use crate::resp::{Protocol, Replies};
+use crate::resp::{RespReplies, RespVersion};
 use crate::store::Store;
-use crate::store::operation::{Batch, Operation};
+use crate::store::operation::{Batch, StoreOperation};
 
 /// Executes operations on the cluster.
 pub(crate) struct Proposals {
@@ -44,13 +44,13 @@ impl Proposals {
     /// Executes the operations together, in their order, and returns the replies.
     pub(crate) async fn execute(
         &self,
-        operations: Vec<Operation<'_>>,
-        protocol: Protocol,
+        operations: Vec<StoreOperation<'_>>,
+        protocol: RespVersion,
         level: ReadLevel,
     ) -> Result<Vec<u8>, Unanswered> {
-        if operations.iter().all(Operation::is_read) {
+        if operations.iter().all(StoreOperation::is_read) {
             self.read(level).await?;
-            let mut replies = Replies::new(protocol);
+            let mut replies = RespReplies::new(protocol);
             self.store.read(&operations, &mut replies);
             return Ok(replies.bytes);
         }

@@ -6,17 +6,19 @@ use std::sync::Arc;
 use rpds::{RedBlackTreeMapSync, RedBlackTreeSetSync};
 
 use super::Nodes;
-use super::operation::{Condition, Expiry, Moment, Operation, SetReply, Text, Unit};
-use crate::resp::Replies;
+use super::operation::{
+    Expiry, SetCondition, SetReply, StoreOperation, Text, TimeUnit, UnixMillis,
+};
+use crate::resp::RespReplies;
 
-type Key = Box<[u8]>;
+type StoreKey = Box<[u8]>;
 
 /// All keys. A clone costs nothing and does not change any more.
 #[derive(Clone, Default)]
 pub(crate) struct Data {
-    pub(super) keys: RedBlackTreeMapSync<Key, Value>,
+    pub(super) keys: RedBlackTreeMapSync<StoreKey, Value>,
     /// The ends of the keys that have one, in the order of time.
-    ends: RedBlackTreeSetSync<(Moment, Key)>,
+    ends: RedBlackTreeSetSync<(UnixMillis, StoreKey)>,
     /// Where the nodes can be reached.
     pub(super) nodes: Arc<Nodes>,
 }
@@ -26,12 +28,12 @@ pub(crate) struct Data {
 pub(super) struct Value {
     pub(super) bytes: Box<[u8]>,
     /// When the key may be removed.
-    pub(super) end: Option<Moment>,
+    pub(super) end: Option<UnixMillis>,
 }
 
 impl Data {
     /// The earliest end of a key.
-    pub(crate) fn next_end(&self) -> Option<Moment> {
+    pub(crate) fn next_end(&self) -> Option<UnixMillis> {
         self.ends.first().map(|(end, _)| *end)
     }
 
@@ -40,7 +42,7 @@ impl Data {
     }
 
     /// All keys with their values and ends, in order.
-    pub(crate) fn all(&self) -> impl Iterator<Item = (&[u8], &[u8], Option<Moment>)> {
+    pub(crate) fn all(&self) -> impl Iterator<Item = (&[u8], &[u8], Option<UnixMillis>)> {
         self.keys.iter().map(|(key, value)| (&key[..], &value.bytes[..], value.end))
     }
 
@@ -50,42 +52,42 @@ impl Data {
     }
 
     /// Replies to an operation that changes nothing, and ignores any other.
-    pub(crate) fn read(&self, operation: &Operation<'_>, replies: &mut Replies) {
+    pub(crate) fn read(&self, operation: &StoreOperation<'_>, replies: &mut RespReplies) {
         match operation {
-            Operation::Get(key) => self.reply_value(key, replies),
-            Operation::GetAll(keys) => {
+            StoreOperation::Get(key) => self.reply_value(key, replies),
+            StoreOperation::GetAll(keys) => {
                 replies.array(keys.len());
                 keys.iter().for_each(|key| self.reply_value(key, replies));
             }
-            Operation::Exists(keys) => {
+            StoreOperation::Exists(keys) => {
                 let count = keys.iter().filter(|key| self.keys.contains_key(&key[..])).count();
                 replies.integer(signed(count as u64));
             }
-            Operation::TimeToLive { key, now, unit } => {
-                let left = |end: Moment| match unit {
-                    Unit::Milliseconds => signed(end.saturating_sub(*now)),
-                    Unit::Seconds => signed(end.saturating_sub(*now).div_ceil(1000)),
+            StoreOperation::TimeToLive { key, now, unit } => {
+                let left = |end: UnixMillis| match unit {
+                    TimeUnit::Milliseconds => signed(end.saturating_sub(*now)),
+                    TimeUnit::Seconds => signed(end.saturating_sub(*now).div_ceil(1000)),
                 };
                 replies.integer(match self.keys.get(&key[..]) {
                     None => -2,
                     Some(value) => value.end.map_or(-1, left),
                 });
             }
-            Operation::Size => replies.integer(signed(self.len() as u64)),
+            StoreOperation::Size => replies.integer(signed(self.len() as u64)),
             _ => {}
         }
     }
 
     /// Executes an operation, and replies to it.
-    pub(super) fn execute(&mut self, operation: &Operation<'_>, replies: &mut Replies) {
+    pub(super) fn execute(&mut self, operation: &StoreOperation<'_>, replies: &mut RespReplies) {
         match operation {
-            Operation::Set { key, value, condition, expiry, reply } => {
+            StoreOperation::Set { key, value, condition, expiry, reply } => {
                 let before = self.keys.get(&key[..]);
                 let holds = match condition {
-                    Condition::Always => true,
-                    Condition::Absent => before.is_none(),
-                    Condition::Present => before.is_some(),
-                    Condition::Equal(expected) => {
+                    SetCondition::Always => true,
+                    SetCondition::Absent => before.is_none(),
+                    SetCondition::Present => before.is_some(),
+                    SetCondition::Equal(expected) => {
                         before.is_some_and(|it| *it.bytes == expected[..])
                     }
                 };
@@ -104,25 +106,25 @@ impl Data {
                     self.put(key, Value { bytes: value[..].into(), end });
                 }
             }
-            Operation::SetAll(pairs) => {
+            StoreOperation::SetAll(pairs) => {
                 for (key, value) in pairs {
                     self.put(key, Value { bytes: value[..].into(), end: None });
                 }
                 replies.ok();
             }
-            Operation::Delete(keys) => {
+            StoreOperation::Delete(keys) => {
                 let count = keys.iter().filter(|key| self.remove(key)).count();
                 replies.integer(signed(count as u64));
             }
-            Operation::DeleteIfEqual { key, expected } => {
+            StoreOperation::DeleteIfEqual { key, expected } => {
                 let holds = self.keys.get(&key[..]).is_some_and(|it| *it.bytes == expected[..]);
                 replies.integer(i64::from(holds && self.remove(key)));
             }
-            Operation::Add { key, amount } => match self.add(key, *amount) {
+            StoreOperation::Add { key, amount } => match self.add(key, *amount) {
                 Ok(sum) => replies.integer(sum),
                 Err(error) => replies.error(error),
             },
-            Operation::Expire { key, at } => {
+            StoreOperation::Expire { key, at } => {
                 let value = self.keys.get(&key[..]).cloned();
                 // `PERSIST` counts only a key that had an end.
                 let changes = value.filter(|value| at.is_some() || value.end.is_some());
@@ -131,14 +133,14 @@ impl Data {
                     self.put(key, Value { end: *at, ..value });
                 }
             }
-            Operation::RemoveExpired(now) => {
+            StoreOperation::RemoveExpired(now) => {
                 while let Some((_, key)) = self.ends.first().filter(|(end, _)| end <= now).cloned()
                 {
                     self.remove(&key);
                 }
                 replies.ok();
             }
-            Operation::SetNode { id, address } => {
+            StoreOperation::SetNode { id, address } => {
                 let nodes = Arc::make_mut(&mut self.nodes);
                 match address {
                     Some(address) => drop(nodes.insert(*id, (*address).to_owned())),
@@ -150,7 +152,7 @@ impl Data {
         }
     }
 
-    fn reply_value(&self, key: Text<'_>, replies: &mut Replies) {
+    fn reply_value(&self, key: Text<'_>, replies: &mut RespReplies) {
         match self.keys.get(&key[..]) {
             Some(value) => replies.bulk(&value.bytes),
             None => replies.null(),

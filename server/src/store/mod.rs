@@ -13,8 +13,8 @@ use quorate::{Command, Response, StateMachine};
 use tokio::sync::watch;
 
 pub(crate) use self::data::Data;
-use self::operation::{Batch, Moment, Operation};
-use crate::resp::Replies;
+use self::operation::{Batch, StoreOperation, UnixMillis};
+use crate::resp::RespReplies;
 
 /// The address of each node for the others, as `host:port`. It is part of the replicated state, so every
 /// node learns the addresses of new members.
@@ -25,7 +25,7 @@ pub(crate) type Nodes = BTreeMap<u64, String>;
 pub(crate) struct Store {
     data: Arc<RwLock<Data>>,
     /// The earliest end of a key.
-    next_end: Arc<watch::Sender<Option<Moment>>>,
+    next_end: Arc<watch::Sender<Option<UnixMillis>>>,
     /// Where the nodes can be reached.
     nodes: Arc<watch::Sender<Arc<Nodes>>>,
 }
@@ -37,7 +37,7 @@ impl Store {
     }
 
     /// Replies to operations that change nothing, from the present state of this node.
-    pub(crate) fn read(&self, operations: &[Operation<'_>], replies: &mut Replies) {
+    pub(crate) fn read(&self, operations: &[StoreOperation<'_>], replies: &mut RespReplies) {
         let data = self.data.read().unwrap_or_else(PoisonError::into_inner);
         operations.iter().for_each(|operation| data.read(operation, replies));
     }
@@ -48,7 +48,7 @@ impl Store {
     }
 
     /// Follows the earliest end of a key.
-    pub(crate) fn next_end(&self) -> watch::Receiver<Option<Moment>> {
+    pub(crate) fn next_end(&self) -> watch::Receiver<Option<UnixMillis>> {
         self.next_end.subscribe()
     }
 
@@ -91,7 +91,7 @@ impl StateMachine for Store {
                         let entry = command.id.index;
                         panic!("a newer version wrote entry {entry}: upgrade this node ({error})")
                     });
-                let mut replies = Replies::new(batch.protocol);
+                let mut replies = RespReplies::new(batch.protocol);
                 for operation in &batch.operations {
                     data.execute(operation, &mut replies);
                 }

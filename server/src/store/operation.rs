@@ -6,26 +6,26 @@
 use serde::{Deserialize, Serialize};
 use serde_bytes::Bytes;
 
-use crate::resp::Protocol;
+use crate::resp::RespVersion;
 
 /// A key or a value. It borrows from the request or from the log entry.
 pub(crate) type Text<'a> = &'a Bytes;
 
 /// A moment in milliseconds since 1970, on the clock of the node that took the request.
-pub(crate) type Moment = u64;
+pub(crate) type UnixMillis = u64;
 
 /// The operations of one log entry. They take effect together, in this order.
 #[derive(Serialize, Deserialize, Debug)]
 pub(crate) struct Batch<'a> {
     /// How the client wants its replies.
-    pub(crate) protocol: Protocol,
+    pub(crate) protocol: RespVersion,
     #[serde(borrow)]
-    pub(crate) operations: Vec<Operation<'a>>,
+    pub(crate) operations: Vec<StoreOperation<'a>>,
 }
 
 /// One operation.
 #[derive(Clone, Serialize, Deserialize, PartialEq, Eq, Debug)]
-pub(crate) enum Operation<'a> {
+pub(crate) enum StoreOperation<'a> {
     /// Replies the value of a key.
     Get(#[serde(borrow)] Text<'a>),
     /// Replies the values of all keys.
@@ -36,8 +36,8 @@ pub(crate) enum Operation<'a> {
     TimeToLive {
         #[serde(borrow)]
         key: Text<'a>,
-        now: Moment,
-        unit: Unit,
+        now: UnixMillis,
+        unit: TimeUnit,
     },
     /// Counts all keys.
     Size,
@@ -48,7 +48,7 @@ pub(crate) enum Operation<'a> {
         #[serde(borrow)]
         value: Text<'a>,
         #[serde(borrow)]
-        condition: Condition<'a>,
+        condition: SetCondition<'a>,
         expiry: Expiry,
         reply: SetReply,
     },
@@ -73,11 +73,11 @@ pub(crate) enum Operation<'a> {
     Expire {
         #[serde(borrow)]
         key: Text<'a>,
-        at: Option<Moment>,
+        at: Option<UnixMillis>,
     },
     /// Removes every key whose end is not after this moment. Only a leader proposes it, and nothing
     /// else removes a key because of its age. So all nodes agree at any entry on which keys exist.
-    RemoveExpired(Moment),
+    RemoveExpired(UnixMillis),
     /// Sets the address under which the other nodes reach a node, or forgets it.
     SetNode {
         id: u64,
@@ -88,7 +88,7 @@ pub(crate) enum Operation<'a> {
 
 /// When a value may be set.
 #[derive(Clone, Serialize, Deserialize, PartialEq, Eq, Debug)]
-pub(crate) enum Condition<'a> {
+pub(crate) enum SetCondition<'a> {
     Always,
     /// The key does not exist.
     Absent,
@@ -104,7 +104,7 @@ pub(crate) enum Expiry {
     Never,
     /// As long as the value before.
     Keep,
-    At(Moment),
+    At(UnixMillis),
 }
 
 /// What `Set` replies.
@@ -120,35 +120,35 @@ pub(crate) enum SetReply {
 
 /// The unit of a reply.
 #[derive(Clone, Copy, Serialize, Deserialize, PartialEq, Eq, Debug)]
-pub(crate) enum Unit {
+pub(crate) enum TimeUnit {
     Seconds,
     Milliseconds,
 }
 
-impl<'a> Operation<'a> {
+impl<'a> StoreOperation<'a> {
     /// Sets a key, whatever it holds.
-    pub(crate) fn put(key: &'a [u8], value: &'a [u8], expiry: Expiry) -> Operation<'a> {
+    pub(crate) fn put(key: &'a [u8], value: &'a [u8], expiry: Expiry) -> StoreOperation<'a> {
         let (key, value) = (Bytes::new(key), Bytes::new(value));
-        let (condition, reply) = (Condition::Always, SetReply::Done);
-        Operation::Set { key, value, condition, expiry, reply }
+        let (condition, reply) = (SetCondition::Always, SetReply::Done);
+        StoreOperation::Set { key, value, condition, expiry, reply }
     }
 
     /// Whether the operation changes nothing, so that it needs no log entry.
     pub(crate) fn is_read(&self) -> bool {
         match self {
-            Operation::Get(_)
-            | Operation::GetAll(_)
-            | Operation::Exists(_)
-            | Operation::TimeToLive { .. }
-            | Operation::Size => true,
-            Operation::Set { .. }
-            | Operation::SetAll(_)
-            | Operation::Delete(_)
-            | Operation::DeleteIfEqual { .. }
-            | Operation::Add { .. }
-            | Operation::Expire { .. }
-            | Operation::RemoveExpired(_)
-            | Operation::SetNode { .. } => false,
+            StoreOperation::Get(_)
+            | StoreOperation::GetAll(_)
+            | StoreOperation::Exists(_)
+            | StoreOperation::TimeToLive { .. }
+            | StoreOperation::Size => true,
+            StoreOperation::Set { .. }
+            | StoreOperation::SetAll(_)
+            | StoreOperation::Delete(_)
+            | StoreOperation::DeleteIfEqual { .. }
+            | StoreOperation::Add { .. }
+            | StoreOperation::Expire { .. }
+            | StoreOperation::RemoveExpired(_)
+            | StoreOperation::SetNode { .. } => false,
         }
     }
 }

@@ -4,12 +4,12 @@ use std::io::{self, BufReader, BufWriter, Read, Write};
 use std::sync::Arc;
 
 use super::data::{Data, Value};
-use super::operation::Moment;
+use super::operation::UnixMillis;
 
 /// The first bytes of a snapshot: its format.
 const FORMAT: &[u8; 8] = b"qrt-kv 1";
 /// In a snapshot, the end of a key that has none.
-const NEVER: Moment = Moment::MAX;
+const NEVER: UnixMillis = UnixMillis::MAX;
 
 /// Writes the format, the addresses of the nodes, the number of keys, and each key: the lengths of
 /// the key and of its value, its end, and both texts.

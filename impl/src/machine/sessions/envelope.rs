@@ -4,16 +4,16 @@
 use quorate_spec::Index;
 
 use super::pieces::Piece;
-use super::{Name, SessionId};
+use super::{CommandName, SessionId};
 use crate::storage::record::Payload;
 
 /// The meaning of a log entry.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) enum Request<'a> {
+pub(crate) enum LoggedRequest<'a> {
     /// Apply this command, even if it was applied before.
     Plain(&'a [u8]),
     /// Apply this command, unless one with the same name was applied before.
-    Named(Name, &'a [u8]),
+    Named(CommandName, &'a [u8]),
     /// Open a session.
     Open,
     /// Close this session.
@@ -35,8 +35,8 @@ pub(crate) fn plain(command: Vec<u8>) -> Payload {
 }
 
 /// Encodes a command of a session.
-pub(crate) fn named(name: Name, command: Vec<u8>) -> Payload {
-    let Name { session, serial, open_from } = name;
+pub(crate) fn named(name: CommandName, command: Vec<u8>) -> Payload {
+    let CommandName { session, serial, open_from } = name;
     ended(command, &[session.0, serial, open_from], NAMED)
 }
 
@@ -70,9 +70,9 @@ fn ended(mut command: Vec<u8>, numbers: &[u64], kind: u8) -> Payload {
 /// The length of the command in the bytes of an entry.
 pub(crate) fn command_length(bytes: &[u8]) -> usize {
     match read(bytes) {
-        Some(Request::Plain(command) | Request::Named(_, command)) => command.len(),
-        Some(Request::Piece(piece)) => piece.bytes.len(),
-        Some(Request::Open | Request::Close(_)) => 0,
+        Some(LoggedRequest::Plain(command) | LoggedRequest::Named(_, command)) => command.len(),
+        Some(LoggedRequest::Piece(piece)) => piece.bytes.len(),
+        Some(LoggedRequest::Open | LoggedRequest::Close(_)) => 0,
         None => bytes.len(),
     }
 }
@@ -81,28 +81,28 @@ pub(crate) fn command_length(bytes: &[u8]) -> usize {
 /// kind of the long entry. Only later versions write unknown kinds.
 pub(crate) fn is_known(entry: &[u8]) -> bool {
     let long = match read(entry) {
-        Some(Request::Piece(piece)) if piece.is_last => piece.bytes,
+        Some(LoggedRequest::Piece(piece)) if piece.is_last => piece.bytes,
         _ => entry,
     };
     long.last().is_none_or(|kind| *kind <= LAST_PIECE)
 }
 
 /// Decodes an entry. Returns `None` if the entry is malformed or of an unknown kind.
-pub(crate) fn read(bytes: &[u8]) -> Option<Request<'_>> {
+pub(crate) fn read(bytes: &[u8]) -> Option<LoggedRequest<'_>> {
     let (kind, rest) = bytes.split_last()?;
     match *kind {
-        PLAIN => Some(Request::Plain(rest)),
+        PLAIN => Some(LoggedRequest::Plain(rest)),
         NAMED => {
             let (rest, open_from) = number(rest)?;
             let (rest, serial) = number(rest)?;
             let (command, session) = number(rest)?;
-            let name = Name { session: SessionId(session), serial, open_from };
-            Some(Request::Named(name, command))
+            let name = CommandName { session: SessionId(session), serial, open_from };
+            Some(LoggedRequest::Named(name, command))
         }
-        OPEN if rest.is_empty() => Some(Request::Open),
+        OPEN if rest.is_empty() => Some(LoggedRequest::Open),
         CLOSE => {
             let (rest, session) = number(rest)?;
-            rest.is_empty().then_some(Request::Close(SessionId(session)))
+            rest.is_empty().then_some(LoggedRequest::Close(SessionId(session)))
         }
         PIECE | LAST_PIECE => {
             let (rest, offset) = number(rest)?;
@@ -110,7 +110,7 @@ pub(crate) fn read(bytes: &[u8]) -> Option<Request<'_>> {
             // No entry has the index 0, so 0 means `None`.
             let first = Some(Index(first)).filter(|first| *first > Index::ZERO);
             let is_last = *kind == LAST_PIECE;
-            Some(Request::Piece(Piece { first, offset, is_last, bytes }))
+            Some(LoggedRequest::Piece(Piece { first, offset, is_last, bytes }))
         }
         _ => None,
     }
@@ -128,14 +128,14 @@ mod tests {
 
     #[test]
     fn every_request_survives_encoding() {
-        let name = Name { session: SessionId(7), serial: u64::MAX, open_from: 3 };
-        assert_eq!(read(&plain(b"go".to_vec())), Some(Request::Plain(b"go")));
-        assert_eq!(read(&named(name, b"go".to_vec())), Some(Request::Named(name, b"go")));
-        assert_eq!(read(&open()), Some(Request::Open));
-        assert_eq!(read(&close(SessionId(9))), Some(Request::Close(SessionId(9))));
+        let name = CommandName { session: SessionId(7), serial: u64::MAX, open_from: 3 };
+        assert_eq!(read(&plain(b"go".to_vec())), Some(LoggedRequest::Plain(b"go")));
+        assert_eq!(read(&named(name, b"go".to_vec())), Some(LoggedRequest::Named(name, b"go")));
+        assert_eq!(read(&open()), Some(LoggedRequest::Open));
+        assert_eq!(read(&close(SessionId(9))), Some(LoggedRequest::Close(SessionId(9))));
         for (first, is_last) in [(None, false), (Some(Index(7)), false), (Some(Index(7)), true)] {
             let part = Piece { first, offset: 8, is_last, bytes: b"go" };
-            assert_eq!(read(&piece(part)), Some(Request::Piece(part)));
+            assert_eq!(read(&piece(part)), Some(LoggedRequest::Piece(part)));
         }
     }
 

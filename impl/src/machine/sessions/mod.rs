@@ -17,10 +17,10 @@ use std::io::{self, Read, Write};
 use quorate_spec::{EntryId, Index};
 use thiserror::Error;
 
-use self::envelope::{Request, read};
+use self::envelope::{LoggedRequest, read};
 pub(crate) use self::envelope::{close, command_length, is_known, named, open, piece, plain};
 use self::pieces::Pieces;
-use self::table::{Table, Verdict};
+use self::table::{Admission, SessionTable};
 use crate::machine::errors::ProposeError;
 use crate::machine::{Command, Response, StateMachine};
 use crate::runtime::limits::SessionLimits;
@@ -31,7 +31,7 @@ pub struct SessionId(pub u64);
 
 /// The name of a command.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) struct Name {
+pub(crate) struct CommandName {
     pub(crate) session: SessionId,
     pub(crate) serial: u64,
     /// The client no longer needs the answers to commands before this number, so the nodes can drop
@@ -40,7 +40,7 @@ pub(crate) struct Name {
 }
 
 /// The outcome of a command.
-pub(crate) type Outcome = Result<Response, ProposeError>;
+pub(crate) type CommandOutcome = Result<Response, ProposeError>;
 
 /// Why this node cannot apply any further entry.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Error)]
@@ -61,7 +61,7 @@ pub(crate) enum ApplyError {
 /// The user's state machine with its sessions.
 #[derive(Debug)]
 pub(crate) struct Sessions<M> {
-    table: Table,
+    table: SessionTable,
     pieces: Pieces,
     machine: M,
 }
@@ -69,21 +69,24 @@ pub(crate) struct Sessions<M> {
 /// Commands that the state machine has not applied yet, with their places in the batch and their
 /// names.
 #[derive(Default)]
-struct Fresh<'a> {
+struct UnappliedCommands<'a> {
     commands: Vec<Command<'a>>,
-    places: Vec<(usize, Option<Name>)>,
+    places: Vec<(usize, Option<CommandName>)>,
 }
 
 impl<M: StateMachine> Sessions<M> {
     pub(crate) fn new(machine: M, limits: SessionLimits) -> Sessions<M> {
-        Sessions { table: Table::new(limits), pieces: Pieces::default(), machine }
+        Sessions { table: SessionTable::new(limits), pieces: Pieces::default(), machine }
     }
 
     /// Applies a batch of entries and returns the outcome of each. The result is the same as if the
     /// entries were applied one by one.
-    pub(crate) fn apply(&mut self, batch: &[(EntryId, &[u8])]) -> Result<Vec<Outcome>, ApplyError> {
-        let mut outcomes: Vec<Outcome> = batch.iter().map(|_| Ok(Vec::new())).collect();
-        let mut fresh = Fresh::default();
+    pub(crate) fn apply(
+        &mut self,
+        batch: &[(EntryId, &[u8])],
+    ) -> Result<Vec<CommandOutcome>, ApplyError> {
+        let mut outcomes: Vec<CommandOutcome> = batch.iter().map(|_| Ok(Vec::new())).collect();
+        let mut fresh = UnappliedCommands::default();
         for (place, (id, bytes)) in batch.iter().enumerate() {
             if !is_known(bytes) {
                 return Err(ApplyError::UnknownKind(id.index));
@@ -91,10 +94,10 @@ impl<M: StateMachine> Sessions<M> {
             self.pieces.expire(id.index);
             match read(bytes) {
                 None => outcomes[place] = Err(ProposeError::Unreadable),
-                Some(Request::Plain(bytes)) => fresh.push(place, None, *id, bytes),
-                Some(Request::Open) => self.table.open(id.index),
-                Some(Request::Close(session)) => self.table.close(session),
-                Some(Request::Piece(piece)) => match self.pieces.add(id.index, piece) {
+                Some(LoggedRequest::Plain(bytes)) => fresh.push(place, None, *id, bytes),
+                Some(LoggedRequest::Open) => self.table.open(id.index),
+                Some(LoggedRequest::Close(session)) => self.table.close(session),
+                Some(LoggedRequest::Piece(piece)) => match self.pieces.add(id.index, piece) {
                     Ok(None) => {}
                     Ok(Some(whole)) => {
                         self.flush(&mut fresh, &mut outcomes)?;
@@ -102,18 +105,18 @@ impl<M: StateMachine> Sessions<M> {
                     }
                     Err(error) => outcomes[place] = Err(error),
                 },
-                Some(Request::Named(name, bytes)) => {
+                Some(LoggedRequest::Named(name, bytes)) => {
                     let mut verdict = self.table.admit(id.index, name);
-                    if verdict == Verdict::Soon {
+                    if verdict == Admission::Soon {
                         self.flush(&mut fresh, &mut outcomes)?;
                         verdict = self.table.admit(id.index, name);
                     }
                     match verdict {
-                        Verdict::Apply => fresh.push(place, Some(name), *id, bytes),
-                        Verdict::Answer(response) => outcomes[place] = Ok(response),
-                        Verdict::Refuse(error) => outcomes[place] = Err(error),
+                        Admission::Apply => fresh.push(place, Some(name), *id, bytes),
+                        Admission::Answer(response) => outcomes[place] = Ok(response),
+                        Admission::Refuse(error) => outcomes[place] = Err(error),
                         // Cannot happen, because `flush` has just stored all answers.
-                        Verdict::Soon => outcomes[place] = Err(ProposeError::OutcomeUnknown),
+                        Admission::Soon => outcomes[place] = Err(ProposeError::OutcomeUnknown),
                     }
                 }
             }
@@ -123,8 +126,8 @@ impl<M: StateMachine> Sessions<M> {
     }
 
     /// Applies an entry that was logged in pieces. Such an entry cannot be a piece itself.
-    fn apply_whole(&mut self, id: EntryId, whole: &[u8]) -> Result<Outcome, ApplyError> {
-        if matches!(read(whole), Some(Request::Piece(_))) {
+    fn apply_whole(&mut self, id: EntryId, whole: &[u8]) -> Result<CommandOutcome, ApplyError> {
+        if matches!(read(whole), Some(LoggedRequest::Piece(_))) {
             return Ok(Err(ProposeError::Unreadable));
         }
         let outcome = self.apply(&[(id, whole)])?.pop();
@@ -132,7 +135,11 @@ impl<M: StateMachine> Sessions<M> {
     }
 
     /// Lets the state machine apply the collected commands.
-    fn flush(&mut self, fresh: &mut Fresh<'_>, outcomes: &mut [Outcome]) -> Result<(), ApplyError> {
+    fn flush(
+        &mut self,
+        fresh: &mut UnappliedCommands<'_>,
+        outcomes: &mut [CommandOutcome],
+    ) -> Result<(), ApplyError> {
         if fresh.commands.is_empty() {
             return Ok(());
         }
@@ -167,14 +174,14 @@ impl<M: StateMachine> Sessions<M> {
 
     /// Restores the sessions and the state machine from a snapshot.
     pub(crate) fn restore(&mut self, mut state: impl Read) -> io::Result<()> {
-        self.table = Table::read(self.table.limits(), &mut state)?;
+        self.table = SessionTable::read(self.table.limits(), &mut state)?;
         self.pieces = Pieces::read(&mut state)?;
         self.machine.restore(&mut state)
     }
 }
 
-impl<'a> Fresh<'a> {
-    fn push(&mut self, place: usize, name: Option<Name>, id: EntryId, bytes: &'a [u8]) {
+impl<'a> UnappliedCommands<'a> {
+    fn push(&mut self, place: usize, name: Option<CommandName>, id: EntryId, bytes: &'a [u8]) {
         self.commands.push(Command { id, bytes });
         self.places.push((place, name));
     }

@@ -40,10 +40,10 @@ pub(crate) struct Piece<'a> {
 
 /// The commands whose last piece has not arrived yet.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Pieces(BTreeMap<Index, Unfinished>);
+pub(crate) struct Pieces(BTreeMap<Index, PartialCommand>);
 
 #[derive(Clone, Debug)]
-struct Unfinished {
+struct PartialCommand {
     /// The entry of the latest piece.
     used: Index,
     length: usize,
@@ -64,7 +64,7 @@ impl Pieces {
     ) -> Result<Option<Vec<u8>>, ProposeError> {
         let Piece { first, offset, is_last, bytes } = piece;
         let (first, mut command) = match first {
-            None => (at, Unfinished { used: at, length: 0, pieces: Vec::new() }),
+            None => (at, PartialCommand { used: at, length: 0, pieces: Vec::new() }),
             Some(first) => (first, self.0.remove(&first).ok_or(ProposeError::Overloaded)?),
         };
         if bytes.is_empty() || command.length as u64 != offset {
@@ -99,7 +99,7 @@ impl Pieces {
     /// length.
     pub(crate) fn write(&self, out: &mut dyn Write) -> io::Result<()> {
         put(out, self.0.len() as u64)?;
-        for (first, Unfinished { used, length, pieces }) in &self.0 {
+        for (first, PartialCommand { used, length, pieces }) in &self.0 {
             [first.0, used.0, *length as u64]
                 .into_iter()
                 .try_for_each(|number| put(out, number))?;
@@ -114,7 +114,10 @@ impl Pieces {
         for _ in 0..number(from)? {
             let (first, used, length) = (Index(number(from)?), Index(number(from)?), number(from)?);
             let whole = bytes(from, length)?;
-            all.insert(first, Unfinished { used, length: whole.len(), pieces: vec![whole.into()] });
+            all.insert(
+                first,
+                PartialCommand { used, length: whole.len(), pieces: vec![whole.into()] },
+            );
         }
         Ok(Pieces(all))
     }
@@ -138,7 +141,7 @@ mod tests {
 
     use super::*;
     use crate::machine::sessions::envelope::{piece, plain};
-    use crate::machine::sessions::{Outcome, Sessions};
+    use crate::machine::sessions::{CommandOutcome, Sessions};
     use crate::machine::{Command, Response, StateMachine};
     use crate::runtime::limits::SessionLimits;
 
@@ -169,7 +172,7 @@ mod tests {
             Log { machine: Sessions::new(Lengths, SessionLimits::default()), last: 0 }
         }
 
-        fn apply(&mut self, entry: &[u8]) -> Outcome {
+        fn apply(&mut self, entry: &[u8]) -> CommandOutcome {
             self.last += 1;
             let id = EntryId { term: Term(1), index: Index(self.last) };
             self.machine
@@ -179,7 +182,7 @@ mod tests {
         }
 
         /// Logs these pieces of an entry. Returns the outcome of the last piece.
-        fn log(&mut self, first: Option<Index>, pieces: &[Piece<'_>]) -> Outcome {
+        fn log(&mut self, first: Option<Index>, pieces: &[Piece<'_>]) -> CommandOutcome {
             let first = first.or(Some(Index(self.last + 1)));
             let mut outcome = Ok(Vec::new());
             for part in pieces {
@@ -196,7 +199,7 @@ mod tests {
         }
     }
 
-    fn applied(length: usize) -> Outcome {
+    fn applied(length: usize) -> CommandOutcome {
         Ok(length.to_le_bytes().to_vec())
     }
 

@@ -7,16 +7,16 @@ use std::sync::Arc;
 
 use quorate_spec::Index;
 
-use super::{Name, SessionId};
+use super::{CommandName, SessionId};
 use crate::machine::Response;
 use crate::machine::errors::ProposeError;
 use crate::runtime::limits::SessionLimits;
 
 /// All sessions.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub(crate) struct Table {
+pub(crate) struct SessionTable {
     limits: SessionLimits,
-    sessions: BTreeMap<SessionId, Arc<Memory>>,
+    sessions: BTreeMap<SessionId, Arc<SessionState>>,
     /// The sessions by the index of their last command. When there are too many, the first one
     /// expires. Each entry uses at most one session.
     used: BTreeMap<Index, SessionId>,
@@ -24,16 +24,16 @@ pub(crate) struct Table {
 
 /// A session.
 #[derive(Clone, PartialEq, Eq, Debug)]
-struct Memory {
+struct SessionState {
     used: Index,
     /// The client no longer needs the answers to commands before this number.
     open_from: u64,
-    answers: BTreeMap<u64, Answer>,
+    answers: BTreeMap<u64, StoredAnswer>,
 }
 
 /// The answer to a command that the client may repeat.
 #[derive(Clone, PartialEq, Eq, Debug)]
-enum Answer {
+enum StoredAnswer {
     /// The state machine is about to apply the command.
     Soon,
     Kept(Response),
@@ -42,7 +42,7 @@ enum Answer {
 
 /// What to do with a command.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub(crate) enum Verdict {
+pub(crate) enum Admission {
     /// The command is new. Apply it, and store the answer.
     Apply,
     /// The command was applied before, with this answer.
@@ -53,9 +53,9 @@ pub(crate) enum Verdict {
     Refuse(ProposeError),
 }
 
-impl Table {
-    pub(crate) fn new(limits: SessionLimits) -> Table {
-        Table { limits, sessions: BTreeMap::new(), used: BTreeMap::new() }
+impl SessionTable {
+    pub(crate) fn new(limits: SessionLimits) -> SessionTable {
+        SessionTable { limits, sessions: BTreeMap::new(), used: BTreeMap::new() }
     }
 
     pub(crate) fn limits(&self) -> SessionLimits {
@@ -69,7 +69,7 @@ impl Table {
             let Some((_, oldest)) = self.used.pop_first() else { break };
             self.sessions.remove(&oldest);
         }
-        let memory = Memory { used: at, open_from: 0, answers: BTreeMap::new() };
+        let memory = SessionState { used: at, open_from: 0, answers: BTreeMap::new() };
         self.sessions.insert(SessionId(at.0), Arc::new(memory));
         self.used.insert(at, SessionId(at.0));
     }
@@ -82,9 +82,9 @@ impl Table {
     }
 
     /// Decides what to do with the command of this name, which is in the entry `at`.
-    pub(crate) fn admit(&mut self, at: Index, name: Name) -> Verdict {
+    pub(crate) fn admit(&mut self, at: Index, name: CommandName) -> Admission {
         let Some(memory) = self.sessions.get_mut(&name.session) else {
-            return Verdict::Refuse(ProposeError::SessionExpired);
+            return Admission::Refuse(ProposeError::SessionExpired);
         };
         // Copies the session if a snapshot is being written from it.
         let memory = Arc::make_mut(memory);
@@ -96,32 +96,32 @@ impl Table {
             memory.answers = memory.answers.split_off(&name.open_from);
         }
         if name.serial < memory.open_from {
-            return Verdict::Refuse(ProposeError::Withdrawn);
+            return Admission::Refuse(ProposeError::Withdrawn);
         }
         match memory.answers.get(&name.serial) {
-            Some(Answer::Kept(response)) => Verdict::Answer(response.clone()),
-            Some(Answer::TooLong) => Verdict::Refuse(ProposeError::AnswerNotKept),
-            Some(Answer::Soon) => Verdict::Soon,
+            Some(StoredAnswer::Kept(response)) => Admission::Answer(response.clone()),
+            Some(StoredAnswer::TooLong) => Admission::Refuse(ProposeError::AnswerNotKept),
+            Some(StoredAnswer::Soon) => Admission::Soon,
             // The oldest open command always has room. Otherwise none could ever end after later ones had
             // taken all of it.
             None if name.serial - memory.open_from >= self.limits.open_commands.max(1) as u64 => {
-                Verdict::Refuse(ProposeError::TooManyOpen)
+                Admission::Refuse(ProposeError::TooManyOpen)
             }
             None => {
-                memory.answers.insert(name.serial, Answer::Soon);
-                Verdict::Apply
+                memory.answers.insert(name.serial, StoredAnswer::Soon);
+                Admission::Apply
             }
         }
     }
 
     /// Stores the state machine's answer to a new command.
-    pub(crate) fn answered(&mut self, name: Name, response: &Response) {
+    pub(crate) fn answered(&mut self, name: CommandName, response: &Response) {
         // The session may have expired since, or the client may no longer need the answer.
         let memory = self.sessions.get_mut(&name.session).map(Arc::make_mut);
         if let Some(answer) = memory.and_then(|memory| memory.answers.get_mut(&name.serial)) {
             *answer = match response.len() <= self.limits.answer_bytes {
-                true => Answer::Kept(response.clone()),
-                false => Answer::TooLong,
+                true => StoredAnswer::Kept(response.clone()),
+                false => StoredAnswer::TooLong,
             };
         }
     }
@@ -139,12 +139,12 @@ impl Table {
             for (serial, answer) in &memory.answers {
                 put(out, *serial)?;
                 match answer {
-                    Answer::Kept(response) => {
+                    StoredAnswer::Kept(response) => {
                         put(out, response.len() as u64)?;
                         out.write_all(response)?;
                     }
                     // Snapshots are taken between batches, when every command has its answer.
-                    Answer::TooLong | Answer::Soon => put(out, TOO_LONG)?,
+                    StoredAnswer::TooLong | StoredAnswer::Soon => put(out, TOO_LONG)?,
                 }
             }
         }
@@ -156,7 +156,7 @@ impl Table {
     /// # Errors
     /// The bytes are invalid, or the table has other limits. With other limits, other sessions
     /// would expire.
-    pub(crate) fn read(limits: SessionLimits, from: &mut dyn Read) -> io::Result<Table> {
+    pub(crate) fn read(limits: SessionLimits, from: &mut dyn Read) -> io::Result<SessionTable> {
         if number(from)? != FORMAT {
             return Err(io::Error::other(
                 "another version of Quorate wrote the snapshot: run the same version on every \
@@ -172,7 +172,7 @@ impl Table {
                 numbers(limits)
             )));
         }
-        let mut table = Table::new(limits);
+        let mut table = SessionTable::new(limits);
         for _ in 0..number(from)? {
             let (session, used) = (SessionId(number(from)?), Index(number(from)?));
             let open_from = number(from)?;
@@ -180,12 +180,12 @@ impl Table {
             for _ in 0..number(from)? {
                 let (serial, length) = (number(from)?, number(from)?);
                 let answer = match length {
-                    TOO_LONG => Answer::TooLong,
-                    length => Answer::Kept(bytes(from, length)?),
+                    TOO_LONG => StoredAnswer::TooLong,
+                    length => StoredAnswer::Kept(bytes(from, length)?),
                 };
                 answers.insert(serial, answer);
             }
-            let memory = Arc::new(Memory { used, open_from, answers });
+            let memory = Arc::new(SessionState { used, open_from, answers });
             let before = (table.used.insert(used, session), table.sessions.insert(session, memory));
             if before != (None, None) {
                 return Err(io::Error::other("the snapshot contains a session twice"));
@@ -197,7 +197,7 @@ impl Table {
 
 /// For the tests in [`laws`](crate::testing::laws).
 #[cfg(any(test, fuzzing))]
-impl Table {
+impl SessionTable {
     /// The first entry after all entries that have used a session.
     pub(crate) fn next_index(&self) -> Index {
         self.used.last_key_value().map_or(Index(1), |(last, _)| last.next())
@@ -206,7 +206,7 @@ impl Table {
 
 /// Faults that tests inject.
 #[cfg(test)]
-impl Table {
+impl SessionTable {
     /// Forgets all answers, but keeps the sessions.
     pub(crate) fn forget_answers(&mut self) {
         let sessions = self.sessions.values_mut().map(Arc::make_mut);

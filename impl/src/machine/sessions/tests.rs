@@ -90,7 +90,7 @@ fn written(script: &Script) -> Vec<(Vec<(EntryId, Payload)>, bool)> {
             }
             Entry::Close { nth } => close(named(nth, &opened)),
             Entry::Named { nth, serial, open_from, command } => super::named(
-                Name { session: named(nth, &opened), serial, open_from },
+                CommandName { session: named(nth, &opened), serial, open_from },
                 vec![command],
             ),
         };
@@ -104,13 +104,13 @@ fn written(script: &Script) -> Vec<(Vec<(EntryId, Payload)>, bool)> {
 
 /// The layer that is compared with the model, or a broken one.
 trait Subject {
-    fn apply(&mut self, batch: &[(EntryId, &[u8])]) -> Vec<Outcome>;
+    fn apply(&mut self, batch: &[(EntryId, &[u8])]) -> Vec<CommandOutcome>;
     fn restart(&mut self);
     fn journal(&self) -> &[u8];
 }
 
 impl Subject for Sessions<Journal> {
-    fn apply(&mut self, batch: &[(EntryId, &[u8])]) -> Vec<Outcome> {
+    fn apply(&mut self, batch: &[(EntryId, &[u8])]) -> Vec<CommandOutcome> {
         Sessions::apply(self, batch).expect("the journal answers each command")
     }
 
@@ -142,22 +142,22 @@ struct Dumb {
 type Remembered = (u64, u64, Vec<(u64, Response)>);
 
 impl Dumb {
-    fn apply(&mut self, id: EntryId, bytes: &[u8]) -> Outcome {
+    fn apply(&mut self, id: EntryId, bytes: &[u8]) -> CommandOutcome {
         match read(bytes).expect("the test wrote the entry") {
-            Request::Plain(command) => Ok(self.execute(command)),
-            Request::Piece(_) => unreachable!("the scripts have short commands"),
-            Request::Open => {
+            LoggedRequest::Plain(command) => Ok(self.execute(command)),
+            LoggedRequest::Piece(_) => unreachable!("the scripts have short commands"),
+            LoggedRequest::Open => {
                 if self.sessions.len() == LIMITS.sessions {
                     self.sessions.remove(0);
                 }
                 self.sessions.push((id.index.0, 0, Vec::new()));
                 Ok(Vec::new())
             }
-            Request::Close(session) => {
+            LoggedRequest::Close(session) => {
                 self.sessions.retain(|(name, ..)| *name != session.0);
                 Ok(Vec::new())
             }
-            Request::Named(name, command) => {
+            LoggedRequest::Named(name, command) => {
                 let at = self.sessions.iter().position(|(session, ..)| *session == name.session.0);
                 let at = at.ok_or(ProposeError::SessionExpired)?;
                 let (session, open_from, mut answers) = self.sessions.remove(at);
@@ -196,7 +196,8 @@ fn agrees(mut subject: impl Subject, script: &Script) -> Result<(), TestCaseErro
     let mut dumb = Dumb::default();
     for (batch, restart) in written(script) {
         let batch: Vec<(EntryId, &[u8])> = batch.iter().map(|(id, it)| (*id, &**it)).collect();
-        let expected: Vec<Outcome> = batch.iter().map(|(id, it)| dumb.apply(*id, it)).collect();
+        let expected: Vec<CommandOutcome> =
+            batch.iter().map(|(id, it)| dumb.apply(*id, it)).collect();
         prop_assert_eq!(subject.apply(&batch), expected);
         prop_assert_eq!(subject.journal(), &*dumb.journal);
         if restart {
@@ -226,7 +227,7 @@ fn each_numbered_command_is_applied_at_most_once() {
             for (id, bytes) in &batch {
                 let before = layer.journal().len();
                 Subject::apply(&mut layer, &[(*id, bytes)]);
-                if let Some(Request::Named(name, _)) = read(bytes) {
+                if let Some(LoggedRequest::Named(name, _)) = read(bytes) {
                     let count = applied.entry((name.session.0, name.serial)).or_default();
                     *count += layer.journal().len() - before;
                     prop_assert!(*count <= 1, "{name:?} was applied twice");
@@ -248,7 +249,7 @@ fn the_oldest_open_command_always_has_room() {
         let mut layer = layer();
         for (id, bytes) in written(script).into_iter().flat_map(|(batch, _)| batch) {
             let outcome = Subject::apply(&mut layer, &[(id, &bytes)]).remove(0);
-            if let Some(Request::Named(name, _)) = read(&bytes)
+            if let Some(LoggedRequest::Named(name, _)) = read(&bytes)
                 && name.serial == name.open_from
             {
                 prop_assert_ne!(outcome, Err(ProposeError::TooManyOpen));
@@ -282,30 +283,30 @@ enum How {
 }
 
 impl Subject for Broken {
-    fn apply(&mut self, batch: &[(EntryId, &[u8])]) -> Vec<Outcome> {
+    fn apply(&mut self, batch: &[(EntryId, &[u8])]) -> Vec<CommandOutcome> {
         let mut later = Vec::new();
         let one = |(id, bytes): &(EntryId, &[u8])| match (self.how, read(bytes)) {
-            (How::HasNoSessions, Some(Request::Named(_, command))) => {
+            (How::HasNoSessions, Some(LoggedRequest::Named(_, command))) => {
                 at_once(&mut self.layer, *id, command)
             }
-            (How::AppliesExpired, Some(Request::Named(_, command))) => {
+            (How::AppliesExpired, Some(LoggedRequest::Named(_, command))) => {
                 match Subject::apply(&mut self.layer, &[(*id, bytes)]).remove(0) {
                     Err(ProposeError::SessionExpired) => at_once(&mut self.layer, *id, command),
                     outcome => outcome,
                 }
             }
-            (How::LooksAtEarlierBatches, Some(Request::Named(name, command))) => {
+            (How::LooksAtEarlierBatches, Some(LoggedRequest::Named(name, command))) => {
                 match self.layer.table.admit(id.index, name) {
-                    Verdict::Soon | Verdict::Apply => {
+                    Admission::Soon | Admission::Apply => {
                         let answer = at_once(&mut self.layer, *id, command)?;
                         later.push((name, answer.clone()));
                         Ok(answer)
                     }
-                    Verdict::Answer(answer) => Ok(answer),
-                    Verdict::Refuse(error) => Err(error),
+                    Admission::Answer(answer) => Ok(answer),
+                    Admission::Refuse(error) => Err(error),
                 }
             }
-            (How::ExpiresTheOldest, Some(Request::Named(name, _))) => {
+            (How::ExpiresTheOldest, Some(LoggedRequest::Named(name, _))) => {
                 let mut outcomes = Subject::apply(&mut self.layer, &[(*id, bytes)]);
                 self.layer.table.forget_use(name.session);
                 outcomes.remove(0)
@@ -319,7 +320,7 @@ impl Subject for Broken {
 
     fn restart(&mut self) {
         match self.how {
-            How::ForgetsAtRestart => self.layer.table = Table::new(LIMITS),
+            How::ForgetsAtRestart => self.layer.table = SessionTable::new(LIMITS),
             How::ForgetsAnswersAtRestart => self.layer.table.forget_answers(),
             _ => self.layer.restart(),
         }
@@ -331,7 +332,7 @@ impl Subject for Broken {
 }
 
 /// Applies the command without asking the sessions.
-fn at_once(layer: &mut Sessions<Journal>, id: EntryId, bytes: &[u8]) -> Outcome {
+fn at_once(layer: &mut Sessions<Journal>, id: EntryId, bytes: &[u8]) -> CommandOutcome {
     Ok(layer.machine.apply(&[Command { id, bytes }]).remove(0))
 }
 

@@ -6,11 +6,11 @@ use std::task::Poll;
 
 use tokio::time::timeout;
 
-use crate::runtime::random::Random;
-use crate::storage::conformance::run::{Checked, PATIENCE, Run};
-use crate::storage::conformance::script::{self, Action};
-use crate::storage::conformance::{CrashingDisk, Violation};
-use crate::storage::{Progress, Storage, Stretch};
+use crate::runtime::random::SplitMix;
+use crate::storage::conformance::run::{LawResult, PATIENCE, ScriptRun};
+use crate::storage::conformance::script::{self, ScriptAction};
+use crate::storage::conformance::{CrashingDisk, StorageViolation};
+use crate::storage::{Storage, Stretch, WriteProgress};
 
 /// A rule that every [`Storage`] must follow.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
@@ -63,7 +63,7 @@ impl Law {
     ///
     /// # Errors
     /// How the storage broke the law.
-    pub async fn check<D: CrashingDisk>(self, disk: &mut D) -> Result<(), Violation> {
+    pub async fn check<D: CrashingDisk>(self, disk: &mut D) -> Result<(), StorageViolation> {
         let checked = match self {
             Law::ReportedSurvives => reported_survives(disk).await,
             Law::PrefixSurvives => prefix_survives(disk).await,
@@ -77,15 +77,15 @@ impl Law {
             Law::EarlierOpeningIsSilent => earlier_opening_is_silent(disk).await,
             Law::FailureIsFinal => failure_is_final(disk).await,
         };
-        checked.map_err(|what| Violation { law: self, what })
+        checked.map_err(|what| StorageViolation { law: self, what })
     }
 }
 
-async fn reported_survives<D: CrashingDisk>(disk: &mut D) -> Checked {
-    let mut run = Run::start(disk, 1).await?;
-    let mut random = Random::seeded(1);
+async fn reported_survives<D: CrashingDisk>(disk: &mut D) -> LawResult {
+    let mut run = ScriptRun::start(disk, 1).await?;
+    let mut random = SplitMix::seeded(1);
     for round in 0..4 {
-        run.perform(&Action::Append(vec![9, 300, 0]));
+        run.perform(&ScriptAction::Append(vec![9, 300, 0]));
         run.all_reported().await?;
         // Writes submitted while the disk is held must not be reported.
         disk.hold();
@@ -98,16 +98,16 @@ async fn reported_survives<D: CrashingDisk>(disk: &mut D) -> Checked {
     Ok(())
 }
 
-async fn prefix_survives<D: CrashingDisk>(disk: &mut D) -> Checked {
-    let mut run = Run::start(disk, 2).await?;
+async fn prefix_survives<D: CrashingDisk>(disk: &mut D) -> LawResult {
+    let mut run = ScriptRun::start(disk, 2).await?;
     for action in script::one_of_each() {
-        run.perform(&Action::Append(vec![40, 3, 700]));
+        run.perform(&ScriptAction::Append(vec![40, 3, 700]));
         run.perform(&action);
         let reported = run.all_reported().await?;
         run = run.crash(disk, reported).await?;
     }
     for seed in 0..CRASHES {
-        let mut random = Random::seeded(seed);
+        let mut random = SplitMix::seeded(seed);
         for _ in 0..random.next() % 12 {
             run.perform(&script::random(&mut random));
             match random.next() % 8 {
@@ -132,10 +132,10 @@ async fn prefix_survives<D: CrashingDisk>(disk: &mut D) -> Checked {
 /// How many crashes each randomised law simulates.
 const CRASHES: u64 = 12;
 
-async fn reports_are_cumulative<D: CrashingDisk>(disk: &mut D) -> Checked {
-    let mut run = Run::start(disk, 3).await?;
-    let mut random = Random::seeded(3);
-    let mut before = Progress::default();
+async fn reports_are_cumulative<D: CrashingDisk>(disk: &mut D) -> LawResult {
+    let mut run = ScriptRun::start(disk, 3).await?;
+    let mut random = SplitMix::seeded(3);
+    let mut before = WriteProgress::default();
     for _ in 0..60 {
         run.perform(&script::random(&mut random));
         tokio::task::yield_now().await;
@@ -155,8 +155,8 @@ async fn reports_are_cumulative<D: CrashingDisk>(disk: &mut D) -> Checked {
         }
         before = now;
     }
-    run.perform(&Action::Append(vec![1]));
-    run.perform(&Action::Keep(0));
+    run.perform(&ScriptAction::Append(vec![1]));
+    run.perform(&ScriptAction::Keep(0));
     let latest = run.script.contents().durable.log.last().index;
     run.all_reported().await?;
     let kept =
@@ -167,14 +167,14 @@ async fn reports_are_cumulative<D: CrashingDisk>(disk: &mut D) -> Checked {
     }
 }
 
-async fn reads_go_by_name<D: CrashingDisk>(disk: &mut D) -> Checked {
+async fn reads_go_by_name<D: CrashingDisk>(disk: &mut D) -> LawResult {
     for held in [true, false] {
-        let mut run = Run::start(disk, 4).await?;
-        let mut random = Random::seeded(4);
+        let mut run = ScriptRun::start(disk, 4).await?;
+        let mut random = SplitMix::seeded(4);
         // While the disk is held nothing is durable, so every record must be in memory.
         let at_once = held && disk.hold();
-        run.perform(&Action::Append(vec![5, 6, 7, 8]));
-        run.perform(&Action::Overwrite(2, vec![50]));
+        run.perform(&ScriptAction::Append(vec![5, 6, 7, 8]));
+        run.perform(&ScriptAction::Overwrite(2, vec![50]));
         for _ in 0..40 {
             let before = run.script.contents().clone();
             run.shows(&before, at_once).await?;
@@ -192,18 +192,18 @@ async fn reads_go_by_name<D: CrashingDisk>(disk: &mut D) -> Checked {
     Ok(())
 }
 
-async fn fetches_go_by_name<D: CrashingDisk>(disk: &mut D) -> Checked {
-    let mut run = Run::start(disk, 9).await?;
-    run.perform(&Action::Append(vec![40, 300, 0, 700, 5, 60]));
+async fn fetches_go_by_name<D: CrashingDisk>(disk: &mut D) -> LawResult {
+    let mut run = ScriptRun::start(disk, 9).await?;
+    run.perform(&ScriptAction::Append(vec![40, 300, 0, 700, 5, 60]));
     run.all_reported().await?;
     // Replaces some of the entries by entries of another term.
-    run.perform(&Action::Overwrite(3, vec![9, 90, 0, 400, 30]));
-    run.perform(&Action::Keep(3));
-    run.perform(&Action::Configure(2));
-    run.perform(&Action::Compact);
-    run.perform(&Action::Keep(0));
+    run.perform(&ScriptAction::Overwrite(3, vec![9, 90, 0, 400, 30]));
+    run.perform(&ScriptAction::Keep(3));
+    run.perform(&ScriptAction::Configure(2));
+    run.perform(&ScriptAction::Compact);
+    run.perform(&ScriptAction::Keep(0));
     run.all_reported().await?;
-    let mut random = Random::seeded(9);
+    let mut random = SplitMix::seeded(9);
     for _ in 0..CRASHES {
         run.fetches_everything().await?;
         // Changes the log while every entry is being fetched.
@@ -211,7 +211,7 @@ async fn fetches_go_by_name<D: CrashingDisk>(disk: &mut D) -> Checked {
         let fetches = run.begin_fetches();
         run.perform(&script::random(&mut random));
         run.fetches_no_other_than(&before, fetches).await?;
-        run.perform(&Action::Append(vec![50; 2]));
+        run.perform(&ScriptAction::Append(vec![50; 2]));
         let reported = run.all_reported().await?;
         run.fetches_everything().await?;
         run = run.crash(disk, reported).await?;
@@ -219,9 +219,9 @@ async fn fetches_go_by_name<D: CrashingDisk>(disk: &mut D) -> Checked {
     Ok(())
 }
 
-async fn fetches_are_bounded<D: CrashingDisk>(disk: &mut D) -> Checked {
-    let mut run = Run::start(disk, 10).await?;
-    run.perform(&Action::Append(vec![40, 300, 0, 0, 700, 5, 60, 500]));
+async fn fetches_are_bounded<D: CrashingDisk>(disk: &mut D) -> LawResult {
+    let mut run = ScriptRun::start(disk, 10).await?;
+    run.perform(&ScriptAction::Append(vec![40, 300, 0, 0, 700, 5, 60, 500]));
     let reported = run.all_reported().await?;
     let run = run.crash(disk, reported).await?;
     for first in run.script.contents().durable.log.ids() {
@@ -239,12 +239,12 @@ async fn fetches_are_bounded<D: CrashingDisk>(disk: &mut D) -> Checked {
     Ok(())
 }
 
-async fn fetches_end<D: CrashingDisk>(disk: &mut D) -> Checked {
-    let mut run = Run::start(disk, 11).await?;
-    run.perform(&Action::Append(vec![10, 20, 30]));
+async fn fetches_end<D: CrashingDisk>(disk: &mut D) -> LawResult {
+    let mut run = ScriptRun::start(disk, 11).await?;
+    run.perform(&ScriptAction::Append(vec![10, 20, 30]));
     run.all_reported().await?;
     disk.hold();
-    run.perform(&Action::Append(vec![40]));
+    run.perform(&ScriptAction::Append(vec![40]));
     let first = run.script.contents().durable.log.ids().next();
     let Some(first) = first else { return Err("its log is empty".to_owned()) };
     let stretch = Stretch { first, entries: 2, bytes: 100 };
@@ -256,17 +256,17 @@ async fn fetches_end<D: CrashingDisk>(disk: &mut D) -> Checked {
         let mut fetch = pin!(run.storage.fetch(stretch));
         poll_fn(|context| Poll::Ready(fetch.as_mut().poll(context).is_ready())).await;
     }
-    let Run { storage, script, .. } = run;
+    let ScriptRun { storage, script, .. } = run;
     if timeout(PATIENCE, storage.close()).await.is_err() {
         return Err("it does not close after cancelled fetches".to_owned());
     }
-    Run::reopen(disk, &script, script.last()).await.map(drop)
+    ScriptRun::reopen(disk, &script, script.last()).await.map(drop)
 }
 
-async fn state_fits_log<D: CrashingDisk>(disk: &mut D) -> Checked {
-    let mut run = Run::start(disk, 5).await?;
+async fn state_fits_log<D: CrashingDisk>(disk: &mut D) -> LawResult {
+    let mut run = ScriptRun::start(disk, 5).await?;
     for round in 0..CRASHES {
-        run.perform(&Action::Append(vec![30; 5]));
+        run.perform(&ScriptAction::Append(vec![30; 5]));
         if round % 3 == 0 {
             run.all_reported().await?;
         }
@@ -276,14 +276,14 @@ async fn state_fits_log<D: CrashingDisk>(disk: &mut D) -> Checked {
         };
         // Three kinds of snapshots: one that the log never begins with, one that it does, and the
         // leader's.
-        run.perform(&Action::Keep(1));
-        run.perform(&Action::Append(vec![1]));
-        run.perform(&Action::Keep(1));
+        run.perform(&ScriptAction::Keep(1));
+        run.perform(&ScriptAction::Append(vec![1]));
+        run.perform(&ScriptAction::Keep(1));
         if round % 2 == 0 {
-            run.perform(&Action::Compact);
+            run.perform(&ScriptAction::Compact);
         } else {
-            run.perform(&Action::Install(3));
-            run.perform(&Action::Append(vec![2]));
+            run.perform(&ScriptAction::Install(3));
+            run.perform(&ScriptAction::Append(vec![2]));
         }
         let reported = match round % 4 {
             0 | 1 => run.late_report().await,
@@ -295,44 +295,44 @@ async fn state_fits_log<D: CrashingDisk>(disk: &mut D) -> Checked {
     Ok(())
 }
 
-async fn close_finishes<D: CrashingDisk>(disk: &mut D) -> Checked {
-    let mut run = Run::start(disk, 6).await?;
-    let mut random = Random::seeded(6);
+async fn close_finishes<D: CrashingDisk>(disk: &mut D) -> LawResult {
+    let mut run = ScriptRun::start(disk, 6).await?;
+    let mut random = SplitMix::seeded(6);
     for _ in 0..4 {
         for _ in 0..10 {
             run.perform(&script::random(&mut random));
         }
-        let Run { storage, script, .. } = run;
+        let ScriptRun { storage, script, .. } = run;
         storage.close().await;
-        run = Run::reopen(disk, &script, script.last()).await?;
+        run = ScriptRun::reopen(disk, &script, script.last()).await?;
     }
     Ok(())
 }
 
-async fn earlier_opening_is_silent<D: CrashingDisk>(disk: &mut D) -> Checked {
-    let mut run = Run::start(disk, 7).await?;
-    run.perform(&Action::Append(vec![1, 2]));
+async fn earlier_opening_is_silent<D: CrashingDisk>(disk: &mut D) -> LawResult {
+    let mut run = ScriptRun::start(disk, 7).await?;
+    run.perform(&ScriptAction::Append(vec![1, 2]));
     let reported = run.all_reported().await?;
     disk.hold();
-    run.perform(&Action::Overwrite(1, vec![3, 4, 5]));
-    run.perform(&Action::Vote);
+    run.perform(&ScriptAction::Overwrite(1, vec![3, 4, 5]));
+    run.perform(&ScriptAction::Vote);
     // Opens the disk at once, without waiting for the writes of the earlier opening.
     run = run.crash(disk, reported).await?;
     run.late_report().await;
-    run.perform(&Action::Append(vec![6]));
+    run.perform(&ScriptAction::Append(vec![6]));
     let reported = run.all_reported().await?;
     run = run.crash(disk, reported).await?;
     run.shows(run.script.contents(), false).await
 }
 
-async fn failure_is_final<D: CrashingDisk>(disk: &mut D) -> Checked {
-    let mut run = Run::start(disk, 8).await?;
-    run.perform(&Action::Append(vec![1, 2]));
+async fn failure_is_final<D: CrashingDisk>(disk: &mut D) -> LawResult {
+    let mut run = ScriptRun::start(disk, 8).await?;
+    run.perform(&ScriptAction::Append(vec![1, 2]));
     let reported = run.all_reported().await?;
     if !disk.fail() {
         return Ok(());
     }
-    run.perform(&Action::Append(vec![3]));
+    run.perform(&ScriptAction::Append(vec![3]));
     let failed = run.progress.wait_for(|progress| progress.failed.is_some());
     let failed =
         timeout(PATIENCE, failed).await.map(|failed| failed.map(|progress| progress.clone()));
@@ -342,7 +342,7 @@ async fn failure_is_final<D: CrashingDisk>(disk: &mut D) -> Checked {
     if at_failure.persisted > reported {
         return Err(format!("write {} failed, but is reported as durable", at_failure.persisted));
     }
-    run.perform(&Action::Vote);
+    run.perform(&ScriptAction::Vote);
     run.late_report().await;
     let later = run.progress.borrow().clone();
     if later != at_failure {

@@ -45,7 +45,7 @@ use crate::storage::{Lookup, Storage, StorageError, Stretch};
 pub use self::laws::Law;
 #[cfg(test)]
 pub(crate) use self::script::random;
-pub use self::script::{Action, Contents, Script};
+pub use self::script::{Contents, Script, ScriptAction};
 
 /// A disk that can lose its power, for testing the storage on it.
 pub trait CrashingDisk {
@@ -78,7 +78,7 @@ pub trait CrashingDisk {
 /// A storage broke a law.
 #[derive(Clone, PartialEq, Eq, Debug, Error)]
 #[error("the storage breaks {law:?}: {what}")]
-pub struct Violation {
+pub struct StorageViolation {
     /// The broken law.
     pub law: Law,
     /// What the storage did.
@@ -89,7 +89,7 @@ pub struct Violation {
 ///
 /// # Errors
 /// The first law that the storage breaks.
-pub async fn check<D: CrashingDisk>(mut disk: impl FnMut() -> D) -> Result<(), Violation> {
+pub async fn check<D: CrashingDisk>(mut disk: impl FnMut() -> D) -> Result<(), StorageViolation> {
     for law in Law::ALL {
         law.check(&mut disk()).await?;
     }

@@ -8,10 +8,10 @@ use tokio::sync::watch;
 use tokio::task::JoinHandle;
 use tokio::time::timeout;
 
-use crate::storage::conformance::script::{Action, Contents, Script};
+use crate::storage::conformance::script::{Contents, Script, ScriptAction};
 use crate::storage::conformance::{CrashingDisk, record};
 use crate::storage::record::Record;
-use crate::storage::{Lookup, Progress, Storage, StorageError, Stretch};
+use crate::storage::{Lookup, Storage, StorageError, Stretch, WriteProgress};
 
 /// How long a write or a fetch may take before it counts as lost.
 pub(super) const PATIENCE: Duration = Duration::from_secs(30);
@@ -22,25 +22,25 @@ const GRACE: Duration = Duration::from_millis(30);
 /// A short stretch. The caller sets the first entry.
 const FEW: Stretch = Stretch { first: EntryId::ZERO, entries: 4, bytes: 900 };
 
-pub(super) type Checked = Result<(), String>;
+pub(super) type LawResult = Result<(), String>;
 
 /// A running fetch.
 pub(super) type Fetch = JoinHandle<Result<Vec<Record>, StorageError>>;
 
 /// A storage, and the script that was applied to it.
-pub(super) struct Run<S> {
+pub(super) struct ScriptRun<S> {
     pub(super) storage: S,
     pub(super) script: Script,
-    pub(super) progress: watch::Receiver<Progress>,
+    pub(super) progress: watch::Receiver<WriteProgress>,
     seed: u64,
 }
 
-impl<S: Storage> Run<S> {
+impl<S: Storage> ScriptRun<S> {
     /// Opens the disk and builds the script from what it holds.
     pub(super) async fn start(
         disk: &mut impl CrashingDisk<Storage = S>,
         seed: u64,
-    ) -> Result<Run<S>, String> {
+    ) -> Result<ScriptRun<S>, String> {
         let storage = disk.open();
         let durable = storage.recovered();
         let mut records = BTreeMap::new();
@@ -51,10 +51,10 @@ impl<S: Storage> Run<S> {
         let states = state.map(|state| (state.last.index, state));
         let contents = Contents { durable, records, states: states.into_iter().collect() };
         let script = Script::from(contents, seed);
-        Ok(Run { progress: storage.progress(), storage, script, seed })
+        Ok(ScriptRun { progress: storage.progress(), storage, script, seed })
     }
 
-    pub(super) fn perform(&mut self, action: &Action) {
+    pub(super) fn perform(&mut self, action: &ScriptAction) {
         self.script.perform(action, &mut self.storage);
     }
 
@@ -84,19 +84,19 @@ impl<S: Storage> Run<S> {
         self,
         disk: &mut impl CrashingDisk<Storage = S>,
         reported: WriteId,
-    ) -> Result<Run<S>, String> {
-        let Run { storage, script, .. } = self;
+    ) -> Result<ScriptRun<S>, String> {
+        let ScriptRun { storage, script, .. } = self;
         disk.crash(storage);
         disk.release();
-        Run::reopen(disk, &script, reported).await
+        ScriptRun::reopen(disk, &script, reported).await
     }
 
     pub(super) async fn reopen(
         disk: &mut impl CrashingDisk<Storage = S>,
         script: &Script,
         reported: WriteId,
-    ) -> Result<Run<S>, String> {
-        let mut run = Run::start(disk, 0).await?;
+    ) -> Result<ScriptRun<S>, String> {
+        let mut run = ScriptRun::start(disk, 0).await?;
         let found = run.storage.recovered();
         let after = script.possible(reported).find(|(_, contents)| contents.durable == found);
         let Some((_, expected)) = after else {
@@ -126,7 +126,7 @@ impl<S: Storage> Run<S> {
 
     /// Checks that every record is found by its id, and by no id of another term. With `at_once`,
     /// every record must be in memory.
-    pub(super) async fn shows(&self, contents: &Contents, at_once: bool) -> Checked {
+    pub(super) async fn shows(&self, contents: &Contents, at_once: bool) -> LawResult {
         // Skips records that have left the log since `contents` was saved.
         let log = &self.script.contents().durable.log;
         for (_, record) in contents.records.iter().filter(|(_, it)| is_in(log, it.id)) {
@@ -150,7 +150,7 @@ impl<S: Storage> Run<S> {
     }
 
     /// Checks that records which have left the log are not found.
-    pub(super) fn shows_no_other_than(&self, before: &Contents) -> Checked {
+    pub(super) fn shows_no_other_than(&self, before: &Contents) -> LawResult {
         let log = &self.script.contents().durable.log;
         let mut gone = before.records.values().filter(|record| !is_in(log, record.id));
         match gone.find(|record| self.storage.read(record.id) != Lookup::Gone) {
@@ -169,7 +169,7 @@ impl<S: Storage> Run<S> {
 
     /// Checks that fetches from every entry return the right records, and that the snapshot at the
     /// start of the log can be read. Everything must be durable.
-    pub(super) async fn fetches_everything(&self) -> Checked {
+    pub(super) async fn fetches_everything(&self) -> LawResult {
         let Contents { durable, records, states } = self.script.contents();
         for first in durable.log.ids() {
             let expected = records.range(first.index..).map(|(_, record)| record);
@@ -203,7 +203,7 @@ impl<S: Storage> Run<S> {
         &self,
         before: &Contents,
         fetches: Vec<(EntryId, Fetch)>,
-    ) -> Checked {
+    ) -> LawResult {
         let now = self.script.contents();
         let is_known = |record: &Record| {
             let named = [before, now].into_iter().filter_map(|it| it.records.get(&record.id.index));

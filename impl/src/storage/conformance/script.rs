@@ -10,7 +10,7 @@ use quorate_spec::{
     Configuration, Durable, Entries, EntryId, Index, NodeId, Persist, Snapshot, Term, WriteId,
 };
 
-use crate::runtime::random::Random;
+use crate::runtime::random::SplitMix;
 use crate::storage::Storage;
 use crate::storage::chunks::ChunkStore;
 use crate::storage::record::{Content, MachineState, Record};
@@ -19,7 +19,7 @@ use crate::storage::state::Cutter;
 /// An action of a node. Numbers that do not fit the log are replaced by the nearest ones that do,
 /// so every list of actions is a valid script.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub enum Action {
+pub enum ScriptAction {
     /// Appends commands of these lengths.
     Append(Vec<u16>),
     /// Votes in a new term.
@@ -39,7 +39,7 @@ pub enum Action {
 }
 
 /// One call to the storage.
-enum Step {
+enum StorageCall {
     Submit(Box<Persist>, Vec<Record>),
     Keep(MachineState),
 }
@@ -56,16 +56,16 @@ pub struct Contents {
 }
 
 impl Contents {
-    fn apply(&mut self, step: &Step) {
+    fn apply(&mut self, step: &StorageCall) {
         match step {
-            Step::Submit(persist, records) => {
+            StorageCall::Submit(persist, records) => {
                 self.durable.apply(&persist.write);
                 self.records.extend(records.iter().map(|record| (record.id.index, record.clone())));
                 let log = &self.durable.log;
                 self.records.retain(|_, record| log.base() < record.id && log.contains(record.id));
                 self.states = self.states.split_off(&log.base().index);
             }
-            Step::Keep(state) => {
+            StorageCall::Keep(state) => {
                 self.states.insert(state.last.index, state.clone());
             }
         }
@@ -80,7 +80,7 @@ pub struct Script {
     /// What a crash leaves after each write, beginning with none.
     history: Vec<Contents>,
     /// Generates different bytes for each entry.
-    random: Random,
+    random: SplitMix,
 }
 
 impl Script {
@@ -95,7 +95,7 @@ impl Script {
     #[must_use]
     pub fn from(contents: Contents, seed: u64) -> Script {
         let history = vec![contents.clone()];
-        Script { contents, history, random: Random::seeded(seed) }
+        Script { contents, history, random: SplitMix::seeded(seed) }
     }
 
     /// What the storage must hold now.
@@ -118,41 +118,41 @@ impl Script {
     }
 
     /// Applies an action to the storage.
-    pub fn perform(&mut self, action: &Action, storage: &mut impl Storage) {
+    pub fn perform(&mut self, action: &ScriptAction, storage: &mut impl Storage) {
         let steps = match action {
-            Action::Append(lengths) => {
+            ScriptAction::Append(lengths) => {
                 let term = self.contents.durable.hard_state.current_term.max(Term(1));
                 vec![self.change(0, term, lengths)]
             }
-            Action::Vote => {
+            ScriptAction::Vote => {
                 let current_term = self.contents.durable.hard_state.current_term.next();
                 let voted_for = Some(NodeId(current_term.0 % 3 + 1));
                 let hard_state = Some(HardState { current_term, voted_for });
                 vec![self.write(Write { hard_state, ..Write::default() }, Vec::new())]
             }
-            Action::Overwrite(back, lengths) => {
+            ScriptAction::Overwrite(back, lengths) => {
                 let term = self.contents.durable.hard_state.current_term.next();
                 vec![self.change(u64::from(*back), term, lengths)]
             }
-            Action::Configure(voters) => vec![self.configure(*voters)],
-            Action::Keep(back) => {
+            ScriptAction::Configure(voters) => vec![self.configure(*voters)],
+            ScriptAction::Keep(back) => {
                 let log = &self.contents.durable.log;
                 let index = log.last().index.0.saturating_sub(u64::from(*back));
                 let term = log.term_at(Index(index)).filter(|_| Index(index) > log.base().index);
                 let last = term.map(|term| EntryId { term, index: Index(index) });
                 last.map(state).into_iter().collect()
             }
-            Action::Compact => self.compact().into_iter().collect(),
-            Action::Install(ahead) => self.install(u64::from(*ahead) + 1),
+            ScriptAction::Compact => self.compact().into_iter().collect(),
+            ScriptAction::Install(ahead) => self.install(u64::from(*ahead) + 1),
         };
         for step in steps {
             self.contents.apply(&step);
             match step {
-                Step::Submit(persist, records) => {
+                StorageCall::Submit(persist, records) => {
                     self.history.push(self.contents.clone());
                     storage.submit(*persist, records);
                 }
-                Step::Keep(state) => {
+                StorageCall::Keep(state) => {
                     // A snapshot submitted after the last write may survive a crash at that write,
                     // so the contents after that write get it too.
                     if let Some(last) = self.history.last_mut() {
@@ -164,8 +164,8 @@ impl Script {
         }
     }
 
-    fn write(&self, write: Write, records: Vec<Record>) -> Step {
-        Step::Submit(Box::new(Persist { id: self.last().next(), write }), records)
+    fn write(&self, write: Write, records: Vec<Record>) -> StorageCall {
+        StorageCall::Submit(Box::new(Persist { id: self.last().next(), write }), records)
     }
 
     /// The hard state to write with entries of this term, if the term is new.
@@ -174,7 +174,7 @@ impl Script {
         is_new.then_some(HardState { current_term, voted_for: None })
     }
 
-    fn change(&mut self, back: u64, term: Term, lengths: &[u16]) -> Step {
+    fn change(&mut self, back: u64, term: Term, lengths: &[u16]) -> StorageCall {
         let log = &self.contents.durable.log;
         let keep = Index(log.last().index.0.saturating_sub(back)).max(log.base().index);
         let entries = Entries::of_term(keep, term, lengths.len() as u64);
@@ -189,7 +189,7 @@ impl Script {
         self.write(write, records)
     }
 
-    fn configure(&self, voters: u8) -> Step {
+    fn configure(&self, voters: u8) -> StorageCall {
         let Durable { hard_state, log } = &self.contents.durable;
         let (keep, term) = (log.last().index, hard_state.current_term.max(Term(1)));
         let configuration = Configuration::of((1..=u64::from(voters) + 1).map(NodeId));
@@ -200,7 +200,7 @@ impl Script {
         self.write(write, vec![Record { id, content: Content::Configuration }])
     }
 
-    fn compact(&self) -> Option<Step> {
+    fn compact(&self) -> Option<StorageCall> {
         let log = &self.contents.durable.log;
         let kept = self.contents.states.values().rev().map(|state| state.last);
         let last = kept.into_iter().find(|last| *last > log.base() && log.contains(*last))?;
@@ -208,7 +208,7 @@ impl Script {
         Some(self.write(Write { snapshot, ..Write::default() }, Vec::new()))
     }
 
-    fn install(&self, ahead: u64) -> Vec<Step> {
+    fn install(&self, ahead: u64) -> Vec<StorageCall> {
         let Durable { hard_state, log } = &self.contents.durable;
         let term = hard_state.current_term.next();
         let last = EntryId { term, index: Index(log.last().index.0 + ahead) };
@@ -222,44 +222,44 @@ impl Script {
 
 /// The snapshot after this entry. The same entry always gives the same bytes, and snapshots of
 /// neighbours have most of their chunks in common.
-fn state(last: EntryId) -> Step {
+fn state(last: EntryId) -> StorageCall {
     let part = |seed: u64, length: u64| {
-        let mut random = Random::seeded(seed);
+        let mut random = SplitMix::seeded(seed);
         (0..length).map(move |_| random.next() as u8)
     };
     let parts = (0..last.index.0 % 50 / 2).flat_map(|number| part(number, 100));
     let bytes: Vec<u8> = parts.chain(part(last.index.0 << 8 ^ last.term.0, 80)).collect();
     let mut cutter = Cutter::new(&ChunkStore::in_memory(512));
     let written = cutter.write_all(&bytes).and_then(|()| cutter.finish());
-    Step::Keep(MachineState { last, bytes: written.expect("memory accepts all bytes") })
+    StorageCall::Keep(MachineState { last, bytes: written.expect("memory accepts all bytes") })
 }
 
 /// One action of each kind.
-pub(super) fn one_of_each() -> [Action; 8] {
+pub(super) fn one_of_each() -> [ScriptAction; 8] {
     [
-        Action::Append(vec![5]),
-        Action::Vote,
-        Action::Overwrite(2, Vec::new()),
-        Action::Overwrite(1, vec![8]),
-        Action::Configure(2),
-        Action::Keep(1),
-        Action::Compact,
-        Action::Install(2),
+        ScriptAction::Append(vec![5]),
+        ScriptAction::Vote,
+        ScriptAction::Overwrite(2, Vec::new()),
+        ScriptAction::Overwrite(1, vec![8]),
+        ScriptAction::Configure(2),
+        ScriptAction::Keep(1),
+        ScriptAction::Compact,
+        ScriptAction::Install(2),
     ]
 }
 
 /// A random action.
-pub(crate) fn random(random: &mut Random) -> Action {
+pub(crate) fn random(random: &mut SplitMix) -> ScriptAction {
     let mut below = |limit: u64| (random.next() % limit) as u8;
     let kind = below(16);
     let lengths: Vec<u16> = (0..below(4)).map(|_| u16::from(below(100)) * 4).collect();
     match kind {
-        0 | 1 => Action::Vote,
-        2..=4 => Action::Overwrite(below(5), lengths),
-        5 => Action::Configure(below(4)),
-        6 | 7 => Action::Keep(below(4)),
-        8 | 9 => Action::Compact,
-        10 => Action::Install(below(6)),
-        _ => Action::Append(lengths),
+        0 | 1 => ScriptAction::Vote,
+        2..=4 => ScriptAction::Overwrite(below(5), lengths),
+        5 => ScriptAction::Configure(below(4)),
+        6 | 7 => ScriptAction::Keep(below(4)),
+        8 | 9 => ScriptAction::Compact,
+        10 => ScriptAction::Install(below(6)),
+        _ => ScriptAction::Append(lengths),
     }
 }

@@ -13,14 +13,14 @@ use tracing::{Instrument, info, info_span, warn};
 use super::{ATTEMPTS, NAMED_AT_ONCE, Offer, missing};
 use crate::runtime::background::slowly;
 use crate::runtime::lock::lock;
-use crate::storage::chunks::{Chunk, ChunkName, ChunkStore};
+use crate::storage::chunks::{ChunkName, ChunkStore, SnapshotChunk};
 use crate::storage::state::StateBytes;
 use crate::tcp::codec;
 use crate::tcp::fault::{Fault, SnapshotFault};
-use crate::tcp::frame::{self, FrameReader, Kind};
+use crate::tcp::frame::{self, FrameKind, FrameReader};
 use crate::tcp::peer::write;
-use crate::tcp::shared::{Shared, Stream};
-use crate::tcp::wire::WireError;
+use crate::tcp::shared::{Stream, TransportState};
+use crate::tcp::wire_error::WireError;
 use crate::telemetry::traffic::Moved;
 use crate::transport::Packet;
 
@@ -64,7 +64,7 @@ impl TransferPermits {
 
 /// Receives snapshots and passes them to the node, until the connection ends.
 pub(crate) async fn receive(
-    shared: &Shared,
+    shared: &TransportState,
     mut frames: FrameReader<Stream>,
     from: NodeId,
 ) -> Fault {
@@ -77,9 +77,10 @@ pub(crate) async fn receive(
                     let chunks = shared.chunks.clone();
                     drop(tokio::task::spawn_blocking(move || chunks.sweep(Duration::ZERO)));
                 }
-                let _ =
-                    answer(shared, &mut frames, Kind::Declined, |body| codec::put(&reason, body))
-                        .await;
+                let _ = answer(shared, &mut frames, FrameKind::Declined, |body| {
+                    codec::put(&reason, body)
+                })
+                .await;
                 return reason.into();
             }
             Err(fault) => return fault,
@@ -88,13 +89,13 @@ pub(crate) async fn receive(
 }
 
 async fn transfer(
-    shared: &Shared,
+    shared: &TransportState,
     frames: &mut FrameReader<Stream>,
     from: NodeId,
 ) -> Result<(), Fault> {
     let limit = shared.limits.max_snapshot;
     let offer = match frames.next().await? {
-        (Kind::Offer, body) => codec::take::<Offer>(body)?.0,
+        (FrameKind::Offer, body) => codec::take::<Offer>(body)?.0,
         _ => return Err(WireError::OutOfTurn.into()),
     };
     if offer.length > limit {
@@ -108,7 +109,7 @@ async fn transfer(
 
 /// Receives the offered snapshot, and passes it to the node.
 async fn take(
-    shared: &Shared,
+    shared: &TransportState,
     frames: &mut FrameReader<Stream>,
     from: NodeId,
     offer: Offer,
@@ -117,13 +118,14 @@ async fn take(
     let permit = shared.transfers.take(is_known)?;
     let shown = shared.receiving.begin(from, Moved { bytes: 0, of: offer.length });
     info!("receiving a snapshot");
-    let mut arriving = Arriving { shared, frames, from, is_known, permit, shown, stored: 0 };
+    let mut arriving =
+        IncomingSnapshot { shared, frames, from, is_known, permit, shown, stored: 0 };
     // Makes room first. Chunks of a broken transfer stay.
     arriving.in_background(|store| store.sweep(Duration::MAX)).await.map_err(ended)?;
     let (mut chunks, mut length) = (Vec::new(), 0);
     let envelope = loop {
         match arriving.frames.next().await? {
-            (Kind::Names, body) => {
+            (FrameKind::Names, body) => {
                 let names = codec::take::<Vec<ChunkName>>(body)?.0;
                 length += names.iter().map(|name| u64::from(name.length)).sum::<u64>();
                 // A list of many tiny chunks would fill the memory. All chunks but the last have at
@@ -139,7 +141,9 @@ async fn take(
                 }
                 chunks.extend(arriving.chunks(&names).await?);
             }
-            (Kind::Finish, body) if length == offer.length => break codec::decode_install(body)?,
+            (FrameKind::Finish, body) if length == offer.length => {
+                break codec::decode_install(body)?;
+            }
             _ => return Err(WireError::OutOfTurn.into()),
         }
     };
@@ -149,24 +153,24 @@ async fn take(
     shared.inbox.send(packet).await.map_err(|_| Fault::Closed)?;
     arriving.in_background(ChunkStore::delivered).await.map_err(ended)?;
     info!("received the whole snapshot");
-    answer(shared, arriving.frames, Kind::Done, |_| Ok(())).await
+    answer(shared, arriving.frames, FrameKind::Done, |_| Ok(())).await
 }
 
 /// A snapshot that is being received.
-struct Arriving<'a> {
-    shared: &'a Shared,
+struct IncomingSnapshot<'a> {
+    shared: &'a TransportState,
     frames: &'a mut FrameReader<Stream>,
     from: NodeId,
     is_known: bool,
     permit: TransferPermit,
-    shown: Shown<'a>,
+    shown: ReceivingGuard<'a>,
     /// The bytes of the chunks that were stored.
     stored: u64,
 }
 
-impl Arriving<'_> {
+impl IncomingSnapshot<'_> {
     /// The chunks with these names, from this node's store or from the sender.
-    async fn chunks(&mut self, names: &[ChunkName]) -> Result<Vec<Arc<Chunk>>, Fault> {
+    async fn chunks(&mut self, names: &[ChunkName]) -> Result<Vec<Arc<SnapshotChunk>>, Fault> {
         let wanted = names.to_vec();
         let mut found =
             self.in_background(move |store| store.resume(&wanted)).await.map_err(ended)?;
@@ -176,7 +180,7 @@ impl Arriving<'_> {
         let mut damaged = 0;
         while damaged < ATTEMPTS {
             let missing = missing(&found);
-            answer(self.shared, self.frames, Kind::Missing, |body| codec::put(&missing, body))
+            answer(self.shared, self.frames, FrameKind::Missing, |body| codec::put(&missing, body))
                 .await?;
             let Some(first) = found.iter().position(Option::is_none) else {
                 return Ok(found.into_iter().flatten().collect());
@@ -188,11 +192,11 @@ impl Arriving<'_> {
     }
 
     /// Receives and stores a chunk. None if it was damaged on the way.
-    async fn chunk(&mut self, name: ChunkName) -> Result<Option<Arc<Chunk>>, Fault> {
+    async fn chunk(&mut self, name: ChunkName) -> Result<Option<Arc<SnapshotChunk>>, Fault> {
         let mut bytes = Vec::new();
         while bytes.len() < name.length as usize {
             let part = match self.frames.next().await? {
-                (Kind::Part, part) => part,
+                (FrameKind::Part, part) => part,
                 _ => return Err(WireError::OutOfTurn.into()),
             };
             if part.is_empty() || part.len() > name.length as usize - bytes.len() {
@@ -249,7 +253,7 @@ fn ended(_: JoinError) -> Fault {
 pub(crate) struct Receiving(Mutex<BTreeMap<NodeId, Moved>>);
 
 /// Shows a transfer until it is dropped. Each node has only one connection for snapshots.
-struct Shown<'a> {
+struct ReceivingGuard<'a> {
     all: &'a Receiving,
     from: NodeId,
 }
@@ -259,9 +263,9 @@ impl Receiving {
         self.lock().clone()
     }
 
-    fn begin(&self, from: NodeId, moved: Moved) -> Shown<'_> {
+    fn begin(&self, from: NodeId, moved: Moved) -> ReceivingGuard<'_> {
         self.lock().insert(from, moved);
-        Shown { all: self, from }
+        ReceivingGuard { all: self, from }
     }
 
     fn lock(&self) -> MutexGuard<'_, BTreeMap<NodeId, Moved>> {
@@ -269,7 +273,7 @@ impl Receiving {
     }
 }
 
-impl Shown<'_> {
+impl ReceivingGuard<'_> {
     fn came(&self, bytes: usize) {
         if let Some(moved) = self.all.lock().get_mut(&self.from) {
             moved.bytes += bytes as u64;
@@ -277,14 +281,19 @@ impl Shown<'_> {
     }
 }
 
-impl Drop for Shown<'_> {
+impl Drop for ReceivingGuard<'_> {
     fn drop(&mut self) {
         self.all.lock().remove(&self.from);
     }
 }
 
 /// Checks that the message comes from this peer, is for this node, and names the offered snapshot.
-fn check(shared: &Shared, envelope: &Envelope, from: NodeId, offer: Offer) -> Result<(), Fault> {
+fn check(
+    shared: &TransportState,
+    envelope: &Envelope,
+    from: NodeId,
+    offer: Offer,
+) -> Result<(), Fault> {
     let (claimed, to) = (envelope.from, envelope.to);
     if (claimed, to) != (from, shared.me.id) {
         return Err(Fault::Impersonation { from, claimed, to });
@@ -296,9 +305,9 @@ fn check(shared: &Shared, envelope: &Envelope, from: NodeId, offer: Offer) -> Re
 }
 
 async fn answer(
-    shared: &Shared,
+    shared: &TransportState,
     frames: &mut FrameReader<Stream>,
-    kind: Kind,
+    kind: FrameKind,
     body: impl FnOnce(&mut Vec<u8>) -> Result<(), WireError>,
 ) -> Result<(), Fault> {
     let mut buffer = Vec::new();

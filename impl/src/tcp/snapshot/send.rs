@@ -14,18 +14,18 @@ use tracing::{Instrument, info, info_span, warn};
 use super::{ATTEMPTS, NAMED_AT_ONCE, Offer};
 use crate::runtime::background::slowly;
 use crate::runtime::lock::lock;
-use crate::storage::chunks::{Chunk, ChunkName};
+use crate::storage::chunks::{ChunkName, SnapshotChunk};
 use crate::storage::state::StateBytes;
 use crate::tcp::backoff::Backoff;
 use crate::tcp::codec;
 use crate::tcp::fault::{Fault, SnapshotFault};
-use crate::tcp::frame::{self, FrameReader, Kind};
+use crate::tcp::frame::{self, FrameKind, FrameReader};
 use crate::tcp::greeting::Purpose;
 use crate::tcp::link;
 use crate::tcp::peer::{Peer, write};
-use crate::tcp::shared::{Shared, Stream};
-use crate::tcp::status::Transfer;
-use crate::tcp::wire::WireError;
+use crate::tcp::shared::{Stream, TransportState};
+use crate::tcp::status::SnapshotTransfer;
+use crate::tcp::wire_error::WireError;
 use crate::transport::Packet;
 
 /// The snapshot that a peer should get. A newer one replaces it.
@@ -33,7 +33,7 @@ use crate::transport::Packet;
 pub(crate) struct OutgoingSnapshot {
     wanted: watch::Sender<Option<Arc<Packet>>>,
     moved: AtomicU64,
-    transfer: Mutex<Option<Transfer>>,
+    transfer: Mutex<Option<SnapshotTransfer>>,
     /// When a snapshot was last put here, or some of it was sent.
     touched: Mutex<Option<Instant>>,
 }
@@ -72,7 +72,7 @@ impl OutgoingSnapshot {
     }
 
     /// The current transfer.
-    pub(crate) fn transfer(&self) -> Option<Transfer> {
+    pub(crate) fn transfer(&self) -> Option<SnapshotTransfer> {
         lock(&self.transfer).clone()
     }
 
@@ -93,7 +93,7 @@ impl OutgoingSnapshot {
         }
     }
 
-    fn note(&self, note: impl FnOnce(&mut Option<Transfer>)) {
+    fn note(&self, note: impl FnOnce(&mut Option<SnapshotTransfer>)) {
         note(&mut lock(&self.transfer));
     }
 
@@ -131,7 +131,7 @@ fn covers(packet: &Packet) -> Option<EntryId> {
 }
 
 /// Sends the peer every snapshot that is put into its slot, one after the other, forever.
-pub(crate) async fn send(shared: &Shared, peer: &Peer) {
+pub(crate) async fn send(shared: &TransportState, peer: &Peer) {
     let mut wanted = peer.snapshot.wanted.subscribe();
     loop {
         // Cannot fail, because the sender is in the slot, which lives longer than this task.
@@ -145,7 +145,8 @@ pub(crate) async fn send(shared: &Shared, peer: &Peer) {
         };
         let offer = Offer { last, length: state.len() };
         let of = offer.length;
-        peer.snapshot.note(|it| *it = Some(Transfer { last, bytes: 0, of, interrupted: None }));
+        peer.snapshot
+            .note(|it| *it = Some(SnapshotTransfer { last, bytes: 0, of, interrupted: None }));
         let (index, bytes) = (last.index.0, of);
         let (me, direction) = (shared.me.id, "out");
         let span = info_span!("transfer", direction, node = %me, peer = %peer.id, index, bytes);
@@ -155,7 +156,7 @@ pub(crate) async fn send(shared: &Shared, peer: &Peer) {
 
 /// Retries until the snapshot has arrived, another one has replaced it, or nothing of it was sent
 /// for too long.
-async fn deliver(shared: &Shared, peer: &Peer, offer: Offer, state: &StateBytes) {
+async fn deliver(shared: &TransportState, peer: &Peer, offer: Offer, state: &StateBytes) {
     let limits = &shared.limits;
     let seed = !shared.me.incarnation.0 ^ peer.id.0;
     let mut backoff = Backoff::new(limits.first_backoff, limits.longest_backoff, seed);
@@ -202,7 +203,7 @@ async fn deliver(shared: &Shared, peer: &Peer, offer: Offer, state: &StateBytes)
 /// Sends the snapshot over one connection. Returns the packet that has arrived, or `None` if
 /// another snapshot has replaced this one.
 async fn attempt(
-    shared: &Shared,
+    shared: &TransportState,
     peer: &Peer,
     offer: Offer,
     state: &StateBytes,
@@ -213,22 +214,22 @@ async fn attempt(
     let version = link.version;
     let (reader, writer) = tokio::io::split(link.stream);
     let answers = FrameReader::new(reader, version, ANSWER, None);
-    let mut wire = Wire { answers, writer, version, patience: limits.silence };
+    let mut wire = TransferConnection { answers, writer, version, patience: limits.silence };
 
     info!("sending a snapshot");
-    wire.write(Kind::Offer, |body| codec::put(&offer, body)).await?;
+    wire.write(FrameKind::Offer, |body| codec::put(&offer, body)).await?;
     peer.snapshot.note(|transfer| {
         if let Some(transfer) = transfer {
             transfer.bytes = 0;
         }
     });
-    let mut pace = Pace { rate: limits.snapshot_rate.max(1), next: Instant::now() };
+    let mut pace = RateLimiter { rate: limits.snapshot_rate.max(1), next: Instant::now() };
     for chunks in state.chunks().chunks(NAMED_AT_ONCE) {
         if peer.snapshot.latest(state).is_none() {
             return Ok(None);
         }
         let names: Vec<ChunkName> = chunks.iter().map(|chunk| chunk.name).collect();
-        wire.write(Kind::Names, |body| codec::put(&names, body)).await?;
+        wire.write(FrameKind::Names, |body| codec::put(&names, body)).await?;
         let mut missing = wire.missing(chunks.len()).await?;
         let there = chunks.iter().enumerate().filter(|(bit, _)| missing & (1 << bit) == 0);
         peer.snapshot.has(there.map(|(_, chunk)| chunk.name.length as usize).sum(), furthest);
@@ -248,7 +249,7 @@ async fn attempt(
                     body.extend_from_slice(part);
                     Ok(())
                 };
-                wire.write(Kind::Part, put).await?;
+                wire.write(FrameKind::Part, put).await?;
                 peer.snapshot.has(part.len(), furthest);
                 sleep_until(pace.after(part.len(), Instant::now())).await;
             }
@@ -265,13 +266,13 @@ async fn attempt(
     }
 
     let Some(packet) = peer.snapshot.latest(state) else { return Ok(None) };
-    wire.write(Kind::Finish, |body| codec::put(&packet.envelope, body)).await?;
-    wire.answer(Kind::Done).await?;
+    wire.write(FrameKind::Finish, |body| codec::put(&packet.envelope, body)).await?;
+    wire.answer(FrameKind::Done).await?;
     Ok(Some(packet))
 }
 
 /// Reads a chunk on a thread that may wait for the disk.
-async fn read(shared: &Shared, chunk: &Arc<Chunk>) -> Result<Vec<u8>, Fault> {
+async fn read(shared: &TransportState, chunk: &Arc<SnapshotChunk>) -> Result<Vec<u8>, Fault> {
     let chunk = Arc::clone(chunk);
     let read = tokio::task::spawn_blocking(move || slowly(|| chunk.read().map(Cow::into_owned)));
     // Fails only if the runtime is shutting down.
@@ -289,17 +290,17 @@ const ANSWER: usize = 256;
 const CHECKING: u32 = 20;
 
 /// Both directions of a transfer's connection.
-struct Wire {
+struct TransferConnection {
     answers: FrameReader<ReadHalf<Stream>>,
     writer: WriteHalf<Stream>,
     version: u8,
     patience: Duration,
 }
 
-impl Wire {
+impl TransferConnection {
     async fn write(
         &mut self,
-        kind: Kind,
+        kind: FrameKind,
         body: impl FnOnce(&mut Vec<u8>) -> Result<(), WireError>,
     ) -> Result<(), Fault> {
         let mut buffer = Vec::new();
@@ -309,17 +310,17 @@ impl Wire {
 
     /// Waits for the answer that says which of `count` chunks are missing: one bit for each.
     async fn missing(&mut self, count: usize) -> Result<u64, Fault> {
-        let missing = self.answer(Kind::Missing).await?;
+        let missing = self.answer(FrameKind::Missing).await?;
         let is_honest = missing.checked_shr(count as u32).unwrap_or(0) == 0;
         is_honest.then_some(missing).ok_or(WireError::Implausible.into())
     }
 
     /// Waits for an answer of this kind. Returns the number in the answer, or 0 if it has none.
-    async fn answer(&mut self, kind: Kind) -> Result<u64, Fault> {
+    async fn answer(&mut self, kind: FrameKind) -> Result<u64, Fault> {
         let patience = self.patience.saturating_mul(CHECKING);
         let answer = timeout(patience, self.answers.next()).await.map_err(|_| Fault::Silent)??;
         match answer {
-            (Kind::Declined, body) => Err(codec::take::<SnapshotFault>(body)?.0.into()),
+            (FrameKind::Declined, body) => Err(codec::take::<SnapshotFault>(body)?.0.into()),
             (got, []) if got == kind => Ok(0),
             (got, body) if got == kind => Ok(codec::take(body)?.0),
             _ => Err(WireError::OutOfTurn.into()),
@@ -331,12 +332,12 @@ impl Wire {
 const CATCH_UP: Duration = Duration::from_millis(20);
 
 /// Limits the rate of a transfer: returns when the next part of a chunk may be sent.
-struct Pace {
+struct RateLimiter {
     rate: u64,
     next: Instant,
 }
 
-impl Pace {
+impl RateLimiter {
     fn after(&mut self, bytes: usize, now: Instant) -> Instant {
         let takes = Duration::from_secs_f64(bytes as f64 / self.rate as f64);
         let earliest = now.checked_sub(takes.max(CATCH_UP)).unwrap_or(self.next);
@@ -355,7 +356,7 @@ mod tests {
     #[test]
     fn a_transfer_keeps_to_its_rate_even_after_a_pause() {
         let (start, second) = (Instant::now(), Duration::from_secs(1));
-        let mut pace = Pace { rate: 1_000, next: start };
+        let mut pace = RateLimiter { rate: 1_000, next: start };
         assert_eq!(pace.after(1_000, start), start + second);
         assert_eq!(pace.after(500, start + second), start + second * 3 / 2);
         // The other side accepted nothing for a while.

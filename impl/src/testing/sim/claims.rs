@@ -20,12 +20,12 @@ use quorate_spec::property::step::{
 use quorate_spec::property::{Claim, ClaimSet};
 use quorate_spec::{Durable, Moment, Node, NodeId, Sound, Token};
 
-use super::world::{Step, WorldState};
+use super::world::{ObservedStep, WorldState};
 use crate::runtime::clock::Clock;
 
 /// The claims that this step alone breaks.
-pub(super) fn by_step(step: &Step<'_>) -> ClaimSet {
-    let Step { protocol, moment, before, input, after, effects } = *step;
+pub(super) fn by_step(step: &ObservedStep<'_>) -> ClaimSet {
+    let ObservedStep { protocol, moment, before, input, after, effects } = *step;
     let params = &protocol.params;
     let mut broken = broken_by_step(params, before, input, after).union(broken_by_effects(effects));
     let heard = leader_is_heard(params, moment.now, input, before, after);
@@ -38,8 +38,8 @@ pub(super) fn by_step(step: &Step<'_>) -> ClaimSet {
 }
 
 /// The events of a step that the history records.
-pub(super) fn happened(step: &Step<'_>) -> Vec<Event> {
-    let Step { before, input, after, effects, .. } = *step;
+pub(super) fn happened(step: &ObservedStep<'_>) -> Vec<Event> {
+    let ObservedStep { before, input, after, effects, .. } = *step;
     let mut all: Vec<Event> = asked(after.id(), input, effects).into_iter().collect();
     all.extend(events(before, after));
     all.extend(answered(after.id(), effects));

@@ -8,7 +8,7 @@ use tokio::time::{Instant, sleep, timeout};
 
 use super::dice::Dice;
 use super::machine::{beginning, on_tape};
-use super::world::World;
+use super::world::SimWorld;
 use crate::client::handle::Handle;
 use crate::client::session::Session;
 use crate::driver::reads::ReadLevel;
@@ -21,7 +21,7 @@ const PATIENCE: Duration = Duration::from_millis(900);
 
 /// Writes one command after the other until the faults are over. Clients with an even number use
 /// sessions. Some commands are so long that they are logged in pieces.
-pub(super) async fn write(world: Arc<World>, number: u64) {
+pub(super) async fn write(world: Arc<SimWorld>, number: u64) {
     let mut dice = Dice::new(world.plan.seed, 300 + number);
     let ids: Vec<NodeId> = world.plan.ids().collect();
     let mut session = None;
@@ -49,7 +49,7 @@ pub(super) async fn write(world: Arc<World>, number: u64) {
 }
 
 /// Proposes a command to a node, once.
-pub(super) async fn write_at(world: &World, id: NodeId, command: String) {
+pub(super) async fn write_at(world: &SimWorld, id: NodeId, command: String) {
     let command = command.into_bytes();
     match ask(world, id, async |node| node.propose(command.clone()).await).await {
         Some(Ok(Applied { entry, .. })) => world.acked(entry, on_tape(&command)),
@@ -61,7 +61,7 @@ pub(super) async fn write_at(world: &World, id: NodeId, command: String) {
 }
 
 /// If the error claims that nothing happened, no machine may have applied the command.
-fn check_refusal(world: &World, command: &[u8], error: &ProposeError) {
+fn check_refusal(world: &SimWorld, command: &[u8], error: &ProposeError) {
     let has = |tape: &super::machine::Tape| tape.with(|all| all.iter().any(|it| it.1 == command));
     let is_false =
         error.nothing_happened() && world.lock().servers.values().any(|server| has(&server.tape));
@@ -70,13 +70,17 @@ fn check_refusal(world: &World, command: &[u8], error: &ProposeError) {
 
 /// Asks a node. Returns `None` if the node does not run, if it dies before it answers, or if the
 /// answer takes too long.
-async fn ask<T>(world: &World, id: NodeId, question: impl AsyncFnOnce(Handle) -> T) -> Option<T> {
+async fn ask<T>(
+    world: &SimWorld,
+    id: NodeId,
+    question: impl AsyncFnOnce(Handle) -> T,
+) -> Option<T> {
     let (handle, life) = world.handle(id)?;
     let answer = timeout(PATIENCE, question(handle)).await.ok()?;
     world.is_live(id, life).then_some(answer)
 }
 
-pub(super) async fn open(world: &World, id: NodeId) -> Option<Session> {
+pub(super) async fn open(world: &SimWorld, id: NodeId) -> Option<Session> {
     ask(world, id, async |node| node.open_session().await).await?.ok()
 }
 
@@ -84,7 +88,7 @@ pub(super) async fn open(world: &World, id: NodeId) -> Option<Session> {
 /// answer. None if the session has expired or the faults are over. The tapes of the machines contain
 /// the command under this name.
 pub(super) async fn write_once(
-    world: &World,
+    world: &SimWorld,
     session: &Session,
     name: &[u8],
     command: &[u8],
@@ -116,7 +120,7 @@ pub(super) async fn write_once(
 
 /// Reads from one node until the faults are over. Each node has only one reader, because tokio
 /// wakes several waiting readers in an order that is not repeatable.
-pub(super) async fn read(world: Arc<World>, id: NodeId) {
+pub(super) async fn read(world: Arc<SimWorld>, id: NodeId) {
     let mut dice = Dice::new(world.plan.seed, 400 + id.0);
     while !world.is_quiet() {
         sleep(dice.millis(1, 40)).await;
@@ -133,7 +137,7 @@ pub(super) async fn read(world: Arc<World>, id: NodeId) {
 
 /// Reads once. Unless `level` allows stale reads, the answer must contain every write that any
 /// client knew of before the read began. Returns whether there was an answer.
-pub(super) async fn read_once(world: &World, id: NodeId, level: ReadLevel) -> bool {
+pub(super) async fn read_once(world: &SimWorld, id: NodeId, level: ReadLevel) -> bool {
     let Some((handle, life)) = world.handle(id) else { return false };
     let known = world.last_acked();
     let by_lease = level == ReadLevel::Lease && handle.reads.lease_left().0 > 0;
@@ -173,7 +177,7 @@ pub(super) async fn read_once(world: &World, id: NodeId, level: ReadLevel) -> bo
 
 /// After the faults, the cluster must accept a command, and every machine must reach the same
 /// state.
-pub(super) async fn settle(world: &World) {
+pub(super) async fn settle(world: &SimWorld) {
     let end = b"the end".to_vec();
     let began = Instant::now();
     while began.elapsed() < Duration::from_secs(20) {
@@ -191,7 +195,7 @@ pub(super) async fn settle(world: &World) {
     world.require(false, || "the cluster does not come back when the faults are over".to_owned());
 }
 
-async fn reached(world: &World, entry: EntryId) -> bool {
+async fn reached(world: &SimWorld, entry: EntryId) -> bool {
     for _ in 0..100 {
         let all = {
             let state = world.lock();
@@ -210,7 +214,7 @@ async fn reached(world: &World, entry: EntryId) -> bool {
 
 /// Checks the final state: all machines are equal, every acknowledged command was applied exactly
 /// once, no command was applied twice, and no refused command was applied.
-pub(super) fn compare(world: &World) {
+pub(super) fn compare(world: &SimWorld) {
     let (machines, acked, refused) = {
         let state = world.lock();
         let machines: Vec<_> =

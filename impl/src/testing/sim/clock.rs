@@ -11,10 +11,10 @@ use crate::runtime::lock::lock;
 
 /// A clock that can run too fast or too slow.
 #[derive(Debug)]
-pub(super) struct SimClock(Mutex<Pace>);
+pub(super) struct SimClock(Mutex<ClockRate>);
 
 #[derive(Debug)]
-struct Pace {
+struct ClockRate {
     /// When the rate was set, and what the clock showed then.
     since: time::Instant,
     shown: u64,
@@ -27,18 +27,18 @@ const MILLION: i64 = 1_000_000;
 impl SimClock {
     /// A clock that shows `shown` nanoseconds now and runs at the right rate.
     pub(super) fn new(shown: u64) -> SimClock {
-        SimClock(Mutex::new(Pace { since: time::Instant::now(), shown, off: 0 }))
+        SimClock(Mutex::new(ClockRate { since: time::Instant::now(), shown, off: 0 }))
     }
 
     /// Makes the clock too fast by `off` parts per million, from now on.
     pub(super) fn set_rate(&self, off: i64) {
         let mut pace = lock(&self.0);
         let shown = pace.shows();
-        *pace = Pace { since: time::Instant::now(), shown, off };
+        *pace = ClockRate { since: time::Instant::now(), shown, off };
     }
 }
 
-impl Pace {
+impl ClockRate {
     fn shows(&self) -> u64 {
         let passed = u128::from(span(self.since.elapsed()).0);
         let rate = (MILLION + self.off).max(1).unsigned_abs();

@@ -2,18 +2,18 @@
 
 use std::time::Duration;
 
-use crate::runtime::random::Random;
+use crate::runtime::random::SplitMix;
 
 /// One stream of random numbers.
 #[derive(Clone, Debug)]
-pub(super) struct Dice(Random);
+pub(super) struct Dice(SplitMix);
 
 impl Dice {
     /// An independent stream for each pair of seed and `stream`.
     pub(super) fn new(seed: u64, stream: u64) -> Dice {
-        let mut random = Random::seeded(seed);
+        let mut random = SplitMix::seeded(seed);
         let first = random.next() ^ stream.wrapping_mul(0xD134_2543_DE82_EF95);
-        Dice(Random::seeded(first))
+        Dice(SplitMix::seeded(first))
     }
 
     pub(super) fn next(&mut self) -> u64 {

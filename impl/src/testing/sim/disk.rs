@@ -10,23 +10,23 @@ use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
 use quorate_spec::{Configuration, Durable, EntryId, Index, Persist, WriteId};
-use quorate_sync::{Disk as _, Feed};
+use quorate_sync::{GroupWriter as _, QueueState};
 use tokio::sync::{Notify, watch};
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 
 use super::boundary::{Boundary, Hook};
 use super::dice::Dice;
-use super::files::{Fault, Files, SimFolder};
+use super::files::{DiskFault, Files, SimFolder};
 use crate::disk::OpenError;
 use crate::disk::format::Format;
 use crate::disk::log_storage::{self, LogStorage, Opened, Writer};
 use crate::disk::log_writer::{Job, LogWriter};
 use crate::disk::snapshot_files::StateWriter;
-use crate::memory::Contents;
+use crate::memory::DiskContents;
 use crate::runtime::lock::lock;
 use crate::storage::chunks::ChunkStore;
 use crate::storage::record::{MachineState, Record};
-use crate::storage::{FetchFuture, Lookup, Progress, Storage, StorageError, Stretch};
+use crate::storage::{FetchFuture, Lookup, Storage, StorageError, Stretch, WriteProgress};
 
 const FORMAT: Format = Format { seed: 7 };
 
@@ -35,9 +35,9 @@ const RECENT: usize = 300;
 
 /// The disk of one server. Clones share the same disk.
 #[derive(Clone)]
-pub(super) struct SimDisk(Arc<Shared>);
+pub(super) struct SimDisk(Arc<SharedSimDisk>);
 
-struct Shared {
+struct SharedSimDisk {
     files: Files,
     state: Mutex<SimDiskState>,
     changed: Notify,
@@ -46,7 +46,7 @@ struct Shared {
 struct SimDiskState {
     /// What the log certainly holds.
     durable: Arc<Durable>,
-    contents: Contents,
+    contents: DiskContents,
     /// Writes that are not durable yet, oldest first.
     dirty: VecDeque<(Persist, Vec<Record>)>,
     /// Incremented whenever the disk is opened or loses power. Only the latest opening may write.
@@ -76,14 +76,14 @@ impl SimDisk {
             .expect("the disk is in order");
         let state = SimDiskState {
             durable: Arc::new(Durable::genesis(configuration)),
-            contents: Contents::default(),
+            contents: DiskContents::default(),
             dirty: VecDeque::new(),
             opening: 0,
             still_until: None,
             held: false,
             dice,
         };
-        SimDisk(Arc::new(Shared { files, state: Mutex::new(state), changed: Notify::new() }))
+        SimDisk(Arc::new(SharedSimDisk { files, state: Mutex::new(state), changed: Notify::new() }))
     }
 
     /// Opens the disk for a starting node. `hook` is called at each boundary that the disk passes.
@@ -121,7 +121,7 @@ impl SimDisk {
     }
 
     /// Sets the fault of the next sync, or removes it.
-    pub(super) fn set_fault(&self, fault: Option<Fault>) {
+    pub(super) fn set_fault(&self, fault: Option<DiskFault>) {
         self.0.files.set_fault(fault);
     }
 
@@ -239,16 +239,16 @@ impl Opening {
     async fn write_all(self, Writer { mut writer, jobs }: Writer<SimFolder>) {
         let mut came = VecDeque::new();
         loop {
-            let feed = jobs.take(&mut came);
+            let queue_state = jobs.take(&mut came);
             if self.is_over() {
                 return;
             }
             if let Err(error) = came.drain(..).try_for_each(|job| writer.note(job)) {
                 return self.end(writer, Err(error));
             }
-            match (writer.is_ready() && !self.disk.lock().held, feed) {
+            match (writer.is_ready() && !self.disk.lock().held, queue_state) {
                 (true, _) => {}
-                (false, Feed::Closed) => return self.end(writer, Ok(())),
+                (false, QueueState::Closed) => return self.end(writer, Ok(())),
                 (false, _) => {
                     self.disk.0.changed.notified().await;
                     continue;
@@ -313,7 +313,7 @@ impl Opening {
             if self.is_over() {
                 break;
             }
-            let job = states.shelf.keep(state.clone());
+            let job = states.snapshots.keep(state.clone());
             if let (Job::Kept(_), Ok(bytes)) = (&job, state.bytes.to_vec()) {
                 // A copy, because the original would keep its chunks on the disk.
                 let copy = MachineState { last: state.last, bytes: bytes.into() };
@@ -368,7 +368,7 @@ impl Storage for SimStorage {
         self.log.chunks()
     }
 
-    fn progress(&self) -> watch::Receiver<Progress> {
+    fn progress(&self) -> watch::Receiver<WriteProgress> {
         self.log.progress()
     }
 

@@ -8,13 +8,13 @@ use tokio::time::{sleep, timeout};
 
 use super::boundary::Boundary;
 use super::dice::Dice;
-use super::files::Fault;
+use super::files::DiskFault;
 use super::plan::E;
-use super::world::{Trap, World};
+use super::world::{SimWorld, Trap};
 use crate::driver::control::Control;
 
 /// Injects one fault after another until the quiet phase begins.
-pub(super) async fn strike(world: Arc<World>) {
+pub(super) async fn strike(world: Arc<SimWorld>) {
     let mut dice = Dice::new(world.plan.seed, 3);
     let ids: Vec<NodeId> = world.plan.ids().collect();
     sleep(Duration::from_millis(600)).await;
@@ -24,7 +24,7 @@ pub(super) async fn strike(world: Arc<World>) {
     }
 }
 
-fn one(world: &Arc<World>, dice: &mut Dice, ids: &[NodeId]) {
+fn one(world: &Arc<SimWorld>, dice: &mut Dice, ids: &[NodeId]) {
     let (id, kinds) = (dice.one_of(ids), world.plan.kinds);
     match dice.below(21) {
         0..=4 | 20 if !kinds.crashes => {}
@@ -54,15 +54,15 @@ fn next(ids: &[NodeId], id: NodeId) -> NodeId {
     ids[at]
 }
 
-fn trap(world: &World, at: Option<Boundary>, left: u64) {
+fn trap(world: &SimWorld, at: Option<Boundary>, left: u64) {
     world.lock().trap = Some(Trap { at, left });
 }
 
-fn on_disk(world: &Arc<World>, dice: &mut Dice, id: NodeId) {
+fn on_disk(world: &Arc<SimWorld>, dice: &mut Dice, id: NodeId) {
     let disk = world.lock().servers[&id].disk.clone();
     match dice.below(3) {
         0 => {
-            disk.set_fault(Some(Fault::Sync));
+            disk.set_fault(Some(DiskFault::Sync));
             world.count("syncs that are to fail");
         }
         1 => {
@@ -71,7 +71,7 @@ fn on_disk(world: &Arc<World>, dice: &mut Dice, id: NodeId) {
             world.count("disks that stood still");
         }
         _ => {
-            disk.set_fault(Some(Fault::Full));
+            disk.set_fault(Some(DiskFault::Full));
             world.count("disks that were full");
             let until = dice.millis(100, 900);
             tokio::spawn(async move {
@@ -82,7 +82,7 @@ fn on_disk(world: &Arc<World>, dice: &mut Dice, id: NodeId) {
     }
 }
 
-fn on_links(world: &World, dice: &mut Dice, ids: &[NodeId]) {
+fn on_links(world: &SimWorld, dice: &mut Dice, ids: &[NodeId]) {
     let from = dice.one_of(ids);
     let to = next(ids, from);
     match dice.below(4) {
@@ -106,7 +106,7 @@ fn on_links(world: &World, dice: &mut Dice, ids: &[NodeId]) {
 }
 
 /// Changes the rate of a clock, within the drift that the plan allows.
-fn set_clock(world: &World, dice: &mut Dice, id: NodeId) {
+fn set_clock(world: &SimWorld, dice: &mut Dice, id: NodeId) {
     let most = i64::from(world.plan.drift);
     let off = match dice.below(4) {
         0 => most,
@@ -119,7 +119,7 @@ fn set_clock(world: &World, dice: &mut Dice, id: NodeId) {
 }
 
 /// Asks a node for a transfer of leadership or a campaign, which it may refuse.
-fn operate(world: &Arc<World>, dice: &mut Dice, id: NodeId, other: NodeId) {
+fn operate(world: &Arc<SimWorld>, dice: &mut Dice, id: NodeId, other: NodeId) {
     let transfer = dice.chance(70);
     let Some((handle, _)) = world.handle(id) else { return };
     let world = Arc::clone(world);
@@ -138,7 +138,7 @@ fn operate(world: &Arc<World>, dice: &mut Dice, id: NodeId, other: NodeId) {
 }
 
 /// Shuts a node down cleanly.
-fn shut_down(world: &World, id: NodeId) {
+fn shut_down(world: &SimWorld, id: NodeId) {
     if let Some((handle, _)) = world.handle(id) {
         // If the node's queue is full, it keeps running.
         let _ = handle.control.try_send(Control::Shutdown);
@@ -146,7 +146,7 @@ fn shut_down(world: &World, id: NodeId) {
 }
 
 /// Ends all faults except the clocks' drift.
-pub(super) fn end(world: &World) {
+pub(super) fn end(world: &SimWorld) {
     let disks: Vec<_> = {
         let mut state = world.lock();
         (state.quiet, state.trap) = (true, None);

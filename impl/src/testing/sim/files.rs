@@ -1,7 +1,7 @@
 //! A simulated file system. Until it is synced, a power loss may lose any sector of a write and any
 //! new name. It counts its operations, and can lose its power at each of them.
 //!
-//! Each [`Promise`] is one that the log expects of a disk. A file system can break one of them.
+//! Each [`DiskPromise`] is one that the log expects of a disk. A file system can break one of them.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -9,7 +9,7 @@ use std::path::PathBuf;
 use std::sync::{Arc, Mutex, MutexGuard};
 
 use super::dice::Dice;
-use crate::disk::device::{Disk, DiskFile};
+use crate::disk::device::{DiskFile, DiskFolder};
 use crate::runtime::lock::lock;
 
 /// Why a write fails on a full disk.
@@ -19,7 +19,7 @@ const SECTOR: usize = 512;
 
 /// What the log expects of a disk.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(super) enum Promise {
+pub(super) enum DiskPromise {
     /// A sync makes the written bytes durable.
     SyncsBytes,
     /// Syncing a folder makes its names durable.
@@ -32,19 +32,19 @@ pub(super) enum Promise {
     SettlesWhatCanBeRead,
 }
 
-impl Promise {
-    pub(super) const ALL: [Promise; 5] = [
-        Promise::SyncsBytes,
-        Promise::SyncsNames,
-        Promise::ReportsFailure,
-        Promise::TearsOnlyWrites,
-        Promise::SettlesWhatCanBeRead,
+impl DiskPromise {
+    pub(super) const ALL: [DiskPromise; 5] = [
+        DiskPromise::SyncsBytes,
+        DiskPromise::SyncsNames,
+        DiskPromise::ReportsFailure,
+        DiskPromise::TearsOnlyWrites,
+        DiskPromise::SettlesWhatCanBeRead,
     ];
 }
 
 /// What goes wrong with the next operations.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(super) enum Fault {
+pub(super) enum DiskFault {
     /// The next sync fails, and drops what was written.
     Sync,
     /// No file can grow until the fault is removed.
@@ -61,23 +61,23 @@ pub(super) struct Files(Arc<Mutex<FileSystem>>);
 
 #[derive(Clone)]
 struct FileSystem {
-    files: BTreeMap<u64, Content>,
+    files: BTreeMap<u64, FileContent>,
     names: BTreeMap<String, u64>,
     durable_names: BTreeMap<String, u64>,
     /// Changes of names that no sync has made durable.
-    renamed: Vec<Renamed>,
+    renamed: Vec<NameChange>,
     /// Incremented by every crash. An operation of an earlier life fails.
     life: u64,
     operations: u64,
     /// The power is lost in this operation.
     crash_at: Option<u64>,
-    fault: Option<Fault>,
-    broken: Option<Promise>,
+    fault: Option<DiskFault>,
+    broken: Option<DiskPromise>,
     dice: Dice,
 }
 
 #[derive(Clone, Default)]
-struct Content {
+struct FileContent {
     current: Vec<u8>,
     durable: Vec<u8>,
     /// Writes that no sync has made durable.
@@ -86,14 +86,14 @@ struct Content {
 
 /// A change of names. The file loses its old name and gets the new one.
 #[derive(Clone)]
-struct Renamed {
+struct NameChange {
     folder: &'static str,
     old: Option<String>,
     new: Option<(String, u64)>,
 }
 
 impl Files {
-    pub(super) fn new(dice: Dice, broken: Option<Promise>) -> Files {
+    pub(super) fn new(dice: Dice, broken: Option<DiskPromise>) -> Files {
         let state = FileSystem {
             files: BTreeMap::new(),
             names: BTreeMap::new(),
@@ -124,7 +124,7 @@ impl Files {
         self.lock().crash_at = operation;
     }
 
-    pub(super) fn set_fault(&self, fault: Option<Fault>) {
+    pub(super) fn set_fault(&self, fault: Option<DiskFault>) {
         self.lock().fault = fault;
     }
 
@@ -141,7 +141,7 @@ impl Files {
     /// Flips one bit of a file that is not empty.
     pub(super) fn rot(&self) {
         let state = &mut *self.lock();
-        let mut files: Vec<&mut Content> = state.files.values_mut().collect();
+        let mut files: Vec<&mut FileContent> = state.files.values_mut().collect();
         files.retain(|file| !file.durable.is_empty());
         let which = state.dice.below(files.len() as u64) as usize;
         let file = &mut files[which];
@@ -183,7 +183,7 @@ impl FileSystem {
         for content in self.files.values_mut() {
             for (at, bytes) in std::mem::take(&mut content.dirty) {
                 content.tear(at, &bytes, survives, &mut self.dice);
-                if self.broken == Some(Promise::TearsOnlyWrites) {
+                if self.broken == Some(DiskPromise::TearsOnlyWrites) {
                     let before = (at / SECTOR * SECTOR).min(content.durable.len());
                     content.durable[before.saturating_sub(SECTOR)..before].fill(0xff);
                 }
@@ -199,12 +199,12 @@ impl FileSystem {
         self.files.retain(|file, _| self.names.values().any(|named| named == file));
     }
 
-    fn rename_durably(&mut self, Renamed { old, new, .. }: Renamed) {
+    fn rename_durably(&mut self, NameChange { old, new, .. }: NameChange) {
         old.map(|old| self.durable_names.remove(&old));
         self.durable_names.extend(new);
     }
 
-    fn rename(&mut self, renamed: Renamed) {
+    fn rename(&mut self, renamed: NameChange) {
         renamed.old.as_ref().map(|old| self.names.remove(old));
         self.names.extend(renamed.new.clone());
         self.renamed.push(renamed);
@@ -214,12 +214,12 @@ impl FileSystem {
         self.names.get(name).copied().ok_or_else(|| io::ErrorKind::NotFound.into())
     }
 
-    fn content(&mut self, file: u64) -> &mut Content {
+    fn content(&mut self, file: u64) -> &mut FileContent {
         self.files.entry(file).or_default()
     }
 
     fn sync(&mut self, file: u64) -> io::Result<()> {
-        let fails = self.fault == Some(Fault::Sync);
+        let fails = self.fault == Some(DiskFault::Sync);
         if fails {
             self.fault = None;
         }
@@ -232,11 +232,11 @@ impl FileSystem {
             }
             self.dice = dice;
             return match broken {
-                Some(Promise::ReportsFailure) => Ok(()),
+                Some(DiskPromise::ReportsFailure) => Ok(()),
                 _ => Err(io::Error::other("the sync failed")),
             };
         }
-        if broken != Some(Promise::SyncsBytes) {
+        if broken != Some(DiskPromise::SyncsBytes) {
             for (at, bytes) in std::mem::take(&mut content.dirty) {
                 put(&mut content.durable, at, &bytes);
             }
@@ -245,7 +245,7 @@ impl FileSystem {
     }
 }
 
-impl Content {
+impl FileContent {
     /// Makes each sector of a write durable with this probability.
     fn tear(&mut self, at: usize, bytes: &[u8], percent: u64, dice: &mut Dice) {
         let mut from = 0;
@@ -297,7 +297,7 @@ impl SimFolder {
     }
 }
 
-impl Disk for SimFolder {
+impl DiskFolder for SimFolder {
     type File = SimFile;
 
     /// So small that most runs have several segments.
@@ -309,13 +309,13 @@ impl Disk for SimFolder {
     fn create(&self, name: &str) -> io::Result<SimFile> {
         let file = self.perform(|state| {
             let has_no_room =
-                matches!(state.fault, Some(Fault::NoRoomFor(it)) if name.starts_with(it));
-            if has_no_room || state.fault == Some(Fault::Full) {
+                matches!(state.fault, Some(DiskFault::NoRoomFor(it)) if name.starts_with(it));
+            if has_no_room || state.fault == Some(DiskFault::Full) {
                 return Err(io::Error::new(io::ErrorKind::StorageFull, FULL));
             }
             let file = state.operations;
             state.content(file);
-            state.rename(Renamed {
+            state.rename(NameChange {
                 folder: self.name,
                 old: None,
                 new: Some((self.whole(name), file)),
@@ -341,7 +341,7 @@ impl Disk for SimFolder {
         self.perform(|state| {
             let file = state.find(&self.whole(from))?;
             let (old, new) = (Some(self.whole(from)), Some((self.whole(to), file)));
-            state.rename(Renamed { folder: self.name, old, new });
+            state.rename(NameChange { folder: self.name, old, new });
             Ok(())
         })
     }
@@ -350,7 +350,7 @@ impl Disk for SimFolder {
         self.perform(|state| {
             state.find(&self.whole(name))?;
             let old = Some(self.whole(name));
-            state.rename(Renamed { folder: self.name, old, new: None });
+            state.rename(NameChange { folder: self.name, old, new: None });
             Ok(())
         })
     }
@@ -358,7 +358,7 @@ impl Disk for SimFolder {
     /// The file loses its second half, even if a power loss brings its name back.
     fn free(&self, removed: SimFile) {
         let _ = self.perform(|state| {
-            let Content { current, durable, .. } = state.content(removed.file);
+            let FileContent { current, durable, .. } = state.content(removed.file);
             durable.truncate(durable.len() / 2);
             current.clone_from(durable);
             Ok(())
@@ -367,7 +367,7 @@ impl Disk for SimFolder {
 
     fn sync_names(&self) -> io::Result<()> {
         self.perform(|state| {
-            if state.broken != Some(Promise::SyncsNames) {
+            if state.broken != Some(DiskPromise::SyncsNames) {
                 let all = std::mem::take(&mut state.renamed).into_iter();
                 let (here, elsewhere) = all.partition(|renamed| renamed.folder == self.name);
                 state.renamed = elsewhere;
@@ -378,7 +378,7 @@ impl Disk for SimFolder {
     }
 
     fn has_room_for_snapshot(&self, written: u64) -> bool {
-        self.files.lock().fault != Some(Fault::Reserved) || written < 1024
+        self.files.lock().fault != Some(DiskFault::Reserved) || written < 1024
     }
 
     fn path(&self, name: &str) -> PathBuf {
@@ -402,7 +402,7 @@ impl DiskFile for SimFile {
 
     fn write_at(&self, at: u64, bytes: &[u8]) -> io::Result<()> {
         self.files.perform(self.life, |state| {
-            let is_full = state.fault == Some(Fault::Full);
+            let is_full = state.fault == Some(DiskFault::Full);
             let content = state.content(self.file);
             let room = content.current.len().saturating_sub(at as usize);
             if is_full && room < bytes.len() {
@@ -420,7 +420,7 @@ impl DiskFile for SimFile {
 
     fn settle(&self) -> io::Result<()> {
         self.files.perform(self.life, |state| {
-            if state.broken != Some(Promise::SettlesWhatCanBeRead) {
+            if state.broken != Some(DiskPromise::SettlesWhatCanBeRead) {
                 state.sync(self.file)?;
                 let content = state.content(self.file);
                 content.current.clone_from(&content.durable);

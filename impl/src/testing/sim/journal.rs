@@ -11,12 +11,12 @@ pub(super) struct Journal {
     lines: VecDeque<String>,
     /// Broken claims and other errors.
     pub(super) wrong: Vec<String>,
-    pub(super) counts: Counts,
+    pub(super) counts: EventCounts,
 }
 
 /// How often each event happened.
 #[derive(Clone, PartialEq, Eq, Default, Debug)]
-pub(super) struct Counts(BTreeMap<&'static str, u64>);
+pub(super) struct EventCounts(BTreeMap<&'static str, u64>);
 
 impl Journal {
     pub(super) fn keeping(most: usize) -> Journal {
@@ -41,7 +41,7 @@ impl Journal {
     }
 }
 
-impl Counts {
+impl EventCounts {
     pub(super) fn add(&mut self, what: &'static str, times: u64) {
         if times > 0 {
             *self.0.entry(what).or_default() += times;
@@ -52,12 +52,12 @@ impl Counts {
         self.0.get(what).copied().unwrap_or(0)
     }
 
-    pub(super) fn absorb(&mut self, other: &Counts) {
+    pub(super) fn absorb(&mut self, other: &EventCounts) {
         other.0.iter().for_each(|(what, times)| self.add(what, *times));
     }
 }
 
-impl fmt::Display for Counts {
+impl fmt::Display for EventCounts {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         self.0.iter().try_for_each(|(what, times)| writeln!(f, "{times:>9} {what}"))
     }

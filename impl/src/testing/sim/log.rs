@@ -8,14 +8,14 @@ use quorate_spec::{Configuration, Durable, NodeId, WriteId};
 use quorate_sync::{Next, step};
 
 use super::dice::Dice;
-use super::files::{Fault, Files, Promise, SimFolder};
+use super::files::{DiskFault, DiskPromise, Files, SimFolder};
 use crate::disk::OpenError;
-use crate::disk::device::Disk;
+use crate::disk::device::DiskFolder;
 use crate::disk::format::Format;
 use crate::disk::log_storage::{self, LogStorage, Writer};
 use crate::disk::snapshot_files::StateWriter;
-use crate::runtime::random::Random;
-use crate::storage::conformance::{self, Action, Contents, Script};
+use crate::runtime::random::SplitMix;
+use crate::storage::conformance::{self, Contents, Script, ScriptAction};
 use crate::storage::state::Cutter;
 use crate::storage::{Lookup, Storage, Stretch};
 
@@ -23,7 +23,7 @@ pub(super) const FORMAT: Format = Format { seed: 7 };
 const RECENT: usize = 300;
 
 /// An open log, with the list that it is compared with.
-struct Run {
+struct LogRun {
     files: Files,
     dice: Dice,
     script: Script,
@@ -33,10 +33,10 @@ struct Run {
     recoveries: u64,
 }
 
-type Opened = (LogStorage<SimFolder>, (Writer<SimFolder>, StateWriter<SimFolder>));
+type StartedLog = (LogStorage<SimFolder>, (Writer<SimFolder>, StateWriter<SimFolder>));
 
 /// Opens the log. A failed operation is repeated, as an operator would do it.
-pub(super) fn open(files: &Files) -> Result<Opened, String> {
+pub(super) fn open(files: &Files) -> Result<StartedLog, String> {
     for _ in 0..100 {
         let (log, states) = (files.folder("log"), files.folder("states"));
         match log_storage::read(&log, states, FORMAT, RECENT) {
@@ -52,8 +52,8 @@ pub(super) fn open(files: &Files) -> Result<Opened, String> {
     Err("the log cannot be opened".to_owned())
 }
 
-impl Run {
-    fn new(seed: u64, broken: Option<Promise>) -> Result<Run, String> {
+impl LogRun {
+    fn new(seed: u64, broken: Option<DiskPromise>) -> Result<LogRun, String> {
         let files = Files::new(Dice::new(seed, 1), broken);
         let first = Configuration::of((1..=3).map(NodeId));
         log_storage::create(&files.folder("log"), FORMAT, first.clone())
@@ -61,11 +61,11 @@ impl Run {
         let (storage, (writer, states)) = open(&files)?;
         let script = Script::new(Durable::genesis(first), seed);
         let dice = Dice::new(seed, 2);
-        Ok(Run { files, dice, script, storage, writer, states, recoveries: 0 })
+        Ok(LogRun { files, dice, script, storage, writer, states, recoveries: 0 })
     }
 
     /// Performs an action, and lets the writers work, or leaves them for later.
-    fn act(&mut self, action: &Action) -> Result<(), String> {
+    fn act(&mut self, action: &ScriptAction) -> Result<(), String> {
         self.script.perform(action, &mut self.storage);
         if self.dice.chance(30) { Ok(()) } else { self.work() }
     }
@@ -73,7 +73,7 @@ impl Run {
     /// Lets the writers work until they have nothing left to do.
     fn work(&mut self) -> Result<(), String> {
         while let Ok(state) = self.states.queue.try_recv() {
-            let _ = self.states.jobs.send(self.states.shelf.keep(state));
+            let _ = self.states.jobs.send(self.states.snapshots.keep(state));
         }
         loop {
             match step(&self.writer.jobs, &mut self.writer.writer) {
@@ -139,12 +139,12 @@ fn equal(
 
 /// Performs the actions, with a crash in the operation `crash_at`. Returns the number of operations.
 fn run(
-    actions: &[Action],
+    actions: &[ScriptAction],
     seed: u64,
-    broken: Option<Promise>,
+    broken: Option<DiskPromise>,
     crash_at: Option<u64>,
 ) -> Result<u64, String> {
-    let mut run = Run::new(seed, broken)?;
+    let mut run = LogRun::new(seed, broken)?;
     let before = run.files.operations();
     run.files.crash_at(crash_at.map(|at| before + at));
     for action in actions {
@@ -159,27 +159,27 @@ fn run(
     Ok(operations)
 }
 
-fn script() -> Vec<Action> {
+fn script() -> Vec<ScriptAction> {
     let mut actions = vec![
-        Action::Append(vec![30, 200, 7]),
-        Action::Configure(3),
-        Action::Keep(1),
-        Action::Compact,
-        Action::Overwrite(0, vec![100, 20]),
-        Action::Append(vec![900, 800, 700]),
-        Action::Vote,
-        Action::Append(vec![500; 4]),
-        Action::Keep(2),
-        Action::Compact,
-        Action::Install(3),
-        Action::Append(vec![40; 9]),
+        ScriptAction::Append(vec![30, 200, 7]),
+        ScriptAction::Configure(3),
+        ScriptAction::Keep(1),
+        ScriptAction::Compact,
+        ScriptAction::Overwrite(0, vec![100, 20]),
+        ScriptAction::Append(vec![900, 800, 700]),
+        ScriptAction::Vote,
+        ScriptAction::Append(vec![500; 4]),
+        ScriptAction::Keep(2),
+        ScriptAction::Compact,
+        ScriptAction::Install(3),
+        ScriptAction::Append(vec![40; 9]),
     ];
     actions.extend(actions.clone());
     // More segments become obsolete than are kept as spares.
-    actions.extend(vec![Action::Append(vec![2100]); 8]);
+    actions.extend(vec![ScriptAction::Append(vec![2100]); 8]);
     // A log without entries goes on to the next segment.
-    actions.push(Action::Install(0));
-    actions.extend(vec![Action::Vote; 20]);
+    actions.push(ScriptAction::Install(0));
+    actions.extend(vec![ScriptAction::Vote; 20]);
     actions
 }
 
@@ -200,15 +200,15 @@ fn a_crash_at_any_disk_operation_loses_no_durable_write() {
 }
 
 /// A random run with several crashes and faults.
-fn random_run(seed: u64, broken: Option<Promise>) -> Result<u64, String> {
-    let mut run = Run::new(seed, broken)?;
-    let mut random = Random::seeded(seed);
+fn random_run(seed: u64, broken: Option<DiskPromise>) -> Result<u64, String> {
+    let mut run = LogRun::new(seed, broken)?;
+    let mut random = SplitMix::seeded(seed);
     for _ in 0..60 {
         let soon = run.files.operations() + 1 + run.dice.below(40);
         match run.dice.below(12) {
             0 | 1 => run.files.crash_at(Some(soon)),
-            2 => run.files.set_fault(Some(Fault::Sync)),
-            3 => run.files.set_fault(Some(Fault::Full)),
+            2 => run.files.set_fault(Some(DiskFault::Sync)),
+            3 => run.files.set_fault(Some(DiskFault::Full)),
             4 => run.restart()?,
             5 => {
                 run.files.lose_power();
@@ -234,7 +234,7 @@ fn random_crashes_and_disk_faults_lose_no_durable_write() {
 
 #[test]
 fn a_disk_that_breaks_a_promise_is_caught() {
-    for promise in Promise::ALL {
+    for promise in DiskPromise::ALL {
         let wrong = (0..200).find_map(|seed| Some((seed, random_run(seed, Some(promise)).err()?)));
         let (seed, wrong) = wrong.unwrap_or_else(|| panic!("nobody needs {promise:?}"));
         println!("{promise:?} with seed {seed}: {wrong}");
@@ -243,14 +243,14 @@ fn a_disk_that_breaks_a_promise_is_caught() {
 
 #[test]
 fn a_snapshot_leaves_the_last_part_of_the_disk_to_the_log() {
-    let mut run = Run::new(1, None).expect("the disk is in order");
-    run.files.set_fault(Some(Fault::Reserved));
+    let mut run = LogRun::new(1, None).expect("the disk is in order");
+    run.files.set_fault(Some(DiskFault::Reserved));
     let mut cutter = Cutter::new(&run.storage.chunks());
     // No two chunks are equal.
     let bytes: Vec<u8> = (0..2500_u16).flat_map(u16::to_le_bytes).collect();
     let error = cutter.write_all(&bytes).expect_err("there is no room for the snapshot");
     assert_eq!(error.kind(), io::ErrorKind::StorageFull);
-    run.script.perform(&Action::Append(vec![100; 9]), &mut run.storage);
+    run.script.perform(&ScriptAction::Append(vec![100; 9]), &mut run.storage);
     run.work().expect("the log has room");
     assert_eq!(run.recoveries, 0, "the node goes on");
     assert_eq!(run.storage.progress().borrow().persisted, run.script.last());
@@ -259,18 +259,18 @@ fn a_snapshot_leaves_the_last_part_of_the_disk_to_the_log() {
 #[test]
 fn a_write_that_needs_an_abandoned_snapshot_fails() {
     for is_write_first in [false, true] {
-        let mut run = Run::new(1, None).expect("the disk is in order");
-        run.files.set_fault(Some(Fault::NoRoomFor("list")));
-        run.script.perform(&Action::Append(vec![100; 3]), &mut run.storage);
-        run.script.perform(&Action::Keep(1), &mut run.storage);
+        let mut run = LogRun::new(1, None).expect("the disk is in order");
+        run.files.set_fault(Some(DiskFault::NoRoomFor("list")));
+        run.script.perform(&ScriptAction::Append(vec![100; 3]), &mut run.storage);
+        run.script.perform(&ScriptAction::Keep(1), &mut run.storage);
         let state = run.states.queue.try_recv().expect("a snapshot was submitted");
-        let mut job = Some(run.states.shelf.keep(state));
+        let mut job = Some(run.states.snapshots.keep(state));
         if let Some(job) = job.take_if(|_| !is_write_first) {
             assert!(run.states.jobs.send(job).is_ok());
         }
         run.work().expect("the log has room");
         assert_eq!(run.recoveries, 0, "the node goes on");
-        run.script.perform(&Action::Compact, &mut run.storage);
+        run.script.perform(&ScriptAction::Compact, &mut run.storage);
         assert!(job.is_none_or(|job| run.states.jobs.send(job).is_ok()));
         run.work().expect("the log has lost nothing");
         assert_eq!(run.recoveries, 1, "the node stops");
@@ -279,7 +279,7 @@ fn a_write_that_needs_an_abandoned_snapshot_fails() {
 
 #[test]
 fn spare_segments_are_reused_until_a_restart_or_a_nearly_full_disk() {
-    let spares_after = |run: &mut Run, actions: &[Action]| {
+    let spares_after = |run: &mut LogRun, actions: &[ScriptAction]| {
         for action in actions {
             run.act(action).and_then(|()| run.work()).expect("nothing goes wrong");
         }
@@ -287,15 +287,16 @@ fn spare_segments_are_reused_until_a_restart_or_a_nearly_full_disk() {
         names.iter().filter(|name| name.starts_with("spare")).count()
     };
     for restarts in [false, true] {
-        let (mut run, segment) = (Run::new(1, None).expect("it opens"), Action::Append(vec![3000]));
+        let (mut run, segment) =
+            (LogRun::new(1, None).expect("it opens"), ScriptAction::Append(vec![3000]));
         assert_eq!(spares_after(&mut run, &vec![segment.clone(); 6]), 0);
-        assert_eq!(spares_after(&mut run, &[Action::Install(0)]), 4);
-        assert_eq!(spares_after(&mut run, &[segment, Action::Vote]), 3);
+        assert_eq!(spares_after(&mut run, &[ScriptAction::Install(0)]), 4);
+        assert_eq!(spares_after(&mut run, &[segment, ScriptAction::Vote]), 3);
         match restarts {
             true => run.restart().expect("the old bytes of a reused segment are no damage"),
-            false => run.files.set_fault(Some(Fault::Reserved)),
+            false => run.files.set_fault(Some(DiskFault::Reserved)),
         }
-        assert_eq!(spares_after(&mut run, &[Action::Append(vec![9000])]), 0);
+        assert_eq!(spares_after(&mut run, &[ScriptAction::Append(vec![9000])]), 0);
     }
 }
 
@@ -311,7 +312,7 @@ fn is_damaged(storage: &LogStorage<SimFolder>) -> bool {
 fn a_rotten_log_is_refused_or_recovers_unchanged() {
     let (mut refused, script) = (0, script());
     for seed in 0..300 {
-        let mut run = Run::new(seed, None).expect("the disk is in order");
+        let mut run = LogRun::new(seed, None).expect("the disk is in order");
         for action in &script {
             run.act(action).expect("nothing goes wrong");
         }

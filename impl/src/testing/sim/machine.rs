@@ -7,25 +7,25 @@ use quorate_spec::{EntryId, Index, NodeId, Term};
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::boundary::Boundary;
-use super::world::World;
+use super::world::SimWorld;
 use crate::machine::sessions::pieces::PIECE;
 use crate::machine::{Command, Response, StateMachine};
 use crate::runtime::lock::lock;
 
 /// The commands that a machine has applied, in order.
-pub(super) type Entries = Vec<(EntryId, Vec<u8>)>;
+pub(super) type AppliedCommands = Vec<(EntryId, Vec<u8>)>;
 
 /// The applied commands of one machine, shared with the checks.
 #[derive(Clone, Default)]
-pub(super) struct Tape(Arc<Mutex<Entries>>);
+pub(super) struct Tape(Arc<Mutex<AppliedCommands>>);
 
 impl Tape {
-    pub(super) fn read(&self) -> Entries {
+    pub(super) fn read(&self) -> AppliedCommands {
         self.with(|entries| entries.clone())
     }
 
     /// Accesses the commands without copying them.
-    pub(super) fn with<T>(&self, look: impl FnOnce(&mut Entries) -> T) -> T {
+    pub(super) fn with<T>(&self, look: impl FnOnce(&mut AppliedCommands) -> T) -> T {
         look(&mut lock(&self.0))
     }
 }
@@ -48,7 +48,7 @@ pub(super) fn on_tape(command: &[u8]) -> Vec<u8> {
 
 /// The machine of one life of a node, which lasts from a start to the next crash or shutdown.
 pub(super) struct SimMachine {
-    pub(super) world: Arc<World>,
+    pub(super) world: Arc<SimWorld>,
     pub(super) id: NodeId,
     pub(super) life: u64,
     pub(super) tape: Tape,
@@ -92,7 +92,7 @@ impl StateMachine for SimMachine {
             let id = EntryId { term: Term(number()?), index: Index(number()?) };
             Some((id, parts.next()?.as_bytes().to_vec()))
         };
-        let restored: Option<Entries> = text.lines().map(entry).collect();
+        let restored: Option<AppliedCommands> = text.lines().map(entry).collect();
         let restored = restored.ok_or_else(|| io::Error::other("this is no list of commands"))?;
         self.tape.with(|entries| *entries = restored);
         Ok(())

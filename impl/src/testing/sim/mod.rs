@@ -57,15 +57,15 @@ use std::sync::Arc;
 use tokio::runtime::Builder;
 
 use self::journal::Journal;
-use self::plan::{Faults, Plan};
+use self::plan::{FaultScenario, Plan};
 use self::workload::Workload;
-use self::world::World;
+use self::world::SimWorld;
 
 /// Runs a plan and returns its journal.
 fn run(plan: Plan, workload: impl Workload) -> Journal {
     let runtime = Builder::new_current_thread().enable_time().start_paused(true).build();
     runtime.expect("a runtime without I/O needs nothing").block_on(async {
-        let world = Arc::new(World::new(plan));
+        let world = Arc::new(SimWorld::new(plan));
         for id in world.plan.ids() {
             tokio::spawn(nodes::keep_running(Arc::clone(&world), id, workload.clone()));
         }
@@ -83,11 +83,11 @@ fn run(plan: Plan, workload: impl Workload) -> Journal {
 }
 
 /// Runs the plan's faults and clients, ends all faults, then compares the machines.
-async fn happen(world: &Arc<World>, workload: &impl Workload) {
+async fn happen(world: &Arc<SimWorld>, workload: &impl Workload) {
     match world.plan.faults {
-        Faults::None => scenes::script(world).await,
-        Faults::CutOff => scenes::cut_off(world).await,
-        Faults::All => {
+        FaultScenario::None => scenes::script(world).await,
+        FaultScenario::CutOff => scenes::cut_off(world).await,
+        FaultScenario::All => {
             tokio::spawn(faults::strike(Arc::clone(world)));
             workload.start_clients(world);
             tokio::time::sleep(world.plan.chaos).await;

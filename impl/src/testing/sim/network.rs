@@ -15,41 +15,41 @@ use crate::transport::Packet;
 use crate::transport::inbox::InboxSender;
 
 /// A link in one direction: sender and receiver.
-type Link = (NodeId, NodeId);
+type DirectedLink = (NodeId, NodeId);
 
 /// A message in transit.
 #[derive(Clone, Debug)]
-pub(super) enum Cargo {
+pub(super) enum SimMessage {
     Packet(Box<Packet>),
     Letter(Payload),
 }
 
 /// The network. Clones share the same network.
 #[derive(Clone)]
-pub(super) struct SimNetwork(Arc<Shared>);
+pub(super) struct SimNetwork(Arc<SharedSimNetwork>);
 
-struct Shared {
+struct SharedSimNetwork {
     state: Mutex<SimNetworkState>,
     /// Wakes `arrival`, because a message was sent that may arrive first.
     left: Notify,
 }
 
 struct SimNetworkState {
-    inboxes: BTreeMap<NodeId, Inbox>,
+    inboxes: BTreeMap<NodeId, SimInboxes>,
     /// Messages in transit, by time of arrival, then by order of sending.
-    under_way: BTreeMap<(Instant, u64), (Link, Cargo)>,
+    under_way: BTreeMap<(Instant, u64), (DirectedLink, SimMessage)>,
     left: u64,
     /// When the last packet sent on each link arrives. Later packets do not overtake it.
-    last: BTreeMap<Link, Instant>,
-    cut: BTreeSet<Link>,
-    slow: BTreeMap<Link, u64>,
+    last: BTreeMap<DirectedLink, Instant>,
+    cut: BTreeSet<DirectedLink>,
+    slow: BTreeMap<DirectedLink, u64>,
     loss_percent: u64,
     dice: Dice,
 }
 
 /// The inboxes of one life of a node.
 #[derive(Clone)]
-pub(super) struct Inbox {
+pub(super) struct SimInboxes {
     pub(super) life: u64,
     pub(super) packets: InboxSender<Packet>,
     pub(super) letters: InboxSender<(NodeId, Payload)>,
@@ -57,9 +57,9 @@ pub(super) struct Inbox {
 
 /// A message that has reached a node.
 pub(super) struct Arrival {
-    pub(super) link: Link,
-    pub(super) cargo: Cargo,
-    pub(super) inbox: Inbox,
+    pub(super) link: DirectedLink,
+    pub(super) cargo: SimMessage,
+    pub(super) inbox: SimInboxes,
 }
 
 impl SimNetwork {
@@ -74,11 +74,11 @@ impl SimNetwork {
             loss_percent: 0,
             dice,
         };
-        SimNetwork(Arc::new(Shared { state: Mutex::new(state), left: Notify::new() }))
+        SimNetwork(Arc::new(SharedSimNetwork { state: Mutex::new(state), left: Notify::new() }))
     }
 
     /// Connects a new life of a node in place of the previous one.
-    pub(super) fn attach(&self, id: NodeId, inbox: Inbox) {
+    pub(super) fn attach(&self, id: NodeId, inbox: SimInboxes) {
         self.lock().inboxes.insert(id, inbox);
     }
 
@@ -118,7 +118,7 @@ impl SimNetwork {
     }
 
     /// Sends a message. False if it is lost at once; the sender must not learn this.
-    pub(super) fn send(&self, link: Link, cargo: Cargo) -> bool {
+    pub(super) fn send(&self, link: DirectedLink, cargo: SimMessage) -> bool {
         let mut state = self.lock();
         let loss_percent = state.loss_percent;
         if state.cut.contains(&link) || state.dice.chance(loss_percent) {
@@ -128,7 +128,7 @@ impl SimNetwork {
         let mut at = Instant::now() + takes;
         match &cargo {
             // A snapshot is long, so later packets may overtake it.
-            Cargo::Packet(packet) if packet.state.is_some() => at += takes * 3,
+            SimMessage::Packet(packet) if packet.state.is_some() => at += takes * 3,
             _ => {
                 let last = state.last.entry(link).or_insert(at);
                 at = at.max(*last);
@@ -169,7 +169,7 @@ impl SimNetwork {
 }
 
 impl SimNetworkState {
-    fn takes(&mut self, link: Link) -> Duration {
+    fn takes(&mut self, link: DirectedLink) -> Duration {
         let slow = self.slow.get(&link).copied().unwrap_or(0);
         let late = if self.dice.chance(3) { 60 } else { 0 };
         self.dice.millis(1, 6 + late) + Duration::from_millis(slow)

@@ -12,13 +12,13 @@ use tokio::time::sleep;
 use super::boundary::Boundary;
 use super::dice::Dice;
 use super::machine::{SimMachine, Tape};
-use super::network::{Cargo, Inbox};
+use super::network::{SimInboxes, SimMessage};
 use super::workload::Workload;
-use super::world::{Step, World};
+use super::world::{ObservedStep, SimWorld};
 use crate::driver::{Drive, Driver, Driving};
 use crate::node::builder::Builder;
 use crate::node::{RunningNode, StartError};
-use crate::runtime::host::Host;
+use crate::runtime::host::NodeHost;
 use crate::runtime::lock::lock;
 use crate::storage::record::Payload;
 use crate::testing::broken::{Falsifier, Liar};
@@ -27,8 +27,8 @@ use crate::transport::{Packet, Transport, Wire};
 
 /// One life of a node: from a start to the next crash or shutdown.
 #[derive(Clone)]
-struct Life {
-    world: Arc<World>,
+struct NodeLife {
+    world: Arc<SimWorld>,
     id: NodeId,
     life: u64,
     dice: Arc<std::sync::Mutex<Dice>>,
@@ -36,7 +36,7 @@ struct Life {
 }
 
 /// Restarts the node after a pause whenever it has died.
-pub(super) async fn keep_running(world: Arc<World>, id: NodeId, workload: impl Workload) {
+pub(super) async fn keep_running(world: Arc<SimWorld>, id: NodeId, workload: impl Workload) {
     let mut dice = Dice::new(world.plan.seed, 200 + id.0);
     loop {
         let (running, life, down) = match start(&world, id, &workload) {
@@ -62,7 +62,7 @@ pub(super) async fn keep_running(world: Arc<World>, id: NodeId, workload: impl W
 }
 
 fn start(
-    world: &Arc<World>,
+    world: &Arc<SimWorld>,
     id: NodeId,
     workload: &impl Workload,
 ) -> Result<(RunningNode, u64, Arc<Notify>), StartError> {
@@ -80,12 +80,12 @@ fn start(
         state.say(|| format!("{id} starts its life {life}"));
         (life, disk, clock)
     };
-    world.network.attach(id, Inbox { life, packets: packets_in, letters: letters_in });
+    world.network.attach(id, SimInboxes { life, packets: packets_in, letters: letters_in });
     let mut dice = Dice::new(plan.seed, (id.0 << 32) + life);
     let seed = dice.next();
     let dice = Arc::new(std::sync::Mutex::new(dice));
     let falsifier = Falsifier::new(plan.broken);
-    let here = Life { world: Arc::clone(world), id, life, dice, falsifier };
+    let here = NodeLife { world: Arc::clone(world), id, life, dice, falsifier };
     let hook = here.clone();
     let storage = disk.open(Arc::new(move |boundary| {
         let is_fetch = boundary == Boundary::Fetched;
@@ -110,7 +110,7 @@ fn start(
 }
 
 /// Puts arriving messages into the nodes' inboxes.
-pub(super) async fn deliver(world: Arc<World>) {
+pub(super) async fn deliver(world: Arc<SimWorld>) {
     loop {
         let arrival = world.network.arrival().await;
         let (from, to) = arrival.link;
@@ -119,14 +119,14 @@ pub(super) async fn deliver(world: Arc<World>) {
         }
         // A full or closed inbox loses the message.
         let taken = match arrival.cargo {
-            Cargo::Packet(packet) => arrival.inbox.packets.try_send(*packet).is_ok(),
-            Cargo::Letter(letter) => arrival.inbox.letters.try_send((from, letter)).is_ok(),
+            SimMessage::Packet(packet) => arrival.inbox.packets.try_send(*packet).is_ok(),
+            SimMessage::Letter(letter) => arrival.inbox.letters.try_send((from, letter)).is_ok(),
         };
         world.count(if taken { "arrivals" } else { "arrivals that found no room" });
     }
 }
 
-impl Life {
+impl NodeLife {
     fn passes(&self, boundary: Boundary) -> bool {
         self.world.passes(self.id, self.life, boundary)
     }
@@ -143,14 +143,14 @@ impl Life {
         })
     }
 
-    fn send(&self, to: NodeId, cargo: Cargo) {
+    fn send(&self, to: NodeId, cargo: SimMessage) {
         let left = self.world.network.send((self.id, to), cargo);
         self.world.count(if left { "packets and letters" } else { "packets and letters lost" });
         self.passes(Boundary::Sent);
     }
 }
 
-impl Transport for Life {
+impl Transport for NodeLife {
     fn send(&self, mut packet: Packet) {
         if self.passes(Boundary::Sending) {
             if let Some(state) = &packet.state {
@@ -160,7 +160,7 @@ impl Transport for Life {
             }
             self.world.released(&packet.envelope);
             let to = packet.envelope.to;
-            Life::send(self, to, Cargo::Packet(Box::new(packet)));
+            NodeLife::send(self, to, SimMessage::Packet(Box::new(packet)));
         }
     }
 
@@ -170,20 +170,20 @@ impl Transport for Life {
 
     fn send_letter(&self, to: NodeId, letter: Payload) -> bool {
         if self.passes(Boundary::Sending) {
-            Life::send(self, to, Cargo::Letter(letter));
+            NodeLife::send(self, to, SimMessage::Letter(letter));
         }
         self.world.network.knows(to)
     }
 }
 
-impl Drive for Life {
+impl Drive for NodeLife {
     fn drive(driver: Driver<Self>) -> Driving {
         Box::pin(driver.run())
     }
 }
 
 /// Tasks replace the threads, because a run must be repeatable. Each piece of work takes a while.
-impl Host for Life {
+impl NodeHost for NodeLife {
     fn unique(&self) -> u64 {
         self.dice(Dice::next)
     }
@@ -224,7 +224,7 @@ impl Host for Life {
         let (before, asked) = (node.clone(), input.clone());
         protocol.step(node, moment, input, effects);
         let (before, input, after) = (&before, &asked, &*node);
-        let step = Step { protocol, moment, before, input, after, effects };
+        let step = ObservedStep { protocol, moment, before, input, after, effects };
         self.world.stepped(self.id, self.life, &step);
         self.falsifier.falsify(node, effects);
     }

@@ -17,7 +17,7 @@ pub(super) struct Plan {
     /// How long faults are injected.
     pub(super) chaos: Duration,
     /// Which faults are injected.
-    pub(super) faults: Faults,
+    pub(super) faults: FaultScenario,
     /// Which of all faults happen.
     pub(super) kinds: Kinds,
     /// The promise that every driver breaks.
@@ -35,7 +35,7 @@ pub(super) struct Plan {
 
 /// The kind of faults in a run.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(super) enum Faults {
+pub(super) enum FaultScenario {
     /// No faults except the plan's crash. Clients follow a fixed script.
     None,
     /// Random faults of every kind.
@@ -57,7 +57,7 @@ impl Plan {
             seed,
             servers: if seed % 4 == 3 { 5 } else { 3 },
             chaos: Duration::from_secs(12),
-            faults: Faults::All,
+            faults: FaultScenario::All,
             kinds: Kinds::ALL,
             broken: None,
             drift: DRIFT,

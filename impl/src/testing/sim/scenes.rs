@@ -8,11 +8,11 @@ use tokio::time::{Instant, sleep, timeout};
 
 use super::clients::{read_once, write_at};
 use super::plan::E;
-use super::world::World;
+use super::world::SimWorld;
 use crate::driver::reads::ReadLevel;
 
 /// Writes enough for a snapshot and reads a few times. Nothing fails except by the plan's crash.
-pub(super) async fn script(world: &Arc<World>) {
+pub(super) async fn script(world: &Arc<SimWorld>) {
     sleep(E * 3).await;
     for count in 0..18 {
         let id = NodeId(1 + count % world.plan.servers);
@@ -28,7 +28,7 @@ pub(super) async fn script(world: &Arc<World>) {
 
 /// Cuts off the leader and lets the clocks of the other nodes run as fast as the plan allows.
 /// Clients write to the others and read from the old leader.
-pub(super) async fn cut_off(world: &Arc<World>) {
+pub(super) async fn cut_off(world: &Arc<SimWorld>) {
     let Ok(leader) = timeout(E * 20, leader(world)).await else { return };
     let others: Vec<NodeId> = world.plan.ids().filter(|id| *id != leader).collect();
     for id in &others {
@@ -64,7 +64,7 @@ pub(super) async fn cut_off(world: &Arc<World>) {
 }
 
 /// Waits until a leader holds a lease.
-async fn leader(world: &World) -> NodeId {
+async fn leader(world: &SimWorld) -> NodeId {
     loop {
         sleep(Duration::from_millis(20)).await;
         for id in world.plan.ids() {

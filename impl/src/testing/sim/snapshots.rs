@@ -16,9 +16,9 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::time::{sleep, timeout};
 
 use super::dice::Dice;
-use super::files::{Fault, Files};
+use super::files::{DiskFault, Files};
 use super::log::{FORMAT, open};
-use crate::disk::device::Disk;
+use crate::disk::device::DiskFolder;
 use crate::disk::{Register, log_storage};
 use crate::runtime::background::is_slow;
 use crate::runtime::lock::lock;
@@ -82,7 +82,7 @@ fn snapshot(store: &ChunkStore, index: u64, chunks: u64) -> Packet {
 }
 
 /// Two transports with a link from the sender to the receiver.
-struct Pair {
+struct TransportPair {
     sender: (TcpTransport, Arrivals),
     receiver: (TcpTransport, Arrivals),
     faults: Arc<Mutex<LinkFaults>>,
@@ -98,9 +98,9 @@ struct LinkFaults {
     last_operation: Option<(Files, u64)>,
 }
 
-impl Pair {
+impl TransportPair {
     /// Starts both transports. The receiver uses this store.
-    async fn start(store: ChunkStore) -> Pair {
+    async fn start(store: ChunkStore) -> TransportPair {
         let addresses = Addresses::new([] as [(NodeId, String); 0]);
         let start = async |id, chunks| {
             let options = TcpOptions {
@@ -126,7 +126,7 @@ impl Pair {
         addresses.set(SENDER, sender.0.listening().to_string());
         addresses.set(RECEIVER, link.local_addr().expect("it listens").to_string());
         let (faults, target) = (Arc::default(), receiver.0.listening());
-        let pair = Pair { sender, receiver, faults: Arc::clone(&faults) };
+        let pair = TransportPair { sender, receiver, faults: Arc::clone(&faults) };
         tokio::spawn(async move {
             while let Ok((near, _)) = link.accept().await
                 && let Ok(far) = TcpStream::connect(target).await
@@ -218,7 +218,7 @@ async fn carry(
 #[tokio::test]
 async fn a_link_that_is_cut_at_any_byte_repeats_at_most_one_chunk() {
     let (storage, _writers) = open(&new_disk(0)).expect("the disk is in order");
-    let mut pair = Pair::start(storage.chunks()).await;
+    let mut pair = TransportPair::start(storage.chunks()).await;
     for at in 0.. {
         lock(&pair.faults).cut_after = Some(at as usize);
         let received = pair.transfer(&snapshot(&ChunkStore::default(), 1000 + at, 3)).await;
@@ -239,7 +239,7 @@ async fn a_power_loss_at_any_disk_operation_repeats_at_most_one_chunk() {
     let sent = snapshot(&ChunkStore::default(), 9, 8);
     let transfer = async |files: &Files| {
         let (storage, _writers) = open(files).expect("the node starts");
-        let (before, mut pair) = (files.operations(), Pair::start(storage.chunks()).await);
+        let (before, mut pair) = (files.operations(), TransportPair::start(storage.chunks()).await);
         let received = pair.transfer(&sent).await;
         pair.stop().await;
         (received, files.operations() - before)
@@ -248,7 +248,8 @@ async fn a_power_loss_at_any_disk_operation_repeats_at_most_one_chunk() {
     for at in 1..=operations {
         let files = new_disk(at);
         let (storage, _writers) = open(&files).expect("the node starts");
-        let (last, mut pair) = (files.operations() + at, Pair::start(storage.chunks()).await);
+        let (last, mut pair) =
+            (files.operations() + at, TransportPair::start(storage.chunks()).await);
         files.crash_at(Some(last));
         lock(&pair.faults).last_operation = Some((files.clone(), last));
         pair.sender.0.send(sent.clone());
@@ -268,7 +269,7 @@ async fn a_power_loss_at_any_disk_operation_repeats_at_most_one_chunk() {
 
 #[tokio::test]
 async fn a_chunk_that_arrives_damaged_is_requested_again() {
-    let mut pair = Pair::start(ChunkStore::in_memory(CHUNK as usize)).await;
+    let mut pair = TransportPair::start(ChunkStore::in_memory(CHUNK as usize)).await;
     lock(&pair.faults).damages = 1;
     assert_eq!(pair.transfer(&snapshot(&ChunkStore::default(), 9, 3)).await, 4 * CHUNK);
     lock(&pair.faults).damages = usize::MAX;
@@ -280,8 +281,8 @@ async fn a_chunk_that_arrives_damaged_is_requested_again() {
 async fn a_receiver_without_room_declines_a_snapshot_until_it_has_room() {
     let (files, sent) = (new_disk(0), snapshot(&ChunkStore::default(), 9, 1));
     let (storage, _writers) = open(&files).expect("the disk is in order");
-    let mut pair = Pair::start(storage.chunks()).await;
-    files.set_fault(Some(Fault::Full));
+    let mut pair = TransportPair::start(storage.chunks()).await;
+    files.set_fault(Some(DiskFault::Full));
     pair.fails(&sent, |it| it == SnapshotFault::NotStored.into()).await;
     files.set_fault(None);
     pair.transfer(&sent).await;
@@ -313,7 +314,7 @@ impl ChunkFiles for OneFile {
 async fn both_sides_of_a_transfer_leave_time_for_commits() {
     let files = [(); 2].map(|()| Arc::new(OneFile::default()));
     let [from, to] = files.clone().map(|file| ChunkStore::on(file, CHUNK as usize, Vec::new()));
-    Pair::start(to).await.transfer(&snapshot(&from, 9, 1)).await;
+    TransportPair::start(to).await.transfer(&snapshot(&from, 9, 1)).await;
     assert_eq!(files.map(|file| file.was_slow.load(SeqCst)), [true; 2]);
 }
 
@@ -321,7 +322,7 @@ async fn both_sides_of_a_transfer_leave_time_for_commits() {
 #[expect(clippy::await_holding_lock, reason = "the lock lets the receiver's disk hang")]
 async fn a_chunk_is_sent_only_after_the_previous_one_is_stored() {
     let file = Arc::new(OneFile::default());
-    let pair = Pair::start(ChunkStore::on(file.clone(), CHUNK as usize, Vec::new())).await;
+    let pair = TransportPair::start(ChunkStore::on(file.clone(), CHUNK as usize, Vec::new())).await;
     let _hangs = lock(&file.bytes);
     pair.sender.0.send(snapshot(&ChunkStore::default(), 9, 3));
     until("the first chunk arrives", async || pair.received() == CHUNK).await;
@@ -350,7 +351,8 @@ impl StateMachine for Constant {
 #[tokio::test]
 async fn a_full_disk_stops_the_snapshot_and_not_the_node() {
     // The disk is full at the first chunk, after some chunks, and after all chunks.
-    for fault in [Fault::NoRoomFor("chunk"), Fault::Reserved, Fault::NoRoomFor("list")] {
+    for fault in [DiskFault::NoRoomFor("chunk"), DiskFault::Reserved, DiskFault::NoRoomFor("list")]
+    {
         let files = new_disk(0);
         let (storage, (log, states)) = open(&files).expect("the disk is in order");
         thread::spawn(|| log.run());

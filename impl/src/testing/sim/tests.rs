@@ -7,10 +7,10 @@ use quorate_spec::{Configuration, NodeId};
 
 use super::dice::Dice;
 use super::disk::{SimDisk, SimStorage};
-use super::files::Fault;
-use super::journal::{Counts, Journal};
-use super::plan::{Faults, Plan};
-use super::workload::Usual;
+use super::files::DiskFault;
+use super::journal::{EventCounts, Journal};
+use super::plan::{FaultScenario, Plan};
+use super::workload::BuiltInWorkload;
 use crate::storage::conformance::{self, CrashingDisk};
 use crate::testing::broken::Promise;
 
@@ -18,7 +18,7 @@ use crate::testing::broken::Promise;
 const RUNS: u64 = 48;
 
 fn run(plan: Plan) -> Journal {
-    super::run(plan, Usual)
+    super::run(plan, BuiltInWorkload)
 }
 
 fn scale() -> u64 {
@@ -32,7 +32,7 @@ fn number(name: &str) -> Option<u64> {
 
 /// Runs the plan. If a claim breaks, panics with the error, the last log lines and the command that
 /// repeats the run.
-fn holds(plan: &Plan, test: &str) -> Counts {
+fn holds(plan: &Plan, test: &str) -> EventCounts {
     let Journal { wrong, counts, .. } = run(plan.clone());
     if wrong.is_empty() {
         return counts;
@@ -64,7 +64,7 @@ fn random_runs_keep_every_claim() {
     if repeats(Plan::random) {
         return;
     }
-    let mut counts = Counts::default();
+    let mut counts = EventCounts::default();
     for seed in 0..RUNS * scale() {
         counts.absorb(&holds(&Plan::random(seed), "random_runs_keep_every_claim"));
     }
@@ -74,7 +74,7 @@ fn random_runs_keep_every_claim() {
 
 /// Checks that every kind of fault and its consequences occurred, at about a third of the usual
 /// counts.
-fn eventful(counts: &Counts) {
+fn eventful(counts: &EventCounts) {
     let least = [
         ("steps", 100_000),
         ("boundaries passed", 300_000),
@@ -169,7 +169,7 @@ fn clients_can_observe_the_damage_of_broken_driver_promises() {
 
 #[test]
 fn lease_reads_are_stale_only_if_clocks_drift_beyond_the_bound() {
-    let cut_off = |seed, drift| Plan { drift, faults: Faults::CutOff, ..Plan::random(seed) };
+    let cut_off = |seed, drift| Plan { drift, faults: FaultScenario::CutOff, ..Plan::random(seed) };
     for seed in 0..6 {
         let plan = cut_off(seed, super::plan::DRIFT);
         let journal = run(plan);
@@ -186,11 +186,12 @@ fn lease_reads_are_stale_only_if_clocks_drift_beyond_the_bound() {
 
 #[test]
 fn a_crash_at_any_point_of_a_run_breaks_no_claim() {
-    let script = |seed| Plan { faults: Faults::None, servers: 3, ..Plan::random(seed) };
+    let script = |seed| Plan { faults: FaultScenario::None, servers: 3, ..Plan::random(seed) };
     if repeats(script) {
         return;
     }
-    let (test, mut counts) = ("a_crash_at_any_point_of_a_run_breaks_no_claim", Counts::default());
+    let (test, mut counts) =
+        ("a_crash_at_any_point_of_a_run_breaks_no_claim", EventCounts::default());
     for seed in 0..scale() {
         let all = holds(&script(seed), test).of("boundaries passed");
         for at in 1..=all {
@@ -227,7 +228,7 @@ impl CrashingDisk for Laws {
     }
 
     fn fail(&mut self) -> bool {
-        self.0.set_fault(Some(Fault::Sync));
+        self.0.set_fault(Some(DiskFault::Sync));
         true
     }
 }

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use super::clients;
 use super::machine::SimMachine;
-use super::world::World;
+use super::world::SimWorld;
 use crate::machine::StateMachine;
 
 /// A state machine and its clients.
@@ -15,21 +15,21 @@ pub(super) trait Workload: Clone + Send + Sync + 'static {
     fn machine(&self, tape: SimMachine) -> Self::Machine;
 
     /// Starts the clients, which work until the faults are over.
-    fn start_clients(&self, world: &Arc<World>);
+    fn start_clients(&self, world: &Arc<SimWorld>);
 }
 
 /// The simulation's own state machine and clients.
 #[derive(Clone, Copy)]
-pub(super) struct Usual;
+pub(super) struct BuiltInWorkload;
 
-impl Workload for Usual {
+impl Workload for BuiltInWorkload {
     type Machine = SimMachine;
 
     fn machine(&self, tape: SimMachine) -> SimMachine {
         tape
     }
 
-    fn start_clients(&self, world: &Arc<World>) {
+    fn start_clients(&self, world: &Arc<SimWorld>) {
         for number in 0..4 {
             tokio::spawn(clients::write(Arc::clone(world), number));
         }

@@ -25,7 +25,7 @@ use super::files::FULL;
 use super::journal::Journal;
 use super::machine::{SHORTENED, Tape, beginning};
 use super::network::SimNetwork;
-use super::plan::{Faults, Plan};
+use super::plan::{FaultScenario, Plan};
 use crate::client::handle::Handle;
 use crate::driver::errors::StopReason;
 use crate::runtime::clock::{Clock, span};
@@ -33,7 +33,7 @@ use crate::runtime::lock::lock;
 use crate::storage::StorageError;
 
 /// The world of one run.
-pub(super) struct World {
+pub(super) struct SimWorld {
     state: Mutex<WorldState>,
     pub(super) plan: Plan,
     pub(super) network: SimNetwork,
@@ -45,7 +45,7 @@ pub(super) struct World {
 pub(super) struct WorldState {
     pub(super) protocol: Protocol,
     pub(super) first: Configuration,
-    pub(super) servers: BTreeMap<NodeId, Server>,
+    pub(super) servers: BTreeMap<NodeId, SimServer>,
     pub(super) history: History,
     /// Like `history`, but without the entries that every log and every disk has compacted. No
     /// quorum can lack those.
@@ -66,7 +66,7 @@ pub(super) struct WorldState {
 }
 
 /// One server.
-pub(super) struct Server {
+pub(super) struct SimServer {
     /// The node's last known state. While the server is down, this is the state in which it would
     /// start.
     pub(super) node: Node,
@@ -92,7 +92,7 @@ pub(super) struct Trap {
 }
 
 /// A step of a node.
-pub(super) struct Step<'a> {
+pub(super) struct ObservedStep<'a> {
     pub(super) protocol: &'a Protocol,
     pub(super) moment: Moment,
     pub(super) before: &'a Node,
@@ -108,8 +108,8 @@ pub(super) struct Ack {
     pub(super) command: Vec<u8>,
 }
 
-impl World {
-    pub(super) fn new(plan: Plan) -> World {
+impl SimWorld {
+    pub(super) fn new(plan: Plan) -> SimWorld {
         let first = Configuration::of(plan.ids());
         let protocol = Protocol { rules: Sound, params: plan.params() };
         let server = |id: NodeId| {
@@ -120,7 +120,7 @@ impl World {
             let (tape, down) = (Tape::default(), Arc::default());
             let (life, live, handle) = (0, false, None);
             let (last_vote, before) = (None, None);
-            Server { node, life, live, disk, clock, handle, tape, down, last_vote, before }
+            SimServer { node, life, live, disk, clock, handle, tape, down, last_vote, before }
         };
         let servers = plan.ids().map(|id| (id, server(id))).collect();
         let alarm = Arc::new(Notify::new());
@@ -140,7 +140,7 @@ impl World {
             began: Instant::now(),
         };
         let network = SimNetwork::new(Dice::new(plan.seed, 2));
-        World { state: Mutex::new(state), plan, network, alarm }
+        SimWorld { state: Mutex::new(state), plan, network, alarm }
     }
 
     pub(super) fn lock(&self) -> MutexGuard<'_, WorldState> {
@@ -250,7 +250,7 @@ impl World {
     }
 
     /// The node has taken a step.
-    pub(super) fn stepped(&self, id: NodeId, life: u64, step: &Step<'_>) {
+    pub(super) fn stepped(&self, id: NodeId, life: u64, step: &ObservedStep<'_>) {
         let mut state = self.lock();
         if !state.is_live(id, life) {
             return;
@@ -284,7 +284,7 @@ impl World {
             || before.log() != after.log()
             || before.commit_index() != after.commit_index();
         // Until its planned crash, a run repeats a run that was checked already.
-        let repeats = self.plan.faults == Faults::None && state.trap.is_some();
+        let repeats = self.plan.faults == FaultScenario::None && state.trap.is_some();
         if !repeats && !self.plan.from_outside {
             broken = broken.union(claims::around(&state, id, changed));
         }
@@ -413,7 +413,7 @@ impl WorldState {
 
     /// Removes from `recent` what every log and every disk has compacted.
     fn forget(&mut self) {
-        let base = |server: &Server| {
+        let base = |server: &SimServer| {
             server.node.log().base().index.min(server.disk.durable().log.base().index)
         };
         let low = self.servers.values().map(base).min().unwrap_or_default();
@@ -422,7 +422,7 @@ impl WorldState {
         }
     }
 
-    fn count(&mut self, step: &Step<'_>) {
+    fn count(&mut self, step: &ObservedStep<'_>) {
         let counts = &mut self.journal.counts;
         counts.add("steps", 1);
         let (before, after) = (step.before, step.after);
@@ -473,7 +473,7 @@ fn crashes(at: Boundary) -> &'static str {
 }
 
 /// Describes a step in one line, with a fingerprint of the node's state after it.
-fn line(step: &Step<'_>) -> String {
+fn line(step: &ObservedStep<'_>) -> String {
     let (input, after) = (step.input, step.after);
     let input = match input {
         Input::Receive(it) => {

@@ -34,22 +34,22 @@ use crate::transport::inbox::Inbox;
 pub(crate) struct Forwarder {
     transport: Arc<dyn Transport>,
     proposer: Proposer,
-    shared: Arc<Shared>,
+    shared: Arc<ForwardedProposals>,
     questions: Arc<Questions>,
     /// Shows who leads.
     view: watch::Receiver<ReadView>,
     patience: Duration,
 }
 
-struct Shared {
+struct ForwardedProposals {
     next: AtomicU64,
     room: Semaphore,
     /// The waiting clients by ticket.
-    waiting: Mutex<BTreeMap<u64, Waiting>>,
+    waiting: Mutex<BTreeMap<u64, ForwardedProposal>>,
 }
 
 /// A client that waits for the outcome of a forwarded command.
-struct Waiting {
+struct ForwardedProposal {
     client: oneshot::Sender<Result<Applied, ProposeError>>,
     /// The node that the command was sent to. Only this node may answer.
     asked: NodeId,
@@ -58,7 +58,7 @@ struct Waiting {
     leads_in: Option<Term>,
 }
 
-impl Shared {
+impl ForwardedProposals {
     /// Returns the client that waits for this answer from this node.
     fn asked(
         &self,
@@ -88,15 +88,15 @@ impl Shared {
         });
     }
 
-    fn waiting(&self) -> MutexGuard<'_, BTreeMap<u64, Waiting>> {
+    fn waiting(&self) -> MutexGuard<'_, BTreeMap<u64, ForwardedProposal>> {
         lock(&self.waiting)
     }
 }
 
 /// Removes the ticket when the client stops waiting, for any reason.
-struct Ticket<'a>(&'a Shared, u64);
+struct ProposalTicket<'a>(&'a ForwardedProposals, u64);
 
-impl Drop for Ticket<'_> {
+impl Drop for ProposalTicket<'_> {
     fn drop(&mut self) {
         self.0.waiting().remove(&self.1);
     }
@@ -116,7 +116,7 @@ impl Forwarder {
         limits: &Limits,
         first: u64,
     ) -> Forwarder {
-        let shared = Shared {
+        let shared = ForwardedProposals {
             next: AtomicU64::new(first),
             room: Semaphore::new(limits.forwarded_proposals),
             waiting: Mutex::default(),
@@ -143,7 +143,7 @@ impl Forwarder {
         let number = self.shared.next.fetch_add(1, Ordering::Relaxed);
         let (client, outcome) = oneshot::channel();
         self.wait(number, leader, client);
-        let ticket = Ticket(&self.shared, number);
+        let ticket = ProposalTicket(&self.shared, number);
         // After the node has stopped, nobody hands out answers or gives commands up.
         if self.proposer.is_closed() {
             return Err(ProposeError::Stopped);
@@ -200,7 +200,7 @@ impl Forwarder {
         // Read the view under the lock: `give_up_all_but` then sees this client in every later view.
         let ReadView { term, leader, .. } = *self.view.borrow();
         let leads_in = (leader == Some(asked)).then_some(term);
-        waiting.insert(ticket, Waiting { client, asked, leads_in });
+        waiting.insert(ticket, ForwardedProposal { client, asked, leads_in });
     }
 
     async fn serve(self, mut letters: Inbox<(NodeId, Payload)>, most: usize) {
@@ -284,7 +284,7 @@ mod tests {
     use super::*;
     use crate::machine::pending::Proposal;
     use crate::transport::inbox::{InboxSender, inbox};
-    use crate::transport::{Broken, Packet};
+    use crate::transport::{Disconnection, Packet};
 
     const LEADER: NodeId = NodeId(2);
     const LIAR: NodeId = NodeId(3);
@@ -305,7 +305,7 @@ mod tests {
             self.0.send((to, letter)).is_ok()
         }
 
-        fn watch_connection(&self, _: NodeId) -> Option<Broken> {
+        fn watch_connection(&self, _: NodeId) -> Option<Disconnection> {
             let mut connection = self.1.clone();
             connection.has_changed().ok()?;
             Some(Box::pin(async move {

@@ -62,12 +62,12 @@ const PATIENCE: Duration = Duration::from_secs(60);
 const PAUSE: Duration = Duration::from_millis(10);
 
 /// The node that was asked, and who waits for its answer, by ticket.
-type Waiting = BTreeMap<u64, (NodeId, oneshot::Sender<Vec<u8>>)>;
+type OpenQuestions = BTreeMap<u64, (NodeId, oneshot::Sender<Vec<u8>>)>;
 
 /// The questions to and from other nodes.
 pub(super) struct Questions {
     next: AtomicU64,
-    waiting: Mutex<Waiting>,
+    waiting: Mutex<OpenQuestions>,
     /// This node's program, if it answers questions.
     program: Mutex<Option<mpsc::Sender<Question>>>,
     /// A place for each question of another node, until the answer is sent.
@@ -75,9 +75,9 @@ pub(super) struct Questions {
 }
 
 /// Removes the ticket when the program stops waiting, for any reason.
-struct Ticket<'a>(&'a Questions, u64);
+struct QuestionTicket<'a>(&'a Questions, u64);
 
-impl Drop for Ticket<'_> {
+impl Drop for QuestionTicket<'_> {
     fn drop(&mut self) {
         lock(&self.0.waiting).remove(&self.1);
     }
@@ -103,7 +103,7 @@ impl Questions {
         let number = self.next.fetch_add(1, Ordering::Relaxed);
         let (reply, answer) = oneshot::channel();
         lock(&self.waiting).insert(number, (node, reply));
-        let _ticket = Ticket(self, number);
+        let _ticket = QuestionTicket(self, number);
         let letter = Letter::Ask { ticket: number, question };
         // Watch the connection first, so that no break is missed.
         let broken = transport.watch_connection(node);

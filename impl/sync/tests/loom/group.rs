@@ -7,7 +7,9 @@ use loom::sync::atomic::{AtomicU64, Ordering};
 use loom::sync::{Condvar, Mutex};
 use loom::thread;
 use quorate_spec::Index;
-use quorate_sync::{Care, Change, Disk, Place, Places, Sender, Sound, queue, run};
+use quorate_sync::{
+    GroupWriter, KeepsPromises, LogChange, Promises, RecordPlace, RecordPlaces, Sender, queue, run,
+};
 
 use crate::explore::{finds, holds};
 use crate::mistakes::{EndsAtOnce, GoesSilently, NeverCalls, WaitsBlindly};
@@ -47,7 +49,7 @@ impl Report {
 struct Model {
     platter: Platter,
     /// Each write appends one entry.
-    places: Arc<Places<()>>,
+    places: Arc<RecordPlaces<()>>,
     report: Arc<Report>,
     noted: u64,
     written: u64,
@@ -59,7 +61,7 @@ struct Model {
 
 struct Failed;
 
-impl Disk for Model {
+impl GroupWriter for Model {
     type Job = u64;
     type Group = u64;
     type Failure = Failed;
@@ -86,8 +88,8 @@ impl Disk for Model {
 
     fn show(&mut self, group: &u64) {
         let (first, last) = (Index(1), Index(*group));
-        let places = vec![Place { segment: 1, offset: 0 }; *group as usize];
-        self.places.change(&Change { base: Index(0), last, first, places });
+        let places = vec![RecordPlace { segment: 1, offset: 0 }; *group as usize];
+        self.places.change(&LogChange { base: Index(0), last, first, places });
     }
 
     fn report(&mut self, group: &u64) {
@@ -102,19 +104,19 @@ impl Disk for Model {
 }
 
 /// Starts a writer thread with a new disk.
-fn start<C: Care + Send + 'static>(
+fn start<C: Promises + Send + 'static>(
     fails_at: u64,
 ) -> (Sender<u64, C>, Platter, Arc<Report>, thread::JoinHandle<()>) {
     start_with(fails_at, Arc::new(places()))
 }
 
-fn places() -> Places<()> {
-    Places::new(Index(1), VecDeque::new(), BTreeMap::from([(1, Arc::new(()))]))
+fn places() -> RecordPlaces<()> {
+    RecordPlaces::new(Index(1), VecDeque::new(), BTreeMap::from([(1, Arc::new(()))]))
 }
 
-fn start_with<C: Care + Send + 'static>(
+fn start_with<C: Promises + Send + 'static>(
     fails_at: u64,
-    places: Arc<Places<()>>,
+    places: Arc<RecordPlaces<()>>,
 ) -> (Sender<u64, C>, Platter, Arc<Report>, thread::JoinHandle<()>) {
     let (jobs, queue) = queue::<u64, C>();
     let (platter, report) = (Platter::default(), Arc::new(Report::default()));
@@ -132,7 +134,7 @@ fn start_with<C: Care + Send + 'static>(
 }
 
 /// The owner issues two writes and waits for each. Every reported write must be on the disk.
-fn what_is_reported<C: Care + Send + 'static>() {
+fn what_is_reported<C: Promises + Send + 'static>() {
     let (jobs, platter, report, writer) = start::<C>(u64::MAX);
     jobs.send(1).expect("the writer exists");
     jobs.send(2).expect("the writer exists");
@@ -147,12 +149,12 @@ fn what_is_reported<C: Care + Send + 'static>() {
 
 #[test]
 fn a_reported_write_is_durable() {
-    holds("group commit", None, 10_000, what_is_reported::<Sound>);
+    holds("group commit", None, 10_000, what_is_reported::<KeepsPromises>);
 }
 
 struct ReportsFirst;
 
-impl Care for ReportsFirst {
+impl Promises for ReportsFirst {
     const REPORTS_WHAT_IS_DURABLE: bool = false;
 }
 
@@ -168,7 +170,7 @@ fn a_writer_that_sleeps_for_ever_is_caught() {
 }
 
 /// The owner forgets an entry once its write is reported. A reader must find it then.
-fn what_is_reported_can_be_found<C: Care + Send + 'static>() {
+fn what_is_reported_can_be_found<C: Promises + Send + 'static>() {
     let places = Arc::new(places());
     let (jobs, _, report, writer) = start_with::<C>(u64::MAX, Arc::clone(&places));
     jobs.send(1).expect("the writer exists");
@@ -183,12 +185,12 @@ fn what_is_reported_can_be_found<C: Care + Send + 'static>() {
 
 #[test]
 fn an_entry_can_be_read_once_its_write_is_reported() {
-    holds("places", None, 5_000, what_is_reported_can_be_found::<Sound>);
+    holds("places", None, 5_000, what_is_reported_can_be_found::<KeepsPromises>);
 }
 
 struct ShowsLate;
 
-impl Care for ShowsLate {
+impl Promises for ShowsLate {
     const SHOWS_BEFORE_REPORTING: bool = false;
 }
 
@@ -203,7 +205,7 @@ fn reporting_a_write_before_it_can_be_read_is_caught() {
 }
 
 /// The owner closes the queue at once. Both writes must be durable when the writer thread ends.
-fn shutdown<C: Care + Send + 'static>() {
+fn shutdown<C: Promises + Send + 'static>() {
     let (jobs, platter, report, writer) = start::<C>(u64::MAX);
     jobs.send(1).expect("the writer exists");
     jobs.send(2).expect("the writer exists");
@@ -216,7 +218,7 @@ fn shutdown<C: Care + Send + 'static>() {
 
 #[test]
 fn a_shutdown_loses_no_queued_write() {
-    holds("shutdown", None, 300, shutdown::<Sound>);
+    holds("shutdown", None, 300, shutdown::<KeepsPromises>);
 }
 
 #[test]
@@ -228,7 +230,7 @@ fn a_shutdown_that_loses_a_write_or_hangs_is_caught() {
 #[test]
 fn after_a_failed_sync_the_writer_reports_the_failure_and_no_more_writes() {
     holds("failed sync", None, 1_000, || {
-        let (jobs, platter, report, writer) = start::<Sound>(2);
+        let (jobs, platter, report, writer) = start::<KeepsPromises>(2);
         jobs.send(1).expect("the writer exists");
         jobs.send(2).expect("the writer exists");
         let heard = report.wait_for(2);
@@ -247,11 +249,11 @@ fn after_a_failed_sync_the_writer_reports_the_failure_and_no_more_writes() {
 fn a_segment_is_reused_exactly_if_no_reader_has_it() {
     holds("reuse", None, 2, || {
         let segments = BTreeMap::from([(1, Arc::new(())), (2, Arc::new(()))]);
-        let entries = VecDeque::from([Place { segment: 1, offset: 0 }]);
-        let places = Arc::new(Places::new(Index(1), entries, segments));
+        let entries = VecDeque::from([RecordPlace { segment: 1, offset: 0 }]);
+        let places = Arc::new(RecordPlaces::new(Index(1), entries, segments));
         let shared = Arc::clone(&places);
         let reader = thread::spawn(move || shared.find(Index(1)));
-        places.change(&Change { base: Index(1), last: Index(1), ..Change::default() });
+        places.change(&LogChange { base: Index(1), last: Index(1), ..LogChange::default() });
         let (_, reused) = places.drop_obsolete().expect("the first segment is obsolete");
         let read = reader.join().expect("the reader does not panic");
         assert_ne!(reused.is_some(), read.is_some());

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use loom::sync::atomic::{AtomicU64, Ordering};
 use loom::thread;
 use quorate_spec::{Index, Instant, ReadView, Term};
-use quorate_sync::{Care, Published, Shared, Sound};
+use quorate_sync::{KeepsPromises, Promises, Published, SharedNumber};
 
 use crate::explore::{finds, holds};
 
@@ -30,7 +30,7 @@ impl From<u64> for RelaxedPut {
     }
 }
 
-impl Shared for RelaxedPut {
+impl SharedNumber for RelaxedPut {
     fn put(&self, number: u64) {
         self.0.store(number, Ordering::Relaxed);
     }
@@ -49,7 +49,7 @@ impl From<u64> for RelaxedGet {
     }
 }
 
-impl Shared for RelaxedGet {
+impl SharedNumber for RelaxedGet {
     fn put(&self, number: u64) {
         self.0.put(number);
     }
@@ -61,19 +61,22 @@ impl Shared for RelaxedGet {
 
 struct LeaseFirst;
 
-impl Care for LeaseFirst {
+impl Promises for LeaseFirst {
     const WRITES_INDEX_BEFORE_LEASE: bool = false;
 }
 
 struct IndexReadFirst;
 
-impl Care for IndexReadFirst {
+impl Promises for IndexReadFirst {
     const READS_LEASE_BEFORE_INDEX: bool = false;
 }
 
 /// The owner publishes two more views while two readers look. A reader that finds a lease must get
 /// an index that is at least as new.
-fn a_lease_and_its_index<N: Shared + Send + Sync + 'static, C: Care + Send + Sync + 'static>() {
+fn a_lease_and_its_index<
+    N: SharedNumber + Send + Sync + 'static,
+    C: Promises + Send + Sync + 'static,
+>() {
     let published = Arc::new(Published::<N, C>::new(view(3), Index(0)));
     let reader = Arc::clone(&published);
     let reader = thread::spawn(move || reads(&reader));
@@ -82,7 +85,7 @@ fn a_lease_and_its_index<N: Shared + Send + Sync + 'static, C: Care + Send + Syn
     reader.join().expect("the reader does not panic");
 }
 
-fn reads<N: Shared, C: Care>(published: &Published<N, C>) {
+fn reads<N: SharedNumber, C: Promises>(published: &Published<N, C>) {
     for now in [5, 7] {
         if let Ok(Index(index)) = published.lease_read(Instant(now)) {
             assert!(index >= now, "a lease that holds at {now} is read with index {index}");
@@ -92,14 +95,14 @@ fn reads<N: Shared, C: Care>(published: &Published<N, C>) {
 
 #[test]
 fn a_reader_never_sees_a_lease_with_an_older_commit_index() {
-    holds("published", None, 1_000, a_lease_and_its_index::<AtomicU64, Sound>);
+    holds("published", None, 1_000, a_lease_and_its_index::<AtomicU64, KeepsPromises>);
 }
 
 #[test]
 fn relaxed_ordering_of_the_lease_is_caught() {
     let what = "is read with index";
-    finds("relaxed put", what, None, a_lease_and_its_index::<RelaxedPut, Sound>);
-    finds("relaxed get", what, None, a_lease_and_its_index::<RelaxedGet, Sound>);
+    finds("relaxed put", what, None, a_lease_and_its_index::<RelaxedPut, KeepsPromises>);
+    finds("relaxed get", what, None, a_lease_and_its_index::<RelaxedGet, KeepsPromises>);
 }
 
 #[test]
@@ -131,7 +134,7 @@ impl Owner {
 /// A client that has heard of a commit starts a lease read at this node. The read must see that
 /// commit.
 fn an_acknowledged_commit(owner: Owner) {
-    let published = Arc::new(Published::<_, Sound>::new(leased(3, Some(10)), Index(0)));
+    let published = Arc::new(Published::<_, KeepsPromises>::new(leased(3, Some(10)), Index(0)));
     let said = Arc::new(AtomicU64::new(3));
     let (reader, heard) = (Arc::clone(&published), Arc::clone(&said));
     let client = thread::spawn(move || {
@@ -162,7 +165,7 @@ fn acknowledging_a_commit_before_publishing_it_is_caught() {
 /// committed, a reader that knows of the commit must find no lease here.
 fn a_lease_that_is_given_up(owner: Owner) {
     const CAMPAIGN: u64 = 1;
-    let published = Arc::new(Published::<_, Sound>::new(leased(3, Some(10)), Index(0)));
+    let published = Arc::new(Published::<_, KeepsPromises>::new(leased(3, Some(10)), Index(0)));
     let said = Arc::new(AtomicU64::new(0));
     let (reader, heard) = (Arc::clone(&published), Arc::clone(&said));
     let other = thread::spawn(move || {
@@ -187,8 +190,8 @@ fn sending_a_message_before_revoking_the_lease_is_caught() {
 
 /// The state machine's thread applies an entry and then reports it. A reader that sees the report
 /// must find the entry applied.
-fn what_is_applied<N: Shared + Send + Sync + 'static>() {
-    let published = Arc::new(Published::<N, Sound>::new(leased(5, Some(10)), Index(3)));
+fn what_is_applied<N: SharedNumber + Send + Sync + 'static>() {
+    let published = Arc::new(Published::<N, KeepsPromises>::new(leased(5, Some(10)), Index(3)));
     // The data that the state machine shares with readers. Accesses to it order nothing else.
     let machine = Arc::new(AtomicU64::new(3));
     let (reader, shared) = (Arc::clone(&published), Arc::clone(&machine));

@@ -3,14 +3,14 @@
 use std::collections::VecDeque;
 
 use loom::thread;
-use quorate_sync::{Care, Feed, Sender, Sound, Taker, queue};
+use quorate_sync::{KeepsPromises, Promises, QueueState, Receiver, Sender, queue};
 
 use crate::explore::{Preemptions, finds, holds};
 use crate::mistakes::{EndsAtOnce, GoesSilently, NeverCalls, WaitsBlindly};
 
-/// Two threads send items and leave. The taker must get every item, in the order of its sender.
-fn two_senders<C: Care + Send + 'static>() {
-    let (sender, taker) = queue::<u64, C>();
+/// Two threads send items and leave. The receiver must get every item, in the order of its sender.
+fn two_senders<C: Promises + Send + 'static>() {
+    let (sender, receiver) = queue::<u64, C>();
     let other = sender.clone();
     let threads = [
         thread::spawn(move || {
@@ -20,19 +20,19 @@ fn two_senders<C: Care + Send + 'static>() {
         }),
         thread::spawn(move || other.send(10).expect("the receiver exists")),
     ];
-    let (taken, feed) = everything(&taker);
+    let (taken, queue_state) = everything(&receiver);
     threads.into_iter().for_each(|thread| thread.join().expect("the sender does not panic"));
     let mine: Vec<u64> = taken.iter().copied().filter(|item| *item < 10).collect();
     assert_eq!((mine, taken.len()), (vec![1, 2], 3), "an item was lost or arrived out of order");
-    assert_eq!(feed, Feed::Closed);
+    assert_eq!(queue_state, QueueState::Closed);
 }
 
 /// Takes items until no more can arrive.
-fn everything<C: Care>(taker: &Taker<u64, C>) -> (VecDeque<u64>, Feed) {
+fn everything<C: Promises>(receiver: &Receiver<u64, C>) -> (VecDeque<u64>, QueueState) {
     let mut taken = VecDeque::new();
     loop {
-        match taker.take(&mut taken) {
-            Feed::Open => taker.wait(),
+        match receiver.take(&mut taken) {
+            QueueState::Open => receiver.wait(),
             over => return (taken, over),
         }
     }
@@ -44,7 +44,7 @@ const TWO: Preemptions = Some(2);
 
 #[test]
 fn every_item_is_received_in_order() {
-    holds("two senders", TWO, 500, two_senders::<Sound>);
+    holds("two senders", TWO, 500, two_senders::<KeepsPromises>);
 }
 
 #[test]
@@ -59,24 +59,24 @@ fn closing_a_queue_before_it_is_empty_is_caught() {
     finds("end before empty", "an item was lost", TWO, two_senders::<EndsAtOnce>);
 }
 
-/// The sender waits for an answer before it leaves. So only the item itself can wake the taker.
-fn an_answer<C: Care + Send + 'static>() {
-    let (sender, taker) = queue::<Sender<u64, C>, C>();
+/// The sender waits for an answer before it leaves. So only the item itself can wake the receiver.
+fn an_answer<C: Promises + Send + 'static>() {
+    let (sender, receiver) = queue::<Sender<u64, C>, C>();
     let (answer, answered) = queue::<u64, C>();
     let client = thread::spawn(move || {
-        assert!(sender.send(answer).is_ok(), "the taker is there");
+        assert!(sender.send(answer).is_ok(), "the receiver is there");
         answered.wait();
         answered.take(&mut VecDeque::new());
         sender.close();
     });
-    let (mut taken, mut feed) = (VecDeque::new(), Feed::Open);
-    while feed == Feed::Open {
-        feed = taker.take(&mut taken);
+    let (mut taken, mut queue_state) = (VecDeque::new(), QueueState::Open);
+    while queue_state == QueueState::Open {
+        queue_state = receiver.take(&mut taken);
         for answer in taken.drain(..) {
             answer.send(7).expect("the client waits");
         }
-        if feed == Feed::Open {
-            taker.wait();
+        if queue_state == QueueState::Open {
+            receiver.wait();
         }
     }
     client.join().expect("the client got its answer");
@@ -84,15 +84,15 @@ fn an_answer<C: Care + Send + 'static>() {
 
 #[test]
 fn a_waiting_receiver_is_woken_for_each_item() {
-    holds("an answer", None, 1_000, an_answer::<Sound>);
+    holds("an answer", None, 1_000, an_answer::<KeepsPromises>);
 }
 
 #[test]
 fn a_receiver_learns_that_all_senders_are_gone() {
     holds("abandoned", None, 50, || {
-        let (sender, taker) = queue::<u64, Sound>();
+        let (sender, receiver) = queue::<u64, KeepsPromises>();
         let thread = thread::spawn(move || sender.send(1).expect("the receiver exists"));
-        assert_eq!(everything(&taker), (VecDeque::from([1]), Feed::Abandoned));
+        assert_eq!(everything(&receiver), (VecDeque::from([1]), QueueState::Abandoned));
         thread.join().expect("the sender does not panic");
     });
 }
@@ -100,12 +100,12 @@ fn a_receiver_learns_that_all_senders_are_gone() {
 #[test]
 fn an_item_for_a_dropped_receiver_is_not_leaked() {
     holds("deaf", None, 4, || {
-        let (sender, taker) = queue::<Sender<u64>, Sound>();
-        let (inner, inner_taker) = queue::<u64, Sound>();
-        let thread = thread::spawn(move || drop(taker));
+        let (sender, receiver) = queue::<Sender<u64>, KeepsPromises>();
+        let (inner, inner_receiver) = queue::<u64, KeepsPromises>();
+        let thread = thread::spawn(move || drop(receiver));
         drop(sender.send(inner));
         thread.join().expect("the thread does not panic");
         // The item comes back to the sender, or the queue drops it. Either way it is gone.
-        assert_eq!(everything(&inner_taker).1, Feed::Abandoned);
+        assert_eq!(everything(&inner_receiver).1, QueueState::Abandoned);
     });
 }

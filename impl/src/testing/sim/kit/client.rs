@@ -8,8 +8,8 @@ use tokio::time::sleep;
 
 use super::super::clients;
 use super::super::dice::Dice;
-use super::super::world::World;
-use super::history::History;
+use super::super::world::SimWorld;
+use super::history::ClientHistory;
 use super::machine::END_OF_NAME;
 use crate::client::session::Session;
 use crate::driver::reads::ReadLevel;
@@ -18,8 +18,8 @@ use crate::runtime::lock::lock;
 
 /// A simulated client. It uses all nodes in turn, and waits a moment before each operation.
 pub struct Client<M> {
-    world: Arc<World>,
-    history: Arc<Mutex<History<M>>>,
+    world: Arc<SimWorld>,
+    history: Arc<Mutex<ClientHistory<M>>>,
     dice: Dice,
     nodes: Vec<NodeId>,
     number: u64,
@@ -28,7 +28,11 @@ pub struct Client<M> {
 }
 
 impl<M: StateMachine> Client<M> {
-    pub(super) fn new(world: Arc<World>, history: Arc<Mutex<History<M>>>, number: u64) -> Self {
+    pub(super) fn new(
+        world: Arc<SimWorld>,
+        history: Arc<Mutex<ClientHistory<M>>>,
+        number: u64,
+    ) -> Self {
         let (dice, nodes) = (Dice::new(world.plan.seed, 500 + number), world.plan.ids().collect());
         Client { world, history, dice, nodes, number, written: 0, session: None }
     }

@@ -5,17 +5,17 @@ use std::sync::Arc;
 
 use quorate_spec::{EntryId, Index, NodeId};
 
-use super::machine::{Shared, Who};
+use super::machine::{MachineOrigin, SharedMachine};
 use crate::machine::{Command, Response, StateMachine};
 
 /// The history of one run.
-pub(super) struct History<M> {
+pub(super) struct ClientHistory<M> {
     /// The present machine of each node.
-    pub(super) machines: BTreeMap<NodeId, Shared<M>>,
+    pub(super) machines: BTreeMap<NodeId, SharedMachine<M>>,
     /// One client at a time reads from a node, because tokio wakes several waiting readers in a random
     /// order.
     pub(super) turns: BTreeMap<NodeId, Arc<tokio::sync::Mutex<()>>>,
-    commands: BTreeMap<Index, Applied>,
+    commands: BTreeMap<Index, AnsweredCommand>,
     reads: BTreeMap<Index, Vec<Check<M>>>,
     wrong: Vec<String>,
 }
@@ -24,17 +24,17 @@ pub(super) struct History<M> {
 type Check<M> = Box<dyn Fn(&M) -> Option<String> + Send>;
 
 /// A command, and the first answer to it.
-struct Applied {
+struct AnsweredCommand {
     id: EntryId,
     command: Vec<u8>,
     response: Response,
-    by: Who,
+    by: MachineOrigin,
 }
 
-impl<M> Default for History<M> {
+impl<M> Default for ClientHistory<M> {
     fn default() -> Self {
         let (machines, commands) = (BTreeMap::new(), BTreeMap::new());
-        History {
+        ClientHistory {
             machines,
             commands,
             turns: BTreeMap::new(),
@@ -44,11 +44,16 @@ impl<M> Default for History<M> {
     }
 }
 
-impl<M: StateMachine> History<M> {
+impl<M: StateMachine> ClientHistory<M> {
     /// A node has applied a command. Every other node must have answered the same.
-    pub(super) fn applied(&mut self, by: Who, command: &Command<'_>, response: &Response) {
+    pub(super) fn applied(
+        &mut self,
+        by: MachineOrigin,
+        command: &Command<'_>,
+        response: &Response,
+    ) {
         let Command { id, bytes } = *command;
-        let first = self.commands.entry(id.index).or_insert_with(|| Applied {
+        let first = self.commands.entry(id.index).or_insert_with(|| AnsweredCommand {
             id,
             command: bytes.to_vec(),
             response: response.clone(),
@@ -68,7 +73,7 @@ impl<M: StateMachine> History<M> {
     /// Gives all commands to a new machine, one by one, and compares every answer and every read.
     /// Returns the differences.
     pub(super) fn check(self, mut machine: M) -> Vec<String> {
-        let History { commands, mut reads, mut wrong, .. } = self;
+        let ClientHistory { commands, mut reads, mut wrong, .. } = self;
         let mut compare = |machine: &M, wrong: &mut Vec<String>, before: Option<Index>| {
             let later = before.map_or_else(BTreeMap::new, |before| reads.split_off(&before));
             for (at, checks) in std::mem::replace(&mut reads, later) {
@@ -95,7 +100,7 @@ impl<M: StateMachine> History<M> {
 /// The most differences to report.
 const MOST: usize = 5;
 
-impl Applied {
+impl AnsweredCommand {
     fn differs(&self, response: &Response, who: &str) -> String {
         let text = |bytes: &[u8]| format!("{:.60}", String::from_utf8_lossy(bytes));
         format!(

@@ -7,28 +7,28 @@ use std::sync::{Arc, Mutex};
 use quorate_spec::{Index, NodeId};
 
 use super::super::machine::SimMachine;
-use super::history::History;
+use super::history::ClientHistory;
 use crate::machine::{Command, Response, StateMachine};
 use crate::runtime::lock::lock;
 
 /// A user's machine that clients can read.
-pub(super) type Shared<M> = Arc<Mutex<User<M>>>;
+pub(super) type SharedMachine<M> = Arc<Mutex<UserMachine<M>>>;
 
-pub(super) struct User<M> {
+pub(super) struct UserMachine<M> {
     pub(super) machine: M,
     /// The last entry that the machine has applied.
     pub(super) applied: Index,
-    pub(super) who: Who,
+    pub(super) who: MachineOrigin,
 }
 
 /// A node, and the last entry of the snapshot that its machine has restored, for messages.
 #[derive(Clone, Copy)]
-pub(super) struct Who {
+pub(super) struct MachineOrigin {
     id: NodeId,
     restored: Option<Index>,
 }
 
-impl fmt::Display for Who {
+impl fmt::Display for MachineOrigin {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}", self.id)?;
         let Some(last) = self.restored else { return Ok(()) };
@@ -41,19 +41,19 @@ type WriteState = Box<dyn FnOnce(&mut dyn Write) -> io::Result<()> + Send>;
 
 /// The machine of one life of a node.
 pub(in super::super) struct Recorded<M> {
-    user: Shared<M>,
+    user: SharedMachine<M>,
     /// Remembers the names of all commands, for the other checks of the simulation.
     tape: SimMachine,
-    history: Arc<Mutex<History<M>>>,
+    history: Arc<Mutex<ClientHistory<M>>>,
 }
 
 /// Separates the unique name of a command from the user's bytes.
 pub(super) const END_OF_NAME: u8 = b'#';
 
 impl<M: StateMachine> Recorded<M> {
-    pub(super) fn new(machine: M, tape: SimMachine, history: Arc<Mutex<History<M>>>) -> Self {
-        let who = Who { id: tape.id, restored: None };
-        let user = Arc::new(Mutex::new(User { machine, applied: Index::ZERO, who }));
+    pub(super) fn new(machine: M, tape: SimMachine, history: Arc<Mutex<ClientHistory<M>>>) -> Self {
+        let who = MachineOrigin { id: tape.id, restored: None };
+        let user = Arc::new(Mutex::new(UserMachine { machine, applied: Index::ZERO, who }));
         lock(&history).machines.insert(tape.id, Arc::clone(&user));
         Recorded { user, tape, history }
     }

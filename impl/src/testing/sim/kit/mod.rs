@@ -11,13 +11,13 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 pub use self::client::Client;
-use self::history::History;
+use self::history::ClientHistory;
 use self::machine::Recorded;
 use super::machine::SimMachine;
 use super::plan::Plan;
 use super::run;
 use super::workload::Workload;
-use super::world::World;
+use super::world::SimWorld;
 use crate::machine::StateMachine;
 
 /// A cluster to simulate: your state machine and your clients, under faults.
@@ -156,8 +156,8 @@ impl<M: StateMachine> Simulation<M> {
             lines,
             ..Plan::random(seed)
         };
-        let history = Arc::new(Mutex::new(History::default()));
-        let own = Own { simulation: self.clone(), history: Arc::clone(&history) };
+        let history = Arc::new(Mutex::new(ClientHistory::default()));
+        let own = UserWorkload { simulation: self.clone(), history: Arc::clone(&history) };
         let journal = run(plan, own);
         let mut what = journal.wrong.clone();
         let replayed = std::mem::take(&mut *crate::runtime::lock::lock(&history));
@@ -184,25 +184,25 @@ impl<M> fmt::Debug for Simulation<M> {
 }
 
 /// The user's machine and clients in one run.
-struct Own<M> {
+struct UserWorkload<M> {
     simulation: Simulation<M>,
-    history: Arc<Mutex<History<M>>>,
+    history: Arc<Mutex<ClientHistory<M>>>,
 }
 
-impl<M> Clone for Own<M> {
+impl<M> Clone for UserWorkload<M> {
     fn clone(&self) -> Self {
-        Own { simulation: self.simulation.clone(), history: Arc::clone(&self.history) }
+        UserWorkload { simulation: self.simulation.clone(), history: Arc::clone(&self.history) }
     }
 }
 
-impl<M: StateMachine> Workload for Own<M> {
+impl<M: StateMachine> Workload for UserWorkload<M> {
     type Machine = Recorded<M>;
 
     fn machine(&self, tape: SimMachine) -> Recorded<M> {
         Recorded::new((self.simulation.machine)(), tape, Arc::clone(&self.history))
     }
 
-    fn start_clients(&self, world: &Arc<World>) {
+    fn start_clients(&self, world: &Arc<SimWorld>) {
         for number in 0..self.simulation.clients {
             let client = Client::new(Arc::clone(world), Arc::clone(&self.history), number);
             let (work, world) = (tokio::spawn((self.simulation.client)(client)), Arc::clone(world));

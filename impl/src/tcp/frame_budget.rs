@@ -21,7 +21,7 @@ pub(crate) struct FrameBudget {
 
 /// What a long frame is.
 #[derive(Clone, Copy)]
-pub(crate) enum Long {
+pub(crate) enum LongFrame {
     /// A packet from a node whose address is known.
     Packet,
     /// A letter from a node whose address is known.
@@ -31,7 +31,9 @@ pub(crate) enum Long {
 }
 
 /// The room that one frame uses. Dropping it frees the room.
-pub(crate) struct Share(#[expect(dead_code, reason = "held")] [Option<OwnedSemaphorePermit>; 2]);
+pub(crate) struct FrameReservation(
+    #[expect(dead_code, reason = "held")] [Option<OwnedSemaphorePermit>; 2],
+);
 
 impl FrameBudget {
     pub(crate) fn new(bytes: usize) -> FrameBudget {
@@ -41,14 +43,18 @@ impl FrameBudget {
     }
 
     /// Waits until this many bytes are free.
-    pub(crate) async fn share(&self, bytes: usize, long: Long) -> Result<Share, Fault> {
+    pub(crate) async fn share(
+        &self,
+        bytes: usize,
+        long: LongFrame,
+    ) -> Result<FrameReservation, Fault> {
         // Letters and strangers first wait for their own kind, and delay no other frame meanwhile.
         let first = match long {
-            Long::Packet => None,
-            Long::Letter => Some(take(&self.letters, bytes.min(self.half)).await?),
-            Long::FromStranger => Some(take(&self.strangers, bytes.min(self.half)).await?),
+            LongFrame::Packet => None,
+            LongFrame::Letter => Some(take(&self.letters, bytes.min(self.half)).await?),
+            LongFrame::FromStranger => Some(take(&self.strangers, bytes.min(self.half)).await?),
         };
-        Ok(Share([first, Some(take(&self.bytes, bytes).await?)]))
+        Ok(FrameReservation([first, Some(take(&self.bytes, bytes).await?)]))
     }
 
     #[cfg(test)]
@@ -74,11 +80,14 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn strangers_get_at_most_half_of_the_memory_for_long_frames() {
         let (room, long) = (FrameBudget::new(100), Duration::from_secs(60));
-        let first = room.share(40, Long::FromStranger).await;
-        let mut second = Box::pin(room.share(30, Long::FromStranger));
+        let first = room.share(40, LongFrame::FromStranger).await;
+        let mut second = Box::pin(room.share(30, LongFrame::FromStranger));
         assert!(timeout(long, &mut second).await.is_err(), "that would be more than half");
-        assert!(room.share(60, Long::Packet).await.is_ok(), "a known node does not wait for them");
-        assert!(room.share(50, Long::Letter).await.is_ok(), "neither do its letters");
+        assert!(
+            room.share(60, LongFrame::Packet).await.is_ok(),
+            "a known node does not wait for them"
+        );
+        assert!(room.share(50, LongFrame::Letter).await.is_ok(), "neither do its letters");
         drop(first);
         assert!(timeout(long, &mut second).await.is_ok());
     }

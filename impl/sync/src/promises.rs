@@ -5,7 +5,7 @@
 
 /// The promises, as constants that are true by default. The compiler removes the checks in
 /// production.
-pub trait Care {
+pub trait Promises {
     /// `publish` writes the commit index before the lease.
     const WRITES_INDEX_BEFORE_LEASE: bool = true;
     /// `lease_read` reads the lease before the commit index.
@@ -16,7 +16,7 @@ pub trait Care {
     const WAKES_AT_THE_END: bool = true;
     /// A thread checks for new items under the lock before it starts to wait.
     const LOOKS_AGAIN: bool = true;
-    /// The taker gets all remaining items before it learns that the queue has ended.
+    /// The receiver gets all remaining items before it learns that the queue has ended.
     const EMPTIES_BEFORE_THE_END: bool = true;
     /// A group is reported only after it is durable.
     const REPORTS_WHAT_IS_DURABLE: bool = true;
@@ -26,6 +26,6 @@ pub trait Care {
 
 /// Keeps every promise. Production uses this type.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
-pub struct Sound;
+pub struct KeepsPromises;
 
-impl Care for Sound {}
+impl Promises for KeepsPromises {}
