@@ -1,11 +1,11 @@
 //! Stores a node's log on a real disk: a write-ahead log, and snapshots in chunks beside it.
 //!
 //! ```text
-//!  owner ── submit ──▶ Recent, Log ─▶ queue ──────────▶ Writer ──▶ End: one write, one sync
-//!    │                                  ▲                 ├──────▶ Mark: that group is durable
-//!    ├───── keep ────▶ Shelf ─▶ queue ─▶ files, synced    ├──────▶ Places: where the entries are
-//!    ├───── read ────▶ Recent, or away                    └──────▶ Progress
-//!    └──── fetch ────▶ a thread that may wait ─▶ Places ─▶ the log
+//!  owner ── submit ──▶ RecentEntries ─▶ queue ─▶ LogWriter ──▶ LogEnd: one write, one sync
+//!    │                                    ▲          ├───────▶ DurableMarker: that group is durable
+//!    ├───── keep ────▶ SnapshotFiles ─▶ synced files ├───────▶ RecordPlaces: where the entries are
+//!    ├───── read ────▶ RecentEntries, or away        └───────▶ WriteProgress
+//!    └──── fetch ────▶ a thread that may wait ─▶ RecordPlaces ─▶ the log
 //! ```
 //!
 //! `docs/log-format.md` describes the files, and which damage is detected.

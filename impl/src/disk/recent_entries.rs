@@ -7,7 +7,7 @@ use quorate_spec::durable::SnapshotWrite;
 use quorate_spec::{Index, Persist, Snapshot, WriteId};
 
 use crate::storage::record::Record;
-use crate::storage::state::let_go;
+use crate::storage::state::drop_in_background;
 
 /// Approximate memory that a record takes beside its bytes.
 const OVERHEAD: usize = 64;
@@ -48,7 +48,7 @@ impl RecentEntries {
             let covered = std::mem::replace(&mut self.records, kept);
             self.bytes -= covered.iter().map(|(_, record)| weight(record.len())).sum::<usize>();
             if covered.len() > MANY {
-                let_go(covered);
+                drop_in_background(covered);
             }
         }
         if let Some(log) = &persist.write.log {

@@ -52,7 +52,10 @@ pub(super) fn recover<D: DiskFolder>(
         let path = disk.path(&segments::name(segment));
         if position > 0 && segment != end.segment + 1 {
             let missing = disk.path(&segments::name(end.segment + 1));
-            return Err(OpenError::damaged(&missing, format!("it is missing; {}", replay.whole())));
+            return Err(OpenError::damaged(
+                &missing,
+                format!("it is missing; {}", replay.describe_intact_part()),
+            ));
         }
         let io = |error| OpenError::io("read", &path)(error);
         let file = Arc::new(disk.open(&segments::name(segment)).map_err(io)?);
@@ -95,7 +98,10 @@ pub(super) fn recover<D: DiskFolder>(
         if let Some(why) = was_durable {
             let what =
                 format!("group {} at byte {offset} cannot be read, and {why}", replay.group + 1);
-            return Err(OpenError::damaged(&path, format!("{what}; {}", replay.whole())));
+            return Err(OpenError::damaged(
+                &path,
+                format!("{what}; {}", replay.describe_intact_part()),
+            ));
         }
         if is_last && position > 0 && offset == 0 {
             // The node crashed after it had created this segment, but before it wrote a group. Otherwise
@@ -111,7 +117,8 @@ pub(super) fn recover<D: DiskFolder>(
     let file = files.get(&end.segment).map(Arc::clone);
     let length = file.as_ref().map_or(Ok(0), |file| file.length());
     let length = length.map_err(OpenError::io("read", &disk.path("")))?;
-    let (group, whole, recent) = (replay.group, replay.whole(), replay.recent(recent));
+    let (group, whole, recent) =
+        (replay.group, replay.describe_intact_part(), replay.recent(recent));
     let (durable, first, entries) = replay
         .finish()
         .map_err(|what| OpenError::damaged(&disk.path(""), format!("{what}; {whole}")))?;
@@ -233,7 +240,7 @@ impl Replay {
                 }
                 RecordBody::Head(head) => {
                     if let Err(what) = self.apply(pending.drain(..), head) {
-                        return Ok(Err(format!("{what}; {}", self.whole())));
+                        return Ok(Err(format!("{what}; {}", self.describe_intact_part())));
                     }
                     (self.group, complete) = (header.group, next);
                     group = Some(header.group + 1);
@@ -346,7 +353,7 @@ impl Replay {
     }
 
     /// Says up to where the log is intact.
-    fn whole(&self) -> String {
+    fn describe_intact_part(&self) -> String {
         match &self.head {
             Some(Head { last: EntryId { term, index }, .. }) => {
                 format!("the log is intact up to entry {index} of term {term}")

@@ -49,7 +49,7 @@ impl Changes {
 
     /// Checks after each step whether the change is complete. If the node has lost leadership, it
     /// cannot know the outcome.
-    pub(crate) fn look(&mut self, node: &Node) {
+    pub(crate) fn answer_if_ended(&mut self, node: &Node) {
         let Some((term, target, ..)) = &self.waiting else { return };
         let outcome = if node.settled_members().as_ref() == Some(target) {
             Ok(())

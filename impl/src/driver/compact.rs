@@ -31,19 +31,20 @@ impl<H: NodeHost> Driver<H> {
         let is_long = log.last().index.0 - log.base().index.0 >= limit;
         let peers = self.node.leadership().filter(|_| !is_long).map(|it| &it.peers);
         peers.into_iter().flatten().any(|(peer, progress)| {
-            progress.match_index < index && (self.is_arriving(*peer) || self.answers(progress, now))
+            progress.match_index < index
+                && (self.is_receiving_snapshot(*peer) || self.is_responsive(progress, now))
         })
     }
 
     /// Whether a part of a snapshot has already been sent to the peer. A new peer shares no entries with
     /// this log until it has the snapshot.
-    fn is_arriving(&self, peer: NodeId) -> bool {
+    fn is_receiving_snapshot(&self, peer: NodeId) -> bool {
         let moving = self.moving.get(&peer);
         moving.is_some_and(|moving| self.outbox.moved(peer) > moving.begun)
     }
 
     /// Whether the peer shares entries with this log and has answered within an election timeout.
-    fn answers(&self, progress: &role::Progress, now: Instant) -> bool {
+    fn is_responsive(&self, progress: &role::Progress, now: Instant) -> bool {
         let timeout = self.protocol.params.election_timeout;
         let is_recent = progress.last_contact.is_some_and(|at| at.after(timeout) > now);
         progress.match_index > Index::ZERO && is_recent

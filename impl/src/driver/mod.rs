@@ -165,8 +165,8 @@ impl<H: NodeHost> Driver<H> {
         self.inputs.readers.close();
         // A snapshot that is being written now is abandoned, and has not failed.
         self.inputs.snapshots.close();
-        self.reads.forsake_all();
-        self.pending.forsake_all();
+        self.reads.abandon_all();
+        self.pending.abandon_all();
         self.fetches.give_up();
         self.storage.close_boxed().await;
         reason
@@ -203,7 +203,7 @@ impl<H: NodeHost> Driver<H> {
             asked = control.recv() => DriverEvent::Control(asked.unwrap_or(Control::Shutdown)),
             changed = progress.changed() => DriverEvent::Written(match changed {
                 Ok(()) => progress.borrow_and_update().clone(),
-                Err(_) => gone(&progress.borrow()),
+                Err(_) => with_writer_gone(&progress.borrow()),
             }),
             // Must come before `room`: a queue without a receiver would report room for ever.
             () = self.delivery.machine_gone() => DriverEvent::MachineGone,
@@ -229,7 +229,7 @@ impl<H: NodeHost> Driver<H> {
                     let Some(packet) = self.inputs.packets.try_recv() else { break };
                     self.receive(packet)?;
                 }
-                self.give_up_moving()?;
+                self.give_up_stalled_snapshots()?;
                 self.step(Input::Tick, ContentSource::Protocol)
             }
             DriverEvent::Packet(packet) => self.receive(packet),
@@ -242,7 +242,7 @@ impl<H: NodeHost> Driver<H> {
             }
             DriverEvent::Fetched(fetched) => self.fetched(fetched),
             DriverEvent::MachineReady => self.deliver(),
-            DriverEvent::MachineGone => Err(match self.delivery.complaint() {
+            DriverEvent::MachineGone => Err(match self.delivery.failure() {
                 Some(why) => StopReason::MachineFailed(why.clone()),
                 None => StopReason::MachineGone,
             }),
@@ -257,7 +257,7 @@ impl<H: NodeHost> Driver<H> {
     }
 
     /// Reports snapshot transfers that have made no progress since the last check as failed.
-    fn give_up_moving(&mut self) -> Result<(), StopReason> {
+    fn give_up_stalled_snapshots(&mut self) -> Result<(), StopReason> {
         let (now, patience) = (self.clock.now(), self.patience());
         let mut over = Vec::new();
         for (peer, moving) in self.moving.iter_mut().filter(|(_, it)| it.until <= now) {
@@ -407,7 +407,7 @@ impl<H: NodeHost> Driver<H> {
 const PATIENCE: u64 = 8;
 
 /// The last report of a writer that has ended, marked as a failure.
-fn gone(last: &WriteProgress) -> WriteProgress {
+fn with_writer_gone(last: &WriteProgress) -> WriteProgress {
     let failed = Some(last.failed.clone().unwrap_or(StorageError::WriterGone));
     WriteProgress { failed, ..last.clone() }
 }

@@ -30,7 +30,7 @@ impl<H: NodeHost> Driver<H> {
                 self.step(Input::ChangeMembers(target.clone()), ContentSource::Protocol)?;
                 let refused = self.effects.refused.first().copied();
                 self.changes.asked(&self.node, target, refused, answer);
-                self.changes.look(&self.node);
+                self.changes.answer_if_ended(&self.node);
             }
             Control::Transfer(to, answer) => {
                 let now = self.clock.now();
@@ -42,7 +42,7 @@ impl<H: NodeHost> Driver<H> {
                 self.step(Input::TransferLeadership(to), ContentSource::Protocol)?;
                 let refused = self.effects.refused.first().copied();
                 self.transfers.asked(&self.node, to, refused, answer, until);
-                self.transfers.look(&self.node, now);
+                self.transfers.answer_if_ended(&self.node, now);
             }
             Control::Shutdown => return Err(StopReason::Shutdown),
         }

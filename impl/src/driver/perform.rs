@@ -47,8 +47,8 @@ impl<H: NodeHost> Driver<H> {
         metrics.waiting.set(signed(self.pending.len() as u64));
         metrics.moving.set(signed(self.moving.len() as u64));
         self.observer.show(Vitals::of(&self.node, self.published.last_applied()));
-        self.changes.look(&self.node);
-        self.transfers.look(&self.node, moment.now);
+        self.changes.answer_if_ended(&self.node);
+        self.transfers.answer_if_ended(&self.node, moment.now);
         Ok(moment.now)
     }
 

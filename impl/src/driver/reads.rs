@@ -182,7 +182,7 @@ impl ReadRounds {
     }
 
     /// The node is stopping. Clients notice that their channel is closed.
-    pub(crate) fn forsake_all(&mut self) {
+    pub(crate) fn abandon_all(&mut self) {
         self.queued.clear();
         self.asked.clear();
     }

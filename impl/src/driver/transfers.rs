@@ -90,7 +90,7 @@ pub(crate) fn deadline(params: &Params, now: Instant) -> Instant {
 impl Transfers {
     /// Records the outcome of a request for a transfer to node `to`: the node refused it, or began
     /// the transfer. The node begins no second transfer before the first has ended, and
-    /// [`Transfers::look`] has answered the first operator by then.
+    /// [`Transfers::answer_if_ended`] has answered the first operator by then.
     pub(crate) fn asked(
         &mut self,
         node: &Node,
@@ -115,7 +115,7 @@ impl Transfers {
     }
 
     /// Checks after each step whether the transfer has ended.
-    pub(crate) fn look(&mut self, node: &Node, now: Instant) {
+    pub(crate) fn answer_if_ended(&mut self, node: &Node, now: Instant) {
         let Some(PendingTransfer { term, to, until, .. }) = &self.waiting else { return };
         let (term, to) = (*term, *to);
         let leadership = node.leadership().filter(|_| node.current_term() == term);

@@ -45,7 +45,7 @@ pub(crate) struct MissingEntry(pub(crate) Index);
 #[derive(Debug)]
 pub(crate) struct ApplyQueue {
     queue: mpsc::Sender<MachineWork>,
-    complaint: MachineFailure,
+    failure: MachineFailure,
     delivered: Index,
     commit_index: Index,
     /// A snapshot to restore before any later entry.
@@ -62,7 +62,7 @@ impl ApplyQueue {
         let (queue, work) = mpsc::channel(limits.batches);
         let delivery = ApplyQueue {
             queue,
-            complaint: MachineFailure::default(),
+            failure: MachineFailure::default(),
             delivered: from,
             commit_index: from,
             restore: None,
@@ -106,8 +106,8 @@ impl ApplyQueue {
     }
 
     /// Why the state machine's thread has ended, unless it panicked.
-    pub(crate) fn complaint(&self) -> Option<&String> {
-        self.complaint.get()
+    pub(crate) fn failure(&self) -> Option<&String> {
+        self.failure.get()
     }
 
     /// Delivers committed entries that are in memory, as far as the queue has room. Starts to fetch
@@ -203,7 +203,7 @@ impl Applier {
         let (taken, snapshots) = mpsc::channel(1);
         let (delivery, queue) = ApplyQueue::new(from, limits);
         let killed = Arc::new(AtomicBool::new(false));
-        let (kill, complaint) = (Arc::clone(&killed), Arc::clone(&delivery.complaint));
+        let (kill, failure) = (Arc::clone(&killed), Arc::clone(&delivery.failure));
         let mut apply = MachineThread {
             machine,
             covered: from,
@@ -218,7 +218,7 @@ impl Applier {
             }
             // Stored before the queue closes, so the owner finds it when it notices the closed
             // queue.
-            apply.perform(work).map_err(|why| complaint.set(why)).is_ok()
+            apply.perform(work).map_err(|why| failure.set(why)).is_ok()
         });
         (Applier { applied, killed }, delivery, snapshots)
     }

@@ -116,7 +116,7 @@ impl PendingProposals {
         let Proposed { first: EntryId { term, index }, count } = proposed;
         for (index, answer) in (index.0..index.0.saturating_add(count)).zip(answers) {
             let before = self.waiting.insert(Index(index), (term, answer));
-            forsake(before);
+            answer_unknown(before);
         }
     }
 
@@ -139,24 +139,26 @@ impl PendingProposals {
         let (kept, forsaken): (BTreeMap<_, _>, BTreeMap<_, _>) =
             open.into_iter().partition(|(_, (term, _))| Some(*term) == leads);
         self.waiting.extend(kept);
-        forsaken.into_values().for_each(|answer| forsake(Some(answer)));
+        forsaken.into_values().for_each(|answer| answer_unknown(Some(answer)));
     }
 
     /// A snapshot has replaced all entries up to `index`. This node cannot learn the outcome of its
     /// proposals among them.
     pub(crate) fn covered(&mut self, index: Index) {
         let later = self.waiting.split_off(&index.next());
-        self.forsake_all();
+        self.abandon_all();
         self.waiting = later;
     }
 
     /// The node stops, so the outcome of every proposal stays unknown.
-    pub(crate) fn forsake_all(&mut self) {
-        std::mem::take(&mut self.waiting).into_values().for_each(|answer| forsake(Some(answer)));
+    pub(crate) fn abandon_all(&mut self) {
+        std::mem::take(&mut self.waiting)
+            .into_values()
+            .for_each(|answer| answer_unknown(Some(answer)));
     }
 }
 
-fn forsake(waiting: Option<(Term, ProposalAnswer)>) {
+fn answer_unknown(waiting: Option<(Term, ProposalAnswer)>) {
     if let Some((_, answer)) = waiting {
         answer.send(Err(ProposeError::OutcomeUnknown));
     }

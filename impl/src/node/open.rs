@@ -208,7 +208,7 @@ impl Builder {
         let configuration = match &begin {
             // The node continues with what it has.
             _ if !is_new => Configuration::default(),
-            Begin::Found(members) => founded(id, members.clone(), &addresses)?,
+            Begin::Found(members) => founding_configuration(id, members.clone(), &addresses)?,
             Begin::Join => Configuration::default(),
             Begin::Resume if DiskStorage::is_unfinished_at(&directory) => {
                 return Err(NodeError::Unfinished(directory));
@@ -220,7 +220,7 @@ impl Builder {
         let listening = || TcpTransport::listen(&cluster, id, &listen, &security, &limits);
         let early = if is_new { Some(listening().await?) } else { None };
         let storage =
-            opened(DiskOptions::new(cluster.number(), id, configuration), directory).await;
+            open_storage(DiskOptions::new(cluster.number(), id, configuration), directory).await;
         let storage = storage.map_err(|error| match error {
             // The directory only contains a number, but an operator knows the name.
             OpenError::OtherCluster { path: directory, .. } => {
@@ -268,7 +268,7 @@ impl Builder {
 }
 
 /// Opens the directory.
-pub(super) async fn opened(
+pub(super) async fn open_storage(
     options: DiskOptions,
     directory: PathBuf,
 ) -> Result<DiskStorage, OpenError> {
@@ -303,7 +303,7 @@ fn warn_of_other_founders(id: NodeId, founders: &BTreeSet<NodeId>, recovered: &D
 }
 
 /// The first configuration of a cluster with these members.
-fn founded(
+fn founding_configuration(
     id: NodeId,
     members: BTreeSet<NodeId>,
     addresses: &Addresses,

@@ -9,7 +9,7 @@ use thiserror::Error;
 use crate::disk::{DiskOptions, DiskStorage, OpenError};
 use crate::machine::StateMachine;
 use crate::node::StartError;
-use crate::node::open::opened;
+use crate::node::open::open_storage;
 use crate::runtime::limits::SessionLimits;
 use crate::storage::record::Content;
 use crate::storage::{Storage, StorageError, Stretch};
@@ -67,7 +67,7 @@ impl Salvage {
             return Err(SalvageError::NothingThere(directory));
         }
         let options = DiskOptions::new(cluster.number(), id, Configuration::default());
-        let storage = opened(options, directory).await?;
+        let storage = open_storage(options, directory).await?;
         let log = storage.recovered().log;
         let mut machine = super::restored(machine, sessions, log.base(), &storage)?;
         let (mut done, last) = (log.base(), log.last());

@@ -179,7 +179,7 @@ impl Write for Cutter {
 }
 
 /// Drops a value on another thread, or here if no thread can be started.
-pub(crate) fn let_go(of: impl Send + 'static) {
+pub(crate) fn drop_in_background(of: impl Send + 'static) {
     // If no thread starts, the closure is dropped here, and the value with it.
     let _ = thread::Builder::new().name("quorate-free".to_owned()).spawn(move || drop(of));
 }
@@ -187,7 +187,7 @@ pub(crate) fn let_go(of: impl Send + 'static) {
 impl Drop for ChunkList {
     fn drop(&mut self) {
         if self.length > LARGE {
-            let_go(std::mem::take(&mut self.chunks));
+            drop_in_background(std::mem::take(&mut self.chunks));
         }
     }
 }

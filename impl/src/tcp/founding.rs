@@ -15,7 +15,7 @@ use super::shared::TransportState;
 const REMINDER: Duration = Duration::from_secs(30);
 
 /// Whether this node still waits for founders.
-pub(crate) fn goes_on(shared: &TransportState) -> bool {
+pub(crate) fn is_in_progress(shared: &TransportState) -> bool {
     !shared.register.missing_founders().is_empty()
 }
 
@@ -31,9 +31,9 @@ pub(crate) async fn confirmed_by(shared: &TransportState, peer: NodeId) -> Resul
 }
 
 /// Logs the missing founders, until there are none.
-pub(crate) async fn name_missing(shared: Arc<TransportState>) {
+pub(crate) async fn warn_of_missing(shared: Arc<TransportState>) {
     let mut wait = shared.limits.silence;
-    while goes_on(&shared) {
+    while is_in_progress(&shared) {
         tokio::time::sleep(wait).await;
         let missing = shared.register.missing_founders();
         if !missing.is_empty() {

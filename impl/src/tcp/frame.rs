@@ -220,7 +220,7 @@ impl<R: AsyncRead + Unpin> FrameReader<R> {
     /// Returns the header of the next frame. The header stays the next one until
     /// [`rest`](Self::rest) has returned its frame.
     pub(crate) async fn header(&mut self) -> Result<FrameHeader, Fault> {
-        self.let_go();
+        self.release_last_frame();
         self.fill(HEADER, None).await?;
         let head: &[u8; HEADER] =
             self.buffer[self.start..].first_chunk().expect("`fill` has read a whole header");
@@ -251,7 +251,7 @@ impl<R: AsyncRead + Unpin> FrameReader<R> {
     }
 
     /// Frees what the previous frame needed: first its memory, and only then its share.
-    fn let_go(&mut self) {
+    fn release_last_frame(&mut self) {
         self.given = 0;
         if self.share.is_some() {
             self.buffer.drain(..self.start);

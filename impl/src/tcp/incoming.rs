@@ -57,7 +57,7 @@ pub(crate) async fn serve(
         Ok(visitor) => {
             let (node, peer) = (shared.me.id, visitor.greeting.sender.id);
             let span = info_span!("connection", direction = "in", %node, %peer, %from);
-            converse(&shared, visitor, from).instrument(span).await;
+            serve_admitted(&shared, visitor, from).instrument(span).await;
         }
         Err(fault) => {
             // Every pair of nodes begins like this. Counting these refusals would hide the others.
@@ -110,7 +110,7 @@ async fn admit(shared: &TransportState, stream: TcpStream) -> Result<Visitor, Fa
                 welcome(shared, Box::new(stream), is).await
             }
             Err((error, stream)) => {
-                farewell(stream).await;
+                close_gracefully(stream).await;
                 Err(Fault::of_io(error))
             }
         },
@@ -146,7 +146,7 @@ async fn welcome(
             Ok(Visitor { stream, version, greeting, seat, stranger })
         }
         Err(VerificationFailure { objection, fault }) => {
-            tell(stream, answer, objection).await?;
+            send_objection(stream, answer, objection).await?;
             Err(fault)
         }
     }
@@ -157,25 +157,25 @@ async fn refuse<T>(
     answer: Greeting,
     objection: Objection,
 ) -> Result<T, Fault> {
-    tell(stream, answer, objection).await?;
+    send_objection(stream, answer, objection).await?;
     Err(Fault::TurnedAway(objection))
 }
 
 /// Refuses the connection, with the reason.
-async fn tell(
+async fn send_objection(
     mut stream: impl Duplex,
     answer: Greeting,
     objection: Objection,
 ) -> Result<(), Fault> {
     let answer = Greeting { verdict: Some(objection), ..answer };
     answer.write(&mut stream).await?;
-    farewell(stream).await;
+    close_gracefully(stream).await;
     Ok(())
 }
 
 /// Ends a connection in such a way that the other side can read the last answer. Closing a socket
 /// that has unread bytes would discard everything that was sent.
-async fn farewell(mut stream: impl Duplex) {
+async fn close_gracefully(mut stream: impl Duplex) {
     let drain = async {
         let _ = stream.shutdown().await;
         let mut unread = [0; 1024];
@@ -188,7 +188,7 @@ async fn farewell(mut stream: impl Duplex) {
     let _ = timeout(Duration::from_secs(1), drain).await;
 }
 
-async fn converse(shared: &TransportState, visitor: Visitor, from: SocketAddr) {
+async fn serve_admitted(shared: &TransportState, visitor: Visitor, from: SocketAddr) {
     let Visitor { stream, version, greeting, seat, stranger: _stranger } = visitor;
     let (id, purpose) = (greeting.sender.id, greeting.purpose);
     let (limit, patience) = (shared.limits.max_frame, Some(shared.limits.silence));
@@ -197,13 +197,13 @@ async fn converse(shared: &TransportState, visitor: Visitor, from: SocketAddr) {
             Purpose::Messages => {
                 let life = announce(shared, &greeting, from);
                 let frames = FrameReader::new(stream, version, limit, patience);
-                hear_packets(shared, frames, id, life).await
+                receive_packets(shared, frames, id, life).await
             }
             Purpose::Letters => {
                 let (reader, writer) = tokio::io::split(stream);
                 let frames = FrameReader::new(reader, version, limit, patience);
                 tokio::select! {
-                    Err(fault) = hear_letters(shared, frames, id) => fault,
+                    Err(fault) = receive_letters(shared, frames, id) => fault,
                     Err(fault) = keep_alive(&shared.limits, writer) => fault,
                 }
             }
@@ -252,14 +252,14 @@ fn announce(shared: &TransportState, greeting: &Greeting, from: SocketAddr) -> P
 }
 
 /// Passes every packet to the node until the connection ends. Waits while the node is busy.
-async fn hear_packets(
+async fn receive_packets(
     shared: &TransportState,
     mut frames: FrameReader<Stream>,
     from: NodeId,
     life: PeerProcess,
 ) -> Fault {
     loop {
-        if let Err(fault) = hear_packet(shared, &mut frames, from).await {
+        if let Err(fault) = receive_packet(shared, &mut frames, from).await {
             return fault;
         }
         // The handshake alone proves nothing, because a process may have ended before it got the
@@ -276,7 +276,7 @@ async fn hear_packets(
     }
 }
 
-async fn hear_packet(
+async fn receive_packet(
     shared: &TransportState,
     frames: &mut FrameReader<Stream>,
     from: NodeId,
@@ -285,25 +285,25 @@ async fn hear_packet(
     let share = match header.long() {
         Some(length) => {
             let share =
-                shared.frame_budget.share(length, room_for(shared, from, LongFrame::Packet));
-            Some(meanwhile(&shared.limits, frames.stream(), share).await??)
+                shared.frame_budget.share(length, budget_class(shared, from, LongFrame::Packet));
+            Some(with_pongs(&shared.limits, frames.stream(), share).await??)
         }
         None => None,
     };
     match frames.rest(header, share).await?.0 {
-        FrameKind::Packet => take_in(shared, frames, from).await,
+        FrameKind::Packet => pass_to_inbox(shared, frames, from).await,
         FrameKind::Ping => pong(&shared.limits, frames.stream()).await,
         _ => Err(WireError::OutOfTurn.into()),
     }
 }
 
 /// Which room a long frame of this node needs: the one of its kind, or the one of strangers.
-fn room_for(shared: &TransportState, from: NodeId, kind: LongFrame) -> LongFrame {
+fn budget_class(shared: &TransportState, from: NodeId, kind: LongFrame) -> LongFrame {
     if shared.addresses.knows(from) { kind } else { LongFrame::FromStranger }
 }
 
 /// Passes every letter to the node until the connection ends.
-async fn hear_letters(
+async fn receive_letters(
     shared: &TransportState,
     mut frames: FrameReader<ReadHalf<Stream>>,
     from: NodeId,
@@ -315,7 +315,7 @@ async fn hear_letters(
             Some(length) => Some(
                 shared
                     .frame_budget
-                    .share(length, room_for(shared, from, LongFrame::Letter))
+                    .share(length, budget_class(shared, from, LongFrame::Letter))
                     .await?,
             ),
             None => None,
@@ -346,13 +346,13 @@ async fn keep_alive(
 
 /// Passes the received packet to the node. The packet is decoded only when there is room for it, so
 /// that a waiting packet takes no more memory than its bytes.
-async fn take_in(
+async fn pass_to_inbox(
     shared: &TransportState,
     frames: &mut FrameReader<Stream>,
     from: NodeId,
 ) -> Result<(), Fault> {
     let room = shared.inbox.room(codec::weight(frames.body()));
-    let room = meanwhile(&shared.limits, frames.stream(), room).await?;
+    let room = with_pongs(&shared.limits, frames.stream(), room).await?;
     // If nobody reads the inbox, the node has stopped.
     let room = room.map_err(|_| Fault::Closed)?;
     let packet = codec::decode_body(frames.body())?;
@@ -362,13 +362,13 @@ async fn take_in(
     }
     shared.visits.came(from, 1, 0);
     let put = shared.inbox.put(packet, room);
-    meanwhile(&shared.limits, frames.stream(), put).await?.map_err(|_| Fault::Closed)
+    with_pongs(&shared.limits, frames.stream(), put).await?.map_err(|_| Fault::Closed)
 }
 
 /// Waits for something on this node. Meanwhile it reads nothing from the other side, not even
 /// pings. So it sends pongs without being asked. Otherwise the other side would reconnect and start
 /// to wait again.
-async fn meanwhile<T>(
+async fn with_pongs<T>(
     limits: &NetLimits,
     stream: &mut Stream,
     wait: impl Future<Output = T>,

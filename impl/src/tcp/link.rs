@@ -78,7 +78,7 @@ async fn greet(
     }
     match answer.verdict {
         Some(objection) => Err(Fault::Refused(objection)),
-        None if founding::goes_on(shared) => Err(Fault::TurnedAway(Objection::Founding)),
+        None if founding::is_in_progress(shared) => Err(Fault::TurnedAway(Objection::Founding)),
         None => Ok(PeerConnection { stream, version, incarnation: answer.sender.incarnation }),
     }
 }

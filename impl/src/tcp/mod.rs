@@ -1,9 +1,9 @@
 //! Connects nodes over TCP, with or without TLS.
 //!
 //! ```text
-//!  Driver ─ send ─▶ Peer ─▶ Queue ─▶ a connection to the peer: packets in order, and pings   ──▶
-//!                     ├───▶ Queue ─▶ a connection for forwarded commands and their answers   ──▶
-//!                     └───▶ Slot ──▶ another one while there is a snapshot: chunks           ──▶
+//!  Driver ─ send ─▶ Peer ─▶ queue ─▶ a connection to the peer: packets in order, and pings   ──▶
+//!                     ├───▶ queue ─▶ a connection for forwarded commands and their answers   ──▶
+//!                     └───▶ slot ──▶ another one while there is a snapshot: chunks           ──▶
 //!  Driver ◀─ inbox ◀─ connections that other nodes opened, after their handshake             ◀──
 //! ```
 //!

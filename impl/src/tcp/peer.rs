@@ -135,7 +135,7 @@ async fn send_packets(shared: &TransportState, peer: &Peer) {
                 let span = info_span!(
                     "connection", direction = "out", node = %shared.me.id, peer = %peer.id
                 );
-                let packets = talk(shared, peer, link, &peer.packets, codec::encode);
+                let packets = send_queued(shared, peer, link, &peer.packets, codec::encode);
                 let both = async {
                     tokio::select! {
                         fault = packets => fault,
@@ -177,7 +177,7 @@ async fn send_letters(shared: &TransportState, peer: &Peer) -> ! {
     loop {
         let since = Instant::now();
         let fault = match link::open(shared, peer.id, &peer.address, Purpose::Letters).await {
-            Ok(link) => talk(shared, peer, link, &peer.letters, put_letter).await,
+            Ok(link) => send_queued(shared, peer, link, &peer.letters, put_letter).await,
             Err(fault) => fault,
         };
         if fault.needs_attention() && last.as_ref() != Some(&fault) {
@@ -197,7 +197,7 @@ async fn send_letters(shared: &TransportState, peer: &Peer) -> ! {
 type Encode<T> = fn(&T, usize, &mut Vec<u8>) -> Result<(), WireError>;
 
 /// Sends the queued items and pings, until the connection ends.
-async fn talk<T: Weighed>(
+async fn send_queued<T: Weighed>(
     shared: &TransportState,
     peer: &Peer,
     link: PeerConnection,
@@ -207,7 +207,7 @@ async fn talk<T: Weighed>(
     let limits = &shared.limits;
     let (reader, mut writer) = tokio::io::split(link.stream);
     let heard = AtomicU64::new(0);
-    let answers = hear_answers(FrameReader::new(reader, link.version, 0, None), &heard);
+    let answers = count_pongs(FrameReader::new(reader, link.version, 0, None), &heard);
     tokio::pin!(answers);
     let _open = queue.open();
     let mut ping = interval(limits.ping_interval);
@@ -281,7 +281,7 @@ fn put_letter(letter: &Payload, limit: usize, buffer: &mut Vec<u8>) -> Result<()
 
 /// Counts the pongs until the connection ends. A peer that waits for room, and reads nothing
 /// meanwhile, sends pongs without being asked.
-async fn hear_answers<R>(mut frames: FrameReader<R>, heard: &AtomicU64) -> Fault
+async fn count_pongs<R>(mut frames: FrameReader<R>, heard: &AtomicU64) -> Fault
 where
     R: tokio::io::AsyncRead + Unpin,
 {

@@ -83,7 +83,7 @@ pub(crate) async fn meet(
         DirectoryMatch::Other => return Err(Objection::OtherDirectory.into()),
     }
     // This answer tells the peer that it was saved. The peer then tries again.
-    if way == OpenedBy::In && founding::goes_on(shared) {
+    if way == OpenedBy::In && founding::is_in_progress(shared) {
         return Err(Objection::Founding.into());
     }
     Ok(())

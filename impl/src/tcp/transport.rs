@@ -306,7 +306,7 @@ async fn run(shared: Arc<TransportState>, listener: TcpListener, mut tasks: Peer
     let limits = &shared.limits;
     let half_open = Arc::new(HalfOpen::new(limits.handshakes));
     let mut visitors = JoinSet::new();
-    visitors.spawn(founding::name_missing(Arc::clone(&shared)));
+    visitors.spawn(founding::warn_of_missing(Arc::clone(&shared)));
     let mut addresses = shared.addresses.watch();
     let often = limits.snapshot_patience.max(Duration::from_secs(1)) / 2;
     let mut looks = tokio::time::interval(often);

@@ -135,7 +135,7 @@ impl Observer {
             }
             self.metrics.changes_of_role.get_or_create(&[("to", to)]).inc();
         }
-        self.tell_changes(node);
+        self.log_changes(node);
         if !node.is_leader() {
             self.proposals.clear();
         }
@@ -151,7 +151,7 @@ impl Observer {
 
     /// Logs whom this node follows, and which members its log has. The leader also logs why its role
     /// changed, and which request changes the members.
-    fn tell_changes(&mut self, node: &Node) {
+    fn log_changes(&mut self, node: &Node) {
         if node.leader() != self.leader {
             let term = node.current_term().0;
             match (node.leader(), self.leader) {

@@ -146,7 +146,7 @@ pub async fn check(
     for id in ids {
         bench.seat(id, network.join(id).await);
     }
-    bench.knowledge(&ids)?;
+    bench.check_knows(&ids)?;
     for (from, to) in links(&ids) {
         bench.reach(from, to).await?;
     }
@@ -165,7 +165,7 @@ pub async fn check(
 
     bench.transports.remove(&third);
     network.leave(third).await;
-    bench.shout(first, third).await?;
+    bench.flood(first, third).await?;
     bench.reach(first, second).await?;
     bench.seat(third, network.join(third).await);
     for (from, to) in links(&ids) {
@@ -206,7 +206,7 @@ impl TestCluster {
         self.transports.insert(id, (transport, AbortOnDrop(hears.abort_handle())));
     }
 
-    fn knowledge(&self, ids: &[NodeId]) -> Result<(), TransportViolation> {
+    fn check_knows(&self, ids: &[NodeId]) -> Result<(), TransportViolation> {
         let stranger = NodeId(99);
         for (id, (transport, _)) in &self.transports {
             let others = ids.iter().filter(|other| *other != id).map(|other| (*other, true));
@@ -282,7 +282,7 @@ impl TestCluster {
     }
 
     /// Sends more packets than any buffer can hold to a node that has left.
-    async fn shout(&mut self, from: NodeId, to: NodeId) -> Result<(), TransportViolation> {
+    async fn flood(&mut self, from: NodeId, to: NodeId) -> Result<(), TransportViolation> {
         let Some((transport, _)) = self.transports.get(&from) else { return Ok(()) };
         let sent = self.judge.sent.entry((from, to)).or_default();
         let first = sent.len() as u64 + 1;

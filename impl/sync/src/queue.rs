@@ -2,6 +2,9 @@
 //! become one group.
 //!
 //! The queue has no limit. The senders must limit how much may wait.
+//!
+//! The standard library's channel would do in production. But loom's model of it never reports that
+//! the senders are gone, so loom could not check how the writer thread ends.
 
 use std::collections::VecDeque;
 use std::marker::PhantomData;

@@ -31,36 +31,36 @@ const LAST_PIECE: u8 = 5;
 
 /// Encodes a command without a session.
 pub(crate) fn plain(command: Vec<u8>) -> Payload {
-    ended(command, &[], PLAIN)
+    with_trailer(command, &[], PLAIN)
 }
 
 /// Encodes a command of a session.
 pub(crate) fn named(name: CommandName, command: Vec<u8>) -> Payload {
     let CommandName { session, serial, open_from } = name;
-    ended(command, &[session.0, serial, open_from], NAMED)
+    with_trailer(command, &[session.0, serial, open_from], NAMED)
 }
 
 /// Encodes the request to open a session.
 pub(crate) fn open() -> Payload {
-    ended(Vec::new(), &[], OPEN)
+    with_trailer(Vec::new(), &[], OPEN)
 }
 
 /// Encodes the request to close a session.
 pub(crate) fn close(session: SessionId) -> Payload {
-    ended(Vec::new(), &[session.0], CLOSE)
+    with_trailer(Vec::new(), &[session.0], CLOSE)
 }
 
 /// Encodes a piece of a long entry.
 pub(crate) fn piece(piece: Piece<'_>) -> Payload {
     let Piece { first, offset, is_last, bytes } = piece;
-    ended(
+    with_trailer(
         bytes.to_vec(),
         &[first.unwrap_or(Index::ZERO).0, offset],
         if is_last { LAST_PIECE } else { PIECE },
     )
 }
 
-fn ended(mut command: Vec<u8>, numbers: &[u64], kind: u8) -> Payload {
+fn with_trailer(mut command: Vec<u8>, numbers: &[u64], kind: u8) -> Payload {
     command.reserve_exact(numbers.len() * 8 + 1);
     numbers.iter().for_each(|number| command.extend_from_slice(&number.to_le_bytes()));
     command.push(kind);

@@ -3,7 +3,7 @@
 //! in tokio's paused time.
 //!
 //! ```text
-//!   seed ─▶ Plan ─▶ World ◀── every step, message, report and answer of every node
+//!   seed ─▶ Plan ─▶ SimWorld ◀── every step, message, report and answer of every node
 //!                     │
 //!                     ├─▶ SimDisk     the real log on simulated files: latency, torn writes,
 //!                     │               lost power, failed sync, stall, full
