@@ -67,7 +67,7 @@ impl Recover {
                 return Err("nothing was done".into());
             }
         }
-        let (store, sessions) = (Store::new(), SessionLimits::default());
+        let (store, sessions) = (Store::default(), SessionLimits::default());
         let (directory, cluster) = (data.join("node"), ClusterId::new(cluster)?);
         let salvage = Salvage { directory, cluster, id: NodeId(id), sessions };
         let last = salvage.read(store.clone()).await?;

@@ -52,7 +52,7 @@ impl KeyValueServer {
         let site = options.site(security.clone(), addresses::remembered(&file)?)?;
         let (cluster, directory) = (site.cluster.clone(), site.directory.clone());
         let peers = site.peers.of(NodeId(options.id)).unwrap_or_default();
-        let store = Store::new();
+        let store = Store::default();
         let node = options.builder().open(site, store.clone()).await?;
 
         let (clients, admin) = (listener.local_addr()?, operators.local_addr()?);

@@ -21,7 +21,7 @@ use crate::resp::RespReplies;
 pub(crate) type Nodes = BTreeMap<u64, String>;
 
 /// The data of this node, shared between its state machine and its readers.
-#[derive(Clone)]
+#[derive(Clone, Default)]
 pub(crate) struct Store {
     data: Arc<RwLock<Data>>,
     /// The earliest end of a key.
@@ -31,11 +31,6 @@ pub(crate) struct Store {
 }
 
 impl Store {
-    pub(crate) fn new() -> Store {
-        let (next_end, nodes) = (Arc::default(), Arc::default());
-        Store { data: Arc::default(), next_end, nodes }
-    }
-
     /// Replies to operations that change nothing, from the present state of this node.
     pub(crate) fn read(&self, operations: &[StoreOperation<'_>], replies: &mut RespReplies) {
         let data = self.data.read().unwrap_or_else(PoisonError::into_inner);

@@ -93,12 +93,12 @@ impl ForwardedProposals {
     }
 }
 
-/// Removes the ticket when the client stops waiting, for any reason.
-struct ProposalTicket<'a>(&'a ForwardedProposals, u64);
+/// Removes the ticket when its owner stops waiting, for any reason.
+struct Ticket<'a, T>(&'a Mutex<BTreeMap<u64, T>>, u64);
 
-impl Drop for ProposalTicket<'_> {
+impl<T> Drop for Ticket<'_, T> {
     fn drop(&mut self) {
-        self.0.waiting().remove(&self.1);
+        lock(self.0).remove(&self.1);
     }
 }
 
@@ -143,7 +143,7 @@ impl Forwarder {
         let number = self.shared.next.fetch_add(1, Ordering::Relaxed);
         let (client, outcome) = oneshot::channel();
         self.wait(number, leader, client);
-        let ticket = ProposalTicket(&self.shared, number);
+        let ticket = Ticket(&self.shared.waiting, number);
         // After the node has stopped, nobody hands out answers or gives commands up.
         if self.proposer.is_closed() {
             return Err(ProposeError::Stopped);

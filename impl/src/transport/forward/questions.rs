@@ -10,6 +10,7 @@ use thiserror::Error;
 use tokio::sync::{Semaphore, mpsc, oneshot};
 use tokio::time::{sleep, timeout};
 
+use super::Ticket;
 use super::letter::Letter;
 use crate::runtime::lock::lock;
 use crate::runtime::stopped::Stopped;
@@ -74,15 +75,6 @@ pub(super) struct Questions {
     places: Arc<Semaphore>,
 }
 
-/// Removes the ticket when the program stops waiting, for any reason.
-struct QuestionTicket<'a>(&'a Questions, u64);
-
-impl Drop for QuestionTicket<'_> {
-    fn drop(&mut self) {
-        lock(&self.0.waiting).remove(&self.1);
-    }
-}
-
 impl Questions {
     /// Tickets start at `first`, as for [`Forwarder`](super::Forwarder::start).
     pub(super) fn new(first: u64) -> Questions {
@@ -103,7 +95,7 @@ impl Questions {
         let number = self.next.fetch_add(1, Ordering::Relaxed);
         let (reply, answer) = oneshot::channel();
         lock(&self.waiting).insert(number, (node, reply));
-        let _ticket = QuestionTicket(self, number);
+        let _ticket = Ticket(&self.waiting, number);
         let letter = Letter::Ask { ticket: number, question };
         // Watch the connection first, so that no break is missed.
         let broken = transport.watch_connection(node);
