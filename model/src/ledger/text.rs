@@ -72,7 +72,7 @@ pub(super) const ASSUMPTIONS: &str = "
 - What fsync reported is durable, and the clock never goes back. Both depend on your machines, so no test here can show
   them.
 - The driver performs the effects of a step in their order. The checker does not show this. Tests break each such
-  promise of the driver and see it noticed (`impl/src/testing/promises`).
+  promise of the driver and see it noticed (`impl/tests/behaviour/promises.rs`).
 - Only `spec` changes the protocol's state. The compiler ensures it: the fields of `Node` are private to that crate.
 
 **About the bounds of a slice**
