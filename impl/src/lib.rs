@@ -153,7 +153,7 @@
 //! | Packets and letters to be sent, for each peer | 64 MiB | twice [`NetLimits::queued_bytes`](tcp::NetLimits::queued_bytes) |
 //! | Received packets, letters and long frames | 432 MiB | three times [`NetLimits::inbox_bytes`](tcp::NetLimits::inbox_bytes) |
 //! | Buffers of connections | 1 MiB each | three for each known node, and [`NetLimits::connections`](tcp::NetLimits::connections) |
-//! | Snapshots | 4 MiB for each that is being written, 2 MiB for each that is being sent, received or read, and 0.2 KiB for each MiB of their size | fixed |
+//! | Snapshots, with [`DiskStorage`](disk::DiskStorage) | 4 MiB for each that is being written, 2 MiB for each that is being sent, received or read, and 0.2 KiB for each MiB of their size | fixed |
 //!
 //! Snapshots remove applied entries from the log.
 //!

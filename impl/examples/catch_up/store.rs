@@ -147,6 +147,21 @@ impl Store {
         })
     }
 
+    /// Deletes all values in small transactions, because a transaction lists its freed pages in memory.
+    fn clear(&self) -> Result<(), redb::Error> {
+        let mut is_empty = false;
+        while !is_empty {
+            self.commit(|data| {
+                for _ in 0..BYTES_PER_RESTORING_TRANSACTION / VALUE {
+                    is_empty = data.pop_first()?.is_none();
+                }
+                Ok(())
+            })?;
+            uncache(&self.file);
+        }
+        Ok(())
+    }
+
     /// Changes the database in one transaction.
     fn commit(
         &self,
@@ -192,7 +207,7 @@ impl StateMachine for Store {
 
     fn restore(&mut self, state: &mut dyn Read) -> io::Result<()> {
         self.recent = Mutex::default();
-        self.commit(|data| data.retain(|_, _| false)).map_err(io::Error::other)?;
+        self.clear().map_err(io::Error::other)?;
         let (mut key, mut count) = ([0; 8], 0);
         while state.read(&mut key[..1])? > 0 {
             count += 1;

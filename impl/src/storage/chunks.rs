@@ -10,6 +10,7 @@ use std::sync::{Arc, Mutex, MutexGuard, Weak};
 use std::time::{Duration, Instant};
 
 use blake3::{Hash, Hasher, OUT_LEN};
+use quorate_spec::EntryId;
 use serde::{Deserialize, Serialize};
 
 use crate::runtime::background::{BYTES_PER_PAUSE, pause};
@@ -150,8 +151,12 @@ struct ChunkStoreState {
 /// written. The task that owns the node never locks it.
 struct Chunks {
     known: BTreeMap<ChunkName, Weak<SnapshotChunk>>,
-    /// Received chunks, with which a broken transfer can continue.
-    resumable: Vec<Arc<SnapshotChunk>>,
+    /// The last entry of the snapshot that was offered last.
+    offered: Option<EntryId>,
+    /// The chunks of that snapshot that are here, with which a broken transfer can continue.
+    resumable: BTreeMap<ChunkName, Arc<SnapshotChunk>>,
+    /// The chunks of the offer before it. The next snapshot usually shares most of them.
+    superseded: BTreeMap<ChunkName, Arc<SnapshotChunk>>,
     /// When a transfer last stored a chunk or looked for one.
     last_use: Instant,
     /// Whether files may still be written and removed.
@@ -185,9 +190,15 @@ impl ChunkStore {
                 .iter()
                 .map(move |name| Arc::new(SnapshotChunk { name: *name, location: location(files) }))
         });
-        let resumable: Vec<Arc<SnapshotChunk>> = found.collect();
-        let known = resumable.iter().map(|chunk| (chunk.name, Arc::downgrade(chunk))).collect();
-        let chunks = Chunks { known, resumable, last_use: Instant::now(), is_open: true };
+        let resumable: BTreeMap<_, _> = found.map(|chunk| (chunk.name, chunk)).collect();
+        let chunks = Chunks {
+            known: resumable.iter().map(|(name, chunk)| (*name, Arc::downgrade(chunk))).collect(),
+            offered: None,
+            resumable,
+            superseded: BTreeMap::new(),
+            last_use: Instant::now(),
+            is_open: true,
+        };
         ChunkStore(Arc::new(ChunkStoreState { files, mean, chunks: Mutex::new(chunks) }))
     }
 
@@ -199,11 +210,6 @@ impl ChunkStore {
     /// The chunk with this name. Its bytes may be damaged.
     pub(crate) fn get(&self, name: ChunkName) -> Option<Arc<SnapshotChunk>> {
         self.lock().get(name)
-    }
-
-    /// The chunk with this name, if its bytes are right.
-    pub(crate) fn find_intact(&self, name: ChunkName) -> Option<Arc<SnapshotChunk>> {
-        self.get(name).filter(|chunk| chunk.is_intact())
     }
 
     /// Stores a chunk of a snapshot that has written `before` bytes already. Returns whether the chunk is
@@ -243,31 +249,40 @@ impl ChunkStore {
     /// # Errors
     /// A chunk cannot be read, or cannot be stored.
     pub(crate) fn adopt(&self, state: &StateBytes) -> io::Result<Vec<Arc<SnapshotChunk>>> {
-        let chunks = state.chunks().iter().map(|chunk| match self.find_intact(chunk.name) {
-            Some(known) => Ok(known),
-            None => Ok(self.put(&chunk.read()?, 0)?.0),
+        let chunks = state.chunks().iter().map(|chunk| match self.get(chunk.name) {
+            Some(known) if known.is_intact() => Ok(known),
+            _ => Ok(self.put(&chunk.read()?, 0)?.0),
         });
         chunks.collect()
     }
 
-    /// Finds the intact ones of these chunks for a transfer.
-    pub(crate) fn resume(&self, names: &[ChunkName]) -> Vec<Option<Arc<SnapshotChunk>>> {
-        let found = names.iter().map(|name| self.find_intact(*name)).collect();
-        self.lock().last_use = Instant::now();
-        found
+    /// A transfer of the snapshot up to `last` begins or continues. Only the chunks of this snapshot and
+    /// of the previous one stay, or a slow node would collect every snapshot that it was offered.
+    pub(crate) fn offer(&self, last: EntryId) {
+        let mut chunks = self.lock();
+        if chunks.offered.replace(last) != Some(last) {
+            chunks.superseded = std::mem::take(&mut chunks.resumable);
+        }
+    }
+
+    /// The chunk with this name, if a transfer can use it. A chunk of an earlier snapshot is read,
+    /// because it may have rotted, and the node could not restore the snapshot then.
+    pub(crate) fn reusable(&self, name: ChunkName) -> Option<Arc<SnapshotChunk>> {
+        let is_recent = self.lock().resumable.contains_key(&name);
+        self.get(name).filter(|it| if is_recent { it.is_intact() } else { it.read().is_ok() })
     }
 
     /// Keeps a chunk for the next attempt, in case the transfer breaks.
     pub(crate) fn keep_resumable(&self, chunk: Arc<SnapshotChunk>) {
         let mut chunks = self.lock();
-        chunks.resumable.push(chunk);
+        chunks.resumable.insert(chunk.name, chunk);
         chunks.last_use = Instant::now();
     }
 
     /// The node has got a snapshot whose transfer is complete. In memory, nothing else frees its chunks.
     pub(crate) fn delivered(&self) {
         if self.0.files.is_none() {
-            self.lock().resumable.clear();
+            self.lock().release_transfers();
         }
     }
 
@@ -277,7 +292,7 @@ impl ChunkStore {
         {
             let mut chunks = self.lock();
             if chunks.last_use.elapsed() >= patience {
-                chunks.resumable.clear();
+                chunks.release_transfers();
             }
         }
         let is_unused = |chunk: &Weak<SnapshotChunk>| chunk.strong_count() == 0;
@@ -312,6 +327,11 @@ impl ChunkStore {
 impl Chunks {
     fn get(&self, name: ChunkName) -> Option<Arc<SnapshotChunk>> {
         self.known.get(&name)?.upgrade()
+    }
+
+    fn release_transfers(&mut self) {
+        self.resumable.clear();
+        self.superseded.clear();
     }
 }
 

@@ -51,7 +51,8 @@ pub struct NetLimits {
     pub longest_backoff: Duration,
     /// The maximum rate at which a snapshot is sent to one peer, in bytes per second.
     pub snapshot_rate: u64,
-    /// The maximum size of a received snapshot, in bytes. It protects the disk.
+    /// The maximum size of a received snapshot, in bytes. It protects the disk. Lower it for a
+    /// storage that keeps snapshots in memory.
     pub max_snapshot: u64,
     /// How long a snapshot transfer may make no progress. Then the sender gives up, and the receiver
     /// drops the chunks that have arrived. Allow for more than eight election timeouts, after which a

@@ -1,6 +1,7 @@
 //! Snapshots are transferred beside all other traffic, continue after an interruption, and send only
 //! what the other node lacks.
 
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use quorate::disk::{DiskOptions, DiskStorage};
@@ -269,44 +270,84 @@ async fn only_the_changed_part_of_a_state_is_sent() {
 async fn a_transfer_continues_after_a_crash_of_the_receiver() {
     let folder = tempfile::tempdir().expect("a temporary directory can be created");
     let path = folder.path().join("two");
-    let reopen = || {
-        let disk = DiskOptions::new(7, TWO, Configuration::default());
-        DiskStorage::open(&path, disk).expect("the directory is closed")
-    };
     let slow = NetLimits { snapshot_rate: 8 << 20, ..limits() };
     let one = open(1, slow).await;
     let sent = install(2, 9, &state(16 << 20));
 
-    let storage = reopen();
-    let chunks = storage.chunks();
-    let mut two = End::start(TcpOptions { chunks, ..options(2, Security::Open) }).await;
-    one.learn(&two);
-    two.learn(&one);
+    let (mut two, storage) = receiver_on_disk(&path, &one).await;
     one.reaches(&mut two).await;
     one.transport.send(sent.clone());
     eventually("a half has arrived", || (came(&two) > 8 << 20).then_some(())).await;
     two.transport.shutdown().await;
     storage.close().await;
 
-    let files = std::fs::read_dir(path.join("states")).expect("the directory exists");
-    let files: Vec<_> = files.map(|file| file.expect("it can be read").path()).collect();
+    let files = chunk_files(&path);
     let there: u64 = files.iter().map(|file| file.metadata().map_or(0, |it| it.len())).sum();
     assert!(there > 4 << 20, "{there} bytes are on the disk");
-    let mut bytes = std::fs::read(&files[0]).expect("the file exists");
-    let damaged = bytes.len() as u64;
-    bytes[1000] ^= 1;
-    std::fs::write(&files[0], bytes).expect("the file can be written");
+    let damaged = damage(&files[0]);
 
-    let storage = reopen();
-    let chunks = storage.chunks();
-    let mut two = End::start(TcpOptions { chunks, ..options(2, Security::Open) }).await;
-    one.learn(&two);
-    two.learn(&one);
+    let (mut two, storage) = receiver_on_disk(&path, &one).await;
     let arrived = next_state(&mut two).await.state.expect("the packet has a snapshot");
     assert_eq!(Some(&arrived), sent.state.as_ref());
     assert!(arrived.to_vec().expect("the damaged chunk was replaced") == bytes_of(&sent));
     assert_eq!(came(&two), (16 << 20) - there + damaged);
     storage.close().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_chunk_that_rots_while_the_receiver_runs_is_requested_again() {
+    let folder = tempfile::tempdir().expect("a temporary directory can be created");
+    let one = open(1, limits()).await;
+    let (mut two, storage) = receiver_on_disk(folder.path(), &one).await;
+    one.reaches(&mut two).await;
+    let state = state(3 << 20);
+    one.transport.send(install(2, 9, &state));
+    let _held = next_state(&mut two).await;
+    damage(&chunk_files(folder.path())[0]);
+    let sent = install(2, 20, &state);
+    one.transport.send(sent.clone());
+    let arrived = next_state(&mut two).await.state.expect("the packet has a snapshot");
+    assert!(arrived.to_vec().expect("the damaged chunk was replaced") == bytes_of(&sent));
+    storage.close().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn chunks_of_outdated_transfers_do_not_pile_up() {
+    let folder = tempfile::tempdir().expect("a temporary directory can be created");
+    let one = open(1, limits()).await;
+    let (mut two, storage) = receiver_on_disk(folder.path(), &one).await;
+    one.reaches(&mut two).await;
+    for index in 1..=6 {
+        // Each state is one chunk, and the node installs none of them.
+        one.transport.send(install(2, index, &StateBytes::from([index as u8; 100])));
+        next_state(&mut two).await;
+    }
+    assert_eq!(chunk_files(folder.path()).len(), 2, "the last transfer and the one before it");
+    storage.close().await;
+}
+
+/// Starts node 2, which knows the sender and stores its chunks in this directory.
+async fn receiver_on_disk(directory: &Path, sender: &End) -> (End, DiskStorage) {
+    let disk = DiskOptions::new(7, TWO, Configuration::default());
+    let storage = DiskStorage::open(directory, disk).expect("the directory is closed");
+    let two = End::start(TcpOptions { chunks: storage.chunks(), ..options(2, Security::Open) });
+    let two = two.await;
+    two.learn(sender);
+    sender.learn(&two);
+    (two, storage)
+}
+
+fn chunk_files(directory: &Path) -> Vec<PathBuf> {
+    let files = std::fs::read_dir(directory.join("states")).expect("the directory exists");
+    files.map(|file| file.expect("it can be read").path()).collect()
+}
+
+/// Flips a bit of the file, and returns its length.
+fn damage(file: &Path) -> u64 {
+    let mut bytes = std::fs::read(file).expect("the file exists");
+    bytes[1000] ^= 1;
+    std::fs::write(file, &bytes).expect("the file can be written");
+    bytes.len() as u64
 }
 
 fn bytes_of(packet: &Packet) -> Vec<u8> {

@@ -120,8 +120,13 @@ async fn take(
     info!("receiving a snapshot");
     let mut arriving =
         IncomingSnapshot { shared, frames, from, is_known, permit, shown, stored: 0 };
-    // Makes room first. Chunks of a broken transfer stay.
-    arriving.in_background(|store| store.sweep(Duration::MAX)).await.map_err(ended)?;
+    let make_room = move |store: &ChunkStore| {
+        if is_known {
+            store.offer(offer.last);
+        }
+        store.sweep(Duration::MAX);
+    };
+    arriving.in_background(make_room).await.map_err(ended)?;
     let (mut chunks, mut length) = (Vec::new(), 0);
     let envelope = loop {
         match arriving.frames.next().await? {
@@ -171,9 +176,15 @@ struct IncomingSnapshot<'a> {
 impl IncomingSnapshot<'_> {
     /// The chunks with these names, from this node's store or from the sender.
     async fn chunks(&mut self, names: &[ChunkName]) -> Result<Vec<Arc<SnapshotChunk>>, Fault> {
-        let wanted = names.to_vec();
-        let mut found =
-            self.in_background(move |store| store.resume(&wanted)).await.map_err(ended)?;
+        let (wanted, is_known) = (names.to_vec(), self.is_known);
+        let look = move |store: &ChunkStore| {
+            let found: Vec<_> = wanted.into_iter().map(|name| store.reusable(name)).collect();
+            if is_known {
+                found.iter().flatten().for_each(|chunk| store.keep_resumable(Arc::clone(chunk)));
+            }
+            found
+        };
+        let mut found = self.in_background(look).await.map_err(ended)?;
         for chunk in found.iter().flatten() {
             self.shown.came(chunk.name.length as usize);
         }
