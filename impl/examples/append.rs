@@ -1,5 +1,7 @@
 //! Measures the cost of durable writes: entries of 256 bytes in groups of 1, 16, 64 and 256, with
-//! one sync for each group. For comparison, it overwrites and syncs as many bytes of a plain file.
+//! one sync for each group. For comparison, it overwrites and syncs a plain file in two ways: 256 bytes
+//! on the calling thread, and as many bytes as the group has on a thread of its own. A node must never
+//! wait for its disk, so its log needs such a thread too.
 //!
 //! ```text
 //! cargo run --release -p quorate --example append -- [FOLDER] [--growing] [--json]
@@ -18,7 +20,8 @@ use std::error::Error;
 use std::fs::File;
 use std::io::{Seek, SeekFrom, Write as _};
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
+use std::sync::{Arc, mpsc};
+use std::thread;
 use std::time::{Duration, Instant};
 
 use quorate::Limits;
@@ -61,11 +64,11 @@ async fn main() -> Result<(), Box<dyn Error>> {
     let (mut syncs, mut lines) = (Vec::new(), GROUPS.map(|_| [const { Vec::new() }; 3]));
     eprintln!("this takes about {} s", (SPAN * (ROUNDS * (1 + 2 * GROUPS.len())) as u32).as_secs());
     for _ in 0..ROUNDS {
-        let sync = plain.rate(1)?;
+        let sync = rate(|| Ok(plain.write(1)?))?;
         syncs.push(sync);
         for ((group, log), line) in GROUPS.iter().zip(&mut logs).zip(&mut lines) {
-            let (alike, rate) = (plain.rate(*group)?, log.rate(*group).await?);
-            for (figures, figure) in line.iter_mut().zip([rate, rate / sync, rate / alike]) {
+            let (limit, rate) = (plain.rate_on_a_thread(*group)?, log.rate(*group).await?);
+            for (figures, figure) in line.iter_mut().zip([rate, rate / sync, limit / sync]) {
                 figures.push(figure);
             }
         }
@@ -75,12 +78,12 @@ async fn main() -> Result<(), Box<dyn Error>> {
     let opening = Opening::measured(folder.path(), logs).await?;
     let beside = Beside::measured(&folder.path().join("state")).await?;
     if json {
-        let lines = lines.map(|(group, [rate, of_sync, of_alike])| {
+        let lines = lines.map(|(group, [rate, of_sync, limit])| {
             serde_json::json!({
                 "entries": group,
                 "commits_per_second": rate,
                 "of_fdatasync": of_sync,
-                "of_as_many_bytes": of_alike,
+                "plain_thread_of_fdatasync": limit,
             })
         });
         let lines: Vec<_> = lines.collect();
@@ -100,10 +103,10 @@ async fn main() -> Result<(), Box<dyn Error>> {
         return Ok(());
     }
     println!("fdatasync of {LENGTH} bytes, in place    {sync:>9.0}/s");
-    println!("entries per group  commits/s     entries/s    of fdatasync    of as many bytes");
-    for (group, [rate, of_sync, of_alike]) in lines {
+    println!("entries per group  commits/s     entries/s    of fdatasync      a plain thread");
+    for (group, [rate, of_sync, limit]) in lines {
         let entries = rate * group as f64;
-        println!("{group:>15} {rate:>12.0} {entries:>13.0} {of_sync:>15.2} {of_alike:>19.2}");
+        println!("{group:>15} {rate:>12.0} {entries:>13.0} {of_sync:>15.2} {limit:>19.2}");
     }
     println!(
         "opening a log of {} MiB took {:.2} s: {:.2} s for a GiB",
@@ -144,19 +147,36 @@ impl Plain {
         Ok(Plain { file, count: 0 })
     }
 
-    /// How many times per second as many bytes as `group` entries have are written and synced.
-    fn rate(&mut self, group: u64) -> std::io::Result<f64> {
-        let (begun, before) = (Instant::now(), self.count);
-        let mut bytes = vec![0; LENGTH * group as usize];
-        while begun.elapsed() < SPAN {
-            bytes.fill(self.count as u8);
-            self.file.seek(SeekFrom::Start(self.count * bytes.len() as u64 % PLAIN as u64))?;
-            self.file.write_all(&bytes)?;
-            self.file.sync_data()?;
-            self.count += 1;
-        }
-        Ok((self.count - before) as f64 / begun.elapsed().as_secs_f64())
+    /// Writes and syncs as many bytes as `group` entries have.
+    fn write(&mut self, group: u64) -> std::io::Result<()> {
+        let bytes = vec![self.count as u8; LENGTH * group as usize];
+        self.file.seek(SeekFrom::Start(self.count * bytes.len() as u64 % PLAIN as u64))?;
+        self.file.write_all(&bytes)?;
+        self.count += 1;
+        self.file.sync_data()
     }
+
+    /// How many such writes another thread completes per second, if this thread waits for each.
+    fn rate_on_a_thread(&mut self, group: u64) -> Result<f64, Box<dyn Error>> {
+        let ((ask, requests), (report, reports)) = (mpsc::channel(), mpsc::channel());
+        thread::scope(|scope| {
+            scope.spawn(move || requests.iter().all(|()| report.send(self.write(group)).is_ok()));
+            rate(move || {
+                ask.send(())?;
+                Ok(reports.recv()??)
+            })
+        })
+    }
+}
+
+/// How many times per second the work is done.
+fn rate(mut work: impl FnMut() -> Result<(), Box<dyn Error>>) -> Result<f64, Box<dyn Error>> {
+    let (begun, mut count) = (Instant::now(), 0);
+    while begun.elapsed() < SPAN {
+        work()?;
+        count += 1;
+    }
+    Ok(f64::from(count) / begun.elapsed().as_secs_f64())
 }
 
 /// The time to open a log, which reads and checks every record.
