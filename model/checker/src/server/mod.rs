@@ -9,7 +9,7 @@ mod operation;
 use std::cell::RefCell;
 use std::collections::BTreeSet;
 
-pub use quorate_lab::server::{Disk, E, Outbox, PRESENT, Server, Step, cluster, narrate, queue};
+pub use quorate_lab::server::{Disk, E, Outbox, PRESENT, Server, Step, cluster, narrate};
 use quorate_spec::{Envelope, NodeId, Rename};
 
 use crate::server::intern::internable;

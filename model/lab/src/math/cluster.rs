@@ -4,7 +4,8 @@
 //! The simulation in [`crate::simulation`] chooses events at random to find violations. Here the
 //! earliest event always happens next, to find how long things take.
 
-use crate::draws::Draws;
+use std::convert::Infallible;
+
 use quorate_spec::role::Transition;
 use quorate_spec::{
     Durable, Duration, Effects, Index, Input, Instant, Limit, Moment, NodeId, Params, Protocol,
@@ -13,7 +14,8 @@ use quorate_spec::{
 
 use super::delay::Delay;
 use super::quorum::simple;
-use crate::server::queue::Queue;
+use crate::draws::Draws;
+use crate::server::event_loop::{Due, EventLoop, Ties};
 use crate::server::{Outbox, Server};
 
 /// The network delay and disk speed of a server.
@@ -31,10 +33,10 @@ pub struct Site {
 pub struct TimedCluster {
     protocol: Protocol<Sound>,
     hosts: Vec<Host>,
-    now: Instant,
-    /// The inputs that will reach a server: messages and durable writes.
-    under_way: Queue<(usize, Input)>,
+    events: EventLoop<Infallible>,
     draws: Draws,
+    /// How often a server has become a candidate so far.
+    pub(super) candidacies: u64,
 }
 
 /// A server with its site.
@@ -42,11 +44,7 @@ pub struct TimedCluster {
 struct Host {
     server: Server,
     site: Site,
-    /// When the disk will have finished all writes.
-    disk_is_free: Instant,
     alive: bool,
-    /// How often the server became a candidate.
-    candidacies: u64,
 }
 
 /// How many election timeouts may pass until an expected event happens.
@@ -67,15 +65,16 @@ impl TimedCluster {
             let durable = Durable::genesis(configuration.clone());
             let moment = Moment { now: Instant(0), draw };
             let server = Server::start(&protocol, NodeId(id as u64), durable, moment);
-            Host { server, site: *site, disk_is_free: Instant(0), alive: true, candidacies: 0 }
+            Host { server, site: *site, alive: true }
         };
         let mut cluster = TimedCluster {
             hosts: sites.iter().enumerate().map(start).collect(),
             protocol,
-            now: Instant(0),
-            under_way: Queue::default(),
+            events: EventLoop::new(Ties::TimersLast),
             draws: Draws(seed),
+            candidacies: 0,
         };
+        (0..sites.len()).for_each(|id| cluster.set_timer(id));
         let knows = |host: &Host| host.server.node.commit_index() > Index::ZERO;
         cluster.run_while(|cluster| !cluster.hosts.iter().all(knows));
         cluster.protocol.params = params;
@@ -85,7 +84,7 @@ impl TimedCluster {
     /// The current time.
     #[must_use]
     pub fn now(&self) -> Instant {
-        self.now
+        Instant(self.events.now)
     }
 
     /// Uses this seed from now on.
@@ -96,6 +95,7 @@ impl TimedCluster {
     /// Stops server `id` forever. Messages that it has already sent still arrive.
     pub fn stop(&mut self, id: usize) {
         self.hosts[id].alive = false;
+        self.events.crash(id);
     }
 
     /// The term of the leader, if a running server leads.
@@ -105,15 +105,9 @@ impl TimedCluster {
         alive.filter(|node| node.is_leader()).map(|node| node.current_term()).max()
     }
 
-    /// How often a server has become a candidate so far.
-    #[must_use]
-    pub fn candidacies(&self) -> u64 {
-        self.hosts.iter().map(|host| host.candidacies).sum()
-    }
-
     /// Proposes a command at server `id`. Returns the last index of the server's log.
     pub fn propose(&mut self, id: usize) -> Index {
-        self.happen(id, Input::Propose { count: 1 });
+        self.operate(id, Input::Propose { count: 1 });
         self.hosts[id].server.node.log().last().index
     }
 
@@ -123,12 +117,10 @@ impl TimedCluster {
         self.hosts[id].server.node.commit_index()
     }
 
-    /// Runs all events before this time, which then becomes the current time.
+    /// Runs all events before this future time, which then becomes the current time.
     pub fn run_until(&mut self, end: Instant) {
-        while self.next_at() < end {
-            self.advance();
-        }
-        self.now = self.now.max(end);
+        while self.advance(end.0 - 1) {}
+        self.events.now = end.0;
     }
 
     /// Runs events for as long as the condition holds.
@@ -138,80 +130,67 @@ impl TimedCluster {
     /// happen.
     pub fn run_while(&mut self, waits: impl Fn(&TimedCluster) -> bool) {
         let patience = Duration(self.protocol.params.election_timeout.0.saturating_mul(PATIENCE));
-        let end = self.now.after(patience);
+        let end = self.now().after(patience);
         while waits(self) {
-            assert!(
-                self.next_at() <= end,
-                "the condition still holds after {PATIENCE} election timeouts"
-            );
-            self.advance();
+            let advanced = self.advance(end.0);
+            assert!(advanced, "the condition still holds after {PATIENCE} election timeouts");
         }
     }
 
     /// Runs until no message or write is under way.
     pub fn settle(&mut self) {
-        self.run_while(|cluster| cluster.under_way.next_at().is_some());
+        self.run_while(|cluster| !cluster.events.is_idle());
     }
 
-    /// The time of the next event: a message arrives, a write becomes durable, or a timer is due.
-    fn next_at(&self) -> Instant {
-        let timer = self.next_timer().map(|(at, _)| at);
-        let arrival = self.under_way.next_at().map(Instant);
-        timer.into_iter().chain(arrival).min().unwrap_or(Instant(u64::MAX))
-    }
-
-    fn next_timer(&self) -> Option<(Instant, usize)> {
-        let alive = self.hosts.iter().enumerate().filter(|(_, host)| host.alive);
-        let due = |host: &Host| self.protocol.next_deadline(&host.server.node).max(self.now);
-        alive.map(|(id, host)| (due(host), id)).min()
-    }
-
-    /// Runs the next event.
-    fn advance(&mut self) {
-        let timer = self.next_timer();
-        let arrival = self.under_way.take(timer.map_or(u64::MAX, |(due, _)| due.0));
-        if let Some((at, (id, input))) = arrival {
-            self.now = Instant(at);
-            if self.hosts[id].alive {
-                self.happen(id, input);
+    /// Runs the next event. Returns `false` if there is none up to `end`.
+    fn advance(&mut self, end: u64) -> bool {
+        let Some(due) = self.events.next(end) else { return false };
+        match due {
+            Due::Arrival(envelope) => {
+                self.operate(envelope.to.0 as usize, Input::Receive(envelope))
             }
-        } else if let Some((due, id)) = timer {
-            self.now = due;
-            self.happen(id, Input::Tick);
+            Due::Timer(id) => self.operate(id, Input::Tick),
+            Due::Written(id) => {
+                let mut outbox = Outbox::default();
+                let write = self.hosts[id].server.report(1, &mut outbox);
+                self.send(outbox);
+                self.operate(id, Input::Persisted(write.expect("the disk has begun this write")));
+            }
         }
+        true
     }
 
     /// Does what a driver does: takes a step, performs its effects in order, and sends every due
     /// request.
-    fn happen(&mut self, id: usize, input: Input) {
-        let mut outbox = Outbox::default();
-        if let Input::Persisted(_) = input {
-            self.hosts[id].server.report(1, &mut outbox);
-            self.send(std::mem::take(&mut outbox));
+    fn operate(&mut self, id: usize, input: Input) {
+        if !self.hosts[id].alive {
+            return;
         }
-        let moment = Moment { now: self.now, draw: self.draws.draw() };
+        let moment = Moment { now: self.now(), draw: self.draws.draw() };
         let mut effects = Effects::default();
-        let Host { server, site, disk_is_free, candidacies, .. } = &mut self.hosts[id];
+        let Host { server, site, .. } = &mut self.hosts[id];
         // `Server::step` would also check claims about the whole log, which gets long here.
         self.protocol.step(&mut server.node, moment, input, &mut effects);
         assert!(effects.fatal.is_none(), "the simulated disks lose nothing");
         let stands = |(_, role, _): &&Transition| *role == RoleName::Candidate;
-        *candidacies += effects.changed.iter().filter(stands).count() as u64;
-        if let Some(persist) = &effects.persist {
-            *disk_is_free = self.now.max(*disk_is_free).after(site.fsync);
-            self.under_way.put(disk_is_free.0, (id, Input::Persisted(persist.id)));
-        }
-        server.perform(&mut effects, &mut outbox);
-        let limit = Limit { entries: u64::MAX };
-        server.transmit_all(&self.protocol, self.now, limit, &mut outbox);
-        self.send(outbox);
+        self.candidacies += effects.changed.iter().filter(stands).count() as u64;
+        let replies = self.events.perform(server, &mut effects, site.fsync.0);
+        let requests = server.transmit_all(&self.protocol, moment.now, Limit { entries: u64::MAX });
+        self.send(replies);
+        self.send(requests);
+        self.set_timer(id);
+    }
+
+    fn set_timer(&mut self, id: usize) {
+        let deadline = self.protocol.next_deadline(&self.hosts[id].server.node);
+        self.events.set_timer(id, deadline.max(self.now()).0);
     }
 
     fn send(&mut self, outbox: Outbox) {
         for envelope in outbox.messages {
             let (from, to) = (envelope.from.0 as usize, envelope.to.0 as usize);
             let delay = self.hosts[from.max(to)].site.link.draw(&mut self.draws);
-            self.under_way.put(self.now.after(delay).0, (to, Input::Receive(envelope)));
+            self.events.schedule(self.now().after(delay).0, Due::Arrival(envelope));
         }
     }
 }

@@ -114,14 +114,14 @@ fn fail_over(mut cluster: TimedCluster, params: &Params, draws: &mut Draws) -> F
     let stops = Instant(cluster.now().0 + heartbeat + draws.below(heartbeat));
     cluster.run_until(stops);
     let term = cluster.led_term().expect("server 0 leads until it stops");
-    let candidacies = cluster.candidacies();
+    let candidacies = cluster.candidacies;
     cluster.stop(0);
     cluster.run_while(|cluster| cluster.led_term().is_none());
     let led = cluster.led_term().expect("the loop above waits for a leader");
     Failover {
         took: (cluster.now().0 - stops.0) as f64 / ROUND_TRIP as f64,
         burnt: led.0 - term.next().0,
-        candidacies: cluster.candidacies() - candidacies,
+        candidacies: cluster.candidacies - candidacies,
     }
 }
 

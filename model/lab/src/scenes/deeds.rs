@@ -7,14 +7,15 @@ use super::host::Down;
 use super::record::Tone;
 use super::script::{Deed, node};
 use super::wire::mix;
-use super::world::{Due, MS, World};
+use super::world::{Cue, MS, World};
+use crate::server::event_loop::Due;
 
 impl World<'_> {
     pub(crate) fn perform_deed(&mut self, deed: &Deed) {
         let servers = self.hosts.len();
         for (from, to) in (0..servers).flat_map(|from| (0..servers).map(move |to| (from, to))) {
             if let Some(cut) = deed.cuts(from, to).filter(|_| from != to) {
-                self.set_cut(from, to, cut);
+                self.wire.set_cut(from, to, cut).into_iter().for_each(|lost| self.lose(lost));
             }
         }
         match deed {
@@ -27,12 +28,12 @@ impl World<'_> {
             Deed::Crash(id) => self.crash(*id),
             Deed::Restart(id) => self.restart(*id),
             Deed::Drop(from, to, position) => {
-                if let Some(number) = self.wire.drop_one(*from, *to, *position) {
-                    self.lose(number);
+                if let Some(lost) = self.wire.drop_one(*from, *to, *position) {
+                    self.lose(lost);
                 }
             }
             Deed::Rate(id, rate) => {
-                self.hosts[*id].clock.set_rate(self.now, *rate);
+                self.hosts[*id].clock.set_rate(self.events.now, *rate);
                 self.settle(*id);
             }
             Deed::Snapshot(id, takes) => self.write_snapshot(*id, *takes),
@@ -56,19 +57,15 @@ impl World<'_> {
         leaders.into_iter().for_each(|id| self.operate(id, input.clone()));
     }
 
-    fn set_cut(&mut self, from: usize, to: usize, cut: bool) {
-        for number in self.wire.set_cut(from, to, cut) {
-            self.lose(number);
-        }
-    }
-
     fn crash(&mut self, id: usize) {
         let host = &mut self.hosts[id];
         if host.is_up() {
-            (host.down, host.life) = (Some(Down::Crashed), host.life + 1);
-            (host.busy_until, host.snapshot_until) = (0, 0);
+            (host.down, host.busy_until, host.snapshot_until) = (Some(Down::Crashed), 0, 0);
             host.inbox.clear();
-            self.recorder.leads_no_more(self.now, id as u64, None);
+            self.events
+                .cancel_if(|due| matches!(due, Due::Other(Cue::Snapshot(of, _)) if *of == id));
+            self.events.crash(id);
+            self.recorder.leads_no_more(self.events.now, id as u64, None);
             self.show(id);
         }
     }
@@ -76,12 +73,12 @@ impl World<'_> {
     /// Begins a snapshot of everything that is committed. In a lane with blocking snapshots, the
     /// server does nothing else until the snapshot is complete.
     fn write_snapshot(&mut self, id: usize, takes: u64) {
-        let (blocks, until) = (self.setup.lanes[self.lane].blocks, self.now + takes * MS);
+        let (blocks, until) = (self.setup.lanes[self.lane].blocks, self.events.now + takes * MS);
         let host = &mut self.hosts[id];
-        if !host.is_up() || host.snapshot_until > self.now {
+        if !host.is_up() || host.snapshot_until > self.events.now {
             return;
         }
-        host.snapshot_until = until;
+
         let index = host.server.node.commit_index();
         let text = if blocks {
             host.busy_until = until;
@@ -89,22 +86,22 @@ impl World<'_> {
         } else {
             format!("n{id} writes a snapshot in the background, and keeps working.")
         };
-        let life = host.life;
-        self.queue.put(until, Due::Snapshot { server: id, life, index });
+        host.snapshot_until = until;
+        self.events.schedule(until, Due::Other(Cue::Snapshot(id, index)));
         self.say(Some(id), if blocks { Tone::Bad } else { Tone::Good }, &text);
         self.show(id);
     }
 
     /// Restarts a server from its disk. Writes that the disk had not reported as durable are lost.
     fn restart(&mut self, id: usize) {
-        let (now, host) = (self.now, &mut self.hosts[id]);
+        let (now, host) = (self.events.now, &mut self.hosts[id]);
         if host.down != Some(Down::Crashed) {
             return;
         }
         let draw = mix(&[self.setup.seed, id as u64, now]);
         let moment = Moment { now: host.clock.now(now), draw };
         let broken = host.server.crash(&self.protocol, 0, moment);
-        (host.down, host.disk_free) = (None, now);
+        host.down = None;
         self.recorder.broke(now, broken);
         self.history.observe(&Remembered::Restarted(node(id)));
         self.settle(id);

@@ -61,12 +61,7 @@ pub(crate) struct Host {
     pub(crate) blocked: bool,
     /// Whether the page was told that the server's last lease has ended.
     pub(crate) lease_over: bool,
-    /// The number of crashes.
-    pub(crate) life: u32,
-    /// How often the server's timer was set.
-    pub(crate) setting: u64,
-    /// When the disk will have finished all writes.
-    pub(crate) disk_free: u64,
+
     /// Until when the server writes a snapshot.
     pub(crate) snapshot_until: u64,
     /// Until when the server does nothing else, and the inputs that wait for it.
@@ -78,23 +73,9 @@ pub(crate) struct Host {
 
 impl Host {
     pub(crate) fn new(server: Server, clock: AdjustableClock) -> Host {
-        let heard = BTreeMap::new();
-        let (down, blocked, lease_over) = (None, false, false);
-        let (life, setting, disk_free, snapshot_until, busy_until) = (0, 0, 0, 0, 0);
-        Host {
-            server,
-            clock,
-            down,
-            blocked,
-            lease_over,
-            life,
-            setting,
-            disk_free,
-            snapshot_until,
-            busy_until,
-            inbox: Vec::new(),
-            heard,
-        }
+        let (inbox, heard) = Default::default();
+        let (down, blocked, lease_over, snapshot_until, busy_until) = (None, false, false, 0, 0);
+        Host { server, clock, down, blocked, lease_over, snapshot_until, busy_until, inbox, heard }
     }
 
     pub(crate) fn is_up(&self) -> bool {

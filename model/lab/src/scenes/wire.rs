@@ -4,13 +4,13 @@
 use quorate_spec::Envelope;
 
 use crate::draws::Draws;
+use crate::server::event_loop::{Due, EventId, EventLoop};
 
-/// What happens to a sent message.
-pub(crate) struct Fate {
-    /// When the message arrives, unless it is lost.
-    pub(crate) due: u64,
-    /// When the message is lost, if that is already certain.
-    pub(crate) lost: Option<u64>,
+/// A message under way.
+pub(crate) struct InFlight {
+    /// The message's position in the record.
+    pub(crate) number: usize,
+    pub(crate) arrival: EventId,
 }
 
 /// All directed links.
@@ -25,7 +25,7 @@ pub(crate) struct Wire {
     links: Vec<Link>,
 }
 
-#[derive(Clone, Default)]
+#[derive(Default)]
 struct Link {
     is_cut: bool,
     /// How many of the next messages are lost.
@@ -33,12 +33,13 @@ struct Link {
     /// When the last message arrives. Messages never overtake each other.
     last: u64,
     /// The messages under way, oldest first.
-    under_way: Vec<usize>,
+    under_way: Vec<InFlight>,
 }
 
 impl Wire {
     pub(crate) fn new(servers: usize, seed: u64, latency: u64, trips: Vec<u64>) -> Wire {
-        Wire { servers, seed, latency, trips, links: vec![Link::default(); servers * servers] }
+        let links = (0..servers * servers).map(|_| Link::default()).collect();
+        Wire { servers, seed, latency, trips, links }
     }
 
     /// How long a message takes that is sent now.
@@ -54,7 +55,7 @@ impl Wire {
     }
 
     /// Cuts or heals one direction of a link. Returns the messages that are lost.
-    pub(crate) fn set_cut(&mut self, from: usize, to: usize, cut: bool) -> Vec<usize> {
+    pub(crate) fn set_cut(&mut self, from: usize, to: usize, cut: bool) -> Vec<InFlight> {
         let link = self.link(from, to);
         link.is_cut = cut;
         if cut { std::mem::take(&mut link.under_way) } else { Vec::new() }
@@ -62,7 +63,7 @@ impl Wire {
 
     /// Loses the message at this position among those under way, oldest first. If there is none, the
     /// next message will be lost.
-    pub(crate) fn drop_one(&mut self, from: usize, to: usize, position: usize) -> Option<usize> {
+    pub(crate) fn drop_one(&mut self, from: usize, to: usize, position: usize) -> Option<InFlight> {
         let link = self.link(from, to);
         if position < link.under_way.len() {
             return Some(link.under_way.remove(position));
@@ -71,26 +72,31 @@ impl Wire {
         None
     }
 
-    /// Sends message number `number` now.
-    pub(crate) fn send(&mut self, now: u64, number: usize, envelope: &Envelope) -> Fate {
-        let (from, to) = (envelope.from.0, envelope.to.0);
+    /// Sends message number `number` now. Returns when it is due, and when it is lost if that is
+    /// already certain.
+    pub(crate) fn send<E>(
+        &mut self,
+        events: &mut EventLoop<E>,
+        number: usize,
+        envelope: Envelope,
+    ) -> (u64, Option<u64>) {
+        let (from, to, now) = (envelope.from.0, envelope.to.0, events.now);
         let takes = self.takes(from, to, now);
         let link = self.link(from as usize, to as usize);
         if link.is_cut || link.drops > 0 {
             link.drops = link.drops.saturating_sub(u32::from(!link.is_cut));
-            return Fate { due: now + takes, lost: Some(now + takes / 2) };
+            return (now + takes, Some(now + takes / 2));
         }
         let due = (now + takes).max(link.last + 1);
         link.last = due;
-        link.under_way.push(number);
-        Fate { due, lost: None }
+        let arrival = events.schedule(due, Due::Arrival(envelope));
+        link.under_way.push(InFlight { number, arrival });
+        (due, None)
     }
 
-    /// Delivers message number `number`. Returns `false` if it was lost on the way.
-    pub(crate) fn arrives(&mut self, number: usize, envelope: &Envelope) -> bool {
-        let link = self.link(envelope.from.0 as usize, envelope.to.0 as usize);
-        let found = link.under_way.iter().position(|other| *other == number);
-        found.is_some_and(|position| link.under_way.remove(position) == number)
+    /// Takes an arriving message off its link, where it is the oldest one.
+    pub(crate) fn arrives(&mut self, envelope: &Envelope) -> InFlight {
+        self.link(envelope.from.0 as usize, envelope.to.0 as usize).under_way.remove(0)
     }
 }
 

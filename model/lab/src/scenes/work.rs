@@ -19,9 +19,8 @@ impl World<'_> {
     pub(crate) fn write(&mut self) {
         let leaders = self.leaders();
         if leaders.is_empty() {
-            self.recorder.record.refused.push(self.recorder.time(self.now));
-            if self.leaderless.is_none() {
-                self.leaderless = Some(self.now);
+            self.recorder.record.refused.push(self.recorder.time(self.events.now));
+            if !std::mem::replace(&mut self.leaderless, true) {
                 self.say(None, Tone::Bad, "No server leads, so clients cannot write.");
             }
         }
@@ -34,8 +33,8 @@ impl World<'_> {
     /// Notes that a leader accepts writes but cannot commit them. It does so only once until this
     /// changes.
     fn note_blocked(&mut self, id: usize) {
-        let busy = self.hosts[id].busy_until > self.now;
-        let blocked = busy || !decides(&self.protocol, &self.hosts[id], self.now);
+        let busy = self.hosts[id].busy_until > self.events.now;
+        let blocked = busy || !decides(&self.protocol, &self.hosts[id], self.events.now);
         let told = std::mem::replace(&mut self.hosts[id].blocked, blocked);
         if blocked && !told {
             let (text, why) = match busy {
@@ -51,7 +50,7 @@ impl World<'_> {
 
     pub(crate) fn commits_again(&mut self, id: usize) {
         let blocked = std::mem::take(&mut self.hosts[id].blocked);
-        if self.leaderless.take().is_some() || blocked {
+        if std::mem::take(&mut self.leaderless) || blocked {
             self.say(None, Tone::Good, "Writes are committed again.");
         }
     }
@@ -60,7 +59,7 @@ impl World<'_> {
     /// majority.
     pub(crate) fn read(&mut self, id: usize) {
         let newest = self.clients.newest(&self.history.committed);
-        let (at, server) = (self.recorder.time(self.now), id as u64);
+        let (at, server) = (self.recorder.time(self.events.now), id as u64);
         let read = ReadRecord { at, server, answered: None, value: None, newest, stale: false };
         let number = self.recorder.record.reads.len();
         self.recorder.record.reads.push(read);
@@ -69,7 +68,7 @@ impl World<'_> {
             return;
         }
         let view = self.protocol.read_view(&host.server.node);
-        let served = view.lease_read(host.clock.now(self.now));
+        let served = view.lease_read(host.clock.now(self.events.now));
         match served {
             Ok(index) => {
                 let mut broken = ClaimSet::NONE;
@@ -78,7 +77,7 @@ impl World<'_> {
                 let led = self.history.leaders.keys().copied();
                 broken.require(Claim::LeaseExclusive, lease_exclusive(&host.server.node, led));
                 self.hosts[id].lease_over = false;
-                self.recorder.broke(self.now, broken);
+                self.recorder.broke(self.events.now, broken);
                 self.answer(number, id, Some(index));
             }
             Err(_) => {
@@ -99,7 +98,7 @@ impl World<'_> {
 
     /// Notes that a leader cannot answer reads, because it does not know whether it still leads.
     fn note_waiting(&mut self, id: usize) {
-        let (now, server) = (self.recorder.time(self.now), id as u64);
+        let (now, server) = (self.recorder.time(self.events.now), id as u64);
         let waits = |read: &ReadRecord| {
             read.server == server
                 && read.answered.is_none()
@@ -115,7 +114,7 @@ impl World<'_> {
     pub(crate) fn answer(&mut self, number: usize, id: usize, index: Option<Index>) {
         let (node, committed) = (&self.hosts[id].server.node, &self.history.committed);
         let value = index.map(|index| self.clients.value(node, index, committed));
-        let answered = Some(self.recorder.time(self.now));
+        let answered = Some(self.recorder.time(self.events.now));
         let read = &mut self.recorder.record.reads[number];
         let stale = value.is_some_and(|value| value < read.newest);
         let newest = read.newest;

@@ -15,11 +15,11 @@ use super::record::{Commit, Happened, LaneRecord, Note, Recorder, Sent, Tone};
 use super::script::node;
 use super::setup::Setup;
 use super::view::HostView;
-use super::wire::{Wire, mix};
+use super::wire::{InFlight, Wire, mix};
 use super::words;
 use crate::rules::guards::{Guard, Guards};
 use crate::rules::places::{Change, Place};
-use crate::server::queue::Queue;
+use crate::server::event_loop::{Due, EventLoop, Ties};
 use crate::server::{Outbox, Server, Step};
 
 /// Microseconds in a millisecond.
@@ -33,38 +33,14 @@ const MOST_MESSAGES: usize = 20_000;
 /// How many election timeouts pass before the scene starts, so that it starts with a leader.
 const WARM_UP: u64 = 2;
 
-/// A pending event.
-#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
-pub(crate) enum Due {
+/// An event that comes from the scene, and not from a server.
+pub(crate) enum Cue {
     /// The scene starts, and with it the rules of the lane.
     Begin,
     /// The script's event with this number happens.
     Script(usize),
-    /// The message with this number arrives.
-    Arrive(usize),
-    /// A server's disk finishes its oldest write, unless the server has crashed since.
-    Written {
-        /// The server.
-        server: usize,
-        /// How often the server had crashed when the write began.
-        life: u32,
-    },
-    /// A server's timer fires, unless it was set again since.
-    Wake {
-        /// The server.
-        server: usize,
-        /// How often the timer had been set at that time.
-        setting: u64,
-    },
-    /// A server's snapshot is complete, unless the server has crashed since.
-    Snapshot {
-        /// The server.
-        server: usize,
-        /// How often the server had crashed when the snapshot began.
-        life: u32,
-        /// The last entry that the snapshot covers.
-        index: Index,
-    },
+    /// This server's snapshot up to this entry is complete.
+    Snapshot(usize, Index),
     /// A client sends a write.
     Write,
     /// A client sends a read.
@@ -76,16 +52,15 @@ pub(crate) struct World<'a> {
     /// The position of the lane in the setup.
     pub(crate) lane: usize,
     pub(crate) protocol: Protocol<Guards>,
-    pub(crate) now: u64,
-    pub(crate) queue: Queue<Due>,
+    pub(crate) events: EventLoop<Cue>,
     pub(crate) hosts: Vec<Host>,
     pub(crate) wire: Wire,
-    envelopes: Vec<Envelope>,
+
     pub(crate) history: History,
     pub(crate) clients: Clients,
     pub(crate) recorder: Recorder,
-    /// Since when no leader has been found by the clients.
-    pub(crate) leaderless: Option<u64>,
+    /// Whether the page was told that clients find no leader.
+    pub(crate) leaderless: bool,
 }
 
 impl<'a> World<'a> {
@@ -93,15 +68,19 @@ impl<'a> World<'a> {
     pub(crate) fn run(setup: &'a Setup, position: usize) -> LaneRecord {
         let mut world = World::new(setup, position);
         let end = world.recorder.start + setup.end * MS;
-        while let Some((at, due)) = world.queue.take(end) {
-            world.now = at;
-            world.happen(due);
-            if world.envelopes.len() > MOST_MESSAGES {
+        while let Some(due) = world.events.next(end) {
+            match due {
+                Due::Arrival(envelope) => world.arrive(envelope),
+                Due::Written(id) => world.written(id),
+                Due::Timer(id) => world.operate(id, Input::Tick),
+                Due::Other(cue) => world.on_cue(cue),
+            }
+            if world.recorder.record.messages.len() > MOST_MESSAGES {
                 world.say(None, Tone::Bad, "The run ends here: a page can show no more messages.");
-                return world.recorder.finish(world.now);
+                return world.recorder.finish(world.events.now);
             }
         }
-        world.now = end;
+
         world.recorder.finish(end)
     }
 
@@ -129,67 +108,54 @@ impl<'a> World<'a> {
         let mut world = World {
             setup,
             lane: position,
-            now: 0,
-            queue: Queue::default(),
+            events: EventLoop::new(Ties::AsScheduled),
             hosts,
             wire: Wire::new(servers, setup.seed, setup.latency * MS, trips),
-            envelopes: Vec::new(),
+
             history: History::default(),
             clients: Clients::default(),
             recorder: Recorder::new(begin, servers, setup.title(position)),
-            leaderless: None,
+            leaderless: false,
             protocol,
         };
         world.recorder.record.switches = lane.to_string();
         world.recorder.record.rules = lane.switches();
-        world.queue.put(begin, Due::Begin);
+        world.events.schedule(begin, Due::Other(Cue::Begin));
         for (number, event) in setup.script.iter().enumerate() {
-            world.queue.put(begin + event.at * MS, Due::Script(number));
+            world.events.schedule(begin + event.at * MS, Due::Other(Cue::Script(number)));
         }
-        for (interval, due) in [(setup.writes, Due::Write), (setup.reads, Due::Read)] {
+        for (interval, cue) in [(setup.writes, Cue::Write), (setup.reads, Cue::Read)] {
             if interval > 0 {
-                world.queue.put(begin + interval * MS, due);
+                world.events.schedule(begin + interval * MS, Due::Other(cue));
             }
         }
         (0..servers).for_each(|id| world.settle(id));
         world
     }
 
-    fn happen(&mut self, due: Due) {
-        match due {
-            Due::Begin => {
-                self.protocol = self.setup.lanes[self.lane].protocol(self.setup);
+    fn on_cue(&mut self, cue: Cue) {
+        let (setup, now) = (self.setup, self.events.now);
+        match cue {
+            Cue::Begin => {
+                self.protocol = setup.lanes[self.lane].protocol(setup);
                 (0..self.hosts.len()).for_each(|id| self.settle(id));
             }
-            Due::Script(number) => {
-                let deed = self.setup.script[number].deed.clone();
-                self.perform_deed(&deed);
-            }
-            Due::Arrive(number) => self.arrive(number),
-            Due::Written { server, life } if self.hosts[server].life == life => {
-                self.written(server)
-            }
-            Due::Wake { server, setting } if self.hosts[server].setting == setting => {
-                self.operate(server, Input::Tick);
-            }
-            Due::Snapshot { server, life, index } if self.hosts[server].life == life => {
-                self.snapshot_taken(server, index);
-            }
-            Due::Written { .. } | Due::Wake { .. } | Due::Snapshot { .. } => {}
-            Due::Write => {
+            Cue::Script(number) => self.perform_deed(&setup.script[number].deed),
+            Cue::Snapshot(id, index) => self.snapshot_taken(id, index),
+            Cue::Write => {
                 self.write();
-                self.queue.put(self.now + self.setup.writes * MS, Due::Write);
+                self.events.schedule(now + setup.writes * MS, Due::Other(Cue::Write));
             }
-            Due::Read => {
-                self.read(self.setup.reader as usize);
-                self.queue.put(self.now + self.setup.reads * MS, Due::Read);
+            Cue::Read => {
+                self.read(setup.reader as usize);
+                self.events.schedule(now + setup.reads * MS, Due::Other(Cue::Read));
             }
         }
     }
 
     /// Gives an input to a running server. The server then sends its requests.
     pub(crate) fn operate(&mut self, id: usize, input: Input) {
-        if self.hosts[id].busy_until > self.now {
+        if self.hosts[id].busy_until > self.events.now {
             self.hosts[id].inbox.push(input);
             // Its supporters stop counting while it is blocked.
             self.show(id);
@@ -209,7 +175,7 @@ impl<'a> World<'a> {
     }
 
     fn step(&mut self, id: usize, input: Input) {
-        let (now, host) = (self.now, &mut self.hosts[id]);
+        let (now, host) = (self.events.now, &mut self.hosts[id]);
         let draw = mix(&[self.setup.seed, id as u64, now]);
         let moment = Moment { now: host.clock.now(now), draw };
         let mut effects = Effects::default();
@@ -221,21 +187,16 @@ impl<'a> World<'a> {
     /// Performs the effects of a step, in the order of their fields.
     fn perform(&mut self, id: usize, mut effects: Effects) {
         if let Some(fatal) = effects.fatal {
-            self.recorder.leads_no_more(self.now, id as u64, None);
+            self.recorder.leads_no_more(self.events.now, id as u64, None);
             self.hosts[id].down = Some(Down::Stopped(fatal));
             let why = "its leader contradicts a committed entry";
             self.say(Some(id), Tone::Bad, &format!("n{id} stops forever: {why}."));
             return;
         }
-        let (host, mut outbox) = (&mut self.hosts[id], Outbox::default());
-        if effects.persist.is_some() {
-            host.disk_free = host.disk_free.max(self.now) + WRITE;
-            self.queue.put(host.disk_free, Due::Written { server: id, life: host.life });
-        }
-        host.server.perform(&mut effects, &mut outbox);
+        let outbox = self.events.perform(&mut self.hosts[id].server, &mut effects, WRITE);
         self.send(outbox);
         if let Some(proposed) = effects.proposed {
-            self.clients.wrote(node(id), proposed.first, self.now);
+            self.clients.wrote(node(id), proposed.first, self.events.now);
             if self.setup.scene.explains && self.clients.is_first() {
                 let text = format!(
                     "A client writes. The leader n{id} stores the entry, and sends it to the others."
@@ -252,48 +213,41 @@ impl<'a> World<'a> {
 
     /// Puts messages on the network.
     fn send(&mut self, outbox: Outbox) {
-        self.recorder.broke(self.now, outbox.broken);
+        self.recorder.broke(self.events.now, outbox.broken);
         for envelope in outbox.messages {
-            let number = self.envelopes.len();
-            let fate = self.wire.send(self.now, number, &envelope);
-            if fate.lost.is_none() {
-                self.queue.put(fate.due, Due::Arrive(number));
-            }
-            let (kind, text) = words::message(&envelope);
-            let (sent, due) = (self.recorder.time(self.now), self.recorder.time(fate.due));
-            let (lost, until) =
-                (fate.lost.is_some(), fate.lost.map_or(due, |at| self.recorder.time(at)));
             let (from, to) = (envelope.from.0, envelope.to.0);
-            let message = Sent { from, to, sent, due, until, lost, kind, text };
+            let (kind, text) = words::message(&envelope);
+            let number = self.recorder.record.messages.len();
+            let (due, lost) = self.wire.send(&mut self.events, number, envelope);
+            let times = [self.events.now, due, lost.unwrap_or(due)];
+            let [sent, due, until] = times.map(|at| self.recorder.time(at));
+            let message = Sent { from, to, sent, due, until, lost: lost.is_some(), kind, text };
             self.recorder.record.messages.push(message);
-            self.envelopes.push(envelope);
         }
     }
 
-    fn arrive(&mut self, number: usize) {
-        let envelope = self.envelopes[number].clone();
-        let to = envelope.to.0 as usize;
-        if !self.wire.arrives(number, &envelope) {
-            return;
-        }
+    fn arrive(&mut self, envelope: Envelope) {
+        let (to, message) = (envelope.to.0 as usize, self.wire.arrives(&envelope));
         if self.hosts[to].is_up() {
             self.operate(to, Input::Receive(envelope));
         } else {
-            self.lose(number);
+            self.lose(message);
         }
     }
 
     /// Loses a message now.
-    pub(crate) fn lose(&mut self, number: usize) {
-        let until = self.recorder.time(self.now);
+    pub(crate) fn lose(&mut self, InFlight { number, arrival }: InFlight) {
+        self.events.cancel(arrival);
+        let until = self.recorder.time(self.events.now);
         let message = &mut self.recorder.record.messages[number];
         (message.until, message.lost) = (until, true);
     }
 
     fn written(&mut self, id: usize) {
-        let Host { life, busy_until, .. } = self.hosts[id];
-        if busy_until > self.now {
-            return self.queue.put(busy_until, Due::Written { server: id, life });
+        let busy_until = self.hosts[id].busy_until;
+        if busy_until > self.events.now {
+            self.events.schedule(busy_until, Due::Written(id));
+            return;
         }
         if !self.hosts[id].is_up() {
             return;
@@ -306,26 +260,19 @@ impl<'a> World<'a> {
 
     /// Sends a server's due requests, sets its timer, and records its state.
     pub(crate) fn settle(&mut self, id: usize) {
-        if self.hosts[id].is_up() && self.hosts[id].busy_until <= self.now {
-            let (host, mut outbox) = (&mut self.hosts[id], Outbox::default());
-            host.server.transmit_all(
-                &self.protocol,
-                host.clock.now(self.now),
-                ENTRIES,
-                &mut outbox,
-            );
+        let (now, host) = (self.events.now, &mut self.hosts[id]);
+        if host.is_up() && host.busy_until <= now {
+            let outbox = host.server.transmit_all(&self.protocol, host.clock.now(now), ENTRIES);
+            let deadline = host.clock.until(self.protocol.next_deadline(&host.server.node));
             self.send(outbox);
-            let host = &mut self.hosts[id];
-            host.setting += 1;
-            let deadline = self.protocol.next_deadline(&host.server.node);
-            let at = host.clock.until(deadline).max(self.now + 1);
-            self.queue.put(at, Due::Wake { server: id, setting: host.setting });
+            self.events.set_timer(id, deadline.max(now + 1));
         }
         self.show(id);
     }
 
     pub(crate) fn show(&mut self, id: usize) {
-        let view = HostView::of(&self.protocol, &self.hosts[id], self.now, self.recorder.start);
+        let view =
+            HostView::of(&self.protocol, &self.hosts[id], self.events.now, self.recorder.start);
         self.recorder.show(id, view);
     }
 
@@ -342,16 +289,17 @@ impl<'a> World<'a> {
             let intersect = quorum_intersection(&self.protocol.rules, nodes);
             broken.require(Claim::QuorumIntersection, intersect);
         }
-        self.recorder.broke(self.now, broken);
+        self.recorder.broke(self.events.now, broken);
         self.follow_leadership(id, input, before, &after);
         self.note_behind(input, effects);
         self.hear(id, input, before, &after);
-        let (at, server, term) = (self.recorder.time(self.now), id as u64, after.current_term().0);
+        let (at, server, term) =
+            (self.recorder.time(self.events.now), id as u64, after.current_term().0);
         if effects.changed.iter().any(|(_, to, _)| *to == RoleName::Candidate) {
             self.recorder.record.elections.push(Happened { at, server, term });
         }
         for acknowledged in self.clients.acknowledged(&after) {
-            let took = self.now - acknowledged.since;
+            let took = self.events.now - acknowledged.since;
             self.recorder.record.commits.push(Commit { at, server, term, took });
             if self.setup.scene.explains && self.clients.is_first() {
                 let text = format!(
@@ -389,16 +337,17 @@ impl<'a> World<'a> {
         if before.is_leader() {
             let raised = after.current_term() > before.current_term();
             let term = raised.then_some(after.current_term().0);
-            self.recorder.leads_no_more(self.now, id as u64, term);
+            self.recorder.leads_no_more(self.events.now, id as u64, term);
         }
         if after.is_leader() {
-            self.recorder.elected(self.now, id as u64, after.current_term().0);
+            self.recorder.elected(self.events.now, id as u64, after.current_term().0);
             let granted = before.campaign().into_iter().flat_map(|campaign| &campaign.granted);
             let last = match input {
                 Input::Receive(envelope) => Some(&envelope.from),
                 _ => None,
             };
-            self.hosts[id].heard = granted.chain(last).map(|voter| (*voter, self.now)).collect();
+            self.hosts[id].heard =
+                granted.chain(last).map(|voter| (*voter, self.events.now)).collect();
         }
     }
 
@@ -408,7 +357,7 @@ impl<'a> World<'a> {
         let behind = |refusal: &Refusal| matches!(refusal, Refusal::LogNotUpToDate { .. });
         let asks = matches!(message.body, Body::RequestVote { .. } | Body::PreVote { .. });
         if asks && effects.refused.iter().any(behind) {
-            let (at, term) = (self.recorder.time(self.now), message.term.0);
+            let (at, term) = (self.recorder.time(self.events.now), message.term.0);
             self.recorder.record.behind.push(Happened { at, server: from.0, term });
         }
     }
@@ -423,7 +372,7 @@ impl<'a> World<'a> {
             )
         );
         if answers && after.is_leader() && message.term == after.current_term() {
-            self.hosts[id].heard.insert(*from, self.now);
+            self.hosts[id].heard.insert(*from, self.events.now);
         }
         let stored = |node: &Node| {
             let peer = node.leadership().and_then(|leadership| leadership.peers.get(from))?;
@@ -449,7 +398,7 @@ impl<'a> World<'a> {
         text: &str,
         why: impl Into<Option<Place>>,
     ) {
-        let (at, server) = (self.recorder.time(self.now), server.map(|id| id as u64));
+        let (at, server) = (self.recorder.time(self.events.now), server.map(|id| id as u64));
         self.recorder.note(Note { at, server, tone, text: text.to_owned(), why: why.into() });
     }
 

@@ -2,14 +2,14 @@
 //! effects of each step like a driver. The checker, the simulation, the scenes and the measurements
 //! all use it.
 //!
-//! `cluster` checks the claims about several servers. `queue` holds the pending events where time is
-//! simulated. `narrate` puts messages and changes into words.
+//! `cluster` checks the claims about several servers. `event_loop` runs servers in simulated
+//! time. `narrate` puts messages and changes into words.
 //!
 //! This file also checks the claims about single steps and sent messages.
 
 pub mod cluster;
+pub(crate) mod event_loop;
 pub mod narrate;
-pub mod queue;
 
 use quorate_spec::durable::Write;
 use quorate_spec::property::history::{Event, answered, asked, events};
@@ -166,11 +166,12 @@ impl Server {
         protocol: &Protocol<impl Rules>,
         now: Instant,
         limit: Limit,
-        outbox: &mut Outbox,
-    ) {
+    ) -> Outbox {
+        let mut outbox = Outbox::default();
         for peer in protocol.recipients(&self.node) {
-            while self.transmit(protocol, peer, now, limit, outbox) {}
+            while self.transmit(protocol, peer, now, limit, &mut outbox) {}
         }
+        outbox
     }
 
     /// Marks this many pending writes as durable, oldest first, and sends the messages that waited
