@@ -34,7 +34,7 @@ fn the_actor_model_keeps_every_property_with_all_features_on() {
     let slices = slices::all().into_iter().filter(|slice| slice.actors && !slice.deep);
     let (mut found, mut pinned) = (Vec::new(), Vec::new());
     for slice in slices {
-        let watch = Watch { threads: 2, time_limit: None, stateright: true, progress: &|_| {} };
+        let watch = Watch { threads: 2, time_limit: None, stateright: true, progress: &|_, _| {} };
         let checked = check(slice, &watch);
         let unique = checked.unique;
         println!("{}: {unique} states; {}", slice.name, slice.bounds());
@@ -138,7 +138,7 @@ const RULES: [Option<Mutation>; 4] = [
 ];
 
 fn guards(mutation: Option<Mutation>) -> Guards {
-    mutation.map_or_else(Guards::sound, Guards::broken)
+    Guards::of(mutation)
 }
 
 /// In the actor model Stateright lists the possible steps. The direct model lists them itself.

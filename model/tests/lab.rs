@@ -144,7 +144,7 @@ fn the_stage_shows_each_violation_in_one_lane_only() {
     }
     let shown = Break::of(Mutation::HalfIsAQuorum).expect("it can be shown");
     assert_eq!(shown.run.scene.title, "Two leaders in term 1");
-    assert_eq!(shown.broken.claim, Claim::ElectionSafety.name());
+    assert_eq!(shown.broken.mutant.claim, Claim::ElectionSafety.name());
     let notes = &shown.run.lanes[0].notes;
     assert!(notes[0].text.starts_with("Step 1: ") && notes[1].text.starts_with("Step 2: "));
     assert!(notes.iter().any(|note| note.text.contains("becomes leader")), "{notes:?}");

@@ -12,7 +12,7 @@ use quorate_spec::property::Claim;
 
 fn run(name: &str) -> Checked {
     let slice = slices::named(name).expect("the slice exists");
-    let watch = Watch { threads: 2, time_limit: None, stateright: false, progress: &|_| {} };
+    let watch = Watch { threads: 2, time_limit: None, stateright: false, progress: &|_, _| {} };
     check(slice, &watch)
 }
 

@@ -71,9 +71,9 @@ fn mutants_change_the_verdicts_on_cut_links() {
 fn naive_elections_depose_a_leader_with_a_quorum_for_ever() {
     let cell = cell("one-link", NAIVE, Guards::sound());
     let lasso = cell.lasso.as_ref().expect("naive election is not stable");
-    let begins = lasso.stem.last();
+    let begins = lasso.stem.trace.end();
     let states: Vec<_> =
-        std::iter::once(begins).chain(lasso.cycle.iter().map(|(_, state)| state)).collect();
+        std::iter::once(begins).chain(lasso.cycle.steps.iter().map(|(_, state)| state)).collect();
     let deposed = states.windows(2).any(|two| {
         let leads = |at: usize, id| two[at].server(NodeId(id)).node.is_leader();
         (0..3).any(|id| leads(0, id) && !leads(1, id))

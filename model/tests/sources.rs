@@ -4,12 +4,11 @@
 
 use std::collections::BTreeSet;
 
-use quorate_model::explorer::{
-    Change, Choice, Counterexample, Explored, Place, Refuser, SliceWalk, find,
-};
+use quorate_model::explorer::{Choice, Counterexample, Explored, SliceWalk, find};
 use quorate_model::rules::coverage::ACTION_KINDS;
 use quorate_model::rules::guards::Guard;
 use quorate_model::rules::mutants::Mutation;
+use quorate_model::rules::places::{Change, Place, Refuser};
 use quorate_model::slices;
 use quorate_spec::{EntryId, Kind, NodeId, Refusal, Term, Token};
 use serde_json::Value;

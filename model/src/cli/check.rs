@@ -11,7 +11,7 @@ use quorate_model::links::run::Cell as LinksCell;
 use quorate_model::math::majorities as enumeration;
 use quorate_model::rules::guards::Guards;
 use quorate_model::rules::mutants::Mutation;
-use quorate_model::search::check::{Checked, Progress, Verdict, Watch, check_under, not_covered};
+use quorate_model::search::check::{Checked, Verdict, Watch, check_under, not_covered};
 use quorate_model::search::narrate;
 use quorate_model::search::parallel::in_parallel;
 use quorate_model::slices;
@@ -21,12 +21,12 @@ use quorate_spec::Sound;
 use quorate_spec::property::Claim;
 
 use super::deep::Recorder;
-use super::explore::mutation_named;
+
 use super::links;
 use super::rows::Rows;
 use super::{
-    AS_DECLARED, INCOMPLETE, Usage, VIOLATED, counted, folded, grouped, leases, number_of_threads,
-    threads, unknown, worse, writable, write_report,
+    AS_DECLARED, INCOMPLETE, Usage, VIOLATED, counted, folded, grouped, leases, mutation_named,
+    number_of_threads, threads, unknown, writable, write_report,
 };
 
 /// The maximum number of steps in a printed trace.
@@ -114,20 +114,18 @@ pub(super) fn run(arguments: &Arguments) -> Result<u8, Usage> {
         ..Report::default()
     };
     write_report(&arguments.json, &report)?;
-    let mut code = worse(covered, enumerate(whole));
+    let mut code = covered.max(enumerate(whole));
     if !checked.is_empty() {
-        code = worse(code, conclude(&checked, took));
+        code = code.max(conclude(&checked, took));
     }
     let is_missed =
         |run: &Checked| run.undeclared().next().is_none() && run.verdict() != Verdict::Incomplete;
-    if let Some(name) = mutation
-        .map(Mutation::name)
-        .filter(|_| !checked.is_empty() && checked.iter().all(is_missed))
-    {
+    let is_missed = !checked.is_empty() && checked.iter().all(is_missed);
+    if let Some(name) = mutation.filter(|_| is_missed).map(Mutation::name) {
         let advice = format!("`quorate-model mutants {name}` runs a slice that catches it.");
-        say!("{}", folded(&format!("{name} breaks no claim here. {advice}")));
+        say_folded!("{name} breaks no claim here. {advice}");
     }
-    Ok(if cells.is_empty() { code } else { worse(code, tell_links(&arguments.names, &cells)) })
+    Ok(if cells.is_empty() { code } else { code.max(tell_links(&arguments.names, &cells)) })
 }
 
 /// Prints the table of cut links, and explains the patterns that were named.
@@ -171,11 +169,6 @@ fn choose(names: &[String], arguments: &Arguments) -> Result<Vec<Slice>, Usage> 
     Ok(chosen)
 }
 
-/// The rules of the specification, or with one of them broken.
-fn rules(mutation: Option<Mutation>) -> Guards {
-    mutation.map_or_else(Guards::sound, Guards::broken)
-}
-
 /// Checks the slices in order, and passes on each result at once. A terminal also shows the progress
 /// and the time left.
 pub(super) fn check_all(
@@ -201,18 +194,18 @@ pub(super) fn check_all(
         let count = |states: u64| {
             bar.inc(states.saturating_sub(counted.replace(states.max(counted.get()))))
         };
-        let progress = |now: &Progress| {
+        let progress = |unique: usize, rate: f64| {
             if shown.get().elapsed() < REDRAW {
                 return;
             }
             shown.set(Instant::now());
-            let (unique, rate) = (grouped(now.unique as u64), grouped(now.rate as u64));
+            count(expected(slice).min(unique as u64));
+            let (unique, rate) = (grouped(unique as u64), grouped(rate as u64));
             let (number, all, name) = (i + 1, slices.len(), slice.name);
             bar.set_message(format!("{number}/{all} {name}: {unique} states, {rate} a second"));
-            count(expected(slice).min(now.unique as u64));
         };
         let watch = Watch { threads, time_limit, stateright, progress: &progress };
-        let run = check_under(**slice, rules(mutation), &watch);
+        let run = check_under(**slice, Guards::of(mutation), &watch);
         count(expected(slice));
         run
     };
@@ -224,7 +217,7 @@ pub(super) fn check_all(
 
 /// Prints the shortest trace to an undeclared violation, and names the other violated claims.
 fn print_traces(run: &Checked, mutation: Option<Mutation>) {
-    let model = SliceModel::new(run.slice, rules(mutation));
+    let model = SliceModel::new(run.slice, Guards::of(mutation));
     let name = run.slice.name;
     let mut violations: Vec<_> = run.undeclared().collect();
     violations.sort_by_key(|violation| (!violation.shortest, violation.steps));
@@ -234,7 +227,7 @@ fn print_traces(run: &Checked, mutation: Option<Mutation>) {
             say!("{claim} fails in {name} too, after {}", counted(steps, "step"));
             continue;
         }
-        say!("\n{}", folded(&format!("{claim} fails in {name}: {}", claim.entry().sentence)));
+        say_folded!("\n{claim} fails in {name}: {}", claim.entry().sentence);
         if !violation.shortest {
             say!("There may be a shorter trace, because Stateright searches depth-first.");
         }
@@ -262,18 +255,15 @@ pub(super) fn conclude_coverage(checked: &[Checked]) -> u8 {
     let left = not_covered(checked);
     if left.is_empty() {
         let claims = Claim::ALL.len();
-        say!(
-            "\n{}",
-            folded(&format!(
-                "The slices checked all {claims} claims. Every action, message, change of role, \
+        say_folded!(
+            "\nThe slices checked all {claims} claims. Every action, message, change of role, \
                  witness and outcome of a guard occurred."
-            ))
         );
         return AS_DECLARED;
     }
     say!("");
     for (what, names) in left {
-        say!("{}", folded(&format!("No slice covers these {what}: {}", names.join(", "))));
+        say_folded!("No slice covers these {what}: {}", names.join(", "));
     }
     VIOLATED
 }
@@ -283,20 +273,17 @@ pub(super) fn conclude(checked: &[Checked], took: Duration) -> u8 {
     let mut code = AS_DECLARED;
     for run in checked {
         if let Some(complaint) = run.complaint() {
-            say!("{}", folded(&format!("{} {complaint}", run.slice.name)));
+            say_folded!("{} {complaint}", run.slice.name);
             let incomplete = run.verdict() == Verdict::Incomplete;
-            code = worse(code, if incomplete { INCOMPLETE } else { VIOLATED });
+            code = code.max(if incomplete { INCOMPLETE } else { VIOLATED });
         }
     }
     if code == AS_DECLARED {
         let seconds = took.as_secs_f64();
         let unique: u64 = checked.iter().map(|run| run.unique).sum();
         let (slices, unique) = (counted(checked.len(), "slice"), grouped(unique));
-        let by = if checked.iter().all(Checked::is_by_stateright) {
-            ", found by Stateright"
-        } else {
-            ""
-        };
+        let by_stateright = checked.iter().all(Checked::is_by_stateright);
+        let by = if by_stateright { ", found by Stateright" } else { "" };
         say!("\n{slices} as expected: {unique} states in {seconds:.1} s{by}");
         for run in checked {
             if let (Declared::Violated(claim), Some(it)) =

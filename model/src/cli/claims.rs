@@ -8,14 +8,13 @@ use quorate_model::links::pattern::PATTERNS;
 use quorate_model::rules::mutants::Mutation;
 use quorate_model::search::check::Checked;
 use quorate_model::slices;
-use quorate_spec::property::Claim;
 
 use super::check::{check_all, conclude, conclude_coverage, enumerate};
 use super::links;
 use super::mutants::{self, kill_all};
 use super::rows::Rows;
-use super::text::{folded, sentences};
-use super::{AS_DECLARED, Usage, VIOLATED, number_of_threads, threads, unknown, worse};
+use super::text::sentences;
+use super::{AS_DECLARED, Usage, VIOLATED, claim_named, number_of_threads, threads};
 
 #[derive(clap::Args)]
 pub(super) struct Arguments {
@@ -77,9 +76,14 @@ fn run_all(arguments: &Arguments) -> Result<u8, Usage> {
     let took = begun.elapsed();
     let killed = kill_all(threads, Mutation::ALL, |_| {});
     let cells = links::check(&PATTERNS.iter().collect::<Vec<_>>(), threads);
-    let runs = worse(conclude(&checked, took), mutants::conclude(&killed));
-    let covered = worse(conclude_coverage(&checked), enumerate(false));
-    let code = worse(worse(runs, links::conclude(&cells)), covered);
+    let codes = [
+        conclude(&checked, took),
+        mutants::conclude(&killed),
+        conclude_coverage(&checked),
+        enumerate(false),
+        links::conclude(&cells),
+    ];
+    let code = codes.into_iter().fold(AS_DECLARED, u8::max);
     if code != AS_DECLARED {
         say!("Some results are unexpected, so no file was written or compared");
         return Ok(code);
@@ -100,16 +104,13 @@ fn record(checked: &[Checked], kept: &Record, arguments: &Arguments) -> Result<u
 }
 
 fn explain(arguments: &Arguments) -> Result<u8, Usage> {
-    let known = Claim::ALL.map(Claim::name);
-    let find = |name: &String| {
-        let found = Claim::ALL.into_iter().find(|claim| claim.name() == name);
-        found.ok_or_else(|| unknown("claim", name, &known))
-    };
-    let claims = arguments.names.iter().map(find).collect::<Result<Vec<_>, _>>()?;
+    let claims = arguments.names.iter().map(|name| claim_named(name));
+    let claims = claims.collect::<Result<Vec<_>, _>>()?;
     let (results, deep) = (load(&arguments.results)?, load(&arguments.deep)?);
     for claim in claims {
         let entry = claim.entry();
-        say!("{}\n", folded(&format!("{claim}: {} (thesis {})", entry.sentence, entry.thesis)));
+        say_folded!("{claim}: {} (thesis {})", entry.sentence, entry.thesis);
+        say!("");
         say!("{}\n", sentences(ledger::rows(claim, &results, &deep)));
         for command in ledger::commands(claim) {
             say!("cargo run --release -p quorate-model -- {command}");

@@ -2,9 +2,7 @@
 
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
-use std::time::Duration;
 
-use indicatif::ProgressBar;
 use quorate_model::explorer::{
     ActorWalk, Counterexample, SliceWalk, TraceWalk, Walk, choose, clean_up_at_the_end, export,
     link, serve, url,
@@ -16,7 +14,7 @@ use quorate_model::slices;
 use quorate_model::state_space::slice::Slice;
 use quorate_spec::property::Claim;
 
-use super::{AS_DECLARED, Usage, folded, unknown};
+use super::{AS_DECLARED, Usage, claim_named, folded, mutation_named, spinner, unknown};
 
 /// The slice that is explored unless another one is named.
 const DEFAULT: &str = "replication";
@@ -101,17 +99,6 @@ fn slice_named(name: &str) -> Result<Slice, Usage> {
     slices::named(name).ok_or_else(|| unknown("slice", name, &known))
 }
 
-pub(super) fn mutation_named(name: &str) -> Result<Mutation, Usage> {
-    let known: Vec<&str> = Mutation::ALL.iter().map(|mutation| mutation.name()).collect();
-    let found = Mutation::ALL.iter().find(|mutation| mutation.name() == name);
-    found.copied().ok_or_else(|| unknown("mutant", name, &known))
-}
-
-fn claim_named(name: &str) -> Result<Claim, Usage> {
-    let found = Claim::ALL.iter().find(|claim| claim.name() == name);
-    found.copied().ok_or_else(|| unknown("claim", name, &Claim::ALL.map(Claim::name)))
-}
-
 /// The slices that fit what was asked for, at least one.
 fn candidates(slice: Option<Slice>, mutation: Option<Mutation>) -> Result<Vec<Slice>, Usage> {
     let names = mutation.map_or_else(|| vec![DEFAULT], |mutation| mutation.slices().to_vec());
@@ -130,11 +117,8 @@ fn candidates(slice: Option<Slice>, mutation: Option<Mutation>) -> Result<Vec<Sl
 
 /// Runs a search, and shows a progress line meanwhile.
 fn searched<T>(search: impl FnOnce() -> Option<T>) -> Option<T> {
-    let bar = ProgressBar::new_spinner().with_message("searching for the shortest trace");
-    bar.enable_steady_tick(Duration::from_millis(200));
-    let found = search();
-    bar.finish_and_clear();
-    found
+    let _progress = spinner().with_message("searching for the shortest trace");
+    search()
 }
 
 fn open_violation(slice: Slice, claim: Claim, to: &Destination) -> Result<u8, Usage> {

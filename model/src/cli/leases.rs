@@ -3,7 +3,7 @@
 use quorate_model::search::check::{Checked, Verdict};
 use quorate_model::server::clocks::{Assumption, Clocks, Encoding};
 
-use super::{counted, numbers, table};
+use super::{counted, table};
 
 /// The key of a parameter set: assumption, election timeout and lease.
 type Set = (Assumption, u64, u64);
@@ -19,7 +19,7 @@ pub(super) fn print(checked: &[Checked]) {
         return;
     }
     let header = ["clocks", "ε", "E", "L", "rule", "", "a clock per server", "one shared clock"];
-    let mut rows = table(&header);
+    let mut rows = Vec::new();
     for set in sets {
         let (assumption, election_timeout, lease) = set;
         let (name, times) = match assumption {
@@ -44,10 +44,9 @@ pub(super) fn print(checked: &[Checked]) {
             let run = timed().find(|(other, run)| *other == set && of(run));
             row.push(run.map_or("-".to_owned(), |(_, run)| verdict(run)));
         }
-        rows.add_row(row);
+        rows.push(row);
     }
-    numbers(&mut rows, &[1, 2, 3]);
-    let rows = rows.trim_fmt();
+    let rows = table(&header, &[1, 2, 3], rows);
     say!(
         "\nLeases of L ticks, with promises of E ticks:\n{rows}\n skew: all clocks are within ε of each \
          other\n drift: no clock gains more than ε on another"

@@ -1,13 +1,12 @@
 //! The patterns of cut links in the command `quorate-model check`.
 
-use indicatif::ProgressBar;
 use quorate_model::links::pattern::{PATTERNS, Pattern};
 use quorate_model::links::run::{Cell, check_all};
 use quorate_model::links::{story, table as text};
 use quorate_model::rules::guards::Guards;
 
 use super::{
-    AS_DECLARED, INCOMPLETE, Usage, VIOLATED, counted, folded, grouped, table, unknown, worse,
+    AS_DECLARED, INCOMPLETE, Usage, VIOLATED, counted, folded, grouped, spinner, table, unknown,
 };
 
 /// The name that selects all patterns.
@@ -35,32 +34,26 @@ pub(super) fn choose(names: &[String]) -> Result<(Vec<&'static Pattern>, Vec<Str
 
 /// Checks the patterns, with a progress line on a terminal.
 pub(super) fn check(patterns: &[&'static Pattern], threads: usize) -> Vec<Cell> {
-    let bar = ProgressBar::new_spinner();
-    bar.enable_steady_tick(std::time::Duration::from_millis(200));
-    let told = |at, all| bar.set_message(format!("{ALL} {at}/{all}"));
-    let cells = check_all(patterns, threads, &told);
-    bar.finish_and_clear();
-    cells
+    let bar = spinner();
+    check_all(patterns, threads, &|at, all| bar.set_message(format!("{ALL} {at}/{all}")))
 }
 
 /// Prints the table of results: live / stable.
 pub(super) fn print(cells: &[Cell]) {
     let columns = text::columns();
     let names: Vec<&str> = [ALL].into_iter().chain(columns.iter().map(String::as_str)).collect();
-    let mut rows = table(&names);
-    for (name, row) in text::rows(cells) {
-        rows.add_row([name.to_owned()].into_iter().chain(row));
-    }
+    let rows =
+        text::rows(cells).into_iter().map(|(name, row)| [vec![name.to_owned()], row].concat());
     let legend = "Live / stable when links are cut for good, with P pre-vote, S the promise not to vote, \
                   and Q check-quorum:";
-    say!("{}\n\n{}", folded(legend), rows.trim_fmt());
+    say!("{}\n\n{}", folded(legend), table(&names, &[], rows));
 }
 
 /// Explains why a pattern is not live or not stable under one combination of election protections.
 pub(super) fn tell(cell: &Cell) {
     for story in story::stories(cell, Guards::sound()) {
         let name = cell.pattern.name;
-        say!("\n{}", folded(&format!("{ALL}/{name} with {}:\n{story}", cell.election)));
+        say_folded!("\n{ALL}/{name} with {}:\n{story}", cell.election);
     }
 }
 
@@ -72,7 +65,7 @@ pub(super) fn conclude(cells: &[Cell]) -> u8 {
         let (name, switches) = (cell.pattern.name, cell.election);
         say!("{ALL}/{name} with {switches} is {shown}, expected {declared} (live / stable)");
         let whole = cell.shown().is_some();
-        code = worse(code, if whole { VIOLATED } else { INCOMPLETE });
+        code = code.max(if whole { VIOLATED } else { INCOMPLETE });
         tell(cell);
     }
     if code == AS_DECLARED {

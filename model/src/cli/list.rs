@@ -5,6 +5,7 @@ use quorate_model::links::pattern::PATTERNS;
 use quorate_model::rules::exempt::EXEMPT;
 use quorate_model::rules::mutants::Mutation;
 use quorate_model::slices;
+use quorate_model::state_space::slice::Slice;
 use quorate_spec::property::Claim;
 
 use super::text::sentences;
@@ -18,7 +19,7 @@ pub(super) struct Arguments {
 }
 
 /// Prints all slices, patterns of cut links, claims and mutants, with a sentence for each.
-pub(super) fn run(arguments: &Arguments) {
+pub(super) fn run(arguments: &Arguments) -> u8 {
     let more = |text: String| if arguments.verbose { text } else { String::new() };
     let first = slices::first();
     let (deep, mut others): (Vec<_>, Vec<_>) = slices::all().into_iter().partition(|it| it.deep);
@@ -32,13 +33,8 @@ pub(super) fn run(arguments: &Arguments) {
         (deep, "LARGER SLICES: about 20 minutes in all. `check --deep` adds these"),
     ] {
         chosen.sort_by_key(|slice| slice.name);
-        let bounds = |bounds| more(format!("\n{bounds}"));
-        print(
-            title,
-            chosen
-                .iter()
-                .map(|it| [it.name.to_owned(), it.about.to_owned() + &bounds(it.bounds())]),
-        );
+        let about = |it: &Slice| it.about.to_owned() + &more(format!("\n{}", it.bounds()));
+        print(title, chosen.iter().map(|it| [it.name.to_owned(), about(it)]));
     }
     let patterns = PATTERNS.iter();
     print(
@@ -62,6 +58,7 @@ pub(super) fn run(arguments: &Arguments) {
         );
     }
     say!("The hash of this specification is {SPECIFICATION}. Each recorded result names its own.");
+    super::AS_DECLARED
 }
 
 fn print(title: &str, rows: impl IntoIterator<Item = [String; 2]>) {

@@ -5,6 +5,11 @@ macro_rules! say {
     ($($text:tt)*) => { crate::cli::text::print_line(format_args!($($text)*)) };
 }
 
+/// Prints a paragraph, folded to the width of the terminal.
+macro_rules! say_folded {
+    ($($text:tt)*) => { say!("{}", crate::cli::text::folded(&format!($($text)*))) };
+}
+
 mod check;
 mod claims;
 mod deep;
@@ -26,8 +31,13 @@ use std::process::ExitCode;
 
 use clap::error::ErrorKind as Wrong;
 use clap::{Parser, Subcommand};
+use quorate_model::rules::mutants::{self as catalogue, Mutation};
+use quorate_model::server::narrate::counted;
+use quorate_spec::property::Claim;
 use serde::Serialize;
-use text::{counted, folded, grouped, numbers, table};
+use text::{folded, grouped, spinner, table};
+
+// A higher exit code is more serious, so `max` combines two of them.
 
 /// Every result is the expected one.
 const AS_DECLARED: u8 = 0;
@@ -101,10 +111,7 @@ pub(crate) fn run() -> ExitCode {
     };
     let result = match command {
         Command::Check(arguments) => check::run(&arguments),
-        Command::List(arguments) => {
-            list::run(&arguments);
-            Ok(AS_DECLARED)
-        }
+        Command::List(arguments) => Ok(list::run(&arguments)),
         Command::Mutants(arguments) => mutants::run(&arguments),
         Command::Claims(arguments) => claims::run(&arguments),
         Command::Proof(arguments) => proof::run(&arguments),
@@ -167,11 +174,6 @@ fn number_of_threads(text: &str) -> Result<usize, String> {
     number.ok_or_else(|| format!("give a whole number from 1 to {MOST_THREADS}"))
 }
 
-/// The more serious of two exit codes. A violation is more serious than an incomplete run.
-fn worse(a: u8, b: u8) -> u8 {
-    a.max(b)
-}
-
 /// Checks before the run whether the report can be written.
 fn writable(path: &Option<PathBuf>) -> Result<(), Usage> {
     let Some(path) = path else { return Ok(()) };
@@ -193,6 +195,15 @@ fn write_report(path: &Option<PathBuf>, report: &impl Serialize) -> Result<(), U
 
 fn cannot_write(path: &Path, error: &std::io::Error) -> Usage {
     Usage(format!("cannot write {}: {error}; choose another file", path.display()))
+}
+
+fn mutation_named(name: &str) -> Result<Mutation, Usage> {
+    let known: Vec<&str> = Mutation::ALL.iter().map(|mutation| mutation.name()).collect();
+    Mutation::named(name).ok_or_else(|| unknown("mutant", name, &known))
+}
+
+fn claim_named(name: &str) -> Result<Claim, Usage> {
+    catalogue::claim_named(name).ok_or_else(|| unknown("claim", name, &Claim::ALL.map(Claim::name)))
 }
 
 /// The error for an unknown name, with the most similar known name if there is one.

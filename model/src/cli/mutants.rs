@@ -2,7 +2,6 @@
 
 use std::path::PathBuf;
 
-use indicatif::ProgressBar;
 use quorate_model::explorer::Scenario;
 use quorate_model::ledger::report::Report;
 use quorate_model::ledger::unrefined::breaks_refines;
@@ -17,7 +16,7 @@ use quorate_spec::property::Claim;
 use super::text::Align::{Number, Text};
 use super::text::{Columns, longest};
 use super::{
-    AS_DECLARED, Usage, VIOLATED, cannot_write, counted, folded, grouped, threads, unknown,
+    AS_DECLARED, Usage, VIOLATED, cannot_write, counted, grouped, mutation_named, spinner, threads,
     writable, write_report,
 };
 
@@ -41,7 +40,7 @@ pub(super) fn run(arguments: &Arguments) -> Result<u8, Usage> {
     writable(&arguments.json)?;
     writable(&arguments.record)?;
     let columns = columns(&chosen);
-    say!("{}", columns.header());
+    columns.print_header();
     let killed = kill_all(threads(None), &chosen, |run| print(&columns, run, arguments.verbose));
     if !arguments.names.is_empty() {
         killed.iter().for_each(print_trace);
@@ -68,7 +67,7 @@ pub(super) fn conclude(killed: &[Killed]) -> u8 {
     say!("\n{caught} caught, {} survived", survivors.len());
     for run in &survivors {
         let (name, slices) = (run.mutation.name(), run.mutation.slices().join(", "));
-        say!("{}", folded(&format!("{name} survives {slices}: {}", run.mutation.about())));
+        say_folded!("{name} survives {slices}: {}", run.mutation.about());
     }
     let mut code = if survivors.is_empty() { AS_DECLARED } else { VIOLATED };
     for run in killed.iter().filter(|run| run.trace.is_some()) {
@@ -86,12 +85,7 @@ fn choose(names: &[String]) -> Result<Vec<Mutation>, Usage> {
     if names.is_empty() {
         return Ok(Mutation::ALL.to_vec());
     }
-    let known: Vec<&str> = Mutation::ALL.iter().map(|mutation| mutation.name()).collect();
-    let find = |name: &String| {
-        let found = Mutation::ALL.iter().find(|mutation| mutation.name() == name).copied();
-        found.ok_or_else(|| unknown("mutant", name, &known))
-    };
-    names.iter().map(find).collect()
+    names.iter().map(|name| mutation_named(name)).collect()
 }
 
 /// Searches each mutant's slices, and passes on each result at once. A terminal also shows the
@@ -101,21 +95,14 @@ pub(super) fn kill_all(
     chosen: &[Mutation],
     finished: impl Fn(&Killed),
 ) -> Vec<Killed> {
-    let bar = ProgressBar::new_spinner();
-    bar.enable_steady_tick(std::time::Duration::from_millis(200));
+    let bar = spinner();
     let mut done = 0;
-    let killed = in_parallel(
-        threads,
-        chosen,
-        |mutation| kill(*mutation),
-        |killed| {
-            done += 1;
-            bar.set_message(format!("{done}/{} mutants", chosen.len()));
-            bar.suspend(|| finished(killed));
-        },
-    );
-    bar.finish_and_clear();
-    killed
+    let report = |killed: &Killed| {
+        done += 1;
+        bar.set_message(format!("{done}/{} mutants", chosen.len()));
+        bar.suspend(|| finished(killed));
+    };
+    in_parallel(threads, chosen, |mutation| kill(*mutation), report)
 }
 
 fn columns(chosen: &[Mutation]) -> Columns<5> {
@@ -133,22 +120,16 @@ fn columns(chosen: &[Mutation]) -> Columns<5> {
 
 fn print(columns: &Columns<5>, run: &Killed, verbose: bool) {
     let Killed { mutation, slice, trace, .. } = run;
-    say!(
-        "{}",
-        columns.row([
-            mutation.name().to_owned(),
-            trace.as_ref().map_or("SURVIVES", |_| mutation.killer().name()).to_owned(),
-            slice.map_or("-", |slice| slice.name).to_owned(),
-            trace.as_ref().map_or("-".to_owned(), |trace| trace.steps.len().to_string()),
-            format!("{:.2}", run.seconds),
-        ])
-    );
+    columns.print([
+        mutation.name().to_owned(),
+        trace.as_ref().map_or("SURVIVES", |_| mutation.killer().name()).to_owned(),
+        slice.map_or("-", |slice| slice.name).to_owned(),
+        trace.as_ref().map_or("-".to_owned(), |trace| trace.steps.len().to_string()),
+        format!("{:.2}", run.seconds),
+    ]);
     if verbose {
         let (about, bugs, states) = (mutation.about(), mutation.bugs(), grouped(run.unique as u64));
-        say!(
-            "{}",
-            folded(&format!("   {about}\n   As in {bugs}. The search took {states} states."))
-        );
+        say_folded!("   {about}\n   As in {bugs}. The search took {states} states.");
     }
 }
 
@@ -157,5 +138,5 @@ fn print_trace(run: &Killed) {
     let model = SliceModel::new(slice, Guards::broken(run.mutation));
     let text = narrate::trace(&model, trace, run.mutation.killer());
     let (name, about) = (run.mutation.name(), run.mutation.about());
-    say!("\n{}", folded(&format!("{name}: {about}\n{text}")));
+    say_folded!("\n{name}: {about}\n{text}");
 }

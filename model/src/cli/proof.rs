@@ -9,9 +9,7 @@ use quorate_proof::theory::{Named, PAGE, Theory};
 use serde::Serialize;
 
 use super::text::sentences;
-use super::{
-    AS_DECLARED, Usage, VIOLATED, counted, folded, numbers, table, writable, write_report,
-};
+use super::{AS_DECLARED, Usage, VIOLATED, counted, table, writable, write_report};
 
 #[derive(clap::Args)]
 pub(super) struct Arguments {
@@ -60,29 +58,25 @@ fn prove(theory: &Theory, began: Instant) -> (Vec<Row>, u8) {
     say!("Assumed:\n");
     say!("{}\n", listed(&theory.assumptions));
     let verdicts = check_all(theory, CERTIFICATES);
-    let mut table = table(&["what had to be proved", "obligations"]);
+
     let parts =
         theory.steps.iter().map(|step| (&*step.name, format!("after the step {}", step.name)));
     let around = [("init", "in the beginning"), ("lemma", "lemmas"), ("theorem", "the theorems")];
     let around = around.map(|(part, title)| (part, title.to_owned()));
-    for (part, title) in around.into_iter().chain(parts) {
+    let rows = around.into_iter().chain(parts).map(|(part, title)| {
         let of = verdicts.iter().filter(|verdict| verdict.name.split('.').next() == Some(part));
-        table.add_row(vec![title, of.count().to_string()]);
-    }
-    numbers(&mut table, &[1]);
-    say!("{}\n", table.trim_fmt());
+        [title, of.count().to_string()]
+    });
+    say!("{}\n", table(&["what had to be proved", "obligations"], &[1], rows));
     let open: Vec<_> = verdicts.iter().filter(|verdict| verdict.error.is_some()).collect();
     for verdict in &open {
         say!("{}: not proved: {}", verdict.name, verdict.error.as_deref().unwrap_or_default());
     }
     let (proved, seconds) = (verdicts.len() - open.len(), began.elapsed().as_secs_f64());
     say!("{proved} of {} proved in {seconds:.1} s", counted(verdicts.len(), "obligation"));
-    say!(
-        "{}",
-        folded(
-            "The algorithm is proved without bounds; the code is checked against it within bounds: \
+    say_folded!(
+        "The algorithm is proved without bounds; the code is checked against it within bounds: \
              see `quorate-model claims Refines`. spec/proof/README.md explains the proof."
-        )
     );
     let code = if open.is_empty() { AS_DECLARED } else { VIOLATED };
     let row = |verdict: quorate_proof::certificates::Verdict| Row {
@@ -126,6 +120,6 @@ fn without(theory: &Theory, guard: &str) -> Result<(Vec<Row>, u8), Usage> {
 fn tell(Broken { obligation, steps }: &Broken) {
     say!("A run after which {obligation} is false:\n");
     for (i, step) in steps.iter().enumerate() {
-        say!("{}", folded(&format!(" {:>2}. {step}", i + 1)));
+        say_folded!(" {:>2}. {step}", i + 1);
     }
 }

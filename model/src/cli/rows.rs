@@ -2,12 +2,12 @@
 
 use std::cell::Cell;
 
-use quorate_model::search::check::Checked;
-use quorate_model::search::result::declared;
+use quorate_model::search::check::{Checked, Verdict};
+
 use quorate_model::state_space::slice::Slice;
 
 use super::text::Align::{Number, Text};
-use super::text::{Columns, folded, grouped, longest};
+use super::text::{Columns, grouped, longest};
 
 /// The table of results. Its widths follow from the names and the expected verdicts, so that each
 /// row can be printed before the next result is known.
@@ -19,7 +19,8 @@ pub(super) struct Rows {
 
 impl Rows {
     pub(super) fn new(slices: &[Slice], verbose: bool) -> Rows {
-        let verdicts: Vec<String> = slices.iter().map(|slice| declared(slice.declared)).collect();
+        let verdicts: Vec<String> =
+            slices.iter().map(|slice| Verdict::from(slice.declared).to_string()).collect();
         let columns = Columns([
             ("slice", Text(longest(slices.iter().map(|slice| slice.name).chain(["slice"])))),
             ("verdict", Text(longest(verdicts.iter().map(String::as_str).chain(["EXHAUSTED"])))),
@@ -32,19 +33,16 @@ impl Rows {
     /// Prints the result, and the header before the first one.
     pub(super) fn print(&self, run: &Checked) {
         if !self.begun.replace(true) {
-            say!("{}", self.columns.header());
+            self.columns.print_header();
         }
-        say!(
-            "{}",
-            self.columns.row([
-                run.slice.name.to_owned(),
-                run.verdict().to_string(),
-                grouped(run.unique),
-                format!("{:.1}", run.seconds),
-            ])
-        );
+        self.columns.print([
+            run.slice.name.to_owned(),
+            run.verdict().to_string(),
+            grouped(run.unique),
+            format!("{:.1}", run.seconds),
+        ]);
         if self.verbose {
-            say!("{}", folded(&format!("   {}\n   {}", run.slice.bounds(), details(run))));
+            say_folded!("   {}\n   {}", run.slice.bounds(), details(run));
         }
     }
 }

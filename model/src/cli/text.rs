@@ -3,7 +3,8 @@
 use std::fmt;
 use std::io::{ErrorKind, Write, stdout};
 
-use comfy_table::{CellAlignment, ColumnConstraint, ContentArrangement, Table, presets};
+use comfy_table::{CellAlignment, ColumnConstraint, ContentArrangement, Row, Table, presets};
+use indicatif::ProgressBar;
 
 /// The width if the output is no terminal.
 const WIDTH: u16 = 100;
@@ -54,11 +55,25 @@ fn fold(text: &str, width: usize) -> String {
     lines.join("\n")
 }
 
-/// A table with aligned columns and no frame.
-pub(super) fn table(header: &[&str]) -> Table {
+/// A table without a frame. The columns at the positions in `numbers` are aligned to the right.
+pub(super) fn table(
+    header: &[&str],
+    numbers: &[usize],
+    rows: impl IntoIterator<Item: Into<Row>>,
+) -> String {
     let mut table = Table::new();
-    table.load_style(presets::NOTHING).set_header(header.to_vec());
-    table
+    table.load_style(presets::NOTHING).set_header(header.to_vec()).add_rows(rows);
+    for column in table.column_iter_mut().filter(|column| numbers.contains(&column.index)) {
+        column.set_cell_alignment(CellAlignment::Right);
+    }
+    table.trim_fmt()
+}
+
+/// A progress line on a terminal. It disappears when it is dropped.
+pub(super) fn spinner() -> ProgressBar {
+    let bar = ProgressBar::new_spinner();
+    bar.enable_steady_tick(std::time::Duration::from_millis(200));
+    bar
 }
 
 /// A table without a header, in which the last column has sentences. They are broken between words.
@@ -73,15 +88,6 @@ pub(super) fn sentences<const N: usize>(rows: impl IntoIterator<Item = [String; 
     table.trim_fmt()
 }
 
-/// Aligns these columns to the right.
-pub(super) fn numbers(table: &mut Table, columns: &[usize]) {
-    for column in columns {
-        if let Some(column) = table.column_mut(*column) {
-            column.set_cell_alignment(CellAlignment::Right);
-        }
-    }
-}
-
 /// The columns of a table whose rows are printed one at a time. Each column has its header, and a
 /// width; numbers are aligned to the right.
 pub(super) struct Columns<const N: usize>(pub(super) [(&'static str, Align); N]);
@@ -94,11 +100,11 @@ pub(super) enum Align {
 }
 
 impl<const N: usize> Columns<N> {
-    pub(super) fn header(&self) -> String {
-        self.row(self.0.map(|(name, _)| name.to_owned()))
+    pub(super) fn print_header(&self) {
+        self.print(self.0.map(|(name, _)| name.to_owned()));
     }
 
-    pub(super) fn row(&self, cells: [String; N]) -> String {
+    pub(super) fn print(&self, cells: [String; N]) {
         let mut line = String::new();
         for ((_, align), cell) in self.0.iter().zip(cells) {
             line += &match align {
@@ -106,18 +112,13 @@ impl<const N: usize> Columns<N> {
                 Align::Number(width) => format!(" {cell:>width$} "),
             };
         }
-        line.trim_end().to_owned()
+        say!("{}", line.trim_end());
     }
 }
 
 /// The length of the longest name.
 pub(super) fn longest<'a>(names: impl IntoIterator<Item = &'a str>) -> usize {
     names.into_iter().map(|name| name.chars().count()).max().unwrap_or(0)
-}
-
-/// A number with its noun, such as `2 slices`.
-pub(super) fn counted(n: usize, one: &str) -> String {
-    if n == 1 { format!("1 {one}") } else { format!("{n} {one}s") }
 }
 
 /// A number with commas between its thousands.

@@ -43,7 +43,7 @@ impl ActorWalk {
         };
         // Servers keep their names, and states keep all that servers know.
         let plain = Slice { actors: true, network, symmetric: false, forgets: false, ..*slice };
-        let guards = mutation.map_or_else(Guards::sound, Guards::broken);
+        let guards = Guards::of(mutation);
         let model = Actors::new(plain, guards);
         let header = header("actors", &plain, mutation);
         let initial = model.init_states().remove(0);

@@ -39,11 +39,7 @@ pub fn choose(text: &str, allow_remote: bool) -> Result<SocketAddr, AddressError
     if !asked.ip().is_loopback() && !allow_remote {
         return Err(AddressError::Remote(asked));
     }
-    attempt(asked)
-}
-
-/// Listens for a moment, and returns the address with the actual port.
-fn attempt(asked: SocketAddr) -> Result<SocketAddr, AddressError> {
+    // Listen for a moment, to learn the actual port.
     listen(asked)?.local_addr().map_err(|error| AddressError::Refused(asked, error))
 }
 

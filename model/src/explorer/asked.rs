@@ -29,12 +29,8 @@ impl<R: Rules> Case<'_, R> {
             let twice = before.0 >= vote.0 && before != vote;
             twice.then_some((envelope.from, before, vote))
         })?;
-        let first = self.events.iter().position(|events| {
-            events
-                .iter()
-                .filter_map(sent)
-                .any(|it| it.from == voter && vote_in(&it) == Some(before))
-        });
+        let is_first = |it: Envelope| it.from == voter && vote_in(&it) == Some(before);
+        let first = self.events.iter().position(|step| step.iter().filter_map(sent).any(is_first));
         let (step, term) = (self.step, now.0);
         told.say(format!(
             "n{voter} {}{}, and in step {step} it {}. A server may vote for only one candidate \

@@ -6,7 +6,7 @@
 
 use std::fmt::Write;
 
-use quorate_spec::Envelope;
+use quorate_spec::{Envelope, NodeId};
 
 use super::story::{Event, label};
 use crate::server::intern::Interned;
@@ -45,7 +45,7 @@ struct Layout {
 
 /// Draws these steps. Each step is a list of events.
 #[must_use]
-pub fn svg(servers: usize, steps: &[Vec<Event>]) -> String {
+pub(super) fn svg(servers: usize, steps: &[Vec<Event>]) -> String {
     let (placed, rows) = place(steps);
     let layout = layout(servers, &placed, &rows);
     let mut svg = String::new();
@@ -164,39 +164,31 @@ fn ends(layout: &Layout, place: &Placed, envelope: &Envelope) -> (usize, usize, 
 }
 
 fn lines(svg: &mut String, layout: &Layout, place: &Placed) {
+    let mut dot = |class: &str, at: NodeId, radius: u8| {
+        let (x, y, step) = (x_of(layout, at.0), place.y, place.row + 1);
+        let _ = write!(
+            svg,
+            "<circle class=\"{class}\" data-step=\"{step}\" cx=\"{x}\" cy=\"{y}\" r=\"{radius}\"/>"
+        );
+    };
     let (envelope, class) = match place.event {
-        Event::At(id, _) => {
-            let (x, y, step) = (x_of(layout, id.0), place.y, place.row + 1);
-            let _ = write!(
-                svg,
-                "<circle class=\"at\" data-step=\"{step}\" cx=\"{x}\" cy=\"{y}\" r=\"4\"/>"
-            );
-            return;
-        }
+        Event::At(id, _) => return dot("at", *id, 4),
         Event::Everywhere(_) => return,
-        Event::Arrives(envelope) => (envelope, "arrow"),
-        Event::Passes(envelope) => (envelope, "arrow"),
-        Event::Leaves(envelope) if place.arrives => {
-            let (x, y, step) = (x_of(layout, envelope.from.0), place.y, place.row + 1);
-            let _ = write!(
-                svg,
-                "<circle class=\"leaves\" data-step=\"{step}\" cx=\"{x}\" cy=\"{y}\" r=\"3\"/>"
-            );
-            return;
-        }
+        Event::Arrives(envelope) | Event::Passes(envelope) => (envelope, "arrow"),
+        Event::Leaves(envelope) if place.arrives => return dot("leaves", envelope.from, 3),
         Event::Leaves(envelope) => (envelope, "arrow waits"),
         Event::IsLost(envelope) => (envelope, "arrow lost"),
     };
-    arrow(svg, class, place.row + 1, ends(layout, place, envelope), place.event);
+    arrow(svg, class, place, ends(layout, place, envelope));
 }
 
 fn arrow(
     svg: &mut String,
     class: &str,
-    step: usize,
+    place: &Placed,
     (x1, y1, x2, y2): (usize, usize, usize, usize),
-    event: &Event,
 ) {
+    let step = place.row + 1;
     let _ = write!(
         svg,
         "<line class=\"{class}\" data-step=\"{step}\" x1=\"{x1}\" y1=\"{y1}\" x2=\"{x2}\" \
@@ -205,7 +197,7 @@ fn arrow(
     let [x1, y1, x2, y2] = [x1, y1, x2, y2].map(|n| n as f64);
     let length = (x2 - x1).hypot(y2 - y1).max(1.0);
     let (dx, dy) = ((x2 - x1) / length, (y2 - y1) / length);
-    let shape = if matches!(event, Event::IsLost(_)) {
+    let shape = if matches!(place.event, Event::IsLost(_)) {
         format!("M{} {} l8 8 m0 -8 l-8 8", x2 - 4.0, y2 - 4.0)
     } else {
         let (bx, by) = (x2 - 10.0 * dx, y2 - 10.0 * dy);

@@ -28,35 +28,17 @@ pub struct Explored<W: Walk> {
 }
 
 /// An action, as Stateright passes it to the page.
-pub enum Choice<W: Walk> {
+#[derive(Clone, PartialEq)]
+pub enum Choice<A, S> {
     /// A step of the walk.
-    Step(W::Action),
+    Step(A),
     /// Extra information about a state, disguised as an action that Stateright ignores but still
     /// passes to the page. This computes the information once for each state. Anything else is
     /// computed again for each of the state's steps.
-    Beside(Shown<W>),
+    Beside(S),
 }
 
-impl<W: Walk> Clone for Choice<W> {
-    fn clone(&self) -> Self {
-        match self {
-            Choice::Step(action) => Choice::Step(action.clone()),
-            Choice::Beside(shown) => Choice::Beside(shown.clone()),
-        }
-    }
-}
-
-impl<W: Walk> PartialEq for Choice<W> {
-    fn eq(&self, other: &Self) -> bool {
-        match (self, other) {
-            (Choice::Step(action), Choice::Step(other)) => action == other,
-            (Choice::Beside(shown), Choice::Beside(other)) => shown == other,
-            (Choice::Step(_), Choice::Beside(_)) | (Choice::Beside(_), Choice::Step(_)) => false,
-        }
-    }
-}
-
-impl<W: Walk> fmt::Debug for Choice<W> {
+impl<W: Walk> fmt::Debug for Choice<W::Action, Shown<W>> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Choice::Step(action) => action.fmt(f),
@@ -113,8 +95,8 @@ impl<W: Walk> Explored<W> {
             kept.clear();
         }
         let steps = self.walk.steps(state).into_iter();
-        let told = OnceLock::new;
-        let step = |(action, next)| Arc::new(Step { action, next, told: told() });
+
+        let step = |(action, next)| Arc::new(Step { action, next, told: OnceLock::new() });
         let steps = Arc::new(steps.map(step).collect());
         kept.insert(state.clone(), Arc::clone(&steps));
         steps
@@ -123,19 +105,19 @@ impl<W: Walk> Explored<W> {
 
 impl<W: Walk> Model for Explored<W> {
     type State = Shown<W>;
-    type Action = Choice<W>;
+    type Action = Choice<W::Action, Shown<W>>;
 
     fn init_states(&self) -> Vec<Shown<W>> {
         vec![Shown { walk: Arc::clone(&self.walk), state: self.walk.initial(), past: None }]
     }
 
-    fn actions(&self, shown: &Shown<W>, actions: &mut Vec<Choice<W>>) {
+    fn actions(&self, shown: &Shown<W>, actions: &mut Vec<Self::Action>) {
         let steps = self.steps(&shown.state);
         actions.extend(steps.iter().map(|step| Choice::Step(step.action.clone())));
         actions.push(Choice::Beside(shown.clone()));
     }
 
-    fn next_state(&self, last: &Shown<W>, choice: Choice<W>) -> Option<Shown<W>> {
+    fn next_state(&self, last: &Shown<W>, choice: Self::Action) -> Option<Shown<W>> {
         let Choice::Step(action) = choice else { return None };
         let steps = self.steps(&last.state);
         let step = steps.iter().find(|step| step.action == action)?;
@@ -150,12 +132,8 @@ impl<W: Walk> Model for Explored<W> {
         })]
     }
 
-    fn format_action(&self, choice: &Choice<W>) -> String {
-        format!("{choice:?}")
-    }
-
     /// The step as JSON for the page.
-    fn format_step(&self, last: &Shown<W>, choice: Choice<W>) -> Option<String> {
+    fn format_step(&self, last: &Shown<W>, choice: Self::Action) -> Option<String> {
         Some(json(&step(last, &self.next_state(last, choice)?)?))
     }
 }

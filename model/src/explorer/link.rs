@@ -22,7 +22,7 @@ pub fn hash<W: Walk>(walk: &W, header: &Header, actions: &[W::Action]) -> Option
         hash.push_str(&format!("&kind={}", header.kind));
     }
     if let Some(mutant) = &header.mutant {
-        hash.push_str(&format!("&mutant={}", escaped(&mutant.name)));
+        hash.push_str(&format!("&mutant={}", escaped(mutant.name)));
     }
     hash.push_str(&format!("&state={fingerprint}"));
     Some(hash)

@@ -49,23 +49,26 @@ pub use address::{AddressError, choose, url};
 pub use asked::Asked;
 pub(crate) use asked::GUARDS_CHECKED;
 pub use counted::{Commit, Counted, Election};
-pub use diagram::svg;
+
 pub use explored::{Choice, Explored, drawing};
 pub use export::{explain, export};
 pub use fields::{Changed, StepView};
 pub use link::{follow, hash};
+pub use page::{clean_up, clean_up_at_the_end};
 pub use quorum::{Case, Explanation, Mark};
 pub use recorded::{ReplayError, replay, tell};
 pub use refused::{RefusedView, Trial};
 pub use scenario::{Replayed, Scenario, ScenarioError};
 pub use shown::Shown;
+pub(crate) use shown::json;
 pub use slice::{Counterexample, SliceWalk};
 pub(crate) use source::SOURCES;
-pub use source::{Change, Place, Refuser, Source, find, instead};
+pub use source::{Source, find, instead};
 pub use story::{Event, Told};
+pub(crate) use tally::capital;
 pub use trace::TraceWalk;
 pub use view::{CommittedView, EntryView, MessageView, NodeView, PeerView, StateView, state};
-pub use walk::{Broken, Header, Lease, Verdict, Walk};
+pub use walk::{Header, Lease, MutantView, Verdict, Walk};
 
 /// The link to the state after these actions.
 ///
@@ -100,14 +103,4 @@ pub fn serve<W: Walk>(walk: W, at: SocketAddr) -> Result<(), ServeError> {
     thread::spawn(move || front::relay(&front, inner));
     Explored::new(walk).checker().serve(inner);
     Ok(())
-}
-
-/// Removes the unpacked page. The Explorer can serve nothing after that.
-pub fn clean_up() {
-    page::remove();
-}
-
-/// Removes the unpacked page when Ctrl-C or a signal ends the process.
-pub fn clean_up_at_the_end() {
-    page::remove_at_the_end();
 }

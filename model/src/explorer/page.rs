@@ -2,7 +2,7 @@
 //! that folder instead of its built-in page.
 
 use std::path::Path;
-use std::sync::{Mutex, Once};
+use std::sync::Mutex;
 use std::{fs, io, process};
 
 use tempfile::TempDir;
@@ -26,7 +26,6 @@ const SCRIPT: &str = concat!(
 
 /// The folder with the unpacked page, while the process serves it.
 static FOLDER: Mutex<Option<TempDir>> = Mutex::new(None);
-static AT_THE_END: Once = Once::new();
 
 /// Unpacks the page into a temporary folder, once, and makes that folder the working directory.
 pub(super) fn unpack() -> io::Result<()> {
@@ -47,20 +46,18 @@ fn write(folder: &Path) -> io::Result<()> {
     FILES.iter().try_for_each(|(name, content)| fs::write(ui.join(name), content))
 }
 
-/// Removes the temporary folder.
-pub(super) fn remove() {
+/// Removes the unpacked page. The Explorer can serve nothing after that.
+pub fn clean_up() {
     if let Ok(mut folder) = FOLDER.lock() {
         drop(folder.take());
     }
 }
 
-/// Removes the temporary folder when Ctrl-C or a signal ends the process.
-pub(super) fn remove_at_the_end() {
-    AT_THE_END.call_once(|| {
-        // If the handler cannot be set, the process still ends, but leaves the folder behind.
-        let _ = ctrlc::set_handler(|| {
-            remove();
-            process::exit(130);
-        });
+/// Removes the unpacked page when Ctrl-C or a signal ends the process.
+pub fn clean_up_at_the_end() {
+    // If the handler cannot be set, the process still ends, but leaves the folder behind.
+    let _ = ctrlc::set_handler(|| {
+        clean_up();
+        process::exit(130);
     });
 }

@@ -462,23 +462,13 @@ impl<R: Rules> Case<'_, R> {
     /// Explains any other claim by its sentence and the servers that the step changed.
     fn compared(&self, claim: Claim) -> Told {
         let mut told = Told::default();
-        let changed: Set<NodeId> = self
-            .before
-            .servers
-            .iter()
-            .zip(&self.after.servers)
-            .filter(|(was, is)| was.node != is.node || was.disk != is.disk)
-            .map(|(was, _)| was.node.id())
-            .collect();
+        let servers = self.before.servers.iter().zip(&self.after.servers);
+        let changed = servers.filter(|(was, is)| was.node != is.node || was.disk != is.disk);
+        let changed: Set<NodeId> = changed.map(|(was, _)| was.node.id()).collect();
         let entry = claim.entry();
         told.say(format!("{} (thesis {})", entry.sentence, entry.thesis));
-        let (step, what) = (self.step, list(&changed));
-        told.say(match changed.len() {
-            0 => format!("The claim became false in step {step}, which changed no server."),
-            _ => {
-                format!("The claim became false in step {step}, which changed {what}.")
-            }
-        });
+        let what = if changed.is_empty() { "no server".to_owned() } else { list(&changed) };
+        told.say(format!("The claim became false in step {}, which changed {what}.", self.step));
         self.guards_asked(&mut told);
         told.mark(changed, "changed in the step");
         told

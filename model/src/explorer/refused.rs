@@ -7,11 +7,12 @@ use quorate_spec::{
 use serde::Serialize;
 
 use super::asked::Asked;
-use super::source::{Place, Refuser};
+
 use super::view::name;
 use crate::rules::coverage::refusal_name;
 use crate::rules::guards::{Guard, Guards};
 use crate::rules::mutants::Mutation;
+use crate::rules::places::{Place, Refuser};
 use crate::server::PRESENT;
 use crate::server::intern::Interned;
 use crate::state_space::render::message;
@@ -92,7 +93,7 @@ impl Trial {
 
     /// Tries an input. Returns each refusal with the guard that caused it.
     fn try_input(&self, node: &Node, what: &str, input: Input) -> Vec<RefusedView> {
-        let rules = self.mutation.map_or_else(Guards::sound, Guards::broken);
+        let rules = Guards::of(self.mutation);
         let coverage = rules.coverage();
         let protocol = Protocol { rules, params: self.params };
         let horizon = || protocol.horizon(node, PRESENT);
@@ -119,10 +120,7 @@ impl Trial {
             protocol.step(&mut node.clone(), moment, input, &mut Effects::default());
             coverage
         };
-        let (here, sound) = (
-            answers(self.mutation.map_or_else(Guards::sound, Guards::broken)),
-            answers(Guards::sound()),
-        );
+        let (here, sound) = (answers(Guards::of(self.mutation)), answers(Guards::sound()));
         let was_asked = |guard: &Guard| here.guard(*guard) != (false, false);
         let guards: Vec<Guard> = Guard::ALL.iter().copied().filter(was_asked).collect();
         let broken = self.mutation.map(Mutation::guard).filter(|guard| guards.contains(guard));
@@ -131,15 +129,15 @@ impl Trial {
     }
 
     fn lease_read(&self, node: &Node) -> Vec<RefusedView> {
-        let rules = self.mutation.map_or_else(Guards::sound, Guards::broken).silent();
+        let rules = Guards::of(self.mutation).silent();
         let protocol = Protocol { rules, params: self.params };
         let read = protocol.read_view(node).lease_read(PRESENT);
         let refused = read.err().filter(|_| self.params.lease.is_some());
         let what = "a client's lease read";
-        let takes = Place { file: "spec/src/read_view.rs", function: "lease_read" };
+
         refused
             .iter()
-            .map(|refusal| view((node.id(), what), refusal, (|_| false, takes), false))
+            .map(|refusal| view((node.id(), what), refusal, (|_| false, Place::LEASE_READ), false))
             .collect()
     }
 }

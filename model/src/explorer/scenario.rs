@@ -19,7 +19,7 @@ use std::fmt;
 use quorate_spec::property::Claim;
 
 use crate::rules::guards::Guards;
-use crate::rules::mutants::Mutation;
+use crate::rules::mutants::{Mutation, claim_named};
 use crate::search::shortest::Trace;
 use crate::slices;
 use crate::state_space::action::{Action, Fate, What};
@@ -98,12 +98,10 @@ impl Scenario {
                     slice = Some(found.name.to_owned());
                 }
                 Some(("mutant", name)) => {
-                    let found = Mutation::ALL.iter().find(|it| it.name() == name);
-                    mutation = Some(*found.ok_or_else(|| unknown("mutant", name))?);
+                    mutation = Some(Mutation::named(name).ok_or_else(|| unknown("mutant", name))?);
                 }
                 Some(("finds", name)) => {
-                    let found = Claim::ALL.into_iter().find(|it| it.name() == name);
-                    claim = Some(found.ok_or_else(|| unknown("claim", name))?);
+                    claim = Some(claim_named(name).ok_or_else(|| unknown("claim", name))?);
                 }
                 _ => steps.push(line.to_owned()),
             }
@@ -115,34 +113,32 @@ impl Scenario {
     }
 
     /// The actions with the states after them, up to the first state in which the claim is false.
-    /// `None` if the claim never fails.
-    #[must_use]
-    pub fn violation(&self, model: &SliceModel) -> Option<Trace> {
-        // Several actions can have the same words, so this follows them all. Each state knows the
-        // position of the state before it.
-        let initials = model.plain_initials();
-        let mut levels: Vec<Vec<(usize, Option<Action>, State)>> =
-            vec![initials.into_iter().map(|state| (0, None, state)).collect()];
-        let fails = |state: &State| model.false_claims(state).contains(self.claim);
-        if let Some(end) = levels[0].iter().position(|(_, _, state)| fails(state)) {
-            return Some(path(&levels, end));
-        }
-        for step in &self.steps {
-            let last = levels.last().expect("there is a first level").iter().enumerate();
-            let next: Vec<_> = last
-                .flat_map(|(at, (_, _, state))| {
-                    let steps = model.plain_steps(state).into_iter();
-                    let fits = steps.filter(|(action, _)| words(&model.slice, *action) == *step);
-                    fits.map(move |(action, state)| (at, Some(action), state))
-                })
-                .collect();
-            let end = next.iter().position(|(_, _, state)| fails(state));
-            levels.push(next);
-            if let Some(end) = end {
-                return Some(path(&levels, end));
+    /// If a line matches several actions, this follows them all. One violation among them is enough.
+    ///
+    /// # Errors
+    /// How the replay ends, if the claim never fails.
+    pub fn violation(&self, model: &SliceModel) -> Result<Trace, Replayed> {
+        let mut traces: Vec<Trace> = model.plain_initials().into_iter().map(Trace::new).collect();
+        let mut lines = self.steps.iter().zip(1..);
+        loop {
+            // Under some mutants, the claim is false before the first step.
+            let fails = |trace: &Trace| model.false_claims(trace.end()).contains(self.claim);
+            if let Some(at) = traces.iter().position(fails) {
+                return Ok(traces.swap_remove(at));
+            }
+            let (line, number) = lines.next().ok_or(Replayed::Holds)?;
+            let mut seen = HashSet::new();
+            for trace in std::mem::take(&mut traces) {
+                for (action, state) in model.plain_steps(trace.end()) {
+                    if words(&model.slice, action) == *line && seen.insert(state.clone()) {
+                        traces.push(trace.then(action, state));
+                    }
+                }
+            }
+            if traces.is_empty() {
+                return Err(Replayed::Impossible(number));
             }
         }
-        None
     }
 
     /// Performs the same actions under other rules, each as far as it is still possible there.
@@ -168,32 +164,15 @@ impl Scenario {
     /// Replays the actions under the rules that the scenario names.
     #[must_use]
     pub fn replay(&self) -> Replayed {
-        self.replay_under(self.mutation.map_or_else(Guards::sound, Guards::broken))
+        self.replay_under(Guards::of(self.mutation))
     }
 
-    /// Replays the actions under these rules. If a line matches several actions, the replay follows
-    /// them all. One violation among them is enough.
+    /// Replays the actions under these rules.
     #[must_use]
     pub fn replay_under(&self, guards: Guards) -> Replayed {
         let Some(slice) = slices::named(&self.slice) else { return Replayed::Impossible(0) };
-        let model = SliceModel::new(slice, guards);
-        let mut states: HashSet<State> = model.plain_initials().into_iter().collect();
-        // Under some mutants, the cluster cannot even begin to work.
-        if states.iter().any(|state| model.false_claims(state).contains(self.claim)) {
-            return Replayed::Violated(0);
-        }
-        for (number, step) in self.steps.iter().enumerate() {
-            let steps = states.iter().flat_map(|state| model.plain_steps(state));
-            let fits = |(action, next)| (words(&slice, action) == *step).then_some(next);
-            states = steps.filter_map(fits).collect();
-            if states.is_empty() {
-                return Replayed::Impossible(number + 1);
-            }
-            if states.iter().any(|state| model.false_claims(state).contains(self.claim)) {
-                return Replayed::Violated(number + 1);
-            }
-        }
-        Replayed::Holds
+        let violation = self.violation(&SliceModel::new(slice, guards));
+        violation.map_or_else(|end| end, |trace| Replayed::Violated(trace.steps.len()))
     }
 }
 
@@ -209,19 +188,6 @@ impl fmt::Display for Scenario {
         writeln!(f, "finds {claim}")?;
         steps.iter().try_for_each(|step| writeln!(f, "{step}"))
     }
-}
-
-/// The path to the state at this position of the last level.
-fn path(levels: &[Vec<(usize, Option<Action>, State)>], mut at: usize) -> Trace {
-    let mut steps = Vec::new();
-    for level in levels.iter().rev() {
-        let (before, action, state) = &level[at];
-        let Some(action) = action else { break };
-        steps.push((*action, state.clone()));
-        at = *before;
-    }
-    steps.reverse();
-    Trace { initial: levels[0][at].2.clone(), steps }
 }
 
 /// An action in words, without its effects. If messages are lost or delayed, it lists what happens

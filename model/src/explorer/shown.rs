@@ -5,7 +5,7 @@ use std::fmt;
 use std::hash::{Hash, Hasher};
 use std::sync::{Arc, OnceLock};
 
-use quorate_spec::property::Claim;
+use quorate_spec::property::{Claim, ClaimSet};
 use serde::Serialize;
 
 use super::counted::Counted;
@@ -16,6 +16,7 @@ use super::tally::ticks;
 use super::view::{self, StateView};
 use super::walk::{Lease, Walk};
 use crate::rules::guards::Guards;
+use crate::rules::mutants::claim_named;
 
 /// A state of the walk with its path. Stateright prints it with `{:#?}`, which gives the page's
 /// JSON. Two values are equal if their states are, even if their paths differ.
@@ -88,24 +89,14 @@ impl<W: Walk> Shown<W> {
     /// Explains each false claim by the step that made it false, earliest first.
     fn explained(&self) -> Vec<Explanation> {
         let way = self.way();
-        let wrong: Vec<BTreeSet<String>> = way.iter().map(|shown| shown.false_claims()).collect();
-        let Some(here) = wrong.last() else { return Vec::new() };
-        let since = |name: &String| {
-            let since = wrong.iter().rev().take_while(|wrong| wrong.contains(name)).count();
-            way.len() - since
-        };
-        let mut broken: Vec<(usize, Claim)> = here
-            .iter()
-            .filter_map(|name| {
-                let claim = Claim::ALL.into_iter().find(|claim| claim.name() == name);
-                claim.map(|claim| (since(name), claim))
-            })
-            .collect();
-        broken.sort_unstable();
+        let wrong: Vec<ClaimSet> = way.iter().map(|shown| shown.false_claims()).collect();
+        let since = |claim| wrong.iter().rposition(|it| !it.contains(claim)).map_or(0, |at| at + 1);
+        let broken = self.false_claims().iter().map(|claim| (since(claim), claim));
+        let broken: BTreeSet<(usize, Claim)> = broken.collect();
         let clusters: Vec<_> = way.iter().map(|it| it.walk.cluster(&it.state)).collect();
         let trial = self.walk.trial();
         let mutation = trial.and_then(|trial| trial.mutation);
-        let rules = mutation.map_or_else(Guards::sound, Guards::broken).silent();
+        let rules = Guards::of(mutation).silent();
         let events = |step: usize| way[step].told().map_or(&[][..], |told| &told.events);
         let counted: Vec<Counted> = (1..way.len())
             .map(|step| {
@@ -135,9 +126,9 @@ impl<W: Walk> Shown<W> {
         broken.into_iter().map(explain).collect()
     }
 
-    fn false_claims(&self) -> BTreeSet<String> {
-        let verdicts = self.walk.verdicts(&self.state).into_iter();
-        verdicts.filter(|verdict| !verdict.holds).map(|verdict| verdict.claim).collect()
+    fn false_claims(&self) -> ClaimSet {
+        let verdicts = self.walk.verdicts(&self.state).into_iter().filter(|it| !it.holds);
+        ClaimSet::of(&Vec::from_iter(verdicts.filter_map(|it| claim_named(&it.claim))))
     }
 }
 
@@ -173,6 +164,6 @@ impl<W: Walk> fmt::Debug for Shown<W> {
     }
 }
 
-pub(super) fn json(value: &impl Serialize) -> String {
+pub(crate) fn json(value: &impl Serialize) -> String {
     serde_json::to_string(value).expect("the keys of a view's maps are strings")
 }

@@ -8,7 +8,7 @@ use super::link;
 use super::refused::Trial;
 use super::scenario::Scenario;
 use super::story::{self, Told};
-use super::walk::{Broken, Header, Lease, Verdict, Walk};
+use super::walk::{Header, Lease, MutantView, Verdict, Walk};
 use crate::rules::guards::Guards;
 use crate::rules::mutants::Mutation;
 use crate::search::check::TRACE_LIMIT;
@@ -43,10 +43,8 @@ impl Counterexample {
     /// Searches these slices for the shortest trace that violates the mutant's claim.
     #[must_use]
     pub fn find(mutation: Mutation, slices: &[Slice]) -> Option<Counterexample> {
-        slices.iter().find_map(|slice| {
-            let model = SliceModel::new(*slice, Guards::broken(mutation));
-            Counterexample::on(SliceWalk::of(model, Some(mutation)), mutation.killer())
-        })
+        let mut walks = slices.iter().map(|slice| SliceWalk::of(*slice, Some(mutation)));
+        walks.find_map(|walk| Counterexample::on(walk, mutation.killer()))
     }
 
     /// Searches the slice for the shortest trace that violates this claim, under the current rules
@@ -59,7 +57,7 @@ impl Counterexample {
     fn on(mut walk: SliceWalk, claim: Claim) -> Option<Counterexample> {
         let trace = shortest(&walk.model, claim, TRACE_LIMIT).1?;
         walk.initial = trace.initial.clone();
-        walk.header.trace = link::hash(&walk, &walk.header, &actions(&trace));
+        walk.header.trace = link::hash(&walk, &walk.header, &trace.actions());
         let mut found = Counterexample { walk, claim, trace };
         found.walk.header.scenario = Some(found.scenario().to_string());
         Some(found)
@@ -75,29 +73,25 @@ impl Counterexample {
     /// The actions that lead to the violation.
     #[must_use]
     pub fn actions(&self) -> Vec<Action> {
-        actions(&self.trace)
+        self.trace.actions()
     }
-}
-
-fn actions(trace: &Trace) -> Vec<Action> {
-    trace.steps.iter().map(|(action, _)| *action).collect()
 }
 
 impl SliceWalk {
     /// The slice under the sound rules.
     #[must_use]
     pub fn sound(slice: Slice) -> SliceWalk {
-        SliceWalk::of(SliceModel::new(slice, Guards::sound()), None)
+        SliceWalk::of(slice, None)
     }
 
     /// The slice under these rules, from this state on.
     #[must_use]
     pub fn from(slice: Slice, mutation: Option<Mutation>, initial: State) -> SliceWalk {
-        let guards = mutation.map_or_else(Guards::sound, Guards::broken);
-        SliceWalk { initial, ..SliceWalk::of(SliceModel::new(slice, guards), mutation) }
+        SliceWalk { initial, ..SliceWalk::of(slice, mutation) }
     }
 
-    fn of(model: SliceModel, mutation: Option<Mutation>) -> SliceWalk {
+    fn of(slice: Slice, mutation: Option<Mutation>) -> SliceWalk {
+        let model = SliceModel::new(slice, Guards::of(mutation));
         let header = header("slice", &model.slice, mutation);
         SliceWalk { initial: model.plain_initial(), model, header, mutation }
     }
@@ -111,19 +105,12 @@ impl SliceWalk {
 
 /// What the page shows about a slice, and about the mutant.
 pub(super) fn header(kind: &'static str, slice: &Slice, mutation: Option<Mutation>) -> Header {
-    let broken = |mutation: Mutation| Broken {
-        name: mutation.name().to_owned(),
-        about: mutation.about().to_owned(),
-        bugs: mutation.bugs().to_owned(),
-        claim: mutation.killer().name().to_owned(),
-        says: mutation.killer().entry().sentence.to_owned(),
-    };
     Header {
         kind,
         slice: slice.name.to_owned(),
         about: slice.about.to_owned(),
         bounds: slice.bounds(),
-        mutant: mutation.map(broken),
+        mutant: mutation.map(MutantView::of),
         ..Header::default()
     }
 }

@@ -10,46 +10,33 @@ use std::sync::LazyLock;
 use serde::Serialize;
 
 use crate::rules::mutants::Mutation;
-pub use crate::rules::places::{Change, Place, Refuser};
+use crate::rules::places::Place;
+
+/// Pairs each path from the root of the repository with the text of its file.
+macro_rules! embedded {
+    ($($path:literal,)*) => { [$(($path, include_str!(concat!("../../../", $path)))),*] };
+}
 
 /// The source files that the tables refer to, embedded in this program.
-const FILES: [(&str, &str); 18] = [
-    ("spec/src/rules.rs", include_str!("../../../spec/src/rules.rs")),
-    ("spec/src/protocol.rs", include_str!("../../../spec/src/protocol.rs")),
-    ("spec/src/configuration.rs", include_str!("../../../spec/src/configuration.rs")),
-    ("spec/src/read_view.rs", include_str!("../../../spec/src/read_view.rs")),
-    (
-        "spec/src/transition/append_entries.rs",
-        include_str!("../../../spec/src/transition/append_entries.rs"),
-    ),
-    (
-        "spec/src/transition/durability.rs",
-        include_str!("../../../spec/src/transition/durability.rs"),
-    ),
-    ("spec/src/transition/election.rs", include_str!("../../../spec/src/transition/election.rs")),
-    (
-        "spec/src/transition/membership.rs",
-        include_str!("../../../spec/src/transition/membership.rs"),
-    ),
-    ("spec/src/transition/pre_vote.rs", include_str!("../../../spec/src/transition/pre_vote.rs")),
-    ("spec/src/transition/read.rs", include_str!("../../../spec/src/transition/read.rs")),
-    (
-        "spec/src/transition/replication.rs",
-        include_str!("../../../spec/src/transition/replication.rs"),
-    ),
-    (
-        "spec/src/transition/request_vote.rs",
-        include_str!("../../../spec/src/transition/request_vote.rs"),
-    ),
-    ("spec/src/transition/snapshot.rs", include_str!("../../../spec/src/transition/snapshot.rs")),
-    ("spec/src/transition/term.rs", include_str!("../../../spec/src/transition/term.rs")),
-    ("spec/src/transition/transfer.rs", include_str!("../../../spec/src/transition/transfer.rs")),
-    ("spec/src/transition/transmit.rs", include_str!("../../../spec/src/transition/transmit.rs")),
-    ("model/checker/src/server/clocks.rs", include_str!("../../checker/src/server/clocks.rs")),
-    (
-        "model/checker/src/state_space/enabled.rs",
-        include_str!("../../checker/src/state_space/enabled.rs"),
-    ),
+const FILES: [(&str, &str); 18] = embedded![
+    "spec/src/rules.rs",
+    "spec/src/protocol.rs",
+    "spec/src/configuration.rs",
+    "spec/src/read_view.rs",
+    "spec/src/transition/append_entries.rs",
+    "spec/src/transition/durability.rs",
+    "spec/src/transition/election.rs",
+    "spec/src/transition/membership.rs",
+    "spec/src/transition/pre_vote.rs",
+    "spec/src/transition/read.rs",
+    "spec/src/transition/replication.rs",
+    "spec/src/transition/request_vote.rs",
+    "spec/src/transition/snapshot.rs",
+    "spec/src/transition/term.rs",
+    "spec/src/transition/transfer.rs",
+    "spec/src/transition/transmit.rs",
+    "model/checker/src/server/clocks.rs",
+    "model/checker/src/state_space/enabled.rs",
 ];
 
 /// A function with its source text.

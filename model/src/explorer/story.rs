@@ -4,13 +4,13 @@ use std::collections::BTreeSet;
 
 use quorate_spec::{AppendOutcome, Body, Envelope, Message, NodeId, RoleName};
 
-use super::source::{Change, Place};
 use crate::rules::coverage::ACTION_KINDS;
+use crate::rules::places::{Change, Place};
 use crate::search::narrate;
 use crate::server::intern::Interned;
 use crate::state_space::action::{Action, Fate};
 use crate::state_space::model::SliceModel;
-use crate::state_space::render::{changes, log, sending};
+use crate::state_space::render::log;
 use crate::state_space::state::State;
 
 /// The description of a step.
@@ -93,6 +93,7 @@ fn sources(kind: Option<&str>, events: &[Event], before: &State, after: &State) 
 #[must_use]
 pub(super) fn of_slice(model: &SliceModel, before: &State, action: Action, after: &State) -> Told {
     let explained = model.explain(before, action);
+    let at = |id: NodeId, label: &str| vec![Event::At(id, label.to_owned())];
     let mut events: Vec<Event> = match action {
         Action::Deliver(envelope, _) => vec![Event::Arrives(envelope)],
         Action::Exchange(..) => explained.request.map(Event::Passes).into_iter().collect(),
@@ -100,20 +101,20 @@ pub(super) fn of_slice(model: &SliceModel, before: &State, action: Action, after
         Action::AdvanceAll | Action::Heal | Action::Break => {
             vec![Event::Everywhere(action.to_string())]
         }
-        Action::Timeout(id, _)
-        | Action::Tick(id, _)
-        | Action::Lapse(id)
-        | Action::Advance(id)
-        | Action::Campaign(id, _)
-        | Action::Propose(id, _)
-        | Action::Read(id, _)
-        | Action::Transfer(id, ..)
-        | Action::ChangeMembers(id, ..)
-        | Action::Wipe(id)
-        | Action::Report(id, ..)
-        | Action::TakeSnapshot(id, _)
-        | Action::StopMoving(id, _)
-        | Action::Crash(id, _) => vec![Event::At(id, happening(action).to_owned())],
+        Action::Timeout(id, _) => at(id, "timeout"),
+        Action::Tick(id, _) => at(id, "checks its quorum"),
+        Action::Lapse(id) => at(id, "promise ends"),
+        Action::Advance(id) => at(id, "tick"),
+        Action::Campaign(id, _) => at(id, "told to campaign"),
+        Action::Propose(id, _) => at(id, "command"),
+        Action::ChangeMembers(id, ..) => at(id, "change of members"),
+        Action::Read(id, _) => at(id, "read"),
+        Action::Transfer(id, ..) => at(id, "told to transfer"),
+        Action::Wipe(id) => at(id, "disk lost"),
+        Action::Report(id, ..) => at(id, "disk reports"),
+        Action::Crash(id, _) => at(id, "crash, restart"),
+        Action::TakeSnapshot(id, _) => at(id, "snapshot"),
+        Action::StopMoving(id, _) => at(id, "stops moving"),
     };
     if let Some(id) = explained.actor {
         events.extend(notes(before, after, id));
@@ -135,54 +136,14 @@ pub(super) fn of_slice(model: &SliceModel, before: &State, action: Action, after
 }
 
 /// Describes a step by comparing the two states. A message counts as sent if it is under way only
-/// afterwards. Without a given sentence, the description lists the changes.
+/// afterwards.
 #[must_use]
-pub(super) fn by_difference(
-    (sentence, kind): (Option<&str>, Option<&str>),
-    first: Event,
-    opening: &str,
-    before: &State,
-    after: &State,
-) -> Told {
-    let actor = first.actor();
-    let ids = || before.servers.iter().map(|server| server.node.id());
-    let others = || ids().filter(|id| Some(*id) != actor);
-    let changed = |id: NodeId| changes(&before.server(id).node, &after.server(id).node);
-    let sent: Vec<_> = after.net.iter().filter(|sent| !before.net.contains(sent)).collect();
-    let mut clauses = vec![opening.to_owned()];
-    clauses.extend(actor.into_iter().flat_map(changed));
-    clauses.extend(sent.iter().map(|envelope| sending(envelope)));
-    clauses.extend(others().flat_map(changed));
-    let mut events = match &first {
-        Event::Everywhere(text) if text.is_empty() => Vec::new(),
-        _ => vec![first],
-    };
-    events.extend(actor.into_iter().flat_map(|id| notes(before, after, id)));
-    events.extend(sent.into_iter().map(|envelope| Event::Leaves(*envelope)));
-    events.extend(notes_of_others(before, after, actor));
-    let sources = sources(kind, &events, before, after);
-    Told { sentence: sentence.map_or_else(|| clauses.join("; "), str::to_owned), events, sources }
-}
-
-fn happening(action: Action) -> &'static str {
-    match action {
-        Action::Timeout(..) => "timeout",
-        Action::Tick(..) => "checks its quorum",
-        Action::Lapse(_) => "promise ends",
-        Action::Advance(_) | Action::AdvanceAll => "tick",
-        Action::Campaign(..) => "told to campaign",
-        Action::Propose(..) => "command",
-        Action::ChangeMembers(..) => "change of members",
-        Action::Read(..) => "read",
-        Action::Transfer(..) => "told to transfer",
-        Action::Wipe(_) => "disk lost",
-        Action::Report(..) => "disk reports",
-        Action::Crash(..) => "crash, restart",
-        Action::TakeSnapshot(..) => "snapshot",
-        Action::StopMoving(..) => "stops moving",
-        Action::Deliver(..) | Action::Exchange(..) | Action::Park(..) => "message",
-        Action::Heal | Action::Break => "links",
-    }
+pub(super) fn by_difference(sentence: &str, before: &State, after: &State) -> Told {
+    let sent = after.net.iter().filter(|sent| !before.net.contains(sent));
+    let mut events: Vec<Event> = sent.copied().map(Event::Leaves).collect();
+    events.extend(notes_of_others(before, after, None));
+    let sources = sources(None, &events, before, after);
+    Told { sentence: sentence.to_owned(), events, sources }
 }
 
 fn notes_of_others(before: &State, after: &State, actor: Option<NodeId>) -> Vec<Event> {

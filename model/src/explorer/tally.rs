@@ -4,6 +4,7 @@ use quorate_spec::small::Set;
 use quorate_spec::{Configuration, EntryId, NodeId, Term};
 
 use super::counted::{Commit, Election};
+use crate::server::narrate::counted;
 
 pub(super) fn won(election: &Election) -> String {
     let Election { step, leader, term, votes, configuration } = election;
@@ -64,14 +65,14 @@ pub(super) fn shown(entry: EntryId) -> String {
 }
 
 /// The text with a capital first letter.
-pub(super) fn capital(text: &str) -> String {
+pub(crate) fn capital(text: &str) -> String {
     let mut letters = text.chars();
     let first = letters.next().map(|letter| letter.to_uppercase().to_string());
     first.unwrap_or_default() + letters.as_str()
 }
 
 pub(super) fn ticks(n: u64) -> String {
-    if n == 1 { "1 tick".to_owned() } else { format!("{n} ticks") }
+    counted(n, "tick")
 }
 
 pub(super) fn list(ids: &Set<NodeId>) -> String {

@@ -7,7 +7,7 @@ use super::link;
 use super::recorded::{ReplayError, replay};
 use super::refused::Trial;
 use super::slice::verdicts;
-use super::story::{self, Event, Told};
+use super::story::{self, Told};
 use super::walk::{Header, Verdict, Walk};
 use crate::simulation::Trace;
 use crate::state_space::state::State;
@@ -102,7 +102,7 @@ impl Walk for TraceWalk {
 
     fn tell(&self, before: &usize, _: &usize, after: &usize) -> Told {
         let (sentence, state) = &self.states[*after];
-        let first = Event::Everywhere(String::new());
-        story::by_difference((Some(sentence), None), first, "", &self.states[*before].1, state)
+
+        story::by_difference(sentence, &self.states[*before].1, state)
     }
 }

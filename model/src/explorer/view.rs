@@ -1,5 +1,6 @@
 //! Converts a state into the JSON that the page shows.
 
+use quorate_lab::scenes;
 use quorate_spec::durable::{SnapshotWrite, Write};
 use quorate_spec::role::{Pace, Progress};
 use quorate_spec::{EntryId, Envelope, Index, Node, NodeId, Role, Term};
@@ -8,8 +9,9 @@ use serde::Serialize;
 use super::quorum::Explanation;
 use super::tally::ticks;
 use super::walk::{Header, Verdict};
+use crate::server::narrate::names;
 use crate::server::{PRESENT, Server};
-use crate::state_space::render::{configuration, made, message, under_way};
+use crate::state_space::render::{answers, configuration, message, under_way};
 use crate::state_space::state::State;
 
 /// A state.
@@ -158,7 +160,7 @@ pub fn state(state: &State, mut claims: Vec<Verdict>) -> StateView {
         left: left
             .map(|(one, many, n)| format!("{n} {}", if n == 1 { one } else { many }))
             .collect(),
-        committed: committed(state),
+        committed: state.history.committed.iter().map(committed).collect(),
         fingerprint: fingerprint(state, &claims),
         claims,
         sometimes: Vec::new(),
@@ -166,14 +168,8 @@ pub fn state(state: &State, mut claims: Vec<Verdict>) -> StateView {
     }
 }
 
-fn committed(state: &State) -> Vec<CommittedView> {
-    let committed = state.history.committed.iter();
-    let view = |(index, (term, by)): (&Index, &(Term, Term))| CommittedView {
-        index: index.0,
-        term: term.0,
-        by: by.0,
-    };
-    committed.map(view).collect()
+fn committed((index, (term, by)): (&Index, &(Term, Term))) -> CommittedView {
+    CommittedView { index: index.0, term: term.0, by: by.0 }
 }
 
 fn node(state: &State, server: &Server) -> NodeView {
@@ -235,14 +231,6 @@ fn peer((id, peer): (&NodeId, &Progress)) -> PeerView {
     PeerView { name: name(*id), next, matched, pace }
 }
 
-/// When the leader sent the requests that its followers have answered, on the leader's clock.
-fn answers(state: &State, server: &Server) -> Vec<String> {
-    let peers = server.node.leadership().into_iter().flat_map(|leadership| &leadership.peers);
-    let timed = peers.filter(|_| state.clocks.has_time());
-    let told = timed.filter_map(|(id, peer)| Some((id, peer.heard.sent?)));
-    told.map(|(id, sent)| format!("n{id} answered a request {}", made(sent))).collect()
-}
-
 /// How many ticks a server's clock may still gain on each other clock, if each server has its own.
 fn clock(state: &State, id: NodeId) -> Vec<String> {
     let others = state.servers.iter().map(|other| other.node.id());
@@ -262,9 +250,8 @@ fn notes(node: &Node) -> Vec<String> {
     let mut notes = match node.role() {
         Role::Follower { leader } => leader.iter().map(|id| format!("follows n{id}")).collect(),
         Role::PreCandidate(campaign) | Role::Candidate(campaign) => {
-            let granted: Vec<_> = campaign.granted.iter().map(|id| format!("n{id}")).collect();
-            let list =
-                if granted.is_empty() { "nobody yet".to_owned() } else { granted.join(", ") };
+            let granted = names(&campaign.granted, ", ");
+            let list = if granted.is_empty() { "nobody yet" } else { &granted };
             vec![format!("granted by {list}")]
         }
         Role::Leader(leadership) => {
@@ -315,13 +302,12 @@ fn message_view(state: &State, envelope: &Envelope) -> MessageView {
     }
 }
 
-/// An FNV-1a hash, because it is simple and does not depend on the build. It covers the servers,
-/// messages and links, but not the sentences about them.
+/// A hash that does not depend on the build. It covers the servers, messages and links,
+/// but not the sentences about them.
 fn fingerprint(state: &State, claims: &[Verdict]) -> String {
     let broken: Vec<_> = claims.iter().filter(|v| !v.holds).map(|v| &v.claim).collect();
     let servers: Vec<&Server> = state.servers.iter().map(|server| &**server).collect();
     let net: Vec<&Envelope> = state.net.iter().map(|envelope| &**envelope).collect();
     let text = format!("{:?}", (servers, net, state.budget, state.clocks, broken));
-    let step = |hash: u64, byte: u8| (hash ^ u64::from(byte)).wrapping_mul(0x0100_0000_01b3);
-    format!("{:016x}", text.bytes().fold(0xcbf2_9ce4_8422_2325, step))
+    scenes::fingerprint(text.as_bytes())
 }

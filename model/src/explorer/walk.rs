@@ -11,6 +11,7 @@ use serde::Serialize;
 use super::refused::Trial;
 use super::source::Source;
 use super::story::Told;
+use crate::rules::mutants::Mutation;
 use crate::server::intern::Interned;
 use crate::state_space::state::State;
 
@@ -87,7 +88,7 @@ pub struct Header {
     /// The bounds of the slice.
     pub bounds: String,
     /// The mutant. `None` under the sound rules.
-    pub mutant: Option<Broken>,
+    pub mutant: Option<MutantView>,
     /// The hash part of the link to the counterexample.
     pub trace: Option<String>,
     /// The counterexample as a regression scenario. Only a slice has one.
@@ -100,17 +101,25 @@ pub struct Header {
 
 /// A mutant, with the claim that it violates.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize)]
-pub struct Broken {
+pub struct MutantView {
     /// The mutant's name.
-    pub name: String,
+    pub name: &'static str,
     /// What is wrong with the mutant, in a sentence.
-    pub about: String,
+    pub about: &'static str,
     /// The real bugs that the mutant represents.
-    pub bugs: String,
+    pub bugs: &'static str,
     /// The claim that must fail under the mutant.
-    pub claim: String,
+    pub claim: &'static str,
     /// The claim in a sentence.
-    pub says: String,
+    pub says: &'static str,
+}
+
+impl MutantView {
+    pub(crate) fn of(mutation: Mutation) -> MutantView {
+        let (name, about, claim) = (mutation.name(), mutation.about(), mutation.killer());
+        let says = claim.entry().sentence;
+        MutantView { name, about, bugs: mutation.bugs(), claim: claim.name(), says }
+    }
 }
 
 /// Whether a claim holds in a state.

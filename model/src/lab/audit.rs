@@ -8,11 +8,12 @@ use quorate_spec::property::Claim;
 use serde::Serialize;
 
 use super::stage::recorded;
-use crate::explorer::{Place, SOURCES, Source};
+use crate::explorer::{SOURCES, Source, json};
 use crate::ledger::deep::Record;
 use crate::ledger::{NOT_CLAIMED, result, rows, slices_of};
 use crate::rules::guards::Guard;
 use crate::rules::mutants::Mutation;
+use crate::rules::places::Place;
 
 /// Everything that the page needs besides the runs.
 #[derive(Serialize)]
@@ -131,8 +132,4 @@ pub(super) fn sources() -> String {
         (key.as_str(), Explained { source, claims, mutants })
     };
     json(&SOURCES.iter().map(explained).collect::<BTreeMap<_, _>>())
-}
-
-fn json(value: &impl Serialize) -> String {
-    serde_json::to_string(value).expect("the keys are strings")
 }

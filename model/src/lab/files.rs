@@ -1,7 +1,6 @@
 //! Lists the files of the lab's pages. A server on this machine and any other web host serve the same
 //! files, except for `engine.js`.
 
-use std::borrow::Cow;
 use std::path::Path;
 use std::process::Command;
 use std::{fs, io};
@@ -12,7 +11,7 @@ use super::stage::{Break, breaks};
 const HTML: &str = "text/html; charset=utf-8";
 const CSS: &str = "text/css; charset=utf-8";
 const SCRIPT: &str = "text/javascript; charset=utf-8";
-const JSON: &str = "application/json";
+pub(super) const JSON: &str = "application/json";
 
 /// A file of the pages.
 #[derive(Clone, Debug)]
@@ -22,7 +21,7 @@ pub struct File {
     /// The content type.
     pub kind: &'static str,
     /// The content.
-    pub content: Cow<'static, str>,
+    pub content: String,
 }
 
 macro_rules! embedded {
@@ -59,7 +58,7 @@ pub fn files() -> Vec<File> {
     let embedded = EMBEDDED.into_iter().map(|(path, kind, content)| File {
         path: path.to_owned(),
         kind,
-        content: Cow::Borrowed(content),
+        content: content.to_owned(),
     });
     let data = [("catalogue.json", audit::catalogue()), ("sources.json", audit::sources())];
     let data = data.map(|(path, content)| json(path.to_owned(), content));
@@ -67,7 +66,7 @@ pub fn files() -> Vec<File> {
 }
 
 fn json(path: String, content: String) -> File {
-    File { path, kind: JSON, content: Cow::Owned(content) }
+    File { path, kind: JSON, content }
 }
 
 /// The file of this counterexample: `break/NAME.json`.

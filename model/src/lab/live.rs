@@ -51,7 +51,7 @@ pub(super) fn check_again(name: &str) -> Result<String, String> {
         threads: available_parallelism().map_or(1, usize::from),
         time_limit: Some(PATIENCE),
         stateright: false,
-        progress: &|_| {},
+        progress: &|_, _| {},
     };
     let run = check(slice, &watch);
     let result = Checked {

@@ -5,14 +5,15 @@ use std::sync::LazyLock;
 
 use quorate_lab::scenes::{
     Broken, Commit, Cut, Happened, HostView, LaneRecord, Note, Reign, Run, SCENES, Sent, Setup,
-    Texts, Tone, Verdict, apart, log, members, message, role,
+    Texts, Tone, Verdict, apart, message,
 };
 use quorate_spec::small::Set;
 use quorate_spec::{Envelope, NodeId, RoleName};
 use serde::Serialize;
 
 use crate::explorer::{
-    Counted, Event, Explanation, GUARDS_CHECKED, Scenario, SliceWalk, Told, Walk, explain, instead,
+    Counted, Event, Explanation, GUARDS_CHECKED, MutantView, Scenario, SliceWalk, Told, Walk,
+    capital, explain, instead,
 };
 use crate::rules::guards::Guards;
 use crate::rules::mutants::Mutation;
@@ -44,16 +45,9 @@ pub struct Break {
 /// A broken rule.
 #[derive(Serialize)]
 pub struct Rule {
-    /// The mutant's name.
-    pub name: &'static str,
-    /// What is wrong with it, in a sentence.
-    pub about: &'static str,
-    /// The real bugs that it represents.
-    pub bugs: &'static str,
-    /// The claim that fails, and the claim in a sentence.
-    pub claim: &'static str,
-    /// The claim in a sentence.
-    pub says: &'static str,
+    /// The mutant, with the claim that fails.
+    #[serde(flatten)]
+    pub mutant: MutantView,
     /// The correct rule, by its key in the sources.
     pub rule: String,
     /// What the mutant does instead.
@@ -87,8 +81,8 @@ impl Break {
         let scenario = recorded().iter().find(|it| it.mutation == Some(mutation))?;
         let slice = slices::named(&scenario.slice)?;
         let model = SliceModel::new(slice, Guards::broken(mutation));
-        let trace = scenario.violation(&model)?;
-        let actions: Vec<Action> = trace.steps.iter().map(|(action, _)| *action).collect();
+        let trace = scenario.violation(&model).ok()?;
+        let actions = trace.actions();
         let walk = |mutation| SliceWalk::from(slice, mutation, trace.initial.clone());
         let explained = explain(walk(Some(mutation)), &actions)?;
         let explained = explained.into_iter().find(|it| it.claim == scenario.claim.name())?;
@@ -100,13 +94,9 @@ impl Break {
             Lane::record(&sound, "Rule kept", followed, None),
         ];
         let ends = actions.len().max(1) as i64 * STEP + STEP;
-        let entry = scenario.claim.entry();
+
         let broken = Rule {
-            name: mutation.name(),
-            about: mutation.about(),
-            bugs: mutation.bugs(),
-            claim: scenario.claim.name(),
-            says: entry.sentence,
+            mutant: MutantView::of(mutation),
             rule: Place::of_guard(mutation.guard()).key(),
             instead: instead(mutation),
             slice: slice.name,
@@ -146,14 +136,14 @@ fn staged(
         scene: Texts {
             id: "break".to_owned(),
             title: explained.title.clone(),
-            question: rule.about.to_owned(),
+            question: rule.mutant.about.to_owned(),
             lead: format!(
                 "The checker found these steps, the shortest that break this claim: {}",
-                rule.says
+                rule.mutant.says
             ),
             moral: format!("{}.", explained.title),
         },
-        address: format!("break={}", rule.name),
+        address: format!("break={}", rule.mutant.name),
         settings,
         script: Vec::new(),
         cuts: ids().filter(cut).map(|(from, to)| Cut { from, to, at: 0, until: ends }).collect(),
@@ -322,31 +312,11 @@ impl Lane {
         let has = |id: NodeId| support.contains(&id.0);
         let decides = quorate_spec::Rules::is_quorum(rules, node.log().configuration(), &has);
         let lease = walk.leases(state).iter().any(|lease| lease.holder.0 as usize == id);
-        let view = HostView {
-            at,
-            up: true,
-            stopped: None,
-            role: role(node),
-            votes: node.log().configuration().is_voter(node.id()),
-            term: node.current_term().0,
-            vote: node.voted_for().map(|id| id.0),
-            leader: node.leader().map(|id| id.0),
-            base: node.log().base().index.0,
-            log: log(node),
-            snapshot: false,
-            configurations: node.log().configurations().map(|(at, _)| at.0).collect(),
-            commit: node.commit_index().0,
-            durable: node.durable_index().0,
-            clock: (0, 0, 100),
-            promise: 0,
-            timer: 0,
-            lease: lease.then_some(u64::from(u32::MAX)),
-            members: members(node.log().configuration()),
-            support,
-            decides,
-        };
+        let lease = lease.then_some(u64::from(u32::MAX));
+        let plain = HostView::of_node(node, node.log().configuration(), at);
+        let view = HostView { lease, support, decides, ..plain };
         let track = &mut self.record.tracks[id];
-        if track.last().is_none_or(|last| HostView { at, ..last.clone() } != view) {
+        if track.last().is_none_or(|last| !last.same(&view)) {
             track.push(view);
         }
     }
@@ -407,13 +377,7 @@ fn decided(told: &Told, before: &State, after: &State) -> Option<Place> {
 }
 
 fn sentence(clause: &str) -> String {
-    let mut letters = clause.chars();
     // The names of servers stay as they are.
-    match letters.next() {
-        Some('n') if letters.clone().next().is_some_and(|next| next.is_ascii_digit()) => {
-            format!("{clause}.")
-        }
-        Some(first) => format!("{}{}.", first.to_uppercase(), letters.as_str()),
-        None => String::new(),
-    }
+    let is_name = matches!(clause.as_bytes(), [b'n', b'0'..=b'9', ..]);
+    format!("{}.", if is_name { clause.to_owned() } else { capital(clause) })
 }

@@ -2,13 +2,13 @@
 
 use std::io::{self, Write};
 use std::net::SocketAddr;
-use std::sync::{Arc, LazyLock};
+use std::sync::LazyLock;
 use std::thread;
 
 use quorate_lab::scenes::{Setup, run};
 use tiny_http::{Method, Request, Server, StatusCode};
 
-use super::files::{File, counterexample, files};
+use super::files::{File, JSON, counterexample, files};
 use super::live::check_again;
 
 /// Allow only scripts and styles of this origin.
@@ -21,28 +21,25 @@ const WORKERS: usize = 3;
 static FILES: LazyLock<Vec<File>> = LazyLock::new(files);
 
 /// An address on which the lab listens.
-pub struct Bound(Arc<Server>);
+pub struct Bound(Server);
 
 /// Listens on the address.
 ///
 /// # Errors
 /// The operating system's message.
 pub fn bind(at: SocketAddr) -> Result<Bound, String> {
-    let server = Server::http(at).map_err(|error| error.to_string())?;
-    Ok(Bound(Arc::new(server)))
+    Server::http(at).map(Bound).map_err(|error| error.to_string())
 }
 
 impl Bound {
     /// Answers requests until the process ends.
     pub fn serve(self) {
-        let worker = || {
-            let server = Arc::clone(&self.0);
-            thread::spawn(move || server.incoming_requests().for_each(answer))
-        };
-        for worker in (0..WORKERS).map(|_| worker()).collect::<Vec<_>>() {
-            // A worker that panicked has already printed the reason. The others continue.
-            let _ = worker.join();
-        }
+        // If a worker panics, the others continue.
+        thread::scope(|scope| {
+            for _ in 0..WORKERS {
+                scope.spawn(|| self.0.incoming_requests().for_each(answer));
+            }
+        });
     }
 }
 
@@ -84,7 +81,6 @@ fn respond(request: Request, status: u16, kind: &str, body: &str) -> io::Result<
 }
 
 const PLAIN: &str = "text/plain; charset=utf-8";
-const JSON: &str = "application/json";
 
 fn content(path: &str, query: &str) -> (u16, &'static str, String) {
     let json = |result: Result<String, String>| match result {
@@ -101,7 +97,7 @@ fn content(path: &str, query: &str) -> (u16, &'static str, String) {
     let path = if path.is_empty() { "index.html" } else { path };
     let file = FILES.iter().find(|file| file.path == path).cloned();
     match file.or_else(|| counterexample(path)) {
-        Some(file) => (200, file.kind, file.content.into_owned()),
+        Some(file) => (200, file.kind, file.content),
         None => (404, PLAIN, format!("The page /{path} does not exist. The lab is at /.")),
     }
 }

@@ -9,6 +9,7 @@ use super::deep::{Found, Record, SPECIFICATION};
 use super::proved::sentence;
 use super::{mutants_of, slices_of};
 use crate::rules::witness::Witness;
+use crate::server::narrate::{counted, joined};
 use crate::slices;
 use crate::state_space::progress::Benign;
 use crate::state_space::slice::{Network, Slice};
@@ -22,7 +23,7 @@ pub fn rows(claim: Claim, results: &Record, deep: &Record) -> Vec<[String; 2]> {
     let files = entry.constrains.iter().map(|file| format!("spec/src/{file}.rs"));
     let mut rows = vec![
         ("decided by", format!("{} in {}", entry.function, entry.file)),
-        ("constrains", files.collect::<Vec<_>>().join(", ")),
+        ("constrains", joined(files, ", ")),
         ("details", entry.caveat.to_owned()),
         ("proved", sentence(claim)),
         ("holds in", named(&holds)),
@@ -63,12 +64,8 @@ pub fn commands(claim: Claim) -> Vec<String> {
 }
 
 fn named(slices: &[Slice]) -> String {
-    let names: Vec<&str> = slices.iter().map(|slice| slice.name).collect();
-    match names.len() {
-        0 => String::new(),
-        1 => format!("1 slice: {}", names[0]),
-        number => format!("{number} slices: {}", names.join(", ")),
-    }
+    let names = joined(slices.iter().map(|slice| slice.name), ", ");
+    if slices.is_empty() { names } else { format!("{}: {names}", counted(slices.len(), "slice")) }
 }
 
 /// Whether a slice has some feature.
@@ -148,7 +145,7 @@ fn larger(claim: Claim, deep: &Record) -> String {
         groups.entry(group).or_default().push(slice.name);
     }
     let groups = groups.iter().map(|(group, names)| format!("{group} {}.", names.join(", ")));
-    groups.collect::<Vec<_>>().join("\n")
+    joined(groups, "\n")
 }
 
 fn mutants(claim: Claim) -> String {

@@ -1,5 +1,6 @@
 //! Names the machine and the date of a measurement.
 
+use crate::server::narrate::counted;
 use std::time::SystemTime;
 
 /// Today's date in UTC, for example `2026-01-31`.
@@ -16,6 +17,5 @@ pub(super) fn name() -> String {
     let told = std::fs::read_to_string("/proc/cpuinfo").unwrap_or_default();
     let model = told.lines().find_map(|line| line.strip_prefix("model name")?.split_once(": "));
     let model = model.map_or(std::env::consts::ARCH, |(_, model)| model.trim());
-    let plural = if cores == 1 { "" } else { "s" };
-    format!("{cores} core{plural} of {model}")
+    format!("{} of {model}", counted(cores, "core"))
 }

@@ -105,17 +105,8 @@ fn mutants_of(claim: Claim) -> impl Iterator<Item = &'static Mutation> {
 /// The first line in which two texts differ: its number, and both lines.
 #[must_use]
 pub fn first_difference(was: &str, is: &str) -> Option<(usize, String, String)> {
-    let (mut old, mut new) = (was.lines(), is.lines());
-    let mut number = 0;
-    loop {
-        number += 1;
-        match (old.next(), new.next()) {
-            (None, None) => return None,
-            (a, b) if a == b => {}
-            (a, b) => {
-                let line = |line: Option<&str>| line.unwrap_or("(end of file)").to_owned();
-                return Some((number, line(a), line(b)));
-            }
-        }
-    }
+    let same = was.lines().zip(is.lines()).take_while(|(old, new)| old == new).count();
+    let [old, new] = [was, is].map(|text| text.lines().nth(same));
+    let shown = |line: Option<&str>| line.unwrap_or("(end of file)").to_owned();
+    (old != new).then(|| (same + 1, shown(old), shown(new)))
 }

@@ -4,8 +4,7 @@ use quorate_spec::property::Claim;
 use serde::Serialize;
 
 use crate::links::run::Cell;
-use crate::search::check::{Checked, Killed};
-use crate::search::result::declared;
+use crate::search::check::{Checked, Killed, Verdict};
 
 /// The whole report.
 #[derive(Serialize, Default)]
@@ -91,7 +90,7 @@ impl From<&Checked> for SliceRow {
         SliceRow {
             name: checked.slice.name,
             verdict: checked.verdict().to_string(),
-            declared: declared(checked.slice.declared),
+            declared: Verdict::from(checked.slice.declared).to_string(),
             as_declared: checked.complaint().is_none(),
             bounds: checked.slice.bounds(),
             search: if checked.is_by_stateright() { "stateright" } else { "quorate" },
@@ -121,9 +120,9 @@ impl From<&Cell> for LinkRow {
             declared_stable: cell.declared.stable,
             as_declared: cell.is_as_declared(),
             unique_states: cell.unique,
-            stuck_after: cell.stuck.as_ref().map(|stuck| stuck.run.steps.len()),
-            stem: lasso.map(|lasso| lasso.stem.steps.len()),
-            cycle: lasso.map(|lasso| lasso.cycle.len()),
+            stuck_after: cell.stuck.as_ref().map(|stuck| stuck.run.trace.steps.len()),
+            stem: lasso.map(|lasso| lasso.stem.trace.steps.len()),
+            cycle: lasso.map(|lasso| lasso.cycle.steps.len()),
             seconds: cell.seconds,
         }
     }

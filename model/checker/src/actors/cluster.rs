@@ -158,7 +158,7 @@ impl Model for Actors {
     }
 
     fn actions(&self, state: &ActorState, actions: &mut Vec<ActorAction>) {
-        if self.raft.visit() {
+        if !self.raft.is_stopped() {
             self.stateright.actions(state, actions);
         }
     }

@@ -186,11 +186,20 @@ fn actor(action: Action) -> NodeId {
 pub(super) fn exchanges(model: &SliceModel, state: &State) -> Vec<(Action, State)> {
     let pairs = model.ids().flat_map(|from| model.ids().map(move |to| (from, to)));
     let open = pairs.filter(|(from, to)| from != to && state.budget.is_open(*from, *to));
-    let exchange = |(from, to)| {
-        let fates = if state.budget.is_open(to, from) { Fates::ON_THEIR_WAY } else { LOST };
-        Action::Exchange(from, to, What::Entries, fates)
-    };
-    open.map(exchange).filter_map(|action| changes(model, state, action)).collect()
+    open.filter_map(|(from, to)| changes(model, state, exchange(state, from, to))).collect()
+}
+
+/// A request with its reply, which is lost if the link back is cut.
+fn exchange(state: &State, from: NodeId, to: NodeId) -> Action {
+    let fates = if state.budget.is_open(to, from) { Fates::ON_THEIR_WAY } else { LOST };
+    Action::Exchange(from, to, What::Entries, fates)
+}
+
+/// Takes the action, if it changes something.
+pub(super) fn act(model: &SliceModel, state: &mut State, action: Action) {
+    if let Some(after) = model.after(state, action) {
+        *state = after;
+    }
 }
 
 /// The action with the state after it. `None` if the action changes nothing.
@@ -234,17 +243,12 @@ fn takes_time(model: &SliceModel, timed: &Timed) -> Vec<(Action, State)> {
 /// Whether a leader steps down after it has waited for replies for an election timeout.
 fn loses_quorum(model: &SliceModel, state: &State, leader: NodeId) -> bool {
     let mut waits = state.clone();
-    let mut act = |action| {
-        if let Some(after) = model.after(&waits, action) {
-            waits = after;
-        }
-    };
-    act(Action::Lapse(leader));
+
+    act(model, &mut waits, Action::Lapse(leader));
     for to in model.ids().filter(|to| *to != leader && state.budget.is_open(leader, *to)) {
-        let fates = if state.budget.is_open(to, leader) { Fates::ON_THEIR_WAY } else { LOST };
-        act(Action::Exchange(leader, to, What::Entries, fates));
+        act(model, &mut waits, exchange(state, leader, to));
     }
-    act(Action::Tick(leader, Fates::ON_THEIR_WAY));
+    act(model, &mut waits, Action::Tick(leader, Fates::ON_THEIR_WAY));
     !waits.server(leader).node.is_leader()
 }
 

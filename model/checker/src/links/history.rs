@@ -6,14 +6,16 @@ use std::fmt;
 use quorate_spec::NodeId;
 
 use super::clock::Timed;
+use super::graph::act;
 use super::quotient::Quotient;
 use crate::server::PRESENT;
+use crate::server::narrate::names;
 use crate::state_space::action::{Action, Fates, What};
 use crate::state_space::model::SliceModel;
-use crate::state_space::state::State;
+use crate::state_space::state::{Budget, State};
 
 /// A set of servers, one bit for each.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 pub struct Ids(pub u8);
 
 impl Ids {
@@ -44,13 +46,13 @@ impl Ids {
 
 impl fmt::Display for Ids {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let names: Vec<_> = self.iter().map(|id| format!("n{id}")).collect();
-        f.write_str(&if names.is_empty() { "nobody".to_owned() } else { names.join(" and ") })
+        let names = names(self.iter(), " and ");
+        f.write_str(if names.is_empty() { "nobody" } else { &names })
     }
 }
 
 /// An event before the links were cut.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 pub enum Event {
     /// An election timeout passes everywhere, and a server campaigns. The voters reply to it. If it
     /// wins, it exchanges entries with the servers that can hear it.
@@ -134,17 +136,15 @@ impl Histories {
         quotient: &Quotient,
         led_by: &[u64],
     ) -> Vec<(Timed, Vec<Event>)> {
-        let first =
-            State { budget: crate::state_space::state::Budget::default(), ..model.plain_initial() };
+        let first = State { budget: Budget::default(), ..model.plain_initial() };
         let mut known: HashSet<Timed, foldhash::fast::RandomState> = HashSet::default();
-        let mut before: HashMap<Vec<u8>, State, foldhash::fast::RandomState> = HashMap::default();
+        let mut before: HashMap<Vec<Event>, State, foldhash::fast::RandomState> =
+            HashMap::default();
         let mut states = Vec::new();
         for history in self.all(model.slice.servers) {
             let mut state = lived(model, &first, &history, &mut before);
-            let others_lead = state
-                .servers
-                .iter()
-                .any(|server| server.node.is_leader() && !led_by.contains(&server.node.id().0));
+            let mut leaders = state.servers.iter().filter(|server| server.node.is_leader());
+            let others_lead = leaders.any(|server| !led_by.contains(&server.node.id().0));
             state.budget.cut = model.cuts();
             let state = Timed::first(state);
             if !others_lead && known.insert(quotient.of(model, &state)) {
@@ -160,35 +160,23 @@ fn lived(
     model: &SliceModel,
     first: &State,
     history: &[Event],
-    before: &mut HashMap<Vec<u8>, State, foldhash::fast::RandomState>,
+    before: &mut HashMap<Vec<Event>, State, foldhash::fast::RandomState>,
 ) -> State {
     let Some((last, earlier)) = history.split_last() else { return first.clone() };
-    let key: Vec<u8> = history.iter().flat_map(code).collect();
-    if let Some(state) = before.get(&key) {
+
+    if let Some(state) = before.get(history) {
         return state.clone();
     }
     let state = happened(model, lived(model, first, earlier, before), *last);
-    before.insert(key, state.clone());
+    before.insert(history.to_vec(), state.clone());
     state
 }
 
-fn code(event: &Event) -> [u8; 3] {
-    match event {
-        Event::Campaign { candidate, voters, heard } => [*candidate as u8, voters.0, heard.0],
-        Event::Restart(id) => [*id as u8, u8::MAX, u8::MAX],
-    }
-}
-
 fn happened(model: &SliceModel, mut state: State, event: Event) -> State {
-    let act = |state: &mut State, action| {
-        if let Some(after) = model.after(state, action) {
-            *state = after;
-        }
-    };
     match event {
         Event::Restart(id) => {
             state.budget.crashes = 1;
-            act(&mut state, Action::Crash(NodeId(id), 0));
+            act(model, &mut state, Action::Crash(NodeId(id), 0));
         }
         Event::Campaign { candidate, voters, heard } => {
             let candidate = NodeId(candidate);
@@ -197,21 +185,21 @@ fn happened(model: &SliceModel, mut state: State, event: Event) -> State {
             }
             for id in model.ids() {
                 if state.server(id).node.promised_until() > PRESENT {
-                    act(&mut state, Action::Lapse(id));
+                    act(model, &mut state, Action::Lapse(id));
                 }
             }
-            act(&mut state, Action::Timeout(candidate, Fates::ON_THEIR_WAY));
+            act(model, &mut state, Action::Timeout(candidate, Fates::ON_THEIR_WAY));
             let exchange = |to| Action::Exchange(candidate, to, What::Entries, Fates::ON_THEIR_WAY);
             // Pre-votes (if switched on), then votes.
             for to in voters.iter().chain(voters.iter()) {
                 if !state.server(candidate).node.is_leader() && to != candidate {
-                    act(&mut state, exchange(to));
+                    act(model, &mut state, exchange(to));
                 }
             }
             // A probe, the missing entries, then the commit index.
             for to in heard.iter().chain(heard.iter()).chain(heard.iter()) {
                 if state.server(candidate).node.is_leader() {
-                    act(&mut state, exchange(to));
+                    act(model, &mut state, exchange(to));
                 }
             }
         }

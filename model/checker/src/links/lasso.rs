@@ -5,7 +5,8 @@
 use std::collections::HashMap;
 
 use super::graph::{Edge, Graph};
-use super::walk::{Run, Walker, Way};
+use super::walk::{Run, Walker};
+use crate::search::shortest::Trace;
 
 /// How many depositions to try, the nearest first, before taking the shortest lasso.
 const TRIED: usize = 200;
@@ -16,7 +17,7 @@ pub struct Lasso {
     pub stem: Run,
     /// The steps of the cycle. Its last state equals the state before its first step, apart from
     /// numbers and names.
-    pub cycle: Way,
+    pub cycle: Trace,
 }
 
 /// The result of the search for a lasso.
@@ -35,9 +36,8 @@ pub fn find(walker: &Walker<'_>) -> Found {
     let components = components(graph);
     let same = |edge: &&Edge| edge.deposes && components[edge.from] == components[edge.to];
     let mut lassos: Vec<(usize, Vec<Edge>)> = Vec::new();
-    let mut any = false;
+
     for edge in graph.edges.iter().filter(same).take(TRIED) {
-        any = true;
         let stem = graph.stem(edge.from).len();
         let best = lassos.first().map_or(usize::MAX, |(length, _)| *length);
         if let Some(back) = path(graph, &components, edge.to, edge.from, best.saturating_sub(stem))
@@ -50,7 +50,7 @@ pub fn find(walker: &Walker<'_>) -> Found {
     let walked = lassos.into_iter().find_map(|(_, cycle)| walk(walker, &cycle));
     match walked {
         Some(lasso) => Found::Lasso(Box::new(lasso)),
-        None if any => Found::Unconfirmed,
+        None if graph.edges.iter().any(|edge| same(&edge)) => Found::Unconfirmed,
         None => Found::None,
     }
 }
@@ -98,9 +98,9 @@ fn path(
 /// cycle twice shows that it can be repeated.
 fn walk(walker: &Walker<'_>, cycle: &[Edge]) -> Option<Lasso> {
     let (stem, begins) = walker.to(cycle.first()?.from)?;
-    let round = walker.along(&begins, cycle)?;
-    walker.along(&round.last, cycle)?;
-    Some(Lasso { stem, cycle: round.way })
+    let (round, ends) = walker.along(&begins, cycle)?;
+    walker.along(&ends, cycle)?;
+    Some(Lasso { stem, cycle: round })
 }
 
 /// The number of each state's strongly connected component (Tarjan, without recursion).

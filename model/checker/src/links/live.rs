@@ -7,7 +7,7 @@
 use quorate_spec::NodeId;
 use quorate_spec::property::Claim;
 
-use super::graph::{Graph, has_quorum};
+use super::graph::{Edge, Graph, has_quorum};
 use super::walk::{Run, Walker};
 use crate::state_space::model::SliceModel;
 use crate::state_space::state::State;
@@ -71,20 +71,14 @@ fn lead(graph: &Graph, goals: &[usize], outcomes: Outcomes) -> Vec<bool> {
     for at in 0..graph.states.len() {
         let edges = graph.edges_from(at);
         for (i, edge) in edges.iter().enumerate() {
-            let same = edges[..i].iter().any(|other| other.action == edge.action);
-            if outcomes == Outcomes::All && same {
-                continue;
-            }
-            let mut all = edges.iter().filter(|other| other.action == edge.action);
-            let one = std::iter::once(edge);
-            let number = steps.len();
-            let mut note = |to: usize| to_steps[to].push(number);
-            let open = if outcomes == Outcomes::All {
-                all.by_ref().map(|edge| note(edge.to)).count()
-            } else {
-                one.map(|edge| note(edge.to)).count()
+            let is_same = |other: &&Edge| other.action == edge.action;
+            let needed: Vec<&Edge> = match outcomes {
+                Outcomes::Some => vec![edge],
+                Outcomes::All if edges[..i].iter().any(|other| is_same(&other)) => continue,
+                Outcomes::All => edges.iter().filter(is_same).collect(),
             };
-            steps.push((at, open));
+            needed.iter().for_each(|edge| to_steps[edge.to].push(steps.len()));
+            steps.push((at, needed.len()));
         }
     }
     let mut leads = vec![false; graph.states.len()];

@@ -32,8 +32,7 @@ pub struct Cell {
     pub whole: bool,
     /// The number of states in the graph.
     pub unique: usize,
-    /// The number of states in which the links are cut.
-    pub initial: usize,
+
     /// The duration in seconds.
     pub seconds: f64,
 }
@@ -64,7 +63,7 @@ pub fn check(pattern: &'static Pattern, combination: usize, guards: Guards) -> C
     let model = SliceModel::new(pattern.slice(election), guards);
     let quotient = Quotient::new(pattern.servers, model.cuts());
     let initial = pattern.histories.states(&model, &quotient, pattern.led_by);
-    let number = initial.len();
+
     let graph = Graph::explore(&model, &quotient, initial, LIMIT);
     let walker = Walker { model: &model, quotient: &quotient, graph: &graph };
     let (cycle, way) = (lasso::find(&walker), live::find(&walker));
@@ -78,7 +77,7 @@ pub fn check(pattern: &'static Pattern, combination: usize, guards: Guards) -> C
         lasso: if let lasso::Found::Lasso(lasso) = cycle { Some(lasso) } else { None },
         whole: graph.whole && settled,
         unique: graph.states.len(),
-        initial: number,
+
         seconds: start.elapsed().as_secs_f64(),
     }
 }

@@ -4,35 +4,15 @@ use super::clock::Timed;
 use super::graph::{Edge, Graph, Steps};
 use super::history::Event;
 use super::quotient::Quotient;
-use crate::state_space::action::Action;
+use crate::search::shortest::Trace;
 use crate::state_space::model::SliceModel;
-use crate::state_space::state::State;
-
-/// A path: steps, each with the state after it.
-pub type Way = Vec<(Action, State)>;
-
-/// A path, with the state and clock at its end.
-pub(super) struct Walked {
-    pub(super) way: Way,
-    pub(super) last: Timed,
-}
 
 /// A run that begins when the links are cut.
 pub struct Run {
     /// The events before the links were cut.
     pub history: Vec<Event>,
-    /// The state in which the links are cut.
-    pub initial: State,
-    /// The steps.
-    pub steps: Way,
-}
-
-impl Run {
-    /// The state after the last step.
-    #[must_use]
-    pub fn last(&self) -> &State {
-        self.steps.last().map_or(&self.initial, |(_, state)| state)
-    }
+    /// The steps, from the state in which the links are cut.
+    pub trace: Trace,
 }
 
 /// A graph, with the model and the quotient that created it.
@@ -52,23 +32,23 @@ impl Walker<'_> {
         let stem = self.graph.stem(at);
         let root = stem.first().map_or(at, |edge| edge.from);
         let (initial, history) = self.graph.initial.get(root)?.clone();
-        let Walked { way, last } = self.along(&initial, &stem)?;
-        Some((Run { history, initial: initial.state, steps: way }, last))
+        let (trace, last) = self.along(&initial, &stem)?;
+        Some((Run { history, trace }, last))
     }
 
     /// Replays these steps. The concrete states have the servers' own names, so each step is
     /// identified by the state that it leads to.
-    pub(super) fn along(&self, from: &Timed, edges: &[Edge]) -> Option<Walked> {
+    pub(super) fn along(&self, from: &Timed, edges: &[Edge]) -> Option<(Trace, Timed)> {
         let mut last = from.clone();
-        let mut way = Way::new();
+        let mut trace = Trace::new(from.state.clone());
         for edge in edges {
             let mut steps = Steps::of(self.model, &last).after.into_iter();
             let leads =
                 |next: &Timed| self.quotient.of(self.model, next) == self.graph.states[edge.to];
             let (action, next) = steps.find(|(_, next)| leads(next))?;
-            way.push((action, next.state.clone()));
+            trace.steps.push((action, next.state.clone()));
             last = next;
         }
-        Some(Walked { way, last })
+        Some((trace, last))
     }
 }

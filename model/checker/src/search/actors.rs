@@ -1,7 +1,7 @@
 //! Searches of the actor model: Stateright's search of everything, and the shortest way to a false
 //! claim.
 
-use std::collections::{HashSet, VecDeque};
+use std::collections::HashSet;
 use std::time::Instant;
 
 use quorate_spec::Envelope;
@@ -14,7 +14,7 @@ use crate::rules::guards::Guards;
 use crate::search::check::{TRACE_LIMIT, Watch};
 use crate::search::exhaust::search;
 use crate::search::result::{Checked, Reach, Violation};
-use crate::search::shortest::Trace;
+use crate::search::shortest::{Trace, steps_to};
 use crate::server::intern::Interned;
 use crate::state_space::action::{Action, Fates, What};
 use crate::state_space::model::SliceModel;
@@ -25,7 +25,7 @@ use crate::state_space::state::State;
 pub(crate) fn exhaust(slice: Slice, guards: Guards, watch: &Watch<'_>, start: Instant) -> Checked {
     let model = Actors::new(slice, guards);
     let (raft, properties) = (model.raft.clone(), model.properties());
-    let (checker, stopped) = search(model, &raft, watch, start);
+    let (checker, stopped) = search(model, |model| &model.raft, watch, start);
     let found = checker.discoveries();
     let names = |expected: Expectation| {
         let expected = properties.iter().filter(move |it| it.expectation == expected);
@@ -58,12 +58,7 @@ fn violations(
 }
 
 /// A run of the actor model.
-pub struct Way {
-    /// The state before the first step.
-    pub initial: ActorState,
-    /// Each step with the state after it.
-    pub steps: Vec<(ActorAction, ActorState)>,
-}
+pub type Way = Trace<ActorAction, ActorState>;
 
 /// The shortest way to a state in which one of these claims is false; none among so many states. The
 /// search is of reduced states. The way is told in the states of `model`, which may be plain.
@@ -77,10 +72,10 @@ pub fn shortest(model: &Actors, wanted: ClaimSet, limit: usize) -> Option<Way> {
     let path = shortest_path(&reduced, wanted, limit)?;
     let stored = |state: &ActorState| reduced.raft.reduced(model.cluster(state));
     let initial = model.init_states().into_iter().find(|state| stored(state) == path[0]);
-    let initial = initial.expect("both models have the same first states");
-    let mut way = Way { initial, steps: Vec::new() };
+    let mut way = Way::new(initial.expect("both models have the same first states"));
     for target in &path[1..] {
-        way.steps.extend(steps_to(model, way.end(), target, &stored));
+        let steps = steps_to(way.end(), target, |it| model.next_steps(it), stored, |_| true);
+        way.steps.extend(steps.expect("the actor model has every step of the reduced model"));
     }
     Some(way)
 }
@@ -111,47 +106,7 @@ fn shortest_path(model: &Actors, wanted: ClaimSet, limit: usize) -> Option<Vec<S
     None
 }
 
-/// The steps from a state to one that is stored as `target`. Where a reduction forgets times, clocks may
-/// have to advance first; these steps do not change what is stored.
-fn steps_to(
-    model: &Actors,
-    from: &ActorState,
-    target: &State,
-    stored: &dyn Fn(&ActorState) -> State,
-) -> Vec<(ActorAction, ActorState)> {
-    let here = stored(from);
-    let mut ways = VecDeque::from([Way { initial: from.clone(), steps: Vec::new() }]);
-    let mut seen = vec![from.clone()];
-    while let Some(way) = ways.pop_front() {
-        for (action, next) in model.next_steps(way.end()) {
-            let reached = stored(&next);
-            let steps =
-                || way.steps.iter().cloned().chain([(action.clone(), next.clone())]).collect();
-            if reached == *target {
-                return steps();
-            }
-            if reached == here && !seen.contains(&next) {
-                seen.push(next.clone());
-                ways.push_back(Way { initial: from.clone(), steps: steps() });
-            }
-        }
-    }
-    panic!("a step of the reduced model is missing in the actor model");
-}
-
 impl Way {
-    /// The steps without the states.
-    #[must_use]
-    pub fn actions(&self) -> Vec<ActorAction> {
-        self.steps.iter().map(|(action, _)| action.clone()).collect()
-    }
-
-    /// The state at the end.
-    #[must_use]
-    pub fn end(&self) -> &ActorState {
-        self.steps.last().map_or(&self.initial, |(_, state)| state)
-    }
-
     /// The run as a trace of the direct model, to be told in sentences. A lost message is left out: it
     /// never arrives.
     #[must_use]

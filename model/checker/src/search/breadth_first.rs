@@ -68,8 +68,7 @@ pub struct Found {
     pub generated: usize,
     /// The number of steps to the farthest state.
     pub depth: usize,
-    /// The number of states that were found and not expanded yet.
-    pub queue: usize,
+
     /// Each claim that fails, with the shortest path to a violation, as stored states.
     pub violations: Vec<(Claim, Vec<State>)>,
     /// The claims that fail.
@@ -167,7 +166,7 @@ impl Search<'_> {
         let mut violations: Vec<(Claim, usize)> = Vec::new();
         let mut first = 0;
         loop {
-            (found.unique, found.queue) = (ways.len(), ways.len() - first);
+            found.unique = ways.len();
             found.false_claims = claims(&violations);
             let ended = self.hook.is_some_and(|hook| !hook(&found));
             let undeclared = found.false_claims.iter().any(|claim| !self.declared.contains(claim));

@@ -1,6 +1,5 @@
 //! Checks slices and mutants within limits, reports progress, and returns one of four verdicts.
 
-use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use quorate_spec::property::ClaimSet;
@@ -25,20 +24,9 @@ pub struct Watch<'a> {
     pub time_limit: Option<Duration>,
     /// Whether Stateright searches, as a second opinion. It does not find the shortest traces.
     pub stateright: bool,
-    /// Called with the progress several times a second.
-    pub progress: &'a dyn Fn(&Progress),
-}
-
-/// The progress of a run.
-pub struct Progress {
-    /// The number of unique states so far.
-    pub unique: usize,
-    /// The average number of unique states per second.
-    pub rate: f64,
-    /// The current depth of the search.
-    pub depth: usize,
-    /// The number of states that were found and not expanded yet.
-    pub queue: usize,
+    /// Called several times a second, with the number of unique states so far, and their average
+    /// number per second.
+    pub progress: &'a dyn Fn(usize, f64),
 }
 
 /// Checks a slice of the sound specification.
@@ -57,22 +45,14 @@ pub fn check(slice: Slice, watch: &Watch<'_>) -> Checked {
 #[must_use]
 pub fn check_under(slice: Slice, guards: Guards, watch: &Watch<'_>) -> Checked {
     let start = Instant::now();
-    if slice.actors {
-        let checked = super::actors::exhaust(slice, guards, watch, start);
-        return measured(checked, start);
-    }
-    let model = Arc::new(SliceModel::new(slice, guards));
     let bounded = matches!(slice.declared, Declared::Bounded(_));
-    let checked = if watch.stateright && !bounded {
-        exhaust(&model, watch, start)
+    let checked = if slice.actors {
+        super::actors::exhaust(slice, guards, watch, start)
+    } else if watch.stateright && !bounded {
+        exhaust(SliceModel::new(slice, guards), watch, start)
     } else {
-        search(&model, watch, start)
+        search(&SliceModel::new(slice, guards), watch, start)
     };
-    measured(checked, start)
-}
-
-/// The run with its time and memory.
-fn measured(checked: Checked, start: Instant) -> Checked {
     let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
     let peak = status.lines().find_map(|line| line.strip_prefix("VmHWM:")?.strip_suffix("kB"));
     let peak_memory = peak.and_then(|it| it.trim().parse().ok()).map(|kib: u64| kib << 10);
@@ -87,9 +67,7 @@ fn search(model: &SliceModel, watch: &Watch<'_>, start: Instant) -> Checked {
         Declared::Violated(claim) => (usize::MAX, ClaimSet::of(&[claim])),
     };
     let goes_on = |now: &Found| {
-        let rate = now.unique as f64 / start.elapsed().as_secs_f64();
-        let Found { unique, depth, queue, .. } = *now;
-        (watch.progress)(&Progress { unique, rate, depth, queue });
+        (watch.progress)(now.unique, now.unique as f64 / start.elapsed().as_secs_f64());
         watch.time_limit.is_none_or(|limit| start.elapsed() <= limit)
     };
     let search = Search {
@@ -143,8 +121,7 @@ pub fn kill(mutation: Mutation) -> Killed {
         let (found, trace) = shortest(&model, mutation.killer(), TRACE_LIMIT);
         unique += found.unique;
         if let Some(trace) = trace {
-            let end = trace.steps.last().map_or(&trace.initial, |(_, state)| state);
-            let besides = model.false_claims(end);
+            let besides = model.false_claims(trace.end());
             let seconds = start.elapsed().as_secs_f64();
             let (slice, trace) = (Some(slice), Some(trace));
             return Killed { mutation, slice, trace, besides, unique, seconds };

@@ -2,30 +2,29 @@
 
 use std::fmt::Debug;
 use std::hash::Hash;
-use std::sync::Arc;
+
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
 use quorate_spec::property::Claim;
 use stateright::{Checker, HasDiscoveries, Model};
 
-use crate::search::check::{Progress, Watch};
+use crate::search::check::Watch;
 use crate::search::result::{Checked, Reach, Violation};
 use crate::search::shortest::plain_trace;
-use crate::state_space::action::Action;
+
 use crate::state_space::model::SliceModel;
 use crate::state_space::slice::Declared;
-use crate::state_space::state::State;
 
 /// Runs Stateright over the whole slice. It takes one step at a time from the actions of each state,
 /// where the project's own search looks up what the parts of a state do. A declared violation does not stop the search, so it
 /// cannot hide another one. Any other violation stops the search.
-pub(crate) fn exhaust(model: &Arc<SliceModel>, watch: &Watch<'_>, start: Instant) -> Checked {
+pub(crate) fn exhaust(model: SliceModel, watch: &Watch<'_>, start: Instant) -> Checked {
     let expects = matches!(model.slice.declared, Declared::Violated(_));
     // Stateright replays each discovery from the actions of every state. A stopped model has no
     // actions, so the search has resumed it.
-    let (checker, stopped) = search(Shared(Arc::clone(model)), model, watch, start);
-    let discoveries = checker.discoveries();
+    let (checker, stopped) = search(model, |model| model, watch, start);
+    let (model, discoveries) = (checker.model(), checker.discoveries());
     let name = |claim: &Claim| discoveries.contains_key(claim.name());
     let failing: Vec<Claim> = model.slice.claims.iter().filter(name).collect();
     // If every claim has failed, the search ends early, and nothing is left to check.
@@ -43,9 +42,10 @@ pub(crate) fn exhaust(model: &Arc<SliceModel>, watch: &Watch<'_>, start: Instant
 }
 
 /// Stateright's search of `searched`, a model of the slice, and whether the time limit ended it.
+/// `slice` finds the slice's own model in it.
 pub(crate) fn search<M>(
     searched: M,
-    slice: &SliceModel,
+    slice: fn(&M) -> &SliceModel,
     watch: &Watch<'_>,
     start: Instant,
 ) -> (impl Checker<M> + use<M>, bool)
@@ -54,7 +54,7 @@ where
     M::State: Clone + PartialEq + Debug + Hash + Send + Sync,
     M::Action: Clone + PartialEq + Send + Sync,
 {
-    let expects = matches!(slice.slice.declared, Declared::Violated(_));
+    let expects = matches!(slice(&searched).slice.declared, Declared::Violated(_));
     let stop = if expects { HasDiscoveries::All } else { HasDiscoveries::AnyFailures };
     let checker = searched.checker().threads(watch.threads).finish_when(stop).spawn_dfs();
     let mut pause = Duration::from_millis(1);
@@ -62,46 +62,13 @@ where
         sleep(pause);
         pause = (pause * 2).min(Duration::from_millis(200));
         let (unique, elapsed) = (checker.unique_state_count(), start.elapsed());
-        (watch.progress)(&Progress {
-            unique,
-            rate: unique as f64 / elapsed.as_secs_f64(),
-            depth: checker.max_depth(),
-            queue: unique.saturating_sub(slice.visited()),
-        });
+        (watch.progress)(unique, unique as f64 / elapsed.as_secs_f64());
         if watch.time_limit.is_some_and(|limit| elapsed > limit) {
-            slice.stop();
+            slice(checker.model()).stop();
         }
     }
     // Joining reports a panic of a checker thread. Stateright's own report would hide the panic.
-    (checker.join(), slice.resume())
-}
-
-/// The model, shared by the checker and the code that watches it.
-struct Shared(Arc<SliceModel>);
-
-impl Model for Shared {
-    type State = State;
-    type Action = Action;
-
-    fn init_states(&self) -> Vec<Self::State> {
-        self.0.init_states()
-    }
-
-    fn actions(&self, state: &Self::State, actions: &mut Vec<Self::Action>) {
-        self.0.actions(state, actions);
-    }
-
-    fn next_state(&self, last: &Self::State, action: Self::Action) -> Option<Self::State> {
-        self.0.next_state(last, action)
-    }
-
-    fn properties(&self) -> Vec<stateright::Property<Self>> {
-        crate::state_space::properties::properties(self.0.slice.claims)
-    }
-}
-
-impl crate::state_space::properties::HoldsModel for Shared {
-    fn slice_model(&self) -> &SliceModel {
-        &self.0
-    }
+    let checker = checker.join();
+    let stopped = slice(checker.model()).resume();
+    (checker, stopped)
 }

@@ -58,17 +58,22 @@ fn changes_of(before: &State, after: &State, id: NodeId) -> Vec<String> {
     changes(&before.server(id).node, &after.server(id).node)
 }
 
+/// A line for each step of the trace, numbered from `first`.
+pub(crate) fn steps(model: &SliceModel, trace: &Trace, first: usize) -> String {
+    let (mut text, mut before) = (String::new(), &trace.initial);
+    for ((action, after), number) in trace.steps.iter().zip(first..) {
+        text += &format!("{number:>4}. {}\n", step(model, before, *action, after));
+        before = after;
+    }
+    text
+}
+
 /// The whole trace: numbered sentences, a table of the last state, and a sentence about the claims
 /// that fail there.
 #[must_use]
 pub fn trace(model: &SliceModel, trace: &Trace, claim: Claim) -> String {
-    let mut text = String::new();
-    let mut before = &trace.initial;
-    for (i, (action, after)) in trace.steps.iter().enumerate() {
-        // Writing into a String cannot fail.
-        let _ = writeln!(text, "{:>4}. {}", i + 1, step(model, before, *action, after));
-        before = after;
-    }
+    let (mut text, before) = (steps(model, trace, 1), trace.end());
+    // Writing into a String cannot fail.
     let _ = write!(text, "\n{}", table(before));
     let committed = before.history.last_committed();
     for (id, index) in model.lease_readers(before) {

@@ -27,10 +27,8 @@ impl Verdict {
     #[must_use]
     pub fn is(self, declared: Declared) -> bool {
         match (self, declared) {
-            (Verdict::Exhausted, Declared::Exhausted) => true,
             (Verdict::Bounded(reached), Declared::Bounded(depth)) => reached >= depth,
-            (Verdict::Violated(claim), Declared::Violated(expected)) => claim == expected,
-            _ => false,
+            _ => self == declared.into(),
         }
     }
 
@@ -157,8 +155,7 @@ impl Checked {
     /// The verdict on one claim of the slice. A violation of another claim does not affect it.
     #[must_use]
     pub fn verdict_on(&self, claim: Claim) -> Verdict {
-        let fails = self.violations.iter().any(|violation| violation.claim == claim);
-        if fails { Verdict::Violated(claim) } else { self.reach.verdict() }
+        self.violation(claim).map_or(self.reach.verdict(), |_| Verdict::Violated(claim))
     }
 
     /// The violation of this claim, if there is one.
@@ -204,7 +201,7 @@ impl Checked {
     /// differ.
     #[must_use]
     pub fn complaint(&self) -> Option<String> {
-        let expected = declared(self.slice.declared);
+        let expected = Verdict::from(self.slice.declared);
         let undeclared: Vec<_> = self.undeclared().map(|v| v.claim.name()).collect();
         if !undeclared.is_empty() {
             return Some(format!("is VIOLATED {}, expected {expected}", undeclared.join(", ")));
@@ -229,13 +226,13 @@ impl Checked {
     }
 }
 
-/// The verdict that a slice declares, in the words of the report.
-#[must_use]
-pub fn declared(declared: Declared) -> String {
-    match declared {
-        Declared::Exhausted => "EXHAUSTED".to_owned(),
-        Declared::Bounded(depth) => format!("BOUNDED({depth})"),
-        Declared::Violated(claim) => format!("VIOLATED {claim}"),
+impl From<Declared> for Verdict {
+    fn from(declared: Declared) -> Verdict {
+        match declared {
+            Declared::Exhausted => Verdict::Exhausted,
+            Declared::Bounded(depth) => Verdict::Bounded(depth),
+            Declared::Violated(claim) => Verdict::Violated(claim),
+        }
     }
 }
 

@@ -1,5 +1,7 @@
 //! Turns the shortest path to a violation into a readable trace, with the original server names.
 
+use std::collections::VecDeque;
+
 use quorate_spec::property::{Claim, ClaimSet};
 
 use crate::search::breadth_first::{Found, Search};
@@ -9,11 +11,35 @@ use crate::state_space::state::State;
 
 /// A readable trace: the initial state, then each action with the state after it. Server names stay
 /// the same throughout.
-pub struct Trace {
+pub struct Trace<A = Action, S = State> {
     /// The state before the first step.
-    pub initial: State,
+    pub initial: S,
     /// The actions, each with the state after it.
-    pub steps: Vec<(Action, State)>,
+    pub steps: Vec<(A, S)>,
+}
+
+impl<A: Clone, S: Clone> Trace<A, S> {
+    /// A trace without steps.
+    pub fn new(initial: S) -> Self {
+        Trace { initial, steps: Vec::new() }
+    }
+
+    /// The trace with one more step.
+    #[must_use]
+    pub fn then(&self, action: A, state: S) -> Self {
+        let steps = self.steps.iter().cloned().chain([(action, state)]).collect();
+        Trace { initial: self.initial.clone(), steps }
+    }
+
+    /// The actions without the states.
+    pub fn actions(&self) -> Vec<A> {
+        self.steps.iter().map(|(action, _)| action.clone()).collect()
+    }
+
+    /// The state after the last step.
+    pub fn end(&self) -> &S {
+        self.steps.last().map_or(&self.initial, |(_, state)| state)
+    }
 }
 
 /// Converts a path of stored states into a trace with the original server names. It replays the
@@ -21,51 +47,43 @@ pub struct Trace {
 /// `None` if the path is not possible in the model.
 #[must_use]
 pub fn plain_trace(model: &SliceModel, path: &[State]) -> Option<Trace> {
-    let first = path.first()?;
-    let mut initial = model.plain_initials().into_iter();
-    let initial = initial.find(|initial| model.stored(initial.clone()) == *first)?;
-    let mut at = initial.clone();
-    let mut steps = Vec::new();
-    for stored in path.iter().skip(1) {
-        let leads_there = |(_, state): &(Action, State)| model.stored(state.clone()) == *stored;
-        let direct = model.plain_steps(&at).into_iter().find(leads_there);
-        let taken = match direct {
-            Some(step) => vec![step],
-            None => after_ticks(model, &at, stored)?,
-        };
-        steps.extend(taken);
-        at = steps.last()?.1.clone();
+    let (first, rest) = path.split_first()?;
+    let stored = |state: &State| model.stored(state.clone());
+    let mut trace = Trace::new(model.plain_initials().into_iter().find(|it| stored(it) == *first)?);
+    let is_tick = |action: &Action| {
+        let ticks = matches!(action, Action::Advance(_) | Action::AdvanceAll | Action::Lapse(_));
+        ticks && model.slice.clocks.is_some()
+    };
+    for target in rest {
+        let steps = steps_to(trace.end(), target, |it| model.plain_steps(it), stored, is_tick)?;
+        trace.steps.extend(steps);
     }
-    Some(Trace { initial, steps })
+    Some(trace)
 }
 
-/// The steps from a state of a timed slice to a given stored state, including ticks that leave the
-/// stored state unchanged. Where times no longer matter, stored states treat promises as over. The
-/// trace has to show the ticks until they really are.
-fn after_ticks(model: &SliceModel, from: &State, stored: &State) -> Option<Vec<(Action, State)>> {
-    model.slice.clocks?;
-    let here = model.stored(from.clone());
-    let mut states: Vec<(Option<(Action, usize)>, State)> = vec![(None, from.clone())];
-    let mut at = 0;
-    while at < states.len() {
-        for (action, next) in model.plain_steps(&states[at].1) {
-            let reached = model.stored(next.clone());
-            let ticks =
-                matches!(action, Action::Advance(_) | Action::AdvanceAll | Action::Lapse(_));
-            if reached == *stored {
-                let mut steps = vec![(action, next)];
-                while let (Some((action, before)), state) = &states[at] {
-                    steps.push((*action, state.clone()));
-                    at = *before;
-                }
-                steps.reverse();
-                return Some(steps);
+/// The steps from a state to one that is stored as `target`. Where times no longer matter, stored
+/// states treat promises as over. A trace has to show the ticks until they really are, although
+/// these leave the stored state unchanged.
+pub(super) fn steps_to<A: Clone, S: Clone + PartialEq>(
+    from: &S,
+    target: &State,
+    steps: impl Fn(&S) -> Vec<(A, S)>,
+    stored: impl Fn(&S) -> State,
+    is_tick: impl Fn(&A) -> bool,
+) -> Option<Vec<(A, S)>> {
+    let (here, mut seen) = (stored(from), vec![from.clone()]);
+    let mut traces = VecDeque::from([Trace::new(from.clone())]);
+    while let Some(trace) = traces.pop_front() {
+        for (action, next) in steps(trace.end()) {
+            let reached = stored(&next);
+            if reached == *target {
+                return Some(trace.then(action, next).steps);
             }
-            if ticks && reached == here && states.iter().all(|(_, state)| *state != next) {
-                states.push((Some((action, at)), next));
+            if is_tick(&action) && reached == here && !seen.contains(&next) {
+                seen.push(next.clone());
+                traces.push_back(trace.then(action, next));
             }
         }
-        at += 1;
     }
     None
 }

@@ -2,6 +2,7 @@
 
 use std::fmt;
 
+use crate::server::narrate::names;
 use quorate_spec::{NodeId, Target};
 
 /// The members that an operator asks for.
@@ -29,9 +30,11 @@ pub(crate) const fn to(voters: &'static [u64]) -> Members {
 
 impl fmt::Display for Members {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let list =
-            |ids: &[u64]| ids.iter().map(|id| format!("n{id}")).collect::<Vec<_>>().join(" ");
-        f.write_str(&list(self.voters))?;
-        if self.learners.is_empty() { Ok(()) } else { write!(f, " + {}", list(self.learners)) }
+        f.write_str(&names(self.voters, " "))?;
+        if self.learners.is_empty() {
+            Ok(())
+        } else {
+            write!(f, " + {}", names(self.learners, " "))
+        }
     }
 }

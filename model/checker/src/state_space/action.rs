@@ -7,6 +7,7 @@ use quorate_spec::{Envelope, Index, NodeId};
 
 use crate::server::intern::Interned;
 use crate::server::members::Members;
+use crate::server::narrate::counted;
 use crate::state_space::render::message;
 
 /// What happens to each message that a server sends in an operation. Each message has one base-3
@@ -201,17 +202,14 @@ impl fmt::Display for Action {
             }
             Action::Wipe(id) => write!(f, "n{id}'s disk is lost"),
             Action::Report(id, writes, _) => {
-                write!(f, "n{id}'s disk reports {} durable", plural(*writes, "write"))
+                write!(f, "n{id}'s disk reports {} durable", counted(*writes, "write"))
             }
             Action::Crash(id, 0) => {
                 write!(f, "n{id} crashes, loses what was not durable, and restarts")
             }
             Action::Crash(id, kept) => {
-                write!(
-                    f,
-                    "n{id} crashes with {} on disk, and restarts",
-                    plural(*kept, "more write")
-                )
+                let writes = counted(kept, "more write");
+                write!(f, "n{id} crashes with {writes} on disk, and restarts")
             }
             Action::TakeSnapshot(id, index) => {
                 write!(f, "n{id}'s snapshot up to entry {index} is complete")
@@ -220,13 +218,8 @@ impl fmt::Display for Action {
                 write!(f, "n{from} stops sending its snapshot to n{to}")
             }
             Action::Deliver(envelope, _) => {
-                write!(
-                    f,
-                    "n{} receives from n{}: {}",
-                    envelope.to,
-                    envelope.from,
-                    message(envelope)
-                )
+                let Envelope { from, to, .. } = **envelope;
+                write!(f, "n{to} receives from n{from}: {}", message(envelope))
             }
             Action::Exchange(from, to, ..) => write!(f, "n{from} sends its request to n{to}"),
             Action::Park(from, to, _) => write!(f, "n{from}'s request to n{to} is delayed"),
@@ -234,8 +227,4 @@ impl fmt::Display for Action {
             Action::Break => f.write_str("links are cut for good"),
         }
     }
-}
-
-fn plural(n: u8, what: &str) -> String {
-    if n == 1 { format!("1 {what}") } else { format!("{n} {what}s") }
 }

@@ -1,7 +1,7 @@
 //! The Stateright model of a slice: its initial states, its actions, and their results.
 
 use std::sync::Mutex;
-use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use quorate_spec::property::history::{Event, History};
 use quorate_spec::property::refines::restarts;
@@ -43,7 +43,7 @@ pub struct SliceModel {
     pub(super) verdicts: Verdicts,
     /// The events of the last step. `None` unless the model records them.
     pub(crate) recorded: Option<Mutex<Vec<Event>>>,
-    visited: AtomicUsize,
+
     stopped: AtomicBool,
 }
 
@@ -66,7 +66,7 @@ impl SliceModel {
             timeless: Timeless::of_slice(&slice, &machine.protocol.rules.silent()),
             verdicts: Verdicts::default(),
             recorded: None,
-            visited: AtomicUsize::new(0),
+
             stopped: AtomicBool::new(false),
             memory: Some(Memory::default()),
             deliveries: Deliveries::new(Machine { clocks: None, ..silent(&machine) }),
@@ -101,18 +101,6 @@ impl SliceModel {
         taken();
         let next = self.next_state(last, action)?;
         Some((next, taken().unwrap_or_default()))
-    }
-
-    /// Counts a state that is expanded. Says whether the search goes on.
-    pub(crate) fn visit(&self) -> bool {
-        self.visited.fetch_add(1, Ordering::Relaxed);
-        !self.is_stopped()
-    }
-
-    /// How many states the search has expanded.
-    #[must_use]
-    pub fn visited(&self) -> usize {
-        self.visited.load(Ordering::Relaxed)
     }
 
     /// Stops a search soon. From now on no state has successors, and the run ends as INCOMPLETE.
@@ -427,7 +415,7 @@ impl Model for SliceModel {
     }
 
     fn actions(&self, state: &State, actions: &mut Vec<Action>) {
-        if !self.visit() {
+        if self.is_stopped() {
             return;
         }
         for id in self.ids() {
@@ -456,11 +444,5 @@ impl Model for SliceModel {
 
     fn format_action(&self, action: &Action) -> String {
         action.to_string()
-    }
-}
-
-impl crate::state_space::properties::HoldsModel for SliceModel {
-    fn slice_model(&self) -> &SliceModel {
-        self
     }
 }

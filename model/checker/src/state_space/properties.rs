@@ -1,30 +1,24 @@
 //! Turns the claims of a slice into Stateright properties.
 
 use quorate_spec::property::{Claim, ClaimSet};
-use stateright::{Model, Property};
+use stateright::Property;
 
 use crate::state_space::model::SliceModel;
 use crate::state_space::state::State;
 
-/// One `always` property for each claim, for any model that contains a [`SliceModel`].
+/// One `always` property for each claim.
 #[must_use]
-pub(crate) fn properties<M: HoldsModel>(claims: ClaimSet) -> Vec<Property<M>> {
+pub(crate) fn properties(claims: ClaimSet) -> Vec<Property<SliceModel>> {
     claims.iter().map(|claim| Property::always(claim.name(), condition(claim))).collect()
-}
-
-/// A Stateright model that contains a slice's model.
-pub(crate) trait HoldsModel: Model<State = State> {
-    /// The slice's model.
-    fn slice_model(&self) -> &SliceModel;
 }
 
 /// The condition of a claim. Stateright accepts only functions without captures, so each claim
 /// needs its own.
-fn condition<M: HoldsModel>(claim: Claim) -> fn(&M, &State) -> bool {
+fn condition(claim: Claim) -> fn(&SliceModel, &State) -> bool {
     macro_rules! conditions {
         ($($name:ident)*) => {
             match claim {
-                $(Claim::$name => |model, state| model.slice_model().holds(state, Claim::$name),)*
+                $(Claim::$name => |model, state| model.holds(state, Claim::$name),)*
             }
         };
     }

@@ -5,6 +5,7 @@ use std::fmt::Write;
 use quorate_spec::role::Pace;
 use quorate_spec::{Envelope, Instant, Role};
 
+use crate::server::narrate::counted;
 pub use crate::server::narrate::{changes, configuration, log, message, sending};
 use crate::server::{PRESENT, Server};
 use crate::state_space::state::State;
@@ -38,17 +39,13 @@ pub fn table(state: &State) -> String {
 
 /// The times of a server in a timed slice: how long its promise lasts, when it sent the requests
 /// that its followers have answered, and how many ticks its clock may gain on each other clock.
-#[must_use]
-pub fn times(state: &State, server: &Server) -> Vec<String> {
+fn times(state: &State, server: &Server) -> Vec<String> {
     let (node, clocks) = (&server.node, state.clocks);
     let mut times = Vec::new();
     if clocks.has_time() && node.promised_until() > PRESENT {
         times.push(format!("promised for {}", node.promised_until().0 - PRESENT.0));
     }
-    for (id, peer) in node.leadership().iter().flat_map(|leadership| &leadership.peers) {
-        let heard = peer.heard.sent.filter(|_| clocks.has_time());
-        times.extend(heard.map(|sent| format!("n{id} answered a request {}", made(sent))));
-    }
+    times.extend(answers(state, server));
     if clocks.are_counted() {
         let others = state.servers.iter().map(|other| other.node.id());
         let others = others.filter(|other| *other != node.id());
@@ -58,12 +55,20 @@ pub fn times(state: &State, server: &Server) -> Vec<String> {
     times
 }
 
+/// When a leader of a timed slice sent the requests that its followers have answered.
+#[must_use]
+pub fn answers(state: &State, server: &Server) -> Vec<String> {
+    let peers = server.node.leadership().into_iter().flat_map(|leadership| &leadership.peers);
+    let timed = peers.filter(|_| state.clocks.has_time());
+    let heard = timed.filter_map(|(id, peer)| Some((id, peer.heard.sent?)));
+    heard.map(|(id, sent)| format!("n{id} answered a request {}", made(sent))).collect()
+}
+
 /// When a request was sent, by its sender's clock.
-pub fn made(sent: Instant) -> String {
+fn made(sent: Instant) -> String {
     match PRESENT.0.saturating_sub(sent.0) {
         0 => "sent now".to_owned(),
-        1 => "sent 1 tick ago".to_owned(),
-        ticks => format!("sent {ticks} ticks ago"),
+        ticks => format!("sent {} ago", counted(ticks, "tick")),
     }
 }
 

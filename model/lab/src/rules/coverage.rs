@@ -2,7 +2,7 @@
 //! each guard. A check says nothing about an event that never happened.
 
 use std::collections::BTreeSet;
-use std::sync::atomic::{AtomicU32, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 
 use quorate_spec::role::TRANSITIONS;
@@ -41,41 +41,63 @@ pub struct Coverage(Arc<Seen>);
 
 #[derive(Default)]
 struct Seen {
-    actions: AtomicU32,
-    kinds: AtomicU32,
-    transitions: AtomicU32,
-    witnesses: AtomicU32,
+    actions: Bits,
+    kinds: Bits,
+    transitions: Bits,
+    witnesses: Bits,
     refusals: Mutex<BTreeSet<String>>,
-    guards_true: [AtomicU64; 2],
-    guards_false: [AtomicU64; 2],
+    granted: Bits,
+    refused: Bits,
 }
+
+/// A set of positions below 128, to which threads add without a lock.
+#[derive(Default)]
+struct Bits([AtomicU64; 2]);
 
 /// Every guard needs its own bit.
 const _: () = assert!(Guard::ALL.len() <= 2 * u64::BITS as usize);
 
-/// The word that contains a guard's bit, and the bit.
-fn bit_of(guard: Guard) -> (usize, u64) {
-    let position = guard as usize;
-    (position / 64, 1 << (position % 64))
+impl Bits {
+    #[inline]
+    fn contains(&self, position: usize) -> bool {
+        self.0[position / 64].load(Ordering::Relaxed) & 1 << (position % 64) != 0
+    }
+
+    #[inline]
+    fn insert(&self, position: usize) {
+        // Reading first keeps the threads from competing for the word.
+        if !self.contains(position) {
+            self.0[position / 64].fetch_or(1 << (position % 64), Ordering::Relaxed);
+        }
+    }
+
+    fn absorb(&self, other: &Bits) {
+        (0..128).filter(|at| other.contains(*at)).for_each(|at| self.insert(at));
+    }
+
+    /// The items whose positions are in the set.
+    fn select<T>(&self, all: impl IntoIterator<Item = T>) -> Vec<T> {
+        all.into_iter().enumerate().filter(|(at, _)| self.contains(*at)).map(|(_, it)| it).collect()
+    }
 }
 
 impl Coverage {
     /// Records an action, by its position in [`ACTION_KINDS`].
     #[inline]
     pub fn saw_action(&self, kind: usize) {
-        set(&self.0.actions, kind);
+        self.0.actions.insert(kind);
     }
 
     /// Records a message that arrived.
     pub fn saw_message(&self, kind: Kind) {
-        set(&self.0.kinds, kind as usize);
+        self.0.kinds.insert(kind as usize);
     }
 
     /// Records the role changes and refusals of a step.
     pub fn saw_step(&self, effects: &Effects) {
         for change in &effects.changed {
             if let Some(row) = TRANSITIONS.iter().position(|row| row == change) {
-                set(&self.0.transitions, row);
+                self.0.transitions.insert(row);
             }
         }
         if !effects.refused.is_empty() {
@@ -86,49 +108,43 @@ impl Coverage {
 
     /// Records whether a guard granted.
     pub fn saw_guard(&self, guard: Guard, outcome: bool) {
-        let (word, bit) = bit_of(guard);
-        let bits = if outcome { &self.0.guards_true } else { &self.0.guards_false };
-        let bits = &bits[word];
-        if bits.load(Ordering::Relaxed) & bit == 0 {
-            bits.fetch_or(bit, Ordering::Relaxed);
-        }
+        let seen = if outcome { &self.0.granted } else { &self.0.refused };
+        seen.insert(guard as usize);
     }
 
     /// The kinds of actions that happened.
     #[must_use]
     pub fn actions(&self) -> Vec<&'static str> {
-        let bits = self.0.actions.load(Ordering::Relaxed);
-        named(bits, ACTION_KINDS.iter().copied())
+        self.0.actions.select(ACTION_KINDS)
     }
 
     /// The kinds of messages that arrived.
     #[must_use]
     pub fn kinds(&self) -> Vec<Kind> {
-        let bits = self.0.kinds.load(Ordering::Relaxed);
-        named(bits, Kind::ALL.into_iter())
+        self.0.kinds.select(Kind::ALL)
     }
 
     /// The role changes that happened, as positions in the specification's table.
     #[must_use]
     pub fn transitions(&self) -> Vec<usize> {
-        named(self.0.transitions.load(Ordering::Relaxed), 0..TRANSITIONS.len())
+        self.0.transitions.select(0..TRANSITIONS.len())
     }
 
     /// Records a witness that the run reached.
     pub fn saw_witness(&self, witness: Witness) {
-        set(&self.0.witnesses, witness as usize);
+        self.0.witnesses.insert(witness as usize);
     }
 
     /// Whether the run reached this witness.
     #[must_use]
     pub fn has_witness(&self, witness: Witness) -> bool {
-        self.0.witnesses.load(Ordering::Relaxed) & 1 << witness as usize != 0
+        self.0.witnesses.contains(witness as usize)
     }
 
     /// The witnesses that the run reached.
     #[must_use]
     pub fn witnesses(&self) -> Vec<Witness> {
-        named(self.0.witnesses.load(Ordering::Relaxed), Witness::ALL.into_iter())
+        self.0.witnesses.select(Witness::ALL)
     }
 
     /// The names of the refusals that happened.
@@ -143,9 +159,7 @@ impl Coverage {
     /// Whether the guard was seen to grant, and whether it was seen to refuse.
     #[must_use]
     pub fn guard(&self, guard: Guard) -> (bool, bool) {
-        let (word, bit) = bit_of(guard);
-        let saw = |bits: &[AtomicU64; 2]| bits[word].load(Ordering::Relaxed) & bit != 0;
-        (saw(&self.0.guards_true), saw(&self.0.guards_false))
+        (self.0.granted.contains(guard as usize), self.0.refused.contains(guard as usize))
     }
 
     /// What never occurred, by kind. Guards with a constant outcome are not listed.
@@ -182,37 +196,15 @@ impl Coverage {
     /// # Panics
     /// If a checker thread panicked while it recorded a refusal.
     pub fn absorb(&self, other: &Coverage) {
-        let pairs = [
-            (&self.0.actions, &other.0.actions),
-            (&self.0.kinds, &other.0.kinds),
-            (&self.0.transitions, &other.0.transitions),
-            (&self.0.witnesses, &other.0.witnesses),
-        ];
-        for (into, from) in pairs {
-            into.fetch_or(from.load(Ordering::Relaxed), Ordering::Relaxed);
-        }
-        let pairs = [
-            (&self.0.guards_true, &other.0.guards_true),
-            (&self.0.guards_false, &other.0.guards_false),
-        ];
-        for (into, from) in pairs.into_iter().flat_map(|(into, from)| into.iter().zip(from)) {
-            into.fetch_or(from.load(Ordering::Relaxed), Ordering::Relaxed);
-        }
+        self.0.actions.absorb(&other.0.actions);
+        self.0.kinds.absorb(&other.0.kinds);
+        self.0.transitions.absorb(&other.0.transitions);
+        self.0.witnesses.absorb(&other.0.witnesses);
+        self.0.granted.absorb(&other.0.granted);
+        self.0.refused.absorb(&other.0.refused);
         let theirs = other.refusals();
         self.0.refusals.lock().expect("no thread panics here").extend(theirs);
     }
-}
-
-#[inline]
-fn set(bits: &AtomicU32, position: usize) {
-    let bit = 1 << position;
-    if bits.load(Ordering::Relaxed) & bit == 0 {
-        bits.fetch_or(bit, Ordering::Relaxed);
-    }
-}
-
-fn named<T>(bits: u32, names: impl Iterator<Item = T>) -> Vec<T> {
-    names.enumerate().filter(|(i, _)| bits & (1 << i) != 0).map(|(_, name)| name).collect()
 }
 
 /// The name of the refusal in the specification, without its details.

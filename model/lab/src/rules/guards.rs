@@ -29,7 +29,13 @@ impl Guards {
     /// The rules with one guard broken.
     #[must_use]
     pub fn broken(mutation: Mutation) -> Guards {
-        Guards { mutation: Some(mutation), ..Guards::default() }
+        Guards::of(Some(mutation))
+    }
+
+    /// The rules of this mutant, or the sound ones.
+    #[must_use]
+    pub fn of(mutation: Option<Mutation>) -> Guards {
+        Guards { mutation, ..Guards::default() }
     }
 
     /// The same rules without coverage recording, for questions that are not steps of the protocol.

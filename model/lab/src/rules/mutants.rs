@@ -51,6 +51,20 @@ macro_rules! mutations {
     };
 }
 
+impl Mutation {
+    /// The mutant with this name.
+    #[must_use]
+    pub fn named(name: &str) -> Option<Mutation> {
+        Mutation::ALL.iter().copied().find(|mutation| mutation.name() == name)
+    }
+}
+
+/// The claim with this name.
+#[must_use]
+pub fn claim_named(name: &str) -> Option<Claim> {
+    Claim::ALL.into_iter().find(|claim| claim.name() == name)
+}
+
 mutations! {
     NonVoterCampaigns: LeaderIsVoter, ["learner"],
         "E17 hashicorp/raft#398, etcd db54973", "A server that is not a voter campaigns.";

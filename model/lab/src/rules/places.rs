@@ -35,6 +35,9 @@ const fn place(file: &'static str, function: &'static str) -> Place {
 }
 
 impl Place {
+    /// The function that decides whether a lease is still valid.
+    pub const LEASE_READ: Place = place("spec/src/read_view.rs", "lease_read");
+
     /// The function of a guard.
     #[must_use]
     pub fn of_guard(guard: Guard) -> Place {
@@ -174,7 +177,7 @@ const REFUSING: [Place; 15] = [
     place(READ, "fail_reads"),
     place(READ, "read"),
     place("spec/src/configuration.rs", "is_possible"),
-    place("spec/src/read_view.rs", "lease_read"),
+    Place::LEASE_READ,
 ];
 
 impl Refuser {
@@ -244,7 +247,7 @@ impl Refuser {
                 (&[Guard::may_compact, Guard::may_install], place(SNAPSHOT, "snapshot_taken"))
             }
             Refusal::NotCommitted => (&[Guard::may_compact], place(SNAPSHOT, "snapshot_taken")),
-            Refusal::NoLease => (&[], place("spec/src/read_view.rs", "lease_read")),
+            Refusal::NoLease => (&[], Place::LEASE_READ),
             Refusal::TransferInFlight => (
                 &[Guard::may_propose, Guard::lease_survives],
                 place(TRANSFER, "transfer_leadership"),

@@ -6,9 +6,10 @@
 use std::fmt::Write;
 
 use super::lane::Lane;
-use super::scene::{SCENES, Scene};
+use super::scene::SCENES;
 use super::script::Event;
 use super::setup::{LONGEST, Setup};
+use crate::server::narrate::joined;
 
 /// Why a query does not describe a run, and what to do.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
@@ -65,7 +66,7 @@ const MOST_EVENTS: usize = 200;
 const LONGEST_QUERY: usize = 8_000;
 
 fn known() -> String {
-    SCENES.iter().map(|scene| scene.id).collect::<Vec<_>>().join(", ")
+    joined(SCENES.iter().map(|scene| scene.id), ", ")
 }
 
 /// A number of the setup: its name in a query, its field, and its smallest and largest value.
@@ -95,20 +96,17 @@ impl Setup {
         if query.len() > LONGEST_QUERY {
             return Err(AddressError::TooLong);
         }
-        let parts = || query.split('&').filter(|part| !part.is_empty());
-        let named = |part: &str| {
-            part.split_once('=').map(|(name, value)| (name.to_owned(), value.to_owned()))
-        };
         let mut said = Vec::new();
-        for part in parts() {
-            said.push(named(part).ok_or_else(|| AddressError::UnknownPart(part.to_owned()))?);
+        for part in query.split('&').filter(|part| !part.is_empty()) {
+            said.push(part.split_once('=').ok_or_else(|| AddressError::UnknownPart(part.into()))?);
         }
-        let scene = said.iter().find(|(name, _)| name == "scene").map(|(_, value)| value.as_str());
-        let mut setup = Setup::of(scene_named(scene.unwrap_or(SCENES[0].id))?);
+        let id = said.iter().find(|(name, _)| *name == "scene").map_or(SCENES[0].id, |(_, id)| id);
+        let scene = SCENES.iter().find(|scene| scene.id == id);
+        let mut setup = Setup::of(scene.ok_or_else(|| AddressError::UnknownScene(id.to_owned()))?);
         // Parse the events last, because they need the number of servers.
         let mut script = None;
-        for (name, value) in &said {
-            match name.as_str() {
+        for (name, value) in said {
+            match name {
                 "scene" => {}
                 "lanes" => setup.lanes = lanes(value)?,
                 "trips" => setup.trips = trips(value)?,
@@ -158,22 +156,14 @@ impl Setup {
             }
         }
         if self.lanes != usual.lanes {
-            let lanes: Vec<String> = self.lanes.iter().map(Lane::to_string).collect();
-            let _ = write!(text, "&lanes={}", lanes.join("_"));
+            let _ = write!(text, "&lanes={}", joined(&self.lanes, "_"));
         }
         if self.trips != usual.trips {
-            let trips: Vec<String> = self.trips.iter().map(u64::to_string).collect();
-            let _ = write!(text, "&trips={}", trips.join("."));
+            let _ = write!(text, "&trips={}", joined(&self.trips, "."));
         }
-        let events: Vec<String> = self.script.iter().map(Event::to_string).collect();
-        let _ = write!(text, "&script={}", events.join("_"));
+        let _ = write!(text, "&script={}", joined(&self.script, "_"));
         text
     }
-}
-
-fn scene_named(name: &str) -> Result<&'static Scene, AddressError> {
-    let found = SCENES.iter().find(|scene| scene.id == name);
-    found.ok_or_else(|| AddressError::UnknownScene(name.to_owned()))
 }
 
 fn trips(text: &str) -> Result<Vec<u64>, AddressError> {
@@ -190,7 +180,7 @@ fn lanes(text: &str) -> Result<Vec<Lane>, AddressError> {
 }
 
 /// The events, sorted by time.
-fn events(text: &str, servers: usize) -> Result<Vec<Event>, AddressError> {
+pub(super) fn events(text: &str, servers: usize) -> Result<Vec<Event>, AddressError> {
     let mut events = Vec::new();
     for word in text.split('_').filter(|word| !word.is_empty()) {
         let event = Event::parse(word, servers);

@@ -59,10 +59,8 @@ impl Lane {
             ));
         }
         let named = |name: &str| {
-            let found = Mutation::ALL.iter().copied().find(|mutation| mutation.name() == name);
-            found.ok_or_else(|| {
-                format!("no mutant is named {name:?}: `quorate-model list` shows all")
-            })
+            let unknown = || format!("no mutant is named {name:?}: `quorate-model list` shows all");
+            Mutation::named(name).ok_or_else(unknown)
         };
         let reads = match (switches.contains('b'), switches.contains('n')) {
             (true, true) => return Err("a lane has one lease at most: b or n".to_owned()),
@@ -83,7 +81,7 @@ impl Lane {
 
     /// The lane's protocol: its rules and parameters.
     pub(crate) fn protocol(&self, setup: &Setup) -> Protocol<Guards> {
-        Protocol { rules: self.rules(), params: self.params(setup) }
+        Protocol { rules: Guards::of(self.mutation), params: self.params(setup) }
     }
 
     fn params(&self, setup: &Setup) -> Params {
@@ -104,38 +102,27 @@ impl Lane {
         }
     }
 
-    /// The rules: the sound ones, or a mutant's.
-    fn rules(&self) -> Guards {
-        self.mutation.map_or_else(Guards::sound, Guards::broken)
-    }
-
     /// A short text for each switch.
     pub(crate) fn switches(&self) -> Vec<String> {
-        let mut words = Vec::new();
         let election = match (self.pre_vote, self.promise) {
             (true, true) => "Pre-Vote, and no votes while a leader is heard",
             (true, false) => "Pre-Vote only",
             (false, true) => "No Pre-Vote, but no votes while a leader is heard",
             (false, false) => "No Pre-Vote",
         };
-        words.push(election.to_owned());
+
         let quorum = if self.check_quorum { "check-quorum on" } else { "check-quorum off" };
-        words.push(quorum.to_owned());
-        words.push(match self.reads {
-            Reads::Index => "each read asks a majority (Read-Index)".to_owned(),
-            Reads::BoundedLease => "reads from a lease that tolerates clocks 50 % off".to_owned(),
-            Reads::NaiveLease => "reads from a lease that trusts the clocks".to_owned(),
-        });
-        if self.narrow {
-            words.push("almost equal election timeouts".to_owned());
-        }
-        if self.blocks {
-            words.push("snapshots that block the server".to_owned());
-        }
-        if let Some(mutation) = self.mutation {
-            words.push(format!("broken on purpose: {}", mutation.about()));
-        }
-        words
+
+        let reads = match self.reads {
+            Reads::Index => "each read asks a majority (Read-Index)",
+            Reads::BoundedLease => "reads from a lease that tolerates clocks 50 % off",
+            Reads::NaiveLease => "reads from a lease that trusts the clocks",
+        };
+        let mut words = vec![election, quorum, reads];
+        words.extend(self.narrow.then_some("almost equal election timeouts"));
+        words.extend(self.blocks.then_some("snapshots that block the server"));
+        let broken = self.mutation.map(|it| format!("broken on purpose: {}", it.about()));
+        words.into_iter().map(str::to_owned).chain(broken).collect()
     }
 
     /// A title for a lane that is not in the scene.

@@ -43,10 +43,10 @@ pub use lane::Lane;
 pub use record::{
     Broken, Commit, Counts, Happened, LaneRecord, Note, ReadRecord, Reign, Sent, Tone,
 };
-pub use run::{Cut, Question, Run, Told, apart, run};
+pub use run::{Cut, Question, Run, Told, apart, fingerprint, run};
 pub use scene::{SCENES, Scene, Texts};
 pub use script::{Deed, Event};
 pub use setup::Setup;
 pub use verdict::Verdict;
-pub use view::{HostView, Members, log, members, role};
+pub use view::{HostView, Members};
 pub use words::message;

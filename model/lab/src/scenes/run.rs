@@ -99,14 +99,8 @@ pub fn run(setup: &Setup) -> Run {
 pub fn apart(lanes: &[LaneRecord]) -> Option<i64> {
     let (first, others) = lanes.split_first()?;
     let differ = |other: &LaneRecord| {
-        let (mut here, mut there) = (told(first), told(other));
-        loop {
-            match (here.next(), there.next()) {
-                (None, None) => return None,
-                (one, two) if one == two => {}
-                (one, two) => return one.into_iter().chain(two).map(|(at, _)| at).min(),
-            }
-        }
+        let same = told(first).zip(told(other)).take_while(|(one, two)| one == two).count();
+        [first, other].into_iter().filter_map(|lane| told(lane).nth(same)).map(|(at, _)| at).min()
     };
     others.iter().filter_map(differ).min()
 }
@@ -145,7 +139,8 @@ impl Run {
 }
 
 /// A hash that is the same on every machine (FNV-1a).
-fn fingerprint(bytes: &[u8]) -> String {
+#[must_use]
+pub fn fingerprint(bytes: &[u8]) -> String {
     let step = |hash: u64, byte: &u8| (hash ^ u64::from(*byte)).wrapping_mul(0x0100_0000_01B3);
     format!("{:016x}", bytes.iter().fold(0xCBF2_9CE4_8422_2325, step))
 }

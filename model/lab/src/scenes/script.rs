@@ -2,6 +2,7 @@
 
 use std::fmt;
 
+use crate::server::narrate::{joined, names};
 use quorate_spec::NodeId;
 
 /// An action by a person. Servers are named by their numbers.
@@ -142,7 +143,7 @@ impl Deed {
                 format!("The link from n{from} to n{to} breaks, in this direction only.")
             }
             Deed::Split(ids) => {
-                format!("The network splits: {} are separated from the others.", names(ids))
+                format!("The network splits: {} are separated from the others.", names(ids, " "))
             }
             Deed::Deafen(id) => {
                 format!("n{id} receives nothing any more, but the others still hear n{id}.")
@@ -163,7 +164,7 @@ impl Deed {
             Deed::Propose => "A client writes.".to_owned(),
             Deed::Read(id) => format!("A client reads from n{id}."),
             Deed::Members(ids) => {
-                format!("An operator changes the members to {}.", names(ids))
+                format!("An operator changes the members to {}.", names(ids, " "))
             }
             Deed::Transfer(id) => {
                 format!("An operator asks the leader to transfer its leadership to n{id}.")
@@ -171,10 +172,6 @@ impl Deed {
             Deed::Campaign(id) => format!("An operator asks n{id} to call an election."),
         }
     }
-}
-
-fn names(ids: &[usize]) -> String {
-    ids.iter().map(|id| format!("n{id}")).collect::<Vec<_>>().join(" ")
 }
 
 /// The position of a message on its link. The oldest one has position 0.
@@ -203,7 +200,7 @@ impl fmt::Display for Event {
         match &self.deed {
             Deed::Isolate(id) => write!(f, "isolate.{id}"),
             Deed::Cut(from, to) => write!(f, "cut.{from}.{to}"),
-            Deed::Split(ids) => list(f, "split", ids),
+            Deed::Split(ids) => write!(f, "split.{}", joined(ids, ".")),
             Deed::Deafen(id) => write!(f, "deafen.{id}"),
             Deed::HealAll => f.write_str("heal"),
             Deed::Heal(from, to) => write!(f, "heal.{from}.{to}"),
@@ -215,16 +212,11 @@ impl fmt::Display for Event {
             Deed::Rate(id, rate) => write!(f, "rate.{id}.{rate}"),
             Deed::Propose => f.write_str("propose"),
             Deed::Read(id) => write!(f, "read.{id}"),
-            Deed::Members(ids) => list(f, "members", ids),
+            Deed::Members(ids) => write!(f, "members.{}", joined(ids, ".")),
             Deed::Transfer(id) => write!(f, "transfer.{id}"),
             Deed::Campaign(id) => write!(f, "campaign.{id}"),
         }
     }
-}
-
-fn list(f: &mut fmt::Formatter<'_>, verb: &str, ids: &[usize]) -> fmt::Result {
-    f.write_str(verb)?;
-    ids.iter().try_for_each(|id| write!(f, ".{id}"))
 }
 
 /// The id of the server with this number.

@@ -2,6 +2,7 @@
 
 use serde::Serialize;
 
+use super::address::events;
 use super::lane::Lane;
 use super::scene::Scene;
 use super::script::Event;
@@ -57,13 +58,12 @@ impl Setup {
     pub fn of(scene: &'static Scene) -> Setup {
         let lane = |lane: &super::scene::Told| Lane::parse(lane.switches);
         let lanes = scene.lanes.iter().map(lane).collect::<Result<_, _>>();
-        let events = scene.script.split('_').filter(|text| !text.is_empty());
-        let events = events.map(|text| Event::parse(text, scene.servers as usize));
+
         Setup {
             scene,
             seed: scene.seed,
             lanes: lanes.expect("a test reads every scene"),
-            script: events.collect::<Result<_, _>>().expect("a test reads every scene"),
+            script: events(scene.script, scene.servers as usize).expect("a test reads every scene"),
             servers: scene.servers,
             voters: scene.voters,
             end: scene.end,

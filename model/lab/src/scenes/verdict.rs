@@ -5,6 +5,7 @@ use serde::Serialize;
 use super::record::{Counts, Happened, LaneRecord, Reign};
 use super::script::{Deed, Event};
 use super::setup::Setup;
+use crate::server::narrate::{counted, joined};
 
 /// The result of a run.
 #[derive(Serialize, PartialEq, Eq, Debug)]
@@ -214,14 +215,11 @@ fn storm(one_step: &Counts, joint: &Counts, stopped: usize) -> Option<String> {
         format!(
             "n1 and n2 never heard of the change. They still counted three members, so two were a \
              majority. In one step, the other side counted only the five, and had a majority too. The \
-             two leaders acknowledged {} at an index where another write was already committed. {} for \
-             good, because nobody can tell which of the writes is right. With joint consensus, the old \
+             two leaders acknowledged {} at an index where another write was already committed. {} \
+             noticed that, and stopped for good, because nobody can tell which of the writes is right. With joint consensus, the old \
              leader also needed two of the three old members, so it committed nothing more.",
             counted(one_step.contradicted, "write"),
-            match stopped {
-                1 => "1 server noticed that, and stopped".to_owned(),
-                several => format!("{several} servers noticed that, and stopped"),
-            }
+            counted(stopped, "server")
         )
     })
 }
@@ -246,11 +244,7 @@ fn plain(lanes: &[LaneRecord]) -> String {
         }
         text + "."
     };
-    lanes.iter().map(lane).collect::<Vec<_>>().join(" ")
-}
-
-fn counted(number: u64, one: &str) -> String {
-    if number == 1 { format!("1 {one}") } else { format!("{number} {one}s") }
+    joined(lanes.iter().map(lane), " ")
 }
 
 /// Seconds, rounded as on the page.

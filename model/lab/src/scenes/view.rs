@@ -3,7 +3,7 @@
 use serde::Serialize;
 
 use quorate_spec::small::Set;
-use quorate_spec::{Configuration, Instant, Node, NodeId, Protocol, Role, Rules};
+use quorate_spec::{Configuration, Node, NodeId, Protocol, Role, Rules};
 
 use super::host::{Down, Host};
 
@@ -72,27 +72,15 @@ pub struct Members {
 }
 
 impl HostView {
-    /// The state of a server at this moment of true time. `start` is the start of the scene.
-    pub(crate) fn of<R: Rules>(
-        protocol: &Protocol<R>,
-        host: &Host,
-        now: u64,
-        start: u64,
-    ) -> HostView {
-        let (node, clock) = (&host.server.node, host.clock);
-        let time = |at: u64| at.cast_signed() - start.cast_signed();
-        let configuration = protocol.configuration(node);
-        let until = |at: Instant| at.0;
-        let lease = protocol.read_view(node).lease_until.map(until);
-        let stopped = match host.down {
-            Some(Down::Stopped(fatal)) => Some(fatal.to_string()),
-            Some(Down::Crashed) | None => None,
-        };
-        let support = support(host, now, protocol.params.election_timeout.0);
+    /// The state of a running node with this configuration, without clock, lease and supporters.
+    #[must_use]
+    pub fn of_node(node: &Node, configuration: &Configuration, at: i64) -> HostView {
+        let list = |ids: &Set<NodeId>| ids.iter().map(|id| id.0).collect();
+        let Configuration { voters, outgoing, learners, .. } = configuration;
         HostView {
-            at: time(now),
-            up: host.is_up(),
-            stopped,
+            at,
+            up: true,
+            stopped: None,
             role: role(node),
             votes: configuration.is_voter(node.id()),
             term: node.current_term().0,
@@ -100,29 +88,60 @@ impl HostView {
             leader: node.leader().map(|id| id.0),
             base: node.log().base().index.0,
             log: log(node),
-            snapshot: host.snapshot_until > now,
+            snapshot: false,
             configurations: node.log().configurations().map(|(at, _)| at.0).collect(),
             commit: node.commit_index().0,
             durable: node.durable_index().0,
+            clock: (0, 0, 100),
+            promise: 0,
+            timer: 0,
+            lease: None,
+            members: Members {
+                voters: list(voters),
+                outgoing: list(outgoing),
+                learners: list(learners),
+            },
+            support: Vec::new(),
+            decides: false,
+        }
+    }
+
+    /// The state of a server at this moment of true time. `start` is the start of the scene.
+    pub(crate) fn of(
+        protocol: &Protocol<impl Rules>,
+        host: &Host,
+        now: u64,
+        start: u64,
+    ) -> HostView {
+        let (node, clock) = (&host.server.node, host.clock);
+        let time = |at: u64| at.cast_signed() - start.cast_signed();
+        let stopped = match host.down {
+            Some(Down::Stopped(fatal)) => Some(fatal.to_string()),
+            Some(Down::Crashed) | None => None,
+        };
+        HostView {
+            up: host.is_up(),
+            stopped,
+            snapshot: host.snapshot_until > now,
             clock: (time(clock.since), clock.shows, clock.rate),
             promise: node.promised_until().0,
             timer: if node.is_leader() { 0 } else { node.election_deadline().0 },
-            lease,
-            members: members(configuration),
+            lease: protocol.read_view(node).lease_until.map(|until| until.0),
+            support: support(host, now, protocol.params.election_timeout.0),
             decides: decides(protocol, host, now),
-            support,
+            ..HostView::of_node(node, protocol.configuration(node), time(now))
         }
     }
 
     /// Whether both states are the same, apart from their times.
-    pub(crate) fn same(&self, other: &HostView) -> bool {
+    #[must_use]
+    pub fn same(&self, other: &HostView) -> bool {
         HostView { at: other.at, ..self.clone() } == *other
     }
 }
 
 /// The role of a server, as the page knows it.
-#[must_use]
-pub fn role(node: &Node) -> &'static str {
+fn role(node: &Node) -> &'static str {
     match node.role() {
         Role::Follower { .. } => "follower",
         Role::PreCandidate(_) => "pre-candidate",
@@ -132,24 +151,9 @@ pub fn role(node: &Node) -> &'static str {
 }
 
 /// The terms in the server's log after its snapshot, each with the number of consecutive entries.
-#[must_use]
-pub fn log(node: &Node) -> Vec<(u64, u64)> {
-    let mut runs: Vec<(u64, u64)> = Vec::new();
-    for id in node.log().ids() {
-        match runs.last_mut() {
-            Some((term, count)) if *term == id.term.0 => *count += 1,
-            _ => runs.push((id.term.0, 1)),
-        }
-    }
-    runs
-}
-
-/// A configuration, as the page knows it.
-#[must_use]
-pub fn members(configuration: &Configuration) -> Members {
-    let list = |ids: &Set<NodeId>| ids.iter().map(|id| id.0).collect();
-    let Configuration { voters, outgoing, learners, .. } = configuration;
-    Members { voters: list(voters), outgoing: list(outgoing), learners: list(learners) }
+fn log(node: &Node) -> Vec<(u64, u64)> {
+    let terms: Vec<u64> = node.log().ids().map(|id| id.term.0).collect();
+    terms.chunk_by(u64::eq).map(|same| (same[0], same.len() as u64)).collect()
 }
 
 /// Whether the supporters of a server are a majority by the lane's rules.

@@ -8,7 +8,7 @@ use quorate_spec::{
 use super::record::Tone;
 use crate::rules::guards::Guard;
 use crate::rules::places::{Change, Place, Refuser};
-use crate::server::narrate::sending;
+use crate::server::narrate::{names, sending};
 
 /// How the page presents a sentence, the sentence, and the function that decided what it says.
 pub(crate) type Said = (Tone, String, Place);
@@ -194,12 +194,9 @@ fn reconfigured(before: &Node, after: &Node) -> Option<Said> {
 
 /// Which majorities decide.
 fn configuration(configuration: &Configuration) -> String {
-    let list = |ids: &mut dyn Iterator<Item = &NodeId>| {
-        ids.map(|id| format!("n{id}")).collect::<Vec<_>>().join(" ")
-    };
-    let new = list(&mut configuration.voters.iter());
+    let new = names(&configuration.voters, " ");
     if configuration.is_joint() {
-        let old = list(&mut configuration.outgoing.iter());
+        let old = names(&configuration.outgoing, " ");
         format!("each decision needs a majority of {old} and a majority of {new}")
     } else {
         format!("each decision needs a majority of {new}")

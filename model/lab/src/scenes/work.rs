@@ -11,9 +11,6 @@ use super::world::World;
 use crate::rules::guards::Guard;
 use crate::rules::places::Place;
 
-/// The function that decides whether a lease is still valid.
-const LEASE: Place = Place { file: "spec/src/read_view.rs", function: "lease_read" };
-
 impl World<'_> {
     /// Sends a command to every leader, because each server has its own clients.
     pub(crate) fn write(&mut self) {
@@ -88,7 +85,7 @@ impl World<'_> {
                     let text = format!(
                         "The lease of n{id} has expired. It asks a majority before it answers."
                     );
-                    self.tell(Some(id), Tone::Good, &text, LEASE);
+                    self.tell(Some(id), Tone::Good, &text, Place::LEASE_READ);
                 }
                 let token = self.clients.asked(number);
                 self.operate(id, Input::Read(token));
@@ -124,7 +121,7 @@ impl World<'_> {
                 let text = format!(
                     "n{id} answers a read with {value}, but {newest} is committed: a stale read."
                 );
-                self.tell(Some(id), Tone::Bad, &text, LEASE);
+                self.tell(Some(id), Tone::Bad, &text, Place::LEASE_READ);
             }
             None => self.say(
                 Some(id),

@@ -1,6 +1,8 @@
 //! Says in words what a message is, and what a step changed at a server. The checker, the Explorer,
 //! the simulation and the lab all use these words.
 
+use std::fmt::Display;
+
 use quorate_spec::small::Set;
 use quorate_spec::{
     AppendOutcome, Body, Configuration, EntryId, Envelope, Index, Log, Node, NodeId, Role, Snapshot,
@@ -155,7 +157,7 @@ pub fn log(log: &Log) -> String {
 /// to the voters 1 and 2 and the learner 3. `(0,1⇒1,2)` waits for the new voters to catch up.
 #[must_use]
 pub fn configuration(configuration: &Configuration) -> String {
-    let list = |ids: &Set<NodeId>| ids.iter().map(NodeId::to_string).collect::<Vec<_>>().join(",");
+    let list = |ids: &Set<NodeId>| joined(ids, ",");
     let half = |voters, learners: &Set<NodeId>| match learners.is_empty() {
         true => list(voters),
         false => format!("{}+{}", list(voters), list(learners)),
@@ -165,4 +167,21 @@ pub fn configuration(configuration: &Configuration) -> String {
     let to = target.as_ref().map(|to| format!("⇒{}", half(&to.voters, &to.learners)));
     let arrow = if outgoing.is_empty() { "" } else { "→" };
     format!("({old}{arrow}{new}{})", to.unwrap_or_default())
+}
+
+/// A number with its noun, such as `1 slice` or `2 slices`.
+#[must_use]
+pub fn counted(number: impl Display, noun: &str) -> String {
+    let plural = if number.to_string() == "1" { "" } else { "s" };
+    format!("{number} {noun}{plural}")
+}
+
+/// The items, with a separator between them.
+pub fn joined(items: impl IntoIterator<Item: Display>, separator: &str) -> String {
+    items.into_iter().map(|item| item.to_string()).collect::<Vec<_>>().join(separator)
+}
+
+/// The names of these servers, such as `n0 n2`.
+pub fn names(ids: impl IntoIterator<Item: Display>, separator: &str) -> String {
+    joined(ids.into_iter().map(|id| format!("n{id}")), separator)
 }

@@ -107,12 +107,10 @@ impl SimulatedCluster {
 
     /// Whether all waiting reads at members are answered within [`LEISURE`] rounds.
     pub(crate) fn answers_reads(&mut self) -> bool {
-        let waits = |cluster: &SimulatedCluster| {
+        self.soon(|cluster| {
             let members = cluster.members();
-            let waiting = cluster.history.reads.keys();
-            waiting.into_iter().any(|(asked, _)| members.contains(&(asked.0 as usize)))
-        };
-        self.soon(|cluster| !waits(cluster))
+            cluster.history.reads.keys().all(|(asked, _)| !members.contains(&(asked.0 as usize)))
+        })
     }
 
     /// Whether this happens within [`LEISURE`] rounds without faults.

@@ -4,6 +4,7 @@
 use std::collections::BTreeSet;
 use std::fmt;
 
+use crate::server::narrate::joined;
 use quorate_spec::property::{Claim, ClaimSet};
 
 /// A claim or an invariant that was false in a state or step.
@@ -53,13 +54,8 @@ impl Findings {
     /// The false claims.
     #[must_use]
     pub fn broken(&self) -> ClaimSet {
-        let mut broken = ClaimSet::NONE;
-        for finding in &self.0 {
-            if let Finding::Claim(claim) = finding {
-                broken.require(*claim, false);
-            }
-        }
-        broken
+        let is_false = |claim: &Claim| self.contains(Finding::Claim(*claim));
+        ClaimSet::of(&Vec::from_iter(Claim::ALL.into_iter().filter(is_false)))
     }
 
     pub(crate) fn claims(&mut self, broken: ClaimSet) {
@@ -81,7 +77,12 @@ impl Findings {
     /// The findings that `watch` selects.
     #[must_use]
     pub fn watched(&self, watch: Watch) -> Findings {
-        Findings(self.iter().filter(|finding| watch.includes(*finding)).collect())
+        match watch {
+            Watch::Everything => self.clone(),
+            Watch::Only(claim) => {
+                Findings(self.iter().filter(|it| *it == Finding::Claim(claim)).collect())
+            }
+        }
     }
 }
 
@@ -92,15 +93,6 @@ pub enum Watch {
     Everything,
     /// Only this claim.
     Only(Claim),
-}
-
-impl Watch {
-    fn includes(self, finding: Finding) -> bool {
-        match self {
-            Watch::Everything => true,
-            Watch::Only(claim) => finding == Finding::Claim(claim),
-        }
-    }
 }
 
 impl fmt::Display for Finding {
@@ -114,10 +106,6 @@ impl fmt::Display for Finding {
 
 impl fmt::Display for Findings {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        for (i, finding) in self.iter().enumerate() {
-            let separator = if i == 0 { "" } else { "\n" };
-            write!(f, "{separator}{finding}")?;
-        }
-        Ok(())
+        f.write_str(&joined(self.iter(), "\n"))
     }
 }

@@ -25,9 +25,9 @@ impl SimulatedCluster {
             Verb::Duplicate => self.duplicate(link, position),
             Verb::Drop => self.lose(link, position),
             Verb::Report => self.report(who, size),
-            Verb::Elapse => self.elapse(who, span(size)),
+            Verb::Elapse => self.at_victim(who, Happening::Elapse(span(size))),
             Verb::ElapseAll => self.elapse_all(who, span(size)),
-            Verb::Timeout => self.time_out(who),
+            Verb::Timeout => self.at_victim(who, Happening::TimeOut),
             Verb::Propose => self.propose(who, 1 + size as u64 % 3),
             Verb::ChangeMembers => self.change_members(who, size, position),
             Verb::Campaign => self.input(self.any(who), Input::Campaign),
@@ -97,7 +97,7 @@ impl SimulatedCluster {
     /// Delivers this many messages of the link, oldest first.
     pub(crate) fn drain(&mut self, link: Link, count: usize) {
         for _ in 0..count {
-            if let Some(envelope) = self.network.take_oldest(link) {
+            if let Some((envelope, _)) = self.network.take_any(link, 0) {
                 self.receive(envelope);
             }
         }
@@ -153,9 +153,9 @@ impl SimulatedCluster {
         self.first(start, |id| !self.servers[*id].disk.pending.is_empty())
     }
 
-    fn elapse(&mut self, who: usize, by: Duration) {
+    fn at_victim(&mut self, who: usize, happening: Happening) {
         if let Some(id) = self.victim(who) {
-            self.operate(id, Happening::Elapse(by));
+            self.operate(id, happening);
         }
     }
 
@@ -168,7 +168,7 @@ impl SimulatedCluster {
         }
         let by = self.time_passes(by);
         for i in 0..exposed.len() {
-            self.elapse(start + i, by);
+            self.at_victim(start + i, Happening::Elapse(by));
         }
     }
 
@@ -180,12 +180,6 @@ impl SimulatedCluster {
         }
         self.clocks.pass(0, by);
         Duration(0)
-    }
-
-    fn time_out(&mut self, who: usize) {
-        if let Some(id) = self.victim(who) {
-            self.operate(id, Happening::TimeOut);
-        }
     }
 
     /// Requests a membership change. The bits of `size` select the voters. Three bits of `draw` for

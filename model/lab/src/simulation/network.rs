@@ -80,11 +80,6 @@ impl Network {
         (0..links).map(|i| Link((start.0 + i) % links)).find(|link| fits(*link))
     }
 
-    /// Takes the oldest message of the link.
-    pub(crate) fn take_oldest(&mut self, link: Link) -> Option<Envelope> {
-        self.queues[link.0].pop_front()
-    }
-
     /// Takes any message of the link, and returns whether it has overtaken an older one.
     pub(crate) fn take_any(&mut self, link: Link, position: usize) -> Option<(Envelope, bool)> {
         let queue = &mut self.queues[link.0];

@@ -169,11 +169,10 @@ impl Setup {
     pub fn claims(&self) -> ClaimSet {
         let decided = |claim: &Claim| match claim {
             Claim::NonDisruption => self.scenario == Scenario::Disturbance,
-            Claim::NoDeadlock => {
-                let Setup { scenario, .. } = self;
-                let rests = scenario.comes_to_rest() && !scenario.changes_members();
-                rests || *scenario == Scenario::Disturbance
-            }
+            Claim::NoDeadlock => matches!(
+                self.scenario,
+                Scenario::Recovery | Scenario::Leases | Scenario::Disturbance
+            ),
             Claim::ReconfigCompletes => self.scenario.changes_members(),
             Claim::LeaseExclusive => self.scenario.has_leases(),
             Claim::TransferProgress => self.scenario.comes_to_rest(),
@@ -182,14 +181,13 @@ impl Setup {
             Claim::CommitProgress | Claim::ReplicationProgress | Claim::SnapshotProgress => false,
             _ => true,
         };
-        let all = Claim::ALL.into_iter().filter(decided);
-        all.fold(ClaimSet::NONE, |set, claim| set.union(ClaimSet::of(&[claim])))
+        ClaimSet::of(&Vec::from_iter(Claim::ALL.into_iter().filter(decided)))
     }
 
     /// The cluster at the beginning of the run.
     #[must_use]
     pub fn cluster(&self) -> SimulatedCluster {
-        let rules = self.mutation.map_or_else(Guards::sound, Guards::broken);
+        let rules = Guards::of(self.mutation);
         let first = self.scenario.configuration(self.servers);
         let (params, drift) = (self.scenario.params(), self.scenario.drift());
         SimulatedCluster::new(self.servers, first, params, drift, rules)
@@ -199,10 +197,7 @@ impl Setup {
 impl fmt::Display for Setup {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{:?} on {} servers", self.scenario, self.servers)?;
-        match self.mutation {
-            Some(mutation) => write!(f, ", mutant {}", mutation.name()),
-            None => Ok(()),
-        }
+        self.mutation.map_or(Ok(()), |mutation| write!(f, ", mutant {}", mutation.name()))
     }
 }
 
@@ -324,11 +319,7 @@ impl Play {
     /// # Errors
     /// The findings that `watch` selects.
     fn verdict(&self, steps: usize) -> Result<(), Failure> {
-        let found = &self.cluster.found;
-        if found.is_empty() {
-            return Ok(());
-        }
-        let found = found.watched(self.setup.watch);
+        let found = self.cluster.found.watched(self.setup.watch);
         if found.is_empty() { Ok(()) } else { Err(Failure { found, steps }) }
     }
 }

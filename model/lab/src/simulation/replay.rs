@@ -15,6 +15,7 @@ use super::cluster::SimulatedCluster;
 use super::property::{Play, Setup};
 use super::story::Story;
 use super::trace::{Trace, TraceError};
+use crate::server::narrate::names;
 use crate::server::{PRESENT, Server};
 
 /// A simulated cluster at one moment.
@@ -52,9 +53,8 @@ pub fn replay(text: &str) -> Result<Vec<(String, Snapshot)>, TraceError> {
 fn opening(setup: &Setup, cluster: &SimulatedCluster) -> String {
     let mut clauses = vec![format!("{setup}: every server has started")];
     if let Some((leader, term)) = cluster.protected {
-        let exposed: Vec<_> = cluster.exposed.iter().map(|id| format!("n{id}")).collect();
         clauses.push(format!("n{leader} leads term {term}, and everyone has heard it"));
-        clauses.push(format!("faults hit {} alone", exposed.join(", ")));
+        clauses.push(format!("faults hit {} alone", names(&cluster.exposed, ", ")));
     }
     clauses.join("; ")
 }

@@ -12,12 +12,10 @@
 
 use std::fmt;
 
-use quorate_spec::property::Claim;
-
 use super::finding::Watch;
 use super::property::{Scenario, Setup};
 use super::step::{Step, Verb};
-use crate::rules::mutants::Mutation;
+use crate::rules::mutants::{Mutation, claim_named};
 
 /// The steps of a run.
 #[derive(Clone, PartialEq, Eq)]
@@ -41,9 +39,8 @@ impl Trace {
         let mut lines =
             vec![format!("scenario {:?}", setup.scenario), format!("servers {}", setup.servers)];
         lines.extend(setup.mutation.map(|mutation| format!("mutant {}", mutation.name())));
-        match setup.watch {
-            Watch::Everything => {}
-            Watch::Only(claim) => lines.push(format!("finds {claim}")),
+        if let Watch::Only(claim) = setup.watch {
+            lines.push(format!("finds {claim}"));
         }
         lines.extend(self.0.iter().map(Step::to_string));
         lines.join("\n") + "\n"
@@ -76,14 +73,8 @@ fn read_line(words: &[&str], setup: &mut Setup, steps: &mut Vec<Step>) -> Option
             setup.scenario = Scenario::ALL.into_iter().find(named)?;
         }
         ["servers", count] => setup.servers = count.parse().ok().filter(|count| *count > 0)?,
-        ["mutant", name] => {
-            let named = |mutation: &Mutation| mutation.name() == *name;
-            setup.mutation = Some(Mutation::ALL.iter().copied().find(named)?);
-        }
-        ["finds", name] => {
-            let named = |claim: &Claim| claim.name() == *name;
-            setup.watch = Watch::Only(Claim::ALL.into_iter().find(named)?);
-        }
+        ["mutant", name] => setup.mutation = Some(Mutation::named(name)?),
+        ["finds", name] => setup.watch = Watch::Only(claim_named(name)?),
         [word, who, size, draw] => steps.push(Step {
             verb: Verb::ALL.iter().copied().find(|verb| verb.word() == *word)?,
             who: who.parse().ok()?,

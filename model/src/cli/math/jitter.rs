@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 
 use clap::value_parser;
-use comfy_table::Table;
+
 use quorate_model::math::estimate::Estimate;
 use quorate_model::math::jitter::{NARROWEST, RULE, Row, Setting, recommended};
 use quorate_spec::{Duration, Params};
@@ -11,7 +11,7 @@ use serde::Serialize;
 
 use super::units::{Unit, shown, time};
 use super::{SEED, percent, percents, watched};
-use crate::cli::{AS_DECLARED, Usage, folded, grouped, numbers, table, writable, write_report};
+use crate::cli::{AS_DECLARED, Usage, folded, grouped, table, writable, write_report};
 
 #[derive(clap::Args)]
 pub(super) struct Arguments {
@@ -54,18 +54,16 @@ struct Report {
 pub(super) fn run(arguments: &Arguments) -> Result<u8, Usage> {
     writable(&arguments.json)?;
     let recommended = arguments.rtt.map(recommend).transpose()?;
-    let settings = |servers: &u64| {
-        let servers = *servers;
-        let of = move |pre_vote| {
-            arguments.window.iter().map(move |window| Setting {
+    let mut settings = Vec::new();
+    for &servers in &arguments.nodes {
+        for pre_vote in [true, false] {
+            settings.extend(arguments.window.iter().map(|&window| Setting {
                 servers,
                 pre_vote,
-                window: *window,
-            })
-        };
-        [true, false].into_iter().flat_map(of)
-    };
-    let settings: Vec<Setting> = arguments.nodes.iter().flat_map(settings).collect();
+                window,
+            }));
+        }
+    }
     let run = |setting: &Setting| Row::of(*setting, arguments.runs as usize, arguments.seed);
     let rows = watched("math jitter", &settings, run);
     print(&rows, arguments.rtt);
@@ -88,49 +86,33 @@ fn print(rows: &[Row], rtt: Option<Duration>) {
         (Some(rtt), Some(unit)) => format!("{:.1}", unit.count(round_trips * rtt.0 as f64)),
         _ => format!("{round_trips:.1}"),
     };
-    let mut votes = with_settings(["split votes", "formula", "95 %", "lost terms", "95 %"]);
-    let mut times = with_settings(["mean time", "formula", "95 %", "p99", "95 %"]);
-    for row in rows {
-        let [split, splits] = percents(row.split);
-        let interval = |it: Estimate| format!("{} to {}", time(it.low), time(it.high));
-        let cells = [
-            split,
-            percent(row.split_by_formula),
-            splits,
-            format!("{:.2}", row.burnt.value),
-            format!("{:.2} to {:.2}", row.burnt.low, row.burnt.high),
-        ];
-        votes.add_row(setting(&row.setting).into_iter().chain(cells));
-        let cells = [
-            time(row.mean.value),
-            time(row.mean_by_formula),
-            interval(row.mean),
-            time(row.p99.value),
-            interval(row.p99),
-        ];
-        times.add_row(setting(&row.setting).into_iter().chain(cells));
-    }
-    for table in [&mut votes, &mut times] {
-        numbers(table, &[0, 2, 4, 5, 6, 7, 8]);
-    }
+    let interval = |it: Estimate| format!("{} to {}", time(it.low), time(it.high));
+    let votes = by_setting(rows, ["split votes", "formula", "95 %", "lost terms", "95 %"], |row| {
+        let ([split, splits], lost) = (percents(row.split), row.burnt);
+        let range = format!("{:.2} to {:.2}", lost.low, lost.high);
+        [split, percent(row.split_by_formula), splits, format!("{:.2}", lost.value), range]
+    });
+    let times = by_setting(rows, ["mean time", "formula", "95 %", "p99", "95 %"], |row| {
+        let Row { mean, mean_by_formula, p99, .. } = *row;
+        [time(mean.value), time(mean_by_formula), interval(mean), time(p99.value), interval(p99)]
+    });
     let runs = grouped(rows.first().map_or(0, |row| row.runs as u64));
     let unit = unit.map_or("round trips", |unit| unit.name);
-    let (votes, times) = (votes.trim_fmt(), times.trim_fmt());
+
     say!("How often the first vote splits, so that no server wins:\n\n{votes}\n");
     say!("How long the cluster has no leader, in {unit}:\n\n{times}\n");
-    say!(
-        "{}",
-        folded(&format!(
-            " {runs} runs in each row, with 95 % confidence intervals. A lost term has no leader. The \
+    say_folded!(
+        " {runs} runs in each row, with 95 % confidence intervals. A lost term has no leader. The \
              election timeout is 10 RTT, and the heartbeat interval is 1 RTT. The arrow marks the \
              recommended window."
-        ))
     );
 }
 
 /// A table whose first columns describe the setting.
-fn with_settings(columns: [&str; 5]) -> Table {
-    table(&[&["servers", "pre-vote", "window", ""][..], &columns[..]].concat())
+fn by_setting(rows: &[Row], columns: [&str; 5], cells: impl Fn(&Row) -> [String; 5]) -> String {
+    let header = [&["servers", "pre-vote", "window", ""][..], &columns[..]].concat();
+    let rows = rows.iter().map(|row| setting(&row.setting).into_iter().chain(cells(row)));
+    table(&header, &[0, 2, 4, 5, 6, 7, 8], rows)
 }
 
 fn setting(Setting { servers, pre_vote, window }: &Setting) -> [String; 4] {

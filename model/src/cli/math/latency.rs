@@ -10,7 +10,7 @@ use serde::Serialize;
 
 use super::units::{Unit, shown, time};
 use super::{SEED, watched};
-use crate::cli::{AS_DECLARED, Usage, folded, grouped, numbers, table, writable, write_report};
+use crate::cli::{AS_DECLARED, Usage, grouped, table, writable, write_report};
 
 /// The shortest allowed round trip, in nanoseconds. Measurements are rounded to whole nanoseconds.
 const SHORTEST: u64 = 1_000;
@@ -82,9 +82,9 @@ fn print(rows: &[Row], rtt: Duration) {
     let unit = Unit::of(rtt);
     let time = |ticks: f64| format!("{:.2}", unit.count(ticks));
     let interval = |it: Estimate| format!("{} to {}", time(it.low), time(it.high));
-    let mut lines = table(&["servers", "slow", "p50", "formula", "95 %", "p99", "formula", "95 %"]);
-    for row in rows {
-        lines.add_row(vec![
+    let header = ["servers", "slow", "p50", "formula", "95 %", "p99", "formula", "95 %"];
+    let cells = |row: &Row| {
+        [
             row.fleet.servers.to_string(),
             row.fleet.slow.to_string(),
             time(row.p50.value),
@@ -93,23 +93,19 @@ fn print(rows: &[Row], rtt: Duration) {
             time(row.p99.value),
             time(row.p99_by_formula),
             interval(row.p99),
-        ]);
-    }
-    numbers(&mut lines, &[0, 1, 2, 3, 4, 5, 6, 7]);
+        ]
+    };
     let Some(Row { fleet, runs, .. }) = rows.first() else { return };
     let fixed = (1.0 - VARIES) * 100.0;
-    say!("{}\n", lines.trim_fmt());
-    say!(
-        "{}",
-        folded(&format!(
-            " Times in {}, for {} commits in each row, with 95 % confidence intervals. A round trip takes \
+    say!("{}\n", table(&header, &[0, 1, 2, 3, 4, 5, 6, 7], rows.iter().map(cells)));
+    say_folded!(
+        " Times in {}, for {} commits in each row, with 95 % confidence intervals. A round trip takes \
              {} on average: {fixed:.0} % of it is fixed, the rest is random. A disk write takes {}. Slow \
              followers take {} times as long for both. The leader is never slow.",
-            unit.name,
-            grouped(*runs as u64),
-            shown(rtt),
-            shown(Duration(fleet.fsync as u64)),
-            fleet.factor
-        ))
+        unit.name,
+        grouped(*runs as u64),
+        shown(rtt),
+        shown(Duration(fleet.fsync as u64)),
+        fleet.factor
     );
 }

@@ -6,13 +6,11 @@ mod plots;
 mod quorum;
 mod units;
 
-use std::time::Duration;
-
 use clap::Subcommand;
-use indicatif::ProgressBar;
+
 use quorate_model::math::estimate::Estimate;
 
-use super::Usage;
+use super::{Usage, spinner};
 
 #[derive(clap::Args)]
 pub(super) struct Arguments {
@@ -47,15 +45,12 @@ const SEED: u64 = 1;
 
 /// Processes all items in order, with a progress line on a terminal.
 fn watched<T, R>(what: &str, all: &[T], mut one: impl FnMut(&T) -> R) -> Vec<R> {
-    let bar = ProgressBar::new_spinner();
-    bar.enable_steady_tick(Duration::from_millis(200));
+    let bar = spinner();
     let told = |(at, item)| {
         bar.set_message(format!("{what} {}/{}", at + 1, all.len()));
         one(item)
     };
-    let found = all.iter().enumerate().map(told).collect();
-    bar.finish_and_clear();
-    found
+    all.iter().enumerate().map(told).collect()
 }
 
 fn percent(share: f64) -> String {

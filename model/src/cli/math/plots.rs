@@ -1,13 +1,11 @@
 //! The command `quorate-model math plots`.
 
 use std::path::PathBuf;
-use std::time::Duration;
 
-use indicatif::ProgressBar;
 use quorate_model::plot::figures;
 
 use super::SEED;
-use crate::cli::{AS_DECLARED, Usage};
+use crate::cli::{AS_DECLARED, Usage, spinner};
 
 #[derive(clap::Args)]
 pub(super) struct Arguments {
@@ -25,9 +23,7 @@ pub(super) fn run(arguments: &Arguments) -> Result<u8, Usage> {
         Usage(format!("cannot write to {}: {error}; choose another --out folder", folder.display()))
     };
     std::fs::create_dir_all(folder).map_err(|error| cannot(&error))?;
-    let bar = ProgressBar::new_spinner();
-    bar.enable_steady_tick(Duration::from_millis(200));
-    bar.set_message("math plots");
+    let bar = spinner().with_message("math plots");
     let figures = figures(arguments.seed).map_err(|error| cannot(&error))?;
     bar.finish_and_clear();
     for figure in figures {

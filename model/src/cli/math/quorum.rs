@@ -5,10 +5,11 @@ use std::path::PathBuf;
 use clap::value_parser;
 use quorate_model::math::binomial::choose;
 use quorate_model::math::quorum::{Change, MOST, Side, Splits, majority};
+use quorate_model::server::narrate::names;
 use serde::Serialize;
 
 use super::percent;
-use crate::cli::{AS_DECLARED, Usage, grouped, numbers, table, writable, write_report};
+use crate::cli::{AS_DECLARED, Usage, grouped, table, writable, write_report};
 
 /// The changes of the number of voters in the table.
 const CHANGES: [(u64, u64); 6] = [(1, 2), (3, 4), (3, 5), (5, 3), (4, 6), (5, 7)];
@@ -57,21 +58,17 @@ fn one(servers: u64, quorum: u64, list: bool) -> Result<Report, Usage> {
         )));
     }
     let (splits, ways) = (Splits::of(servers, quorum), Splits::ways(servers, quorum));
-    let mut rows = table(&["sides", "ways", "both have a quorum"]);
-    for size in 1..servers {
+    let rows = (1..servers).map(|size| {
         let dangerous = ways.iter().any(|(side, _)| u64::from(side.count_ones()) == size);
-        let ways = grouped(choose(servers, size));
         let both = if dangerous { "yes" } else { "no" }.to_owned();
-        rows.add_row(vec![format!("{size} | {}", servers - size), ways, both]);
-    }
-    numbers(&mut rows, &[1]);
+        [format!("{size} | {}", servers - size), grouped(choose(servers, size)), both]
+    });
     if servers > 1 {
-        let rows = rows.trim_fmt();
-        say!("{rows}\n");
+        say!("{}\n", table(&["sides", "ways", "both have a quorum"], &[1], rows));
     }
     if list {
         for (one, other) in &ways {
-            say!(" {} | {}", names(*one), names(*other));
+            say!(" {} | {}", names(members(*one), " "), names(members(*other), " "));
         }
         say!("");
     }
@@ -102,9 +99,8 @@ fn sentence(splits: &Splits) -> String {
 
 /// Clusters of these sizes, with a majority quorum and with one server less.
 fn several(sizes: &[u64]) -> Report {
-    let mut rows =
-        table(&["servers", "splits", "majority", "dangerous", "one less", "dangerous", ""]);
-    let mut found = Vec::new();
+    let header = ["servers", "splits", "majority", "dangerous", "one less", "dangerous", ""];
+    let (mut rows, mut found) = (Vec::new(), Vec::new());
     for servers in sizes {
         let sound = Splits::of(*servers, majority(*servers));
         let mut row = vec![
@@ -118,12 +114,11 @@ fn several(sizes: &[u64]) -> Report {
             let share = less.probability.map_or(String::new(), percent);
             [less.quorum.to_string(), grouped(less.dangerous as u64), share]
         }));
-        rows.add_row(row);
+        rows.push(row);
         found.push(sound);
         found.extend(less);
     }
-    numbers(&mut rows, &[0, 1, 2, 3, 4, 5, 6]);
-    let rows = rows.trim_fmt();
+    let rows = table(&header, &[0, 1, 2, 3, 4, 5, 6], rows);
     say!(
         "{rows}\n\n dangerous: both sides of the split have a quorum. Every split is equally likely."
     );
@@ -135,20 +130,18 @@ fn all() -> Report {
     let sizes: Vec<u64> = (1..=MOST).collect();
     let report = several(&sizes);
     let changes: Vec<Change> = CHANGES.map(|(old, new)| Change::of(old, new)).into();
-    let mut rows =
-        table(&["voters", "splits", "without joint consensus", "", "with joint consensus"]);
-    for change in &changes {
-        let share = change.without_joint as f64 / change.splits as f64;
-        rows.add_row(vec![
-            format!("{} → {}", change.old, change.new),
-            change.splits.to_string(),
-            change.without_joint.to_string(),
+    let header = ["voters", "splits", "without joint consensus", "", "with joint consensus"];
+    let rows = changes.iter().map(|&Change { old, new, splits, without_joint, with_joint }| {
+        let (voters, share) = (format!("{old} → {new}"), without_joint as f64 / splits as f64);
+        [
+            voters,
+            splits.to_string(),
+            without_joint.to_string(),
             percent(share),
-            change.with_joint.to_string(),
-        ]);
-    }
-    numbers(&mut rows, &[1, 2, 3, 4]);
-    let rows = rows.trim_fmt();
+            with_joint.to_string(),
+        ]
+    });
+    let rows = table(&header, &[1, 2, 3, 4], rows);
     say!(
         "\nSplits in which two majorities have no common voter while the voters change:\n\n{rows}"
     );
@@ -157,8 +150,4 @@ fn all() -> Report {
 
 fn members(side: Side) -> Vec<u64> {
     (0..MOST).filter(|id| side & (1 << id) != 0).collect()
-}
-
-fn names(side: Side) -> String {
-    members(side).iter().map(|id| format!("n{id}")).collect::<Vec<_>>().join(" ")
 }
