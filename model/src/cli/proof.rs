@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 use std::time::Instant;
 
-use quorate_proof::certificates::{CERTIFICATES, check_all};
+use quorate_proof::certificates::{CERTIFICATES, Verdict, check_all};
 use quorate_proof::runs::{Broken, refute};
 use quorate_proof::theory::{Named, PAGE, Theory};
 use serde::Serialize;
@@ -79,11 +79,7 @@ fn prove(theory: &Theory, began: Instant) -> (Vec<Row>, u8) {
              see `quorate-model claims Refines`. spec/proof/README.md explains the proof."
     );
     let code = if open.is_empty() { AS_DECLARED } else { VIOLATED };
-    let row = |verdict: quorate_proof::certificates::Verdict| Row {
-        name: verdict.name,
-        proved: verdict.error.is_none(),
-        error: verdict.error,
-    };
+    let row = |Verdict { name, error }| Row { name, proved: error.is_none(), error };
     (verdicts.into_iter().map(row).collect(), code)
 }
 

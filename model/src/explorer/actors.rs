@@ -14,7 +14,7 @@ use crate::actors::{ActorAction, ActorState, Actors, can_act, node_id};
 use crate::rules::guards::Guards;
 use crate::rules::mutants::Mutation;
 use crate::search::actors::{Way, shortest};
-use crate::state_space::render::message;
+use crate::server::narrate::message;
 use crate::state_space::slice::{Network, Slice};
 use crate::state_space::state::State;
 

@@ -14,7 +14,7 @@ use super::tally::{capital, committed, list, needs, shown, ticks, won};
 use super::view::name;
 use super::walk::Lease;
 use crate::server::PRESENT;
-use crate::state_space::render::configuration as signs;
+use crate::server::narrate::configuration as signs;
 use crate::state_space::state::State;
 
 /// Why a claim is false in a state.

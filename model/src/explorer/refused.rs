@@ -15,7 +15,7 @@ use crate::rules::mutants::Mutation;
 use crate::rules::places::{Place, Refuser};
 use crate::server::PRESENT;
 use crate::server::intern::Interned;
-use crate::state_space::render::message;
+use crate::server::narrate::message;
 use crate::state_space::state::State;
 
 /// An input that the protocol refuses, at least in part.

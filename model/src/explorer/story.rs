@@ -8,9 +8,9 @@ use crate::rules::coverage::ACTION_KINDS;
 use crate::rules::places::{Change, Place};
 use crate::search::narrate;
 use crate::server::intern::Interned;
+use crate::server::narrate::log;
 use crate::state_space::action::{Action, Fate};
 use crate::state_space::model::SliceModel;
-use crate::state_space::render::log;
 use crate::state_space::state::State;
 
 /// The description of a step.

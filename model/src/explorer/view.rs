@@ -9,9 +9,9 @@ use serde::Serialize;
 use super::quorum::Explanation;
 use super::tally::ticks;
 use super::walk::{Header, Verdict};
-use crate::server::narrate::names;
+use crate::server::narrate::{configuration, message, names};
 use crate::server::{PRESENT, Server};
-use crate::state_space::render::{answers, configuration, message, under_way};
+use crate::state_space::render::{answers, under_way};
 use crate::state_space::state::State;
 
 /// A state.

@@ -19,10 +19,10 @@ use crate::rules::guards::Guards;
 use crate::rules::mutants::Mutation;
 use crate::rules::places::{Change, Place};
 use crate::server::intern::Interned;
+use crate::server::narrate::{changes, sending};
 use crate::slices;
 use crate::state_space::action::Action;
 use crate::state_space::model::SliceModel;
-use crate::state_space::render::{changes, sending};
 use crate::state_space::state::State;
 
 /// The shortest counterexample of every mutant. `quorate-model mutants --record FILE` writes them.

@@ -127,11 +127,10 @@ pub fn after(formula: &Formula, changes: &[Change]) -> Formula {
             let arguments: Vec<Term> = terms(arguments);
             let mut ways = vec![Formula::Holds(name.clone(), arguments.clone())];
             for change in changes {
-                match change {
-                    Change::Holds(changed, at, bound, condition) if changed == name => {
-                        ways.push(becomes_so(&arguments, at, bound, condition));
-                    }
-                    Change::Holds(..) | Change::Value(..) => {}
+                if let Change::Holds(changed, at, bound, condition) = change
+                    && changed == name
+                {
+                    ways.push(becomes_so(&arguments, at, bound, condition));
                 }
             }
             if ways.len() == 1 { ways.remove(0) } else { Formula::Or(ways) }

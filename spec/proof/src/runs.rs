@@ -114,7 +114,7 @@ impl<'t> Machine<'t> {
         let mut universe = Universe::new(&self.theory.names.signatures, random.world());
         universe.set(self.created, &[0], 1);
         let mut values = vec![0; self.variables];
-        let wrong = self.first_false(&self.initial, &mut values, &universe);
+        let wrong = first_false(&self.initial, &mut values, &universe);
         assert_eq!(wrong, None, "the run begins as the theory tells");
         let mut run = Run::default();
         let mut steps = Vec::new();
@@ -122,15 +122,15 @@ impl<'t> Machine<'t> {
             let Some(ready) = self.next(&run, random, &mut values, &universe) else { break };
             *run.taken.entry(ready.step.name.clone()).or_default() += 1;
             steps.push(ready.shown(&values, &universe));
-            let mut wrong = self.first_false(&ready.lemmas, &mut values.clone(), &universe);
+            let mut wrong = first_false(&ready.lemmas, &mut values.clone(), &universe);
             if wrong.is_none() {
                 ready.change(&mut values, &mut universe);
-                wrong = self.first_false(&self.invariant, &mut values, &universe);
+                wrong = first_false(&self.invariant, &mut values, &universe);
             }
-            run.false_axiom = (steps.len() == FEW)
-                .then(|| self.first_false(&self.axioms, &mut values, &universe).map(str::to_owned))
-                .flatten()
-                .or(run.false_axiom);
+            if steps.len() == FEW {
+                run.false_axiom =
+                    first_false(&self.axioms, &mut values, &universe).map(str::to_owned);
+            }
             if let Some(what) = wrong {
                 let obligation = format!("{}.{what}", ready.step.name);
                 run.broken = Some(Broken { obligation, steps });
@@ -178,16 +178,6 @@ impl<'t> Machine<'t> {
         None
     }
 
-    fn first_false<'n>(
-        &self,
-        tests: &[(&'n str, Test)],
-        values: &mut [Thing],
-        universe: &Universe,
-    ) -> Option<&'n str> {
-        let wrong = tests.iter().find(|(_, test)| !test.holds(values, universe));
-        wrong.map(|(name, _)| *name)
-    }
-
     /// Sees to it that a log exists that a candidate or a leader could create next.
     fn prepare(&self, universe: &Universe, random: &mut Random) {
         let logs = 0..universe.things("Log");
@@ -203,6 +193,14 @@ impl<'t> Machine<'t> {
         let names = (random.below(3) == 0).then(|| random.below(universe.configurations()));
         universe.extend(*log, *term, names);
     }
+}
+
+fn first_false<'n>(
+    tests: &[(&'n str, Test)],
+    values: &mut [Thing],
+    universe: &Universe,
+) -> Option<&'n str> {
+    tests.iter().find(|(_, test)| !test.holds(values, universe)).map(|(name, _)| *name)
 }
 
 fn ready<'t>(theory: &'t Theory, step: &'t Step, compiler: &mut Compiler<'_>) -> Ready<'t> {
@@ -231,26 +229,21 @@ fn ready<'t>(theory: &'t Theory, step: &'t Step, compiler: &mut Compiler<'_>) ->
         (&*lemma.name, compiler.formula(&statement))
     });
     let lemmas = lemmas.collect();
-    let mut terms = |terms: &[Term]| terms.iter().map(|t| compiler.term(t)).collect::<Vec<_>>();
-    let mut changes = Vec::new();
-    for change in &step.changes {
-        let (name, at) = match change {
-            Change::Value(name, at, _) | Change::Holds(name, at, ..) => (name, terms(at)),
-        };
-        changes.push((name, at, change));
-    }
-    let changes = changes.into_iter().map(|(name, at, change)| match change {
-        Change::Value(_, _, value) => {
-            Effect::Value(compiler.symbol(name), at, compiler.term(value))
-        }
-        Change::Holds(_, _, bound, condition) => {
-            let each = bound.first().map(|v| (compiler.variable(v), v.sort.clone()));
-            Effect::Holds(compiler.symbol(name), at, each, compiler.formula(condition))
-        }
-    });
-    let changes = changes.collect();
+    let changes = step.changes.iter().map(|change| effect(change, compiler)).collect();
     let parameters = parameters.into_iter().map(|v| (compiler.variable(&v), v)).collect();
     Ready { step, parameters, search, lemmas, changes }
+}
+
+fn effect(change: &Change, compiler: &mut Compiler<'_>) -> Effect {
+    let (Change::Value(name, at, _) | Change::Holds(name, at, ..)) = change;
+    let (symbol, at) = (compiler.symbol(name), at.iter().map(|t| compiler.term(t)).collect());
+    match change {
+        Change::Value(_, _, value) => Effect::Value(symbol, at, compiler.term(value)),
+        Change::Holds(_, _, bound, condition) => {
+            let each = bound.first().map(|v| (compiler.variable(v), v.sort.clone()));
+            Effect::Holds(symbol, at, each, compiler.formula(condition))
+        }
+    }
 }
 
 /// Whether the change makes a difference. A run skips steps that make none.

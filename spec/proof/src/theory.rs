@@ -17,6 +17,18 @@ pub struct Named {
     pub formula: Formula,
 }
 
+impl Named {
+    /// All lines of the item hold, each for all values of its variables.
+    fn read(names: &mut Names, name: &str, item: &Item) -> Result<Named, String> {
+        let mut all = Vec::new();
+        for line in &item.lines {
+            all.push(names.formula(line, &mut Scope::new(), Free::Bind)?.closed(&[]));
+        }
+        let formula = if all.len() == 1 { all.remove(0) } else { Formula::And(all) };
+        Ok(Named { name: name.to_owned(), about: item.about.clone(), formula })
+    }
+}
+
 /// A step of the abstract machine.
 #[derive(Clone, Debug)]
 pub struct Step {
@@ -154,34 +166,16 @@ impl Theory {
 
     fn add(&mut self, item: &Item) -> Result<(), String> {
         let (kind, rest) = item.heading.split_once(' ').unwrap_or((&item.heading, ""));
-        let named = |theory: &mut Theory| {
-            let formula = theory.all_of(&item.lines)?;
-            Ok::<_, String>(Named { name: rest.to_owned(), about: item.about.clone(), formula })
-        };
+
         match kind {
             "sort" => self.declare_sort(rest),
             "function" | "relation" => self.declare(rest)?,
             "define" => self.define(rest, &item.lines)?,
-            "axiom" => {
-                let axiom = named(self)?;
-                self.axioms.push(axiom);
-            }
-            "initially" => {
-                let initial = named(self)?;
-                self.initial.push(initial);
-            }
-            "invariant" => {
-                let conjunct = named(self)?;
-                self.invariant.push(conjunct);
-            }
-            "theorem" => {
-                let theorem = named(self)?;
-                self.theorems.push(theorem);
-            }
-            "assume" => {
-                let assumption = named(self)?;
-                self.assumptions.push(assumption);
-            }
+            "axiom" => self.axioms.push(Named::read(&mut self.names, rest, item)?),
+            "initially" => self.initial.push(Named::read(&mut self.names, rest, item)?),
+            "invariant" => self.invariant.push(Named::read(&mut self.names, rest, item)?),
+            "theorem" => self.theorems.push(Named::read(&mut self.names, rest, item)?),
+            "assume" => self.assumptions.push(Named::read(&mut self.names, rest, item)?),
             "step" => {
                 let step = self.step(rest, item)?;
                 self.steps.push(step);
@@ -230,16 +224,6 @@ impl Theory {
         Ok(())
     }
 
-    /// All of the lines hold, each for all values of its variables.
-    fn all_of(&mut self, lines: &[String]) -> Result<Formula, String> {
-        let mut all = Vec::new();
-        for line in lines {
-            let formula = self.names.formula(line, &mut Scope::new(), Free::Bind)?;
-            all.push(formula.closed(&[]));
-        }
-        Ok(if all.len() == 1 { all.remove(0) } else { Formula::And(all) })
-    }
-
     fn step(&mut self, name: &str, item: &Item) -> Result<Step, String> {
         let (mut conditions, mut changes) = (Vec::new(), Vec::new());
         for line in &item.lines {
@@ -273,13 +257,10 @@ impl Theory {
             let Term::Apply(name, at) = left else { return Err("only functions change".into()) };
             return Ok(Change::Value(name, at, right));
         }
-        let (atom, condition) = match text.split_once(" for ") {
-            Some((atom, condition)) => (atom, Some(condition)),
-            None => (text, None),
-        };
+        let (atom, condition) = text.split_once(" for ").unwrap_or((text, ""));
         let (mut scope, mut bound) = (Scope::new(), Vec::new());
         let mut formula = Formula::TRUE;
-        if let Some((letter, condition)) = condition.and_then(|text| text.split_once(':')) {
+        if let Some((letter, condition)) = condition.split_once(':') {
             let variable = self.names.fresh(letter.trim())?;
             scope.push((letter.trim().to_owned(), Term::Variable(variable.clone())));
             bound.push(variable);
@@ -293,14 +274,10 @@ impl Theory {
 
     /// The heading is `name(x, y)`, perhaps with ` in step` and ` by induction`.
     fn lemma(&mut self, head: &str, item: &Item) -> Result<Lemma, String> {
-        let (head, by_induction) = match head.strip_suffix(" by induction") {
-            Some(head) => (head, true),
-            None => (head, false),
-        };
-        let (head, step) = match head.split_once(" in ") {
-            Some((head, step)) => (head, Some(step.to_owned())),
-            None => (head, None),
-        };
+        let by_induction = head.ends_with(" by induction");
+        let head = head.strip_suffix(" by induction").unwrap_or(head);
+        let (head, step) =
+            head.split_once(" in ").map_or((head, None), |(a, b)| (a, Some(b.into())));
         let (name, parameters) = with_parameters(head)?;
         let (mut scope, mut variables) = (Scope::new(), Vec::new());
         for parameter in &parameters {

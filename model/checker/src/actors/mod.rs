@@ -31,7 +31,7 @@ use crate::state_space::model::SliceModel;
 use crate::state_space::slice::Slice;
 
 /// Writes are durable at once. A request leaves when its timer fires: see [`Timer::Send`].
-const DELIVERY: Delivery = Delivery { sync: true, eager: false };
+const DELIVERY: Delivery = Delivery::SYNC;
 
 /// Stateright's model of the actors.
 pub type RaftActors = ActorModel<RaftActor, (), Unseen>;

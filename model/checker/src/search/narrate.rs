@@ -6,9 +6,10 @@ use quorate_spec::property::{Claim, ClaimSet};
 use quorate_spec::{Envelope, NodeId};
 
 use crate::search::shortest::Trace;
+use crate::server::narrate::{changes, sending};
 use crate::state_space::action::{Action, Fate};
 use crate::state_space::model::SliceModel;
-use crate::state_space::render::{changes, sending, table};
+use crate::state_space::render::table;
 use crate::state_space::state::State;
 
 /// One step in sentences: the action, the messages with their fates, and the changes at each

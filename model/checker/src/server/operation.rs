@@ -99,13 +99,22 @@ impl<R: Rules> Machine<R> {
     pub fn first(&self, id: NodeId, durable: Durable) -> Server {
         let moment = Moment { now: PRESENT, draw: 0 };
         let server = Server::start(&self.protocol, id, durable, moment);
-        let lapsed = self.perform(&server, Operation::Lapse, Delivery { sync: true, eager: false });
+        let lapsed = self.perform(&server, Operation::Lapse, Delivery::SYNC);
         (*lapsed.server).clone()
     }
 
     /// Performs the operation on the server, and returns its effects.
     pub fn perform(&self, server: &Server, operation: Operation, delivery: Delivery) -> Outcome {
-        let mut run = Run::new(self, server.clone());
+        let mut run = Run {
+            machine: self,
+            server: server.clone(),
+            outbox: Outbox::default(),
+            events: Vec::new(),
+            broken: ClaimSet::NONE,
+            now: PRESENT,
+            new_round: false,
+            effects: Effects::default(),
+        };
         run.operate(operation);
         if delivery.sync {
             run.report_everything();
@@ -127,6 +136,13 @@ pub struct Delivery {
     pub eager: bool,
 }
 
+impl Delivery {
+    /// Writes are durable at once, and requests wait until they are asked for.
+    pub const SYNC: Delivery = Delivery { sync: true, eager: false };
+    /// Writes and requests both wait for operations of their own.
+    pub const LAZY: Delivery = Delivery { sync: false, eager: false };
+}
+
 /// An operation in progress.
 struct Run<'a, R> {
     machine: &'a Machine<R>,
@@ -139,20 +155,7 @@ struct Run<'a, R> {
     effects: Effects,
 }
 
-impl<'a, R: Rules> Run<'a, R> {
-    fn new(machine: &'a Machine<R>, server: Server) -> Self {
-        Run {
-            machine,
-            server,
-            outbox: Outbox::default(),
-            events: Vec::new(),
-            broken: ClaimSet::NONE,
-            now: PRESENT,
-            new_round: false,
-            effects: Effects::default(),
-        }
-    }
-
+impl<R: Rules> Run<'_, R> {
     fn operate(&mut self, operation: Operation) {
         match operation {
             Operation::Timeout if self.machine.clocks.is_some() => self.step(Input::Tick),

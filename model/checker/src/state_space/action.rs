@@ -7,8 +7,7 @@ use quorate_spec::{Envelope, Index, NodeId};
 
 use crate::server::intern::Interned;
 use crate::server::members::Members;
-use crate::server::narrate::counted;
-use crate::state_space::render::message;
+use crate::server::narrate::{counted, message};
 
 /// What happens to each message that a server sends in an operation. Each message has one base-3
 /// digit; the first message has the lowest digit.

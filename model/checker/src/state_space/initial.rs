@@ -18,12 +18,8 @@ impl SliceModel {
     /// # Panics
     /// If the run does not end in that state.
     pub(crate) fn elect(&self, mut state: State) -> State {
-        self.apply(&mut state, LEADER, Operation::Timeout);
         // Enough rounds for a pre-vote (if switched on), a vote, the first entry, and its commit.
-        let rounds = (0..6).flat_map(|_| self.ids());
-        for to in rounds.filter(|to| *to != LEADER) {
-            self.exchange(&mut state, to);
-        }
+        self.campaign(&mut state, 6);
         let name = self.slice.name;
         let leads = leader_undisturbed(&state.server(LEADER).node, Term(1));
         assert!(leads, "{name} starts without a leader of term 1");
@@ -43,13 +39,8 @@ impl SliceModel {
     /// If the run does not end in that state. The slice would then prove nothing about an
     /// established leader.
     pub(crate) fn establish(&self, mut state: State, premise: Established) -> State {
-        self.apply(&mut state, LEADER, Operation::Timeout);
         // Pre-votes (if switched on), votes, then the first entries and heartbeats.
-        for _ in 0..5 {
-            for to in self.ids().filter(|to| *to != LEADER) {
-                self.exchange(&mut state, to);
-            }
-        }
+        self.campaign(&mut state, 5);
         if let Some(members) = premise.members {
             self.apply(&mut state, LEADER, Operation::ChangeMembers(members));
             let voters = members.voters.iter().map(|id| NodeId(*id)).cycle().take(12);
@@ -61,6 +52,14 @@ impl SliceModel {
         state
     }
 
+    /// Server 0 times out, then exchanges messages with all others for this many rounds.
+    fn campaign(&self, state: &mut State, rounds: usize) {
+        self.apply(state, LEADER, Operation::Timeout);
+        for to in (0..rounds).flat_map(|_| self.ids()).filter(|to| *to != LEADER) {
+            self.exchange(state, to);
+        }
+    }
+
     /// Performs the operation at a server. Returns the first message that the server sends.
     fn apply(
         &self,
@@ -68,8 +67,7 @@ impl SliceModel {
         id: NodeId,
         operation: Operation,
     ) -> Option<Interned<Envelope>> {
-        let outcome =
-            self.imagine(state.server(id), operation, Delivery { sync: true, eager: false });
+        let outcome = self.imagine(state.server(id), operation, Delivery::SYNC);
         self.take(state, id, outcome);
         outcome.sent.first().copied()
     }

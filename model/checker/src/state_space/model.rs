@@ -1,5 +1,6 @@
 //! The Stateright model of a slice: its initial states, its actions, and their results.
 
+use std::collections::HashSet;
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, Ordering};
 
@@ -13,6 +14,7 @@ use stateright::{Model, Property};
 
 use crate::rules::coverage::Coverage;
 use crate::rules::guards::Guards;
+use crate::server::clocks::Clocks;
 use crate::server::intern::Interned;
 use crate::server::{Delivery, Machine, Operation, Outcome, Server};
 use crate::state_space::action::{Action, Fates, What};
@@ -166,12 +168,11 @@ impl SliceModel {
         if silent {
             return None;
         }
-        let delivery = Delivery { sync: false, eager: false };
         let operation = match what {
             What::Entries => Operation::Transmit(to),
             What::Heartbeat => Operation::Beat(to),
         };
-        let outcome = self.perform(server, operation, delivery);
+        let outcome = self.perform(server, operation, Delivery::LAZY);
         outcome.sent.first().map(|envelope| (outcome, *envelope))
     }
 
@@ -230,8 +231,8 @@ impl SliceModel {
         let body = Body::RequestVote { last: EntryId::ZERO, handover: false };
         let request = Envelope { from, to: lost, message: Message::new(Term(1), body) };
         let server = Interned::new(self.silent.first(new, empty.clone()));
-        let delivery = Delivery { sync: true, eager: false };
-        let outcome = self.perform(server, Operation::Receive(Interned::new(request)), delivery);
+        let outcome =
+            self.perform(server, Operation::Receive(Interned::new(request)), Delivery::SYNC);
         outcome.server != server || !outcome.sent.is_empty()
     }
 
@@ -364,10 +365,8 @@ impl SliceModel {
             wipes: u8::from(self.slice.wiped.is_some()),
             cut: 0,
         };
-        let clocks = self.slice.clocks.and_then(|clocks| {
-            let initial = clocks.initial(self.slice.servers);
-            initial.first().copied()
-        });
+        let first = |clocks: Clocks| clocks.initial(self.slice.servers).first().copied();
+        let clocks = self.slice.clocks.and_then(first);
         let mut state = State {
             servers,
             net: Net::new(),
@@ -405,13 +404,9 @@ impl Model for SliceModel {
     type Action = Action;
 
     fn init_states(&self) -> Vec<State> {
-        let mut stored: Vec<State> = Vec::new();
-        for state in self.plain_initials().into_iter().map(|plain| self.stored(plain)) {
-            if !stored.contains(&state) {
-                stored.push(state);
-            }
-        }
-        stored
+        let mut seen = HashSet::new();
+        let stored = self.plain_initials().into_iter().map(|plain| self.stored(plain));
+        stored.filter(|state| seen.insert(state.clone())).collect()
     }
 
     fn actions(&self, state: &State, actions: &mut Vec<Action>) {

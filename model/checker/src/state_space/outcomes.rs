@@ -72,8 +72,7 @@ impl SliceModel {
     /// back by other servers.
     pub(crate) fn move_times(&self, state: &mut State, id: NodeId, by: Moved) {
         state.net.iter_mut().for_each(|envelope| *envelope = self.moved(*envelope, id, by));
-        state.net.sort_unstable();
-        state.net.dedup();
+        state.sort_net();
         for server in &mut state.servers {
             if server.node.id() != id && server.gate.held().next().is_some() {
                 *server = self.with_peer_clock(*server, id, by);
@@ -105,7 +104,6 @@ impl SliceModel {
         peer: NodeId,
         by: Moved,
     ) -> Interned<Server> {
-        let delivery = Delivery { sync: false, eager: false };
-        self.perform(server, Operation::PeerClock(peer, by), delivery).server
+        self.perform(server, Operation::PeerClock(peer, by), Delivery::LAZY).server
     }
 }

@@ -5,8 +5,8 @@ use std::fmt::Write;
 use quorate_spec::role::Pace;
 use quorate_spec::{Envelope, Instant, Role};
 
-use crate::server::narrate::counted;
-pub use crate::server::narrate::{changes, configuration, log, message, sending};
+use crate::server::narrate::{counted, log, message};
+
 use crate::server::{PRESENT, Server};
 use crate::state_space::state::State;
 

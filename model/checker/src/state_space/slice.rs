@@ -9,6 +9,7 @@ use quorate_spec::{Configuration, Durable, Duration, Lease, NodeId, Params};
 use crate::server::E;
 use crate::server::clocks::Clocks;
 use crate::server::members::Members;
+use crate::server::narrate::{counted, names};
 
 /// How messages travel.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
@@ -253,7 +254,7 @@ impl Slice {
             (Network::Async, _) => "ASYNC".to_owned(),
             (Network::Pull { parked }, false) => format!("PULL-{parked}"),
             (Network::Pull { parked }, true) => {
-                format!("≤ {} under way", counted(parked as u64, "message", "s"))
+                format!("≤ {} under way", counted(parked, "message"))
             }
         };
         let actors = self.actors.then(|| "Stateright actors".to_owned());
@@ -267,26 +268,14 @@ impl Slice {
         }
         parts.extend(self.premise());
         parts.extend(self.crashes_and_writes());
-        if self.commands > 0 {
-            parts.push(counted(self.commands, "command", "s"));
-        }
-        if self.reads > 0 {
-            parts.push(counted(self.reads, "read", "s"));
-        }
-        if self.transfers > 0 {
-            parts.push(counted(self.transfers, "transfer", "s"));
-        }
-        if let Some(ticks) = self.lease {
-            parts.push(format!("a lease of {ticks}"));
-        }
-        for to in self.changes {
-            parts.push(format!("change to {to}"));
-        }
-        if let Some(id) = self.wiped {
-            parts.push(format!("n{id} loses its disk"));
-        }
+        let requests =
+            [(self.commands, "command"), (self.reads, "read"), (self.transfers, "transfer")];
+        parts.extend(requests.iter().filter(|(n, _)| *n > 0).map(|(n, noun)| counted(*n, noun)));
+        parts.extend(self.lease.map(|ticks| format!("a lease of {ticks}")));
+        parts.extend(self.changes.iter().map(|to| format!("change to {to}")));
+        parts.extend(self.wiped.map(|id| format!("n{id} loses its disk")));
         if self.snapshots > 0 {
-            parts.push(counted(self.snapshots, "snapshot", "s"));
+            parts.push(counted(self.snapshots, "snapshot"));
         }
         if self.campaigns && self.established.is_none() {
             parts.push("campaigns by an operator".to_owned());
@@ -319,10 +308,10 @@ impl Slice {
     }
 
     fn members(&self) -> String {
-        let mut members = counted(self.voters() as u64, "voter", "s");
+        let mut members = counted(self.voters(), "voter");
         for (number, name) in [(self.learners, "learner"), (self.joiners, "joiner")] {
             if number > 0 {
-                members = format!("{members}, {}", counted(number as u64, name, "s"));
+                members = format!("{members}, {}", counted(number, name));
             }
         }
         members
@@ -331,8 +320,7 @@ impl Slice {
     /// Describes the established leader, and whose election timer may fire.
     fn premise(&self) -> Option<String> {
         let premise = self.established?;
-        let flaky: Vec<_> = premise.flaky.iter().map(|id| format!("n{id}")).collect();
-        let flaky = flaky.join(" and ");
+        let flaky = names(premise.flaky, " and ");
         let timers = if self.campaigns {
             format!("no timer runs, an operator asks {flaky} to campaign")
         } else {
@@ -347,12 +335,13 @@ impl Slice {
     fn crashes_and_writes(&self) -> Vec<String> {
         let at_once = |when| format!("writes at once{when}");
         if self.pending == 0 {
-            let restarts = format!("{}, no write lost", counted(self.crashes, "restart", "s"));
+            let restarts = format!("{}, no write lost", counted(self.crashes, "restart"));
             let restarts = (self.crashes > 0).then_some(restarts);
             return restarts.into_iter().chain([at_once("")]).collect();
         }
-        let crashes = counted(self.crashes, "crash", "es");
-        let pending = format!("≤ {} pending", counted(self.pending as u64, "write", "s"));
+        let crashes =
+            if self.crashes == 1 { "1 crash".into() } else { format!("{} crashes", self.crashes) };
+        let pending = format!("≤ {} pending", counted(self.pending, "write"));
         match (self.crashes > 0, self.instant_writes) {
             (true, true) => vec![crashes, pending, at_once(" after the last crash")],
             (true, false) => vec![crashes, pending],
@@ -386,10 +375,4 @@ impl fmt::Display for Election {
             (false, on) => write!(f, "naive election + {on}"),
         }
     }
-}
-
-/// A number with its noun, such as `2 crashes`.
-fn counted(n: impl Into<u64> + Copy, one: &str, plural: &str) -> String {
-    let n: u64 = n.into();
-    if n == 1 { format!("1 {one}") } else { format!("{n} {one}{plural}") }
 }

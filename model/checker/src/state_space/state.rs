@@ -100,6 +100,12 @@ impl Budget {
 }
 
 impl State {
+    /// Sorts the messages under way and removes duplicates, after some of them were changed.
+    pub(crate) fn sort_net(&mut self) {
+        self.net.sort_unstable();
+        self.net.dedup();
+    }
+
     /// The server with this identity.
     #[must_use]
     pub fn server(&self, id: NodeId) -> Interned<Server> {

@@ -19,7 +19,7 @@ use crate::state_space::model::SliceModel;
 use crate::state_space::progress::Benign;
 use crate::state_space::state::State;
 use crate::state_space::table::Table;
-use crate::state_space::witnessed::Shows;
+use crate::state_space::witnessed::occurs_in;
 
 /// The claims that read only what `logs_key` covers. They cost the most, and few keys exist.
 pub const ABOUT_LOGS: ClaimSet = ClaimSet::of(&[
@@ -105,7 +105,7 @@ fn logs_key(model: &SliceModel, state: &State) -> u64 {
 fn decide(model: &SliceModel, state: &State) -> ClaimSet {
     let unseen = |witness: &Witness| !model.coverage().has_witness(*witness);
     for witness in Witness::ALL.into_iter().filter(unseen) {
-        if witness.occurs_in(model, state) {
+        if occurs_in(witness, model, state) {
             model.coverage().saw_witness(witness);
         }
     }

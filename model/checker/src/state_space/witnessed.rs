@@ -10,108 +10,94 @@ use crate::rules::witness::Witness;
 use crate::server::PRESENT;
 use crate::server::intern::Interned;
 
-/// Whether a state shows a witness.
-pub(crate) trait Shows {
-    /// Whether this state shows the witness.
-    fn occurs_in(self, model: &SliceModel, state: &State) -> bool;
-}
-
-impl Shows for Witness {
-    fn occurs_in(self, model: &SliceModel, state: &State) -> bool {
-        let nodes = || state.servers.iter().map(|server| &server.node);
-        let of = |role| nodes().filter(move |node| node.role().name() == role);
-        match self {
-            Witness::TwoLeaders => of(RoleName::Leader).count() > 1,
-            Witness::RivalCandidates => of(RoleName::Candidate).any(|a| {
-                of(RoleName::Candidate)
-                    .any(|b| a.id() < b.id() && a.current_term() == b.current_term())
-            }),
-            Witness::LeaderCommits => of(RoleName::Leader)
-                .any(|node| node.log().term_at(node.commit_index()) == Some(node.current_term())),
-            Witness::LogsDiverge => nodes().any(|a| {
-                a.log().ids().any(|id| {
-                    nodes().any(|b| b.log().term_at(id.index).is_some_and(|term| term != id.term))
-                })
-            }),
-            Witness::LeaderLostVoters => of(RoleName::Leader).any(|leader| {
-                let gone =
-                    |id: NodeId| state.server(id).node.current_term() > leader.current_term();
-                leader.log().configuration().is_quorum(gone)
-            }),
-            Witness::CommitsOfTwoTerms => {
-                let mut terms = state.history.committed.values().map(|(term, _)| *term);
-                terms.next().is_some_and(|first| terms.any(|term| term != first))
-            }
-            Witness::HeldBack => {
-                state.servers.iter().any(|server| server.gate.held().next().is_some())
-            }
-            Witness::OldEntryOnMajority => of(RoleName::Leader).any(|leader| {
-                let old = |id: &EntryId| {
-                    id.term < leader.current_term()
-                        && !state.history.committed.contains_key(&id.index)
-                        && leader
-                            .log()
-                            .configuration()
-                            .is_quorum(|voter| state.server(voter).node.log().contains(*id))
-                };
-                leader.log().ids().any(|id| old(&id))
-            }),
-            Witness::TwoInFlight => of(RoleName::Leader).any(|leader| {
-                let Role::Leader(leadership) = leader.role() else { return false };
-                let full = |pace: &Pace| matches!(pace, Pace::Replicate(sent) if sent.len() > 1);
-                leadership.peers.values().any(|peer| full(&peer.pace))
-            }),
-            Witness::JointTruncated | Witness::SnapshotOverConflict | Witness::LateSnapshot => {
-                false
-            }
-            Witness::ReadsOfTwoRounds => of(RoleName::Leader).any(|leader| {
-                let Role::Leader(Leadership { reads, .. }) = leader.role() else { return false };
-                let late = |envelope: &Interned<Envelope>| {
-                    let (round, answers) =
-                        (envelope.message.stamp.round, envelope.to == leader.id());
-                    let here = answers && envelope.message.term == leader.current_term();
-                    let of = |read: &PendingRead| read.round == round;
-                    here && reads.iter().any(of) && reads.iter().any(|read| read.round > round)
-                };
-                state.net.iter().any(late)
-            }),
-            Witness::OverwrittenTwice => state.servers.iter().any(|server| {
-                let mut last = server.disk.reported.log.last().index;
-                let logs = server.disk.pending.iter().filter_map(|write| write.log.as_ref());
-                let overwrites = |write: &&LogWrite| {
-                    let before = std::mem::replace(&mut last, write.entries.last_index(write.keep));
-                    write.keep < before
-                };
-                logs.filter(overwrites).count() > 1
-            }),
-            Witness::LeaderUnheardForAWhile => of(RoleName::Leader).any(|leader| {
-                let Role::Leader(Leadership { peers, .. }) = leader.role() else { return false };
-                let latest = peers.values().filter_map(|peer| peer.last_contact).max();
-                latest.is_some_and(|at| at < PRESENT)
-            }),
-            Witness::TransferGivenUp => nodes()
-                .filter_map(Node::leadership)
-                .any(|leadership| leadership.handed_over && leadership.transfer.is_none()),
-            Witness::ReadBesideLaterLeader => of(RoleName::Leader).any(|leader| {
-                let waits = leader.leadership().is_some_and(|it| !it.reads.is_empty());
-                let later = |other: &Node| other.current_term() > leader.current_term();
-                waits && of(RoleName::Leader).any(later)
-            }),
-            Witness::LeaseBesideEarlierLeader | Witness::LeaseOver => {
-                model.slice.lease.is_some() && is_of_lease(self, model, state)
-            }
-            Witness::JointCommitted
-            | Witness::JointInherited
-            | Witness::JointOverruled
-            | Witness::LeaderOutside
-            | Witness::VotersReplaced
-            | Witness::JointInSnapshot => {
-                !model.slice.changes.is_empty() && nodes().any(|node| is_at(self, node, state))
-            }
-            Witness::PromiseAgainstPreCandidate => {
-                of(RoleName::PreCandidate).next().is_some()
-                    && nodes().any(|node| node.promised_until() > PRESENT)
-            }
+/// Whether this state shows the witness.
+pub(super) fn occurs_in(witness: Witness, model: &SliceModel, state: &State) -> bool {
+    let nodes = || state.servers.iter().map(|server| &server.node);
+    let of = |role| nodes().filter(move |node| node.role().name() == role);
+    match witness {
+        Witness::TwoLeaders => of(RoleName::Leader).count() > 1,
+        Witness::RivalCandidates => of(RoleName::Candidate).any(|a| {
+            of(RoleName::Candidate).any(|b| a.id() < b.id() && a.current_term() == b.current_term())
+        }),
+        Witness::LeaderCommits => of(RoleName::Leader)
+            .any(|node| node.log().term_at(node.commit_index()) == Some(node.current_term())),
+        Witness::LogsDiverge => nodes().any(|a| {
+            a.log().ids().any(|id| {
+                nodes().any(|b| b.log().term_at(id.index).is_some_and(|term| term != id.term))
+            })
+        }),
+        Witness::LeaderLostVoters => of(RoleName::Leader).any(|leader| {
+            let gone = |id: NodeId| state.server(id).node.current_term() > leader.current_term();
+            leader.log().configuration().is_quorum(gone)
+        }),
+        Witness::CommitsOfTwoTerms => {
+            let mut terms = state.history.committed.values().map(|(term, _)| *term);
+            terms.next().is_some_and(|first| terms.any(|term| term != first))
+        }
+        Witness::HeldBack => state.servers.iter().any(|server| server.gate.held().next().is_some()),
+        Witness::OldEntryOnMajority => of(RoleName::Leader).any(|leader| {
+            let old = |id: &EntryId| {
+                id.term < leader.current_term()
+                    && !state.history.committed.contains_key(&id.index)
+                    && leader
+                        .log()
+                        .configuration()
+                        .is_quorum(|voter| state.server(voter).node.log().contains(*id))
+            };
+            leader.log().ids().any(|id| old(&id))
+        }),
+        Witness::TwoInFlight => of(RoleName::Leader).any(|leader| {
+            let Role::Leader(leadership) = leader.role() else { return false };
+            let full = |pace: &Pace| matches!(pace, Pace::Replicate(sent) if sent.len() > 1);
+            leadership.peers.values().any(|peer| full(&peer.pace))
+        }),
+        Witness::JointTruncated | Witness::SnapshotOverConflict | Witness::LateSnapshot => false,
+        Witness::ReadsOfTwoRounds => of(RoleName::Leader).any(|leader| {
+            let Role::Leader(Leadership { reads, .. }) = leader.role() else { return false };
+            let late = |envelope: &Interned<Envelope>| {
+                let (round, answers) = (envelope.message.stamp.round, envelope.to == leader.id());
+                let here = answers && envelope.message.term == leader.current_term();
+                let of = |read: &PendingRead| read.round == round;
+                here && reads.iter().any(of) && reads.iter().any(|read| read.round > round)
+            };
+            state.net.iter().any(late)
+        }),
+        Witness::OverwrittenTwice => state.servers.iter().any(|server| {
+            let mut last = server.disk.reported.log.last().index;
+            let logs = server.disk.pending.iter().filter_map(|write| write.log.as_ref());
+            let overwrites = |write: &&LogWrite| {
+                let before = std::mem::replace(&mut last, write.entries.last_index(write.keep));
+                write.keep < before
+            };
+            logs.filter(overwrites).count() > 1
+        }),
+        Witness::LeaderUnheardForAWhile => of(RoleName::Leader).any(|leader| {
+            let Role::Leader(Leadership { peers, .. }) = leader.role() else { return false };
+            let latest = peers.values().filter_map(|peer| peer.last_contact).max();
+            latest.is_some_and(|at| at < PRESENT)
+        }),
+        Witness::TransferGivenUp => nodes()
+            .filter_map(Node::leadership)
+            .any(|leadership| leadership.handed_over && leadership.transfer.is_none()),
+        Witness::ReadBesideLaterLeader => of(RoleName::Leader).any(|leader| {
+            let waits = leader.leadership().is_some_and(|it| !it.reads.is_empty());
+            let later = |other: &Node| other.current_term() > leader.current_term();
+            waits && of(RoleName::Leader).any(later)
+        }),
+        Witness::LeaseBesideEarlierLeader | Witness::LeaseOver => {
+            model.slice.lease.is_some() && is_of_lease(witness, model, state)
+        }
+        Witness::JointCommitted
+        | Witness::JointInherited
+        | Witness::JointOverruled
+        | Witness::LeaderOutside
+        | Witness::VotersReplaced
+        | Witness::JointInSnapshot => {
+            !model.slice.changes.is_empty() && nodes().any(|node| is_at(witness, node, state))
+        }
+        Witness::PromiseAgainstPreCandidate => {
+            of(RoleName::PreCandidate).next().is_some()
+                && nodes().any(|node| node.promised_until() > PRESENT)
         }
     }
 }

@@ -21,7 +21,7 @@ use quorate_spec::property::cluster::log_matching;
 use quorate_spec::property::history::Event;
 use quorate_spec::property::{Claim, ClaimSet};
 use quorate_spec::role::{Pace, Progress};
-use quorate_spec::{Index, Kind, Log, NodeId, Role, Token};
+use quorate_spec::{Index, Kind, Log, Node, NodeId, Role, Token};
 
 use crate::server::intern::Interned;
 use crate::server::permutations;
@@ -166,15 +166,18 @@ impl<'a> Run<'a> {
     }
 
     fn act(&mut self, id: NodeId, operation: Operation) -> Interned<Outcome> {
-        let delivery = Delivery { sync: true, eager: false };
         let at = id.0 as usize;
-        let outcome = self.model.imagine(self.servers[at], operation, delivery);
+        let outcome = self.model.imagine(self.servers[at], operation, Delivery::SYNC);
         self.servers[at] = outcome.server;
         self.answered.extend(outcome.events.iter().filter_map(|event| match event {
             Event::ReadAnswered { server, token, .. } => Some((*server, *token)),
             _ => None,
         }));
         outcome
+    }
+
+    fn node(&self, id: NodeId) -> &Node {
+        &self.servers[id.0 as usize].node
     }
 
     /// The servers, in the order of their turns.
@@ -266,7 +269,7 @@ impl<'a> Run<'a> {
         }
         let append = matches!(kind, Kind::AppendEntries | Kind::InstallSnapshot);
         let answer = self.act(to, Operation::Receive(request));
-        if append && self.servers[to.0 as usize].node.leader() == Some(from) {
+        if append && self.node(to).leader() == Some(from) {
             self.heard[to.0 as usize] = true;
         }
         let mut replies: VecDeque<_> = answer.sent.iter().copied().collect();
@@ -289,7 +292,7 @@ impl<'a> Run<'a> {
     /// Makes every leader step down that hears no quorum.
     fn look_at_leaders(&mut self) {
         for leader in self.ids() {
-            if self.servers[leader.0 as usize].node.is_leader() {
+            if self.node(leader).is_leader() {
                 self.act(leader, Operation::Tick);
             }
         }
@@ -297,7 +300,7 @@ impl<'a> Run<'a> {
 
     /// Makes a server campaign that no leader reached.
     fn time_out(&mut self, id: NodeId) {
-        let node = &self.servers[id.0 as usize].node;
+        let node = self.node(id);
         let promised = node.promised_until() > PRESENT;
         if !node.is_leader() && !promised && !self.heard[id.0 as usize] {
             self.act(id, Operation::Timeout);
@@ -311,12 +314,12 @@ impl<'a> Run<'a> {
         self.look_at_leaders();
         let mut proposed = Vec::new();
         for id in self.ids() {
-            let node = &self.servers[id.0 as usize].node;
+            let node = self.node(id);
             let own = node.log().term_at(node.commit_index()) == Some(node.current_term());
             if node.is_leader() && own {
                 let before = node.log().last();
                 self.act(id, Operation::Propose);
-                let entry = self.servers[id.0 as usize].node.log().last();
+                let entry = self.node(id).log().last();
                 if entry != before {
                     proposed.push((id, entry));
                 }
@@ -326,16 +329,13 @@ impl<'a> Run<'a> {
             return None;
         }
         self.exchange();
-        let done = proposed.into_iter().find(|(id, entry)| {
-            let node = &self.servers[id.0 as usize].node;
-            node.is_leader() && node.commit_index() >= entry.index
-        });
-        done.map(|(id, _)| id)
+        proposed.retain(|(id, entry)| self.node(*id).commit_index() >= entry.index);
+        proposed.into_iter().map(|(id, _)| id).find(|id| self.node(*id).is_leader())
     }
 
     /// The members that this leader reaches and that reach it.
     fn reached(&self, leader: NodeId) -> Vec<NodeId> {
-        let configuration = self.servers[leader.0 as usize].node.log().configuration();
+        let configuration = self.node(leader).log().configuration();
         configuration.members().filter(|id| self.is_reached(leader, *id)).collect()
     }
 
@@ -370,11 +370,11 @@ impl<'a> Run<'a> {
         for to in self.reached(leader).into_iter().filter(|id| voters.contains(id)) {
             self.act(leader, Operation::Propose);
             self.act(leader, Operation::Transfer(to));
-            let before = self.servers[leader.0 as usize].node.log().last();
+            let before = self.node(leader).log().last();
             self.act(leader, Operation::Propose);
-            all &= self.servers[leader.0 as usize].node.log().last() == before;
+            all &= self.node(leader).log().last() == before;
             self.exchange();
-            all &= self.servers[to.0 as usize].node.is_leader();
+            all &= self.node(to).is_leader();
             self.servers.clone_from(&servers);
             all &= self.outlasts_transfer(leader, to);
             self.servers.clone_from(&servers);
@@ -391,7 +391,7 @@ impl<'a> Run<'a> {
         self.exchange();
         self.look_at_leaders();
         self.loses = None;
-        self.servers[leader.0 as usize].node.is_leader()
+        self.node(leader).is_leader()
     }
 
     /// The leader that every member it reaches follows, if it and these members are a quorum.
@@ -399,7 +399,7 @@ impl<'a> Run<'a> {
         self.exchange();
         self.look_at_leaders();
         self.ids().find(|id| {
-            let configuration = self.servers[id.0 as usize].node.log().configuration();
+            let configuration = self.node(*id).log().configuration();
             let follows = |other| other == *id || self.is_reached(*id, other);
             self.is_followed(*id) && configuration.is_quorum(follows)
         })
@@ -407,11 +407,11 @@ impl<'a> Run<'a> {
 
     /// Whether this server leads, and every member with open links to and from it follows.
     fn is_followed(&self, leader: NodeId) -> bool {
-        let node = &self.servers[leader.0 as usize].node;
+        let node = self.node(leader);
         let mut members = node.log().configuration().members();
         node.is_leader()
             && members.all(|id| {
-                let other = &self.servers[id.0 as usize].node;
+                let other = self.node(id);
                 let follows =
                     other.current_term() == node.current_term() && other.leader() == Some(leader);
                 follows || !self.is_reached(leader, id)
@@ -426,7 +426,7 @@ impl<'a> Run<'a> {
     /// Whether no membership change is under way. The leader's latest configuration must be
     /// committed and simple, include the leader as a voter, and have no target.
     fn has_changed(&self, leader: NodeId) -> bool {
-        let node = &self.servers[leader.0 as usize].node;
+        let node = self.node(leader);
         let (at, latest) = node.log().latest_configuration();
         let rests = !latest.is_joint() && latest.target.is_none();
         rests && at <= node.commit_index() && latest.voters.contains(&leader)
@@ -441,9 +441,9 @@ impl<'a> Run<'a> {
         }
         self.exchange();
         self.ids().all(|id| {
-            let node = &self.servers[leader.0 as usize].node;
+            let node = self.node(leader);
             let (at, latest) = node.log().latest_configuration();
-            let other = &self.servers[id.0 as usize].node;
+            let other = self.node(id);
             let before = node.log().term_at(at.previous());
             if latest.is_member(id)
                 || !self.is_reached(leader, id)
@@ -455,7 +455,7 @@ impl<'a> Run<'a> {
             self.act(id, Operation::Lapse);
             self.act(id, Operation::Timeout);
             self.exchange();
-            self.servers[id.0 as usize].node.commit_index() >= at
+            self.node(id).commit_index() >= at
         })
     }
 
@@ -463,23 +463,18 @@ impl<'a> Run<'a> {
     /// leader's log and commit index, and the leader must know it.
     fn takes_along(&mut self, leader: NodeId) -> ClaimSet {
         self.exchange();
-        let node = &self.servers[leader.0 as usize].node;
+        let node = self.node(leader);
         let others = self.reached(leader);
-        let other = |id: &NodeId| &self.servers[id.0 as usize].node;
+        let other = |id: &NodeId| self.node(*id);
+        let peer = |id: &NodeId| node.leadership()?.peers.get(id);
         let matched = |id: &NodeId| {
-            let Role::Leader(leadership) = node.role() else { return false };
-            let peer = leadership.peers.get(id);
-            peer.is_some_and(|peer| peer.match_index == node.log().last().index)
+            peer(id).is_some_and(|peer| peer.match_index == node.log().last().index)
                 && same_log(other(id).log(), node.log())
         };
-        let beyond_snapshot = |id: &NodeId| {
-            let Role::Leader(leadership) = node.role() else { return false };
-            let base = node.log().base().index;
-            let arrived = |peer: &Progress| {
-                peer.match_index >= base && !matches!(peer.pace, Pace::Snapshot(_))
-            };
-            leadership.peers.get(id).is_some_and(arrived)
+        let arrived = |peer: &Progress| {
+            peer.match_index >= node.log().base().index && !matches!(peer.pace, Pace::Snapshot(_))
         };
+        let beyond_snapshot = |id: &NodeId| peer(id).is_some_and(arrived);
         let mut broken = ClaimSet::NONE;
         broken.require(Claim::SnapshotProgress, others.iter().all(beyond_snapshot));
         let committed = others.iter().all(|id| other(id).commit_index() == node.commit_index());

@@ -17,8 +17,7 @@ pub(super) type Talk = (Interned<Server>, Interned<Server>, bool);
 /// What a request from the first server to the second one does to both. `None` if it concerns a third
 /// server, or a read.
 pub(super) fn talk(model: &SliceModel, (from, to, open, loses): Pair) -> Option<Talk> {
-    let act =
-        |server, operation| model.imagine(server, operation, Delivery { sync: true, eager: false });
+    let act = |server, operation| model.imagine(server, operation, Delivery::SYNC);
     let (id, node) = (to.node.id(), &from.node);
     let sent = act(from, Operation::Transmit(id));
     let arrives =

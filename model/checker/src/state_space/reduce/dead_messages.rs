@@ -70,8 +70,7 @@ impl SliceModel {
         if !timeless || crashes || !stays_without_effect(&envelope, &to) {
             return None;
         }
-        let delivery = Delivery { sync: true, eager: false };
-        let outcome = self.imagine(to, Operation::Receive(envelope), delivery);
+        let outcome = self.imagine(to, Operation::Receive(envelope), Delivery::SYNC);
         let silent = outcome.events.is_empty() && outcome.broken.is_empty();
         let max_term = Term(self.slice.max_term);
         let matters =
@@ -101,8 +100,7 @@ impl SliceModel {
         let net: Net = stays.map(|left| left.envelope).collect();
         if net != state.net {
             state.net = net;
-            state.net.sort_unstable();
-            state.net.dedup();
+            state.sort_net();
         }
         state
     }
@@ -146,19 +144,12 @@ fn what_matters(
             let live = matches!(sender.node.role(), Role::PreCandidate(c) if c.round == *round);
             if live && term >= settled { Some(envelope) } else { spent(envelope, sender, max_term) }
         }
-        Body::RequestVote { .. } => {
-            if vote_is_settled(&envelope, sender, receiver) {
-                spent(envelope, sender, max_term)
-            } else {
-                Some(envelope)
-            }
+        Body::RequestVote { .. } if !vote_is_settled(&envelope, sender, receiver) => Some(envelope),
+        Body::AppendEntries { .. } | Body::InstallSnapshot { .. } if term >= settled => {
+            Some(envelope)
         }
-        Body::AppendEntries { .. } | Body::InstallSnapshot { .. } => {
-            if term < settled {
-                spent(envelope, sender, max_term)
-            } else {
-                Some(envelope)
-            }
+        Body::RequestVote { .. } | Body::AppendEntries { .. } | Body::InstallSnapshot { .. } => {
+            spent(envelope, sender, max_term)
         }
         Body::PreVoteReply { granted: false, .. } | Body::RequestVoteReply { granted: false } => {
             (term > settled).then(|| bare(envelope))
@@ -230,14 +221,10 @@ fn bare(envelope: Interned<Envelope>) -> Interned<Envelope> {
     let (term, body) = match message.body {
         Body::PreVote { .. } => (Term(0), no_pre_vote()),
         Body::RequestVote { .. } => (Term(0), no_vote()),
-        Body::AppendEntries { .. } => (
-            Term(0),
-            Body::AppendEntries {
-                prev: EntryId::ZERO,
-                entries: quorate_spec::Entries::default(),
-                leader_commit: Index::ZERO,
-            },
-        ),
+        Body::AppendEntries { .. } => {
+            let (prev, entries) = (EntryId::ZERO, quorate_spec::Entries::default());
+            (Term(0), Body::AppendEntries { prev, entries, leader_commit: Index::ZERO })
+        }
         Body::InstallSnapshot { .. } => {
             let configuration = Configuration::default();
             let snapshot = Snapshot::new(EntryId::ZERO, configuration);

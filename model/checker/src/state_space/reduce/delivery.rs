@@ -29,8 +29,6 @@ type Replies = (Sent, Sent);
 /// would differ.
 type Differing = Option<&'static [Replies]>;
 
-const DELIVERY: Delivery = Delivery { sync: true, eager: false };
-
 /// What is probably left of a message.
 #[derive(Clone, Copy, PartialEq, Eq, Hash)]
 pub(crate) struct Guess {
@@ -87,7 +85,8 @@ impl SliceModel {
         }
         let mut differing = Vec::new();
         for life in lives.iter().filter(|it| !idle || it.node.current_term() > whole.message.term) {
-            let receive = |envelope| self.imagine(*life, Operation::Receive(envelope), DELIVERY);
+            let receive =
+                |envelope| self.imagine(*life, Operation::Receive(envelope), Delivery::SYNC);
             let (a, b) = (receive(whole), left.map(receive));
             let same = b.map_or(is_silent(&a) && a.server == *life, |b| {
                 (a.server, &a.events, a.broken) == (b.server, &b.events, b.broken)
@@ -107,7 +106,7 @@ impl SliceModel {
     /// the same acknowledgement.
     fn stays_idle(&self, envelope: Interned<Envelope>, receiver: Interned<Server>) -> bool {
         let receive =
-            |server, envelope| self.imagine(server, Operation::Receive(envelope), DELIVERY);
+            |server, envelope| self.imagine(server, Operation::Receive(envelope), Delivery::SYNC);
         let now = receive(receiver, envelope);
         if !now.sent.iter().all(|reply| reply.message.body.kind() == Kind::AppendAccepted) {
             return true;
@@ -127,7 +126,7 @@ impl SliceModel {
     fn told(&self, server: Interned<Server>, replies: &Sent) -> (Interned<Server>, Vec<Outcome>) {
         let mut told = (server, Vec::new());
         for reply in replies {
-            let outcome = self.imagine(told.0, Operation::Receive(*reply), DELIVERY);
+            let outcome = self.imagine(told.0, Operation::Receive(*reply), Delivery::SYNC);
             told.0 = outcome.server;
             if !is_silent(&outcome) || !outcome.sent.is_empty() {
                 told.1.push((*outcome).clone());
@@ -165,14 +164,14 @@ impl SliceModel {
         others.fold(now, |leader, from| {
             let body = Body::AppendEntriesReply(AppendOutcome::Accepted { match_index });
             let envelope = Envelope { from, to: id, message: Message::new(term, body) };
-            self.imagine(leader, Operation::Receive(Interned::new(envelope)), DELIVERY).server
+            self.imagine(leader, Operation::Receive(Interned::new(envelope)), Delivery::SYNC).server
         })
     }
 
     /// The server after this operation, with everything on disk and its vote sent. Only the checker
     /// knows whether a server has already sent the vote on its disk.
     fn settled(&self, server: Interned<Server>, operation: Operation) -> Interned<Server> {
-        let server = self.silent.perform(&server, operation, DELIVERY).server;
+        let server = self.silent.perform(&server, operation, Delivery::SYNC).server;
         let node = &server.node;
         let Some(vote) = node.voted_for() else { return server };
         let last_vote = Some((node.current_term(), vote));
@@ -186,7 +185,7 @@ impl SliceModel {
         let tell = |server: Interned<Server>, from, term, body| {
             let message = Message::new(term, body);
             let envelope = Interned::new(Envelope { from, to: id, message });
-            untimed.perform(&server, Operation::Receive(envelope), DELIVERY).server
+            untimed.perform(&server, Operation::Receive(envelope), Delivery::SYNC).server
         };
         let others: Vec<NodeId> = self.ids().filter(|other| *other != id).collect();
         let hears = |from: &NodeId| {
@@ -196,7 +195,7 @@ impl SliceModel {
         if now.node.is_leader() {
             return lives;
         }
-        let mut next = untimed.perform(&now, Operation::Timeout, DELIVERY).server;
+        let mut next = untimed.perform(&now, Operation::Timeout, Delivery::SYNC).server;
         for from in &others {
             if let Role::PreCandidate(campaign) = next.node.role() {
                 let round = campaign.round;

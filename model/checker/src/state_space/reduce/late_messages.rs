@@ -40,16 +40,10 @@ pub(crate) fn still_told(
 fn unstamped(envelope: Interned<Envelope>, leader: &Node, peer: NodeId) -> Interned<Envelope> {
     let Some(sent) = envelope.message.stamp.sent else { return envelope };
     let kind = envelope.message.body.kind();
-    let heard = |leadership: &Leadership| {
-        leadership.peers.get(&peer).is_some_and(|peer| peer.heard.sent >= Some(sent))
-    };
+    let heard = |it: &Leadership| it.peers.get(&peer).is_some_and(|it| it.heard.sent >= Some(sent));
     let of_term = envelope.message.term == leader.current_term();
     // A server that has stopped leading a term never leads it again.
-    let known = match leader.leadership() {
-        Some(leadership) if of_term => heard(leadership),
-        Some(_) => true,
-        None => true,
-    };
+    let known = leader.leadership().filter(|_| of_term).is_none_or(heard);
     if known || kind == Kind::AppendStale {
         let mut told = (*envelope).clone();
         told.message.stamp.sent = None;

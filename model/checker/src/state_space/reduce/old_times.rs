@@ -64,8 +64,7 @@ impl Timeless {
             state.clocks = self.clocks;
         }
         state.net.iter_mut().for_each(|it| *it = self.message(*it));
-        state.net.sort_unstable();
-        state.net.dedup();
+        state.sort_net();
         state
     }
 

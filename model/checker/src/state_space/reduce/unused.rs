@@ -151,8 +151,7 @@ fn renumber_rounds(state: &mut State, at: usize) {
         renumber(other.from, other.to, &mut other.message);
         *envelope = Interned::new(other);
     }
-    state.net.sort_unstable();
-    state.net.dedup();
+    state.sort_net();
 }
 
 fn on_disk(server: &Server) -> HardState {
