@@ -12,13 +12,13 @@ use quorate_model::actors::{ActorState, Actors};
 use quorate_model::rules::guards::Guards;
 use quorate_model::rules::mutants::Mutation;
 use quorate_model::search::actors::shortest;
-use quorate_model::search::check::{Watch, check};
+use quorate_model::search::check::{CheckOptions, check};
 use quorate_model::search::narrate;
 use quorate_model::search::reachable::reachable;
-use quorate_model::server::members::Members;
+use quorate_model::server::members::TargetMembers;
 use quorate_model::slices;
 use quorate_model::state_space::model::SliceModel;
-use quorate_model::state_space::slice::{Election, Network, Slice};
+use quorate_model::state_space::slice::{NetworkModel, Protections, Slice};
 use quorate_model::state_space::state::{Servers, State};
 use quorate_spec::property::{Claim, ClaimSet};
 use quorate_spec::{EntryId, Index, Node, RoleName, Term};
@@ -34,7 +34,8 @@ fn the_actor_model_keeps_every_property_with_all_features_on() {
     let slices = slices::all().into_iter().filter(|slice| slice.actors && !slice.deep);
     let (mut found, mut pinned) = (Vec::new(), Vec::new());
     for slice in slices {
-        let watch = Watch { threads: 2, time_limit: None, stateright: true, progress: &|_, _| {} };
+        let watch =
+            CheckOptions { threads: 2, time_limit: None, stateright: true, progress: &|_, _| {} };
         let checked = check(slice, &watch);
         let unique = checked.unique;
         println!("{}: {unique} states; {}", slice.name, slice.bounds());
@@ -124,9 +125,9 @@ fn by_actors(slice: Slice, guards: Guards) -> Reached {
 
 /// Two voters become one, with every feature and without any reduction.
 fn small() -> Slice {
-    const TO: &[Members] = &[Members { voters: &[1], learners: &[] }];
+    const TO: &[TargetMembers] = &[TargetMembers { voters: &[1], learners: &[] }];
     let reductions = Slice { symmetric: false, reduced: false, forgets: false, ..named("actors") };
-    Slice { servers: 2, changes: TO, election: Election::FULL, ..reductions }
+    Slice { servers: 2, changes: TO, election: Protections::FULL, ..reductions }
 }
 
 /// The sound rules, and a mutant of each feature.
@@ -158,7 +159,7 @@ fn the_actor_model_reaches_the_protocol_states_of_the_direct_model() {
 /// is due. It skips the states in between, which the actors reach, and finds no others.
 #[test]
 fn with_repeated_messages_the_direct_model_visits_no_extra_states() {
-    let repeating = Slice { network: Network::Async, reduced: true, ..small() };
+    let repeating = Slice { network: NetworkModel::Async, reduced: true, ..small() };
     let actors = by_actors(repeating, Guards::sound());
     let direct = directly(repeating, Guards::sound());
     println!("{} protocol states, {} directly", actors.protocol.len(), direct.protocol.len());

@@ -10,7 +10,7 @@ use quorate_model::search::shortest::shortest;
 use quorate_model::server::clocks::{Assumption, Clocks, Encoding};
 use quorate_model::slices;
 use quorate_model::state_space::model::SliceModel;
-use quorate_model::state_space::slice::{Network, Slice};
+use quorate_model::state_space::slice::{NetworkModel, Slice};
 use quorate_spec::property::{Claim, ClaimSet};
 
 const ENCODINGS: [Encoding; 2] = [Encoding::PerServer, Encoding::Global];
@@ -25,7 +25,7 @@ fn timed(assumption: Assumption, encoding: Encoding, election_timeout: u64, leas
         lease: Some(lease),
         crashes: 0,
         commands: 0,
-        network: Network::Pull { parked: 0 },
+        network: NetworkModel::Pull { parked: 0 },
         claims: LEASES,
         ..slices::named("lease-skew-e3-d1").expect("the slice exists")
     }
@@ -69,7 +69,7 @@ fn late_answers_and_a_missing_leader_do_not_change_the_longest_safe_lease() {
             for late in [true, false] {
                 let parked = usize::from(late);
                 let slice = |lease| Slice {
-                    network: Network::Pull { parked },
+                    network: NetworkModel::Pull { parked },
                     led: late,
                     ..timed(assumption, encoding, 3, lease)
                 };
@@ -123,7 +123,7 @@ fn a_lost_promise_violates_lease_exclusivity() {
         for encoding in ENCODINGS {
             let slice = Slice {
                 crashes: 1,
-                network: Network::Pull { parked: 1 },
+                network: NetworkModel::Pull { parked: 1 },
                 ..timed(Assumption::Drift(1), encoding, 3, 2)
             };
             let (broken, _) = first_false(slice, Guards::broken(mutation));

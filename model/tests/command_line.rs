@@ -6,7 +6,7 @@
 use std::io::{BufRead, BufReader};
 use std::process::{Command, Stdio};
 
-use quorate_model::ledger::deep::SPECIFICATION;
+use quorate_model::ledger::results::SPECIFICATION;
 use quorate_model::rules::mutants::Mutation;
 use quorate_model::slices;
 

@@ -2,7 +2,7 @@
 
 #![allow(missing_docs)]
 
-use quorate_model::math::majorities::{Pairs, VOTERS, enumerate, pairs, summary};
+use quorate_model::math::majorities::{ConfigurationPairs, VOTERS, enumerate, pairs, summary};
 use quorate_model::rules::guards::Guards;
 use quorate_model::rules::mutants::Mutation;
 use quorate_spec::Sound;
@@ -35,7 +35,8 @@ fn the_enumeration_finds_disjoint_halves_of_an_even_cluster() {
 #[test]
 fn quorums_intersect_during_a_change_only_with_joint_consensus() {
     let found = pairs(&Sound);
-    let numbers: Vec<_> = found.iter().map(|p: &Pairs| (p.pairs, p.disjoint > 0)).collect();
+    let numbers: Vec<_> =
+        found.iter().map(|p: &ConfigurationPairs| (p.pairs, p.disjoint > 0)).collect();
     let (one, two, three) = (63, 63 * 63, 63 * 63 * 63);
     let expected = [(one, false), (two, false), (three, false), (two, false), (two, true)];
     assert_eq!(numbers, expected);

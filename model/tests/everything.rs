@@ -5,14 +5,16 @@ use std::fs;
 use std::path::Path;
 
 use quorate_model::ledger;
-use quorate_model::ledger::deep::Record;
+use quorate_model::ledger::results::ResultFile;
 use quorate_model::ledger::unrefined::breaks_refines;
 use quorate_model::links::pattern::{COMBINATIONS, PATTERNS, Pattern};
 use quorate_model::links::run::check_all;
 use quorate_model::links::table;
 use quorate_model::rules::guards::Guards;
 use quorate_model::rules::mutants::Mutation;
-use quorate_model::search::check::{Checked, Killed, Watch, check, check_under, kill, not_covered};
+use quorate_model::search::check::{
+    CheckOptions, Killed, SliceResult, check, check_under, kill, not_covered,
+};
 use quorate_model::search::parallel::in_parallel;
 use quorate_model::slices;
 use quorate_model::state_space::model::SliceModel;
@@ -30,8 +32,9 @@ fn every_result_matches_the_recorded_claims() {
     cut_links();
     let root = Path::new(env!("CARGO_MANIFEST_DIR"));
     let again = "`cargo run --release -p quorate-model -- claims` writes it again";
-    let kept = Record::load(&root.join("results.json")).expect("the file is a record of results");
-    let outdated = kept.outdated(&Record::of_runs(&checked)).map(str::to_owned);
+    let kept =
+        ResultFile::load(&root.join("results.json")).expect("the file is a record of results");
+    let outdated = kept.outdated(&ResultFile::of_runs(&checked)).map(str::to_owned);
     assert_eq!(outdated, None, "model/results.json is out of date for this slice: {again}");
     let kept = fs::read_to_string(root.join("../CLAIMS.md")).expect("the file exists");
     if let Some((line, was, is)) = ledger::first_difference(&kept, &ledger::page()) {
@@ -40,13 +43,13 @@ fn every_result_matches_the_recorded_claims() {
 }
 
 /// Both searches give the expected result for each slice, and they count the same states.
-fn both_searches(slices: Vec<Slice>) -> Vec<Checked> {
-    const ALONE: Watch = Watch { threads: 1, ..WATCH };
+fn both_searches(slices: Vec<Slice>) -> Vec<SliceResult> {
+    const ALONE: CheckOptions = CheckOptions { threads: 1, ..WATCH };
     let run = |&slice: &Slice| {
         let checked = check(slice, &ALONE);
         assert_eq!(checked.complaint(), None, "slice {}", slice.name);
         if !slice.actors {
-            let theirs = check(slice, &Watch { stateright: true, ..ALONE });
+            let theirs = check(slice, &CheckOptions { stateright: true, ..ALONE });
             assert_eq!(theirs.complaint(), None, "slice {}", slice.name);
             let counts = (theirs.unique, theirs.generated);
             let sole = slice.claims.iter().count() == 1 && slice.declared != Declared::Exhausted;
@@ -118,7 +121,7 @@ fn replayed(mutation: Mutation, killed: &Killed) {
     }
     let claim = mutation.killer();
     let only = Slice { claims: ClaimSet::of(&[claim]), ..*slice };
-    let watch = Watch { threads: 1, stateright: true, ..WATCH };
+    let watch = CheckOptions { threads: 1, stateright: true, ..WATCH };
     let theirs = check_under(only, Guards::broken(mutation), &watch);
     assert!(theirs.violation(claim).is_some(), "Stateright misses {}", mutation.name());
     assert!(

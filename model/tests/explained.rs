@@ -4,7 +4,7 @@
 
 use std::collections::BTreeSet;
 
-use quorate_model::explorer::{Choice, Counterexample, Explored, Shown, SliceWalk};
+use quorate_model::explorer::{Choice, Counterexample, Explored, PathState, SliceWalk};
 use quorate_model::rules::mutants::Mutation;
 use quorate_model::slices;
 use quorate_spec::property::Claim;
@@ -16,7 +16,7 @@ fn counterexample(mutation: Mutation) -> Counterexample {
 }
 
 /// The last state of the counterexample, with the path to it.
-fn last(mutation: Mutation) -> Shown<SliceWalk> {
+fn last(mutation: Mutation) -> PathState<SliceWalk> {
     let found = counterexample(mutation);
     let actions = found.actions();
     let model = Explored::new(found.walk);

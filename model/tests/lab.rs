@@ -8,7 +8,7 @@ use std::net::{SocketAddr, TcpStream};
 use std::thread;
 
 use crate::common::connections;
-use quorate_lab::scenes::{Setup, run};
+use quorate_lab::scenes::{SceneSetup, run};
 use quorate_model::explorer::{Replayed, choose};
 use quorate_model::lab::{Break, bind, recorded};
 use quorate_model::rules::guards::Guards;
@@ -17,7 +17,7 @@ use quorate_spec::property::Claim;
 
 /// The run at this address, as JSON.
 fn told(address: &str) -> String {
-    run(&Setup::parse(address).expect("the address is valid")).json()
+    run(&SceneSetup::parse(address).expect("the address is valid")).json()
 }
 
 /// The status, the headers and the body of a response.

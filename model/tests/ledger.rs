@@ -4,26 +4,27 @@
 
 use std::path::Path;
 
-use quorate_model::ledger::deep::{Found, Record, SPECIFICATION};
+use quorate_model::ledger::results::{RecordedResult, ResultFile, SPECIFICATION};
 use quorate_model::ledger::{self, commands, page};
-use quorate_model::search::check::{Checked, Watch, check};
+use quorate_model::search::check::{CheckOptions, SliceResult, check};
 use quorate_model::slices;
 use quorate_spec::property::Claim;
 
-fn run(name: &str) -> Checked {
+fn run(name: &str) -> SliceResult {
     let slice = slices::named(name).expect("the slice exists");
-    let watch = Watch { threads: 2, time_limit: None, stateright: false, progress: &|_, _| {} };
+    let watch =
+        CheckOptions { threads: 2, time_limit: None, stateright: false, progress: &|_, _| {} };
     check(slice, &watch)
 }
 
 /// The explanation of a claim, with a line for each title.
-fn explained(claim: Claim, results: &Record, deep: &Record) -> String {
+fn explained(claim: Claim, results: &ResultFile, deep: &ResultFile) -> String {
     let rows = ledger::rows(claim, results, deep);
     rows.iter().map(|[title, text]| format!("{title}: {text}\n")).collect()
 }
 
 fn plain(claim: Claim) -> String {
-    explained(claim, &Record::default(), &Record::default())
+    explained(claim, &ResultFile::default(), &ResultFile::default())
 }
 
 /// `everything` compares the results themselves. This test finds an outdated text within a second.
@@ -69,7 +70,7 @@ fn every_link_of_the_claims_page_leads_to_a_file() {
 #[test]
 fn the_claims_page_counts_results_of_an_older_specification() {
     let deep = Path::new(env!("CARGO_MANIFEST_DIR")).join("deep.json");
-    let deep = Record::load(&deep).expect("it is a record").results;
+    let deep = ResultFile::load(&deep).expect("it is a record").results;
     let fresh = deep.iter().filter(|found| found.specification == SPECIFICATION).count();
     let (text, old) = (page(), deep.len() - fresh);
     assert!(text.contains(&format!("\n{fresh} of them ")), "{fresh} are fresh");
@@ -126,13 +127,13 @@ fn only_claims_with_a_hand_made_counterexample_mention_one() {
 fn an_explained_claim_lists_the_witnesses_that_were_reached() {
     assert!(plain(Claim::ReadProgress).contains("reached: Not recorded yet"));
     // Any run will do for the other slices: only their names matter here.
-    let found = Found::of(&run("election-two"));
+    let found = RecordedResult::of(&run("election-two"));
     assert!(found.witnesses.contains(&"LeaderCommits".to_owned()), "{:?}", found.witnesses);
-    let mut results = Record::default();
+    let mut results = ResultFile::default();
     for slice in slices::all() {
-        results.take(Found { slice: slice.name.to_owned(), unique: 1, ..found.clone() });
+        results.take(RecordedResult { slice: slice.name.to_owned(), unique: 1, ..found.clone() });
     }
-    let text = explained(Claim::ReadProgress, &results, &Record::default());
+    let text = explained(Claim::ReadProgress, &results, &ResultFile::default());
     let reached = text.lines().find(|line| line.starts_with("reached: ")).expect("a line");
     let (seen, missing) = reached.split_once("; not ").expect("some witnesses are missing");
     assert!(seen.contains("LeaderCommits") && missing.contains("JointCommitted"), "{reached}");
@@ -141,18 +142,18 @@ fn an_explained_claim_lists_the_witnesses_that_were_reached() {
 /// Another run must find the same, but may take another time on another day.
 #[test]
 fn a_record_is_outdated_only_if_a_result_differs() {
-    let found = Found::of(&run("election-two"));
-    let record = |found: &Found| {
-        let mut record = Record::default();
+    let found = RecordedResult::of(&run("election-two"));
+    let record = |found: &RecordedResult| {
+        let mut record = ResultFile::default();
         record.take(found.clone());
         record
     };
     let kept = record(&found);
-    let later = Found { seconds: 9.0, date: "later".to_owned(), ..found.clone() };
+    let later = RecordedResult { seconds: 9.0, date: "later".to_owned(), ..found.clone() };
     assert_eq!(kept.outdated(&record(&later)), None);
-    let other = record(&Found { unique: found.unique + 1, ..found.clone() });
+    let other = record(&RecordedResult { unique: found.unique + 1, ..found.clone() });
     assert_eq!(kept.outdated(&other), Some("election-two"));
-    assert_eq!(Record::default().outdated(&kept), Some("election-two"));
+    assert_eq!(ResultFile::default().outdated(&kept), Some("election-two"));
 }
 
 /// A recorded result of another specification is marked as older.
@@ -160,27 +161,27 @@ fn a_record_is_outdated_only_if_a_result_differs() {
 fn a_result_of_an_older_specification_is_marked() {
     let mut run = run("election-two");
     run.slice = slices::named("deep-pre-vote").expect("the slice exists");
-    let found = Found::of(&run);
+    let found = RecordedResult::of(&run);
     assert!(found.is_of(&run.slice));
-    let row_of = |found: &Found| {
-        let mut deep = Record::default();
+    let row_of = |found: &RecordedResult| {
+        let mut deep = ResultFile::default();
         deep.take(found.clone());
-        let text = explained(Claim::ElectionSafety, &Record::default(), &deep);
+        let text = explained(Claim::ElectionSafety, &ResultFile::default(), &deep);
         let row = text.lines().find(|line| line.contains("deep-pre-vote")).expect("a row");
         row.to_owned()
     };
     assert!(row_of(&found).ends_with("Holds in deep-pre-vote."), "{}", row_of(&found));
-    let older = Found { specification: "0123456789ab".to_owned(), ..found.clone() };
+    let older = RecordedResult { specification: "0123456789ab".to_owned(), ..found.clone() };
     let is_older = row_of(&older).contains(
         "Holds before the specification last changed, and was not run since, in deep-pre-vote",
     );
     assert!(!older.is_of(&run.slice) && is_older, "{}", row_of(&older));
-    let other = Found { bounds: "3 voters".to_owned(), ..found.clone() };
+    let other = RecordedResult { bounds: "3 voters".to_owned(), ..found.clone() };
     assert!(!other.is_of(&run.slice) && row_of(&other).contains("under other bounds"));
     // Results of slices that no longer exist are dropped.
-    let mut deep = Record::default();
-    deep.take(Found { slice: "no-more".to_owned(), ..found });
-    assert_eq!(deep, Record::default());
+    let mut deep = ResultFile::default();
+    deep.take(RecordedResult { slice: "no-more".to_owned(), ..found });
+    assert_eq!(deep, ResultFile::default());
 }
 
 /// The ledger names existing files for every claim, so that readers find the code.

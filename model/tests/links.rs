@@ -4,7 +4,7 @@
 #![allow(missing_docs)]
 
 use quorate_model::links::pattern::{COMBINATIONS, PATTERNS, Pattern};
-use quorate_model::links::run::{Cell, check};
+use quorate_model::links::run::{PatternResult, check};
 use quorate_model::links::story;
 use quorate_model::rules::guards::Guards;
 use quorate_model::rules::mutants::Mutation;
@@ -16,8 +16,12 @@ fn pattern(name: &str) -> &'static Pattern {
 }
 
 /// A cell, selected by pre-vote, promise and check-quorum.
-fn cell(name: &str, (pre_vote, promise, check_quorum): (bool, bool, bool), guards: Guards) -> Cell {
-    let is = |e: &quorate_model::state_space::slice::Election| {
+fn cell(
+    name: &str,
+    (pre_vote, promise, check_quorum): (bool, bool, bool),
+    guards: Guards,
+) -> PatternResult {
+    let is = |e: &quorate_model::state_space::slice::Protections| {
         (e.pre_vote, e.stickiness, e.check_quorum) == (pre_vote, promise, check_quorum)
     };
     let combination =

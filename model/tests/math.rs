@@ -8,10 +8,10 @@ use std::path::Path;
 use crate::common::{quorate_model, refusal};
 use quickcheck::{Gen, QuickCheck, Testable};
 use quorate_model::math::binomial::{at_least, at_least_of, choose};
-use quorate_model::math::estimate::{Estimate, Share, Z95};
+use quorate_model::math::estimate::{Estimate, Proportion, Z95};
 use quorate_model::math::jitter::{self, Setting};
 use quorate_model::math::latency::Fleet;
-use quorate_model::math::quorum::{self, Change, Splits};
+use quorate_model::math::quorum::{self, Splits, VoterChange};
 use quorate_spec::{Duration, ParamsError};
 
 /// How many standard errors a simulation may differ from its formula. With a correct formula, about
@@ -116,11 +116,11 @@ fn a_majority_is_the_smallest_safe_quorum() {
 fn a_change_of_voters_is_dangerous_without_joint_consensus() {
     // The old majority is two of the first three servers, and the new one is the other three, on
     // either side.
-    let grow = Change::of(3, 5);
+    let grow = VoterChange::of(3, 5);
     assert_eq!((grow.splits, grow.without_joint, grow.with_joint), (30, 6, 0));
     for old in 1..=6 {
         for new in (1..=6).filter(|new| *new != old) {
-            let change = Change::of(old, new);
+            let change = VoterChange::of(old, new);
             assert_eq!(change.with_joint, 0, "{old} to {new}");
             // A change is dangerous exactly if both majorities fit into the cluster side by side.
             let dangerous = quorum::majority(old) + quorum::majority(new) <= old.max(new);
@@ -145,7 +145,7 @@ fn split_votes_are_as_frequent_as_the_formula_predicts() {
     for setting in elections() {
         let found = setting.simulate(1_000, 1);
         let happened = found.iter().filter(|run| run.burnt > 0).count();
-        let (low, high) = Share { happened, runs: found.len() }.interval(FAR);
+        let (low, high) = Proportion { happened, runs: found.len() }.interval(FAR);
         let split = setting.split_vote();
         assert!((low..=high).contains(&split), "{setting:?}: {split} not in {low} to {high}");
     }
@@ -233,7 +233,7 @@ fn the_commit_latency_agrees_with_the_formula() {
             // Times are whole ticks.
             let by_then = fleet.quantile(p) + 0.5;
             let happened = took.iter().filter(|it| **it <= by_then).count();
-            let (low, high) = Share { happened, runs: took.len() }.interval(FAR);
+            let (low, high) = Proportion { happened, runs: took.len() }.interval(FAR);
             let expected = if servers == 1 { 1.0 } else { p };
             let held = (low..=high).contains(&expected);
             assert!(held, "{fleet:?}: {p} not in {low} to {high} by {by_then}");
@@ -274,7 +274,7 @@ fn confidence_intervals_contain_the_true_value_as_often_as_claimed() {
     for seed in 0..400 {
         let took = fleet.simulate(60, 1_000 + seed);
         let happened = took.iter().filter(|it| **it <= median).count();
-        let (low, high) = Share { happened, runs: took.len() }.interval(Z95);
+        let (low, high) = Proportion { happened, runs: took.len() }.interval(Z95);
         shares += u32::from((low..=high).contains(&0.5));
         quantiles += u32::from(Estimate::of_quantile(&took, 0.5).holds(median));
     }

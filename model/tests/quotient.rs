@@ -2,7 +2,7 @@
 
 use std::collections::HashSet;
 
-use quorate_model::links::graph::{Graph, Steps};
+use quorate_model::links::graph::{Graph, PossibleSteps};
 use quorate_model::links::pattern::{COMBINATIONS, PATTERNS, Pattern};
 use quorate_model::links::quotient::Quotient;
 use quorate_model::links::walk::Walker;
@@ -37,7 +37,7 @@ fn concrete_runs_stay_within_the_quotient() {
                 for _ in 0..80 {
                     let stands = quotient.of(&model, &at);
                     assert!(known.contains(&stands), "{} {election}: {:?}", pattern.name, at.state);
-                    let mut after = Steps::of(&model, &at).after;
+                    let mut after = PossibleSteps::of(&model, &at).after;
                     if after.is_empty() {
                         break;
                     }
@@ -57,9 +57,9 @@ fn server_names_do_not_change_the_verdicts() {
                 let initial = pattern.histories.states(&model, quotient, pattern.led_by);
                 let graph = Graph::explore(&model, quotient, initial, usize::MAX);
                 let walker = Walker { model: &model, quotient, graph: &graph };
-                let stable = matches!(lasso::find(&walker), lasso::Found::None);
+                let stable = matches!(lasso::find(&walker), lasso::Stability::None);
                 let live = live::find(&walker);
-                (stable, matches!(live, live::Found::Live))
+                (stable, matches!(live, live::Liveness::Live))
             };
             let canonical = Quotient::new(pattern.servers, model.cuts());
             let plain = Quotient::without_renaming(pattern.servers);
@@ -78,7 +78,7 @@ fn the_benign_scheduler_makes_progress_in_every_live_pattern() {
             let initial = pattern.histories.states(&model, &quotient, pattern.led_by);
             let graph = Graph::explore(&model, &quotient, initial, usize::MAX);
             let walker = Walker { model: &model, quotient: &quotient, graph: &graph };
-            if !matches!(live::find(&walker), live::Found::Live) {
+            if !matches!(live::find(&walker), live::Liveness::Live) {
                 continue;
             }
             for state in graph.states.iter().zip(&graph.is_busy).filter(|(_, busy)| !**busy) {

@@ -9,13 +9,13 @@ use std::hash::Hash;
 use quorate_model::rules::guards::Guards;
 use quorate_model::rules::mutants::Mutation;
 use quorate_model::search::breadth_first::Search;
-use quorate_model::search::check::{Watch, check};
+use quorate_model::search::check::{CheckOptions, check};
 use quorate_model::search::parallel::in_parallel;
 use quorate_model::search::reachable::reachable;
 use quorate_model::server::intern::Interned;
 use quorate_model::slices;
 use quorate_model::state_space::model::SliceModel;
-use quorate_model::state_space::slice::{Declared, Election, Network, Slice};
+use quorate_model::state_space::slice::{Declared, NetworkModel, Protections, Slice};
 use quorate_spec::property::{Claim, ClaimSet};
 use stateright::Model;
 
@@ -23,7 +23,7 @@ use crate::common::WATCH;
 
 fn small() -> Vec<Slice> {
     let named = |name| slices::named(name).expect("the slice exists");
-    let pull = Network::Pull { parked: 1 };
+    let pull = NetworkModel::Pull { parked: 1 };
     vec![
         named("single"),
         named("election-two"),
@@ -32,7 +32,7 @@ fn small() -> Vec<Slice> {
         Slice { max_term: 1, ..named("pre-vote-async") },
         Slice { max_term: 1, ..named("pre-vote") },
         Slice { max_term: 1, ..named("check-quorum") },
-        Slice { max_term: 2, election: Election::NAIVE, ..named("replication-crash") },
+        Slice { max_term: 2, election: Protections::NAIVE, ..named("replication-crash") },
         Slice { max_term: 1, commands: 1, ..named("snapshots") },
         Slice { max_term: 1, commands: 1, ..named("snapshots-crash") },
         named("isolated"),
@@ -56,7 +56,8 @@ fn count(model: &SliceModel) -> usize {
 fn stateright_and_our_search_count_the_same_states() {
     for slice in small().into_iter().filter(|slice| slice.declared == Declared::Exhausted) {
         let ours = count(&model(slice, Guards::sound()));
-        let theirs = check(Slice { pinned: None, ..slice }, &Watch { stateright: true, ..WATCH });
+        let theirs =
+            check(Slice { pinned: None, ..slice }, &CheckOptions { stateright: true, ..WATCH });
         assert_eq!(theirs.complaint(), None, "slice {}", slice.name);
         assert_eq!(ours as u64, theirs.unique, "slice {}", slice.name);
     }
@@ -124,7 +125,7 @@ fn of_each_mutant<T: Send>(compare: impl Fn(Mutation) -> T + Sync) -> Vec<(&'sta
 /// Slices that are small without reductions, and that together catch most mutants.
 fn tiny() -> Vec<Slice> {
     let named = |name| slices::named(name).expect("the slice exists");
-    let pull = |parked| Network::Pull { parked };
+    let pull = |parked| NetworkModel::Pull { parked };
     vec![
         named("single"),
         Slice { max_term: 1, ..named("election-two") },
@@ -148,7 +149,7 @@ fn tiny() -> Vec<Slice> {
 /// canonical names.
 fn late() -> Vec<Slice> {
     let named = |name| slices::named(name).expect("the slice exists");
-    let pull = |parked| Network::Pull { parked };
+    let pull = |parked| NetworkModel::Pull { parked };
     let two = |slice| Slice { servers: 2, commands: 1, ..slice };
     vec![
         two(named("replication-async")),

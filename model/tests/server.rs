@@ -5,9 +5,9 @@
 
 use quorate_model::rules::guards::Guards;
 use quorate_model::rules::mutants::Mutation;
-use quorate_model::server::clocks::Moved;
+use quorate_model::server::clocks::TimeShift;
 use quorate_model::server::intern::Interned;
-use quorate_model::server::{Delivery, E, Machine, Operation, PRESENT, Server};
+use quorate_model::server::{E, Operation, PRESENT, Pacing, Server, ServerModel};
 use quorate_model::slices;
 use quorate_model::state_space::model::SliceModel;
 use quorate_spec::property::{Claim, ClaimSet};
@@ -18,9 +18,9 @@ use quorate_spec::{
 const ME: NodeId = NodeId(0);
 const PEER: NodeId = NodeId(1);
 /// No write is durable at once, and the server sends requests only when asked.
-const SLOW: Delivery = Delivery { sync: false, eager: false };
+const SLOW: Pacing = Pacing { sync: false, eager: false };
 
-fn perform(machine: &Machine<Guards>, server: &Server, operation: Operation) -> Server {
+fn perform(machine: &ServerModel<Guards>, server: &Server, operation: Operation) -> Server {
     (*machine.perform(server, operation, SLOW).server).clone()
 }
 
@@ -57,7 +57,7 @@ fn a_held_request_keeps_its_timestamp_when_the_receivers_clock_shifts() {
     let (request, reply) = held(&server);
     assert_eq!(reply, Some(round), "{server:?}");
     assert!(request.is_some(), "{server:?}");
-    let by = Moved { by: E / 2, new_round: false };
+    let by = TimeShift { by: E / 2, new_round: false };
     let moved = perform(&machine, &server, Operation::PeerClock(PEER, by));
     assert_eq!(held(&moved), (request, Some(Instant(round.0 - E / 2))));
 }

@@ -5,7 +5,7 @@
 
 use quorate_model::rules::guards::Guards;
 use quorate_model::rules::mutants::Mutation;
-use quorate_model::search::check::{Checked, Verdict, Watch, check, check_under};
+use quorate_model::search::check::{CheckOptions, SliceResult, Verdict, check, check_under};
 use quorate_model::slices;
 use quorate_model::state_space::model::SliceModel;
 use quorate_model::state_space::slice::{Declared, Slice};
@@ -13,7 +13,7 @@ use quorate_spec::property::Claim;
 
 use crate::common::WATCH;
 
-fn run(slice: Slice) -> Checked {
+fn run(slice: Slice) -> SliceResult {
     check(slice, &WATCH)
 }
 
@@ -97,7 +97,7 @@ fn an_expected_violation_in_the_initial_state_is_reported() {
 fn stateright_finds_the_same_violation() {
     let slice = slices::named("election-async").expect("the slice exists");
     let guards = Guards::broken(Mutation::CountsOldVotes);
-    let checked = check_under(slice, guards.clone(), &Watch { stateright: true, ..WATCH });
+    let checked = check_under(slice, guards.clone(), &CheckOptions { stateright: true, ..WATCH });
     let Verdict::Violated(claim) = checked.verdict() else { panic!("is {}", checked.verdict()) };
     assert!(check_under(slice, guards.clone(), &WATCH).violation(claim).is_some());
     let violation = checked.violation(claim).expect("the violation was found above");
@@ -113,7 +113,7 @@ fn stateright_finds_the_same_violation() {
 fn an_interrupted_check_is_incomplete() {
     let slice = slices::named("election").expect("the slice exists");
     let time_limit = Some(std::time::Duration::ZERO);
-    let checked = check(slice, &Watch { threads: 1, time_limit, ..WATCH });
+    let checked = check(slice, &CheckOptions { threads: 1, time_limit, ..WATCH });
     assert_eq!(checked.verdict(), Verdict::Incomplete);
     assert!(checked.complaint().is_some());
 }

@@ -8,7 +8,7 @@ use quorate_model::explorer::{Choice, Counterexample, Explored, SliceWalk, find}
 use quorate_model::rules::coverage::ACTION_KINDS;
 use quorate_model::rules::guards::Guard;
 use quorate_model::rules::mutants::Mutation;
-use quorate_model::rules::places::{Change, Place, Refuser};
+use quorate_model::rules::spec_functions::{Refuser, SpecFunction, StateChange};
 use quorate_model::slices;
 use quorate_spec::{EntryId, Kind, NodeId, Refusal, Term, Token};
 use serde_json::Value;
@@ -70,7 +70,7 @@ fn variants() -> BTreeSet<String> {
 #[test]
 fn every_source_link_leads_to_a_function_with_its_thesis_section() {
     let mut places = 0;
-    for place in Place::all() {
+    for place in SpecFunction::all() {
         let source = find(place).unwrap_or_else(|| panic!("{} does not exist", place.key()));
         let file = concat!(env!("CARGO_MANIFEST_DIR"), "/../");
         let text = std::fs::read_to_string(format!("{file}{}", place.file))
@@ -88,23 +88,23 @@ fn every_source_link_leads_to_a_function_with_its_thesis_section() {
         places += 1;
     }
     assert!(places > Guard::ALL.len() + Kind::ALL.len(), "{places}");
-    assert!(find(Place { file: "spec/src/rules.rs", function: "vote_is_fre" }).is_none());
-    assert!(find(Place { file: "spec/src/rule.rs", function: "vote_is_free" }).is_none());
+    assert!(find(SpecFunction { file: "spec/src/rules.rs", function: "vote_is_fre" }).is_none());
+    assert!(find(SpecFunction { file: "spec/src/rule.rs", function: "vote_is_free" }).is_none());
 }
 
 #[test]
 fn every_action_except_deliver_names_its_source_function() {
     let without: Vec<_> =
-        ACTION_KINDS.into_iter().filter(|kind| Place::of_action(kind).is_none()).collect();
+        ACTION_KINDS.into_iter().filter(|kind| SpecFunction::of_action(kind).is_none()).collect();
     assert_eq!(without, ["Deliver"]);
-    assert_eq!(Place::of_change(Change::Elected).function, "tally_votes");
+    assert_eq!(SpecFunction::of_change(StateChange::Elected).function, "tally_votes");
 }
 
 #[test]
 fn every_refusal_links_to_the_rule_that_returns_it() {
     let named: BTreeSet<String> = REFUSALS.iter().map(name).collect();
     assert_eq!(named, variants(), "the list in this test equals the list in the specification");
-    let all: BTreeSet<Place> = Place::all().collect();
+    let all: BTreeSet<SpecFunction> = SpecFunction::all().collect();
     for refusal in REFUSALS {
         let Refuser { guards, otherwise } = Refuser::of(&refusal);
         // A guard may create the refusal through a helper in refusal.rs.
@@ -114,14 +114,14 @@ fn every_refusal_links_to_the_rule_that_returns_it() {
             _ => "Refusal::",
         };
         for guard in guards.iter().filter(|guard| **guard != Guard::fails_reads) {
-            let text = find(Place::of_guard(*guard)).expect("the place is a function").text;
+            let text = find(SpecFunction::of_guard(*guard)).expect("the place is a function").text;
             let gives = text.contains(&format!("Refusal::{}", name(&refusal)));
             let helps = helper != "Refusal::" && text.contains(helper);
             assert!(gives || helps, "{guard:?} does not give {refusal:?}: {text}");
         }
         // The table must name every guard that creates the refusal.
         for guard in Guard::ALL.iter().filter(|guard| !guards.contains(guard)) {
-            let text = find(Place::of_guard(*guard)).expect("the place is a function").text;
+            let text = find(SpecFunction::of_guard(*guard)).expect("the place is a function").text;
             assert!(
                 !text.contains(&format!("Refusal::{})", name(&refusal))),
                 "{guard:?} gives {refusal:?}"

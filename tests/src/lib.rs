@@ -2,7 +2,7 @@
 //! steps that matter.
 //!
 //! ```text
-//! Traces ──▶ Trace ──▶ quorate_lab::simulation::run ──▶ every claim holds, or a Failure
+//! Traces ──▶ SimulationTrace ──▶ simulation::run ──▶ every claim holds, or a FailedRun
 //! (proptest)   ▲                                                                 │
 //!              └──────────────────── TraceTree shrinks the run ◀─────────────────┘
 //! ```

@@ -7,7 +7,9 @@ use proptest::test_runner::{
     Config, FileFailurePersistence, RngAlgorithm, TestCaseError, TestError, TestRng, TestRunner,
 };
 use quorate_model::explorer::tell;
-use quorate_model::simulation::{Counts, Failure, Finding, Settled, Setup, Trace, Watch, run};
+use quorate_model::simulation::{
+    EventCounts, FailedRun, Finding, Settled, Setup, SimulationTrace, Watch, run,
+};
 
 use crate::strategy::Traces;
 
@@ -38,7 +40,7 @@ pub struct Search {
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct Seen {
     /// How often each kind of event happened, over all runs.
-    pub counts: Counts,
+    pub counts: EventCounts,
     /// How each run came to rest, if its scenario ends that way.
     pub settled: Vec<Settled>,
 }
@@ -47,9 +49,9 @@ pub struct Seen {
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Counterexample {
     /// The steps that are left after shrinking.
-    pub trace: Trace,
+    pub trace: SimulationTrace,
     /// The failure that they show.
-    pub failure: Failure,
+    pub failure: FailedRun,
     /// The number of successful runs before this one.
     pub held: u32,
     /// The number of steps before shrinking.

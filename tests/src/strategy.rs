@@ -9,7 +9,7 @@ use std::ops::Range;
 use proptest::prelude::{Rng, RngExt, Strategy};
 use proptest::strategy::{NewTree, ValueTree};
 use proptest::test_runner::TestRunner;
-use quorate_model::simulation::{Scenario, Step, Trace, Verb};
+use quorate_model::simulation::{Scenario, SimulationTrace, TraceStep, Verb};
 
 /// Generates random runs of a cluster.
 #[derive(Clone, Debug)]
@@ -24,7 +24,7 @@ pub struct Traces {
 
 impl Strategy for Traces {
     type Tree = TraceTree;
-    type Value = Trace;
+    type Value = SimulationTrace;
 
     fn new_tree(&self, runner: &mut TestRunner) -> NewTree<Self> {
         let rng = runner.rng();
@@ -34,7 +34,7 @@ impl Strategy for Traces {
             let episode = rng.random_range(20..200).min(length - steps.len());
             let mood = Mood::random(self.scenario, rng);
             if rng.random_range(0..2) == 0 {
-                steps.push(Step { verb: Verb::HealAll, who: 0, size: 0, draw: 0 });
+                steps.push(TraceStep { verb: Verb::HealAll, who: 0, size: 0, draw: 0 });
             }
             steps.extend((0..episode).map(|_| mood.step(self.servers, rng)));
         }
@@ -67,7 +67,7 @@ impl Mood {
         Mood { weights, total }
     }
 
-    fn step(&self, servers: usize, rng: &mut impl Rng) -> Step {
+    fn step(&self, servers: usize, rng: &mut impl Rng) -> TraceStep {
         let mut at = rng.random_range(0..self.total);
         let mut drawn = Verb::Deliver;
         for (verb, weight) in &self.weights {
@@ -78,7 +78,7 @@ impl Mood {
             at -= weight;
         }
         let who = rng.random_range(0..servers as u8);
-        Step { verb: drawn, who, size: rng.random(), draw: rng.random() }
+        TraceStep { verb: drawn, who, size: rng.random(), draw: rng.random() }
     }
 }
 
@@ -86,9 +86,9 @@ impl Mood {
 #[derive(Clone, Debug)]
 pub struct TraceTree {
     /// The shortest failing run so far.
-    steps: Vec<Step>,
+    steps: Vec<TraceStep>,
     /// The shorter or simpler run that is being tried.
-    candidate: Option<Vec<Step>>,
+    candidate: Option<Vec<TraceStep>>,
     next: Attempt,
 }
 
@@ -115,14 +115,14 @@ enum Attempt {
 const WAYS: usize = 7;
 
 impl TraceTree {
-    fn new(steps: Vec<Step>) -> TraceTree {
+    fn new(steps: Vec<TraceStep>) -> TraceTree {
         let length = steps.len().div_ceil(2);
         let next = Attempt::LeaveOut { length, end: steps.len(), progress: false };
         TraceTree { steps, candidate: None, next }
     }
 
     /// Finds the next candidate. None if every attempt has been made.
-    fn propose(&mut self) -> Option<Vec<Step>> {
+    fn propose(&mut self) -> Option<Vec<TraceStep>> {
         loop {
             match self.next {
                 Attempt::LeaveOut { end: 0, length, progress } => {
@@ -175,24 +175,24 @@ fn leave_out_one(steps: usize) -> Attempt {
     Attempt::LeaveOut { length: 1, end: steps, progress: false }
 }
 
-fn simplified(step: Step, way: usize) -> Step {
-    let Step { who, size, draw, .. } = step;
+fn simplified(step: TraceStep, way: usize) -> TraceStep {
+    let TraceStep { who, size, draw, .. } = step;
     match way {
-        0 => Step { draw: 0, ..step },
-        1 => Step { size: 0, ..step },
-        2 => Step { size: size / 2, ..step },
-        3 => Step { size: size.saturating_sub(1), ..step },
-        4 => Step { who: 0, ..step },
-        5 => Step { who: who.saturating_sub(1), ..step },
-        _ => Step { draw: draw / 2, ..step },
+        0 => TraceStep { draw: 0, ..step },
+        1 => TraceStep { size: 0, ..step },
+        2 => TraceStep { size: size / 2, ..step },
+        3 => TraceStep { size: size.saturating_sub(1), ..step },
+        4 => TraceStep { who: 0, ..step },
+        5 => TraceStep { who: who.saturating_sub(1), ..step },
+        _ => TraceStep { draw: draw / 2, ..step },
     }
 }
 
 impl ValueTree for TraceTree {
-    type Value = Trace;
+    type Value = SimulationTrace;
 
-    fn current(&self) -> Trace {
-        Trace(self.candidate.as_ref().unwrap_or(&self.steps).clone())
+    fn current(&self) -> SimulationTrace {
+        SimulationTrace(self.candidate.as_ref().unwrap_or(&self.steps).clone())
     }
 
     /// The candidate fails too, so it replaces the run.

@@ -22,7 +22,7 @@
 #![allow(clippy::unwrap_used, missing_docs)]
 
 use quorate_model::rules::mutants::Mutation;
-use quorate_model::simulation::{Finding, Scenario, Setup, Trace, Watch, run};
+use quorate_model::simulation::{Finding, Scenario, Setup, SimulationTrace, Watch, run};
 use quorate_spec::property::Claim;
 use quorate_tests::{Counterexample, Shrink};
 
@@ -135,8 +135,8 @@ fn finds(setup: Setup) {
 
 /// Replays the run from its text. It must break the same claim again, and none under the correct
 /// rules.
-fn replays(setup: &Setup, trace: &Trace, claim: Claim) {
-    let (read_setup, read) = Trace::parse(&trace.file(setup)).unwrap();
+fn replays(setup: &Setup, trace: &SimulationTrace, claim: Claim) {
+    let (read_setup, read) = SimulationTrace::parse(&trace.file(setup)).unwrap();
     assert_eq!((&read_setup, &read), (setup, trace));
     let failure = run(&read_setup, &read).unwrap_err();
     assert!(failure.found.contains(Finding::Claim(claim)));

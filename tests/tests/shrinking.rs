@@ -6,7 +6,7 @@ use proptest::test_runner::{Config, RngAlgorithm, TestCaseError, TestError, Test
 use quorate_model::explorer::replay;
 use quorate_model::explorer::{TraceWalk, Walk};
 use quorate_model::rules::mutants::Mutation;
-use quorate_model::simulation::{Scenario, Setup, Step, Trace, Verb, Watch, run};
+use quorate_model::simulation::{Scenario, Setup, SimulationTrace, TraceStep, Verb, Watch, run};
 use quorate_model::state_space::state::State;
 use quorate_spec::property::Claim;
 use quorate_tests::{Search, Shrink, Traces};
@@ -15,18 +15,19 @@ const TRACES: Traces = Traces { servers: 5, steps: 1000..2000, scenario: Scenari
 
 #[test]
 fn shrinking_keeps_only_the_necessary_steps() {
-    let crashes = |trace: &Trace| trace.0.iter().filter(|step| step.verb == Verb::Crash).count();
+    let crashes =
+        |trace: &SimulationTrace| trace.0.iter().filter(|step| step.verb == Verb::Crash).count();
     let shrunk = shrink(|trace| crashes(trace) < 3);
-    let crash = Step { verb: Verb::Crash, who: 0, size: 0, draw: 0 };
-    assert_eq!(shrunk, Trace(vec![crash; 3]));
+    let crash = TraceStep { verb: Verb::Crash, who: 0, size: 0, draw: 0 };
+    assert_eq!(shrunk, SimulationTrace(vec![crash; 3]));
 }
 
 #[test]
 fn shrinking_makes_numbers_as_small_as_possible() {
-    let late = |step: &Step| step.who >= 2 && step.size >= 777;
+    let late = |step: &TraceStep| step.who >= 2 && step.size >= 777;
     let shrunk = shrink(|trace| !trace.0.iter().any(late));
     assert_eq!(shrunk.0.len(), 1);
-    let Step { who, size, draw, .. } = shrunk.0[0];
+    let TraceStep { who, size, draw, .. } = shrunk.0[0];
     assert_eq!((who, size, draw), (2, 777, 0));
 }
 
@@ -37,7 +38,7 @@ fn a_trace_survives_writing_and_reading() {
     let traces = Traces { scenario: setup.scenario, ..TRACES };
     runner(20)
         .run(&traces, |trace| {
-            assert_eq!(Trace::parse(&trace.file(&setup)).unwrap(), (setup, trace));
+            assert_eq!(SimulationTrace::parse(&trace.file(&setup)).unwrap(), (setup, trace));
             Ok(())
         })
         .unwrap();
@@ -98,11 +99,11 @@ fn a_failure_report_has_a_command_that_shows_the_run() {
 
 #[test]
 fn an_unreadable_trace_line_is_reported_by_number() {
-    let error = Trace::parse("# a comment\nservers 5\n\nstep 1 2\n").unwrap_err();
+    let error = SimulationTrace::parse("# a comment\nservers 5\n\nstep 1 2\n").unwrap_err();
     assert_eq!(error.line, 4);
 }
 
-fn shrink(holds: impl Fn(&Trace) -> bool) -> Trace {
+fn shrink(holds: impl Fn(&SimulationTrace) -> bool) -> SimulationTrace {
     let fails = || TestCaseError::fail("it does not hold");
     let outcome =
         runner(100).run(&TRACES, |trace| if holds(&trace) { Ok(()) } else { Err(fails()) });

@@ -4,7 +4,9 @@
 #![allow(clippy::unwrap_used, missing_docs)]
 
 use quorate_model::explorer::{replay, tell};
-use quorate_model::simulation::{Count, Scenario, Setup, SimulatedCluster, Trace, Watch, run};
+use quorate_model::simulation::{
+    Count, Scenario, Setup, SimulatedCluster, SimulationTrace, Watch, run,
+};
 use quorate_spec::property::{Claim, ClaimSet};
 
 #[test]
@@ -91,7 +93,7 @@ report 0 0 0
 
 #[test]
 fn a_commit_without_a_log_change_is_checked() {
-    let (setup, trace) = Trace::parse(COMMITS_ALONE).unwrap();
+    let (setup, trace) = SimulationTrace::parse(COMMITS_ALONE).unwrap();
     let mut cluster = setup.cluster();
     let (last, before) = trace.0.split_last().unwrap();
     let lacks_a_quorum =
@@ -111,7 +113,7 @@ fn a_commit_without_a_log_change_is_checked() {
 fn a_fatal_contradiction_is_reported_as_a_broken_claim() {
     let heard = |mutant: &str| {
         let text = format!("servers 3\n{mutant}\nelapse-all 0 8088 0\ntimeout 0 0 0\ncalm 0 5 0\n");
-        let (setup, trace) = Trace::parse(&text).unwrap();
+        let (setup, trace) = SimulationTrace::parse(&text).unwrap();
         let mut cluster = setup.cluster();
         trace.0.iter().for_each(|step| cluster.apply(step));
         assert!(cluster.counts().of(Count::Elected) > 0, "the cluster has a leader");
@@ -126,7 +128,7 @@ fn within_bound(scenario: Scenario) -> Scenario {
     if scenario == Scenario::Overdrift { Scenario::Leases } else { scenario }
 }
 
-fn kept() -> Vec<(String, Setup, Trace)> {
+fn kept() -> Vec<(String, Setup, SimulationTrace)> {
     let folder = concat!(env!("CARGO_MANIFEST_DIR"), "/traces");
     let mut paths: Vec<_> =
         std::fs::read_dir(folder).unwrap().map(|entry| entry.unwrap().path()).collect();
@@ -135,7 +137,8 @@ fn kept() -> Vec<(String, Setup, Trace)> {
     let read = |path: &std::path::PathBuf| {
         let name = path.file_stem().unwrap().to_string_lossy().into_owned();
         let text = std::fs::read_to_string(path).unwrap();
-        let (setup, trace) = Trace::parse(&text).unwrap_or_else(|e| panic!("{name}: {e}"));
+        let (setup, trace) =
+            SimulationTrace::parse(&text).unwrap_or_else(|e| panic!("{name}: {e}"));
         (name, setup, trace)
     };
     paths.iter().map(read).collect()

@@ -12,7 +12,7 @@
 //!  slices ──▶ SliceModel ──▶ search (breadth first) ──▶ verdict ──▶ ledger
 //!                │   ▲              Stateright (second opinion)
 //!                ▼   │
-//!       Machine::perform(server, operation)   one server, pure, cached
+//!   ServerModel::perform(server, operation)   one server, pure, cached
 //!                │
 //!                ▼
 //!       quorate_spec::Protocol::step          the code that production runs

@@ -4,11 +4,11 @@
 use std::io::{self, Write};
 use std::process::ExitCode;
 
-use quorate_lab::scenes::{Setup, run};
+use quorate_lab::scenes::{SceneSetup, run};
 
 fn main() -> ExitCode {
     let address = std::env::args().nth(1).unwrap_or_default();
-    let written = match Setup::parse(&address) {
+    let written = match SceneSetup::parse(&address) {
         Ok(setup) => io::stdout().write_all(run(&setup).json().as_bytes()),
         Err(error) => {
             eprint!("{error}");

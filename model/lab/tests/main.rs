@@ -3,18 +3,20 @@
 
 #![allow(missing_docs)]
 
-use quorate_lab::scenes::{Counts, Happened, LaneRecord, Note, Run, SCENES, Setup, Tone, run};
+use quorate_lab::scenes::{
+    LaneRecord, LaneTotals, Note, SCENES, SceneRun, SceneSetup, ServerEvent, Tone, run,
+};
 
-fn setup(address: &str) -> Setup {
-    Setup::parse(address).unwrap_or_else(|error| panic!("{address}: {error}"))
+fn setup(address: &str) -> SceneSetup {
+    SceneSetup::parse(address).unwrap_or_else(|error| panic!("{address}: {error}"))
 }
 
-fn told(address: &str) -> Run {
+fn told(address: &str) -> SceneRun {
     run(&setup(address))
 }
 
-fn counts<const N: usize>(run: &Run) -> [Counts; N] {
-    let counts: Vec<Counts> = run.lanes.iter().map(|lane| lane.counts).collect();
+fn counts<const N: usize>(run: &SceneRun) -> [LaneTotals; N] {
+    let counts: Vec<LaneTotals> = run.lanes.iter().map(|lane| lane.counts).collect();
     counts.try_into().expect("the scene has that many lanes")
 }
 
@@ -33,7 +35,7 @@ fn without_pre_vote_a_server_that_was_cut_off_deposes_the_leader_and_with_it_nob
     let [naive, asks] = counts(&run);
     assert!(naive.terms >= 4 && naive.elections >= 4, "{naive:?}");
     assert!(naive.changes > 0 && naive.leaderless > 200_000, "{naive:?}");
-    let Counts { terms, elections, changes, leaderless, broken, .. } = asks;
+    let LaneTotals { terms, elections, changes, leaderless, broken, .. } = asks;
     assert_eq!([terms, elections, changes, leaderless, broken], [0; 5]);
     assert_eq!(leaders(&run.lanes[1]), [(0, 1)]);
     assert!(run.lanes[1].tracks.iter().flatten().all(|view| view.term == 1));
@@ -57,7 +59,7 @@ fn the_first_moment_shows_a_server_as_it_is_then() {
         assert_eq!((first.at, first.role, first.term), (0, "follower", 1), "{}", lane.title);
     }
     // Only n2 calls elections, and each of them begins a term.
-    let Counts { terms, elections, .. } = run.lanes[0].counts;
+    let LaneTotals { terms, elections, .. } = run.lanes[0].counts;
     assert!(elections > 0);
     assert_eq!(terms, elections);
 }
@@ -68,7 +70,7 @@ fn the_conclusion_of_scene_1_counts_what_the_isolated_server_did_and_nothing_els
     for seed in 85..95 {
         let run = told(&format!("scene=pre-vote&seed={seed}"));
         let (naive, sentence) = (&run.lanes[0], &run.verdict.sentence);
-        let alone = |election: &&Happened| {
+        let alone = |election: &&ServerEvent| {
             election.server == 2 && (500_000..=2_500_000).contains(&election.at)
         };
         let begun = naive.elections.iter().filter(alone).count() as u64;
@@ -96,7 +98,7 @@ fn the_conclusion_of_scene_1_counts_what_the_isolated_server_did_and_nothing_els
 
 #[test]
 fn what_happens_is_told_once_and_only_where_it_happens() {
-    let said = |run: &Run, lane: usize, text: &str| {
+    let said = |run: &SceneRun, lane: usize, text: &str| {
         run.lanes[lane].notes.iter().filter(|note| note.text.starts_with(text)).count()
     };
     let one_way = told("scene=one-way");
@@ -249,10 +251,10 @@ fn an_address_is_read_as_it_is_written() {
                       14.deafen.2_15.drop.0.1.2_16.snapshot.1.500";
     assert_eq!(setup(everything).address(), everything);
     for scene in &SCENES {
-        let usual = Setup::of(scene);
+        let usual = SceneSetup::of(scene);
         assert_eq!(setup(&usual.address()), usual, "{}", scene.id);
     }
-    assert_eq!(setup(""), Setup::of(&SCENES[0]));
+    assert_eq!(setup(""), SceneSetup::of(&SCENES[0]));
     // The events may be in any order.
     assert_eq!(setup("script=900.heal_100.isolate.1"), setup("script=100.isolate.1_900.heal"));
 }
@@ -301,7 +303,7 @@ fn an_address_that_means_nothing_is_refused_with_a_sentence() {
         (&long, "longer than 8000 characters"),
     ];
     for (address, words) in cases {
-        let error = Setup::parse(address).expect_err(address).to_string();
+        let error = SceneSetup::parse(address).expect_err(address).to_string();
         assert!(error.contains(words), "{address}: {error}");
         assert!(error.ends_with(['.', '?']) && !error.contains('\n'), "{error}");
     }
@@ -396,7 +398,7 @@ fn a_narrow_window_splits_the_votes() {
 }
 
 /// The position of the answer that the lanes show.
-fn answer(scene: &str, run: &Run) -> usize {
+fn answer(scene: &str, run: &SceneRun) -> usize {
     // Yes in every lane, only in this one, or in none.
     let among = |only: usize, is: &dyn Fn(&LaneRecord) -> bool| {
         let found: Vec<bool> = run.lanes.iter().map(is).collect();

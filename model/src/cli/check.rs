@@ -5,13 +5,13 @@ use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
 use indicatif::{ProgressBar, ProgressStyle};
-use quorate_model::ledger::report::Report;
+use quorate_model::ledger::report::CheckReport;
 use quorate_model::links::pattern::PATTERNS;
-use quorate_model::links::run::Cell as LinksCell;
+use quorate_model::links::run::PatternResult;
 use quorate_model::math::majorities as enumeration;
 use quorate_model::rules::guards::Guards;
 use quorate_model::rules::mutants::Mutation;
-use quorate_model::search::check::{Checked, Verdict, Watch, check_under, not_covered};
+use quorate_model::search::check::{CheckOptions, SliceResult, Verdict, check_under, not_covered};
 use quorate_model::search::narrate;
 use quorate_model::search::parallel::in_parallel;
 use quorate_model::slices;
@@ -20,7 +20,7 @@ use quorate_model::state_space::slice::{Declared, Slice};
 use quorate_spec::Sound;
 use quorate_spec::property::Claim;
 
-use super::deep::Recorder;
+use super::deep::DeepRecorder;
 
 use super::links;
 use super::rows::Rows;
@@ -89,7 +89,7 @@ pub(super) fn run(arguments: &Arguments) -> Result<u8, Usage> {
     let threads = threads(arguments.threads);
     writable(&arguments.json)?;
     let limit = arguments.time_limit.map(Duration::from_secs);
-    let mut recorder = arguments.record.as_deref().map(Recorder::open).transpose()?;
+    let mut recorder = arguments.record.as_deref().map(DeepRecorder::open).transpose()?;
     let chosen = recorder.as_ref().map_or(chosen.clone(), |record| record.missing(&chosen));
     let rows = Rows::new(&chosen, arguments.verbose);
     let begun = Instant::now();
@@ -108,18 +108,19 @@ pub(super) fn run(arguments: &Arguments) -> Result<u8, Usage> {
     let covered = if whole { conclude_coverage(&checked) } else { AS_DECLARED };
     let patterns = if recorder.is_some() { Vec::new() } else { patterns };
     let cells = links::check(&patterns, threads);
-    let report = Report {
+    let report = CheckReport {
         slices: checked.iter().map(Into::into).collect(),
         links: cells.iter().map(Into::into).collect(),
-        ..Report::default()
+        ..CheckReport::default()
     };
     write_report(&arguments.json, &report)?;
     let mut code = covered.max(enumerate(whole));
     if !checked.is_empty() {
         code = code.max(conclude(&checked, took));
     }
-    let is_missed =
-        |run: &Checked| run.undeclared().next().is_none() && run.verdict() != Verdict::Incomplete;
+    let is_missed = |run: &SliceResult| {
+        run.undeclared().next().is_none() && run.verdict() != Verdict::Incomplete
+    };
     let is_missed = !checked.is_empty() && checked.iter().all(is_missed);
     if let Some(name) = mutation.filter(|_| is_missed).map(Mutation::name) {
         let advice = format!("`quorate-model mutants {name}` runs a slice that catches it.");
@@ -129,10 +130,10 @@ pub(super) fn run(arguments: &Arguments) -> Result<u8, Usage> {
 }
 
 /// Prints the table of cut links, and explains the patterns that were named.
-fn tell_links(names: &[String], cells: &[LinksCell]) -> u8 {
+fn tell_links(names: &[String], cells: &[PatternResult]) -> u8 {
     say!("");
     links::print(cells);
-    let asked = |cell: &&LinksCell| names.contains(&format!("links/{}", cell.pattern.name));
+    let asked = |cell: &&PatternResult| names.contains(&format!("links/{}", cell.pattern.name));
     cells.iter().filter(asked).filter(|cell| cell.is_as_declared()).for_each(links::tell);
     links::conclude(cells)
 }
@@ -176,8 +177,8 @@ pub(super) fn check_all(
     mutation: Option<Mutation>,
     (threads, stateright): (usize, bool),
     time_limit: Option<Duration>,
-    mut finished: impl FnMut(&Checked),
-) -> Vec<Checked> {
+    mut finished: impl FnMut(&SliceResult),
+) -> Vec<SliceResult> {
     // The pinned numbers of states say how much is left.
     let expected = |slice: &Slice| slice.pinned.unwrap_or(0);
     let bar = ProgressBar::new(slices.iter().map(expected).sum());
@@ -204,7 +205,7 @@ pub(super) fn check_all(
             let (number, all, name) = (i + 1, slices.len(), slice.name);
             bar.set_message(format!("{number}/{all} {name}: {unique} states, {rate} a second"));
         };
-        let watch = Watch { threads, time_limit, stateright, progress: &progress };
+        let watch = CheckOptions { threads, time_limit, stateright, progress: &progress };
         let run = check_under(**slice, Guards::of(mutation), &watch);
         count(expected(slice));
         run
@@ -216,7 +217,7 @@ pub(super) fn check_all(
 }
 
 /// Prints the shortest trace to an undeclared violation, and names the other violated claims.
-fn print_traces(run: &Checked, mutation: Option<Mutation>) {
+fn print_traces(run: &SliceResult, mutation: Option<Mutation>) {
     let model = SliceModel::new(run.slice, Guards::of(mutation));
     let name = run.slice.name;
     let mut violations: Vec<_> = run.undeclared().collect();
@@ -251,7 +252,7 @@ fn print_traces(run: &Checked, mutation: Option<Mutation>) {
 
 /// Prints what the slices left out. That is an unexpected result, because a check says nothing about
 /// an event that never happened.
-pub(super) fn conclude_coverage(checked: &[Checked]) -> u8 {
+pub(super) fn conclude_coverage(checked: &[SliceResult]) -> u8 {
     let left = not_covered(checked);
     if left.is_empty() {
         let claims = Claim::ALL.len();
@@ -269,7 +270,7 @@ pub(super) fn conclude_coverage(checked: &[Checked]) -> u8 {
 }
 
 /// Prints every unexpected result, and returns the exit code.
-pub(super) fn conclude(checked: &[Checked], took: Duration) -> u8 {
+pub(super) fn conclude(checked: &[SliceResult], took: Duration) -> u8 {
     let mut code = AS_DECLARED;
     for run in checked {
         if let Some(complaint) = run.complaint() {
@@ -282,7 +283,7 @@ pub(super) fn conclude(checked: &[Checked], took: Duration) -> u8 {
         let seconds = took.as_secs_f64();
         let unique: u64 = checked.iter().map(|run| run.unique).sum();
         let (slices, unique) = (counted(checked.len(), "slice"), grouped(unique));
-        let by_stateright = checked.iter().all(Checked::is_by_stateright);
+        let by_stateright = checked.iter().all(SliceResult::is_by_stateright);
         let by = if by_stateright { ", found by Stateright" } else { "" };
         say!("\n{slices} as expected: {unique} states in {seconds:.1} s{by}");
         for run in checked {

@@ -3,10 +3,10 @@
 use std::path::{Path, PathBuf};
 use std::time::Instant;
 
-use quorate_model::ledger::{self, deep::Record};
+use quorate_model::ledger::{self, results::ResultFile};
 use quorate_model::links::pattern::PATTERNS;
 use quorate_model::rules::mutants::Mutation;
-use quorate_model::search::check::Checked;
+use quorate_model::search::check::SliceResult;
 use quorate_model::slices;
 
 use super::check::{check_all, conclude, conclude_coverage, enumerate};
@@ -91,8 +91,8 @@ fn run_all(arguments: &Arguments) -> Result<u8, Usage> {
     record(&checked, &kept, arguments)
 }
 
-fn record(checked: &[Checked], kept: &Record, arguments: &Arguments) -> Result<u8, Usage> {
-    let (path, fresh) = (&arguments.results, Record::of_runs(checked));
+fn record(checked: &[SliceResult], kept: &ResultFile, arguments: &Arguments) -> Result<u8, Usage> {
+    let (path, fresh) = (&arguments.results, ResultFile::of_runs(checked));
     if !arguments.check {
         fresh.save(path).map_err(|error| refused("write", path, &error))?;
     } else if let Some(slice) = kept.outdated(&fresh) {
@@ -120,8 +120,8 @@ fn explain(arguments: &Arguments) -> Result<u8, Usage> {
     Ok(AS_DECLARED)
 }
 
-fn load(path: &Path) -> Result<Record, Usage> {
-    Record::load(path).map_err(|error| {
+fn load(path: &Path) -> Result<ResultFile, Usage> {
+    ResultFile::load(path).map_err(|error| {
         Usage(format!("cannot read {}: {error}; restore the file, or delete it", path.display()))
     })
 }

@@ -3,25 +3,25 @@
 
 use std::path::Path;
 
-use quorate_model::ledger::deep::{Found, Record};
-use quorate_model::search::check::Checked;
+use quorate_model::ledger::results::{RecordedResult, ResultFile};
+use quorate_model::search::check::SliceResult;
 use quorate_model::state_space::slice::Slice;
 
 use super::Usage;
 
 /// A record that grows with each expected result.
-pub(super) struct Recorder<'a> {
+pub(super) struct DeepRecorder<'a> {
     path: &'a Path,
-    record: Record,
+    record: ResultFile,
 }
 
-impl<'a> Recorder<'a> {
+impl<'a> DeepRecorder<'a> {
     /// Reads the existing results.
-    pub(super) fn open(path: &'a Path) -> Result<Recorder<'a>, Usage> {
-        let record = Record::load(path).map_err(|error| {
+    pub(super) fn open(path: &'a Path) -> Result<DeepRecorder<'a>, Usage> {
+        let record = ResultFile::load(path).map_err(|error| {
             Usage(format!("cannot read {}: {error}; choose another --record file", path.display()))
         })?;
-        Ok(Recorder { path, record })
+        Ok(DeepRecorder { path, record })
     }
 
     /// The deep slices without a result. Prints how many of them already have one.
@@ -35,11 +35,11 @@ impl<'a> Recorder<'a> {
     }
 
     /// Saves a result. An unexpected result is only printed, not saved.
-    pub(super) fn take(&mut self, run: &Checked) {
+    pub(super) fn take(&mut self, run: &SliceResult) {
         if run.complaint().is_some() {
             return;
         }
-        self.record.take(Found::of(run));
+        self.record.take(RecordedResult::of(run));
         if let Err(error) = self.record.save(self.path) {
             eprintln!("quorate-model: cannot write {}: {error}", self.path.display());
         }

@@ -9,7 +9,7 @@ use quorate_model::explorer::{
 };
 use quorate_model::rules::mutants::Mutation;
 use quorate_model::search::narrate;
-use quorate_model::simulation::{Trace, run as simulate};
+use quorate_model::simulation::{SimulationTrace, run as simulate};
 use quorate_model::slices;
 use quorate_model::state_space::slice::Slice;
 use quorate_spec::property::Claim;
@@ -239,7 +239,7 @@ fn open_trace(file: &Path, arguments: &Arguments) -> Result<u8, Usage> {
     let name = file.file_name().unwrap_or(file.as_os_str()).to_string_lossy();
     let refused = |error: &dyn std::error::Error| Usage(format!("{shown}: {error}"));
     let walk = TraceWalk::of_file(&name, &text).map_err(|error| refused(&error))?;
-    let (setup, trace) = Trace::parse(&text).map_err(|error| refused(&error))?;
+    let (setup, trace) = SimulationTrace::parse(&text).map_err(|error| refused(&error))?;
     let to = destination(arguments)?;
     say!("trace {name}: {setup}, {} steps", walk.last());
     match simulate(&setup, &trace) {

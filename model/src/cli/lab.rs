@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 
-use quorate_lab::scenes::{SCENES, Setup};
+use quorate_lab::scenes::{SCENES, SceneSetup};
 use quorate_model::explorer::{choose, url};
 use quorate_model::lab::{bind, save};
 
@@ -37,7 +37,7 @@ pub(super) fn run(arguments: &Arguments) -> Result<u8, Usage> {
     let known: Vec<&str> = SCENES.iter().map(|scene| scene.id).chain(["audit"]).collect();
     let scene = SCENES.iter().find(|scene| scene.id == name);
     let (title, hash) = match scene {
-        Some(scene) => (scene.title, Setup::of(scene).address()),
+        Some(scene) => (scene.title, SceneSetup::of(scene).address()),
         None if name == "audit" => ("Audit", name.to_owned()),
         None => return Err(unknown("scene", name, &known)),
     };

@@ -1,18 +1,18 @@
 //! Prints the table of leases: parameter sets on both sides of the inequality, in both encodings.
 
-use quorate_model::search::check::{Checked, Verdict};
+use quorate_model::search::check::{SliceResult, Verdict};
 use quorate_model::server::clocks::{Assumption, Clocks, Encoding};
 
 use super::{counted, table};
 
 /// The key of a parameter set: assumption, election timeout and lease.
-type Set = (Assumption, u64, u64);
+type LeaseKey = (Assumption, u64, u64);
 
 /// Prints the table if any timed slices ran.
-pub(super) fn print(checked: &[Checked]) {
+pub(super) fn print(checked: &[SliceResult]) {
     let direct = || checked.iter().filter(|run| !run.slice.actors);
     let timed = || direct().filter_map(|run| Some((set(run)?, run)));
-    let mut sets: Vec<Set> = timed().map(|(set, _)| set).collect();
+    let mut sets: Vec<LeaseKey> = timed().map(|(set, _)| set).collect();
     sets.sort_unstable();
     sets.dedup();
     if sets.is_empty() {
@@ -39,8 +39,9 @@ pub(super) fn print(checked: &[Checked]) {
             if sum <= election_timeout { "kept" } else { "broken" }.to_owned(),
         ];
         for encoding in [Encoding::PerServer, Encoding::Global] {
-            let of =
-                |run: &Checked| run.slice.clocks.is_some_and(|clocks| clocks.encoding == encoding);
+            let of = |run: &SliceResult| {
+                run.slice.clocks.is_some_and(|clocks| clocks.encoding == encoding)
+            };
             let run = timed().find(|(other, run)| *other == set && of(run));
             row.push(run.map_or("-".to_owned(), |(_, run)| verdict(run)));
         }
@@ -53,13 +54,13 @@ pub(super) fn print(checked: &[Checked]) {
     );
 }
 
-fn set(run: &Checked) -> Option<Set> {
+fn set(run: &SliceResult) -> Option<LeaseKey> {
     let Clocks { assumption, election_timeout, .. } = run.slice.clocks?;
     Some((assumption, election_timeout, run.slice.lease?))
 }
 
 /// The verdict, with the number of steps to a violation.
-fn verdict(run: &Checked) -> String {
+fn verdict(run: &SliceResult) -> String {
     match (run.verdict(), run.violations.first()) {
         (Verdict::Violated(_), Some(violation)) => {
             format!("fails in {}", counted(violation.steps, "step"))

@@ -1,7 +1,7 @@
 //! The patterns of cut links in the command `quorate-model check`.
 
 use quorate_model::links::pattern::{PATTERNS, Pattern};
-use quorate_model::links::run::{Cell, check_all};
+use quorate_model::links::run::{PatternResult, check_all};
 use quorate_model::links::{story, table as text};
 use quorate_model::rules::guards::Guards;
 
@@ -33,13 +33,13 @@ pub(super) fn choose(names: &[String]) -> Result<(Vec<&'static Pattern>, Vec<Str
 }
 
 /// Checks the patterns, with a progress line on a terminal.
-pub(super) fn check(patterns: &[&'static Pattern], threads: usize) -> Vec<Cell> {
+pub(super) fn check(patterns: &[&'static Pattern], threads: usize) -> Vec<PatternResult> {
     let bar = spinner();
     check_all(patterns, threads, &|at, all| bar.set_message(format!("{ALL} {at}/{all}")))
 }
 
 /// Prints the table of results: live / stable.
-pub(super) fn print(cells: &[Cell]) {
+pub(super) fn print(cells: &[PatternResult]) {
     let columns = text::columns();
     let names: Vec<&str> = [ALL].into_iter().chain(columns.iter().map(String::as_str)).collect();
     let rows =
@@ -50,7 +50,7 @@ pub(super) fn print(cells: &[Cell]) {
 }
 
 /// Explains why a pattern is not live or not stable under one combination of election protections.
-pub(super) fn tell(cell: &Cell) {
+pub(super) fn tell(cell: &PatternResult) {
     for story in story::stories(cell, Guards::sound()) {
         let name = cell.pattern.name;
         say_folded!("\n{ALL}/{name} with {}:\n{story}", cell.election);
@@ -58,7 +58,7 @@ pub(super) fn tell(cell: &Cell) {
 }
 
 /// Prints every unexpected result, and returns the exit code.
-pub(super) fn conclude(cells: &[Cell]) -> u8 {
+pub(super) fn conclude(cells: &[PatternResult]) -> u8 {
     let mut code = AS_DECLARED;
     for cell in cells.iter().filter(|cell| !cell.is_as_declared()) {
         let (shown, declared) = (text::word(cell.shown()), text::word(Some(cell.declared)));

@@ -1,6 +1,6 @@
 //! The command `quorate-model list`.
 
-use quorate_model::ledger::deep::SPECIFICATION;
+use quorate_model::ledger::results::SPECIFICATION;
 use quorate_model::links::pattern::PATTERNS;
 use quorate_model::rules::exempt::EXEMPT;
 use quorate_model::rules::mutants::Mutation;

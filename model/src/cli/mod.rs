@@ -64,11 +64,11 @@ const SHELL: &str = "`quorate-model completions SHELL` prints completions for yo
 #[command(after_help = format!("{EXIT_CODES}\n\n{SHELL}"), max_term_width = 100)]
 struct Arguments {
     #[command(subcommand)]
-    command: Command,
+    command: ModelCommand,
 }
 
 #[derive(Subcommand)]
-enum Command {
+enum ModelCommand {
     /// Check slices of the specification: the named ones, or a selection that covers every claim
     #[command(after_help = EXIT_CODES)]
     Check(check::Arguments),
@@ -110,16 +110,16 @@ pub(crate) fn run() -> ExitCode {
         Err(error) => return refuse(&error),
     };
     let result = match command {
-        Command::Check(arguments) => check::run(&arguments),
-        Command::List(arguments) => Ok(list::run(&arguments)),
-        Command::Mutants(arguments) => mutants::run(&arguments),
-        Command::Claims(arguments) => claims::run(&arguments),
-        Command::Proof(arguments) => proof::run(&arguments),
-        Command::Explore(arguments) => explore::run(&arguments),
-        Command::Lab(arguments) => lab::run(&arguments),
-        Command::Math(arguments) => math::run(&arguments),
-        Command::Completions(arguments) => shell::completions(&arguments),
-        Command::Man => shell::man(),
+        ModelCommand::Check(arguments) => check::run(&arguments),
+        ModelCommand::List(arguments) => Ok(list::run(&arguments)),
+        ModelCommand::Mutants(arguments) => mutants::run(&arguments),
+        ModelCommand::Claims(arguments) => claims::run(&arguments),
+        ModelCommand::Proof(arguments) => proof::run(&arguments),
+        ModelCommand::Explore(arguments) => explore::run(&arguments),
+        ModelCommand::Lab(arguments) => lab::run(&arguments),
+        ModelCommand::Math(arguments) => math::run(&arguments),
+        ModelCommand::Completions(arguments) => shell::completions(&arguments),
+        ModelCommand::Man => shell::man(),
     };
     match result {
         Ok(code) => ExitCode::from(code),

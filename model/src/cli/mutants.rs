@@ -2,8 +2,8 @@
 
 use std::path::PathBuf;
 
-use quorate_model::explorer::Scenario;
-use quorate_model::ledger::report::Report;
+use quorate_model::explorer::RegressionScenario;
+use quorate_model::ledger::report::CheckReport;
 use quorate_model::ledger::unrefined::breaks_refines;
 use quorate_model::rules::guards::Guards;
 use quorate_model::rules::mutants::Mutation;
@@ -45,7 +45,8 @@ pub(super) fn run(arguments: &Arguments) -> Result<u8, Usage> {
     if !arguments.names.is_empty() {
         killed.iter().for_each(print_trace);
     }
-    let report = Report { mutants: killed.iter().map(Into::into).collect(), ..Report::default() };
+    let report =
+        CheckReport { mutants: killed.iter().map(Into::into).collect(), ..CheckReport::default() };
     write_report(&arguments.json, &report)?;
     if let Some(path) = &arguments.record {
         let texts: Vec<String> = killed.iter().filter_map(scenario).collect();
@@ -57,7 +58,10 @@ pub(super) fn run(arguments: &Arguments) -> Result<u8, Usage> {
 /// The mutant's counterexample as a text that can be replayed.
 fn scenario(run: &Killed) -> Option<String> {
     let (slice, trace) = (run.slice?, run.trace.as_ref()?);
-    Some(Scenario::of(&slice, Some(run.mutation), run.mutation.killer(), trace).to_string())
+    Some(
+        RegressionScenario::of(&slice, Some(run.mutation), run.mutation.killer(), trace)
+            .to_string(),
+    )
 }
 
 /// Prints how many mutants survived, and returns the exit code.

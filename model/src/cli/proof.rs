@@ -3,8 +3,8 @@
 use std::path::PathBuf;
 use std::time::Instant;
 
-use quorate_proof::certificates::{CERTIFICATES, Verdict, check_all};
-use quorate_proof::runs::{Broken, refute};
+use quorate_proof::certificates::{CERTIFICATES, ObligationResult, check_all};
+use quorate_proof::runs::{Refutation, refute};
 use quorate_proof::theory::{Named, PAGE, Theory};
 use serde::Serialize;
 
@@ -24,15 +24,15 @@ pub(super) struct Arguments {
 
 /// The content of the `--json` file.
 #[derive(Serialize)]
-struct Report {
+struct ProofReport {
     /// The guard that was left out.
     without: Option<String>,
-    obligations: Vec<Row>,
+    obligations: Vec<ObligationRow>,
     seconds: f64,
 }
 
 #[derive(Serialize)]
-struct Row {
+struct ObligationRow {
     name: String,
     /// Without a guard, only the refuted obligations are listed.
     proved: bool,
@@ -48,11 +48,11 @@ pub(super) fn run(arguments: &Arguments) -> Result<u8, Usage> {
         None => prove(&theory, began),
     };
     let (without, seconds) = (arguments.without.clone(), began.elapsed().as_secs_f64());
-    write_report(&arguments.json, &Report { without, obligations: rows, seconds })?;
+    write_report(&arguments.json, &ProofReport { without, obligations: rows, seconds })?;
     Ok(code)
 }
 
-fn prove(theory: &Theory, began: Instant) -> (Vec<Row>, u8) {
+fn prove(theory: &Theory, began: Instant) -> (Vec<ObligationRow>, u8) {
     say!("Proved for any number of servers, terms, entries and membership changes:\n");
     say!("{}\n", listed(&theory.theorems));
     say!("Assumed:\n");
@@ -79,7 +79,8 @@ fn prove(theory: &Theory, began: Instant) -> (Vec<Row>, u8) {
              see `quorate-model claims Refines`. spec/proof/README.md explains the proof."
     );
     let code = if open.is_empty() { AS_DECLARED } else { VIOLATED };
-    let row = |Verdict { name, error }| Row { name, proved: error.is_none(), error };
+    let row =
+        |ObligationResult { name, error }| ObligationRow { name, proved: error.is_none(), error };
     (verdicts.into_iter().map(row).collect(), code)
 }
 
@@ -88,7 +89,7 @@ fn listed(named: &[Named]) -> String {
 }
 
 /// Shows which obligations are false without a guard, and the shortest run that breaks one.
-fn without(theory: &Theory, guard: &str) -> Result<(Vec<Row>, u8), Usage> {
+fn without(theory: &Theory, guard: &str) -> Result<(Vec<ObligationRow>, u8), Usage> {
     let guards = theory.guards();
     if !guards.contains(&guard) {
         let all = guards.join(", ");
@@ -109,11 +110,11 @@ fn without(theory: &Theory, guard: &str) -> Result<(Vec<Row>, u8), Usage> {
     };
     say!("{}\n", sentences(refuted.keys().map(|name| [name.clone(), about(name)])));
     tell(shortest);
-    let row = |name: &String| Row { name: name.clone(), proved: false, error: None };
+    let row = |name: &String| ObligationRow { name: name.clone(), proved: false, error: None };
     Ok((refuted.keys().map(row).collect(), AS_DECLARED))
 }
 
-fn tell(Broken { obligation, steps }: &Broken) {
+fn tell(Refutation { obligation, steps }: &Refutation) {
     say!("A run after which {obligation} is false:\n");
     for (i, step) in steps.iter().enumerate() {
         say_folded!(" {:>2}. {step}", i + 1);

@@ -2,7 +2,7 @@
 
 use std::cell::Cell;
 
-use quorate_model::search::check::{Checked, Verdict};
+use quorate_model::search::check::{SliceResult, Verdict};
 
 use quorate_model::state_space::slice::Slice;
 
@@ -31,7 +31,7 @@ impl Rows {
     }
 
     /// Prints the result, and the header before the first one.
-    pub(super) fn print(&self, run: &Checked) {
+    pub(super) fn print(&self, run: &SliceResult) {
         if !self.begun.replace(true) {
             self.columns.print_header();
         }
@@ -48,7 +48,7 @@ impl Rows {
 }
 
 /// How the search went.
-fn details(run: &Checked) -> String {
+fn details(run: &SliceResult) -> String {
     let mut parts = vec![
         format!("{} claims", run.slice.claims.iter().count()),
         format!("{} states including duplicates", grouped(run.generated)),

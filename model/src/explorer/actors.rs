@@ -8,14 +8,14 @@ use stateright::{Expectation, Model};
 use super::link;
 use super::refused::Trial;
 use super::slice::{header, leases, verdicts};
-use super::story::{self, Event, Told};
-use super::walk::{Header, Lease, Verdict, Walk};
+use super::story::{self, DiagramEvent, StepStory};
+use super::walk::{ClaimView, HeldLease, PageHeader, Walk};
 use crate::actors::{ActorAction, ActorState, Actors, can_act, node_id};
 use crate::rules::guards::Guards;
 use crate::rules::mutants::Mutation;
-use crate::search::actors::{Way, shortest};
+use crate::search::actors::{ActorTrace, shortest};
 use crate::server::narrate::message;
-use crate::state_space::slice::{Network, Slice};
+use crate::state_space::slice::{NetworkModel, Slice};
 use crate::state_space::state::State;
 
 /// A counterexample of the actor model is looked for among so many states.
@@ -24,7 +24,7 @@ const LIMIT: usize = 1_000_000;
 /// The actor model of a slice, to explore step by step.
 pub struct ActorWalk {
     model: Actors,
-    header: Header,
+    header: PageHeader,
     mutation: Option<Mutation>,
     initial: ActorState,
 }
@@ -38,7 +38,7 @@ impl ActorWalk {
         }
         let network = match slice.network {
             // A message has to be under way before it arrives.
-            Network::Pull { parked: 0 } => Network::Pull { parked: 1 },
+            NetworkModel::Pull { parked: 0 } => NetworkModel::Pull { parked: 1 },
             other => other,
         };
         // Servers keep their names, and states keep all that servers know.
@@ -57,7 +57,7 @@ impl ActorWalk {
     }
 
     /// Looks for the shortest way to a state in which the mutant's claim is false, and keeps the link.
-    pub fn find_counterexample(&mut self) -> Option<Way> {
+    pub fn find_counterexample(&mut self) -> Option<ActorTrace> {
         let claim = self.mutation?.killer();
         let way = shortest(&self.model, ClaimSet::of(&[claim]), LIMIT)?;
         self.initial = way.initial.clone();
@@ -70,7 +70,7 @@ impl Walk for ActorWalk {
     type State = ActorState;
     type Action = ActorAction;
 
-    fn header(&self) -> Header {
+    fn header(&self) -> PageHeader {
         self.header.clone()
     }
 
@@ -86,12 +86,12 @@ impl Walk for ActorWalk {
         self.model.cluster(state)
     }
 
-    fn verdicts(&self, state: &ActorState) -> Vec<Verdict> {
+    fn verdicts(&self, state: &ActorState) -> Vec<ClaimView> {
         let raft = &self.model.raft;
         verdicts(raft.slice.claims, raft.false_claims(&self.cluster(state)))
     }
 
-    fn leases(&self, state: &ActorState) -> Vec<Lease> {
+    fn leases(&self, state: &ActorState) -> Vec<HeldLease> {
         leases(&self.model.raft, &self.cluster(state))
     }
 
@@ -107,7 +107,7 @@ impl Walk for ActorWalk {
         Some(Trial { params, mutation: self.mutation, timed })
     }
 
-    fn tell(&self, before: &ActorState, action: &ActorAction, after: &ActorState) -> Told {
+    fn tell(&self, before: &ActorState, action: &ActorAction, after: &ActorState) -> StepStory {
         let (before, after) = (self.cluster(before), self.cluster(after));
         if let Some(action) = self.model.direct_action(action) {
             return story::of_slice(&self.model.raft, &before, action, &after);
@@ -117,9 +117,9 @@ impl Walk for ActorWalk {
         };
         let (from, to) = (node_id(envelope.src), node_id(envelope.dst));
         let lost = Envelope { from, to, message: envelope.msg.clone() };
-        Told {
+        StepStory {
             sentence: format!("a message from n{from} to n{to} is lost: {}", message(&lost)),
-            events: vec![Event::At(to, "a message is lost".to_owned())],
+            events: vec![DiagramEvent::At(to, "a message is lost".to_owned())],
             sources: Vec::new(),
         }
     }

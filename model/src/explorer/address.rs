@@ -5,7 +5,7 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, TcpListener};
 
 /// Why the Explorer cannot listen on an address, and what to do.
 #[derive(Debug, thiserror::Error)]
-pub enum AddressError {
+pub enum ListenError {
     /// The text is not an address.
     #[error("{0} is not an address: give an IP address and a port, such as 127.0.0.1:3000")]
     Invalid(String),
@@ -30,24 +30,24 @@ pub enum AddressError {
 /// # Errors
 /// If the text is not an address, if other machines can reach the address without permission, or if
 /// it cannot be used.
-pub fn choose(text: &str, allow_remote: bool) -> Result<SocketAddr, AddressError> {
+pub fn choose(text: &str, allow_remote: bool) -> Result<SocketAddr, ListenError> {
     let numeric = match text.strip_prefix("localhost:") {
         Some(port) => format!("127.0.0.1:{port}"),
         None => text.to_owned(),
     };
-    let asked: SocketAddr = numeric.parse().map_err(|_| AddressError::Invalid(text.to_owned()))?;
+    let asked: SocketAddr = numeric.parse().map_err(|_| ListenError::Invalid(text.to_owned()))?;
     if !asked.ip().is_loopback() && !allow_remote {
-        return Err(AddressError::Remote(asked));
+        return Err(ListenError::Remote(asked));
     }
     // Listen for a moment, to learn the actual port.
-    listen(asked)?.local_addr().map_err(|error| AddressError::Refused(asked, error))
+    listen(asked)?.local_addr().map_err(|error| ListenError::Refused(asked, error))
 }
 
 /// Listens on the address.
-pub(super) fn listen(at: SocketAddr) -> Result<TcpListener, AddressError> {
+pub(super) fn listen(at: SocketAddr) -> Result<TcpListener, ListenError> {
     TcpListener::bind(at).map_err(|error| match error.kind() {
-        io::ErrorKind::AddrInUse => AddressError::Busy(at),
-        _ => AddressError::Refused(at, error),
+        io::ErrorKind::AddrInUse => ListenError::Busy(at),
+        _ => ListenError::Refused(at, error),
     })
 }
 

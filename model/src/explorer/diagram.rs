@@ -8,7 +8,7 @@ use std::fmt::Write;
 
 use quorate_spec::{Envelope, NodeId};
 
-use super::story::{Event, label};
+use super::story::{DiagramEvent, label};
 use crate::server::intern::Interned;
 
 /// The height of an event.
@@ -27,17 +27,17 @@ const BELOW: usize = 12;
 const STUB: usize = 34;
 
 /// An event with its position.
-struct Placed<'a> {
+struct PlacedEvent<'a> {
     row: usize,
     y: usize,
-    event: &'a Event,
+    event: &'a DiagramEvent,
     /// For an arriving message: the row and height where it was sent.
     origin: Option<(usize, usize)>,
     /// For a sent message: whether it arrives in a later row.
     arrives: bool,
 }
 
-struct Layout {
+struct DiagramLayout {
     column: usize,
     width: usize,
     height: usize,
@@ -45,7 +45,7 @@ struct Layout {
 
 /// Draws these steps. Each step is a list of events.
 #[must_use]
-pub(super) fn svg(servers: usize, steps: &[Vec<Event>]) -> String {
+pub(super) fn svg(servers: usize, steps: &[Vec<DiagramEvent>]) -> String {
     let (placed, rows) = place(steps);
     let layout = layout(servers, &placed, &rows);
     let mut svg = String::new();
@@ -85,20 +85,20 @@ pub(super) fn svg(servers: usize, steps: &[Vec<Event>]) -> String {
 }
 
 /// Gives each event its height, and each arriving message its origin.
-fn place(steps: &[Vec<Event>]) -> (Vec<Placed<'_>>, Vec<(usize, usize)>) {
-    let mut placed: Vec<Placed> = Vec::new();
+fn place(steps: &[Vec<DiagramEvent>]) -> (Vec<PlacedEvent<'_>>, Vec<(usize, usize)>) {
+    let mut placed: Vec<PlacedEvent> = Vec::new();
     let (mut y, mut rows) = (TOP, Vec::new());
     for (row, events) in steps.iter().enumerate() {
         let top = y;
         y += PADDING / 2;
         for event in events {
             let origin = match event {
-                Event::Arrives(envelope) => origin(&mut placed, envelope),
+                DiagramEvent::Arrives(envelope) => origin(&mut placed, envelope),
                 _ => None,
             };
-            placed.push(Placed { row, y: y + LINE / 2, event, origin, arrives: false });
+            placed.push(PlacedEvent { row, y: y + LINE / 2, event, origin, arrives: false });
             // The label of a slanted arrow stands below its head.
-            y += if matches!(event, Event::Arrives(_)) { LINE + BELOW } else { LINE };
+            y += if matches!(event, DiagramEvent::Arrives(_)) { LINE + BELOW } else { LINE };
         }
         y = y.max(top + LINE) + PADDING / 2;
         rows.push((top, y));
@@ -108,11 +108,11 @@ fn place(steps: &[Vec<Event>]) -> (Vec<Placed<'_>>, Vec<(usize, usize)>) {
 
 /// Where the message was sent. A reduction may have changed the message since. The last message of
 /// the same kind between the two servers is the right one then.
-fn origin(placed: &mut [Placed], arrived: &Interned<Envelope>) -> Option<(usize, usize)> {
+fn origin(placed: &mut [PlacedEvent], arrived: &Interned<Envelope>) -> Option<(usize, usize)> {
     let kind = arrived.message.body.kind();
-    let alike = |event: &Event, exactly: bool| match event {
-        Event::Leaves(sent) if exactly => sent == arrived,
-        Event::Leaves(sent) => {
+    let alike = |event: &DiagramEvent, exactly: bool| match event {
+        DiagramEvent::Leaves(sent) if exactly => sent == arrived,
+        DiagramEvent::Leaves(sent) => {
             (sent.from, sent.to) == (arrived.from, arrived.to) && sent.message.body.kind() == kind
         }
         _ => false,
@@ -123,47 +123,55 @@ fn origin(placed: &mut [Placed], arrived: &Interned<Envelope>) -> Option<(usize,
     Some((placed[at].row, placed[at].y))
 }
 
-fn layout(servers: usize, placed: &[Placed], rows: &[(usize, usize)]) -> Layout {
-    let letters = |place: &Placed| text_of(place.event).chars().count();
+fn layout(servers: usize, placed: &[PlacedEvent], rows: &[(usize, usize)]) -> DiagramLayout {
+    let letters = |place: &PlacedEvent| text_of(place.event).chars().count();
     let longest = placed.iter().map(letters).max().unwrap_or(0);
-    let crosses = |place: &&Placed| matches!(place.event, Event::Arrives(_) | Event::Passes(_));
+    let crosses = |place: &&PlacedEvent| {
+        matches!(place.event, DiagramEvent::Arrives(_) | DiagramEvent::Passes(_))
+    };
     let between = placed.iter().filter(crosses).map(letters).max().unwrap_or(0);
     let text = longest.max(8) * LETTER;
     let column = (between * LETTER + 36).clamp(130, 260);
     let width = LEFT + column * servers.saturating_sub(1) + STUB + text + 24;
-    Layout { column, width, height: rows.last().map_or(TOP, |(_, bottom)| *bottom) + 12 }
+    DiagramLayout { column, width, height: rows.last().map_or(TOP, |(_, bottom)| *bottom) + 12 }
 }
 
-fn x_of(layout: &Layout, server: u64) -> usize {
+fn x_of(layout: &DiagramLayout, server: u64) -> usize {
     LEFT + layout.column * server as usize
 }
 
 /// The label of an event.
-fn text_of(event: &Event) -> String {
+fn text_of(event: &DiagramEvent) -> String {
     match event {
-        Event::At(_, text) | Event::Everywhere(text) => text.clone(),
-        Event::Arrives(envelope) | Event::Passes(envelope) => label(envelope),
-        Event::Leaves(envelope) => format!("{} → n{}", label(envelope), envelope.to),
-        Event::IsLost(envelope) => format!("{} → n{}, lost", label(envelope), envelope.to),
+        DiagramEvent::At(_, text) | DiagramEvent::Everywhere(text) => text.clone(),
+        DiagramEvent::Arrives(envelope) | DiagramEvent::Passes(envelope) => label(envelope),
+        DiagramEvent::Leaves(envelope) => format!("{} → n{}", label(envelope), envelope.to),
+        DiagramEvent::IsLost(envelope) => format!("{} → n{}, lost", label(envelope), envelope.to),
     }
 }
 
 /// The ends of a message's arrow.
-fn ends(layout: &Layout, place: &Placed, envelope: &Envelope) -> (usize, usize, usize, usize) {
+fn ends(
+    layout: &DiagramLayout,
+    place: &PlacedEvent,
+    envelope: &Envelope,
+) -> (usize, usize, usize, usize) {
     let (from, to) = (x_of(layout, envelope.from.0), x_of(layout, envelope.to.0));
     let stub = if to > from { from + STUB } else { from - STUB };
     match place.event {
-        Event::Arrives(_) => {
+        DiagramEvent::Arrives(_) => {
             // The message was sent before these steps, so its arrow starts just above.
             let begins = place.origin.map_or(place.y - LINE / 2, |(_, y)| y);
             (from, begins, to, place.y)
         }
-        Event::Leaves(_) | Event::IsLost(_) => (from, place.y, stub, place.y),
-        Event::At(..) | Event::Everywhere(_) | Event::Passes(_) => (from, place.y, to, place.y),
+        DiagramEvent::Leaves(_) | DiagramEvent::IsLost(_) => (from, place.y, stub, place.y),
+        DiagramEvent::At(..) | DiagramEvent::Everywhere(_) | DiagramEvent::Passes(_) => {
+            (from, place.y, to, place.y)
+        }
     }
 }
 
-fn lines(svg: &mut String, layout: &Layout, place: &Placed) {
+fn lines(svg: &mut String, layout: &DiagramLayout, place: &PlacedEvent) {
     let mut dot = |class: &str, at: NodeId, radius: u8| {
         let (x, y, step) = (x_of(layout, at.0), place.y, place.row + 1);
         let _ = write!(
@@ -172,12 +180,12 @@ fn lines(svg: &mut String, layout: &Layout, place: &Placed) {
         );
     };
     let (envelope, class) = match place.event {
-        Event::At(id, _) => return dot("at", *id, 4),
-        Event::Everywhere(_) => return,
-        Event::Arrives(envelope) | Event::Passes(envelope) => (envelope, "arrow"),
-        Event::Leaves(envelope) if place.arrives => return dot("leaves", envelope.from, 3),
-        Event::Leaves(envelope) => (envelope, "arrow waits"),
-        Event::IsLost(envelope) => (envelope, "arrow lost"),
+        DiagramEvent::At(id, _) => return dot("at", *id, 4),
+        DiagramEvent::Everywhere(_) => return,
+        DiagramEvent::Arrives(envelope) | DiagramEvent::Passes(envelope) => (envelope, "arrow"),
+        DiagramEvent::Leaves(envelope) if place.arrives => return dot("leaves", envelope.from, 3),
+        DiagramEvent::Leaves(envelope) => (envelope, "arrow waits"),
+        DiagramEvent::IsLost(envelope) => (envelope, "arrow lost"),
     };
     arrow(svg, class, place, ends(layout, place, envelope));
 }
@@ -185,7 +193,7 @@ fn lines(svg: &mut String, layout: &Layout, place: &Placed) {
 fn arrow(
     svg: &mut String,
     class: &str,
-    place: &Placed,
+    place: &PlacedEvent,
     (x1, y1, x2, y2): (usize, usize, usize, usize),
 ) {
     let step = place.row + 1;
@@ -197,7 +205,7 @@ fn arrow(
     let [x1, y1, x2, y2] = [x1, y1, x2, y2].map(|n| n as f64);
     let length = (x2 - x1).hypot(y2 - y1).max(1.0);
     let (dx, dy) = ((x2 - x1) / length, (y2 - y1) / length);
-    let shape = if matches!(place.event, Event::IsLost(_)) {
+    let shape = if matches!(place.event, DiagramEvent::IsLost(_)) {
         format!("M{} {} l8 8 m0 -8 l-8 8", x2 - 4.0, y2 - 4.0)
     } else {
         let (bx, by) = (x2 - 10.0 * dx, y2 - 10.0 * dy);
@@ -207,24 +215,27 @@ fn arrow(
     let _ = write!(svg, "<path class=\"{class} head\" data-step=\"{step}\" d=\"{shape}\"/>");
 }
 
-fn labels(svg: &mut String, layout: &Layout, place: &Placed) {
+fn labels(svg: &mut String, layout: &DiagramLayout, place: &PlacedEvent) {
     let text = text_of(place.event);
     let y = match place.event {
-        Event::Arrives(_) => place.y + 4 + BELOW,
-        Event::Passes(_) => place.y - 4,
-        Event::At(..) | Event::Everywhere(_) | Event::Leaves(_) | Event::IsLost(_) => place.y + 4,
+        DiagramEvent::Arrives(_) => place.y + 4 + BELOW,
+        DiagramEvent::Passes(_) => place.y - 4,
+        DiagramEvent::At(..)
+        | DiagramEvent::Everywhere(_)
+        | DiagramEvent::Leaves(_)
+        | DiagramEvent::IsLost(_) => place.y + 4,
     };
     let (x, anchor, class) = match place.event {
-        Event::At(id, _) => (x_of(layout, id.0) + 10, "start", "label note"),
-        Event::Everywhere(_) => (LEFT + 10, "start", "label note"),
-        Event::Leaves(_) if place.arrives => return,
-        Event::Leaves(envelope) | Event::IsLost(envelope) => {
+        DiagramEvent::At(id, _) => (x_of(layout, id.0) + 10, "start", "label note"),
+        DiagramEvent::Everywhere(_) => (LEFT + 10, "start", "label note"),
+        DiagramEvent::Leaves(_) if place.arrives => return,
+        DiagramEvent::Leaves(envelope) | DiagramEvent::IsLost(envelope) => {
             let from = x_of(layout, envelope.from.0);
             let right = envelope.to > envelope.from;
             // The left side may have no room for this label, so it stands to the right of the line.
             (if right { from + STUB + 8 } else { from + 10 }, "start", "label")
         }
-        Event::Arrives(envelope) | Event::Passes(envelope) => {
+        DiagramEvent::Arrives(envelope) | DiagramEvent::Passes(envelope) => {
             // The label stands beside the arrow's head, on the sender's side.
             let to = x_of(layout, envelope.to.0);
             if envelope.from < envelope.to {

@@ -9,13 +9,13 @@ use stateright::{Model, Property};
 
 use super::diagram;
 use super::fields::StepView;
+use super::path::{Past, PathState, PathStep, json};
 use super::refused::RefusedView;
-use super::shown::{Past, Shown, Step, json};
-use super::story::Event;
+use super::story::DiagramEvent;
 use super::walk::Walk;
 
 /// The cached steps of a state. Stateright replays every path from its beginning many times.
-type Steps<W> = Arc<Vec<Arc<Step<W>>>>;
+type CachedSteps<W> = Arc<Vec<Arc<PathStep<W>>>>;
 
 /// The cache is cleared when it has this many states.
 const KEPT: usize = 5_000;
@@ -24,7 +24,7 @@ const KEPT: usize = 5_000;
 /// to another state, except the last action of each state; see [`Choice::Beside`].
 pub struct Explored<W: Walk> {
     walk: Arc<W>,
-    kept: Mutex<HashMap<W::State, Steps<W>>>,
+    kept: Mutex<HashMap<W::State, CachedSteps<W>>>,
 }
 
 /// An action, as Stateright passes it to the page.
@@ -38,7 +38,7 @@ pub enum Choice<A, S> {
     Beside(S),
 }
 
-impl<W: Walk> fmt::Debug for Choice<W::Action, Shown<W>> {
+impl<W: Walk> fmt::Debug for Choice<W::Action, PathState<W>> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Choice::Step(action) => action.fmt(f),
@@ -56,8 +56,8 @@ struct Beside {
     svg: String,
 }
 
-fn beside<W: Walk>(shown: &Shown<W>) -> String {
-    let Shown { walk, state, .. } = shown;
+fn beside<W: Walk>(shown: &PathState<W>) -> String {
+    let PathState { walk, state, .. } = shown;
     let cluster = walk.cluster(state);
     let refused = walk.trial().map(|trial| trial.of(&cluster, &walk.arriving(state)));
     json(&Beside { refused: refused.unwrap_or_default(), svg: drawing(shown) })
@@ -65,11 +65,11 @@ fn beside<W: Walk>(shown: &Shown<W>) -> String {
 
 /// The space-time diagram of the path to a state.
 #[must_use]
-pub fn drawing<W: Walk>(shown: &Shown<W>) -> String {
+pub fn drawing<W: Walk>(shown: &PathState<W>) -> String {
     let servers = shown.walk.cluster(&shown.state).servers.len();
     let way = shown.way();
     let told = way.iter().filter_map(|shown| shown.told());
-    let events: Vec<Vec<Event>> = told.map(|told| told.events.clone()).collect();
+    let events: Vec<Vec<DiagramEvent>> = told.map(|told| told.events.clone()).collect();
     diagram::svg(servers, &events)
 }
 
@@ -86,7 +86,7 @@ impl<W: Walk> Explored<W> {
         &self.walk
     }
 
-    fn steps(&self, state: &W::State) -> Steps<W> {
+    fn steps(&self, state: &W::State) -> CachedSteps<W> {
         let mut kept = self.kept.lock().expect("no thread panics here");
         if let Some(steps) = kept.get(state) {
             return Arc::clone(steps);
@@ -96,7 +96,7 @@ impl<W: Walk> Explored<W> {
         }
         let steps = self.walk.steps(state).into_iter();
 
-        let step = |(action, next)| Arc::new(Step { action, next, told: OnceLock::new() });
+        let step = |(action, next)| Arc::new(PathStep { action, next, told: OnceLock::new() });
         let steps = Arc::new(steps.map(step).collect());
         kept.insert(state.clone(), Arc::clone(&steps));
         steps
@@ -104,46 +104,46 @@ impl<W: Walk> Explored<W> {
 }
 
 impl<W: Walk> Model for Explored<W> {
-    type State = Shown<W>;
-    type Action = Choice<W::Action, Shown<W>>;
+    type State = PathState<W>;
+    type Action = Choice<W::Action, PathState<W>>;
 
-    fn init_states(&self) -> Vec<Shown<W>> {
-        vec![Shown { walk: Arc::clone(&self.walk), state: self.walk.initial(), past: None }]
+    fn init_states(&self) -> Vec<PathState<W>> {
+        vec![PathState { walk: Arc::clone(&self.walk), state: self.walk.initial(), past: None }]
     }
 
-    fn actions(&self, shown: &Shown<W>, actions: &mut Vec<Self::Action>) {
+    fn actions(&self, shown: &PathState<W>, actions: &mut Vec<Self::Action>) {
         let steps = self.steps(&shown.state);
         actions.extend(steps.iter().map(|step| Choice::Step(step.action.clone())));
         actions.push(Choice::Beside(shown.clone()));
     }
 
-    fn next_state(&self, last: &Shown<W>, choice: Self::Action) -> Option<Shown<W>> {
+    fn next_state(&self, last: &PathState<W>, choice: Self::Action) -> Option<PathState<W>> {
         let Choice::Step(action) = choice else { return None };
         let steps = self.steps(&last.state);
         let step = steps.iter().find(|step| step.action == action)?;
         let past = Past { before: last.clone(), step: Arc::clone(step) };
         let walk = Arc::clone(&self.walk);
-        Some(Shown { walk, state: step.next.clone(), past: Some(Arc::new(past)) })
+        Some(PathState { walk, state: step.next.clone(), past: Some(Arc::new(past)) })
     }
 
     fn properties(&self) -> Vec<Property<Self>> {
-        vec![Property::always("every claim", |_, shown: &Shown<W>| {
+        vec![Property::always("every claim", |_, shown: &PathState<W>| {
             shown.walk.verdicts(&shown.state).iter().all(|verdict| verdict.holds)
         })]
     }
 
     /// The step as JSON for the page.
-    fn format_step(&self, last: &Shown<W>, choice: Self::Action) -> Option<String> {
+    fn format_step(&self, last: &PathState<W>, choice: Self::Action) -> Option<String> {
         Some(json(&step(last, &self.next_state(last, choice)?)?))
     }
 }
 
 /// What the page shows about the step between these two states.
-pub(super) fn step<W: Walk>(last: &Shown<W>, next: &Shown<W>) -> Option<StepView> {
+pub(super) fn step<W: Walk>(last: &PathState<W>, next: &PathState<W>) -> Option<StepView> {
     let told = next.told()?;
     let mut view = StepView::new(told.sentence.clone(), &last.view(), &next.view());
     view.sources = told.sources.iter().map(|place| place.key()).collect();
-    let first = told.events.first().and_then(Event::arriving);
+    let first = told.events.first().and_then(DiagramEvent::arriving);
     if let (Some(envelope), Some(trial)) = (first, next.walk.trial()) {
         view.refused = trial.of_message(&next.walk.cluster(&last.state), envelope);
     }

@@ -4,9 +4,9 @@
 use serde_json::{Value, json};
 use stateright::Model;
 
+use super::explanation::Explanation;
 use super::explored::{Choice, Explored, step};
 use super::link;
-use super::quorum::Explanation;
 use super::walk::Walk;
 
 /// Why each false claim is false at the end of the path through these actions. `None` if one of them

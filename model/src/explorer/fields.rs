@@ -11,7 +11,7 @@ pub struct StepView {
     /// The step in a sentence.
     pub sentence: String,
     /// The fields that the step changes.
-    pub changed: Vec<Changed>,
+    pub changed: Vec<ChangedField>,
     /// The new messages, as positions in the list of messages after the step.
     pub sent: Vec<usize>,
     /// The claims that became false in this step.
@@ -24,7 +24,7 @@ pub struct StepView {
 
 /// A changed field.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize)]
-pub struct Changed {
+pub struct ChangedField {
     /// The server.
     pub server: String,
     /// The part of the server's row that shows the field, by the page's name for it.
@@ -62,14 +62,14 @@ impl StepView {
     }
 }
 
-fn differences(was: &NodeView, is: &NodeView) -> Vec<Changed> {
+fn differences(was: &NodeView, is: &NodeView) -> Vec<ChangedField> {
     let (was, is_now) = (fields(was), fields(is));
     let says = |all: &[Field], name: &str| {
         all.iter().find(|field| field.name == name).map_or(String::new(), |it| it.says.clone())
     };
     let gone = was.iter().filter(|field| !is_now.iter().any(|other| other.name == field.name));
     let all = is_now.iter().chain(gone);
-    let changed = all.map(|field| Changed {
+    let changed = all.map(|field| ChangedField {
         server: is.name.clone(),
         part: field.part,
         field: field.name.clone(),

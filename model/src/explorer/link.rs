@@ -2,12 +2,12 @@
 //! actions, and what it was made for. The page can therefore tell when a link is outdated.
 
 use super::view;
-use super::walk::{Header, Walk};
+use super::walk::{PageHeader, Walk};
 
 /// The part of the link after the address: the path to the state after these actions, what is being
 /// explored, and the state's fingerprint. `None` if an action is not possible.
 #[must_use]
-pub fn hash<W: Walk>(walk: &W, header: &Header, actions: &[W::Action]) -> Option<String> {
+pub fn hash<W: Walk>(walk: &W, header: &PageHeader, actions: &[W::Action]) -> Option<String> {
     let mut state = walk.initial();
     let mut path = String::from("0");
     for action in actions {

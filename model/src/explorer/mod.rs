@@ -15,20 +15,20 @@
 
 mod actors;
 mod address;
-mod asked;
-mod counted;
+mod decisions;
 mod diagram;
+mod explanation;
 mod explored;
 mod export;
 mod fields;
 mod front;
+mod guards;
 mod link;
 mod page;
-mod quorum;
+mod path;
 mod recorded;
 mod refused;
 mod scenario;
-mod shown;
 mod slice;
 mod source;
 mod story;
@@ -45,30 +45,30 @@ use std::thread;
 use stateright::Model;
 
 pub use actors::ActorWalk;
-pub use address::{AddressError, choose, url};
-pub use asked::Asked;
-pub(crate) use asked::GUARDS_CHECKED;
-pub use counted::{Commit, Counted, Election};
+pub use address::{ListenError, choose, url};
+pub use decisions::{Decisions, LeaderCommit, WonElection};
+pub use guards::AskedGuards;
+pub(crate) use guards::GUARDS_CHECKED;
 
+pub use explanation::{Evidence, Explanation, ServerLabel};
 pub use explored::{Choice, Explored, drawing};
 pub use export::{explain, export};
-pub use fields::{Changed, StepView};
+pub use fields::{ChangedField, StepView};
 pub use link::{follow, hash};
 pub use page::{clean_up, clean_up_at_the_end};
-pub use quorum::{Case, Explanation, Mark};
+pub use path::PathState;
+pub(crate) use path::json;
 pub use recorded::{ReplayError, replay, tell};
 pub use refused::{RefusedView, Trial};
-pub use scenario::{Replayed, Scenario, ScenarioError};
-pub use shown::Shown;
-pub(crate) use shown::json;
+pub use scenario::{RegressionScenario, Replayed, ScenarioError};
 pub use slice::{Counterexample, SliceWalk};
 pub(crate) use source::SOURCES;
-pub use source::{Source, find, instead};
-pub use story::{Event, Told};
+pub use source::{FunctionSource, find, instead};
+pub use story::{DiagramEvent, StepStory};
 pub(crate) use tally::capital;
 pub use trace::TraceWalk;
 pub use view::{CommittedView, EntryView, MessageView, NodeView, PeerView, StateView, state};
-pub use walk::{Header, Lease, MutantView, Verdict, Walk};
+pub use walk::{ClaimView, HeldLease, MutantView, PageHeader, Walk};
 
 /// The link to the state after these actions.
 ///
@@ -88,7 +88,7 @@ pub enum ServeError {
     Page(#[from] io::Error),
     /// Another program took the address after [`choose`] had checked it.
     #[error(transparent)]
-    Address(#[from] AddressError),
+    Address(#[from] ListenError),
 }
 
 /// Serves the Explorer until the process ends. This changes the working directory, so read all

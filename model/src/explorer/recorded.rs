@@ -5,7 +5,7 @@ use quorate_spec::NodeId;
 
 use crate::server::clocks::Leeway;
 use crate::server::intern::Interned;
-use crate::simulation::{self, Setup, Snapshot, Trace, TraceError, run};
+use crate::simulation::{self, ClusterState, Setup, SimulationTrace, TraceError, run};
 use crate::state_space::render;
 use crate::state_space::state::{Budget, MAX_SERVERS, Net, State, link};
 
@@ -30,7 +30,7 @@ pub enum ReplayError {
 /// # Errors
 /// If the text is not a trace file, or its cluster is too large for a [`State`].
 pub fn replay(text: &str) -> Result<Vec<(String, State)>, ReplayError> {
-    let (setup, _) = Trace::parse(text)?;
+    let (setup, _) = SimulationTrace::parse(text)?;
     if setup.servers > MAX_SERVERS {
         return Err(ReplayError::Servers(setup.servers));
     }
@@ -38,8 +38,8 @@ pub fn replay(text: &str) -> Result<Vec<(String, State)>, ReplayError> {
     Ok(scenes.map(|(sentence, snapshot)| (sentence, state(snapshot))).collect())
 }
 
-fn state(snapshot: Snapshot) -> State {
-    let Snapshot { servers, messages, history, cuts, broken } = snapshot;
+fn state(snapshot: ClusterState) -> State {
+    let ClusterState { servers, messages, history, cuts, broken } = snapshot;
     let mut net: Net = messages.into_iter().map(Interned::new).collect();
     net.sort_unstable();
     net.dedup();
@@ -58,7 +58,7 @@ fn state(snapshot: Snapshot) -> State {
 /// Describes the last steps of a run up to the first finding, the final state of the servers, and
 /// how to replay the run.
 #[must_use]
-pub fn tell(setup: &Setup, trace: &Trace) -> String {
+pub fn tell(setup: &Setup, trace: &SimulationTrace) -> String {
     let file = trace.file(setup);
     let found = run(setup, trace).err().map_or(String::new(), |failure| failure.found.to_string());
     let story = match replay(&file) {

@@ -6,13 +6,13 @@ use quorate_spec::{
 };
 use serde::Serialize;
 
-use super::asked::Asked;
+use super::guards::AskedGuards;
 
 use super::view::name;
 use crate::rules::coverage::refusal_name;
 use crate::rules::guards::{Guard, Guards};
 use crate::rules::mutants::Mutation;
-use crate::rules::places::{Place, Refuser};
+use crate::rules::spec_functions::{Refuser, SpecFunction};
 use crate::server::PRESENT;
 use crate::server::intern::Interned;
 use crate::server::narrate::message;
@@ -110,7 +110,7 @@ impl Trial {
 
     /// The guards that are asked when this message arrives.
     #[must_use]
-    pub fn asked(&self, state: &State, envelope: Interned<Envelope>) -> Asked {
+    pub fn asked(&self, state: &State, envelope: Interned<Envelope>) -> AskedGuards {
         let node = &state.server(envelope.to).node;
         let answers = |rules: Guards| {
             let coverage = rules.coverage();
@@ -125,7 +125,7 @@ impl Trial {
         let guards: Vec<Guard> = Guard::ALL.iter().copied().filter(was_asked).collect();
         let broken = self.mutation.map(Mutation::guard).filter(|guard| guards.contains(guard));
         let broken = broken.map(|guard| (guard, sound.guard(guard).1 && !here.guard(guard).1));
-        Asked { guards, broken }
+        AskedGuards { guards, broken }
     }
 
     fn lease_read(&self, node: &Node) -> Vec<RefusedView> {
@@ -137,15 +137,17 @@ impl Trial {
 
         refused
             .iter()
-            .map(|refusal| view((node.id(), what), refusal, (|_| false, Place::LEASE_READ), false))
+            .map(|refusal| {
+                view((node.id(), what), refusal, (|_| false, SpecFunction::LEASE_READ), false)
+            })
             .collect()
     }
 }
 
 /// The function that handles an input.
-fn takes(input: &Input) -> Place {
+fn takes(input: &Input) -> SpecFunction {
     let action = match input {
-        Input::Receive(envelope) => return Place::of_message(envelope.message.body.kind()),
+        Input::Receive(envelope) => return SpecFunction::of_message(envelope.message.body.kind()),
         Input::Tick => "Timeout",
         Input::Persisted(_) => "Report",
         Input::Propose { .. } => "Propose",
@@ -156,7 +158,7 @@ fn takes(input: &Input) -> Place {
         Input::TransferLeadership(_) => "Transfer",
         Input::Read(_) => "Read",
     };
-    Place::of_action(action).expect("a function handles each of these inputs")
+    SpecFunction::of_action(action).expect("a function handles each of these inputs")
 }
 
 /// A refusal as the page shows it, given the guards that refused and the function that handles the
@@ -164,7 +166,7 @@ fn takes(input: &Input) -> Place {
 fn view(
     (at, what): (NodeId, &str),
     refusal: &Refusal,
-    (said_no, takes): (impl Fn(Guard) -> bool, Place),
+    (said_no, takes): (impl Fn(Guard) -> bool, SpecFunction),
     acts: bool,
 ) -> RefusedView {
     RefusedView {

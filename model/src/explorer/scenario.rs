@@ -22,14 +22,14 @@ use crate::rules::guards::Guards;
 use crate::rules::mutants::{Mutation, claim_named};
 use crate::search::shortest::Trace;
 use crate::slices;
-use crate::state_space::action::{Action, Fate, What};
+use crate::state_space::action::{Action, Fate, RequestContent};
 use crate::state_space::model::SliceModel;
 use crate::state_space::slice::Slice;
 use crate::state_space::state::State;
 
 /// A path through a slice, in words.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub struct Scenario {
+pub struct RegressionScenario {
     /// The slice's name.
     pub slice: String,
     /// The mutant, if the rules are not sound.
@@ -70,19 +70,24 @@ pub enum ScenarioError {
     Incomplete,
 }
 
-impl Scenario {
+impl RegressionScenario {
     /// The scenario of a trace through this slice.
     #[must_use]
-    pub fn of(slice: &Slice, mutation: Option<Mutation>, claim: Claim, trace: &Trace) -> Scenario {
+    pub fn of(
+        slice: &Slice,
+        mutation: Option<Mutation>,
+        claim: Claim,
+        trace: &Trace,
+    ) -> RegressionScenario {
         let steps = trace.steps.iter().map(|(action, _)| words(slice, *action)).collect();
-        Scenario { slice: slice.name.to_owned(), mutation, claim, steps }
+        RegressionScenario { slice: slice.name.to_owned(), mutation, claim, steps }
     }
 
     /// Reads a scenario from a file's text.
     ///
     /// # Errors
     /// If a name is unknown or missing.
-    pub fn parse(text: &str) -> Result<Scenario, ScenarioError> {
+    pub fn parse(text: &str) -> Result<RegressionScenario, ScenarioError> {
         let (mut slice, mut mutation, mut claim, mut steps) = (None, None, None, Vec::new());
         for (number, line) in text.lines().enumerate() {
             let line = line.trim();
@@ -109,7 +114,7 @@ impl Scenario {
         let (Some(slice), Some(claim)) = (slice, claim) else {
             return Err(ScenarioError::Incomplete);
         };
-        Ok(Scenario { slice, mutation, claim, steps })
+        Ok(RegressionScenario { slice, mutation, claim, steps })
     }
 
     /// The actions with the states after them, up to the first state in which the claim is false.
@@ -176,9 +181,9 @@ impl Scenario {
     }
 }
 
-impl fmt::Display for Scenario {
+impl fmt::Display for RegressionScenario {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Scenario { slice, mutation, claim, steps } = self;
+        let RegressionScenario { slice, mutation, claim, steps } = self;
         let about = mutation.map_or(claim.entry().sentence, Mutation::about);
         writeln!(f, "# {about}")?;
         writeln!(f, "slice {slice}")?;
@@ -194,9 +199,8 @@ impl fmt::Display for Scenario {
 /// to each message.
 fn words(slice: &Slice, action: Action) -> String {
     let what = match action {
-        Action::Exchange(_, _, What::Heartbeat, _) | Action::Park(_, _, What::Heartbeat) => {
-            ", without entries"
-        }
+        Action::Exchange(_, _, RequestContent::Heartbeat, _)
+        | Action::Park(_, _, RequestContent::Heartbeat) => ", without entries",
         _ => "",
     };
     let fates = (0..slice.servers * 2).map(|position| match action.fates().of(position) {

@@ -6,16 +6,16 @@ use quorate_spec::{Envelope, NodeId};
 
 use super::link;
 use super::refused::Trial;
-use super::scenario::Scenario;
-use super::story::{self, Told};
-use super::walk::{Header, Lease, MutantView, Verdict, Walk};
+use super::scenario::RegressionScenario;
+use super::story::{self, StepStory};
+use super::walk::{ClaimView, HeldLease, MutantView, PageHeader, Walk};
 use crate::rules::guards::Guards;
 use crate::rules::mutants::Mutation;
 use crate::search::check::TRACE_LIMIT;
 use crate::search::shortest::{Trace, shortest};
 use crate::server::PRESENT;
 use crate::server::intern::Interned;
-use crate::state_space::action::{Action, What};
+use crate::state_space::action::{Action, RequestContent};
 use crate::state_space::model::SliceModel;
 use crate::state_space::slice::Slice;
 use crate::state_space::state::State;
@@ -23,7 +23,7 @@ use crate::state_space::state::State;
 /// A slice to explore step by step.
 pub struct SliceWalk {
     model: SliceModel,
-    header: Header,
+    header: PageHeader,
     mutation: Option<Mutation>,
     /// The initial state in which the walk begins. A slice may have several.
     initial: State,
@@ -65,9 +65,9 @@ impl Counterexample {
 
     /// The counterexample as a text that can be saved and replayed.
     #[must_use]
-    pub fn scenario(&self) -> Scenario {
+    pub fn scenario(&self) -> RegressionScenario {
         let SliceWalk { model, mutation, .. } = &self.walk;
-        Scenario::of(&model.slice, *mutation, self.claim, &self.trace)
+        RegressionScenario::of(&model.slice, *mutation, self.claim, &self.trace)
     }
 
     /// The actions that lead to the violation.
@@ -104,38 +104,38 @@ impl SliceWalk {
 }
 
 /// What the page shows about a slice, and about the mutant.
-pub(super) fn header(kind: &'static str, slice: &Slice, mutation: Option<Mutation>) -> Header {
-    Header {
+pub(super) fn header(kind: &'static str, slice: &Slice, mutation: Option<Mutation>) -> PageHeader {
+    PageHeader {
         kind,
         slice: slice.name.to_owned(),
         about: slice.about.to_owned(),
         bounds: slice.bounds(),
         mutant: mutation.map(MutantView::of),
-        ..Header::default()
+        ..PageHeader::default()
     }
 }
 
 /// The verdicts on these claims. The claims in `broken` are false.
-pub(super) fn verdicts(claims: ClaimSet, broken: ClaimSet) -> Vec<Verdict> {
-    claims.iter().map(|claim| Verdict::on(claim, !broken.contains(claim))).collect()
+pub(super) fn verdicts(claims: ClaimSet, broken: ClaimSet) -> Vec<ClaimView> {
+    claims.iter().map(|claim| ClaimView::on(claim, !broken.contains(claim))).collect()
 }
 
 /// The servers that answer reads by their lease.
-pub(super) fn leases(model: &SliceModel, state: &State) -> Vec<Lease> {
+pub(super) fn leases(model: &SliceModel, state: &State) -> Vec<HeldLease> {
     let until = |id: NodeId| {
         let node = &state.server(id).node;
         let until = model.silent.protocol.read_view(node).lease_until?;
         state.clocks.has_time().then(|| until.0.saturating_sub(PRESENT.0))
     };
     let readers = model.lease_readers(state).into_iter();
-    readers.map(|(holder, index)| Lease { holder, index, ticks: until(holder) }).collect()
+    readers.map(|(holder, index)| HeldLease { holder, index, ticks: until(holder) }).collect()
 }
 
 impl Walk for SliceWalk {
     type State = State;
     type Action = Action;
 
-    fn header(&self) -> Header {
+    fn header(&self) -> PageHeader {
         self.header.clone()
     }
 
@@ -151,11 +151,11 @@ impl Walk for SliceWalk {
         state.clone()
     }
 
-    fn verdicts(&self, state: &State) -> Vec<Verdict> {
+    fn verdicts(&self, state: &State) -> Vec<ClaimView> {
         verdicts(self.model.slice.claims, self.model.false_claims(state))
     }
 
-    fn leases(&self, state: &State) -> Vec<Lease> {
+    fn leases(&self, state: &State) -> Vec<HeldLease> {
         leases(&self.model, state)
     }
 
@@ -173,12 +173,12 @@ impl Walk for SliceWalk {
         let ids = || self.model.ids().filter(|_| at_once);
         let links = ids().flat_map(|from| ids().map(move |to| (from, to)));
         let links = links.filter(|(from, to)| open(*from, *to));
-        let made =
-            links.filter_map(|(from, to)| self.model.request(state, from, to, What::Entries));
+        let made = links
+            .filter_map(|(from, to)| self.model.request(state, from, to, RequestContent::Entries));
         under_way.chain(made.map(|(_, request)| request)).collect()
     }
 
-    fn tell(&self, before: &State, action: &Action, after: &State) -> Told {
+    fn tell(&self, before: &State, action: &Action, after: &State) -> StepStory {
         story::of_slice(&self.model, before, *action, after)
     }
 }

@@ -10,7 +10,7 @@ use std::sync::LazyLock;
 use serde::Serialize;
 
 use crate::rules::mutants::Mutation;
-use crate::rules::places::Place;
+use crate::rules::spec_functions::SpecFunction;
 
 /// Pairs each path from the root of the repository with the text of its file.
 macro_rules! embedded {
@@ -41,7 +41,7 @@ const FILES: [(&str, &str); 18] = embedded![
 
 /// A function with its source text.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize)]
-pub struct Source {
+pub struct FunctionSource {
     /// The function's file, from the root of the repository.
     pub file: &'static str,
     /// The function's name.
@@ -57,12 +57,13 @@ pub struct Source {
 }
 
 /// All functions that the tables name, by key.
-pub(crate) static SOURCES: LazyLock<BTreeMap<String, Source>> =
-    LazyLock::new(|| Place::all().filter_map(|place| Some((place.key(), find(place)?))).collect());
+pub(crate) static SOURCES: LazyLock<BTreeMap<String, FunctionSource>> = LazyLock::new(|| {
+    SpecFunction::all().filter_map(|place| Some((place.key(), find(place)?))).collect()
+});
 
 /// Finds the function in its source file. `None` if it does not exist.
 #[must_use]
-pub fn find(place: Place) -> Option<Source> {
+pub fn find(place: SpecFunction) -> Option<FunctionSource> {
     let text = FILES.iter().find(|(file, _)| *file == place.file)?.1;
     let lines: Vec<&str> = text.lines().collect();
     let opens = |line: &str| {
@@ -90,8 +91,8 @@ pub fn find(place: Place) -> Option<Source> {
     let thesis = thesis.into_iter().find(|sections| !sections.is_empty()).unwrap_or_default();
     let cut = |line: &&str| line.get(indent..).unwrap_or_default().to_owned();
     let text = lines[first..=last].iter().map(cut).collect::<Vec<_>>().join("\n");
-    let Place { file, function } = place;
-    Some(Source { file, function, line: at + 1, says, thesis, text })
+    let SpecFunction { file, function } = place;
+    Some(FunctionSource { file, function, line: at + 1, says, thesis, text })
 }
 
 /// What a mutant does instead of its rule: its row in the table of guards.

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use quorate_spec::{AppendOutcome, Body, Envelope, Message, NodeId, RoleName};
 
 use crate::rules::coverage::ACTION_KINDS;
-use crate::rules::places::{Change, Place};
+use crate::rules::spec_functions::{SpecFunction, StateChange};
 use crate::search::narrate;
 use crate::server::intern::Interned;
 use crate::server::narrate::log;
@@ -15,18 +15,18 @@ use crate::state_space::state::State;
 
 /// The description of a step.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub struct Told {
+pub struct StepStory {
     /// The step in a sentence.
     pub sentence: String,
     /// The step's events, in order.
-    pub events: Vec<Event>,
+    pub events: Vec<DiagramEvent>,
     /// The functions that performed the step.
-    pub sources: Vec<Place>,
+    pub sources: Vec<SpecFunction>,
 }
 
 /// An event in the diagram.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub enum Event {
+pub enum DiagramEvent {
     /// Something happens at one server.
     At(NodeId, String),
     /// Something happens to the whole cluster.
@@ -41,15 +41,15 @@ pub enum Event {
     IsLost(Interned<Envelope>),
 }
 
-impl Event {
+impl DiagramEvent {
     /// The server at which the event happens, if there is one.
     #[must_use]
     pub fn actor(&self) -> Option<NodeId> {
         match self {
-            Event::At(id, _) => Some(*id),
-            Event::Arrives(envelope) | Event::Passes(envelope) => Some(envelope.to),
-            Event::Leaves(envelope) | Event::IsLost(envelope) => Some(envelope.from),
-            Event::Everywhere(_) => None,
+            DiagramEvent::At(id, _) => Some(*id),
+            DiagramEvent::Arrives(envelope) | DiagramEvent::Passes(envelope) => Some(envelope.to),
+            DiagramEvent::Leaves(envelope) | DiagramEvent::IsLost(envelope) => Some(envelope.from),
+            DiagramEvent::Everywhere(_) => None,
         }
     }
 
@@ -57,18 +57,27 @@ impl Event {
     #[must_use]
     pub fn arriving(&self) -> Option<Interned<Envelope>> {
         match self {
-            Event::Arrives(envelope) | Event::Passes(envelope) => Some(*envelope),
-            Event::At(..) | Event::Everywhere(_) | Event::Leaves(_) | Event::IsLost(_) => None,
+            DiagramEvent::Arrives(envelope) | DiagramEvent::Passes(envelope) => Some(*envelope),
+            DiagramEvent::At(..)
+            | DiagramEvent::Everywhere(_)
+            | DiagramEvent::Leaves(_)
+            | DiagramEvent::IsLost(_) => None,
         }
     }
 }
 
 /// The functions that performed a step: those of the action, of the arriving messages, and of the
 /// resulting changes.
-fn sources(kind: Option<&str>, events: &[Event], before: &State, after: &State) -> Vec<Place> {
-    let mut places: Vec<Place> = kind.and_then(Place::of_action).into_iter().collect();
-    let arrived = events.iter().filter_map(Event::arriving);
-    places.extend(arrived.map(|it| Place::of_message(it.message.body.kind())));
+fn sources(
+    kind: Option<&str>,
+    events: &[DiagramEvent],
+    before: &State,
+    after: &State,
+) -> Vec<SpecFunction> {
+    let mut places: Vec<SpecFunction> =
+        kind.and_then(SpecFunction::of_action).into_iter().collect();
+    let arrived = events.iter().filter_map(DiagramEvent::arriving);
+    places.extend(arrived.map(|it| SpecFunction::of_message(it.message.body.kind())));
     let servers = before.servers.iter().zip(&after.servers);
     let changes = servers.flat_map(|(was, is)| {
         let (was, is) = (&was.node, &is.node);
@@ -76,14 +85,14 @@ fn sources(kind: Option<&str>, events: &[Event], before: &State, after: &State) 
         let fresh = was.role().name() != role || !term;
         let commits = is.commit_index() > was.commit_index();
         [
-            (fresh && role == RoleName::Candidate, Change::Candidate),
-            (fresh && role == RoleName::Leader, Change::Elected),
-            (!term && role == RoleName::Follower, Change::HigherTerm),
-            (commits && is.is_leader(), Change::LeaderCommits),
-            (commits && !is.is_leader(), Change::FollowerCommits),
+            (fresh && role == RoleName::Candidate, StateChange::Candidate),
+            (fresh && role == RoleName::Leader, StateChange::Elected),
+            (!term && role == RoleName::Follower, StateChange::HigherTerm),
+            (commits && is.is_leader(), StateChange::LeaderCommits),
+            (commits && !is.is_leader(), StateChange::FollowerCommits),
         ]
     });
-    places.extend(changes.filter(|(is, _)| *is).map(|(_, change)| Place::of_change(change)));
+    places.extend(changes.filter(|(is, _)| *is).map(|(_, change)| SpecFunction::of_change(change)));
     let mut seen = BTreeSet::new();
     places.retain(|place| seen.insert(*place));
     places
@@ -91,15 +100,20 @@ fn sources(kind: Option<&str>, events: &[Event], before: &State, after: &State) 
 
 /// Describes a step of a slice.
 #[must_use]
-pub(super) fn of_slice(model: &SliceModel, before: &State, action: Action, after: &State) -> Told {
+pub(super) fn of_slice(
+    model: &SliceModel,
+    before: &State,
+    action: Action,
+    after: &State,
+) -> StepStory {
     let explained = model.explain(before, action);
-    let at = |id: NodeId, label: &str| vec![Event::At(id, label.to_owned())];
-    let mut events: Vec<Event> = match action {
-        Action::Deliver(envelope, _) => vec![Event::Arrives(envelope)],
-        Action::Exchange(..) => explained.request.map(Event::Passes).into_iter().collect(),
-        Action::Park(..) => explained.request.map(Event::Leaves).into_iter().collect(),
+    let at = |id: NodeId, label: &str| vec![DiagramEvent::At(id, label.to_owned())];
+    let mut events: Vec<DiagramEvent> = match action {
+        Action::Deliver(envelope, _) => vec![DiagramEvent::Arrives(envelope)],
+        Action::Exchange(..) => explained.request.map(DiagramEvent::Passes).into_iter().collect(),
+        Action::Park(..) => explained.request.map(DiagramEvent::Leaves).into_iter().collect(),
         Action::AdvanceAll | Action::Heal | Action::Break => {
-            vec![Event::Everywhere(action.to_string())]
+            vec![DiagramEvent::Everywhere(action.to_string())]
         }
         Action::Timeout(id, _) => at(id, "timeout"),
         Action::Tick(id, _) => at(id, "checks its quorum"),
@@ -121,9 +135,9 @@ pub(super) fn of_slice(model: &SliceModel, before: &State, action: Action, after
     }
     let at_once = model.slice.delivers_at_once();
     events.extend(explained.sent.iter().map(|(envelope, fate)| match fate {
-        Fate::Arrives if at_once => Event::Passes(*envelope),
-        Fate::Arrives | Fate::Parked => Event::Leaves(*envelope),
-        Fate::Lost => Event::IsLost(*envelope),
+        Fate::Arrives if at_once => DiagramEvent::Passes(*envelope),
+        Fate::Arrives | Fate::Parked => DiagramEvent::Leaves(*envelope),
+        Fate::Lost => DiagramEvent::IsLost(*envelope),
     }));
     events.extend(notes_of_others(before, after, explained.actor));
     let kind = match action {
@@ -132,27 +146,27 @@ pub(super) fn of_slice(model: &SliceModel, before: &State, action: Action, after
         _ => ACTION_KINDS[action.kind()],
     };
     let sources = sources(Some(kind), &events, before, after);
-    Told { sentence: narrate::step(model, before, action, after), events, sources }
+    StepStory { sentence: narrate::step(model, before, action, after), events, sources }
 }
 
 /// Describes a step by comparing the two states. A message counts as sent if it is under way only
 /// afterwards.
 #[must_use]
-pub(super) fn by_difference(sentence: &str, before: &State, after: &State) -> Told {
+pub(super) fn by_difference(sentence: &str, before: &State, after: &State) -> StepStory {
     let sent = after.net.iter().filter(|sent| !before.net.contains(sent));
-    let mut events: Vec<Event> = sent.copied().map(Event::Leaves).collect();
+    let mut events: Vec<DiagramEvent> = sent.copied().map(DiagramEvent::Leaves).collect();
     events.extend(notes_of_others(before, after, None));
     let sources = sources(None, &events, before, after);
-    Told { sentence: sentence.to_owned(), events, sources }
+    StepStory { sentence: sentence.to_owned(), events, sources }
 }
 
-fn notes_of_others(before: &State, after: &State, actor: Option<NodeId>) -> Vec<Event> {
+fn notes_of_others(before: &State, after: &State, actor: Option<NodeId>) -> Vec<DiagramEvent> {
     let ids = before.servers.iter().map(|server| server.node.id());
     ids.filter(|id| Some(*id) != actor).flat_map(|id| notes(before, after, id)).collect()
 }
 
 /// Short labels for the changes at a server.
-fn notes(before: &State, after: &State, id: NodeId) -> Vec<Event> {
+fn notes(before: &State, after: &State, id: NodeId) -> Vec<DiagramEvent> {
     let (was, is) = (&before.server(id).node, &after.server(id).node);
     let term = is.current_term();
     let mut notes = Vec::new();
@@ -167,7 +181,7 @@ fn notes(before: &State, after: &State, id: NodeId) -> Vec<Event> {
     if was.commit_index() != is.commit_index() {
         notes.push(format!("commit {}", is.commit_index()));
     }
-    notes.into_iter().map(|note| Event::At(id, note)).collect()
+    notes.into_iter().map(|note| DiagramEvent::At(id, note)).collect()
 }
 
 /// A short label for a message: its kind and term, as in the list of messages, and how far it goes.

@@ -3,11 +3,11 @@
 use quorate_spec::small::Set;
 use quorate_spec::{Configuration, EntryId, NodeId, Term};
 
-use super::counted::{Commit, Election};
+use super::decisions::{LeaderCommit, WonElection};
 use crate::server::narrate::counted;
 
-pub(super) fn won(election: &Election) -> String {
-    let Election { step, leader, term, votes, configuration } = election;
+pub(super) fn won(election: &WonElection) -> String {
+    let WonElection { step, leader, term, votes, configuration } = election;
     let vote = |(id, of): (&NodeId, &Option<Term>)| match of {
         Some(of) => format!("n{id} (a vote of term {of})"),
         None => format!("n{id}"),
@@ -20,8 +20,8 @@ pub(super) fn won(election: &Election) -> String {
     )
 }
 
-pub(super) fn committed(commit: &Commit) -> String {
-    let Commit { step, leader, term, first, last, holders, configuration } = commit;
+pub(super) fn committed(commit: &LeaderCommit) -> String {
+    let LeaderCommit { step, leader, term, first, last, holders, configuration } = commit;
     let what = match *first == last.index {
         true => format!("entry {}", last.index),
         false => format!("entries {first} to {}", last.index),

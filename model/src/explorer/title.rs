@@ -3,9 +3,9 @@
 use quorate_spec::Rules;
 use quorate_spec::property::Claim;
 
-use super::quorum::Case;
+use super::explanation::Evidence;
 
-impl<R: Rules> Case<'_, R> {
+impl<R: Rules> Evidence<'_, R> {
     pub(super) fn title(&self, claim: Claim) -> String {
         let term = self.elections().last().map(|election| election.term);
         let title = match (claim, term) {

@@ -7,14 +7,14 @@ use super::link;
 use super::recorded::{ReplayError, replay};
 use super::refused::Trial;
 use super::slice::verdicts;
-use super::story::{self, Told};
-use super::walk::{Header, Verdict, Walk};
-use crate::simulation::Trace;
+use super::story::{self, StepStory};
+use super::walk::{ClaimView, PageHeader, Walk};
+use crate::simulation::SimulationTrace;
 use crate::state_space::state::State;
 
 /// A recorded run. It has no branches.
 pub struct TraceWalk {
-    header: Header,
+    header: PageHeader,
     /// The rules of the run, if they are known.
     trial: Option<Trial>,
     claims: ClaimSet,
@@ -33,12 +33,12 @@ impl TraceWalk {
         assert!(!states.is_empty(), "a run has a first state");
         let servers = states[0].1.servers.len();
         let steps = states.len() - 1;
-        let header = Header {
+        let header = PageHeader {
             kind: "trace",
             slice: name.to_owned(),
             about: about.to_owned(),
             bounds: format!("{servers} servers, {steps} recorded steps"),
-            ..Header::default()
+            ..PageHeader::default()
         };
         let mut walk = TraceWalk { header, trial: None, claims, states };
         let actions: Vec<usize> = (1..=steps).collect();
@@ -52,7 +52,7 @@ impl TraceWalk {
     /// If the text is not a trace file, or its run has more servers than a state can hold.
     pub fn of_file(name: &str, text: &str) -> Result<Self, ReplayError> {
         let states = replay(text)?;
-        let (setup, _) = Trace::parse(text)?;
+        let (setup, _) = SimulationTrace::parse(text)?;
         let walk = TraceWalk::new(name, &setup.to_string(), setup.claims(), states);
         let (params, mutation) = (setup.cluster().params(), setup.mutation);
         Ok(TraceWalk { trial: Some(Trial { params, mutation, timed: false }), ..walk })
@@ -75,7 +75,7 @@ impl Walk for TraceWalk {
     type State = usize;
     type Action = usize;
 
-    fn header(&self) -> Header {
+    fn header(&self) -> PageHeader {
         self.header.clone()
     }
 
@@ -92,7 +92,7 @@ impl Walk for TraceWalk {
         self.states[*at].1.clone()
     }
 
-    fn verdicts(&self, at: &usize) -> Vec<Verdict> {
+    fn verdicts(&self, at: &usize) -> Vec<ClaimView> {
         verdicts(self.claims, self.states[*at].1.broken)
     }
 
@@ -100,7 +100,7 @@ impl Walk for TraceWalk {
         self.trial
     }
 
-    fn tell(&self, before: &usize, _: &usize, after: &usize) -> Told {
+    fn tell(&self, before: &usize, _: &usize, after: &usize) -> StepStory {
         let (sentence, state) = &self.states[*after];
 
         story::by_difference(sentence, &self.states[*before].1, state)

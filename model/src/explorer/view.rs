@@ -6,9 +6,9 @@ use quorate_spec::role::{Pace, Progress};
 use quorate_spec::{EntryId, Envelope, Index, Node, NodeId, Role, Term};
 use serde::Serialize;
 
-use super::quorum::Explanation;
+use super::explanation::Explanation;
 use super::tally::ticks;
-use super::walk::{Header, Verdict};
+use super::walk::{ClaimView, PageHeader};
 use crate::server::narrate::{configuration, message, names};
 use crate::server::{PRESENT, Server};
 use crate::state_space::render::{answers, under_way};
@@ -19,7 +19,7 @@ use crate::state_space::state::State;
 pub struct StateView {
     /// What is being explored. Only the first state has this field.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub served: Option<Header>,
+    pub served: Option<PageHeader>,
     /// The servers.
     pub nodes: Vec<NodeView>,
     /// The messages under way.
@@ -31,7 +31,7 @@ pub struct StateView {
     /// The committed entries, from the history that no server sees.
     pub committed: Vec<CommittedView>,
     /// All claims, false ones first.
-    pub claims: Vec<Verdict>,
+    pub claims: Vec<ClaimView>,
     /// What happens sometimes, each with whether it happens in this state.
     pub sometimes: Vec<String>,
     /// An explanation for each false claim.
@@ -137,7 +137,7 @@ pub struct MessageView {
 /// The view of a state, with the verdicts on its claims. The state may come from a model or from a
 /// recorded trace.
 #[must_use]
-pub fn state(state: &State, mut claims: Vec<Verdict>) -> StateView {
+pub fn state(state: &State, mut claims: Vec<ClaimView>) -> StateView {
     claims.sort_by_key(|verdict| verdict.holds);
     let ids = || state.servers.iter().map(|server| server.node.id());
     let cut = ids().flat_map(|from| ids().map(move |to| (from, to)));
@@ -304,7 +304,7 @@ fn message_view(state: &State, envelope: &Envelope) -> MessageView {
 
 /// A hash that does not depend on the build. It covers the servers, messages and links,
 /// but not the sentences about them.
-fn fingerprint(state: &State, claims: &[Verdict]) -> String {
+fn fingerprint(state: &State, claims: &[ClaimView]) -> String {
     let broken: Vec<_> = claims.iter().filter(|v| !v.holds).map(|v| &v.claim).collect();
     let servers: Vec<&Server> = state.servers.iter().map(|server| &**server).collect();
     let net: Vec<&Envelope> = state.net.iter().map(|envelope| &**envelope).collect();

@@ -9,8 +9,8 @@ use quorate_spec::{Envelope, Index, NodeId};
 use serde::Serialize;
 
 use super::refused::Trial;
-use super::source::Source;
-use super::story::Told;
+use super::source::FunctionSource;
+use super::story::StepStory;
 use crate::rules::mutants::Mutation;
 use crate::server::intern::Interned;
 use crate::state_space::state::State;
@@ -23,7 +23,7 @@ pub trait Walk: Send + Sync + 'static {
     type Action: Clone + PartialEq + fmt::Debug + Send + Sync;
 
     /// The information at the top of the page.
-    fn header(&self) -> Header;
+    fn header(&self) -> PageHeader;
 
     /// The state in which every path begins.
     fn initial(&self) -> Self::State;
@@ -36,10 +36,10 @@ pub trait Walk: Send + Sync + 'static {
     fn cluster(&self, state: &Self::State) -> State;
 
     /// The verdict on each claim in a state.
-    fn verdicts(&self, state: &Self::State) -> Vec<Verdict>;
+    fn verdicts(&self, state: &Self::State) -> Vec<ClaimView>;
 
     /// The servers that would answer lease reads in this state.
-    fn leases(&self, _state: &Self::State) -> Vec<Lease> {
+    fn leases(&self, _state: &Self::State) -> Vec<HeldLease> {
         Vec::new()
     }
 
@@ -62,12 +62,12 @@ pub trait Walk: Send + Sync + 'static {
     }
 
     /// Describes a step, in sentences and for the diagram.
-    fn tell(&self, before: &Self::State, action: &Self::Action, after: &Self::State) -> Told;
+    fn tell(&self, before: &Self::State, action: &Self::Action, after: &Self::State) -> StepStory;
 }
 
 /// A server that holds a lease, and may answer reads locally.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub struct Lease {
+pub struct HeldLease {
     /// The server.
     pub holder: NodeId,
     /// The index at which the server answers reads.
@@ -78,7 +78,7 @@ pub struct Lease {
 
 /// Describes what is being explored.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize)]
-pub struct Header {
+pub struct PageHeader {
     /// `slice`, `actors` or `trace`.
     pub kind: &'static str,
     /// The name of the slice or of the recorded run.
@@ -96,7 +96,7 @@ pub struct Header {
     pub scenario: Option<String>,
     /// The functions that steps and refusals refer to, by key. Only the page needs them.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub sources: Option<&'static BTreeMap<String, Source>>,
+    pub sources: Option<&'static BTreeMap<String, FunctionSource>>,
 }
 
 /// A mutant, with the claim that it violates.
@@ -124,7 +124,7 @@ impl MutantView {
 
 /// Whether a claim holds in a state.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize)]
-pub struct Verdict {
+pub struct ClaimView {
     /// The claim.
     pub claim: String,
     /// The claim in a sentence.
@@ -133,10 +133,10 @@ pub struct Verdict {
     pub holds: bool,
 }
 
-impl Verdict {
+impl ClaimView {
     /// The verdict on a claim of the catalogue.
     #[must_use]
-    pub fn on(claim: Claim, holds: bool) -> Verdict {
-        Verdict { claim: claim.name().to_owned(), says: claim.entry().sentence.to_owned(), holds }
+    pub fn on(claim: Claim, holds: bool) -> ClaimView {
+        ClaimView { claim: claim.name().to_owned(), says: claim.entry().sentence.to_owned(), holds }
     }
 }

@@ -8,12 +8,12 @@ use quorate_spec::property::Claim;
 use serde::Serialize;
 
 use super::stage::recorded;
-use crate::explorer::{SOURCES, Source, json};
-use crate::ledger::deep::Record;
+use crate::explorer::{FunctionSource, SOURCES, json};
+use crate::ledger::results::ResultFile;
 use crate::ledger::{NOT_CLAIMED, result, rows, slices_of};
 use crate::rules::guards::Guard;
 use crate::rules::mutants::Mutation;
-use crate::rules::places::Place;
+use crate::rules::spec_functions::SpecFunction;
 
 /// Everything that the page needs besides the runs.
 #[derive(Serialize)]
@@ -22,13 +22,13 @@ struct Catalogue {
     scenes: Vec<[&'static str; 2]>,
     /// The statements that are not claimed: a title and an explanation.
     not_claimed: Vec<[String; 2]>,
-    claims: Vec<Judged>,
+    claims: Vec<AuditedClaim>,
     mutants: Vec<Mutant>,
 }
 
 /// A claim with its results.
 #[derive(Serialize)]
-struct Judged {
+struct AuditedClaim {
     name: &'static str,
     says: &'static str,
     thesis: &'static str,
@@ -56,9 +56,9 @@ struct Mutant {
 
 /// A function of the specification, with the claims that would notice a mistake in it.
 #[derive(Serialize)]
-struct Explained<'a> {
+struct AuditedFunction<'a> {
     #[serde(flatten)]
-    source: &'a Source,
+    source: &'a FunctionSource,
     claims: Vec<&'static str>,
     mutants: Vec<&'static str>,
 }
@@ -66,9 +66,10 @@ struct Explained<'a> {
 /// The catalogue as JSON.
 pub(super) fn catalogue() -> String {
     let results = include_str!("../../results.json");
-    let results: Record = serde_json::from_str(results).expect("`claims` writes a record");
+    let results: ResultFile = serde_json::from_str(results).expect("`claims` writes a record");
     let deep = include_str!("../../deep.json");
-    let deep: Record = serde_json::from_str(deep).expect("`check --deep --record` writes a record");
+    let deep: ResultFile =
+        serde_json::from_str(deep).expect("`check --deep --record` writes a record");
     let steps = |mutation: Mutation| {
         let found = recorded().iter().find(|scenario| scenario.mutation == Some(mutation));
         found.map(|scenario| scenario.steps.len())
@@ -89,12 +90,12 @@ pub(super) fn catalogue() -> String {
     })
 }
 
-fn judged(claim: Claim, results: &Record, deep: &Record) -> Judged {
+fn judged(claim: Claim, results: &ResultFile, deep: &ResultFile) -> AuditedClaim {
     let (entry, (holds, _)) = (claim.entry(), slices_of(claim));
     let states = holds.iter().filter_map(|slice| results.of(slice.name)).map(|found| found.unique);
     let several = holds.iter().filter(|slice| slice.servers > 1 && !slice.actors);
     let small = several.filter(|slice| slice.pinned.is_some()).min_by_key(|slice| slice.pinned);
-    Judged {
+    AuditedClaim {
         name: claim.name(),
         says: entry.sentence,
         thesis: entry.thesis,
@@ -118,9 +119,9 @@ fn not_claimed() -> Vec<[String; 2]> {
 
 /// The functions of the specification as JSON, by the keys that notes and counterexamples use.
 pub(super) fn sources() -> String {
-    let explained = |(key, source): (&'static String, &'static Source)| {
+    let explained = |(key, source): (&'static String, &'static FunctionSource)| {
         let asks = |guard: &&Guard| {
-            Place::of_guard(**guard).key() == *key
+            SpecFunction::of_guard(**guard).key() == *key
                 || source.text.contains(&format!(".{}(", guard.name()))
         };
         let guards: Vec<Guard> = Guard::ALL.iter().filter(asks).copied().collect();
@@ -129,7 +130,7 @@ pub(super) fn sources() -> String {
         claims.sort_unstable();
         claims.dedup();
         let mutants = mutants().map(|mutation| mutation.name()).collect();
-        (key.as_str(), Explained { source, claims, mutants })
+        (key.as_str(), AuditedFunction { source, claims, mutants })
     };
     json(&SOURCES.iter().map(explained).collect::<BTreeMap<_, _>>())
 }

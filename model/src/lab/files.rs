@@ -15,7 +15,7 @@ pub(super) const JSON: &str = "application/json";
 
 /// A file of the pages.
 #[derive(Clone, Debug)]
-pub struct File {
+pub struct PageFile {
     /// The file's path, without a slash in front.
     pub path: String,
     /// The content type.
@@ -54,8 +54,8 @@ const IN_THE_PAGE: &str = include_str!("../../ui/lab/engine.wasm.js");
 
 /// All files. The counterexamples are computed when they are asked for.
 #[must_use]
-pub fn files() -> Vec<File> {
-    let embedded = EMBEDDED.into_iter().map(|(path, kind, content)| File {
+pub fn files() -> Vec<PageFile> {
+    let embedded = EMBEDDED.into_iter().map(|(path, kind, content)| PageFile {
         path: path.to_owned(),
         kind,
         content: content.to_owned(),
@@ -65,12 +65,12 @@ pub fn files() -> Vec<File> {
     embedded.chain(data).collect()
 }
 
-fn json(path: String, content: String) -> File {
-    File { path, kind: JSON, content }
+fn json(path: String, content: String) -> PageFile {
+    PageFile { path, kind: JSON, content }
 }
 
 /// The file of this counterexample: `break/NAME.json`.
-pub(super) fn counterexample(path: &str) -> Option<File> {
+pub(super) fn counterexample(path: &str) -> Option<PageFile> {
     let name = path.strip_prefix("break/")?.strip_suffix(".json")?;
     let mutation = breaks().find(|mutation| mutation.name() == name)?;
     Some(json(path.to_owned(), Break::of(mutation)?.json()))

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use serde::Serialize;
 
-use crate::search::check::{Watch, check};
+use crate::search::check::{CheckOptions, check};
 use crate::slices;
 
 /// Larger slices would keep the person waiting.
@@ -19,7 +19,7 @@ static ALONE: Mutex<()> = Mutex::new(());
 
 /// The result of a check.
 #[derive(Serialize)]
-struct Checked {
+struct LiveResult {
     slice: &'static str,
     bounds: String,
     verdict: String,
@@ -47,14 +47,14 @@ pub(super) fn check_again(name: &str) -> Result<String, String> {
             return Err("Another check is running. Try again when it has ended.".to_owned());
         }
     };
-    let watch = Watch {
+    let watch = CheckOptions {
         threads: available_parallelism().map_or(1, usize::from),
         time_limit: Some(PATIENCE),
         stateright: false,
         progress: &|_, _| {},
     };
     let run = check(slice, &watch);
-    let result = Checked {
+    let result = LiveResult {
         slice: slice.name,
         bounds: slice.bounds(),
         verdict: run.verdict().to_string(),

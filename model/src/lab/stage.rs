@@ -4,20 +4,20 @@
 use std::sync::LazyLock;
 
 use quorate_lab::scenes::{
-    Broken, Commit, Cut, Happened, HostView, LaneRecord, Note, Reign, Run, SCENES, Sent, Setup,
-    Texts, Tone, Verdict, apart, message,
+    BrokenClaim, CommitRecord, Conclusion, Cut, LaneRecord, MessageRecord, Note, Reign, SCENES,
+    SceneRun, SceneSetup, ServerEvent, ServerView, Texts, Tone, apart, message,
 };
 use quorate_spec::small::Set;
 use quorate_spec::{Envelope, NodeId, RoleName};
 use serde::Serialize;
 
 use crate::explorer::{
-    Counted, Event, Explanation, GUARDS_CHECKED, MutantView, Scenario, SliceWalk, Told, Walk,
-    capital, explain, instead,
+    Decisions, DiagramEvent, Explanation, GUARDS_CHECKED, MutantView, RegressionScenario,
+    SliceWalk, StepStory, Walk, capital, explain, instead,
 };
 use crate::rules::guards::Guards;
 use crate::rules::mutants::Mutation;
-use crate::rules::places::{Change, Place};
+use crate::rules::spec_functions::{SpecFunction, StateChange};
 use crate::server::intern::Interned;
 use crate::server::narrate::{changes, sending};
 use crate::slices;
@@ -37,7 +37,7 @@ const PASSES: i64 = 90_000;
 pub struct Break {
     /// The run on the stage.
     #[serde(flatten)]
-    pub run: Run,
+    pub run: SceneRun,
     /// The broken rule.
     pub broken: Rule,
 }
@@ -58,14 +58,16 @@ pub struct Rule {
     pub bounds: String,
 }
 
-static SCENARIOS: LazyLock<Vec<Scenario>> = LazyLock::new(|| {
+static SCENARIOS: LazyLock<Vec<RegressionScenario>> = LazyLock::new(|| {
     let texts = RECORDED.split("\n\n").filter(|text| !text.trim().is_empty());
-    texts.map(|text| Scenario::parse(text).expect("a test reads every scenario")).collect()
+    texts
+        .map(|text| RegressionScenario::parse(text).expect("a test reads every scenario"))
+        .collect()
 });
 
 /// The recorded counterexamples.
 #[must_use]
-pub fn recorded() -> &'static [Scenario] {
+pub fn recorded() -> &'static [RegressionScenario] {
     &SCENARIOS
 }
 
@@ -90,14 +92,19 @@ impl Break {
         let sound = walk(None);
         let followed = scenario.follow(sound.model(), &trace.initial);
         let lanes = vec![
-            Lane::record(&walk(Some(mutation)), "Rule broken", taken, Some((scenario, &explained))),
-            Lane::record(&sound, "Rule kept", followed, None),
+            StageLane::record(
+                &walk(Some(mutation)),
+                "Rule broken",
+                taken,
+                Some((scenario, &explained)),
+            ),
+            StageLane::record(&sound, "Rule kept", followed, None),
         ];
         let ends = actions.len().max(1) as i64 * STEP + STEP;
 
         let broken = Rule {
             mutant: MutantView::of(mutation),
-            rule: Place::of_guard(mutation.guard()).key(),
+            rule: SpecFunction::of_guard(mutation.guard()).key(),
             instead: instead(mutation),
             slice: slice.name,
             bounds: slice.bounds(),
@@ -119,10 +126,10 @@ fn staged(
     lanes: Vec<LaneRecord>,
     start: &State,
     ends: i64,
-) -> Run {
+) -> SceneRun {
     let servers = start.servers.len() as u64;
     let own = SCENES.last().expect("there are scenes");
-    let settings = Setup { servers, end: (ends / 1_000) as u64, ..Setup::of(own) };
+    let settings = SceneSetup { servers, end: (ends / 1_000) as u64, ..SceneSetup::of(own) };
     let ids =
         || (0..servers as usize).flat_map(|from| (0..servers as usize).map(move |to| (from, to)));
     let cut = |(from, to): &(usize, usize)| {
@@ -132,7 +139,7 @@ fn staged(
     let lists = |sentence: &&str| sentence.starts_with(GUARDS_CHECKED);
     let said = explained.sentences.iter().map(String::as_str).filter(|it| !lists(it));
     let said: Vec<&str> = said.collect();
-    Run {
+    SceneRun {
         scene: Texts {
             id: "break".to_owned(),
             title: explained.title.clone(),
@@ -150,12 +157,12 @@ fn staged(
         apart: apart(&lanes),
         lanes,
         ask: None,
-        verdict: Verdict { reached: true, sentence: said.join(" ") },
+        verdict: Conclusion { reached: true, sentence: said.join(" ") },
     }
 }
 
 /// A lane while it is recorded.
-struct Lane {
+struct StageLane {
     record: LaneRecord,
     /// The messages that may still arrive, with their positions in the record.
     under_way: Vec<(Interned<Envelope>, usize)>,
@@ -163,13 +170,13 @@ struct Lane {
     support: Vec<Set<NodeId>>,
 }
 
-impl Lane {
+impl StageLane {
     /// Records these steps. A step that is not possible becomes a note.
     fn record(
         walk: &SliceWalk,
         title: &str,
         steps: Vec<Option<(Action, State)>>,
-        broken: Option<(&Scenario, &Explanation)>,
+        broken: Option<(&RegressionScenario, &Explanation)>,
     ) -> LaneRecord {
         let initial = walk.initial();
         let voters = |id: usize| initial.servers[id].node.log().configuration().voters.clone();
@@ -180,7 +187,7 @@ impl Lane {
             ..LaneRecord::default()
         };
         let support = (0..servers).map(voters).collect();
-        let mut lane = Lane { record, under_way: Vec::new(), support };
+        let mut lane = StageLane { record, under_way: Vec::new(), support };
         for id in 0..servers {
             lane.show(walk, &initial, id, 0);
         }
@@ -199,7 +206,7 @@ impl Lane {
         if let Some((scenario, explained)) = broken {
             let at = ends - STEP + 2 * PASSES;
             let (claim, sentence) = (scenario.claim.name(), scenario.claim.entry().sentence);
-            lane.record.claims.push(Broken { at, claim, sentence });
+            lane.record.claims.push(BrokenClaim { at, claim, sentence });
             lane.note(at, None, Tone::Bad, &format!("{}.", explained.title));
         }
         for (_, position) in &lane.under_way {
@@ -211,23 +218,27 @@ impl Lane {
 
     fn step(&mut self, walk: &SliceWalk, at: i64, before: &State, action: Action, after: &State) {
         let told = walk.tell(before, &action, after);
-        let actor = told.events.first().and_then(Event::actor);
+        let actor = told.events.first().and_then(DiagramEvent::actor);
         let (first, then) = (at + PASSES, at + 2 * PASSES);
         for (position, event) in told.events.iter().enumerate() {
             match event {
-                Event::Arrives(envelope) => self.arrives(*envelope, first),
-                Event::Passes(envelope) if position == 0 => self.send(*envelope, at, first, false),
-                Event::Passes(envelope) => self.send(*envelope, first, then, false),
-                Event::IsLost(envelope) => self.send(*envelope, first, first + PASSES / 2, true),
-                Event::Leaves(envelope) => {
+                DiagramEvent::Arrives(envelope) => self.arrives(*envelope, first),
+                DiagramEvent::Passes(envelope) if position == 0 => {
+                    self.send(*envelope, at, first, false)
+                }
+                DiagramEvent::Passes(envelope) => self.send(*envelope, first, then, false),
+                DiagramEvent::IsLost(envelope) => {
+                    self.send(*envelope, first, first + PASSES / 2, true)
+                }
+                DiagramEvent::Leaves(envelope) => {
                     self.under_way.push((*envelope, self.record.messages.len()));
                     self.send(*envelope, first, first, false);
                 }
-                Event::At(..) | Event::Everywhere(_) => {}
+                DiagramEvent::At(..) | DiagramEvent::Everywhere(_) => {}
             }
         }
         let rules = &walk.model().silent.protocol.rules;
-        for election in Counted::of(1, (before, after), &told.events, rules).elections {
+        for election in Decisions::of(1, (before, after), &told.events, rules).elections {
             self.support[election.leader.0 as usize] = election.voters();
         }
         for id in 0..after.servers.len() {
@@ -245,7 +256,7 @@ impl Lane {
         before: &State,
         action: Action,
         after: &State,
-        why: Option<Place>,
+        why: Option<SpecFunction>,
     ) {
         let pairs = || before.servers.iter().zip(&after.servers);
         let changed = pairs().flat_map(|(was, is)| changes(&was.node, &is.node));
@@ -275,7 +286,16 @@ impl Lane {
     fn send(&mut self, envelope: Interned<Envelope>, sent: i64, due: i64, lost: bool) {
         let (kind, _) = message(&envelope);
         let (from, to, text) = (envelope.from.0, envelope.to.0, sending(&envelope));
-        self.record.messages.push(Sent { from, to, sent, due, until: due, lost, kind, text });
+        self.record.messages.push(MessageRecord {
+            from,
+            to,
+            sent,
+            due,
+            until: due,
+            lost,
+            kind,
+            text,
+        });
     }
 
     /// A message arrives that was sent earlier. If a reduction has changed it since, the oldest one of
@@ -313,8 +333,8 @@ impl Lane {
         let decides = quorate_spec::Rules::is_quorum(rules, node.log().configuration(), &has);
         let lease = walk.leases(state).iter().any(|lease| lease.holder.0 as usize == id);
         let lease = lease.then_some(u64::from(u32::MAX));
-        let plain = HostView::of_node(node, node.log().configuration(), at);
-        let view = HostView { lease, support, decides, ..plain };
+        let plain = ServerView::of_node(node, node.log().configuration(), at);
+        let view = ServerView { lease, support, decides, ..plain };
         let track = &mut self.record.tracks[id];
         if track.last().is_none_or(|last| !last.same(&view)) {
             track.push(view);
@@ -326,7 +346,7 @@ impl Lane {
         for (server, track) in self.record.tracks.iter().enumerate() {
             let server = server as u64;
             let untils = track.iter().skip(1).map(|view| view.at).chain([ends]);
-            let mut last: Option<&HostView> = None;
+            let mut last: Option<&ServerView> = None;
             for (view, until) in track.iter().zip(untils) {
                 let (at, term) = (view.at, view.term);
                 let same = last.is_some_and(|last| (last.role, last.term) == (view.role, term));
@@ -340,10 +360,10 @@ impl Lane {
                     None => {}
                 }
                 if view.role == "candidate" && !same {
-                    self.record.elections.push(Happened { at, server, term });
+                    self.record.elections.push(ServerEvent { at, server, term });
                 }
                 if leads && same && last.is_some_and(|last| last.commit < view.commit) {
-                    self.record.commits.push(Commit { at, server, term, took: 0 });
+                    self.record.commits.push(CommitRecord { at, server, term, took: 0 });
                 }
                 last = Some(view);
             }
@@ -357,20 +377,20 @@ impl Lane {
 
 /// The function of the specification that decided a step: the one that changed a server's role, or else
 /// the one that handled the first message or the action.
-fn decided(told: &Told, before: &State, after: &State) -> Option<Place> {
+fn decided(told: &StepStory, before: &State, after: &State) -> Option<SpecFunction> {
     let roles = [
-        (RoleName::Leader, Change::Elected),
-        (RoleName::Candidate, Change::Candidate),
-        (RoleName::Follower, Change::HigherTerm),
+        (RoleName::Leader, StateChange::Elected),
+        (RoleName::Candidate, StateChange::Candidate),
+        (RoleName::Follower, StateChange::HigherTerm),
     ];
     let became = |role: RoleName| {
         let mut servers = before.servers.iter().zip(&after.servers);
         servers.any(|(was, is)| was.node.role().name() != role && is.node.role().name() == role)
     };
     let role = roles.into_iter().filter(|(role, _)| became(*role));
-    let role = role.map(|(_, change)| Place::of_change(change));
-    let message = told.events.iter().find_map(Event::arriving);
-    let message = message.map(|envelope| Place::of_message(envelope.message.body.kind()));
+    let role = role.map(|(_, change)| SpecFunction::of_change(change));
+    let message = told.events.iter().find_map(DiagramEvent::arriving);
+    let message = message.map(|envelope| SpecFunction::of_message(envelope.message.body.kind()));
     let mut places = role.chain(message).chain(told.sources.first().copied());
     // The model's own functions decide nothing in production.
     places.find(|place| told.sources.contains(place) && place.file.starts_with("spec/"))

@@ -5,10 +5,10 @@ use std::net::SocketAddr;
 use std::sync::LazyLock;
 use std::thread;
 
-use quorate_lab::scenes::{Setup, run};
+use quorate_lab::scenes::{SceneSetup, run};
 use tiny_http::{Method, Request, Server, StatusCode};
 
-use super::files::{File, JSON, counterexample, files};
+use super::files::{JSON, PageFile, counterexample, files};
 use super::live::check_again;
 
 /// Allow only scripts and styles of this origin.
@@ -18,7 +18,7 @@ const POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; c
 /// The number of requests that are answered at the same time.
 const WORKERS: usize = 3;
 
-static FILES: LazyLock<Vec<File>> = LazyLock::new(files);
+static FILES: LazyLock<Vec<PageFile>> = LazyLock::new(files);
 
 /// An address on which the lab listens.
 pub struct Bound(Server);
@@ -88,7 +88,7 @@ fn content(path: &str, query: &str) -> (u16, &'static str, String) {
         Err(why) => (400, PLAIN, why),
     };
     if path == "run" {
-        let setup = Setup::parse(query).map_err(|error| error.to_string());
+        let setup = SceneSetup::parse(query).map_err(|error| error.to_string());
         return json(setup.map(|setup| run(&setup).json()));
     }
     if let Some(slice) = path.strip_prefix("check/") {

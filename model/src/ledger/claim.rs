@@ -5,19 +5,19 @@ use std::collections::BTreeMap;
 
 use quorate_spec::property::Claim;
 
-use super::deep::{Found, Record, SPECIFICATION};
 use super::proved::sentence;
+use super::results::{RecordedResult, ResultFile, SPECIFICATION};
 use super::{mutants_of, slices_of};
 use crate::rules::witness::Witness;
 use crate::server::narrate::{counted, joined};
 use crate::slices;
 use crate::state_space::progress::Benign;
-use crate::state_space::slice::{Network, Slice};
+use crate::state_space::slice::{NetworkModel, Slice};
 
 /// What there is to know about a claim, in rows of a title and a text. `results` has the results of
 /// the default slices, and `deep` those of the larger ones.
 #[must_use]
-pub fn rows(claim: Claim, results: &Record, deep: &Record) -> Vec<[String; 2]> {
+pub fn rows(claim: Claim, results: &ResultFile, deep: &ResultFile) -> Vec<[String; 2]> {
     let entry = claim.entry();
     let (holds, fails) = slices_of(claim);
     let files = entry.constrains.iter().map(|file| format!("spec/src/{file}.rs"));
@@ -76,8 +76,8 @@ type Feature = fn(&Slice) -> bool;
 fn widest(slices: &[Slice]) -> (String, String) {
     let most = |of: fn(&Slice) -> u64| slices.iter().map(of).max().unwrap_or(0);
     let parked = |slice: &Slice| match slice.network {
-        Network::Pull { parked } => parked as u64,
-        Network::Async => 0,
+        NetworkModel::Pull { parked } => parked as u64,
+        NetworkModel::Async => 0,
     };
     let mut bounds = vec![
         format!("{} servers", most(|slice| slice.servers as u64)),
@@ -94,7 +94,7 @@ fn widest(slices: &[Slice]) -> (String, String) {
     bounds.extend(counts.iter().filter(|(_, n)| *n > 0).map(|(what, n)| format!("{n} {what}")));
     bounds.push(format!("PULL-{}", slices.iter().map(parked).max().unwrap_or(0)));
     let features: [(&str, Feature); 4] = [
-        ("ASYNC", |slice| slice.network == Network::Async),
+        ("ASYNC", |slice| slice.network == NetworkModel::Async),
         ("pre-vote", |slice| slice.election.pre_vote),
         ("leases and clocks", |slice| slice.lease.is_some()),
         ("cut links", |slice| !slice.cuts.is_empty()),
@@ -107,8 +107,9 @@ fn widest(slices: &[Slice]) -> (String, String) {
 }
 
 /// How many states these slices have, and which witnesses they reached.
-fn reached(slices: &[Slice], results: &Record) -> String {
-    let found: Vec<&Found> = slices.iter().filter_map(|slice| results.of(slice.name)).collect();
+fn reached(slices: &[Slice], results: &ResultFile) -> String {
+    let found: Vec<&RecordedResult> =
+        slices.iter().filter_map(|slice| results.of(slice.name)).collect();
     if found.len() < slices.len() {
         return "Not recorded yet: `quorate-model claims` runs all checks and records it."
             .to_owned();
@@ -125,7 +126,7 @@ fn reached(slices: &[Slice], results: &Record) -> String {
 }
 
 /// The results of the larger slices, and whether they apply to the current specification.
-fn larger(claim: Claim, deep: &Record) -> String {
+fn larger(claim: Claim, deep: &ResultFile) -> String {
     let mut groups: BTreeMap<String, Vec<&str>> = BTreeMap::new();
     for slice in slices::all().iter().filter(|slice| slice.deep && slice.claims.contains(claim)) {
         let group = match deep.of(slice.name) {

@@ -5,10 +5,10 @@
 //! `quorate-model claims --check` runs all checks again.
 
 mod claim;
-pub mod deep;
 mod machine;
 pub mod proved;
 pub mod report;
+pub mod results;
 mod text;
 pub mod unrefined;
 
@@ -22,7 +22,7 @@ use crate::rules::mutants::Mutation;
 use crate::slices;
 use crate::state_space::slice::{Declared, Slice};
 pub use claim::{commands, rows};
-use deep::Record;
+use results::ResultFile;
 pub(crate) use text::NOT_CLAIMED;
 
 /// The text of `CLAIMS.md`.
@@ -58,7 +58,7 @@ pub fn page() -> String {
 
 /// How many of the larger slices were checked with the present specification.
 fn larger_slices() -> String {
-    let record = serde_json::from_str::<Record>(include_str!("../../deep.json"));
+    let record = serde_json::from_str::<ResultFile>(include_str!("../../deep.json"));
     let record = record.expect("`check --deep --record` writes a record");
     let deep: Vec<Slice> = slices::all().into_iter().filter(|slice| slice.deep).collect();
     let found = deep.iter().filter_map(|slice| Some((slice, record.of(slice.name)?)));

@@ -3,12 +3,12 @@
 use quorate_spec::property::Claim;
 use serde::Serialize;
 
-use crate::links::run::Cell;
-use crate::search::check::{Checked, Killed, Verdict};
+use crate::links::run::PatternResult;
+use crate::search::check::{Killed, SliceResult, Verdict};
 
 /// The whole report.
 #[derive(Serialize, Default)]
-pub struct Report {
+pub struct CheckReport {
     /// A row for each checked slice.
     pub slices: Vec<SliceRow>,
     /// A row for each checked pattern of cut links and combination of election protections.
@@ -76,8 +76,8 @@ pub struct MutantRow {
     seconds: f64,
 }
 
-impl From<&Checked> for SliceRow {
-    fn from(checked: &Checked) -> Self {
+impl From<&SliceResult> for SliceRow {
+    fn from(checked: &SliceResult) -> Self {
         let row = |claim: Claim| {
             let violation = checked.violation(claim);
             ClaimRow {
@@ -105,8 +105,8 @@ impl From<&Checked> for SliceRow {
     }
 }
 
-impl From<&Cell> for LinkRow {
-    fn from(cell: &Cell) -> Self {
+impl From<&PatternResult> for LinkRow {
+    fn from(cell: &PatternResult) -> Self {
         let (shown, lasso) = (cell.shown(), cell.lasso.as_ref());
         LinkRow {
             pattern: cell.pattern.name,

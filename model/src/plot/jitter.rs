@@ -6,12 +6,12 @@ use plotters::prelude::*;
 use plotters::style::text_anchor::HPos;
 
 use super::style::{
-    Area, Axis, COLOURS, Chart, FAINT, Log, axes, dashes, letters, line, point, rule, sheet, title,
-    word,
+    Area, Axis, COLOURS, Chart, FAINT, LogAxis, axes, dashes, letters, line, point, rule, sheet,
+    title, word,
 };
 use super::{ELECTIONS, PlotError};
 use crate::math::estimate::Estimate;
-use crate::math::jitter::{RULE, Row, Setting, WINDOWS};
+use crate::math::jitter::{JitterRow, RULE, Setting, WINDOWS};
 
 const SIZES: [u64; 3] = [3, 5, 7];
 /// The windows at which the curves are labelled. The curves are apart there, and no point is near.
@@ -20,12 +20,12 @@ const SPAN: Range<f64> = 0.9..62.0;
 const MARKS: [f64; 7] = [1.0, 2.0, 3.0, 5.0, 10.0, 20.0, 50.0];
 
 /// Measures all settings of the figures.
-pub(super) fn measure(seed: u64) -> Vec<Row> {
+pub(super) fn measure(seed: u64) -> Vec<JitterRow> {
     let settings = |servers| {
         let of = move |window| [true, false].map(|pre_vote| Setting { servers, pre_vote, window });
         WINDOWS.into_iter().flat_map(of)
     };
-    SIZES.into_iter().flat_map(settings).map(|it| Row::of(it, ELECTIONS, seed)).collect()
+    SIZES.into_iter().flat_map(settings).map(|it| JitterRow::of(it, ELECTIONS, seed)).collect()
 }
 
 /// The windows at which the formulas' curves are calculated.
@@ -38,7 +38,7 @@ fn across(name: &str) -> Axis<'_> {
     Axis { name, range: SPAN, marks: &MARKS, mark: &|window| format!("{window}") }
 }
 
-pub(super) fn draw_splits(rows: &[Row]) -> Result<String, PlotError> {
+pub(super) fn draw_splits(rows: &[JitterRow]) -> Result<String, PlotError> {
     sheet((1_000, 540), |area| {
         title(
             area,
@@ -78,7 +78,7 @@ pub(super) fn draw_splits(rows: &[Row]) -> Result<String, PlotError> {
     })
 }
 
-pub(super) fn draw_times(rows: &[Row]) -> Result<String, PlotError> {
+pub(super) fn draw_times(rows: &[JitterRow]) -> Result<String, PlotError> {
     sheet((1_000, 540), |area| {
         title(
             area,
@@ -90,7 +90,7 @@ pub(super) fn draw_times(rows: &[Row]) -> Result<String, PlotError> {
         )?;
         let (_, below) = area.split_vertically(66);
         let (left, right) = below.split_horizontally(500);
-        let mean = |row: &Row| row.mean;
+        let mean = |row: &JitterRow| row.mean;
         time_panel(&left, rows, "mean time to a new leader, in RTT", true, mean)?;
         time_panel(&right, rows, "99th percentile of that time, in RTT", false, |row| row.p99)
     })
@@ -98,10 +98,10 @@ pub(super) fn draw_times(rows: &[Row]) -> Result<String, PlotError> {
 
 fn time_panel(
     area: &Area<'_>,
-    rows: &[Row],
+    rows: &[JitterRow],
     name: &str,
     by_formula: bool,
-    value: fn(&Row) -> Estimate,
+    value: fn(&JitterRow) -> Estimate,
 ) -> Result<(), PlotError> {
     let y = Axis {
         name,
@@ -139,11 +139,11 @@ fn time_panel(
 
 /// Draws the measurements of clusters of one size.
 fn points(
-    chart: &mut Chart<'_, '_, Log>,
-    rows: &[Row],
+    chart: &mut Chart<'_, '_, LogAxis>,
+    rows: &[JitterRow],
     (servers, colour): (u64, RGBColor),
     bottom: f64,
-    value: fn(&Row) -> Estimate,
+    value: fn(&JitterRow) -> Estimate,
 ) -> Result<(), PlotError> {
     for row in rows.iter().filter(|row| row.setting.servers == servers) {
         let Setting { pre_vote, window, .. } = row.setting;

@@ -7,14 +7,14 @@ use super::style::{
     Axis, COLOURS, FAINT, RED, axes, dashes, letters, line, point, sheet, title, word,
 };
 use super::{COMMITS, PlotError};
-use crate::math::latency::{Fleet, Row};
+use crate::math::latency::{Fleet, LatencyRow};
 
 const SERVERS: u64 = 5;
 const MILLISECOND: f64 = 1e6;
 
 /// Measures a cluster for each number of slow followers. Round trips take 10 ms and disk writes 1
 /// ms, or ten times that at slow followers.
-pub(super) fn measure(seed: u64) -> Vec<Row> {
+pub(super) fn measure(seed: u64) -> Vec<LatencyRow> {
     let fleet = |slow| Fleet {
         servers: SERVERS,
         slow,
@@ -22,10 +22,10 @@ pub(super) fn measure(seed: u64) -> Vec<Row> {
         round_trip: 10.0 * MILLISECOND,
         fsync: MILLISECOND,
     };
-    (0..SERVERS).map(|slow| Row::of(fleet(slow), COMMITS, seed)).collect()
+    (0..SERVERS).map(|slow| LatencyRow::of(fleet(slow), COMMITS, seed)).collect()
 }
 
-pub(super) fn draw(rows: &[Row]) -> Result<String, PlotError> {
+pub(super) fn draw(rows: &[LatencyRow]) -> Result<String, PlotError> {
     sheet((1_000, 520), |area| {
         title(
             area,
@@ -71,7 +71,7 @@ pub(super) fn draw(rows: &[Row]) -> Result<String, PlotError> {
                 word(&mut chart, &text, at, letters(14, colour, HPos::Center))?;
             }
         }
-        let end = |row: &Row| (ms(row.p50_by_formula), ms(row.p99_by_formula));
+        let end = |row: &LatencyRow| (ms(row.p50_by_formula), ms(row.p99_by_formula));
         let Some((low, high)) = rows.last().map(end) else { return Ok(()) };
         word(&mut chart, "p50", (4.25, low), letters(16, blue, HPos::Left))?;
         word(&mut chart, "p99", (4.25, high), letters(16, orange, HPos::Left))

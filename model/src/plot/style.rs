@@ -23,10 +23,10 @@ pub(super) const COLOURS: [RGBColor; 3] =
 const FAMILY: &str = "sans-serif";
 
 /// A logarithmic axis with chosen marks.
-pub(super) type Log = WithKeyPoints<LogCoord<f64>>;
+pub(super) type LogAxis = WithKeyPoints<LogCoord<f64>>;
 
 pub(super) type Area<'a> = DrawingArea<SVGBackend<'a>, plotters::coord::Shift>;
-pub(super) type Chart<'a, 'b, X> = ChartContext<'a, SVGBackend<'b>, Cartesian2d<X, Log>>;
+pub(super) type Chart<'a, 'b, X> = ChartContext<'a, SVGBackend<'b>, Cartesian2d<X, LogAxis>>;
 
 /// Draws on a sheet of this size, and returns the SVG.
 pub(super) fn sheet(
@@ -145,7 +145,7 @@ pub(super) fn word<X: Ranged<ValueType = f64>>(
 
 /// A labelled vertical line at the recommended window of ten round trips.
 pub(super) fn rule(
-    chart: &mut Chart<'_, '_, Log>,
+    chart: &mut Chart<'_, '_, LogAxis>,
     at: f64,
     range: &Range<f64>,
     name: f64,

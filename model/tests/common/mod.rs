@@ -5,11 +5,11 @@ pub(crate) mod mutants;
 
 use std::process::{Command, Output};
 
-use quorate_model::search::check::Watch;
+use quorate_model::search::check::CheckOptions;
 
 /// A run on two threads, without a limit, that reports no progress.
-pub(crate) const WATCH: Watch<'_> =
-    Watch { threads: 2, time_limit: None, stateright: false, progress: &|_, _| {} };
+pub(crate) const WATCH: CheckOptions<'_> =
+    CheckOptions { threads: 2, time_limit: None, stateright: false, progress: &|_, _| {} };
 
 pub(crate) fn quorate_model(arguments: &[&str]) -> Output {
     let program = env!("CARGO_BIN_EXE_quorate-model");

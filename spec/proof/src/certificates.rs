@@ -8,7 +8,7 @@ use std::fmt::Write as _;
 
 use crate::clauses::Contradiction;
 use crate::ground::Ground;
-use crate::logic::{Formula, Signatures, Sort, Substitution, Term};
+use crate::logic::{Formula, LogicTerm, Signatures, Sort, Substitution};
 use crate::obligations::{Obligation, obligations};
 use crate::theory::Theory;
 
@@ -20,7 +20,7 @@ pub type Certificate = Vec<(String, Vec<String>)>;
 
 /// What became of an obligation.
 #[derive(Clone, Debug)]
-pub struct Verdict {
+pub struct ObligationResult {
     /// The name of the obligation.
     pub name: String,
     /// Why it is not proved.
@@ -29,13 +29,13 @@ pub struct Verdict {
 
 /// Checks every obligation of the theory with these certificates.
 #[must_use]
-pub fn check_all(theory: &Theory, certificates: &str) -> Vec<Verdict> {
+pub fn check_all(theory: &Theory, certificates: &str) -> Vec<ObligationResult> {
     let certificates = read(certificates);
     let mut verdicts = Vec::new();
     for obligation in obligations(theory) {
         let certificate = certificates.get(&obligation.name).ok_or("it has no certificate".into());
         let result = certificate.and_then(|certificate| check(theory, &obligation, certificate));
-        verdicts.push(Verdict { name: obligation.name, error: result.err() });
+        verdicts.push(ObligationResult { name: obligation.name, error: result.err() });
     }
     verdicts
 }
@@ -80,8 +80,8 @@ fn instance(
 }
 
 /// Reads a term of this sort, as `f` or `(f a b)`.
-fn term(text: &str, sort: &Sort, known: &Signatures) -> Result<Term, String> {
-    let mut open: Vec<Vec<Term>> = vec![Vec::new()];
+fn term(text: &str, sort: &Sort, known: &Signatures) -> Result<LogicTerm, String> {
+    let mut open: Vec<Vec<LogicTerm>> = vec![Vec::new()];
     let mut heads = Vec::new();
     let spaced = text.replace('(', " ( ").replace(')', " ) ");
     let mut words = spaced.split_whitespace();
@@ -94,9 +94,9 @@ fn term(text: &str, sort: &Sort, known: &Signatures) -> Result<Term, String> {
             }
             ")" => {
                 let arguments = open.pop().unwrap_or_default();
-                Term::Apply(heads.pop().ok_or("a bracket is missing")?, arguments)
+                LogicTerm::Apply(heads.pop().ok_or("a bracket is missing")?, arguments)
             }
-            name => Term::Apply(name.to_owned(), Vec::new()),
+            name => LogicTerm::Apply(name.to_owned(), Vec::new()),
         };
         open.last_mut().ok_or("a bracket is missing")?.push(done);
     }
@@ -164,7 +164,7 @@ pub fn for_solver(theory: &Theory, obligation: &Obligation) -> Result<String, St
         for (i, variable) in clause.variables.iter().enumerate() {
             let name = format!("V{number}_{i}");
             let _ = write!(bound, "({name} {})", variable.sort);
-            new.insert(variable.clone(), Term::Apply(name, Vec::new()));
+            new.insert(variable.clone(), LogicTerm::Apply(name, Vec::new()));
         }
         let body = written(&clause.body.with(&new));
         let _ = match clause.variables.is_empty() {
@@ -178,7 +178,9 @@ pub fn for_solver(theory: &Theory, obligation: &Obligation) -> Result<String, St
 fn written(formula: &Formula) -> String {
     let all = |all: &[Formula]| all.iter().map(written).collect::<Vec<_>>().join(" ");
     match formula {
-        Formula::Holds(name, arguments) => Term::Apply(name.clone(), arguments.clone()).to_string(),
+        Formula::Holds(name, arguments) => {
+            LogicTerm::Apply(name.clone(), arguments.clone()).to_string()
+        }
         Formula::Equal(a, b) => format!("(= {a} {b})"),
         Formula::Not(inner) => format!("(not {})", written(inner)),
         Formula::And(parts) if parts.is_empty() => "true".into(),

@@ -5,7 +5,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::logic::{Formula, Signature, Signatures, Substitution, Term, Variable};
+use crate::logic::{Formula, LogicTerm, Signature, Signatures, Substitution, Variable};
 use crate::obligations::Obligation;
 
 /// A formula without quantifiers that holds for all values of its variables. "Not" stands only
@@ -43,7 +43,7 @@ impl Contradiction {
         for variable in fixed {
             let signature = Signature { arguments: Vec::new(), value: Some(variable.sort.clone()) };
             let name = this.name(base(&variable.name), signature);
-            constants.insert(variable, Term::Apply(name, Vec::new()));
+            constants.insert(variable, LogicTerm::Apply(name, Vec::new()));
         }
         for (name, formula) in all {
             formula.check(&this.signatures).map_err(|error| format!("{name}: {error}"))?;
@@ -117,8 +117,8 @@ impl Contradiction {
             let arguments = free.iter().map(|variable| variable.sort.clone()).collect();
             let signature = Signature { arguments, value: Some(variable.sort.clone()) };
             let function = self.name(&format!("{}!{name}", base(&variable.name)), signature);
-            let arguments = free.iter().cloned().map(Term::Variable).collect();
-            new.insert(variable.clone(), Term::Apply(function, arguments));
+            let arguments = free.iter().cloned().map(LogicTerm::Variable).collect();
+            new.insert(variable.clone(), LogicTerm::Apply(function, arguments));
         }
         inner.with(&new)
     }
@@ -157,14 +157,14 @@ fn base(name: &str) -> &str {
 
 /// The formula without its first "if": both cases, each under its condition.
 fn by_cases(formula: &Formula) -> Option<Formula> {
-    let terms: Vec<&Term> = match formula {
+    let terms: Vec<&LogicTerm> = match formula {
         Formula::Holds(_, terms) => terms.iter().collect(),
         Formula::Equal(a, b) => vec![a, b],
         _ => return None,
     };
     let choice = terms.into_iter().find_map(first_if)?.clone();
-    let Term::If(condition, yes, no) = &choice else { return None };
-    let with = |value: &Term| match formula {
+    let LogicTerm::If(condition, yes, no) = &choice else { return None };
+    let with = |value: &LogicTerm| match formula {
         Formula::Holds(name, terms) => {
             Formula::Holds(name.clone(), terms.iter().map(|t| instead(t, &choice, value)).collect())
         }
@@ -179,21 +179,22 @@ fn by_cases(formula: &Formula) -> Option<Formula> {
     ]))
 }
 
-fn first_if(term: &Term) -> Option<&Term> {
+fn first_if(term: &LogicTerm) -> Option<&LogicTerm> {
     match term {
-        Term::Variable(_) => None,
-        Term::Apply(_, arguments) => arguments.iter().find_map(first_if),
-        Term::If(..) => Some(term),
+        LogicTerm::Variable(_) => None,
+        LogicTerm::Apply(_, arguments) => arguments.iter().find_map(first_if),
+        LogicTerm::If(..) => Some(term),
     }
 }
 
 /// The term with `value` wherever it has `old`.
-fn instead(term: &Term, old: &Term, value: &Term) -> Term {
+fn instead(term: &LogicTerm, old: &LogicTerm, value: &LogicTerm) -> LogicTerm {
     match term {
         _ if term == old => value.clone(),
-        Term::Apply(name, arguments) => {
-            Term::Apply(name.clone(), arguments.iter().map(|t| instead(t, old, value)).collect())
-        }
-        Term::Variable(_) | Term::If(..) => term.clone(),
+        LogicTerm::Apply(name, arguments) => LogicTerm::Apply(
+            name.clone(),
+            arguments.iter().map(|t| instead(t, old, value)).collect(),
+        ),
+        LogicTerm::Variable(_) | LogicTerm::If(..) => term.clone(),
     }
 }

@@ -1,6 +1,6 @@
 //! Evaluates formulas over finitely many things.
 
-use crate::logic::{Formula, Signatures, Sort, Term, Variable};
+use crate::logic::{Formula, LogicTerm, Signatures, Sort, Variable};
 
 /// A thing: its number among the things of its sort, from 0.
 pub type Thing = usize;
@@ -16,35 +16,35 @@ pub trait Meaning {
 
 /// A term that is quick to evaluate.
 #[derive(Clone, Debug)]
-pub enum Quick {
+pub enum CompiledTerm {
     /// The variable with this number.
     Variable(usize),
     /// The function with this number.
-    Apply(usize, Vec<Quick>),
+    Apply(usize, Vec<CompiledTerm>),
 }
 
 /// A formula that is quick to evaluate.
 #[derive(Clone, Debug)]
-pub enum Test {
+pub enum CompiledFormula {
     /// A relation holds.
-    Holds(usize, Vec<Quick>),
+    Holds(usize, Vec<CompiledTerm>),
     /// Both name the same thing.
-    Equal(Quick, Quick),
+    Equal(CompiledTerm, CompiledTerm),
     /// It does not hold.
-    Not(Box<Test>),
+    Not(Box<CompiledFormula>),
     /// All hold.
-    And(Vec<Test>),
+    And(Vec<CompiledFormula>),
     /// Some values of the variables pass.
-    Some(Search),
+    Some(ValueSearch),
 }
 
 /// A search for values of variables.
 #[derive(Clone, Debug, Default)]
-pub struct Search {
+pub struct ValueSearch {
     /// Each variable with its sort, and the tests that are ready once it has a value.
-    levels: Vec<(usize, Sort, Vec<Test>)>,
+    levels: Vec<(usize, Sort, Vec<CompiledFormula>)>,
     /// The tests that need none of the variables.
-    first: Vec<Test>,
+    first: Vec<CompiledFormula>,
 }
 
 /// Numbers variables and symbols.
@@ -82,47 +82,56 @@ impl<'k> Compiler<'k> {
     }
 
     /// Prepares a term.
-    pub fn term(&mut self, term: &Term) -> Quick {
+    pub fn term(&mut self, term: &LogicTerm) -> CompiledTerm {
         match term {
-            Term::Variable(variable) => Quick::Variable(self.variable(variable)),
-            Term::Apply(name, arguments) => {
-                Quick::Apply(self.symbol(name), arguments.iter().map(|t| self.term(t)).collect())
-            }
-            Term::If(..) => unreachable!("only the state after a step needs an if"),
+            LogicTerm::Variable(variable) => CompiledTerm::Variable(self.variable(variable)),
+            LogicTerm::Apply(name, arguments) => CompiledTerm::Apply(
+                self.symbol(name),
+                arguments.iter().map(|t| self.term(t)).collect(),
+            ),
+            LogicTerm::If(..) => unreachable!("only the state after a step needs an if"),
         }
     }
 
     /// Prepares a formula.
-    pub fn formula(&mut self, formula: &Formula) -> Test {
+    pub fn formula(&mut self, formula: &Formula) -> CompiledFormula {
         match formula {
-            Formula::Holds(name, arguments) => {
-                Test::Holds(self.symbol(name), arguments.iter().map(|t| self.term(t)).collect())
+            Formula::Holds(name, arguments) => CompiledFormula::Holds(
+                self.symbol(name),
+                arguments.iter().map(|t| self.term(t)).collect(),
+            ),
+            Formula::Equal(a, b) => CompiledFormula::Equal(self.term(a), self.term(b)),
+            Formula::Not(inner) => CompiledFormula::Not(Box::new(self.formula(inner))),
+            Formula::And(all) => {
+                CompiledFormula::And(all.iter().map(|one| self.formula(one)).collect())
             }
-            Formula::Equal(a, b) => Test::Equal(self.term(a), self.term(b)),
-            Formula::Not(inner) => Test::Not(Box::new(self.formula(inner))),
-            Formula::And(all) => Test::And(all.iter().map(|one| self.formula(one)).collect()),
             Formula::Or(all) => {
-                let none = all.iter().map(|one| Test::Not(Box::new(self.formula(one)))).collect();
-                Test::Not(Box::new(Test::And(none)))
+                let none = all
+                    .iter()
+                    .map(|one| CompiledFormula::Not(Box::new(self.formula(one))))
+                    .collect();
+                CompiledFormula::Not(Box::new(CompiledFormula::And(none)))
             }
-            Formula::Some(bound, inner) => Test::Some(self.search(bound, &[(inner, true)])),
-            Formula::All(bound, inner) => {
-                Test::Not(Box::new(Test::Some(self.search(bound, &[(inner, false)]))))
+            Formula::Some(bound, inner) => {
+                CompiledFormula::Some(self.search(bound, &[(inner, true)]))
             }
+            Formula::All(bound, inner) => CompiledFormula::Not(Box::new(CompiledFormula::Some(
+                self.search(bound, &[(inner, false)]),
+            ))),
         }
     }
 
     /// Prepares a search for values with which each formula holds, or does not.
-    pub fn search(&mut self, variables: &[Variable], formulas: &[(&Formula, bool)]) -> Search {
+    pub fn search(&mut self, variables: &[Variable], formulas: &[(&Formula, bool)]) -> ValueSearch {
         let mut parts = Vec::new();
         formulas.iter().for_each(|(formula, is)| conjuncts(formula, *is, &mut parts));
         let numbered = variables.iter().map(|v| (self.variable(v), v.sort.clone(), Vec::new()));
-        let mut search = Search { levels: numbered.collect(), first: Vec::new() };
+        let mut search = ValueSearch { levels: numbered.collect(), first: Vec::new() };
         for (part, is) in parts {
             let mut free = Vec::new();
             part.free(&mut Vec::new(), &mut free);
             let test = self.formula(part);
-            let test = if is { test } else { Test::Not(Box::new(test)) };
+            let test = if is { test } else { CompiledFormula::Not(Box::new(test)) };
             match variables.iter().rposition(|variable| free.contains(variable)) {
                 Some(last) => search.levels[last].2.push(test),
                 None => search.first.push(test),
@@ -143,12 +152,12 @@ fn conjuncts<'f>(formula: &'f Formula, is: bool, parts: &mut Vec<(&'f Formula, b
     }
 }
 
-impl Quick {
+impl CompiledTerm {
     /// The thing that the term names. `values` are those of the variables.
     pub fn thing(&self, values: &[Thing], meaning: &impl Meaning) -> Thing {
         match self {
-            Quick::Variable(variable) => values[*variable],
-            Quick::Apply(symbol, arguments) => applied(*symbol, arguments, values, meaning),
+            CompiledTerm::Variable(variable) => values[*variable],
+            CompiledTerm::Apply(symbol, arguments) => applied(*symbol, arguments, values, meaning),
         }
     }
 }
@@ -156,7 +165,12 @@ impl Quick {
 /// No function or relation has more arguments.
 const MOST_ARGUMENTS: usize = 3;
 
-fn applied(symbol: usize, terms: &[Quick], values: &[Thing], meaning: &impl Meaning) -> Thing {
+fn applied(
+    symbol: usize,
+    terms: &[CompiledTerm],
+    values: &[Thing],
+    meaning: &impl Meaning,
+) -> Thing {
     let mut things = [0; MOST_ARGUMENTS];
     for (thing, term) in things.iter_mut().zip(terms) {
         *thing = term.thing(values, meaning);
@@ -164,20 +178,20 @@ fn applied(symbol: usize, terms: &[Quick], values: &[Thing], meaning: &impl Mean
     meaning.value(symbol, &things[..terms.len()])
 }
 
-impl Test {
+impl CompiledFormula {
     /// Whether the formula holds. `values` has room for all variables.
     pub fn holds(&self, values: &mut [Thing], meaning: &impl Meaning) -> bool {
         match self {
-            Test::Holds(symbol, terms) => applied(*symbol, terms, values, meaning) == 1,
-            Test::Equal(a, b) => a.thing(values, meaning) == b.thing(values, meaning),
-            Test::Not(inner) => !inner.holds(values, meaning),
-            Test::And(all) => all.iter().all(|one| one.holds(values, meaning)),
-            Test::Some(search) => search.find(values, meaning, &mut |_, _| 0),
+            CompiledFormula::Holds(symbol, terms) => applied(*symbol, terms, values, meaning) == 1,
+            CompiledFormula::Equal(a, b) => a.thing(values, meaning) == b.thing(values, meaning),
+            CompiledFormula::Not(inner) => !inner.holds(values, meaning),
+            CompiledFormula::And(all) => all.iter().all(|one| one.holds(values, meaning)),
+            CompiledFormula::Some(search) => search.find(values, meaning, &mut |_, _| 0),
         }
     }
 }
 
-impl Search {
+impl ValueSearch {
     /// Finds values with which all tests pass, and leaves them in `values`. It tries the things of
     /// each variable from the one that `from` chooses downwards.
     pub fn find(

@@ -5,7 +5,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::logic::{Formula, Term};
+use crate::logic::{Formula, LogicTerm};
 
 /// How many cases to try. A proof needs far fewer.
 const MOST_CASES: usize = 20_000;
@@ -93,16 +93,16 @@ impl Ground {
         }
     }
 
-    fn term(&mut self, term: &Term) -> usize {
+    fn term(&mut self, term: &LogicTerm) -> usize {
         match term {
-            Term::Variable(variable) => self.constant(variable.name.clone()),
-            Term::Apply(name, arguments) => self.apply(name, arguments),
+            LogicTerm::Variable(variable) => self.constant(variable.name.clone()),
+            LogicTerm::Apply(name, arguments) => self.apply(name, arguments),
             // A thing that nothing is known of.
-            Term::If(..) => self.constant(format!("?{}", self.terms.len())),
+            LogicTerm::If(..) => self.constant(format!("?{}", self.terms.len())),
         }
     }
 
-    fn apply(&mut self, name: &str, arguments: &[Term]) -> usize {
+    fn apply(&mut self, name: &str, arguments: &[LogicTerm]) -> usize {
         let arguments = arguments.iter().map(|term| self.term(term)).collect();
         self.number(name.to_owned(), arguments)
     }

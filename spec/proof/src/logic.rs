@@ -17,22 +17,22 @@ pub struct Variable {
 
 /// Something that names a thing.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
-pub enum Term {
+pub enum LogicTerm {
     /// A variable.
     Variable(Variable),
     /// A function of other terms. A constant is a function of none.
-    Apply(String, Vec<Term>),
+    Apply(String, Vec<LogicTerm>),
     /// The first term if the formula holds, otherwise the second.
-    If(Box<Formula>, Box<Term>, Box<Term>),
+    If(Box<Formula>, Box<LogicTerm>, Box<LogicTerm>),
 }
 
 /// Something that holds or not.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 pub enum Formula {
     /// A relation holds between these terms.
-    Holds(String, Vec<Term>),
+    Holds(String, Vec<LogicTerm>),
     /// Both terms name the same thing.
-    Equal(Term, Term),
+    Equal(LogicTerm, LogicTerm),
     /// The formula does not hold.
     Not(Box<Formula>),
     /// All of these hold. With none of them, this is "true".
@@ -58,21 +58,21 @@ pub struct Signature {
 pub type Signatures = BTreeMap<String, Signature>;
 
 /// New terms for variables.
-pub type Substitution = BTreeMap<Variable, Term>;
+pub type Substitution = BTreeMap<Variable, LogicTerm>;
 
-impl Term {
+impl LogicTerm {
     /// The sort of the term, if each function in it is known and has arguments of the right sorts.
     ///
     /// # Errors
     /// What is wrong.
     pub fn sort(&self, known: &Signatures) -> Result<Sort, String> {
         match self {
-            Term::Variable(variable) => Ok(variable.sort.clone()),
-            Term::Apply(name, arguments) => match check(name, arguments, known)? {
+            LogicTerm::Variable(variable) => Ok(variable.sort.clone()),
+            LogicTerm::Apply(name, arguments) => match check(name, arguments, known)? {
                 Some(sort) => Ok(sort.clone()),
                 None => Err(format!("{name} is a relation, not a function")),
             },
-            Term::If(condition, yes, no) => {
+            LogicTerm::If(condition, yes, no) => {
                 condition.check(known)?;
                 same_sort(yes, no, known)
             }
@@ -81,13 +81,14 @@ impl Term {
 
     /// The term with other terms in place of variables.
     #[must_use]
-    pub fn with(&self, new: &Substitution) -> Term {
+    pub fn with(&self, new: &Substitution) -> LogicTerm {
         match self {
-            Term::Variable(variable) => new.get(variable).unwrap_or(self).clone(),
-            Term::Apply(name, arguments) => {
-                Term::Apply(name.clone(), arguments.iter().map(|term| term.with(new)).collect())
-            }
-            Term::If(condition, yes, no) => Term::If(
+            LogicTerm::Variable(variable) => new.get(variable).unwrap_or(self).clone(),
+            LogicTerm::Apply(name, arguments) => LogicTerm::Apply(
+                name.clone(),
+                arguments.iter().map(|term| term.with(new)).collect(),
+            ),
+            LogicTerm::If(condition, yes, no) => LogicTerm::If(
                 Box::new(condition.with(new)),
                 Box::new(yes.with(new)),
                 Box::new(no.with(new)),
@@ -162,7 +163,7 @@ impl Formula {
     /// contain may be bound inside.
     #[must_use]
     pub fn with(&self, new: &Substitution) -> Formula {
-        let terms = |terms: &[Term]| terms.iter().map(|term| term.with(new)).collect();
+        let terms = |terms: &[LogicTerm]| terms.iter().map(|term| term.with(new)).collect();
         let all = |all: &[Formula]| all.iter().map(|formula| formula.with(new)).collect();
         let inside = |variables: &[Variable], inner: &Formula| {
             let mut free = new.clone();
@@ -181,15 +182,17 @@ impl Formula {
     }
 }
 
-fn free_in(term: &Term, bound: &mut Vec<Variable>, found: &mut Vec<Variable>) {
+fn free_in(term: &LogicTerm, bound: &mut Vec<Variable>, found: &mut Vec<Variable>) {
     match term {
-        Term::Variable(variable) => {
+        LogicTerm::Variable(variable) => {
             if !bound.contains(variable) && !found.contains(variable) {
                 found.push(variable.clone());
             }
         }
-        Term::Apply(_, arguments) => arguments.iter().for_each(|term| free_in(term, bound, found)),
-        Term::If(condition, yes, no) => {
+        LogicTerm::Apply(_, arguments) => {
+            arguments.iter().for_each(|term| free_in(term, bound, found))
+        }
+        LogicTerm::If(condition, yes, no) => {
             condition.free(bound, found);
             free_in(yes, bound, found);
             free_in(no, bound, found);
@@ -200,7 +203,7 @@ fn free_in(term: &Term, bound: &mut Vec<Variable>, found: &mut Vec<Variable>) {
 /// The sort of the value, if the arguments have the right sorts. None for a relation.
 fn check<'k>(
     name: &str,
-    arguments: &[Term],
+    arguments: &[LogicTerm],
     known: &'k Signatures,
 ) -> Result<Option<&'k Sort>, String> {
     let signature = known.get(name).ok_or_else(|| format!("nothing is named {name}"))?;
@@ -219,7 +222,7 @@ fn check<'k>(
     Ok(signature.value.as_ref())
 }
 
-fn same_sort(a: &Term, b: &Term, known: &Signatures) -> Result<Sort, String> {
+fn same_sort(a: &LogicTerm, b: &LogicTerm, known: &Signatures) -> Result<Sort, String> {
     let (of_a, of_b) = (a.sort(known)?, b.sort(known)?);
     if of_a == of_b { Ok(of_a) } else { Err(format!("{a} is a {of_a}, but {b} is a {of_b}")) }
 }
@@ -230,18 +233,18 @@ impl fmt::Display for Variable {
     }
 }
 
-impl fmt::Display for Term {
+impl fmt::Display for LogicTerm {
     /// As certificates write it: `f` or `(f a b)`.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Term::Variable(variable) => write!(f, "{variable}"),
-            Term::Apply(name, arguments) if arguments.is_empty() => f.write_str(name),
-            Term::Apply(name, arguments) => {
+            LogicTerm::Variable(variable) => write!(f, "{variable}"),
+            LogicTerm::Apply(name, arguments) if arguments.is_empty() => f.write_str(name),
+            LogicTerm::Apply(name, arguments) => {
                 write!(f, "({name}")?;
                 arguments.iter().try_for_each(|argument| write!(f, " {argument}"))?;
                 f.write_str(")")
             }
-            Term::If(_, yes, no) => write!(f, "(if … {yes} {no})"),
+            LogicTerm::If(_, yes, no) => write!(f, "(if … {yes} {no})"),
         }
     }
 }

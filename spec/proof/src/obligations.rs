@@ -4,9 +4,9 @@
 //! A lemma by induction may assume itself for smaller things: terms are numbers, and logs are
 //! finite.
 
-use crate::logic::{Formula, Substitution, Term, Variable};
+use crate::logic::{Formula, LogicTerm, Substitution, Variable};
 use crate::reader::order;
-use crate::theory::{Change, Lemma, Step, Theory};
+use crate::theory::{Lemma, MachineStep, Theory, Update};
 
 /// Something to prove.
 #[derive(Clone, Debug)]
@@ -50,7 +50,7 @@ pub fn obligations(theory: &Theory) -> Vec<Obligation> {
 /// The step preserves each conjunct of the invariant. Each may use those before it.
 fn preserved(
     theory: &Theory,
-    step: &Step,
+    step: &MachineStep,
     mut known: Vec<(String, Formula)>,
     all: &mut Vec<Obligation>,
 ) {
@@ -101,14 +101,14 @@ fn prove(lemma: &Lemma, place: &str, known: &[(String, Formula)], all: &mut Vec<
 /// last term is smaller, or else the one that is a prefix of the other.
 fn smaller(lemma: &Lemma, variable: &Variable) -> Formula {
     let other = Variable { name: format!("{}'", variable.name), sort: variable.sort.clone() };
-    let (one, two) = (Term::Variable(other.clone()), Term::Variable(variable.clone()));
-    let less = |a: &Term, b: &Term, sort: &str| {
+    let (one, two) = (LogicTerm::Variable(other.clone()), LogicTerm::Variable(variable.clone()));
+    let less = |a: &LogicTerm, b: &LogicTerm, sort: &str| {
         let at_most = Formula::Holds(order(sort), vec![a.clone(), b.clone()]);
         Formula::And(vec![at_most, Formula::Equal(a.clone(), b.clone()).not()])
     };
     let mut before = less(&one, &two, &variable.sort);
     if variable.sort == "Log" {
-        let last = |log: &Term| Term::Apply("last".into(), vec![log.clone()]);
+        let last = |log: &LogicTerm| LogicTerm::Apply("last".into(), vec![log.clone()]);
         let (a, b) = (last(&one), last(&two));
         let same = Formula::And(vec![Formula::Equal(a.clone(), b.clone()), before]);
         before = Formula::Or(vec![less(&a, &b, "Term"), same]);
@@ -119,15 +119,15 @@ fn smaller(lemma: &Lemma, variable: &Variable) -> Formula {
 
 /// The formula about the state after these changes, as a formula about the state before them.
 #[must_use]
-pub fn after(formula: &Formula, changes: &[Change]) -> Formula {
-    let terms = |terms: &[Term]| terms.iter().map(|term| term_after(term, changes)).collect();
+pub fn after(formula: &Formula, changes: &[Update]) -> Formula {
+    let terms = |terms: &[LogicTerm]| terms.iter().map(|term| term_after(term, changes)).collect();
     let all = |all: &[Formula]| all.iter().map(|formula| after(formula, changes)).collect();
     match formula {
         Formula::Holds(name, arguments) => {
-            let arguments: Vec<Term> = terms(arguments);
+            let arguments: Vec<LogicTerm> = terms(arguments);
             let mut ways = vec![Formula::Holds(name.clone(), arguments.clone())];
             for change in changes {
-                if let Change::Holds(changed, at, bound, condition) = change
+                if let Update::Holds(changed, at, bound, condition) = change
                     && changed == name
                 {
                     ways.push(becomes_so(&arguments, at, bound, condition));
@@ -147,11 +147,16 @@ pub fn after(formula: &Formula, changes: &[Change]) -> Formula {
 }
 
 /// Whether a change makes the relation hold for these arguments.
-fn becomes_so(arguments: &[Term], at: &[Term], bound: &[Variable], condition: &Formula) -> Formula {
+fn becomes_so(
+    arguments: &[LogicTerm],
+    at: &[LogicTerm],
+    bound: &[Variable],
+    condition: &Formula,
+) -> Formula {
     let (mut same, mut new) = (Vec::new(), Substitution::new());
     for (argument, place) in arguments.iter().zip(at) {
         match place {
-            Term::Variable(variable) if bound.contains(variable) => {
+            LogicTerm::Variable(variable) if bound.contains(variable) => {
                 new.insert(variable.clone(), argument.clone());
             }
             _ => same.push(Formula::Equal(argument.clone(), place.clone())),
@@ -161,19 +166,23 @@ fn becomes_so(arguments: &[Term], at: &[Term], bound: &[Variable], condition: &F
     Formula::And(same)
 }
 
-fn term_after(term: &Term, changes: &[Change]) -> Term {
-    let Term::Apply(name, arguments) = term else { return term.clone() };
-    let arguments: Vec<Term> = arguments.iter().map(|term| term_after(term, changes)).collect();
-    let mut value = Term::Apply(name.clone(), arguments.clone());
+fn term_after(term: &LogicTerm, changes: &[Update]) -> LogicTerm {
+    let LogicTerm::Apply(name, arguments) = term else { return term.clone() };
+    let arguments: Vec<LogicTerm> =
+        arguments.iter().map(|term| term_after(term, changes)).collect();
+    let mut value = LogicTerm::Apply(name.clone(), arguments.clone());
     for change in changes {
         match change {
-            Change::Value(changed, at, new) if changed == name => {
+            Update::Value(changed, at, new) if changed == name => {
                 let same = arguments.iter().zip(at);
                 let same = same.map(|(a, b)| Formula::Equal(a.clone(), b.clone())).collect();
-                value =
-                    Term::If(Box::new(Formula::And(same)), Box::new(new.clone()), Box::new(value));
+                value = LogicTerm::If(
+                    Box::new(Formula::And(same)),
+                    Box::new(new.clone()),
+                    Box::new(value),
+                );
             }
-            Change::Value(..) | Change::Holds(..) => {}
+            Update::Value(..) | Update::Holds(..) => {}
         }
     }
     value

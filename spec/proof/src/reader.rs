@@ -2,11 +2,11 @@
 
 use std::collections::BTreeMap;
 
-use crate::logic::{Formula, Signature, Signatures, Sort, Term, Variable};
+use crate::logic::{Formula, LogicTerm, Signature, Signatures, Sort, Variable};
 
 /// What the names in a formula stand for.
 #[derive(Clone, Debug, Default)]
-pub struct Names {
+pub struct Vocabulary {
     /// The functions and relations.
     pub signatures: Signatures,
     /// The sort of each letter that may name a variable.
@@ -18,7 +18,7 @@ pub struct Names {
 }
 
 /// What a name stands for that no signature declares.
-pub type Scope = Vec<(String, Term)>;
+pub type Scope = Vec<(String, LogicTerm)>;
 
 /// What to do with a variable that nothing binds.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -56,7 +56,7 @@ pub fn words(text: &str) -> Vec<String> {
     words
 }
 
-impl Names {
+impl Vocabulary {
     /// A variable that no other has the name of.
     pub fn fresh(&mut self, letter: &str) -> Result<Variable, String> {
         let sort = self.sort_of(letter)?;
@@ -85,7 +85,7 @@ impl Names {
     }
 
     fn whole(&mut self, text: &[String], scope: &mut Scope, free: Free) -> Result<Formula, String> {
-        let mut reader = Reader { names: self, text, scope, inner: Scope::new(), free };
+        let mut reader = FormulaParser { names: self, text, scope, inner: Scope::new(), free };
         let formula = reader.formula()?;
         if let Some(word) = reader.text.first() {
             return Err(format!("unexpected {word}"));
@@ -98,9 +98,10 @@ impl Names {
     ///
     /// # Errors
     /// What is wrong, a sort for example.
-    pub fn term(&mut self, text: &str, scope: &mut Scope, free: Free) -> Result<Term, String> {
+    pub fn term(&mut self, text: &str, scope: &mut Scope, free: Free) -> Result<LogicTerm, String> {
         let text = words(text);
-        let mut reader = Reader { names: self, text: &text, scope, inner: Scope::new(), free };
+        let mut reader =
+            FormulaParser { names: self, text: &text, scope, inner: Scope::new(), free };
         let term = reader.term()?;
         if let Some(word) = reader.text.first() {
             return Err(format!("unexpected {word}"));
@@ -111,8 +112,8 @@ impl Names {
 }
 
 /// Reads one formula, from left to right.
-struct Reader<'a> {
-    names: &'a mut Names,
+struct FormulaParser<'a> {
+    names: &'a mut Vocabulary,
     text: &'a [String],
     scope: &'a mut Scope,
     /// What the quantifiers around the present place bind.
@@ -120,7 +121,7 @@ struct Reader<'a> {
     free: Free,
 }
 
-impl Reader<'_> {
+impl FormulaParser<'_> {
     fn peek(&self) -> &str {
         self.text.first().map_or("", String::as_str)
     }
@@ -190,7 +191,7 @@ impl Reader<'_> {
         while !self.takes(":") {
             let letter = self.next()?;
             let variable = self.names.fresh(&letter)?;
-            self.inner.push((letter, Term::Variable(variable.clone())));
+            self.inner.push((letter, LogicTerm::Variable(variable.clone())));
             bound.push(variable);
         }
         let inner = Box::new(self.formula()?);
@@ -219,8 +220,8 @@ impl Reader<'_> {
         let sign = self.peek().to_owned();
         if !matches!(&*sign, "=" | "!=" | "<=" | "<") {
             return match a {
-                Term::Apply(name, arguments) => Ok(Formula::Holds(name, arguments)),
-                Term::Variable(_) | Term::If(..) => Err(format!("{a} is no formula")),
+                LogicTerm::Apply(name, arguments) => Ok(Formula::Holds(name, arguments)),
+                LogicTerm::Variable(_) | LogicTerm::If(..) => Err(format!("{a} is no formula")),
             };
         }
         self.next()?;
@@ -236,10 +237,10 @@ impl Reader<'_> {
         })
     }
 
-    fn term(&mut self) -> Result<Term, String> {
+    fn term(&mut self) -> Result<LogicTerm, String> {
         let name = self.next()?;
         if self.peek() == "(" {
-            return Ok(Term::Apply(name, self.arguments()?));
+            return Ok(LogicTerm::Apply(name, self.arguments()?));
         }
         let mut around = self.scope.iter().chain(&self.inner).rev();
         if let Some((_, term)) = around.find(|(bound, _)| *bound == name) {
@@ -248,18 +249,18 @@ impl Reader<'_> {
         if let Some(Signature { arguments, .. }) = self.names.signatures.get(&name)
             && arguments.is_empty()
         {
-            return Ok(Term::Apply(name, Vec::new()));
+            return Ok(LogicTerm::Apply(name, Vec::new()));
         }
         let variable = match self.free {
             Free::Refuse => return Err(format!("nothing binds {name}")),
             Free::Keep => Variable { sort: self.names.sort_of(&name)?, name: name.clone() },
             Free::Bind => self.names.fresh(&name)?,
         };
-        self.scope.push((name, Term::Variable(variable.clone())));
-        Ok(Term::Variable(variable))
+        self.scope.push((name, LogicTerm::Variable(variable.clone())));
+        Ok(LogicTerm::Variable(variable))
     }
 
-    fn arguments(&mut self) -> Result<Vec<Term>, String> {
+    fn arguments(&mut self) -> Result<Vec<LogicTerm>, String> {
         self.expect("(")?;
         let mut arguments = vec![self.term()?];
         while self.takes(",") {

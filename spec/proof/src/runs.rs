@@ -5,10 +5,10 @@
 
 use std::collections::BTreeMap;
 
-use crate::formula::{Compiler, Meaning, Quick, Search, Test, Thing};
-use crate::logic::{Formula, Term, Variable};
-use crate::theory::{Change, Lemma, Step, Theory};
-use crate::universe::{Universe, World};
+use crate::formula::{CompiledFormula, CompiledTerm, Compiler, Meaning, Thing, ValueSearch};
+use crate::logic::{Formula, LogicTerm, Variable};
+use crate::theory::{Lemma, MachineStep, Theory, Update};
+use crate::universe::{Universe, UniverseSize};
 
 /// How many runs a refutation may take, and how many steps each tries.
 const RUNS: u64 = 500;
@@ -19,7 +19,7 @@ const FEW: usize = 12;
 
 /// A run that breaks the invariant.
 #[derive(Clone, Debug)]
-pub struct Broken {
+pub struct Refutation {
     /// The obligation that is refuted: the last step, and what does not hold after it.
     pub obligation: String,
     /// The steps, each with the values of its parameters.
@@ -28,46 +28,46 @@ pub struct Broken {
 
 /// What happened in a run.
 #[derive(Clone, Debug, Default)]
-pub struct Run {
+pub struct RandomRun {
     /// How often each step was taken.
     pub taken: BTreeMap<String, usize>,
     /// The violation that ended the run.
-    pub broken: Option<Broken>,
+    pub broken: Option<Refutation>,
     /// An axiom that does not hold of the logs and quorums of the first steps.
     pub false_axiom: Option<String>,
 }
 
 /// A theory that is ready to run.
-pub struct Machine<'t> {
+pub struct AbstractMachine<'t> {
     theory: &'t Theory,
-    steps: Vec<Ready<'t>>,
-    invariant: Vec<(&'t str, Test)>,
-    axioms: Vec<(&'t str, Test)>,
-    initial: Vec<(&'t str, Test)>,
+    steps: Vec<CompiledStep<'t>>,
+    invariant: Vec<(&'t str, CompiledFormula)>,
+    axioms: Vec<(&'t str, CompiledFormula)>,
+    initial: Vec<(&'t str, CompiledFormula)>,
     variables: usize,
     created: usize,
     asked: usize,
 }
 
 /// A step that is ready to run.
-struct Ready<'t> {
-    step: &'t Step,
+struct CompiledStep<'t> {
+    step: &'t MachineStep,
     parameters: Vec<(usize, Variable)>,
-    search: Search,
-    lemmas: Vec<(&'t str, Test)>,
-    changes: Vec<Effect>,
+    search: ValueSearch,
+    lemmas: Vec<(&'t str, CompiledFormula)>,
+    changes: Vec<CompiledUpdate>,
 }
 
-enum Effect {
-    Value(usize, Vec<Quick>, Quick),
+enum CompiledUpdate {
+    Value(usize, Vec<CompiledTerm>, CompiledTerm),
     /// For each thing of the sort in the variable, if the test passes.
-    Holds(usize, Vec<Quick>, Option<(usize, String)>, Test),
+    Holds(usize, Vec<CompiledTerm>, Option<(usize, String)>, CompiledFormula),
 }
 
 /// Repeatable random numbers.
-pub struct Random(pub u64);
+pub struct Xorshift(pub u64);
 
-impl Random {
+impl Xorshift {
     /// A number below `limit`.
     pub fn below(&mut self, limit: usize) -> usize {
         self.0 ^= self.0 << 13;
@@ -77,7 +77,7 @@ impl Random {
     }
 
     /// A world of three or four servers that begins with three voters or all.
-    fn world(&mut self) -> World {
+    fn world(&mut self) -> UniverseSize {
         let servers = 3 + self.below(2);
         let all = (1u32 << servers) - 1;
         let mut configurations = vec![vec![if self.below(2) == 0 { 0b111 } else { all }]];
@@ -86,14 +86,14 @@ impl Random {
             let (a, b) = (half(), half());
             configurations.extend([vec![a], vec![a, b]]);
         }
-        World { servers, terms: 6, configurations }
+        UniverseSize { servers, terms: 6, configurations }
     }
 }
 
-impl<'t> Machine<'t> {
+impl<'t> AbstractMachine<'t> {
     /// Prepares the theory.
     #[must_use]
-    pub fn new(theory: &'t Theory) -> Machine<'t> {
+    pub fn new(theory: &'t Theory) -> AbstractMachine<'t> {
         let mut compiler = Compiler::new(&theory.names.signatures);
         let mut tests = |named: &'t [crate::theory::Named]| {
             named.iter().map(|n| (&*n.name, compiler.formula(&n.formula))).collect::<Vec<_>>()
@@ -103,20 +103,20 @@ impl<'t> Machine<'t> {
         let steps = theory.steps.iter().map(|step| ready(theory, step, &mut compiler)).collect();
         let (created, asked) = (compiler.symbol("created"), compiler.symbol("asked"));
         let variables = compiler.variables();
-        Machine { theory, steps, invariant, axioms, initial, variables, created, asked }
+        AbstractMachine { theory, steps, invariant, axioms, initial, variables, created, asked }
     }
 
     /// Takes random steps, at most `length`, until the invariant is broken.
     ///
     /// # Panics
     /// If the beginning is another than the theory tells.
-    pub fn run(&self, random: &mut Random, length: usize) -> Run {
+    pub fn run(&self, random: &mut Xorshift, length: usize) -> RandomRun {
         let mut universe = Universe::new(&self.theory.names.signatures, random.world());
         universe.set(self.created, &[0], 1);
         let mut values = vec![0; self.variables];
         let wrong = first_false(&self.initial, &mut values, &universe);
         assert_eq!(wrong, None, "the run begins as the theory tells");
-        let mut run = Run::default();
+        let mut run = RandomRun::default();
         let mut steps = Vec::new();
         while steps.len() < length && universe.has_room() {
             let Some(ready) = self.next(&run, random, &mut values, &universe) else { break };
@@ -133,7 +133,7 @@ impl<'t> Machine<'t> {
             }
             if let Some(what) = wrong {
                 let obligation = format!("{}.{what}", ready.step.name);
-                run.broken = Some(Broken { obligation, steps });
+                run.broken = Some(Refutation { obligation, steps });
                 break;
             }
         }
@@ -143,14 +143,14 @@ impl<'t> Machine<'t> {
     /// A step that can be taken, with its parameters in `values`. Rare steps come first.
     fn next(
         &self,
-        run: &Run,
-        random: &mut Random,
+        run: &RandomRun,
+        random: &mut Xorshift,
         values: &mut [Thing],
         universe: &Universe,
-    ) -> Option<&Ready<'t>> {
+    ) -> Option<&CompiledStep<'t>> {
         let logs = universe.things("Log");
         self.prepare(universe, random);
-        let mut order: Vec<(usize, &Ready<'t>)> = Vec::new();
+        let mut order: Vec<(usize, &CompiledStep<'t>)> = Vec::new();
         for ready in &self.steps {
             let taken = run.taken.get(&ready.step.name).copied().unwrap_or(0);
             // New terms end what leaders have begun, so they come slowly.
@@ -179,7 +179,7 @@ impl<'t> Machine<'t> {
     }
 
     /// Sees to it that a log exists that a candidate or a leader could create next.
-    fn prepare(&self, universe: &Universe, random: &mut Random) {
+    fn prepare(&self, universe: &Universe, random: &mut Xorshift) {
         let logs = 0..universe.things("Log");
         let mut places: Vec<(Thing, Thing)> = Vec::new();
         for log in logs.filter(|log| universe.value(self.created, &[*log]) == 1) {
@@ -196,24 +196,28 @@ impl<'t> Machine<'t> {
 }
 
 fn first_false<'n>(
-    tests: &[(&'n str, Test)],
+    tests: &[(&'n str, CompiledFormula)],
     values: &mut [Thing],
     universe: &Universe,
 ) -> Option<&'n str> {
     tests.iter().find(|(_, test)| !test.holds(values, universe)).map(|(name, _)| *name)
 }
 
-fn ready<'t>(theory: &'t Theory, step: &'t Step, compiler: &mut Compiler<'_>) -> Ready<'t> {
+fn ready<'t>(
+    theory: &'t Theory,
+    step: &'t MachineStep,
+    compiler: &mut Compiler<'_>,
+) -> CompiledStep<'t> {
     let mut parameters = Vec::new();
     let mut conditions: Vec<_> = step.conditions.iter().map(|c| (&c.formula, true)).collect();
     conditions.iter().for_each(|(formula, _)| formula.free(&mut Vec::new(), &mut parameters));
     for change in &step.changes {
         let (at, mut bound, condition) = match change {
-            Change::Value(_, at, value) => {
+            Update::Value(_, at, value) => {
                 let at = at.iter().chain([value]).cloned().collect();
                 (at, Vec::new(), Formula::TRUE)
             }
-            Change::Holds(_, at, bound, condition) => {
+            Update::Holds(_, at, bound, condition) => {
                 (at.clone(), bound.clone(), condition.clone())
             }
         };
@@ -231,28 +235,28 @@ fn ready<'t>(theory: &'t Theory, step: &'t Step, compiler: &mut Compiler<'_>) ->
     let lemmas = lemmas.collect();
     let changes = step.changes.iter().map(|change| effect(change, compiler)).collect();
     let parameters = parameters.into_iter().map(|v| (compiler.variable(&v), v)).collect();
-    Ready { step, parameters, search, lemmas, changes }
+    CompiledStep { step, parameters, search, lemmas, changes }
 }
 
-fn effect(change: &Change, compiler: &mut Compiler<'_>) -> Effect {
-    let (Change::Value(name, at, _) | Change::Holds(name, at, ..)) = change;
+fn effect(change: &Update, compiler: &mut Compiler<'_>) -> CompiledUpdate {
+    let (Update::Value(name, at, _) | Update::Holds(name, at, ..)) = change;
     let (symbol, at) = (compiler.symbol(name), at.iter().map(|t| compiler.term(t)).collect());
     match change {
-        Change::Value(_, _, value) => Effect::Value(symbol, at, compiler.term(value)),
-        Change::Holds(_, _, bound, condition) => {
+        Update::Value(_, _, value) => CompiledUpdate::Value(symbol, at, compiler.term(value)),
+        Update::Holds(_, _, bound, condition) => {
             let each = bound.first().map(|v| (compiler.variable(v), v.sort.clone()));
-            Effect::Holds(symbol, at, each, compiler.formula(condition))
+            CompiledUpdate::Holds(symbol, at, each, compiler.formula(condition))
         }
     }
 }
 
 /// Whether the change makes a difference. A run skips steps that make none.
-fn is_news(change: &Change) -> Formula {
+fn is_news(change: &Update) -> Formula {
     match change {
-        Change::Value(name, at, value) => {
-            Formula::Equal(Term::Apply(name.clone(), at.clone()), value.clone()).not()
+        Update::Value(name, at, value) => {
+            Formula::Equal(LogicTerm::Apply(name.clone(), at.clone()), value.clone()).not()
         }
-        Change::Holds(name, at, bound, condition) => {
+        Update::Holds(name, at, bound, condition) => {
             let new = Formula::Holds(name.clone(), at.clone()).not();
             let new = Formula::And(vec![condition.clone(), new]);
             if bound.is_empty() { new } else { Formula::Some(bound.clone(), Box::new(new)) }
@@ -260,7 +264,7 @@ fn is_news(change: &Change) -> Formula {
     }
 }
 
-impl Ready<'_> {
+impl CompiledStep<'_> {
     /// The step with the values of its parameters.
     fn shown(&self, values: &[Thing], universe: &Universe) -> String {
         let shown = self.parameters.iter().map(|(number, variable)| {
@@ -273,14 +277,14 @@ impl Ready<'_> {
     fn change(&self, values: &mut [Thing], universe: &mut Universe) {
         let mut new = Vec::new();
         for effect in &self.changes {
-            let at = |terms: &[Quick], values: &[Thing]| {
+            let at = |terms: &[CompiledTerm], values: &[Thing]| {
                 terms.iter().map(|term| term.thing(values, &*universe)).collect::<Vec<_>>()
             };
             match effect {
-                Effect::Value(symbol, terms, value) => {
+                CompiledUpdate::Value(symbol, terms, value) => {
                     new.push((*symbol, at(terms, values), value.thing(values, &*universe)));
                 }
-                Effect::Holds(symbol, terms, each, test) => {
+                CompiledUpdate::Holds(symbol, terms, each, test) => {
                     let number = each.as_ref().map_or(1, |(_, sort)| universe.things(sort));
                     for thing in 0..number {
                         if let Some((variable, _)) = each {
@@ -301,15 +305,15 @@ impl Ready<'_> {
 
 /// The obligations that random runs refute, each with the shortest run that was found.
 #[must_use]
-pub fn refute(theory: &Theory) -> BTreeMap<String, Broken> {
-    let machine = Machine::new(theory);
-    let mut refuted: BTreeMap<String, Broken> = BTreeMap::new();
+pub fn refute(theory: &Theory) -> BTreeMap<String, Refutation> {
+    let machine = AbstractMachine::new(theory);
+    let mut refuted: BTreeMap<String, Refutation> = BTreeMap::new();
     let mut last = RUNS;
     for seed in 1..=RUNS {
         if seed > last {
             break;
         }
-        let Some(broken) = machine.run(&mut Random(seed), LENGTH).broken else { continue };
+        let Some(broken) = machine.run(&mut Xorshift(seed), LENGTH).broken else { continue };
         // A few more runs may be shorter, or break something else.
         last = last.min(2 * seed + MORE_RUNS);
         let known = refuted.get(&broken.obligation);

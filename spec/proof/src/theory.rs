@@ -1,7 +1,7 @@
 //! The abstract machine, its invariant and the outline of the proof, as the page tells them.
 
-use crate::logic::{Formula, Signature, Term, Variable};
-use crate::reader::{Free, Names, Scope, order, words};
+use crate::logic::{Formula, LogicTerm, Signature, Variable};
+use crate::reader::{Free, Scope, Vocabulary, order, words};
 
 /// The page that explains the proof. The blocks marked `proof` are its formal text.
 pub const PAGE: &str = include_str!("../README.md");
@@ -19,7 +19,7 @@ pub struct Named {
 
 impl Named {
     /// All lines of the item hold, each for all values of its variables.
-    fn read(names: &mut Names, name: &str, item: &Item) -> Result<Named, String> {
+    fn read(names: &mut Vocabulary, name: &str, item: &Item) -> Result<Named, String> {
         let mut all = Vec::new();
         for line in &item.lines {
             all.push(names.formula(line, &mut Scope::new(), Free::Bind)?.closed(&[]));
@@ -31,20 +31,20 @@ impl Named {
 
 /// A step of the abstract machine.
 #[derive(Clone, Debug)]
-pub struct Step {
+pub struct MachineStep {
     /// Its name.
     pub name: String,
     /// What happens, in words.
     pub about: String,
     /// What must hold before it.
-    pub conditions: Vec<Condition>,
+    pub conditions: Vec<Precondition>,
     /// What it changes.
-    pub changes: Vec<Change>,
+    pub changes: Vec<Update>,
 }
 
 /// What must hold before a step.
 #[derive(Clone, Debug)]
-pub struct Condition {
+pub struct Precondition {
     /// The function of the specification that enforces it. None if it only says what the step is.
     pub guard: Option<String>,
     /// What must hold.
@@ -53,12 +53,12 @@ pub struct Condition {
 
 /// What a step changes. Everything else stays.
 #[derive(Clone, Debug)]
-pub enum Change {
+pub enum Update {
     /// The function has this value for these arguments from now on.
-    Value(String, Vec<Term>, Term),
+    Value(String, Vec<LogicTerm>, LogicTerm),
     /// The relation also holds for these arguments from now on, for all values of the variables for
     /// which the formula holds now.
-    Holds(String, Vec<Term>, Vec<Variable>, Formula),
+    Holds(String, Vec<LogicTerm>, Vec<Variable>, Formula),
 }
 
 /// A consequence that the proof needs on its way.
@@ -96,13 +96,13 @@ impl Lemma {
 #[derive(Clone, Debug, Default)]
 pub struct Theory {
     /// The names that formulas may use.
-    pub names: Names,
+    pub names: Vocabulary,
     /// What is so in every run, and never changes.
     pub axioms: Vec<Named>,
     /// What holds in the beginning.
     pub initial: Vec<Named>,
     /// The steps.
-    pub steps: Vec<Step>,
+    pub steps: Vec<MachineStep>,
     /// What always holds.
     pub invariant: Vec<Named>,
     /// Consequences on the way.
@@ -189,7 +189,7 @@ impl Theory {
         Ok(())
     }
 
-    /// `Term: t u` declares a sort, the order of its things, and the letters of its variables.
+    /// `LogicTerm: t u` declares a sort, the order of its things, and the letters of its variables.
     fn declare_sort(&mut self, text: &str) {
         let (sort, letters) = text.split_once(':').unwrap_or((text, ""));
         let signature = Signature { arguments: vec![sort.into(), sort.into()], value: None };
@@ -224,29 +224,29 @@ impl Theory {
         Ok(())
     }
 
-    fn step(&mut self, name: &str, item: &Item) -> Result<Step, String> {
+    fn step(&mut self, name: &str, item: &Item) -> Result<MachineStep, String> {
         let (mut conditions, mut changes) = (Vec::new(), Vec::new());
         for line in &item.lines {
             let (word, rest) = line.split_once(' ').ok_or("a line has one word")?;
             match word {
                 "when" => {
                     let formula = self.names.formula(rest, &mut Scope::new(), Free::Keep)?;
-                    conditions.push(Condition { guard: None, formula });
+                    conditions.push(Precondition { guard: None, formula });
                 }
                 "guard" => {
                     let (guard, rest) = rest.split_once(':').ok_or("a guard has no name")?;
                     let formula = self.names.formula(rest, &mut Scope::new(), Free::Keep)?;
-                    conditions.push(Condition { guard: Some(guard.to_owned()), formula });
+                    conditions.push(Precondition { guard: Some(guard.to_owned()), formula });
                 }
                 "set" => changes.push(self.change(rest)?),
                 _ => return Err(format!("{word} begins no line of a step")),
             }
         }
-        Ok(Step { name: name.to_owned(), about: item.about.clone(), conditions, changes })
+        Ok(MachineStep { name: name.to_owned(), about: item.about.clone(), conditions, changes })
     }
 
     /// `f(x) := y`, `r(x)`, or `r(x, y) for y: …`.
-    fn change(&mut self, text: &str) -> Result<Change, String> {
+    fn change(&mut self, text: &str) -> Result<Update, String> {
         let known = self.names.signatures.clone();
         if let Some((left, right)) = text.split_once(":=") {
             let left = self.names.term(left, &mut Scope::new(), Free::Keep)?;
@@ -254,20 +254,22 @@ impl Theory {
             if left.sort(&known)? != right.sort(&known)? {
                 return Err(format!("{left} and {right} are of different sorts"));
             }
-            let Term::Apply(name, at) = left else { return Err("only functions change".into()) };
-            return Ok(Change::Value(name, at, right));
+            let LogicTerm::Apply(name, at) = left else {
+                return Err("only functions change".into());
+            };
+            return Ok(Update::Value(name, at, right));
         }
         let (atom, condition) = text.split_once(" for ").unwrap_or((text, ""));
         let (mut scope, mut bound) = (Scope::new(), Vec::new());
         let mut formula = Formula::TRUE;
         if let Some((letter, condition)) = condition.split_once(':') {
             let variable = self.names.fresh(letter.trim())?;
-            scope.push((letter.trim().to_owned(), Term::Variable(variable.clone())));
+            scope.push((letter.trim().to_owned(), LogicTerm::Variable(variable.clone())));
             bound.push(variable);
             formula = self.names.formula(condition, &mut scope, Free::Keep)?;
         }
         match self.names.formula(atom, &mut scope, Free::Keep)? {
-            Formula::Holds(name, at) => Ok(Change::Holds(name, at, bound, formula)),
+            Formula::Holds(name, at) => Ok(Update::Holds(name, at, bound, formula)),
             _ => Err(format!("{atom} is no relation")),
         }
     }
@@ -282,7 +284,7 @@ impl Theory {
         let (mut scope, mut variables) = (Scope::new(), Vec::new());
         for parameter in &parameters {
             let variable = self.names.fresh(parameter)?;
-            scope.push((parameter.clone(), Term::Variable(variable.clone())));
+            scope.push((parameter.clone(), LogicTerm::Variable(variable.clone())));
             variables.push(variable);
         }
         if by_induction && variables.len() != 1 {

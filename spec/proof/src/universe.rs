@@ -10,7 +10,7 @@ use crate::logic::Signatures;
 
 /// The size of a world, and its configurations.
 #[derive(Clone, Debug)]
-pub struct World {
+pub struct UniverseSize {
     /// The number of servers, at most 5.
     pub servers: usize,
     /// The number of terms, from 0.
@@ -22,7 +22,7 @@ pub struct World {
 
 /// A log: its last entry, and the log before it.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-struct Log {
+struct LogNode {
     before: Thing,
     term: Thing,
     /// The configuration that the last entry names.
@@ -80,21 +80,21 @@ impl Symbol {
 
 /// A value for all arguments. In the beginning it is the first thing of its sort, or "no".
 #[derive(Debug)]
-struct Table {
+struct ValueTable {
     /// The number of things of each argument's sort, at most.
     sizes: Vec<usize>,
     values: Vec<u8>,
 }
 
-impl Table {
-    fn new(sorts: &[String]) -> Table {
+impl ValueTable {
+    fn new(sorts: &[String]) -> ValueTable {
         let size = |sort: &String| match &**sort {
             "Log" => MOST_LOGS,
             "Quorum" => 32,
             _ => 8,
         };
         let sizes: Vec<usize> = sorts.iter().map(size).collect();
-        Table { values: vec![0; sizes.iter().product()], sizes }
+        ValueTable { values: vec![0; sizes.iter().product()], sizes }
     }
 
     fn position(&self, arguments: &[Thing]) -> usize {
@@ -105,42 +105,43 @@ impl Table {
 /// What the names of the proof mean in a small world.
 #[derive(Debug)]
 pub struct Universe {
-    world: World,
+    world: UniverseSize,
     symbols: Vec<Symbol>,
     /// All logs. The first is empty.
-    logs: RefCell<Vec<Log>>,
+    logs: RefCell<Vec<LogNode>>,
     /// The values of each symbol that the steps change.
-    state: Vec<Table>,
+    state: Vec<ValueTable>,
 }
 
 impl Universe {
     /// A world in which nothing has happened.
     #[must_use]
-    pub fn new(signatures: &Signatures, world: World) -> Universe {
+    pub fn new(signatures: &Signatures, world: UniverseSize) -> Universe {
         let symbols: Vec<Symbol> = signatures.keys().map(|name| Symbol::of(name)).collect();
-        let state = signatures.values().map(|signature| Table::new(&signature.arguments)).collect();
+        let state =
+            signatures.values().map(|signature| ValueTable::new(&signature.arguments)).collect();
         let (before, term, names, number) = (0, 0, None, 0);
-        let empty = Log { before, term, names, number, length: 0, config: 0, prefixes: 1 };
+        let empty = LogNode { before, term, names, number, length: 0, config: 0, prefixes: 1 };
         Universe { world, symbols, logs: RefCell::new(vec![empty]), state }
     }
 
     /// The log with one more entry. The same question has the same answer.
     fn longer(&self, before: Thing, term: Thing, names: Option<usize>, number: usize) -> Thing {
         let mut logs = self.logs.borrow_mut();
-        let same = |log: &Log| {
+        let same = |log: &LogNode| {
             log.length > 0
                 && (log.before, log.term, log.names, log.number) == (before, term, names, number)
         };
         if let Some(known) = logs.iter().position(same) {
             return known;
         }
-        let (this, Log { length, config, prefixes, .. }) = (logs.len(), logs[before]);
+        let (this, LogNode { length, config, prefixes, .. }) = (logs.len(), logs[before]);
         if this == MOST_LOGS {
             // The axioms do not say what `replace` returns here.
             return before;
         }
         let (config, prefixes) = (names.map_or(config, |_| this), prefixes | 1 << this);
-        logs.push(Log { before, term, names, number, length: length + 1, config, prefixes });
+        logs.push(LogNode { before, term, names, number, length: length + 1, config, prefixes });
         this
     }
 
@@ -173,12 +174,12 @@ impl Universe {
         self.world.configurations.len()
     }
 
-    fn log(&self, log: Thing) -> Log {
+    fn log(&self, log: Thing) -> LogNode {
         self.logs.borrow()[log]
     }
 
     /// The logs from the first entry on.
-    fn entries(&self, log: Thing) -> Vec<Log> {
+    fn entries(&self, log: Thing) -> Vec<LogNode> {
         let mut all = Vec::new();
         let mut at = self.log(log);
         while at.length > 0 {

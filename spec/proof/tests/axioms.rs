@@ -2,7 +2,7 @@
 
 #![allow(missing_docs)]
 
-use quorate_proof::runs::{Machine, Random, refute};
+use quorate_proof::runs::{AbstractMachine, Xorshift, refute};
 use quorate_proof::theory::{PAGE, Theory};
 
 fn theory() -> Theory {
@@ -13,10 +13,10 @@ fn theory() -> Theory {
 #[test]
 fn random_runs_take_every_step_and_keep_the_invariant() {
     let theory = theory();
-    let machine = Machine::new(&theory);
+    let machine = AbstractMachine::new(&theory);
     let mut taken = std::collections::BTreeMap::new();
     for seed in 1..=40 {
-        let run = machine.run(&mut Random(seed), 60);
+        let run = machine.run(&mut Xorshift(seed), 60);
         assert!(run.broken.is_none(), "seed {seed}: {:#?}", run.broken);
         assert_eq!(run.false_axiom, None, "seed {seed}");
         run.taken.into_iter().for_each(|(step, times)| *taken.entry(step).or_insert(0) += times);

@@ -18,10 +18,10 @@ use std::time::{Duration, Instant};
 
 use mutants::MUTANTS;
 use quorate_model::explorer::{
-    Counterexample, Scenario, TraceWalk, Verdict, Walk, choose, clean_up, link, serve,
+    ClaimView, Counterexample, RegressionScenario, TraceWalk, Walk, choose, clean_up, link, serve,
 };
 use quorate_model::rules::mutants::Mutation;
-use quorate_model::simulation::{Scenario as Fault, Setup, Watch};
+use quorate_model::simulation::{Scenario, Setup, Watch};
 use quorate_model::slices;
 use quorate_spec::property::Claim;
 use quorate_tests::{PATIENCE, Page, Search, Shrink, axe};
@@ -61,7 +61,7 @@ struct Served {
     /// The link to the state before the claim breaks.
     short: String,
     steps: usize,
-    verdicts: Vec<Verdict>,
+    verdicts: Vec<ClaimView>,
 }
 
 fn counterexample(mutation: Mutation) -> Served {
@@ -76,7 +76,7 @@ fn counterexample(mutation: Mutation) -> Served {
 /// A mutant that random runs have found, loaded from the file of its shrunk run.
 fn shrunk() -> Served {
     let (mutation, claim) = (Mutation::VotesForEveryone, Claim::VoteOncePerTerm);
-    let (scenario, watch) = (Fault::Faults, Watch::Only(claim));
+    let (scenario, watch) = (Scenario::Faults, Watch::Only(claim));
     let setup = Setup { servers: 5, scenario, mutation: Some(mutation), watch };
     let found = Search { setup, runs: 600, steps: 100..900 }
         .finds(Shrink::Fully)
@@ -95,7 +95,7 @@ fn served<W: Walk>(
     walk: W,
     (name, claim): (&'static str, Claim),
     actions: &[W::Action],
-    verdicts: Vec<Verdict>,
+    verdicts: Vec<ClaimView>,
 ) -> Served {
     let address = choose("127.0.0.1:0", false).expect("a port is free");
     let served = Served {
@@ -175,7 +175,7 @@ async fn opens_on_the_violation(page: &Page, served: &Served) {
     assert_eq!(page.evaluate(last).await, true, "{name}: the current step is the last one");
     let shown = claims(page).await;
     assert_eq!(shown.len(), served.verdicts.len(), "{name}: every claim is there once");
-    for Verdict { claim, holds, .. } in &served.verdicts {
+    for ClaimView { claim, holds, .. } in &served.verdicts {
         let (_, says, text) =
             shown.iter().find(|(it, ..)| it == claim).expect("the claim is shown");
         assert_eq!(says, &holds.to_string(), "{name}: {claim}");
@@ -350,7 +350,8 @@ async fn a_step_shows_what_changed_by_which_rule_and_what_would_be_refused() {
     assert_eq!(path.len(), served.steps + 1);
     assert!(document["served"]["sources"].is_null(), "the export leaves out the sources");
     let text = page.evaluate("view.served.scenario").await;
-    let scenario = Scenario::parse(text.as_str().expect("text")).expect("the text is a scenario");
+    let scenario =
+        RegressionScenario::parse(text.as_str().expect("text")).expect("the text is a scenario");
     assert_eq!((scenario.claim, scenario.steps.len()), (served.claim, served.steps));
     page.close().await;
 }

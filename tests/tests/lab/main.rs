@@ -14,14 +14,14 @@ use std::ops::Deref;
 use std::path::PathBuf;
 use std::thread;
 
-use quorate_lab::scenes::{Run, SCENES, Setup, run};
+use quorate_lab::scenes::{SCENES, SceneRun, SceneSetup, run};
 use quorate_model::explorer::choose;
 use quorate_model::lab::bind;
 use quorate_tests::Page;
 use serde_json::Value;
 
-fn told(scene: &str) -> Run {
-    run(&Setup::parse(&format!("scene={scene}")).expect("the scene exists"))
+fn told(scene: &str) -> SceneRun {
+    run(&SceneSetup::parse(&format!("scene={scene}")).expect("the scene exists"))
 }
 
 /// The scenes that end with a conclusion: all except the sandbox.

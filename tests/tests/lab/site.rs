@@ -7,7 +7,7 @@ use std::process::{Command, Stdio};
 use std::sync::LazyLock;
 use std::thread;
 
-use quorate_lab::scenes::{SCENES, Setup, run};
+use quorate_lab::scenes::{SCENES, SceneSetup, run};
 use quorate_model::lab::save;
 use quorate_tests::{Page, skipped};
 
@@ -86,7 +86,7 @@ async fn the_same_address_gives_the_same_bytes_in_the_browser() {
                 "import('./engine.js').then((engine) => engine.answer('{address}'))"
             ))
             .await;
-        let here = run(&Setup::parse(&address).expect("the address is valid")).json();
+        let here = run(&SceneSetup::parse(&address).expect("the address is valid")).json();
         assert!(there == here.as_str(), "{address}: the browser has another run");
     }
     let wrong = "import('./engine.js').then((it) => it.answer('scene=nowhere')).catch((error) => error.message)";

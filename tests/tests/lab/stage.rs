@@ -1,6 +1,6 @@
 //! The stage: each scene reaches its conclusion, and everything works with mouse and keyboard.
 
-use quorate_lab::scenes::{Sent, Setup, run};
+use quorate_lab::scenes::{MessageRecord, SceneSetup, run};
 use thirtyfour::Key;
 
 use crate::{Lab, number, scenes, show, told};
@@ -223,9 +223,9 @@ async fn a_link_shows_everyone_the_same_run() {
 async fn the_labels_of_messages_never_cover_each_other() {
     let Some(page) = Lab::open().await else { return };
     let address = "scene=own&lanes=psq&script=0.isolate.0_700.heal&end=1500";
-    let run = run(&Setup::parse(address).expect("the scene exists"));
+    let run = run(&SceneSetup::parse(address).expect("the scene exists"));
     let asks = run.lanes[0].messages.iter().filter(|message| message.kind == "ask");
-    let middle = |ask: &Sent| [ask.sent + 1_000, i64::midpoint(ask.sent, ask.until)];
+    let middle = |ask: &MessageRecord| [ask.sent + 1_000, i64::midpoint(ask.sent, ask.until)];
     let times: Vec<i64> = asks.take(16).flat_map(middle).collect();
     page.visit(&format!("#{address}")).await;
     // The number of labels at all these times, and how many of them cover another one.

@@ -74,8 +74,8 @@ impl Actors {
             |server: &Interned<Server>| RaftActor { raft: Arc::clone(&raft), first: *server };
         let lossy = match slice.network {
             // A message that never arrives is a lost one. Only a bound on their number needs more.
-            slice::Network::Async => LossyNetwork::No,
-            slice::Network::Pull { .. } => LossyNetwork::Yes,
+            slice::NetworkModel::Async => LossyNetwork::No,
+            slice::NetworkModel::Pull { .. } => LossyNetwork::Yes,
         };
         let stateright = ActorModel::new((), Unseen::of(&initial))
             .actors(initial.servers.iter().map(actor))
@@ -143,8 +143,8 @@ impl Actors {
     /// Whether a request may leave. Answers always leave, and so does what a server sends unasked.
     fn has_room(&self, state: &ActorState) -> bool {
         match self.raft.slice.network {
-            slice::Network::Async => true,
-            slice::Network::Pull { parked } => state.network.len() < parked,
+            slice::NetworkModel::Async => true,
+            slice::NetworkModel::Pull { parked } => state.network.len() < parked,
         }
     }
 }
@@ -205,7 +205,7 @@ fn network(slice: &Slice, net: &Net) -> Network<Message> {
         msg: envelope.message.clone(),
     });
     match slice.network {
-        slice::Network::Async => Network::new_unordered_duplicating(envelopes),
-        slice::Network::Pull { .. } => Network::new_unordered_nonduplicating(envelopes),
+        slice::NetworkModel::Async => Network::new_unordered_duplicating(envelopes),
+        slice::NetworkModel::Pull { .. } => Network::new_unordered_nonduplicating(envelopes),
     }
 }

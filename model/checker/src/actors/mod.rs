@@ -26,12 +26,12 @@ use stateright::actor::{
 
 pub use self::cluster::{Actors, Unseen, can_act};
 use crate::server::intern::Interned;
-use crate::server::{Delivery, Operation, Outcome, PRESENT, Server};
+use crate::server::{Operation, OperationResult, PRESENT, Pacing, Server};
 use crate::state_space::model::SliceModel;
 use crate::state_space::slice::Slice;
 
 /// Writes are durable at once. A request leaves when its timer fires: see [`Timer::Send`].
-const DELIVERY: Delivery = Delivery::SYNC;
+const DELIVERY: Pacing = Pacing::SYNC;
 
 /// Stateright's model of the actors.
 pub type RaftActors = ActorModel<RaftActor, (), Unseen>;
@@ -53,11 +53,11 @@ pub struct RaftActor {
 
 /// The state of an actor.
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
-pub struct Member {
+pub struct ActorServer {
     /// The server.
     pub server: Interned<Server>,
     /// What its last step did. [`Actors`] enters the step in the record and clears this field.
-    step: Option<Interned<Outcome>>,
+    step: Option<Interned<OperationResult>>,
 }
 
 /// A server's timers. All timers of a server are always set, and are set again when they fire.
@@ -104,22 +104,22 @@ impl Timer {
 
 impl Actor for RaftActor {
     type Msg = Message;
-    type State = Member;
+    type State = ActorServer;
     type Timer = Timer;
     type Random = ();
     type Storage = ();
 
-    fn on_start(&self, id: Id, _: &Option<()>, out: &mut Out<Self>) -> Member {
+    fn on_start(&self, id: Id, _: &Option<()>, out: &mut Out<Self>) -> ActorServer {
         for timer in Timer::of(&self.raft.slice, node_id(id)) {
             out.set_timer(timer, model_timeout());
         }
-        Member { server: self.first, step: None }
+        ActorServer { server: self.first, step: None }
     }
 
     fn on_msg(
         &self,
         id: Id,
-        state: &mut Cow<Member>,
+        state: &mut Cow<ActorServer>,
         from: Id,
         message: Message,
         out: &mut Out<Self>,
@@ -128,7 +128,7 @@ impl Actor for RaftActor {
         self.perform(state, Operation::Receive(Interned::new(envelope)), out);
     }
 
-    fn on_timeout(&self, _: Id, state: &mut Cow<Member>, timer: &Timer, out: &mut Out<Self>) {
+    fn on_timeout(&self, _: Id, state: &mut Cow<ActorServer>, timer: &Timer, out: &mut Out<Self>) {
         out.set_timer(*timer, model_timeout());
         if let Some(operation) = self.operation(&state.server.node, *timer) {
             self.perform(state, operation, out);
@@ -169,7 +169,7 @@ impl RaftActor {
     }
 
     /// Takes one step. Stateright ignores a step that leaves the state untouched and sends nothing.
-    fn perform(&self, state: &mut Cow<Member>, operation: Operation, out: &mut Out<Self>) {
+    fn perform(&self, state: &mut Cow<ActorServer>, operation: Operation, out: &mut Out<Self>) {
         let outcome = self.raft.perform(state.server, operation, DELIVERY);
         if matches!(operation, Operation::Transmit(_)) && outcome.sent.is_empty() {
             return;
@@ -177,7 +177,7 @@ impl RaftActor {
         let recorded =
             !outcome.events.is_empty() || !outcome.broken.is_empty() || !outcome.moved.is_nothing();
         if recorded || outcome.server != state.server {
-            *state = Cow::Owned(Member { server: outcome.server, step: Some(outcome) });
+            *state = Cow::Owned(ActorServer { server: outcome.server, step: Some(outcome) });
         }
         for envelope in &outcome.sent {
             out.send(Id::from(envelope.to.0 as usize), envelope.message.clone());

@@ -19,9 +19,9 @@ use std::collections::HashMap;
 use quorate_spec::NodeId;
 
 use super::clock::Timed;
-use super::history::Event;
+use super::history::PastEvent;
 use super::quotient::{Quotient, widened_logs, widened_terms};
-use crate::state_space::action::{Action, Fates, What};
+use crate::state_space::action::{Action, Fates, RequestContent};
 use crate::state_space::model::SliceModel;
 use crate::state_space::state::{Budget, State};
 
@@ -50,7 +50,7 @@ pub struct Graph {
     /// The position of each state's first step.
     pub(super) first_edge: Vec<usize>,
     /// The initial states outside the quotient, each with the events that led to it.
-    pub initial: Vec<(Timed, Vec<Event>)>,
+    pub initial: Vec<(Timed, Vec<PastEvent>)>,
     /// Whether an exchange must happen in the state before time can pass.
     pub is_busy: Vec<bool>,
     /// Whether the graph is complete.
@@ -62,7 +62,7 @@ impl Graph {
     pub fn explore(
         model: &SliceModel,
         quotient: &Quotient,
-        initial: Vec<(Timed, Vec<Event>)>,
+        initial: Vec<(Timed, Vec<PastEvent>)>,
         limit: usize,
     ) -> Graph {
         let mut graph = Graph { whole: true, ..Graph::default() };
@@ -79,7 +79,7 @@ impl Graph {
             }
             graph.first_edge.push(graph.edges.len());
             let state = graph.states[at].clone();
-            let steps = Steps::in_quotient(model, &state);
+            let steps = PossibleSteps::in_quotient(model, &state);
             graph.is_busy.push(steps.busy);
             for (action, after) in steps.after {
                 let deposes = deposes(&state.state, &after.state);
@@ -127,29 +127,29 @@ impl Graph {
 }
 
 /// The possible steps in a state.
-pub struct Steps {
+pub struct PossibleSteps {
     /// Whether an exchange must happen before time can pass.
     pub(super) busy: bool,
     /// The steps, each with the state after it.
     pub after: Vec<(Action, Timed)>,
 }
 
-impl Steps {
+impl PossibleSteps {
     /// The possible steps in this state.
-    pub fn of(model: &SliceModel, timed: &Timed) -> Steps {
+    pub fn of(model: &SliceModel, timed: &Timed) -> PossibleSteps {
         let mut steps = exchanges(model, &timed.state);
         let busy = !steps.is_empty();
         if !busy {
             steps = takes_time(model, timed);
         }
         let after = |(action, state)| (action, timed.after(action, state));
-        Steps { busy, after: steps.into_iter().map(after).collect() }
+        PossibleSteps { busy, after: steps.into_iter().map(after).collect() }
     }
 
     /// The possible steps in this state, and in the states with wider gaps between terms or logs
     /// that it represents.
-    fn in_quotient(model: &SliceModel, timed: &Timed) -> Steps {
-        let Steps { busy, mut after } = Steps::of(model, timed);
+    fn in_quotient(model: &SliceModel, timed: &Timed) -> PossibleSteps {
+        let PossibleSteps { busy, mut after } = PossibleSteps::of(model, timed);
         let term = |timed: &Timed, id| timed.state.server(id).node.current_term();
         let last = |timed: &Timed, id| timed.state.server(id).node.log().last().index;
         let wider = |(action, next): &(Action, Timed)| {
@@ -166,7 +166,7 @@ impl Steps {
         };
         let wider: Vec<(Action, Timed)> = after.iter().flat_map(wider).collect();
         after.extend(wider);
-        Steps { busy, after }
+        PossibleSteps { busy, after }
     }
 }
 
@@ -192,7 +192,7 @@ pub(super) fn exchanges(model: &SliceModel, state: &State) -> Vec<(Action, State
 /// A request with its reply, which is lost if the link back is cut.
 fn exchange(state: &State, from: NodeId, to: NodeId) -> Action {
     let fates = if state.budget.is_open(to, from) { Fates::ON_THEIR_WAY } else { LOST };
-    Action::Exchange(from, to, What::Entries, fates)
+    Action::Exchange(from, to, RequestContent::Entries, fates)
 }
 
 /// Takes the action, if it changes something.

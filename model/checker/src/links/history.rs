@@ -10,29 +10,29 @@ use super::graph::act;
 use super::quotient::Quotient;
 use crate::server::PRESENT;
 use crate::server::narrate::names;
-use crate::state_space::action::{Action, Fates, What};
+use crate::state_space::action::{Action, Fates, RequestContent};
 use crate::state_space::model::SliceModel;
 use crate::state_space::state::{Budget, State};
 
 /// A set of servers, one bit for each.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
-pub struct Ids(pub u8);
+pub struct ServerSet(pub u8);
 
-impl Ids {
+impl ServerSet {
     /// The set of these servers.
     #[must_use]
-    pub const fn of(ids: &[u64]) -> Ids {
+    pub const fn of(ids: &[u64]) -> ServerSet {
         let (mut bits, mut i) = (0, 0);
         while i < ids.len() {
             bits |= 1 << ids[i];
             i += 1;
         }
-        Ids(bits)
+        ServerSet(bits)
     }
 
     /// All sets of this many servers.
-    fn all(servers: usize) -> impl Iterator<Item = Ids> {
-        (0..1 << servers).map(Ids)
+    fn all(servers: usize) -> impl Iterator<Item = ServerSet> {
+        (0..1 << servers).map(ServerSet)
     }
 
     fn contains(self, id: NodeId) -> bool {
@@ -44,7 +44,7 @@ impl Ids {
     }
 }
 
-impl fmt::Display for Ids {
+impl fmt::Display for ServerSet {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let names = names(self.iter(), " and ");
         f.write_str(if names.is_empty() { "nobody" } else { &names })
@@ -53,29 +53,29 @@ impl fmt::Display for Ids {
 
 /// An event before the links were cut.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
-pub enum Event {
+pub enum PastEvent {
     /// An election timeout passes everywhere, and a server campaigns. The voters reply to it. If it
     /// wins, it exchanges entries with the servers that can hear it.
     Campaign {
         /// The candidate.
         candidate: u64,
         /// The servers that reply to the candidate before it leads.
-        voters: Ids,
+        voters: ServerSet,
         /// The servers that the candidate reaches once it leads.
-        heard: Ids,
+        heard: ServerSet,
     },
     /// This server restarts without losing a write.
     Restart(u64),
 }
 
-impl fmt::Display for Event {
+impl fmt::Display for PastEvent {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Event::Campaign { candidate, voters, heard } => write!(
+            PastEvent::Campaign { candidate, voters, heard } => write!(
                 f,
                 "n{candidate} campaigns; {voters} can answer; if it leads, it reaches {heard}"
             ),
-            Event::Restart(id) => write!(f, "n{id} restarts"),
+            PastEvent::Restart(id) => write!(f, "n{id} restarts"),
         }
     }
 }
@@ -89,18 +89,18 @@ pub enum Histories {
     /// any of them.
     OneCampaign(&'static [u64]),
     /// Exactly these events.
-    Given(&'static [Event]),
+    Given(&'static [PastEvent]),
 }
 
 impl Histories {
     /// All possible histories, the shortest first.
-    fn all(self, servers: usize) -> Vec<Vec<Event>> {
+    fn all(self, servers: usize) -> Vec<Vec<PastEvent>> {
         let ids = 0..servers as u64;
-        let everyone = Ids(u8::MAX >> (8 - servers));
-        let campaigns = |candidate: u64, voters: Ids| {
-            let others = move |set: &Ids| !set.contains(NodeId(candidate));
-            let heard = Ids::all(servers).filter(others);
-            heard.map(move |heard| Event::Campaign { candidate, voters, heard })
+        let everyone = ServerSet(u8::MAX >> (8 - servers));
+        let campaigns = |candidate: u64, voters: ServerSet| {
+            let others = move |set: &ServerSet| !set.contains(NodeId(candidate));
+            let heard = ServerSet::all(servers).filter(others);
+            heard.map(move |heard| PastEvent::Campaign { candidate, voters, heard })
         };
         match self {
             Histories::Given(events) => vec![events.to_vec()],
@@ -110,16 +110,18 @@ impl Histories {
             }
             Histories::TwoCampaigns => {
                 let voted = |id: u64| {
-                    let voters = Ids::all(servers).filter(move |set| !set.contains(NodeId(id)));
+                    let voters =
+                        ServerSet::all(servers).filter(move |set| !set.contains(NodeId(id)));
                     voters.flat_map(move |voters| campaigns(id, voters))
                 };
-                let any: Vec<Event> = ids.clone().flat_map(voted).collect();
+                let any: Vec<PastEvent> = ids.clone().flat_map(voted).collect();
                 let one = || any.iter().map(|event| vec![*event]);
                 let two = any.iter().flat_map(|a| any.iter().map(|b| vec![*a, *b]));
-                let mut all: Vec<Vec<Event>> = vec![Vec::new()];
+                let mut all: Vec<Vec<PastEvent>> = vec![Vec::new()];
                 all.extend(one().chain(two));
                 let restarts = all.clone().into_iter().flat_map(|history| {
-                    let restart = move |id| [history.clone(), vec![Event::Restart(id)]].concat();
+                    let restart =
+                        move |id| [history.clone(), vec![PastEvent::Restart(id)]].concat();
                     ids.clone().map(restart)
                 });
                 all.extend(restarts);
@@ -135,10 +137,10 @@ impl Histories {
         model: &SliceModel,
         quotient: &Quotient,
         led_by: &[u64],
-    ) -> Vec<(Timed, Vec<Event>)> {
+    ) -> Vec<(Timed, Vec<PastEvent>)> {
         let first = State { budget: Budget::default(), ..model.plain_initial() };
         let mut known: HashSet<Timed, foldhash::fast::RandomState> = HashSet::default();
-        let mut before: HashMap<Vec<Event>, State, foldhash::fast::RandomState> =
+        let mut before: HashMap<Vec<PastEvent>, State, foldhash::fast::RandomState> =
             HashMap::default();
         let mut states = Vec::new();
         for history in self.all(model.slice.servers) {
@@ -159,8 +161,8 @@ impl Histories {
 fn lived(
     model: &SliceModel,
     first: &State,
-    history: &[Event],
-    before: &mut HashMap<Vec<Event>, State, foldhash::fast::RandomState>,
+    history: &[PastEvent],
+    before: &mut HashMap<Vec<PastEvent>, State, foldhash::fast::RandomState>,
 ) -> State {
     let Some((last, earlier)) = history.split_last() else { return first.clone() };
 
@@ -172,13 +174,13 @@ fn lived(
     state
 }
 
-fn happened(model: &SliceModel, mut state: State, event: Event) -> State {
+fn happened(model: &SliceModel, mut state: State, event: PastEvent) -> State {
     match event {
-        Event::Restart(id) => {
+        PastEvent::Restart(id) => {
             state.budget.crashes = 1;
             act(model, &mut state, Action::Crash(NodeId(id), 0));
         }
-        Event::Campaign { candidate, voters, heard } => {
+        PastEvent::Campaign { candidate, voters, heard } => {
             let candidate = NodeId(candidate);
             if state.server(candidate).node.is_leader() {
                 return state;
@@ -189,7 +191,8 @@ fn happened(model: &SliceModel, mut state: State, event: Event) -> State {
                 }
             }
             act(model, &mut state, Action::Timeout(candidate, Fates::ON_THEIR_WAY));
-            let exchange = |to| Action::Exchange(candidate, to, What::Entries, Fates::ON_THEIR_WAY);
+            let exchange =
+                |to| Action::Exchange(candidate, to, RequestContent::Entries, Fates::ON_THEIR_WAY);
             // Pre-votes (if switched on), then votes.
             for to in voters.iter().chain(voters.iter()) {
                 if !state.server(candidate).node.is_leader() && to != candidate {

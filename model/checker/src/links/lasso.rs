@@ -5,7 +5,7 @@
 use std::collections::HashMap;
 
 use super::graph::{Edge, Graph};
-use super::walk::{Run, Walker};
+use super::walk::{CutRun, Walker};
 use crate::search::shortest::Trace;
 
 /// How many depositions to try, the nearest first, before taking the shortest lasso.
@@ -14,14 +14,14 @@ const TRIED: usize = 200;
 /// A run that never ends: a path into a cycle, and the cycle.
 pub struct Lasso {
     /// The path to the cycle.
-    pub stem: Run,
+    pub stem: CutRun,
     /// The steps of the cycle. Its last state equals the state before its first step, apart from
     /// numbers and names.
     pub cycle: Trace,
 }
 
 /// The result of the search for a lasso.
-pub enum Found {
+pub enum Stability {
     /// The quotient has no such cycle, so the protocol has none either.
     None,
     /// A lasso that was confirmed in concrete states.
@@ -31,7 +31,7 @@ pub enum Found {
 }
 
 /// Searches for a cycle in which a leader is deposed.
-pub fn find(walker: &Walker<'_>) -> Found {
+pub fn find(walker: &Walker<'_>) -> Stability {
     let graph = walker.graph;
     let components = components(graph);
     let same = |edge: &&Edge| edge.deposes && components[edge.from] == components[edge.to];
@@ -49,9 +49,9 @@ pub fn find(walker: &Walker<'_>) -> Found {
     }
     let walked = lassos.into_iter().find_map(|(_, cycle)| walk(walker, &cycle));
     match walked {
-        Some(lasso) => Found::Lasso(Box::new(lasso)),
-        None if graph.edges.iter().any(|edge| same(&edge)) => Found::Unconfirmed,
-        None => Found::None,
+        Some(lasso) => Stability::Lasso(Box::new(lasso)),
+        None if graph.edges.iter().any(|edge| same(&edge)) => Stability::Unconfirmed,
+        None => Stability::None,
     }
 }
 

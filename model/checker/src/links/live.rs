@@ -8,7 +8,7 @@ use quorate_spec::NodeId;
 use quorate_spec::property::Claim;
 
 use super::graph::{Edge, Graph, has_quorum};
-use super::walk::{Run, Walker};
+use super::walk::{CutRun, Walker};
 use crate::state_space::model::SliceModel;
 use crate::state_space::state::State;
 
@@ -20,11 +20,11 @@ pub struct Stuck {
     /// The claim that fails there.
     pub claim: Claim,
     /// The run to that state.
-    pub run: Run,
+    pub run: CutRun,
 }
 
 /// The result of the search.
-pub enum Found {
+pub enum Liveness {
     /// Progress is possible from every state.
     Live,
     /// Progress is impossible from this state.
@@ -34,11 +34,11 @@ pub enum Found {
 }
 
 /// Searches for a state from which no path leads to a leader, or to a leader that commits.
-pub fn find(walker: &Walker<'_>) -> Found {
+pub fn find(walker: &Walker<'_>) -> Liveness {
     if !walker.graph.whole {
-        return Found::Unclear;
+        return Liveness::Unclear;
     }
-    let mut found = Found::Live;
+    let mut found = Liveness::Live;
     for claim in [Claim::ElectionProgress, Claim::NoDeadlock] {
         let is_goal = |at: usize| !walker.graph.is_busy[at] && is_goal(walker, at, claim);
         let goals: Vec<usize> = (0..walker.graph.is_busy.len()).filter(|at| is_goal(*at)).collect();
@@ -48,8 +48,8 @@ pub fn find(walker: &Walker<'_>) -> Found {
         let some = lead(walker.graph, &goals, Outcomes::Some);
         let mut stuck = (0..some.len()).filter(|at| !some[*at]).take(TRIED);
         match stuck.find_map(|at| walker.to(at)) {
-            Some((run, _)) => return Found::Stuck(Box::new(Stuck { claim, run })),
-            None => found = Found::Unclear,
+            Some((run, _)) => return Liveness::Stuck(Box::new(Stuck { claim, run })),
+            None => found = Liveness::Unclear,
         }
     }
     found

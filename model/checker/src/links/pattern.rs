@@ -1,8 +1,8 @@
 //! The catalogue of patterns of cut links, with the expected verdicts.
 
-use super::history::{Event, Histories, Ids};
+use super::history::{Histories, PastEvent, ServerSet};
 use crate::slices::BASE;
-use crate::state_space::slice::{Cuts, Cutting, Election, Network, Slice};
+use crate::state_space::slice::{Cuts, Cutting, NetworkModel, Protections, Slice};
 
 /// A pattern of permanently cut links.
 #[derive(Clone, Copy, Debug)]
@@ -20,12 +20,12 @@ pub struct Pattern {
     /// The servers that may lead when the links are cut. There may also be no leader.
     pub led_by: &'static [u64],
     /// The expected verdict for each combination in [`COMBINATIONS`], in that order.
-    pub declared: [Declared; 8],
+    pub declared: [PatternVerdict; 8],
 }
 
 /// The expected verdict for one combination.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub struct Declared {
+pub struct PatternVerdict {
     /// Whether the cluster stays live.
     pub live: bool,
     /// Whether the cluster stays stable.
@@ -33,9 +33,9 @@ pub struct Declared {
 }
 
 /// The combinations of election protections, in the order of the table's columns.
-pub const COMBINATIONS: [Election; 8] = {
-    const fn of(pre_vote: bool, stickiness: bool, check_quorum: bool) -> Election {
-        Election { pre_vote, stickiness, check_quorum }
+pub const COMBINATIONS: [Protections; 8] = {
+    const fn of(pre_vote: bool, stickiness: bool, check_quorum: bool) -> Protections {
+        Protections { pre_vote, stickiness, check_quorum }
     }
     [
         of(false, false, false),
@@ -52,14 +52,14 @@ pub const COMBINATIONS: [Election; 8] = {
 impl Pattern {
     /// The slice whose model runs the servers of this pattern.
     #[must_use]
-    pub fn slice(&self, election: Election) -> Slice {
+    pub fn slice(&self, election: Protections) -> Slice {
         Slice {
             name: self.name,
             about: self.about,
             servers: self.servers,
             max_term: u64::MAX,
             pending: 0,
-            network: Network::Pull { parked: 0 },
+            network: NetworkModel::Pull { parked: 0 },
             cuts: self.cuts,
             cutting: Cutting::Always,
             election,
@@ -72,10 +72,10 @@ impl Pattern {
 }
 
 /// Live and stable with every combination.
-const WELL: [Declared; 8] = [Declared { live: true, stable: true }; 8];
+const WELL: [PatternVerdict; 8] = [PatternVerdict { live: true, stable: true }; 8];
 
 /// Live and stable, except for these combinations, by their positions in [`COMBINATIONS`].
-const fn except(not_live: &[usize], not_stable: &[usize]) -> [Declared; 8] {
+const fn except(not_live: &[usize], not_stable: &[usize]) -> [PatternVerdict; 8] {
     let mut all = WELL;
     let mut i = 0;
     while i < not_live.len() {
@@ -92,14 +92,14 @@ const fn except(not_live: &[usize], not_stable: &[usize]) -> [Declared; 8] {
 
 /// A server that keeps timing out deposes every leader, unless pre-vote or the promise prevents it.
 /// That happens with naive elections, with and without check-quorum (bug B1).
-const DISTURBED: [Declared; 8] = except(&[], &[0, 3]);
+const DISTURBED: [PatternVerdict; 8] = except(&[], &[0, 3]);
 
 /// Without check-quorum, a leader without a quorum can keep the other servers from electing a new
 /// one (bug B1).
 const KEPT_QUIET: [usize; 4] = [0, 1, 2, 4];
 
 /// No leader can be elected under any combination.
-const NOT_LIVE: [Declared; 8] = except(&[0, 1, 2, 3, 4, 5, 6, 7], &[]);
+const NOT_LIVE: [PatternVerdict; 8] = except(&[0, 1, 2, 3, 4, 5, 6, 7], &[]);
 
 /// All patterns, in the order of the table.
 pub const PATTERNS: &[Pattern] = &[
@@ -180,10 +180,10 @@ pub const PATTERNS: &[Pattern] = &[
         about: "the same, n1 that led is cut off, and n0 lacks an entry that all others have: known not to be live in Raft (Omni-Paxos: constrained election)",
         servers: 5,
         cuts: CONSTRAINED,
-        histories: Histories::Given(&[Event::Campaign {
+        histories: Histories::Given(&[PastEvent::Campaign {
             candidate: 1,
-            voters: Ids::of(&[0, 2, 3, 4]),
-            heard: Ids::of(&[2, 3, 4]),
+            voters: ServerSet::of(&[0, 2, 3, 4]),
+            heard: ServerSet::of(&[2, 3, 4]),
         }]),
         led_by: &[1],
         declared: NOT_LIVE,
@@ -209,10 +209,14 @@ pub const PATTERNS: &[Pattern] = &[
 ];
 
 /// n4 leads, and reaches n0 and n1. Then n2 and n3 elect n0, which reaches no server.
-const LONE_ENTRY: &[Event] = &[
-    Event::Campaign { candidate: 4, voters: Ids::of(&[0, 1, 2, 3]), heard: Ids::of(&[0, 1]) },
-    Event::Campaign { candidate: 0, voters: Ids::of(&[2, 3]), heard: Ids::of(&[]) },
-    Event::Restart(0),
+const LONE_ENTRY: &[PastEvent] = &[
+    PastEvent::Campaign {
+        candidate: 4,
+        voters: ServerSet::of(&[0, 1, 2, 3]),
+        heard: ServerSet::of(&[0, 1]),
+    },
+    PastEvent::Campaign { candidate: 0, voters: ServerSet::of(&[2, 3]), heard: ServerSet::of(&[]) },
+    PastEvent::Restart(0),
 ];
 
 /// All links except those of n0.

@@ -29,29 +29,31 @@ use crate::state_space::model::SliceModel;
 use crate::state_space::state::{Budget, Servers, State, link};
 
 /// The new name of each server, indexed by the old name.
-type Names = Vec<usize>;
+type Permutation = Vec<usize>;
 
 /// The result of each renaming, by its position, for each server.
-type Renamed = HashMap<(Interned<Server>, usize), Interned<Server>, foldhash::fast::FixedState>;
+type RenamedServers =
+    HashMap<(Interned<Server>, usize), Interned<Server>, foldhash::fast::FixedState>;
 
 /// The quotient for a pattern of cut links.
 pub struct Quotient {
     /// Every renaming that preserves the cut links. The first one changes nothing.
-    renamings: Vec<Names>,
+    renamings: Vec<Permutation>,
     /// A cache of renamed servers.
-    renamed: RefCell<Renamed>,
+    renamed: RefCell<RenamedServers>,
 }
 
 impl Quotient {
     /// The quotient for this many servers with these cut links.
     pub fn new(servers: usize, cut: u64) -> Quotient {
         let ids: Vec<usize> = (0..servers).collect();
-        let keeps = |names: &Names| {
+        let keeps = |names: &Permutation| {
             let pairs = ids.iter().flat_map(|a| ids.iter().map(move |b| (*a, *b)));
             let is_cut = |a: usize, b: usize| cut & link(NodeId(a as u64), NodeId(b as u64)) != 0;
             pairs.into_iter().all(|(a, b)| is_cut(a, b) == is_cut(names[a], names[b]))
         };
-        let mut renamings: Vec<Names> = permutations(&ids).into_iter().filter(keeps).collect();
+        let mut renamings: Vec<Permutation> =
+            permutations(&ids).into_iter().filter(keeps).collect();
         renamings.sort_unstable();
         Quotient { renamings, renamed: RefCell::default() }
     }
@@ -69,7 +71,7 @@ impl Quotient {
         let Timed { state, clock } = Timed { state, clock }.normal(is_busy);
         // Choose the order with the smallest signatures, which no renaming changes. Among equal
         // ones, choose by content.
-        let key = |names: &Names| {
+        let key = |names: &Permutation| {
             let mut key = vec![0; names.len()];
             for (old, new) in names.iter().enumerate() {
                 key[*new] = state.servers[old].signature();

@@ -5,25 +5,25 @@ use std::time::Instant;
 use super::graph::Graph;
 use super::lasso::{self, Lasso};
 use super::live::{self, Stuck};
-use super::pattern::{COMBINATIONS, Declared, Pattern};
+use super::pattern::{COMBINATIONS, Pattern, PatternVerdict};
 use super::quotient::Quotient;
 use super::walk::Walker;
 use crate::rules::guards::Guards;
 use crate::search::parallel::in_parallel;
 use crate::state_space::model::SliceModel;
-use crate::state_space::slice::Election;
+use crate::state_space::slice::Protections;
 
 /// The maximum number of states of a graph. A larger graph makes its cell INCOMPLETE.
 pub const LIMIT: usize = 1_000_000;
 
 /// The result for one pattern and one combination of election protections: a cell of the table.
-pub struct Cell {
+pub struct PatternResult {
     /// The pattern.
     pub pattern: &'static Pattern,
     /// The election protections.
-    pub election: Election,
+    pub election: Protections,
     /// The expected verdict.
-    pub declared: Declared,
+    pub declared: PatternVerdict,
     /// A state from which no progress is possible, if the pattern is not live.
     pub stuck: Option<Box<Stuck>>,
     /// A cycle in which leaders are deposed, if the pattern is not stable.
@@ -37,11 +37,11 @@ pub struct Cell {
     pub seconds: f64,
 }
 
-impl Cell {
+impl PatternResult {
     /// The verdict. `None` if the check was not complete.
     #[must_use]
-    pub fn shown(&self) -> Option<Declared> {
-        let shown = Declared { live: self.stuck.is_none(), stable: self.lasso.is_none() };
+    pub fn shown(&self) -> Option<PatternVerdict> {
+        let shown = PatternVerdict { live: self.stuck.is_none(), stable: self.lasso.is_none() };
         self.whole.then_some(shown)
     }
 
@@ -57,7 +57,7 @@ impl Cell {
 /// # Panics
 /// If there is no such combination.
 #[must_use]
-pub fn check(pattern: &'static Pattern, combination: usize, guards: Guards) -> Cell {
+pub fn check(pattern: &'static Pattern, combination: usize, guards: Guards) -> PatternResult {
     let start = Instant::now();
     let (election, declared) = (COMBINATIONS[combination], pattern.declared[combination]);
     let model = SliceModel::new(pattern.slice(election), guards);
@@ -68,13 +68,13 @@ pub fn check(pattern: &'static Pattern, combination: usize, guards: Guards) -> C
     let walker = Walker { model: &model, quotient: &quotient, graph: &graph };
     let (cycle, way) = (lasso::find(&walker), live::find(&walker));
     let settled =
-        !matches!(cycle, lasso::Found::Unconfirmed) && !matches!(way, live::Found::Unclear);
-    Cell {
+        !matches!(cycle, lasso::Stability::Unconfirmed) && !matches!(way, live::Liveness::Unclear);
+    PatternResult {
         pattern,
         election,
         declared,
-        stuck: if let live::Found::Stuck(stuck) = way { Some(stuck) } else { None },
-        lasso: if let lasso::Found::Lasso(lasso) = cycle { Some(lasso) } else { None },
+        stuck: if let live::Liveness::Stuck(stuck) = way { Some(stuck) } else { None },
+        lasso: if let lasso::Stability::Lasso(lasso) = cycle { Some(lasso) } else { None },
         whole: graph.whole && settled,
         unique: graph.states.len(),
 
@@ -92,7 +92,7 @@ pub fn check_all(
     patterns: &[&'static Pattern],
     threads: usize,
     finished: &dyn Fn(usize, usize),
-) -> Vec<Cell> {
+) -> Vec<PatternResult> {
     let combinations = |pattern| (0..COMBINATIONS.len()).map(move |at| (pattern, at));
     let cells: Vec<(&'static Pattern, usize)> =
         patterns.iter().copied().flat_map(combinations).collect();

@@ -2,8 +2,8 @@
 
 use quorate_spec::property::Claim;
 
-use super::run::Cell;
-use super::walk::Run;
+use super::run::PatternResult;
+use super::walk::CutRun;
 use crate::rules::guards::Guards;
 use crate::search::narrate::steps;
 use crate::state_space::model::SliceModel;
@@ -13,7 +13,7 @@ use crate::state_space::state::State;
 /// Describes the path to a stuck state and the cycle in which leaders are deposed, if the cell has
 /// them. `guards` must be the rules of the check.
 #[must_use]
-pub fn stories(cell: &Cell, guards: Guards) -> Vec<String> {
+pub fn stories(cell: &PatternResult, guards: Guards) -> Vec<String> {
     let model = SliceModel::new(cell.pattern.slice(cell.election), guards);
     let stuck = cell
         .stuck
@@ -28,7 +28,7 @@ pub fn stories(cell: &Cell, guards: Guards) -> Vec<String> {
     stuck.chain(lasso).collect()
 }
 
-fn beginning(model: &SliceModel, run: &Run) -> String {
+fn beginning(model: &SliceModel, run: &CutRun) -> String {
     let before: String = run.history.iter().map(|event| format!("   before: {event}\n")).collect();
     let (cuts, steps) = (model.slice.about, steps(model, &run.trace, 1));
     format!("{before}   then the links are cut: {cuts}\n{steps}")

@@ -1,14 +1,14 @@
 //! Formats the table of patterns and election protections.
 
-use super::pattern::{COMBINATIONS, Declared, PATTERNS};
-use super::run::Cell;
-use crate::state_space::slice::Election;
+use super::pattern::{COMBINATIONS, PATTERNS, PatternVerdict};
+use super::run::PatternResult;
+use crate::state_space::slice::Protections;
 
 /// The text of a cell: live / stable.
 #[must_use]
-pub fn word(shown: Option<Declared>) -> String {
+pub fn word(shown: Option<PatternVerdict>) -> String {
     let word = |yes| if yes { "yes" } else { "no" };
-    shown.map_or("INCOMPLETE".to_owned(), |Declared { live, stable }| {
+    shown.map_or("INCOMPLETE".to_owned(), |PatternVerdict { live, stable }| {
         format!("{}/{}", word(live), word(stable))
     })
 }
@@ -17,8 +17,8 @@ pub fn word(shown: Option<Declared>) -> String {
 /// promise not to vote (stickiness) and `Q` for check-quorum.
 #[must_use]
 pub fn columns() -> Vec<String> {
-    let name = |election: &Election| {
-        let Election { pre_vote, stickiness, check_quorum } = *election;
+    let name = |election: &Protections| {
+        let Protections { pre_vote, stickiness, check_quorum } = *election;
         let letters = [(pre_vote, 'P'), (stickiness, 'S'), (check_quorum, 'Q')];
         let on: String = letters.iter().filter(|(on, _)| *on).map(|(_, letter)| letter).collect();
         if on.is_empty() { "none".to_owned() } else { on }
@@ -28,7 +28,7 @@ pub fn columns() -> Vec<String> {
 
 /// A row for each pattern of these cells: its name, and a text for each combination.
 #[must_use]
-pub fn rows(cells: &[Cell]) -> Vec<(&'static str, Vec<String>)> {
+pub fn rows(cells: &[PatternResult]) -> Vec<(&'static str, Vec<String>)> {
     let row = |name: &str| {
         let of = cells.iter().filter(|cell| cell.pattern.name == name);
         of.map(|cell| word(cell.shown())).collect::<Vec<_>>()

@@ -1,16 +1,16 @@
 //! Replays paths of the quotient in concrete states. Only paths that can be replayed are reported.
 
 use super::clock::Timed;
-use super::graph::{Edge, Graph, Steps};
-use super::history::Event;
+use super::graph::{Edge, Graph, PossibleSteps};
+use super::history::PastEvent;
 use super::quotient::Quotient;
 use crate::search::shortest::Trace;
 use crate::state_space::model::SliceModel;
 
 /// A run that begins when the links are cut.
-pub struct Run {
+pub struct CutRun {
     /// The events before the links were cut.
-    pub history: Vec<Event>,
+    pub history: Vec<PastEvent>,
     /// The steps, from the state in which the links are cut.
     pub trace: Trace,
 }
@@ -28,12 +28,12 @@ pub struct Walker<'a> {
 impl Walker<'_> {
     /// Replays the path that first reached a state of the quotient. `None` if the gaps between
     /// terms do not allow it.
-    pub(super) fn to(&self, at: usize) -> Option<(Run, Timed)> {
+    pub(super) fn to(&self, at: usize) -> Option<(CutRun, Timed)> {
         let stem = self.graph.stem(at);
         let root = stem.first().map_or(at, |edge| edge.from);
         let (initial, history) = self.graph.initial.get(root)?.clone();
         let (trace, last) = self.along(&initial, &stem)?;
-        Some((Run { history, trace }, last))
+        Some((CutRun { history, trace }, last))
     }
 
     /// Replays these steps. The concrete states have the servers' own names, so each step is
@@ -42,7 +42,7 @@ impl Walker<'_> {
         let mut last = from.clone();
         let mut trace = Trace::new(from.state.clone());
         for edge in edges {
-            let mut steps = Steps::of(self.model, &last).after.into_iter();
+            let mut steps = PossibleSteps::of(self.model, &last).after.into_iter();
             let leads =
                 |next: &Timed| self.quotient.of(self.model, next) == self.graph.states[edge.to];
             let (action, next) = steps.find(|(_, next)| leads(next))?;

@@ -11,18 +11,23 @@ use stateright::{Checker, Expectation, Model, Path};
 
 use crate::actors::{ActorAction, ActorState, Actors, Timer, node_id};
 use crate::rules::guards::Guards;
-use crate::search::check::{TRACE_LIMIT, Watch};
+use crate::search::check::{CheckOptions, TRACE_LIMIT};
 use crate::search::exhaust::search;
-use crate::search::result::{Checked, Reach, Violation};
+use crate::search::result::{ClaimViolation, Reach, SliceResult};
 use crate::search::shortest::{Trace, steps_to};
 use crate::server::intern::Interned;
-use crate::state_space::action::{Action, Fates, What};
+use crate::state_space::action::{Action, Fates, RequestContent};
 use crate::state_space::model::SliceModel;
 use crate::state_space::slice::Slice;
 use crate::state_space::state::State;
 
 /// Lets Stateright search the actor model of the slice to its end, or to the first false claim.
-pub(crate) fn exhaust(slice: Slice, guards: Guards, watch: &Watch<'_>, start: Instant) -> Checked {
+pub(crate) fn exhaust(
+    slice: Slice,
+    guards: Guards,
+    watch: &CheckOptions<'_>,
+    start: Instant,
+) -> SliceResult {
     let model = Actors::new(slice, guards);
     let (raft, properties) = (model.raft.clone(), model.properties());
     let (checker, stopped) = search(model, |model| &model.raft, watch, start);
@@ -37,7 +42,7 @@ pub(crate) fn exhaust(slice: Slice, guards: Guards, watch: &Watch<'_>, start: In
     let unseen = names(Expectation::Sometimes).filter(|name| whole && !found.contains_key(name));
     let reach = if whole { Reach::All } else { Reach::Part };
     let states = (checker.unique_state_count(), checker.state_count());
-    Checked { unseen: unseen.collect(), ..Checked::of(&raft, reach, violations, states) }
+    SliceResult { unseen: unseen.collect(), ..SliceResult::of(&raft, reach, violations, states) }
 }
 
 /// The claims that fail, with the shortest trace if one is found among so many states.
@@ -45,20 +50,21 @@ fn violations(
     raft: &SliceModel,
     limit: usize,
     met: &Path<ActorState, ActorAction>,
-) -> Vec<Violation> {
+) -> Vec<ClaimViolation> {
     let plain = Slice { symmetric: false, forgets: false, ..raft.slice };
     let model = Actors::new(plain, raft.silent.protocol.rules.clone());
     let way = shortest(&model, plain.claims, limit);
-    let end = way.as_ref().map_or(met.last_state(), Way::end);
+    let end = way.as_ref().map_or(met.last_state(), ActorTrace::end);
     let steps = way.as_ref().map_or(met.clone().into_actions().len(), |way| way.steps.len());
     let trace = || way.as_ref().map(|way| way.trace(&model));
     let false_claims = model.raft.false_claims(&model.cluster(end));
-    let violation = |claim| Violation { claim, steps, shortest: way.is_some(), trace: trace() };
+    let violation =
+        |claim| ClaimViolation { claim, steps, shortest: way.is_some(), trace: trace() };
     false_claims.iter().map(violation).collect()
 }
 
 /// A run of the actor model.
-pub type Way = Trace<ActorAction, ActorState>;
+pub type ActorTrace = Trace<ActorAction, ActorState>;
 
 /// The shortest way to a state in which one of these claims is false; none among so many states. The
 /// search is of reduced states. The way is told in the states of `model`, which may be plain.
@@ -66,13 +72,13 @@ pub type Way = Trace<ActorAction, ActorState>;
 /// # Panics
 /// If a way among reduced states is none of the model: then a reduction is not exact.
 #[must_use]
-pub fn shortest(model: &Actors, wanted: ClaimSet, limit: usize) -> Option<Way> {
+pub fn shortest(model: &Actors, wanted: ClaimSet, limit: usize) -> Option<ActorTrace> {
     let slice = Slice { symmetric: true, reduced: true, forgets: true, ..model.raft.slice };
     let reduced = Actors::new(slice, model.raft.silent.protocol.rules.clone());
     let path = shortest_path(&reduced, wanted, limit)?;
     let stored = |state: &ActorState| reduced.raft.reduced(model.cluster(state));
     let initial = model.init_states().into_iter().find(|state| stored(state) == path[0]);
-    let mut way = Way::new(initial.expect("both models have the same first states"));
+    let mut way = ActorTrace::new(initial.expect("both models have the same first states"));
     for target in &path[1..] {
         let steps = steps_to(way.end(), target, |it| model.next_steps(it), stored, |_| true);
         way.steps.extend(steps.expect("the actor model has every step of the reduced model"));
@@ -106,7 +112,7 @@ fn shortest_path(model: &Actors, wanted: ClaimSet, limit: usize) -> Option<Vec<S
     None
 }
 
-impl Way {
+impl ActorTrace {
     /// The run as a trace of the direct model, to be told in sentences. A lost message is left out: it
     /// never arrives.
     #[must_use]
@@ -141,7 +147,7 @@ impl Actors {
             Timer::Election => Action::Timeout(id, fates),
             Timer::Clock if slice.clocks.is_some() => Action::Advance(id),
             Timer::Clock => Action::Lapse(id),
-            Timer::Send(peer) => Action::Park(id, peer, What::Entries),
+            Timer::Send(peer) => Action::Park(id, peer, RequestContent::Entries),
             Timer::Command => Action::Propose(id, fates),
             Timer::Read => Action::Read(id, fates),
             Timer::Members => Action::ChangeMembers(id, *slice.changes.first()?, fates),

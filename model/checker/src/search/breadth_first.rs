@@ -26,13 +26,13 @@ const ENOUGH: usize = 20_000;
 /// How a state was first found: the number of its predecessor, and which successor of it. States
 /// are numbered in the order in which they are found, so the first way is the smallest one.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-struct Way(u64);
+struct Discovery(u64);
 
-impl Way {
-    const INITIAL: Way = Way(0);
+impl Discovery {
+    const INITIAL: Discovery = Discovery(0);
 
-    fn new(predecessor: usize, successor: usize) -> Way {
-        Way((predecessor as u64 + 1) << 16 | successor as u64)
+    fn new(predecessor: usize, successor: usize) -> Discovery {
+        Discovery((predecessor as u64 + 1) << 16 | successor as u64)
     }
 
     fn predecessor(self) -> Option<usize> {
@@ -56,12 +56,12 @@ pub struct Search<'a> {
     /// How many steps the search may go.
     pub depth: usize,
     /// Receives the progress from time to time. Returning `false` stops the search.
-    pub hook: Option<&'a dyn Fn(&Found) -> bool>,
+    pub hook: Option<&'a dyn Fn(&SearchResult) -> bool>,
 }
 
 /// The result of a search.
 #[derive(Clone, Default)]
-pub struct Found {
+pub struct SearchResult {
     /// The number of unique states.
     pub unique: usize,
     /// The number of generated states, including duplicates.
@@ -95,53 +95,53 @@ impl Default for Search<'_> {
 
 /// The fingerprints of some states.
 #[derive(Default)]
-struct Known(FlatMap<NonZeroU64, ()>);
+struct Fingerprints(FlatMap<NonZeroU64, ()>);
 
-impl Known {
+impl Fingerprints {
     /// Zero marks a free slot, so that a slot needs only eight bytes.
     fn key(fingerprint: u64) -> NonZeroU64 {
         NonZeroU64::new(fingerprint).unwrap_or(NonZeroU64::MAX)
     }
 
     fn prefetch(&self, fingerprint: u64) {
-        self.0.prefetch(&Known::key(fingerprint));
+        self.0.prefetch(&Fingerprints::key(fingerprint));
     }
 
     fn contains(&self, fingerprint: u64) -> bool {
-        self.0.get(&Known::key(fingerprint)).is_some()
+        self.0.get(&Fingerprints::key(fingerprint)).is_some()
     }
 
     /// Adds a fingerprint. Returns whether it is new.
     fn insert(&mut self, fingerprint: u64) -> bool {
         let is_new = !self.contains(fingerprint);
         if is_new {
-            self.0.get_or_insert(Known::key(fingerprint), ());
+            self.0.get_or_insert(Fingerprints::key(fingerprint), ());
         }
         is_new
     }
 }
 
 /// A state that was not known before this level, with the first way to it.
-struct New {
+struct NewState {
     fingerprint: u64,
-    way: Way,
+    way: Discovery,
     state: State,
 }
 
 /// Some states of a level, which one thread expands. The first one has the number `first`.
 #[derive(Clone, Copy)]
-struct Chunk<'a> {
+struct LevelChunk<'a> {
     first: usize,
-    states: &'a [New],
+    states: &'a [NewState],
 }
 
 /// What one thread found in a level.
 #[derive(Default)]
-struct Share {
+struct ThreadResult {
     /// The new states that this thread has generated in this level.
-    generated: Known,
+    generated: Fingerprints,
     /// The new states of each chunk, by the number of the chunk's first state.
-    new: Vec<(usize, Vec<New>)>,
+    new: Vec<(usize, Vec<NewState>)>,
     /// The number of successors of each state, likewise.
     successors: Vec<(usize, Vec<u16>)>,
     /// The first state in which each claim is false.
@@ -153,16 +153,16 @@ struct Share {
 impl Search<'_> {
     /// Searches the states of a slice.
     #[must_use]
-    pub fn run(&self, model: &SliceModel) -> Found {
+    pub fn run(&self, model: &SliceModel) -> SearchResult {
         let mut steppers: Vec<_> = (0..self.threads).map(|_| Stepper::new(model)).collect();
         let parts = &mut steppers[0].parts;
         let initial = model.init_states().into_iter().map(|state| {
             let numbers = parts.numbers(&state);
-            New { fingerprint: parts.fingerprint(&numbers), way: Way::INITIAL, state }
+            NewState { fingerprint: parts.fingerprint(&numbers), way: Discovery::INITIAL, state }
         });
-        let (mut known, mut ways) = (Known::default(), Vec::new());
+        let (mut known, mut ways) = (Fingerprints::default(), Vec::new());
         let mut level = merge(&mut known, vec![(0, initial.collect())], &mut ways);
-        let mut found = Found { generated: ways.len(), ..Found::default() };
+        let mut found = SearchResult { generated: ways.len(), ..SearchResult::default() };
         let mut violations: Vec<(Claim, usize)> = Vec::new();
         let mut first = 0;
         loop {
@@ -203,7 +203,7 @@ impl Search<'_> {
             if let Some(end) = end {
                 found.stopped = false;
                 // Later states count as never reached.
-                let expanded = |way: &Way| way.predecessor().is_none_or(|state| state < end);
+                let expanded = |way: &Discovery| way.predecessor().is_none_or(|state| state < end);
                 found.unique = ways.iter().take_while(|way| expanded(way)).count();
                 break;
             }
@@ -222,22 +222,22 @@ impl Search<'_> {
     fn expand(
         &self,
         steppers: &mut [Stepper<'_>],
-        (level, mut first): (&[Vec<New>], usize),
-        known: &Known,
+        (level, mut first): (&[Vec<NewState>], usize),
+        known: &Fingerprints,
         work: (ClaimSet, ClaimSet, bool),
-        found: &Found,
-    ) -> Vec<Share> {
+        found: &SearchResult,
+    ) -> Vec<ThreadResult> {
         let mut chunks = Vec::new();
         for states in level.iter().flat_map(|states| states.chunks(CHUNK)) {
-            chunks.push(Chunk { first, states });
+            chunks.push(LevelChunk { first, states });
             first += states.len();
         }
         let (next, everyone) = (AtomicUsize::new(0), self.threads);
-        let share = |stepper: &mut Stepper<'_>, hook: Option<&dyn Fn(&Found) -> bool>| {
-            let (mut share, mut unique) = (Share::default(), found.unique);
+        let share = |stepper: &mut Stepper<'_>, hook: Option<&dyn Fn(&SearchResult) -> bool>| {
+            let (mut share, mut unique) = (ThreadResult::default(), found.unique);
             while let Some(chunk) = chunks.get(next.fetch_add(1, Ordering::Relaxed)) {
                 unique += everyone * share.take(stepper, *chunk, known, work);
-                if hook.is_some_and(|hook| !hook(&Found { unique, ..found.clone() })) {
+                if hook.is_some_and(|hook| !hook(&SearchResult { unique, ..found.clone() })) {
                     share.stopped = true;
                     next.store(chunks.len(), Ordering::Relaxed);
                 }
@@ -251,7 +251,7 @@ impl Search<'_> {
             let start = |stepper| scope.spawn(move || share(stepper, None));
             let others: Vec<_> = others.iter_mut().map(start).collect();
             let mine = share(mine, self.hook);
-            let join = |thread: thread::ScopedJoinHandle<'_, Share>| {
+            let join = |thread: thread::ScopedJoinHandle<'_, ThreadResult>| {
                 thread.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic))
             };
             others.into_iter().map(join).chain([mine]).collect()
@@ -261,7 +261,11 @@ impl Search<'_> {
 
 /// Adds the new states to the known ones. Returns them in the order in which a single thread would
 /// have found them.
-fn merge(known: &mut Known, mut new: Vec<(usize, Vec<New>)>, ways: &mut Vec<Way>) -> Vec<Vec<New>> {
+fn merge(
+    known: &mut Fingerprints,
+    mut new: Vec<(usize, Vec<NewState>)>,
+    ways: &mut Vec<Discovery>,
+) -> Vec<Vec<NewState>> {
     new.sort_unstable_by_key(|(first, _)| *first);
     for (_, states) in &mut new {
         states.iter().for_each(|it| known.prefetch(it.fingerprint));
@@ -271,17 +275,17 @@ fn merge(known: &mut Known, mut new: Vec<(usize, Vec<New>)>, ways: &mut Vec<Way>
     new.into_iter().map(|(_, states)| states).collect()
 }
 
-impl Share {
+impl ThreadResult {
     /// Checks and expands these states. Returns the number of new ones.
     fn take(
         &mut self,
         stepper: &mut Stepper<'_>,
-        chunk: Chunk<'_>,
-        known: &Known,
+        chunk: LevelChunk<'_>,
+        known: &Fingerprints,
         (open, fatal, goes_on): (ClaimSet, ClaimSet, bool),
     ) -> usize {
         let (mut new, mut successors) = (Vec::new(), Vec::new());
-        for (at, New { state, .. }) in chunk.states.iter().enumerate() {
+        for (at, NewState { state, .. }) in chunk.states.iter().enumerate() {
             let number = chunk.first + at;
             let failing = if open.is_empty() { open } else { stepper.model.false_claims(state) };
             let broken = failing.intersection(open);
@@ -300,8 +304,9 @@ impl Share {
             }
             for (successor, (fingerprint, next)) in stepper.found.iter().enumerate() {
                 if !known.contains(*fingerprint) && self.generated.insert(*fingerprint) {
-                    let (way, state) = (Way::new(number, successor), stepper.parts.state(next));
-                    new.push(New { fingerprint: *fingerprint, way, state });
+                    let (way, state) =
+                        (Discovery::new(number, successor), stepper.parts.state(next));
+                    new.push(NewState { fingerprint: *fingerprint, way, state });
                 }
             }
             successors.push(stepper.found.len() as u16);
@@ -329,7 +334,7 @@ fn note<'a>(known: &mut Vec<(Claim, usize)>, new: impl IntoIterator<Item = &'a (
 
 /// The states on the first way to this one. They are generated again, because the search does not
 /// keep them.
-fn path_to(model: &SliceModel, ways: &[Way], state: usize) -> Vec<State> {
+fn path_to(model: &SliceModel, ways: &[Discovery], state: usize) -> Vec<State> {
     let back = |at: &usize| ways[*at].predecessor();
     let mut numbers: Vec<usize> = std::iter::successors(Some(state), back).collect();
     numbers.reverse();

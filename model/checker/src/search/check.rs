@@ -6,9 +6,9 @@ use quorate_spec::property::ClaimSet;
 
 use crate::rules::guards::Guards;
 use crate::rules::mutants::Mutation;
-use crate::search::breadth_first::{Found, Search};
+use crate::search::breadth_first::{Search, SearchResult};
 use crate::search::exhaust::exhaust;
-pub use crate::search::result::{Checked, Reach, Verdict, Violation, not_covered};
+pub use crate::search::result::{ClaimViolation, Reach, SliceResult, Verdict, not_covered};
 use crate::search::shortest::{Trace, plain_trace, shortest};
 use crate::state_space::model::SliceModel;
 use crate::state_space::slice::{Declared, Slice};
@@ -17,7 +17,7 @@ use crate::state_space::slice::{Declared, Slice};
 pub const TRACE_LIMIT: usize = 4_000_000;
 
 /// The limits of a run, and how to watch it.
-pub struct Watch<'a> {
+pub struct CheckOptions<'a> {
     /// The number of checker threads.
     pub threads: usize,
     /// A run that takes longer ends as INCOMPLETE.
@@ -34,7 +34,7 @@ pub struct Watch<'a> {
 /// # Panics
 /// If a checker thread panics. The model is then wrong, and there is no verdict.
 #[must_use]
-pub fn check(slice: Slice, watch: &Watch<'_>) -> Checked {
+pub fn check(slice: Slice, watch: &CheckOptions<'_>) -> SliceResult {
     check_under(slice, Guards::sound(), watch)
 }
 
@@ -43,7 +43,7 @@ pub fn check(slice: Slice, watch: &Watch<'_>) -> Checked {
 /// # Panics
 /// If a checker thread panics. The model is then wrong, and there is no verdict.
 #[must_use]
-pub fn check_under(slice: Slice, guards: Guards, watch: &Watch<'_>) -> Checked {
+pub fn check_under(slice: Slice, guards: Guards, watch: &CheckOptions<'_>) -> SliceResult {
     let start = Instant::now();
     let bounded = matches!(slice.declared, Declared::Bounded(_));
     let checked = if slice.actors {
@@ -56,17 +56,17 @@ pub fn check_under(slice: Slice, guards: Guards, watch: &Watch<'_>) -> Checked {
     let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
     let peak = status.lines().find_map(|line| line.strip_prefix("VmHWM:")?.strip_suffix("kB"));
     let peak_memory = peak.and_then(|it| it.trim().parse().ok()).map(|kib: u64| kib << 10);
-    Checked { seconds: start.elapsed().as_secs_f64(), peak_memory, ..checked }
+    SliceResult { seconds: start.elapsed().as_secs_f64(), peak_memory, ..checked }
 }
 
 /// Checks every state of the slice with the project's own search.
-fn search(model: &SliceModel, watch: &Watch<'_>, start: Instant) -> Checked {
+fn search(model: &SliceModel, watch: &CheckOptions<'_>, start: Instant) -> SliceResult {
     let (depth, declared) = match model.slice.declared {
         Declared::Exhausted => (usize::MAX, ClaimSet::NONE),
         Declared::Bounded(depth) => (depth, ClaimSet::NONE),
         Declared::Violated(claim) => (usize::MAX, ClaimSet::of(&[claim])),
     };
-    let goes_on = |now: &Found| {
+    let goes_on = |now: &SearchResult| {
         (watch.progress)(now.unique, now.unique as f64 / start.elapsed().as_secs_f64());
         watch.time_limit.is_none_or(|limit| start.elapsed() <= limit)
     };
@@ -86,12 +86,12 @@ fn search(model: &SliceModel, watch: &Watch<'_>, start: Instant) -> Checked {
     };
     let violation = |(claim, path): &(_, Vec<_>)| {
         let trace = plain_trace(model, path);
-        Violation { claim: *claim, steps: path.len() - 1, shortest: true, trace }
+        ClaimViolation { claim: *claim, steps: path.len() - 1, shortest: true, trace }
     };
-    let mut violations: Vec<Violation> = found.violations.iter().map(violation).collect();
+    let mut violations: Vec<ClaimViolation> = found.violations.iter().map(violation).collect();
     violations.sort_by_key(|violation| (declared.contains(violation.claim), violation.steps));
     let states = (found.unique, found.generated);
-    Checked { depth: Some(found.depth), ..Checked::of(model, reach, violations, states) }
+    SliceResult { depth: Some(found.depth), ..SliceResult::of(model, reach, violations, states) }
 }
 
 /// The result of searching for a mutant's violation.

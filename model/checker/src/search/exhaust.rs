@@ -9,8 +9,8 @@ use std::time::{Duration, Instant};
 use quorate_spec::property::Claim;
 use stateright::{Checker, HasDiscoveries, Model};
 
-use crate::search::check::Watch;
-use crate::search::result::{Checked, Reach, Violation};
+use crate::search::check::CheckOptions;
+use crate::search::result::{ClaimViolation, Reach, SliceResult};
 use crate::search::shortest::plain_trace;
 
 use crate::state_space::model::SliceModel;
@@ -19,7 +19,7 @@ use crate::state_space::slice::Declared;
 /// Runs Stateright over the whole slice. It takes one step at a time from the actions of each state,
 /// where the project's own search looks up what the parts of a state do. A declared violation does not stop the search, so it
 /// cannot hide another one. Any other violation stops the search.
-pub(crate) fn exhaust(model: SliceModel, watch: &Watch<'_>, start: Instant) -> Checked {
+pub(crate) fn exhaust(model: SliceModel, watch: &CheckOptions<'_>, start: Instant) -> SliceResult {
     let expects = matches!(model.slice.declared, Declared::Violated(_));
     // Stateright replays each discovery from the actions of every state. A stopped model has no
     // actions, so the search has resumed it.
@@ -33,12 +33,12 @@ pub(crate) fn exhaust(model: SliceModel, watch: &Watch<'_>, start: Instant) -> C
     let violation = |claim: &Claim| {
         let path = discoveries[claim.name()].clone().into_states();
         let trace = plain_trace(model, &path);
-        Violation { claim: *claim, steps: path.len() - 1, shortest: false, trace }
+        ClaimViolation { claim: *claim, steps: path.len() - 1, shortest: false, trace }
     };
-    let mut violations: Vec<Violation> = failing.iter().map(violation).collect();
+    let mut violations: Vec<ClaimViolation> = failing.iter().map(violation).collect();
     violations.sort_by_key(|it| (Declared::Violated(it.claim) == model.slice.declared, it.steps));
     let states = (checker.unique_state_count(), checker.state_count());
-    Checked::of(model, reach, violations, states)
+    SliceResult::of(model, reach, violations, states)
 }
 
 /// Stateright's search of `searched`, a model of the slice, and whether the time limit ended it.
@@ -46,7 +46,7 @@ pub(crate) fn exhaust(model: SliceModel, watch: &Watch<'_>, start: Instant) -> C
 pub(crate) fn search<M>(
     searched: M,
     slice: fn(&M) -> &SliceModel,
-    watch: &Watch<'_>,
+    watch: &CheckOptions<'_>,
     start: Instant,
 ) -> (impl Checker<M> + use<M>, bool)
 where

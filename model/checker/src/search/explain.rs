@@ -10,7 +10,7 @@ use crate::state_space::state::State;
 
 /// The messages that servers send in an action.
 #[derive(Default)]
-pub struct Explained {
+pub struct ActionMessages {
     /// The server that acts.
     pub actor: Option<NodeId>,
     /// The request that the action generates.
@@ -23,7 +23,7 @@ impl SliceModel {
     /// The messages that servers send in this action: a request that the action generates, then the
     /// messages of the acting server, in order and with their fates.
     #[must_use]
-    pub fn explain(&self, state: &State, action: Action) -> Explained {
+    pub fn explain(&self, state: &State, action: Action) -> ActionMessages {
         let (id, operation, request) = match action {
             Action::Timeout(id, _) => (id, Operation::Timeout, None),
             Action::Tick(id, _) => (id, Operation::Tick, None),
@@ -34,7 +34,9 @@ impl SliceModel {
             Action::ChangeMembers(id, to, _) => (id, Operation::ChangeMembers(to), None),
             Action::Read(id, _) => (id, Operation::Read(self.next_token(&state.budget)), None),
             Action::Transfer(id, to, _) => (id, Operation::Transfer(to), None),
-            Action::Wipe(id) => return Explained { actor: Some(id), ..Explained::default() },
+            Action::Wipe(id) => {
+                return ActionMessages { actor: Some(id), ..ActionMessages::default() };
+            }
             Action::Report(id, writes, _) => (id, Operation::Report(writes), None),
             Action::TakeSnapshot(id, index) => (id, Operation::TakeSnapshot(index), None),
             Action::StopMoving(id, peer) => (id, Operation::StopMoving(peer), None),
@@ -42,17 +44,17 @@ impl SliceModel {
             Action::Deliver(envelope, _) => (envelope.to, Operation::Receive(envelope), None),
             Action::Exchange(from, to, what, _) => match self.request(state, from, to, what) {
                 Some((_, request)) => (to, Operation::Receive(request), Some(request)),
-                None => return Explained::default(),
+                None => return ActionMessages::default(),
             },
             Action::Park(from, to, what) => {
                 let request = self.request(state, from, to, what).map(|(_, request)| request);
-                return Explained { actor: Some(from), request, sent: Vec::new() };
+                return ActionMessages { actor: Some(from), request, sent: Vec::new() };
             }
-            Action::AdvanceAll | Action::Heal | Action::Break => return Explained::default(),
+            Action::AdvanceAll | Action::Heal | Action::Break => return ActionMessages::default(),
         };
         let sent = self.act(state, id, operation).sent.clone();
         let fated = |(position, envelope)| (envelope, action.fates().of(position));
-        Explained {
+        ActionMessages {
             actor: Some(id),
             request,
             sent: sent.into_iter().enumerate().map(fated).collect(),

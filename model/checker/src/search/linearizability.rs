@@ -15,7 +15,7 @@ use crate::server::intern::{Interned, internable};
 use crate::slices;
 use crate::state_space::action::Action;
 use crate::state_space::model::SliceModel;
-use crate::state_space::slice::{Network, Slice};
+use crate::state_space::slice::{NetworkModel, Slice};
 use crate::state_space::state::State;
 
 type Tester = LinearizabilityTester<u64, Register<u8>>;
@@ -115,7 +115,7 @@ fn created(event: &Event) -> Option<EntryId> {
 #[must_use]
 pub fn compare(guards: Guards) -> (bool, bool, usize) {
     let reads = slices::named("reads").expect("the slice exists");
-    let network = Network::Pull { parked: 0 };
+    let network = NetworkModel::Pull { parked: 0 };
     // A history distinguishes reads and servers by their names, so canonical names are off.
     let slice = Slice { commands: 1, network, symmetric: false, ..reads };
     let model = SliceModel::new(slice, guards).recording();

@@ -77,7 +77,7 @@ impl Reach {
 }
 
 /// A failing claim, with the path to the violation.
-pub struct Violation {
+pub struct ClaimViolation {
     /// The claim.
     pub claim: Claim,
     /// The number of steps in the path.
@@ -89,13 +89,13 @@ pub struct Violation {
 }
 
 /// The result of a finished run.
-pub struct Checked {
+pub struct SliceResult {
     /// The slice.
     pub slice: Slice,
     /// Which part of the slice's states was checked.
     pub reach: Reach,
     /// The claims that fail, undeclared ones first.
-    pub violations: Vec<Violation>,
+    pub violations: Vec<ClaimViolation>,
     /// What the actor model should show sometimes and has never shown.
     pub unseen: Vec<&'static str>,
     /// The number of unique states.
@@ -112,7 +112,7 @@ pub struct Checked {
     pub coverage: Coverage,
 }
 
-impl Checked {
+impl SliceResult {
     /// Whether Stateright searched. Its search is depth-first, so it measures no depth.
     #[must_use]
     pub fn is_by_stateright(&self) -> bool {
@@ -123,10 +123,10 @@ impl Checked {
     pub(crate) fn of(
         model: &SliceModel,
         reach: Reach,
-        violations: Vec<Violation>,
+        violations: Vec<ClaimViolation>,
         (unique, generated): (usize, usize),
-    ) -> Checked {
-        Checked {
+    ) -> SliceResult {
+        SliceResult {
             slice: model.slice,
             reach,
             violations,
@@ -160,12 +160,12 @@ impl Checked {
 
     /// The violation of this claim, if there is one.
     #[must_use]
-    pub fn violation(&self, claim: Claim) -> Option<&Violation> {
+    pub fn violation(&self, claim: Claim) -> Option<&ClaimViolation> {
         self.violations.iter().find(|violation| violation.claim == claim)
     }
 
     /// The violations that the slice does not declare.
-    pub fn undeclared(&self) -> impl Iterator<Item = &Violation> {
+    pub fn undeclared(&self) -> impl Iterator<Item = &ClaimViolation> {
         let declared = self.slice.declared;
         self.violations.iter().filter(move |v| Declared::Violated(v.claim) != declared)
     }
@@ -239,7 +239,7 @@ impl From<Declared> for Verdict {
 /// What no slice of these runs has checked, by kind: claims, and events that never occurred. The table
 /// of cut links checks `StableLeader`.
 #[must_use]
-pub fn not_covered(checked: &[Checked]) -> Vec<(&'static str, Vec<String>)> {
+pub fn not_covered(checked: &[SliceResult]) -> Vec<(&'static str, Vec<String>)> {
     let seen = Coverage::default();
     checked.iter().for_each(|run| seen.absorb(&run.coverage));
     let links = ClaimSet::of(&[Claim::StableLeader]);

@@ -4,7 +4,7 @@ use std::collections::VecDeque;
 
 use quorate_spec::property::{Claim, ClaimSet};
 
-use crate::search::breadth_first::{Found, Search};
+use crate::search::breadth_first::{Search, SearchResult};
 use crate::state_space::action::Action;
 use crate::state_space::model::SliceModel;
 use crate::state_space::state::State;
@@ -94,7 +94,7 @@ pub(super) fn steps_to<A: Clone, S: Clone + PartialEq>(
 /// # Panics
 /// If the path that was found is not possible in the model. A reduction is then not exact.
 #[must_use]
-pub fn shortest(model: &SliceModel, claim: Claim, limit: usize) -> (Found, Option<Trace>) {
+pub fn shortest(model: &SliceModel, claim: Claim, limit: usize) -> (SearchResult, Option<Trace>) {
     let found = Search { wanted: ClaimSet::of(&[claim]), limit, ..Search::default() }.run(model);
     let plain = |(_, path): &(Claim, Vec<State>)| {
         let trace = plain_trace(model, path);

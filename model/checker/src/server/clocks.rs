@@ -278,7 +278,7 @@ fn pair(a: usize, b: usize) -> usize {
 
 /// How an operation changed the timestamps of one server.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug, Default)]
-pub struct Moved {
+pub struct TimeShift {
     /// How many ticks the origin of the server's clock moved.
     pub by: u64,
     /// Timed slices only: whether a new round of pre-votes began. Messages under way then belong to
@@ -293,11 +293,11 @@ pub(crate) const ROUND: Instant = PRESENT;
 /// The name of every past round of pre-votes.
 pub(crate) const PAST: Instant = Instant(0);
 
-impl Moved {
+impl TimeShift {
     /// Whether anything changed.
     #[must_use]
     pub fn is_nothing(self) -> bool {
-        self == Moved::default()
+        self == TimeShift::default()
     }
 
     /// Adjusts the timestamps in a message that belong to this server's clock. `timed` holds the

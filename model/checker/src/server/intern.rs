@@ -17,9 +17,9 @@ const SHARDS: usize = 64;
 const SEED: u64 = 0x0051_756f_7261_7465;
 
 /// A reference to a value that is stored once. Copying it is cheap.
-pub struct Interned<T: 'static>(&'static Entry<T>);
+pub struct Interned<T: 'static>(&'static InternedValue<T>);
 
-struct Entry<T> {
+struct InternedValue<T> {
     hash: u64,
     signature: u64,
     value: T,
@@ -28,7 +28,7 @@ struct Entry<T> {
 /// A type that can be interned, with the table for its values.
 pub trait Internable: Eq + Hash + Send + Sync + Sized + 'static {
     /// The only table for this type.
-    fn table() -> &'static Table<Self>;
+    fn table() -> &'static InternTable<Self>;
 
     /// A hash that does not depend on server names; see `canonical`.
     fn signature(&self) -> u64 {
@@ -37,11 +37,11 @@ pub trait Internable: Eq + Hash + Send + Sync + Sized + 'static {
 }
 
 /// All distinct values of a type so far.
-pub struct Table<T: 'static>([RwLock<HashTable<&'static Entry<T>>>; SHARDS]);
+pub struct InternTable<T: 'static>([RwLock<HashTable<&'static InternedValue<T>>>; SHARDS]);
 
-impl<T> Default for Table<T> {
+impl<T> Default for InternTable<T> {
     fn default() -> Self {
-        Table(std::array::from_fn(|_| RwLock::new(HashTable::new())))
+        InternTable(std::array::from_fn(|_| RwLock::new(HashTable::new())))
     }
 }
 
@@ -49,8 +49,8 @@ impl<T> Default for Table<T> {
 macro_rules! internable {
     ($type:ty $(, $signature:expr)?) => {
         impl $crate::server::intern::Internable for $type {
-            fn table() -> &'static $crate::server::intern::Table<Self> {
-                static TABLE: std::sync::LazyLock<$crate::server::intern::Table<$type>> =
+            fn table() -> &'static $crate::server::intern::InternTable<Self> {
+                static TABLE: std::sync::LazyLock<$crate::server::intern::InternTable<$type>> =
                     std::sync::LazyLock::new(Default::default);
                 &TABLE
             }
@@ -74,7 +74,7 @@ impl<T: Internable> Interned<T> {
     pub fn new(value: T) -> Interned<T> {
         let hash = content_hash(&value);
         let shard = &T::table().0[(hash >> 58) as usize % SHARDS];
-        let same = |entry: &&'static Entry<T>| entry.hash == hash && entry.value == value;
+        let same = |entry: &&'static InternedValue<T>| entry.hash == hash && entry.value == value;
         if let Some(entry) = shard.read().expect("no thread panics here").find(hash, same) {
             return Interned(entry);
         }
@@ -83,7 +83,8 @@ impl<T: Internable> Interned<T> {
             return Interned(entry);
         }
         let signature = value.signature();
-        let entry: &'static Entry<T> = Box::leak(Box::new(Entry { hash, signature, value }));
+        let entry: &'static InternedValue<T> =
+            Box::leak(Box::new(InternedValue { hash, signature, value }));
         table.insert_unique(hash, entry, |entry| entry.hash);
         Interned(entry)
     }

@@ -7,14 +7,14 @@ use quorate_spec::{NodeId, Target};
 
 /// The members that an operator asks for.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
-pub struct Members {
+pub struct TargetMembers {
     /// The voters.
     pub voters: &'static [u64],
     /// The learners.
     pub learners: &'static [u64],
 }
 
-impl Members {
+impl TargetMembers {
     /// The members as the target of a configuration change.
     #[must_use]
     pub fn target(self) -> Target {
@@ -24,11 +24,11 @@ impl Members {
 }
 
 /// Members with these voters and no learners.
-pub(crate) const fn to(voters: &'static [u64]) -> Members {
-    Members { voters, learners: &[] }
+pub(crate) const fn to(voters: &'static [u64]) -> TargetMembers {
+    TargetMembers { voters, learners: &[] }
 }
 
-impl fmt::Display for Members {
+impl fmt::Display for TargetMembers {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&names(self.voters, " "))?;
         if self.learners.is_empty() {

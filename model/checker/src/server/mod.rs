@@ -9,12 +9,14 @@ mod operation;
 use std::cell::RefCell;
 use std::collections::BTreeSet;
 
-pub use quorate_lab::server::{Disk, E, Outbox, PRESENT, Server, Step, cluster, narrate};
+pub use quorate_lab::server::{
+    CheckedStep, E, PRESENT, SentMessages, Server, ServerDisk, cluster, narrate,
+};
 use quorate_spec::{Envelope, NodeId, Rename};
 
 use crate::server::intern::internable;
 use crate::server::intern::{Interned, content_hash};
-pub use crate::server::operation::{Delivery, Machine, Operation, Outcome};
+pub use crate::server::operation::{Operation, OperationResult, Pacing, ServerModel};
 
 internable!(Server, signature);
 

@@ -1,4 +1,4 @@
-//! Defines everything that can happen to a single server in the model. [`Machine::perform`] is a
+//! Defines everything that can happen to a single server in the model. [`ServerModel::perform`] is a
 //! pure function of the server and the operation.
 
 use quorate_spec::property::ClaimSet;
@@ -11,11 +11,11 @@ use quorate_spec::{
 
 use crate::rules::coverage::Coverage;
 use crate::rules::witness::Witness;
-use crate::server::clocks::{Clocks, Moved, ROUND, renews};
+use crate::server::clocks::{Clocks, ROUND, TimeShift, renews};
 use crate::server::intern::Interned;
 use crate::server::intern::internable;
-use crate::server::members::Members;
-use crate::server::{E, Outbox, PRESENT, Server};
+use crate::server::members::TargetMembers;
+use crate::server::{E, PRESENT, SentMessages, Server};
 
 /// What can happen to one server.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
@@ -39,7 +39,7 @@ pub enum Operation {
     /// An operator asks the server to hand its leadership over to this one.
     Transfer(NodeId),
     /// An operator asks the server to change the members to these.
-    ChangeMembers(Members),
+    ChangeMembers(TargetMembers),
     /// A message arrives.
     Receive(Interned<Envelope>),
     /// The disk reports this many pending writes as durable, oldest first.
@@ -55,12 +55,12 @@ pub enum Operation {
     /// The driver asks the server for a request without entries to this peer.
     Beat(NodeId),
     /// Another server's timestamps have moved. Replies to that server contain some of them.
-    PeerClock(NodeId, Moved),
+    PeerClock(NodeId, TimeShift),
 }
 
 /// The effects of an operation.
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
-pub struct Outcome {
+pub struct OperationResult {
     /// The server afterwards.
     pub server: Interned<Server>,
     /// The messages that the server sent, in order.
@@ -70,13 +70,13 @@ pub struct Outcome {
     /// The claims that the operation violated.
     pub broken: ClaimSet,
     /// How the server's timestamps moved.
-    pub moved: Moved,
+    pub moved: TimeShift,
 }
 
-internable!(Outcome);
+internable!(OperationResult);
 
 /// The protocol, and how a slice drives single servers.
-pub struct Machine<R> {
+pub struct ServerModel<R> {
     /// The protocol under check.
     pub protocol: Protocol<R>,
     /// The maximum number of entries in a request.
@@ -89,7 +89,7 @@ pub struct Machine<R> {
     pub coverage: Coverage,
 }
 
-impl<R: Rules> Machine<R> {
+impl<R: Rules> ServerModel<R> {
     /// The protocol's parameters, if the slice is timed.
     pub(crate) fn timed(&self) -> Option<&Params> {
         self.clocks.map(|_| &self.protocol.params)
@@ -99,16 +99,21 @@ impl<R: Rules> Machine<R> {
     pub fn first(&self, id: NodeId, durable: Durable) -> Server {
         let moment = Moment { now: PRESENT, draw: 0 };
         let server = Server::start(&self.protocol, id, durable, moment);
-        let lapsed = self.perform(&server, Operation::Lapse, Delivery::SYNC);
+        let lapsed = self.perform(&server, Operation::Lapse, Pacing::SYNC);
         (*lapsed.server).clone()
     }
 
     /// Performs the operation on the server, and returns its effects.
-    pub fn perform(&self, server: &Server, operation: Operation, delivery: Delivery) -> Outcome {
-        let mut run = Run {
+    pub fn perform(
+        &self,
+        server: &Server,
+        operation: Operation,
+        delivery: Pacing,
+    ) -> OperationResult {
+        let mut run = OperationRun {
             machine: self,
             server: server.clone(),
-            outbox: Outbox::default(),
+            outbox: SentMessages::default(),
             events: Vec::new(),
             broken: ClaimSet::NONE,
             now: PRESENT,
@@ -128,7 +133,7 @@ impl<R: Rules> Machine<R> {
 
 /// How writes and requests proceed after an operation.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
-pub struct Delivery {
+pub struct Pacing {
     /// Whether writes are durable at once. The server then sends and counts nothing between a step
     /// and the report of its write.
     pub sync: bool,
@@ -136,18 +141,18 @@ pub struct Delivery {
     pub eager: bool,
 }
 
-impl Delivery {
+impl Pacing {
     /// Writes are durable at once, and requests wait until they are asked for.
-    pub const SYNC: Delivery = Delivery { sync: true, eager: false };
+    pub const SYNC: Pacing = Pacing { sync: true, eager: false };
     /// Writes and requests both wait for operations of their own.
-    pub const LAZY: Delivery = Delivery { sync: false, eager: false };
+    pub const LAZY: Pacing = Pacing { sync: false, eager: false };
 }
 
 /// An operation in progress.
-struct Run<'a, R> {
-    machine: &'a Machine<R>,
+struct OperationRun<'a, R> {
+    machine: &'a ServerModel<R>,
     server: Server,
-    outbox: Outbox,
+    outbox: SentMessages,
     events: Vec<Event>,
     broken: ClaimSet,
     now: Instant,
@@ -155,7 +160,7 @@ struct Run<'a, R> {
     effects: Effects,
 }
 
-impl<R: Rules> Run<'_, R> {
+impl<R: Rules> OperationRun<'_, R> {
     fn operate(&mut self, operation: Operation) {
         match operation {
             Operation::Timeout if self.machine.clocks.is_some() => self.step(Input::Tick),
@@ -236,12 +241,12 @@ impl<R: Rules> Run<'_, R> {
         let begins = |(_, to, _): &Transition| *to == RoleName::PreCandidate;
         if self.machine.clocks.is_some() && self.effects.changed.iter().any(begins) {
             self.new_round = true;
-            self.move_held(Moved { by: 0, new_round: true });
+            self.move_held(TimeShift { by: 0, new_round: true });
         }
     }
 
     /// Moves the timestamps of requests that wait at the gate. They belong to this server's clock.
-    fn move_held(&mut self, moved: Moved) {
+    fn move_held(&mut self, moved: TimeShift) {
         let held = self.server.gate.items_mut().map(|(_, message)| message);
         for message in held.filter(|message| message.body.kind().is_request()) {
             moved.apply(self.machine.timed(), message);
@@ -286,7 +291,7 @@ impl<R: Rules> Run<'_, R> {
 
     /// Moves the clock's origin back and renumbers the writes, so that the number of states stays
     /// finite.
-    fn finish(mut self) -> Outcome {
+    fn finish(mut self) -> OperationResult {
         let params = self.machine.protocol.params;
         self.broken = self.broken.union(self.server.broken_on_disk(params));
         let Server { node, gate, .. } = &mut self.server;
@@ -300,20 +305,20 @@ impl<R: Rules> Run<'_, R> {
         }
         gate.renumber(node.renumber_writes());
         // Requests contain timestamps of their sender's clock, whose origin has just moved.
-        let elapsed = Moved { by: self.now.0 - PRESENT.0, new_round: false };
+        let elapsed = TimeShift { by: self.now.0 - PRESENT.0, new_round: false };
         self.move_held(elapsed);
-        let Outbox { mut messages, broken, .. } = self.outbox;
+        let SentMessages { mut messages, broken, .. } = self.outbox;
         for Envelope { message, .. } in &mut messages {
             if message.body.kind().is_request() && !elapsed.is_nothing() {
                 elapsed.apply(self.machine.timed(), message);
             }
         }
-        Outcome {
+        OperationResult {
             server: Interned::new(self.server),
             sent: messages.into_iter().map(Interned::new).collect(),
             events: self.events,
             broken: self.broken.union(broken),
-            moved: Moved { new_round: self.new_round, ..elapsed },
+            moved: TimeShift { new_round: self.new_round, ..elapsed },
         }
     }
 }

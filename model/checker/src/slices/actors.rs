@@ -5,8 +5,8 @@
 
 use super::BASE;
 use crate::server::clocks::{Assumption, Clocks, Encoding};
-use crate::server::members::{Members, to};
-use crate::state_space::slice::{Election, Network, Slice};
+use crate::server::members::{TargetMembers, to};
+use crate::state_space::slice::{NetworkModel, Protections, Slice};
 
 /// The clocks are at most a tick apart, and an election timeout lasts three ticks. A lease of one tick
 /// is the longest that is safe then: `L + 2 ε ≤ E`.
@@ -18,13 +18,13 @@ const CLOCKS: Clocks = Clocks {
 };
 
 /// Three voters become one: the old and the new majorities need not have a server in common.
-const SHRINK: &[Members] = &[to(&[2])];
+const SHRINK: &[TargetMembers] = &[to(&[2])];
 
 /// Two voters become three.
-const GROW: &[Members] = &[to(&[0, 1, 2])];
+const GROW: &[TargetMembers] = &[to(&[0, 1, 2])];
 
 /// One of two voters goes: small enough for what costs most states.
-const HALVE: &[Members] = &[to(&[1])];
+const HALVE: &[TargetMembers] = &[to(&[1])];
 
 /// The actor model: first the slices of every check, then those of `--deep`.
 pub(super) fn slices() -> Vec<Slice> {
@@ -37,8 +37,8 @@ pub(super) fn slices() -> Vec<Slice> {
         clocks: Some(CLOCKS),
         lease: Some(CLOCKS.longest_lease()),
         changes: SHRINK,
-        network: Network::Pull { parked: 1 },
-        election: Election::PRE_VOTE,
+        network: NetworkModel::Pull { parked: 1 },
+        election: Protections::PRE_VOTE,
         ..BASE
     };
     let grow = Slice {
@@ -49,7 +49,7 @@ pub(super) fn slices() -> Vec<Slice> {
         changes: GROW,
         ..shrink
     };
-    let halve = Slice { servers: 2, changes: HALVE, election: Election::FULL, ..shrink };
+    let halve = Slice { servers: 2, changes: HALVE, election: Protections::FULL, ..shrink };
     let deep = Slice { pinned: None, deep: true, ..shrink };
     vec![
         shrink,
@@ -58,7 +58,7 @@ pub(super) fn slices() -> Vec<Slice> {
             name: "actors-check-quorum",
             about: "actors with production's elections: a leader without a quorum steps down",
             pinned: Some(626_776),
-            election: Election::FULL,
+            election: Protections::FULL,
             ..shrink
         },
         Slice {
@@ -74,7 +74,7 @@ pub(super) fn slices() -> Vec<Slice> {
             name: "actors-duplicates",
             about: "the same while two voters become one; any message may arrive more than once",
             pinned: Some(108_865),
-            network: Network::Async,
+            network: NetworkModel::Async,
             ..halve
         },
         Slice {
@@ -83,7 +83,7 @@ pub(super) fn slices() -> Vec<Slice> {
             pinned: Some(4_869_779),
             joiners: 1,
             changes: GROW,
-            network: Network::Pull { parked: 2 },
+            network: NetworkModel::Pull { parked: 2 },
             ..deep
         },
         Slice {

@@ -2,7 +2,7 @@
 //! of them two or more bounds. Its description says which. Each slice takes minutes.
 
 use super::BASE;
-use crate::state_space::slice::{Election, Network, Slice};
+use crate::state_space::slice::{NetworkModel, Protections, Slice};
 
 /// The deep slices, built from the default slices in `catalogue`.
 pub(super) fn slices(catalogue: &[Slice]) -> Vec<Slice> {
@@ -25,7 +25,7 @@ pub(super) fn slices(catalogue: &[Slice]) -> Vec<Slice> {
             about: "pre-vote election with heartbeats, two messages late, and a crash",
             crashes: 1,
             pending: 1,
-            network: Network::Pull { parked: 2 },
+            network: NetworkModel::Pull { parked: 2 },
             deep: true,
             ..BASE
         },
@@ -34,7 +34,7 @@ pub(super) fn slices(catalogue: &[Slice]) -> Vec<Slice> {
             pinned: Some(93),
             about: "isolated with a term and a late message more",
             max_term: 4,
-            network: Network::Pull { parked: 2 },
+            network: NetworkModel::Pull { parked: 2 },
             ..wider("isolated")
         },
         Slice {
@@ -45,7 +45,7 @@ pub(super) fn slices(catalogue: &[Slice]) -> Vec<Slice> {
             commands: 1,
             crashes: 1,
             pending: 1,
-            election: Election::NAIVE,
+            election: Protections::NAIVE,
             deep: true,
             ..BASE
         },
@@ -107,7 +107,7 @@ pub(super) fn slices(catalogue: &[Slice]) -> Vec<Slice> {
             name: "deep-lease-crossing",
             pinned: Some(4_366_913),
             about: "lease-crossing with messages that are late: a TimeoutNow that arrives after a restart",
-            network: Network::Pull { parked: 1 },
+            network: NetworkModel::Pull { parked: 1 },
             ..wider("lease-crossing")
         },
         Slice {
@@ -115,7 +115,7 @@ pub(super) fn slices(catalogue: &[Slice]) -> Vec<Slice> {
             pinned: Some(3_739_298),
             about: "lease-drift-e3-d1-global with votes that are late, and with check-quorum",
             late_votes: true,
-            election: Election::FULL,
+            election: Protections::FULL,
             ..wider("lease-drift-e3-d1-global")
         },
         Slice {
@@ -123,7 +123,7 @@ pub(super) fn slices(catalogue: &[Slice]) -> Vec<Slice> {
             pinned: Some(1_242_925),
             about: "a lease that begins with the election of its leader, under one clock a server, over two terms and with a late message",
             led: false,
-            network: Network::Pull { parked: 1 },
+            network: NetworkModel::Pull { parked: 1 },
             commands: 1,
             ..wider("lease-smallest")
         },

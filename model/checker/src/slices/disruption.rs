@@ -4,15 +4,15 @@
 use quorate_spec::property::Claim;
 
 use super::{BASE, flaky};
-use crate::state_space::slice::{Cuts, Cutting, Declared, Election, Network, Slice};
+use crate::state_space::slice::{Cuts, Cutting, Declared, NetworkModel, Protections, Slice};
 
 /// n0 is the established leader, n1 hears it, and other servers disturb it.
 pub(super) fn slices() -> Vec<Slice> {
     let base = Slice {
         max_term: 3,
-        network: Network::Pull { parked: 1 },
+        network: NetworkModel::Pull { parked: 1 },
         established: flaky(&[2]),
-        election: Election::FULL,
+        election: Protections::FULL,
         ..BASE
     };
     let cut_off: Cuts = &[(0, 2), (1, 2), (2, 0), (2, 1)];
@@ -31,7 +31,7 @@ pub(super) fn slices() -> Vec<Slice> {
             about: "the same with naive election: n2 comes back with a high term and deposes n0",
             cuts: cut_off,
             cutting: Cutting::Heals,
-            election: Election::NAIVE,
+            election: Protections::NAIVE,
             declared: Declared::Violated(Claim::NonDisruption),
             ..base
         },
@@ -41,7 +41,7 @@ pub(super) fn slices() -> Vec<Slice> {
             about: "without pre-votes n2 comes back with a high term: the promise of the others does not help, for n0 has to follow the higher term to serve n2 again",
             cuts: cut_off,
             cutting: Cutting::Heals,
-            election: Election { pre_vote: false, ..Election::FULL },
+            election: Protections { pre_vote: false, ..Protections::FULL },
             declared: Declared::Violated(Claim::NonDisruption),
             ..base
         },
@@ -67,7 +67,7 @@ pub(super) fn slices() -> Vec<Slice> {
             pinned: Some(489),
             about: "the same with naive election",
             cuts: &[(0, 2)],
-            election: Election::NAIVE,
+            election: Protections::NAIVE,
             declared: Declared::Violated(Claim::NonDisruption),
             ..base
         },
@@ -83,7 +83,7 @@ pub(super) fn slices() -> Vec<Slice> {
             pinned: Some(206),
             about: "the same with naive election",
             cuts: &[(2, 0)],
-            election: Election::NAIVE,
+            election: Protections::NAIVE,
             declared: Declared::Violated(Claim::NonDisruption),
             ..base
         },
@@ -92,7 +92,7 @@ pub(super) fn slices() -> Vec<Slice> {
             pinned: Some(26),
             about: "n2 is deaf to the leader and does not ask for pre-votes: the promise alone holds",
             cuts: &[(0, 2)],
-            election: Election { pre_vote: false, ..Election::FULL },
+            election: Protections { pre_vote: false, ..Protections::FULL },
             ..base
         },
         Slice {
@@ -110,7 +110,7 @@ pub(super) fn slices() -> Vec<Slice> {
             servers: 5,
             max_term: 2,
             established: flaky(&[3, 4]),
-            election: Election::NAIVE,
+            election: Protections::NAIVE,
             declared: Declared::Violated(Claim::NonDisruption),
             ..base
         },
@@ -120,7 +120,7 @@ pub(super) fn slices() -> Vec<Slice> {
             about: "an operator asks servers to campaign that have just heard the leader",
             campaigns: true,
             established: flaky(&[1, 2]),
-            election: Election { pre_vote: false, ..Election::FULL },
+            election: Protections { pre_vote: false, ..Protections::FULL },
             ..base
         },
     ]
@@ -133,7 +133,7 @@ pub(super) fn liveness() -> Vec<Slice> {
             name: "partition",
             pinned: Some(288_462),
             about: "one of three is lost for good at some moment, and the other two still commit",
-            network: Network::Pull { parked: 0 },
+            network: NetworkModel::Pull { parked: 0 },
             max_term: 3,
             cuts: &[(0, 2), (1, 2), (2, 0), (2, 1)],
             cutting: Cutting::Breaks,
@@ -143,10 +143,10 @@ pub(super) fn liveness() -> Vec<Slice> {
             name: "deaf-leader",
             pinned: Some(105_072),
             about: "n0 goes deaf at some moment, and the others still commit",
-            network: Network::Pull { parked: 0 },
+            network: NetworkModel::Pull { parked: 0 },
             cuts: &[(1, 0), (2, 0)],
             cutting: Cutting::Breaks,
-            election: Election::FULL,
+            election: Protections::FULL,
             ..BASE
         },
     ]

@@ -1,7 +1,7 @@
 //! Slices of elections, with and without pre-vote.
 
 use super::BASE;
-use crate::state_space::slice::{Election, Network, Slice};
+use crate::state_space::slice::{NetworkModel, Protections, Slice};
 
 /// The election slices.
 pub(super) fn slices() -> Vec<Slice> {
@@ -22,7 +22,7 @@ pub(super) fn slices() -> Vec<Slice> {
             servers: 2,
             max_term: 3,
             crashes: 1,
-            election: Election::NAIVE,
+            election: Protections::NAIVE,
             ..BASE
         },
         Slice {
@@ -33,7 +33,7 @@ pub(super) fn slices() -> Vec<Slice> {
             crashes: 1,
             pending: 1,
             appends: false,
-            election: Election::NAIVE,
+            election: Protections::NAIVE,
             ..BASE
         },
         Slice {
@@ -43,8 +43,8 @@ pub(super) fn slices() -> Vec<Slice> {
             max_term: 3,
             crashes: 1,
             appends: false,
-            network: Network::Pull { parked: 1 },
-            election: Election::NAIVE,
+            network: NetworkModel::Pull { parked: 1 },
+            election: Protections::NAIVE,
             ..BASE
         },
         Slice {
@@ -53,7 +53,7 @@ pub(super) fn slices() -> Vec<Slice> {
             about: "naive election without a crash, any number of messages under way",
             max_term: 4,
             appends: false,
-            election: Election::NAIVE,
+            election: Protections::NAIVE,
             ..BASE
         },
         Slice {
@@ -63,8 +63,8 @@ pub(super) fn slices() -> Vec<Slice> {
             servers: 5,
             max_term: 3,
             appends: false,
-            network: Network::Pull { parked: 0 },
-            election: Election::NAIVE,
+            network: NetworkModel::Pull { parked: 0 },
+            election: Protections::NAIVE,
             ..BASE
         },
         Slice {
@@ -74,8 +74,8 @@ pub(super) fn slices() -> Vec<Slice> {
             servers: 5,
             max_term: 3,
             appends: false,
-            network: Network::Pull { parked: 1 },
-            election: Election::NAIVE,
+            network: NetworkModel::Pull { parked: 1 },
+            election: Protections::NAIVE,
             ..BASE
         },
         Slice {
@@ -83,7 +83,7 @@ pub(super) fn slices() -> Vec<Slice> {
             pinned: Some(488_621),
             about: "pre-vote election with rejections and heartbeats",
             max_term: 3,
-            network: Network::Pull { parked: 1 },
+            network: NetworkModel::Pull { parked: 1 },
             ..BASE
         },
         Slice {
@@ -106,15 +106,15 @@ pub(super) fn slices() -> Vec<Slice> {
             name: "check-quorum",
             pinned: Some(608_757),
             about: "leaders that lose their quorum step down, in the same term",
-            election: Election::FULL,
+            election: Protections::FULL,
             ..BASE
         },
         Slice {
             name: "step-down",
             pinned: Some(22_578),
             about: "naive elections in which a leader without a quorum steps down",
-            network: Network::Pull { parked: 1 },
-            election: Election { check_quorum: true, ..Election::NAIVE },
+            network: NetworkModel::Pull { parked: 1 },
+            election: Protections { check_quorum: true, ..Protections::NAIVE },
             ..BASE
         },
         Slice {
@@ -122,7 +122,7 @@ pub(super) fn slices() -> Vec<Slice> {
             pinned: Some(1_241),
             about: "two voters and a learner, which never campaigns",
             learners: 1,
-            network: Network::Pull { parked: 1 },
+            network: NetworkModel::Pull { parked: 1 },
             ..BASE
         },
     ]

@@ -14,12 +14,12 @@ use quorate_spec::property::Claim;
 use super::BASE;
 use crate::server::clocks::{Assumption, Clocks, Encoding};
 use crate::server::members::to;
-use crate::state_space::slice::{Declared, Election, Network, Slice};
+use crate::state_space::slice::{Declared, NetworkModel, Protections, Slice};
 
 /// A parameter set. Each encoding has two slices: one within the inequality, and one past it. Each
 /// has a name and a number of states. Past the inequality, that number counts the states up to the
 /// violation.
-struct Set {
+struct LeaseParameters {
     assumption: Assumption,
     election_timeout: u64,
     own: [(&'static str, Option<u64>); 2],
@@ -29,7 +29,7 @@ struct Set {
 macro_rules! sets {
     ($($assumption:ident $word:literal $e:literal $d:literal
        [$own:expr, $own_past:expr] [$global:expr, $global_past:expr];)*) => {
-        &[$(Set {
+        &[$(LeaseParameters {
             assumption: Assumption::$assumption($d),
             election_timeout: $e,
             own: [
@@ -44,7 +44,7 @@ macro_rules! sets {
     };
 }
 
-const SETS: &[Set] = sets! {
+const SETS: &[LeaseParameters] = sets! {
     Skew "skew" 3 1 [Some(481_293), Some(139_746)] [Some(248_377), Some(47_357)];
     Skew "skew" 4 1 [Some(833_769), Some(318_916)] [Some(390_921), Some(87_313)];
     Skew "skew" 5 1 [Some(1_378_227), Some(624_455)] [Some(601_319), Some(148_495)];
@@ -57,7 +57,7 @@ const SETS: &[Set] = sets! {
 
 /// The lease slices, in the order of the parameter sets.
 pub(super) fn slices() -> Vec<Slice> {
-    let both = |set: &Set| {
+    let both = |set: &LeaseParameters| {
         let own = both_sides(set, Encoding::PerServer, set.own);
         own.into_iter().chain(both_sides(set, Encoding::Global, set.global)).collect::<Vec<_>>()
     };
@@ -74,7 +74,7 @@ fn crossings() -> Vec<Slice> {
         lease: Some(clocks.longest_lease()),
         clocks: Some(clocks),
         led: true,
-        network: Network::Pull { parked: 1 },
+        network: NetworkModel::Pull { parked: 1 },
         late_votes: false,
         ..BASE
     };
@@ -86,8 +86,8 @@ fn crossings() -> Vec<Slice> {
             about: "the smallest lease, with a clock for each server",
             clocks: Some(Clocks { assumption: Assumption::Skew(1), ..own }),
             lease: Some(1),
-            election: Election { pre_vote: false, ..Election::PRE_VOTE },
-            network: Network::Pull { parked: 0 },
+            election: Protections { pre_vote: false, ..Protections::PRE_VOTE },
+            network: NetworkModel::Pull { parked: 0 },
             ..base
         },
         Slice {
@@ -111,7 +111,7 @@ fn crossings() -> Vec<Slice> {
             about: "the same over two terms, without messages that are late",
             transfers: 1,
             max_term: 2,
-            network: Network::Pull { parked: 0 },
+            network: NetworkModel::Pull { parked: 0 },
             ..base
         },
         Slice {
@@ -122,15 +122,15 @@ fn crossings() -> Vec<Slice> {
             commands: 1,
             crashes: 1,
             pending: 0,
-            network: Network::Pull { parked: 0 },
+            network: NetworkModel::Pull { parked: 0 },
             ..base
         },
         Slice {
             name: "lease-check-quorum",
             pinned: Some(1_984),
             about: "a lease whose leader steps down when no quorum has answered for an election timeout",
-            election: Election::FULL,
-            network: Network::Pull { parked: 0 },
+            election: Protections::FULL,
+            network: NetworkModel::Pull { parked: 0 },
             ..base
         },
         Slice {
@@ -147,7 +147,7 @@ fn crossings() -> Vec<Slice> {
             servers: 4,
             learners: 1,
             changes: const { &[to(&[1, 2, 3])] },
-            network: Network::Pull { parked: 0 },
+            network: NetworkModel::Pull { parked: 0 },
             ..base
         },
     ]
@@ -155,11 +155,11 @@ fn crossings() -> Vec<Slice> {
 
 /// Two slices: one with the longest safe lease, and one with a lease that is a tick longer.
 fn both_sides(
-    set: &Set,
+    set: &LeaseParameters,
     encoding: Encoding,
     [within, past]: [(&'static str, Option<u64>); 2],
 ) -> [Slice; 2] {
-    let Set { assumption, election_timeout, .. } = *set;
+    let LeaseParameters { assumption, election_timeout, .. } = *set;
     let any_timer = encoding == Encoding::PerServer;
     let clocks = Clocks { assumption, encoding, election_timeout, any_timer };
     let longest = clocks.longest_lease();
@@ -174,7 +174,7 @@ fn both_sides(
         crashes: 1,
         pending: 0,
         commands: 1,
-        network: Network::Pull { parked: 1 },
+        network: NetworkModel::Pull { parked: 1 },
         late_votes: false,
         deep: encoding == Encoding::PerServer && !smallest,
         ..BASE

@@ -3,13 +3,14 @@
 use quorate_spec::property::Claim;
 
 use super::BASE;
-use crate::server::members::{Members, to};
-use crate::state_space::slice::{Declared, Election, Established, Network, Slice};
+use crate::server::members::{TargetMembers, to};
+use crate::state_space::slice::{Declared, Established, NetworkModel, Protections, Slice};
 
 /// The membership slices.
 pub(super) fn slices() -> Vec<Slice> {
-    let base = Slice { election: Election::NAIVE, network: Network::Pull { parked: 1 }, ..BASE };
-    let quiet = Slice { network: Network::Pull { parked: 0 }, ..base };
+    let base =
+        Slice { election: Protections::NAIVE, network: NetworkModel::Pull { parked: 1 }, ..BASE };
+    let quiet = Slice { network: NetworkModel::Pull { parked: 0 }, ..base };
     vec![
         Slice {
             name: "grow",
@@ -61,7 +62,7 @@ pub(super) fn slices() -> Vec<Slice> {
             pinned: Some(1_123_971),
             max_term: 3,
             about: "one of three voters becomes a learner",
-            changes: const { &[Members { voters: &[0, 1], learners: &[2] }] },
+            changes: const { &[TargetMembers { voters: &[0, 1], learners: &[2] }] },
             ..base
         },
         Slice {
@@ -71,7 +72,7 @@ pub(super) fn slices() -> Vec<Slice> {
             learners: 1,
             joiners: 1,
             servers: 4,
-            changes: const { &[Members { voters: &[0, 1, 2], learners: &[3] }] },
+            changes: const { &[TargetMembers { voters: &[0, 1, 2], learners: &[3] }] },
             ..quiet
         },
         Slice {
@@ -108,8 +109,8 @@ pub(super) fn slices() -> Vec<Slice> {
             about: "one of two is replaced, with production's elections",
             joiners: 1,
             changes: const { &[to(&[1, 2])] },
-            network: Network::Pull { parked: 1 },
-            election: Election::FULL,
+            network: NetworkModel::Pull { parked: 1 },
+            election: Protections::FULL,
             ..BASE
         },
         Slice {
@@ -173,25 +174,25 @@ pub(super) fn slices() -> Vec<Slice> {
             max_term: 1,
             ..quiet
         },
-        removed(Election { pre_vote: false, ..Election::FULL }),
+        removed(Protections { pre_vote: false, ..Protections::FULL }),
         Slice {
             name: "removed-naive",
             pinned: Some(74),
             about: "the same with naive election: the removed server deposes the leader",
             declared: Declared::Violated(Claim::NonDisruption),
-            ..removed(Election::NAIVE)
+            ..removed(Protections::NAIVE)
         },
     ]
 }
 
 /// A server was removed and has not heard of it.
-fn removed(election: Election) -> Slice {
+fn removed(election: Protections) -> Slice {
     Slice {
         name: "removed",
         pinned: Some(26),
         about: "n2 was removed without hearing of it, and campaigns again and again",
         max_term: 3,
-        network: Network::Pull { parked: 1 },
+        network: NetworkModel::Pull { parked: 1 },
         established: Some(Established { flaky: &[2], members: Some(to(&[0, 1])) }),
         election,
         ..BASE

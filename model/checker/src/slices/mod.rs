@@ -13,7 +13,7 @@ mod snapshots;
 use quorate_spec::property::entry::Need;
 use quorate_spec::property::{Claim, ClaimSet};
 
-use crate::state_space::slice::{Cutting, Declared, Election, Established, Network, Slice};
+use crate::state_space::slice::{Cutting, Declared, Established, NetworkModel, Protections, Slice};
 
 /// The claims that this slice can refute. The slice checks no others: a claim about something that
 /// never happens in the slice would hold trivially.
@@ -80,14 +80,14 @@ pub(crate) const BASE: Slice = Slice {
     entries: u64::MAX,
     window: 0,
     heartbeats: false,
-    network: Network::Async,
+    network: NetworkModel::Async,
     actors: false,
     late_votes: true,
     cuts: &[],
     cutting: Cutting::Always,
     established: None,
     led: false,
-    election: Election::PRE_VOTE,
+    election: Protections::PRE_VOTE,
     claims: ClaimSet::NONE,
     declared: Declared::Exhausted,
     pinned: None,

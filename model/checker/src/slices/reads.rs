@@ -2,12 +2,13 @@
 
 use super::BASE;
 use crate::server::members::to;
-use crate::state_space::slice::{Election, Network, Slice};
+use crate::state_space::slice::{NetworkModel, Protections, Slice};
 
 /// The slices of reads and transfers.
 pub(super) fn slices() -> Vec<Slice> {
-    let base = Slice { election: Election::NAIVE, network: Network::Pull { parked: 1 }, ..BASE };
-    let transfer = Slice { transfers: 1, max_term: 3, election: Election::PRE_VOTE, ..base };
+    let base =
+        Slice { election: Protections::NAIVE, network: NetworkModel::Pull { parked: 1 }, ..BASE };
+    let transfer = Slice { transfers: 1, max_term: 3, election: Protections::PRE_VOTE, ..base };
     vec![
         Slice {
             name: "reads",
@@ -40,7 +41,7 @@ pub(super) fn slices() -> Vec<Slice> {
             about: "a read over three terms",
             max_term: 3,
             reads: 1,
-            network: Network::Pull { parked: 0 },
+            network: NetworkModel::Pull { parked: 0 },
             ..base
         },
         Slice {
@@ -48,7 +49,7 @@ pub(super) fn slices() -> Vec<Slice> {
             pinned: Some(157_479),
             about: "a read, any number of messages under way",
             reads: 1,
-            network: Network::Async,
+            network: NetworkModel::Async,
             ..base
         },
         Slice {
@@ -58,7 +59,7 @@ pub(super) fn slices() -> Vec<Slice> {
             reads: 1,
             crashes: 1,
             pending: 1,
-            network: Network::Pull { parked: 0 },
+            network: NetworkModel::Pull { parked: 0 },
             ..base
         },
         Slice {
@@ -89,8 +90,8 @@ pub(super) fn slices() -> Vec<Slice> {
             about: "a read while leadership is handed over",
             reads: 1,
             max_term: 2,
-            election: Election::NAIVE,
-            network: Network::Pull { parked: 0 },
+            election: Protections::NAIVE,
+            network: NetworkModel::Pull { parked: 0 },
             ..transfer
         },
         Slice {
@@ -101,7 +102,7 @@ pub(super) fn slices() -> Vec<Slice> {
             joiners: 1,
             reads: 1,
             changes: const { &[to(&[1, 2])] },
-            network: Network::Pull { parked: 0 },
+            network: NetworkModel::Pull { parked: 0 },
             ..base
         },
         Slice {
@@ -110,7 +111,7 @@ pub(super) fn slices() -> Vec<Slice> {
             about: "a read while three become one",
             reads: 1,
             changes: const { &[to(&[2])] },
-            network: Network::Pull { parked: 0 },
+            network: NetworkModel::Pull { parked: 0 },
             ..base
         },
         Slice {
@@ -119,7 +120,7 @@ pub(super) fn slices() -> Vec<Slice> {
             about: "leadership is handed over while one of two voters is replaced",
             joiners: 1,
             changes: const { &[to(&[1, 2])] },
-            network: Network::Pull { parked: 0 },
+            network: NetworkModel::Pull { parked: 0 },
             ..transfer
         },
         Slice {
@@ -152,7 +153,7 @@ pub(super) fn slices() -> Vec<Slice> {
             about: "leadership is to be handed over to a server that nobody reaches",
             cuts: &[(0, 2), (1, 2), (2, 0), (2, 1)],
             max_term: 2,
-            election: Election::FULL,
+            election: Protections::FULL,
             ..transfer
         },
         Slice {
@@ -163,7 +164,7 @@ pub(super) fn slices() -> Vec<Slice> {
             max_term: 4,
             commands: 1,
             instant_writes: false,
-            election: Election { check_quorum: true, ..Election::NAIVE },
+            election: Protections { check_quorum: true, ..Protections::NAIVE },
             ..base
         },
     ]

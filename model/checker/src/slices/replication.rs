@@ -1,11 +1,12 @@
 //! Slices in which logs diverge and are repaired.
 
 use super::BASE;
-use crate::state_space::slice::{Election, Network, Slice};
+use crate::state_space::slice::{NetworkModel, Protections, Slice};
 
 /// The replication slices.
 pub(super) fn slices() -> Vec<Slice> {
-    let base = Slice { election: Election::NAIVE, network: Network::Pull { parked: 1 }, ..BASE };
+    let base =
+        Slice { election: Protections::NAIVE, network: NetworkModel::Pull { parked: 1 }, ..BASE };
     vec![
         Slice {
             name: "replication",
@@ -29,7 +30,7 @@ pub(super) fn slices() -> Vec<Slice> {
             pinned: Some(1_728_572),
             about: "two commands, and two messages that are late: several entries a request, and requests with a stale end",
             commands: 2,
-            network: Network::Pull { parked: 2 },
+            network: NetworkModel::Pull { parked: 2 },
             ..base
         },
         Slice {
@@ -37,7 +38,7 @@ pub(super) fn slices() -> Vec<Slice> {
             pinned: Some(278_209),
             about: "two commands, any number of messages under way",
             commands: 2,
-            network: Network::Async,
+            network: NetworkModel::Async,
             ..base
         },
         Slice {
@@ -48,7 +49,7 @@ pub(super) fn slices() -> Vec<Slice> {
             commands: 1,
             crashes: 1,
             pending: 0,
-            network: Network::Async,
+            network: NetworkModel::Async,
             ..base
         },
         Slice {
@@ -56,7 +57,7 @@ pub(super) fn slices() -> Vec<Slice> {
             pinned: Some(87_293),
             about: "logs that diverge over two terms, two writes under way, with a crash between any two effects",
             crashes: 1,
-            network: Network::Pull { parked: 0 },
+            network: NetworkModel::Pull { parked: 0 },
             ..base
         },
         Slice {
@@ -67,7 +68,7 @@ pub(super) fn slices() -> Vec<Slice> {
             commands: 1,
             crashes: 1,
             forgets: false,
-            network: Network::Pull { parked: 0 },
+            network: NetworkModel::Pull { parked: 0 },
             ..base
         },
         Slice {
@@ -80,7 +81,7 @@ pub(super) fn slices() -> Vec<Slice> {
             crashes: 2,
             pending: 3,
             instant_writes: false,
-            network: Network::Pull { parked: 0 },
+            network: NetworkModel::Pull { parked: 0 },
             ..base
         },
         Slice {
@@ -90,7 +91,7 @@ pub(super) fn slices() -> Vec<Slice> {
             commands: 1,
             crashes: 1,
             pending: 1,
-            network: Network::Async,
+            network: NetworkModel::Async,
             ..base
         },
         Slice {
@@ -100,7 +101,7 @@ pub(super) fn slices() -> Vec<Slice> {
             max_term: 3,
             crashes: 1,
             pending: 1,
-            network: Network::Async,
+            network: NetworkModel::Async,
             ..base
         },
         Slice {
@@ -109,7 +110,7 @@ pub(super) fn slices() -> Vec<Slice> {
             about: "thesis figure 3.7: four terms, in which an entry of an old term is on a majority and is replaced",
             max_term: 4,
             entries: 1,
-            network: Network::Pull { parked: 0 },
+            network: NetworkModel::Pull { parked: 0 },
             ..base
         },
         Slice {
@@ -118,7 +119,7 @@ pub(super) fn slices() -> Vec<Slice> {
             about: "a command and the entries of two terms among five",
             servers: 5,
             commands: 1,
-            network: Network::Pull { parked: 0 },
+            network: NetworkModel::Pull { parked: 0 },
             ..base
         },
         Slice {
@@ -128,8 +129,8 @@ pub(super) fn slices() -> Vec<Slice> {
             commands: 1,
             entries: 1,
             window: 2,
-            network: Network::Pull { parked: 1 },
-            election: Election::FULL,
+            network: NetworkModel::Pull { parked: 1 },
+            election: Protections::FULL,
             ..base
         },
     ]

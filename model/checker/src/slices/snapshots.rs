@@ -2,13 +2,13 @@
 //! behind.
 
 use super::BASE;
-use crate::state_space::slice::{Election, Network, Slice};
+use crate::state_space::slice::{NetworkModel, Protections, Slice};
 
 /// The snapshot slices.
 pub(super) fn slices() -> Vec<Slice> {
     let base = Slice {
-        election: Election::NAIVE,
-        network: Network::Pull { parked: 1 },
+        election: Protections::NAIVE,
+        network: NetworkModel::Pull { parked: 1 },
         snapshots: 1,
         ..BASE
     };
@@ -33,7 +33,7 @@ pub(super) fn slices() -> Vec<Slice> {
             pinned: Some(365_045),
             about: "a snapshot and a crash between any two effects",
             crashes: 1,
-            network: Network::Pull { parked: 0 },
+            network: NetworkModel::Pull { parked: 0 },
             ..base
         },
         Slice {
@@ -50,7 +50,7 @@ pub(super) fn slices() -> Vec<Slice> {
             about: "a snapshot and a crash between any two effects, any number of messages under way",
             crashes: 1,
             pending: 1,
-            network: Network::Async,
+            network: NetworkModel::Async,
             ..base
         },
     ]

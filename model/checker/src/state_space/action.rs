@@ -6,7 +6,7 @@ use std::fmt;
 use quorate_spec::{Envelope, Index, NodeId};
 
 use crate::server::intern::Interned;
-use crate::server::members::Members;
+use crate::server::members::TargetMembers;
 use crate::server::narrate::{counted, message};
 
 /// What happens to each message that a server sends in an operation. Each message has one base-3
@@ -53,7 +53,7 @@ impl Fates {
 
 /// What a generated request carries.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
-pub enum What {
+pub enum RequestContent {
     /// All available entries, up to the slice's limit.
     Entries,
     /// No entries, even if some are available.
@@ -83,7 +83,7 @@ pub enum Action {
     /// An operator asks the first server, a leader, to hand its leadership over to the second.
     Transfer(NodeId, NodeId, Fates),
     /// An operator asks the server, a leader, to change the members to these.
-    ChangeMembers(NodeId, Members, Fates),
+    ChangeMembers(NodeId, TargetMembers, Fates),
     /// The server loses its disk forever.
     Wipe(NodeId),
     /// The server's disk reports this many pending writes as durable, oldest first.
@@ -97,9 +97,9 @@ pub enum Action {
     /// A message that was under way arrives.
     Deliver(Interned<Envelope>, Fates),
     /// The first server generates a request, which arrives at the second.
-    Exchange(NodeId, NodeId, What, Fates),
+    Exchange(NodeId, NodeId, RequestContent, Fates),
     /// The first server generates a request to the second, which is parked.
-    Park(NodeId, NodeId, What),
+    Park(NodeId, NodeId, RequestContent),
     /// Every cut link heals.
     Heal,
     /// The network cuts the slice's links.

@@ -6,35 +6,38 @@ use quorate_spec::Protocol;
 use crate::rules::coverage::Coverage;
 use crate::rules::guards::Guards;
 use crate::server::intern::Interned;
-use crate::server::{Delivery, Machine, Operation, Outcome, Server};
+use crate::server::{Operation, OperationResult, Pacing, Server, ServerModel};
 use crate::state_space::model::SliceModel;
-use crate::state_space::table::Table;
+use crate::state_space::table::MemoTable;
 
-type Key = (Interned<Server>, Operation, Delivery);
+type OperationKey = (Interned<Server>, Operation, Pacing);
 
 /// The known outcomes. The search never takes a hypothetical outcome for an explored one.
 /// Otherwise coverage would miss the step.
-pub(crate) struct Memory {
+pub(crate) struct OperationCache {
     /// Steps of the explored graph.
-    explored: Table<Machine<Guards>, Key, Interned<Outcome>>,
+    explored: MemoTable<ServerModel<Guards>, OperationKey, Interned<OperationResult>>,
     /// Hypothetical steps.
-    imagined: Table<Machine<Guards>, Key, Interned<Outcome>>,
+    imagined: MemoTable<ServerModel<Guards>, OperationKey, Interned<OperationResult>>,
 }
 
-impl Default for Memory {
+impl Default for OperationCache {
     fn default() -> Self {
-        Memory { explored: Table::new(compute), imagined: Table::new(compute) }
+        OperationCache { explored: MemoTable::new(compute), imagined: MemoTable::new(compute) }
     }
 }
 
-fn compute(machine: &Machine<Guards>, (server, operation, delivery): Key) -> Interned<Outcome> {
+fn compute(
+    machine: &ServerModel<Guards>,
+    (server, operation, delivery): OperationKey,
+) -> Interned<OperationResult> {
     Interned::new(machine.perform(&server, operation, delivery))
 }
 
 /// The same machine without coverage recording.
-pub(crate) fn silent(machine: &Machine<Guards>) -> Machine<Guards> {
+pub(crate) fn silent(machine: &ServerModel<Guards>) -> ServerModel<Guards> {
     let Protocol { rules, params } = &machine.protocol;
-    Machine {
+    ServerModel {
         protocol: Protocol { rules: rules.silent(), params: *params },
         coverage: Coverage::default(),
         ..*machine
@@ -47,8 +50,8 @@ impl SliceModel {
         &self,
         server: Interned<Server>,
         operation: Operation,
-        delivery: Delivery,
-    ) -> Interned<Outcome> {
+        delivery: Pacing,
+    ) -> Interned<OperationResult> {
         let key = (server, operation, delivery);
         match &self.memory {
             Some(memory) => memory.explored.of(&self.machine, key),
@@ -62,8 +65,8 @@ impl SliceModel {
         &self,
         server: Interned<Server>,
         operation: Operation,
-        delivery: Delivery,
-    ) -> Interned<Outcome> {
+        delivery: Pacing,
+    ) -> Interned<OperationResult> {
         let key = (server, operation, delivery);
         match &self.memory {
             Some(memory) => memory.imagined.of(&self.silent, key),

@@ -4,15 +4,15 @@ use quorate_spec::{Body, Envelope, Index, NodeId, Token};
 
 use crate::server::clocks::Clocks;
 use crate::server::intern::Interned;
-use crate::server::members::Members;
-use crate::server::{Operation, Outcome, PRESENT, Server};
-use crate::state_space::action::{Action, Fate, Fates, What};
+use crate::server::members::TargetMembers;
+use crate::server::{Operation, OperationResult, PRESENT, Server};
+use crate::state_space::action::{Action, Fate, Fates, RequestContent};
 use crate::state_space::model::SliceModel;
-use crate::state_space::slice::Network;
+use crate::state_space::slice::NetworkModel;
 use crate::state_space::state::{Budget, State, link};
 
 /// An action of one server, and the operation that it starts. Its messages have no fates yet.
-pub(crate) type Own = (Action, Operation);
+pub(crate) type OwnAction = (Action, Operation);
 
 const NONE: Fates = Fates::ON_THEIR_WAY;
 
@@ -35,7 +35,7 @@ impl SliceModel {
 
     /// Everything that this server can do by itself, in this order. A clock that must not run ahead
     /// of the others may be unable to advance.
-    pub(crate) fn own_actions(&self, server: Interned<Server>, budget: &Budget) -> Vec<Own> {
+    pub(crate) fn own_actions(&self, server: Interned<Server>, budget: &Budget) -> Vec<OwnAction> {
         let mut own = Vec::new();
         match &self.slice.clocks {
             Some(clocks) => self.clocked_actions(clocks, &server, &mut own),
@@ -47,7 +47,7 @@ impl SliceModel {
     }
 
     /// Adds the actions that time causes at this server.
-    fn timed_actions(&self, server: &Server, own: &mut Vec<Own>) {
+    fn timed_actions(&self, server: &Server, own: &mut Vec<OwnAction>) {
         let (node, id) = (&server.node, server.node.id());
         if !self.slice.is_flaky(id) || !self.has_room(server) {
             return;
@@ -83,7 +83,7 @@ impl SliceModel {
 
     /// Adds the actions that time causes at this server in a timed slice. Its clock advances, its
     /// timers end early, or it acts on an ended timer, at once or late.
-    fn clocked_actions(&self, clocks: &Clocks, server: &Server, own: &mut Vec<Own>) {
+    fn clocked_actions(&self, clocks: &Clocks, server: &Server, own: &mut Vec<OwnAction>) {
         let (node, id) = (&server.node, server.node.id());
         if clocks.are_own() {
             own.push((Action::Advance(id), Operation::Advance));
@@ -112,7 +112,7 @@ impl SliceModel {
     }
 
     /// Adds the actions of this server's disk, and the requests of clients and operators.
-    fn disk_actions(&self, server: &Server, budget: &Budget, own: &mut Vec<Own>) {
+    fn disk_actions(&self, server: &Server, budget: &Budget, own: &mut Vec<OwnAction>) {
         let (pending, id) = (server.disk.pending.len() as u8, server.node.id());
         let report = |writes| (Action::Report(id, writes, NONE), Operation::Report(writes));
         own.extend((1..=pending).map(report));
@@ -144,13 +144,13 @@ impl SliceModel {
     }
 
     /// The next membership change that an operator requests.
-    fn next_change(&self, budget: &Budget) -> Option<Members> {
+    fn next_change(&self, budget: &Budget) -> Option<TargetMembers> {
         let asked = self.slice.changes.len() - usize::from(budget.changes);
         self.slice.changes.get(asked).copied()
     }
 
     /// Adds the snapshots that this server can take, and the snapshot transfers that it can stop.
-    fn snapshot_actions(&self, server: &Server, budget: &Budget, own: &mut Vec<Own>) {
+    fn snapshot_actions(&self, server: &Server, budget: &Budget, own: &mut Vec<OwnAction>) {
         let id = server.node.id();
         let take = |index| (Action::TakeSnapshot(id, index), Operation::TakeSnapshot(index));
         let log = server.node.log();
@@ -174,7 +174,7 @@ impl SliceModel {
         &self,
         server: Interned<Server>,
         budget: Budget,
-    ) -> Vec<(Action, Interned<Outcome>, Budget)> {
+    ) -> Vec<(Action, Interned<OperationResult>, Budget)> {
         let delivery = self.delivery(&budget, server);
         let step = |(action, operation)| {
             let outcome = self.perform(server, operation, delivery);
@@ -207,14 +207,14 @@ impl SliceModel {
                 self.with_fates(state, to, receive, actions, |f| Action::Deliver(*envelope, f));
             }
         }
-        let Network::Pull { parked } = self.slice.network else { return };
+        let NetworkModel::Pull { parked } = self.slice.network else { return };
         for from in self.ids() {
             for to in self.ids().filter(|to| *to != from && state.budget.is_open(from, *to)) {
-                for what in [What::Entries, What::Heartbeat] {
+                for what in [RequestContent::Entries, RequestContent::Heartbeat] {
                     let at_once = self.slice.delivers_at_once();
                     let (parks, arrives) =
                         (state.net.len() < parked, at_once && self.has_room(&state.server(to)));
-                    let off = what == What::Heartbeat && !self.slice.heartbeats;
+                    let off = what == RequestContent::Heartbeat && !self.slice.heartbeats;
                     if off || !(parks || arrives) {
                         continue;
                     }
@@ -241,7 +241,7 @@ impl SliceModel {
         actions: &mut Vec<Action>,
         action: impl Fn(Fates) -> Action,
     ) {
-        let Network::Pull { parked } = self.slice.network else {
+        let NetworkModel::Pull { parked } = self.slice.network else {
             return actions.push(action(Fates::ON_THEIR_WAY));
         };
         let sent = &self.act(state, id, operation).sent;

@@ -4,7 +4,7 @@ use quorate_spec::property::cluster::leader_undisturbed;
 use quorate_spec::{Duration, Envelope, Index, Instant, NodeId, Rules, Term};
 
 use crate::server::intern::Interned;
-use crate::server::{Delivery, E, Operation, PRESENT, Server};
+use crate::server::{E, Operation, PRESENT, Pacing, Server};
 use crate::state_space::model::SliceModel;
 use crate::state_space::slice::Established;
 use crate::state_space::state::State;
@@ -67,7 +67,7 @@ impl SliceModel {
         id: NodeId,
         operation: Operation,
     ) -> Option<Interned<Envelope>> {
-        let outcome = self.imagine(state.server(id), operation, Delivery::SYNC);
+        let outcome = self.imagine(state.server(id), operation, Pacing::SYNC);
         self.take(state, id, outcome);
         outcome.sent.first().copied()
     }

@@ -16,15 +16,15 @@ use crate::rules::coverage::Coverage;
 use crate::rules::guards::Guards;
 use crate::server::clocks::Clocks;
 use crate::server::intern::Interned;
-use crate::server::{Delivery, Machine, Operation, Outcome, Server};
-use crate::state_space::action::{Action, Fates, What};
-use crate::state_space::cache::{Memory, silent};
+use crate::server::{Operation, OperationResult, Pacing, Server, ServerModel};
+use crate::state_space::action::{Action, Fates, RequestContent};
+use crate::state_space::cache::{OperationCache, silent};
 use crate::state_space::progress::Benign;
 use crate::state_space::reduce::delivery::Deliveries;
 use crate::state_space::reduce::old_times::Timeless;
 use crate::state_space::reduce::symmetry::Canonical;
 use crate::state_space::reduce::unused::Oblivion;
-use crate::state_space::slice::{Cutting, Network, Slice};
+use crate::state_space::slice::{Cutting, NetworkModel, Slice};
 use crate::state_space::state::{Budget, Net, Servers, State, link};
 use crate::state_space::verdicts::Verdicts;
 
@@ -33,14 +33,14 @@ pub struct SliceModel {
     /// The slice's bounds and features.
     pub slice: Slice,
     /// Runs the protocol for one server at a time.
-    pub machine: Machine<Guards>,
+    pub machine: ServerModel<Guards>,
     /// The same machine without coverage recording, for steps outside the explored graph.
-    pub silent: Machine<Guards>,
+    pub silent: ServerModel<Guards>,
     pub(crate) benign: Benign,
     pub(crate) canonical: Option<Canonical>,
     oblivion: Oblivion,
     pub(crate) timeless: Option<Timeless>,
-    pub(crate) memory: Option<Memory>,
+    pub(crate) memory: Option<OperationCache>,
     pub(crate) deliveries: Deliveries,
     pub(super) verdicts: Verdicts,
     /// The events of the last step. `None` unless the model records them.
@@ -54,7 +54,7 @@ impl SliceModel {
     #[must_use]
     pub fn new(slice: Slice, guards: Guards) -> SliceModel {
         let coverage = guards.coverage();
-        let machine = Machine {
+        let machine = ServerModel {
             protocol: Protocol { rules: guards, params: slice.params() },
             limit: Limit { entries: slice.entries },
             appends: slice.appends,
@@ -70,8 +70,8 @@ impl SliceModel {
             recorded: None,
 
             stopped: AtomicBool::new(false),
-            memory: Some(Memory::default()),
-            deliveries: Deliveries::new(Machine { clocks: None, ..silent(&machine) }),
+            memory: Some(OperationCache::default()),
+            deliveries: Deliveries::new(ServerModel { clocks: None, ..silent(&machine) }),
             slice,
             silent: silent(&machine),
             machine,
@@ -127,13 +127,18 @@ impl SliceModel {
         &self.machine.coverage
     }
 
-    pub(crate) fn delivery(&self, budget: &Budget, server: Interned<Server>) -> Delivery {
+    pub(crate) fn delivery(&self, budget: &Budget, server: Interned<Server>) -> Pacing {
         let sync = self.slice.pending == 0
             || self.slice.instant_writes && budget.crashes == 0 && server.disk.pending.is_empty();
-        Delivery { sync, eager: self.slice.network == Network::Async }
+        Pacing { sync, eager: self.slice.network == NetworkModel::Async }
     }
 
-    pub(crate) fn act(&self, state: &State, id: NodeId, operation: Operation) -> Interned<Outcome> {
+    pub(crate) fn act(
+        &self,
+        state: &State,
+        id: NodeId,
+        operation: Operation,
+    ) -> Interned<OperationResult> {
         let server = state.server(id);
         self.perform(server, operation, self.delivery(&state.budget, server))
     }
@@ -145,8 +150,8 @@ impl SliceModel {
         state: &State,
         from: NodeId,
         to: NodeId,
-        what: What,
-    ) -> Option<(Interned<Outcome>, Interned<Envelope>)> {
+        what: RequestContent,
+    ) -> Option<(Interned<OperationResult>, Interned<Envelope>)> {
         self.request_of(state.server(from), to, what)
     }
 
@@ -155,9 +160,9 @@ impl SliceModel {
         &self,
         server: Interned<Server>,
         to: NodeId,
-        what: What,
-    ) -> Option<(Interned<Outcome>, Interned<Envelope>)> {
-        if what == What::Heartbeat && !server.node.is_leader() {
+        what: RequestContent,
+    ) -> Option<(Interned<OperationResult>, Interned<Envelope>)> {
+        if what == RequestContent::Heartbeat && !server.node.is_leader() {
             return None;
         }
         let silent = match server.node.role() {
@@ -169,10 +174,10 @@ impl SliceModel {
             return None;
         }
         let operation = match what {
-            What::Entries => Operation::Transmit(to),
-            What::Heartbeat => Operation::Beat(to),
+            RequestContent::Entries => Operation::Transmit(to),
+            RequestContent::Heartbeat => Operation::Beat(to),
         };
-        let outcome = self.perform(server, operation, Delivery::LAZY);
+        let outcome = self.perform(server, operation, Pacing::LAZY);
         outcome.sent.first().map(|envelope| (outcome, *envelope))
     }
 
@@ -232,7 +237,7 @@ impl SliceModel {
         let request = Envelope { from, to: lost, message: Message::new(Term(1), body) };
         let server = Interned::new(self.silent.first(new, empty.clone()));
         let outcome =
-            self.perform(server, Operation::Receive(Interned::new(request)), Delivery::SYNC);
+            self.perform(server, Operation::Receive(Interned::new(request)), Pacing::SYNC);
         outcome.server != server || !outcome.sent.is_empty()
     }
 
@@ -297,7 +302,7 @@ impl SliceModel {
                 self.own(&mut state, id, Operation::StopMoving(peer), fates);
             }
             Action::Deliver(envelope, _) => {
-                if matches!(self.slice.network, Network::Pull { .. }) {
+                if matches!(self.slice.network, NetworkModel::Pull { .. }) {
                     state.net.retain(|other| *other != envelope);
                 }
                 self.own(&mut state, envelope.to, Operation::Receive(envelope), fates);

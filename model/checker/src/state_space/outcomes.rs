@@ -4,12 +4,12 @@ use quorate_spec::property::ClaimSet;
 use quorate_spec::property::history::{Event, History};
 use quorate_spec::{Envelope, NodeId};
 
-use crate::server::clocks::Moved;
+use crate::server::clocks::TimeShift;
 use crate::server::intern::Interned;
-use crate::server::{Delivery, Operation, Outcome, Server};
+use crate::server::{Operation, OperationResult, Pacing, Server};
 use crate::state_space::action::{Fate, Fates};
 use crate::state_space::model::SliceModel;
-use crate::state_space::slice::Network;
+use crate::state_space::slice::NetworkModel;
 use crate::state_space::state::State;
 
 impl SliceModel {
@@ -19,7 +19,7 @@ impl SliceModel {
         &self,
         state: &mut State,
         id: NodeId,
-        outcome: Interned<Outcome>,
+        outcome: Interned<OperationResult>,
         fates: Fates,
     ) {
         self.take(state, id, outcome);
@@ -32,9 +32,11 @@ impl SliceModel {
         }
         for (position, envelope) in outcome.sent.iter().enumerate() {
             match (self.slice.network, fates.of(position)) {
-                (Network::Async, _) | (Network::Pull { .. }, Fate::Parked) => state.add(*envelope),
-                (Network::Pull { .. }, Fate::Arrives) => self.arrive(state, *envelope),
-                (Network::Pull { .. }, Fate::Lost) => {}
+                (NetworkModel::Async, _) | (NetworkModel::Pull { .. }, Fate::Parked) => {
+                    state.add(*envelope)
+                }
+                (NetworkModel::Pull { .. }, Fate::Arrives) => self.arrive(state, *envelope),
+                (NetworkModel::Pull { .. }, Fate::Lost) => {}
             }
         }
     }
@@ -48,7 +50,7 @@ impl SliceModel {
     }
 
     /// Stores the outcome of an operation of this server, and records its events in the history.
-    pub(crate) fn take(&self, state: &mut State, id: NodeId, outcome: Interned<Outcome>) {
+    pub(crate) fn take(&self, state: &mut State, id: NodeId, outcome: Interned<OperationResult>) {
         state.servers[id.0 as usize] = outcome.server;
         state.broken = state.broken.union(outcome.broken);
         if !outcome.events.is_empty() {
@@ -70,7 +72,7 @@ impl SliceModel {
 
     /// Shifts all timestamps of this server's clock, in messages under way and in messages held
     /// back by other servers.
-    pub(crate) fn move_times(&self, state: &mut State, id: NodeId, by: Moved) {
+    pub(crate) fn move_times(&self, state: &mut State, id: NodeId, by: TimeShift) {
         state.net.iter_mut().for_each(|envelope| *envelope = self.moved(*envelope, id, by));
         state.sort_net();
         for server in &mut state.servers {
@@ -86,7 +88,7 @@ impl SliceModel {
         &self,
         envelope: Interned<Envelope>,
         id: NodeId,
-        by: Moved,
+        by: TimeShift,
     ) -> Interned<Envelope> {
         let request = envelope.message.body.kind().is_request();
         if id != if request { envelope.from } else { envelope.to } {
@@ -102,8 +104,8 @@ impl SliceModel {
         &self,
         server: Interned<Server>,
         peer: NodeId,
-        by: Moved,
+        by: TimeShift,
     ) -> Interned<Server> {
-        self.perform(server, Operation::PeerClock(peer, by), Delivery::LAZY).server
+        self.perform(server, Operation::PeerClock(peer, by), Pacing::LAZY).server
     }
 }

@@ -8,12 +8,12 @@ use quorate_spec::{Configuration, Durable, Duration, Lease, NodeId, Params};
 
 use crate::server::E;
 use crate::server::clocks::Clocks;
-use crate::server::members::Members;
+use crate::server::members::TargetMembers;
 use crate::server::narrate::{counted, names};
 
 /// How messages travel.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
-pub enum Network {
+pub enum NetworkModel {
     /// Any number of messages may be under way. Each may be lost, delayed, reordered or duplicated.
     /// Servers send requests as soon as they are due.
     Async,
@@ -58,7 +58,7 @@ pub struct Established {
     pub flaky: &'static [u64],
     /// The members after a change by server 0, if there was one. The removed servers have not heard
     /// of it.
-    pub members: Option<Members>,
+    pub members: Option<TargetMembers>,
 }
 
 /// A bounded model of a cluster.
@@ -91,7 +91,7 @@ pub struct Slice {
     /// The length of a leader's lease in ticks. `None` switches leases off.
     pub lease: Option<u64>,
     /// The membership changes that an operator requests, in this order, each at any moment.
-    pub changes: &'static [Members],
+    pub changes: &'static [TargetMembers],
     /// The server that loses its disk at some moment. One of the joiners replaces it.
     pub wiped: Option<u64>,
     /// How many snapshots servers take, each up to any committed entry.
@@ -110,7 +110,7 @@ pub struct Slice {
     /// Whether leaders also send heartbeats while they have entries to send.
     pub heartbeats: bool,
     /// How the network delivers messages.
-    pub network: Network,
+    pub network: NetworkModel,
     /// Whether Stateright's actors run the slice: see [`actors`](crate::actors).
     pub actors: bool,
     /// Whether the network may also delay pre-votes, votes and their replies.
@@ -125,7 +125,7 @@ pub struct Slice {
     /// and knows that it is committed. All timestamps of that phase are the present.
     pub led: bool,
     /// Which election protections are on: pre-vote, stickiness, check-quorum.
-    pub election: Election,
+    pub election: Protections,
     /// The claims to check. For the slices of the catalogue, they follow from the slice's features.
     pub claims: ClaimSet,
     /// The expected result.
@@ -148,7 +148,7 @@ pub struct Slice {
 
 /// Which election protections are on.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub struct Election {
+pub struct Protections {
     /// Pre-vote: a server asks for votes only after a quorum said it would grant them (thesis
     /// §9.6).
     pub pre_vote: bool,
@@ -158,14 +158,15 @@ pub struct Election {
     pub check_quorum: bool,
 }
 
-impl Election {
+impl Protections {
     /// All protections, as in production.
-    pub const FULL: Election = Election { pre_vote: true, stickiness: true, check_quorum: true };
+    pub const FULL: Protections =
+        Protections { pre_vote: true, stickiness: true, check_quorum: true };
     /// Pre-vote and stickiness.
-    pub const PRE_VOTE: Election = Election { check_quorum: false, ..Election::FULL };
+    pub const PRE_VOTE: Protections = Protections { check_quorum: false, ..Protections::FULL };
     /// No protections: the election of thesis §3.4 alone.
-    pub const NAIVE: Election =
-        Election { pre_vote: false, stickiness: false, check_quorum: false };
+    pub const NAIVE: Protections =
+        Protections { pre_vote: false, stickiness: false, check_quorum: false };
 }
 
 impl Slice {
@@ -193,7 +194,7 @@ impl Slice {
 
     /// Whether a message can arrive in the step in which it is sent. With actors it cannot.
     pub fn delivers_at_once(&self) -> bool {
-        matches!(self.network, Network::Pull { .. }) && !self.actors
+        matches!(self.network, NetworkModel::Pull { .. }) && !self.actors
     }
 
     /// Whether this server's election timer may fire.
@@ -212,7 +213,7 @@ impl Slice {
         let premise = self.established.and_then(|premise| premise.members);
         for id in (0..self.servers as u64).filter(|id| !alone(*id)) {
             let asked = self.changes.iter().chain(&premise);
-            let in_it = |to: &Members| (to.voters.contains(&id), to.learners.contains(&id));
+            let in_it = |to: &TargetMembers| (to.voters.contains(&id), to.learners.contains(&id));
             let named: Vec<_> = asked.map(in_it).collect();
             let part = (self.part(id as usize), self.is_flaky(NodeId(id)), self.wiped == Some(id));
             groups.entry((part, named)).or_default().push(id as usize);
@@ -251,9 +252,9 @@ impl Slice {
     #[must_use]
     pub fn bounds(&self) -> String {
         let network = match (self.network, self.actors) {
-            (Network::Async, _) => "ASYNC".to_owned(),
-            (Network::Pull { parked }, false) => format!("PULL-{parked}"),
-            (Network::Pull { parked }, true) => {
+            (NetworkModel::Async, _) => "ASYNC".to_owned(),
+            (NetworkModel::Pull { parked }, false) => format!("PULL-{parked}"),
+            (NetworkModel::Pull { parked }, true) => {
                 format!("≤ {} under way", counted(parked, "message"))
             }
         };
@@ -361,7 +362,7 @@ impl Slice {
     }
 }
 
-impl fmt::Display for Election {
+impl fmt::Display for Protections {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let parts = [
             (self.pre_vote, "pre-vote"),

@@ -16,15 +16,15 @@ use crate::state_space::flat_map::FlatMap;
 /// let crashes = 1;
 /// let is_over: fn(&(), u8) -> bool = |_, term| term > crashes;
 /// ```
-pub(crate) struct Table<C, K: Send, V: Send> {
+pub(crate) struct MemoTable<C, K: Send, V: Send> {
     compute: fn(&C, K) -> V,
     known: ThreadLocal<RefCell<FlatMap<K, V>>>,
 }
 
-impl<C, K: Clone + Eq + Hash + Send, V: Clone + Send> Table<C, K, V> {
+impl<C, K: Clone + Eq + Hash + Send, V: Clone + Send> MemoTable<C, K, V> {
     /// An empty table of this function.
-    pub(crate) fn new(compute: fn(&C, K) -> V) -> Table<C, K, V> {
-        Table { compute, known: ThreadLocal::new() }
+    pub(crate) fn new(compute: fn(&C, K) -> V) -> MemoTable<C, K, V> {
+        MemoTable { compute, known: ThreadLocal::new() }
     }
 
     /// The function's result for this key.

@@ -18,7 +18,7 @@ use crate::server::{PRESENT, Server};
 use crate::state_space::model::SliceModel;
 use crate::state_space::progress::Benign;
 use crate::state_space::state::State;
-use crate::state_space::table::Table;
+use crate::state_space::table::MemoTable;
 use crate::state_space::witnessed::occurs_in;
 
 /// The claims that read only what `logs_key` covers. They cost the most, and few keys exist.
@@ -38,16 +38,16 @@ const ABOUT_ROLES: ClaimSet = ClaimSet::of(&[
     Claim::ReadProgress,
 ]);
 
-type Known = DashMap<u64, ClaimSet, foldhash::fast::FixedState>;
+type VerdictCache = DashMap<u64, ClaimSet, foldhash::fast::FixedState>;
 
 /// The cached verdicts. Each key is a 64-bit hash, like the checker's own fingerprints.
 pub(crate) struct Verdicts {
     /// A unique number for this model. Its address would not be unique, because another model can
     /// reuse it.
     owner: u64,
-    known: Known,
-    of_logs: Known,
-    logs: Table<(), Interned<Server>, u64>,
+    known: VerdictCache,
+    of_logs: VerdictCache,
+    logs: MemoTable<(), Interned<Server>, u64>,
 }
 
 static OWNERS: AtomicU64 = AtomicU64::new(1);
@@ -55,10 +55,10 @@ static OWNERS: AtomicU64 = AtomicU64::new(1);
 impl Default for Verdicts {
     fn default() -> Self {
         let owner = OWNERS.fetch_add(1, Ordering::Relaxed);
-        let logs = Table::new(|(), it: Interned<Server>| {
+        let logs = MemoTable::new(|(), it: Interned<Server>| {
             content_hash(&(it.node.log(), it.node.commit_index(), &it.disk.reported.log))
         });
-        Verdicts { owner, known: Known::default(), of_logs: Known::default(), logs }
+        Verdicts { owner, known: VerdictCache::default(), of_logs: VerdictCache::default(), logs }
     }
 }
 
@@ -87,7 +87,7 @@ impl Verdicts {
     }
 }
 
-fn cached(known: &Known, key: u64, decide: impl FnOnce() -> ClaimSet) -> ClaimSet {
+fn cached(known: &VerdictCache, key: u64, decide: impl FnOnce() -> ClaimSet) -> ClaimSet {
     let found = known.get(&key).map(|known| *known);
     found.unwrap_or_else(|| {
         let verdict = decide();

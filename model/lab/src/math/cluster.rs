@@ -16,11 +16,11 @@ use super::delay::Delay;
 use super::quorum::simple;
 use crate::draws::Draws;
 use crate::server::event_loop::{Due, EventLoop, Ties};
-use crate::server::{Outbox, Server};
+use crate::server::{SentMessages, Server};
 
 /// The network delay and disk speed of a server.
 #[derive(Clone, Copy, PartialEq, Debug)]
-pub struct Site {
+pub struct ServerSpeed {
     /// The delay of a message between server 0 and this one, in either direction. Between two other
     /// servers, the delay is that of the server with the higher number.
     pub link: Delay,
@@ -32,7 +32,7 @@ pub struct Site {
 #[derive(Clone)]
 pub struct TimedCluster {
     protocol: Protocol<Sound>,
-    hosts: Vec<Host>,
+    hosts: Vec<TimedServer>,
     events: EventLoop<Infallible>,
     draws: Draws,
     /// How often a server has become a candidate so far.
@@ -41,9 +41,9 @@ pub struct TimedCluster {
 
 /// A server with its site.
 #[derive(Clone)]
-struct Host {
+struct TimedServer {
     server: Server,
-    site: Site,
+    site: ServerSpeed,
     alive: bool,
 }
 
@@ -54,18 +54,18 @@ impl TimedCluster {
     /// A cluster in which server 0 leads term 1, and every server knows this and has committed the
     /// first entry. `seed` determines everything that happens afterwards.
     #[must_use]
-    pub fn established(params: Params, sites: &[Site], seed: u64) -> TimedCluster {
+    pub fn established(params: Params, sites: &[ServerSpeed], seed: u64) -> TimedCluster {
         // The other servers have such long timeouts that server 0 campaigns first, and wins.
         let patient = Duration(params.election_timeout.0.saturating_mul(PATIENCE));
         let protocol =
             Protocol { rules: Sound, params: Params { election_jitter: patient, ..params } };
         let configuration = simple(sites.len() as u64);
-        let start = |(id, site): (usize, &Site)| {
+        let start = |(id, site): (usize, &ServerSpeed)| {
             let draw = if id == 0 { 0 } else { patient.0 - 1 };
             let durable = Durable::genesis(configuration.clone());
             let moment = Moment { now: Instant(0), draw };
             let server = Server::start(&protocol, NodeId(id as u64), durable, moment);
-            Host { server, site: *site, alive: true }
+            TimedServer { server, site: *site, alive: true }
         };
         let mut cluster = TimedCluster {
             hosts: sites.iter().enumerate().map(start).collect(),
@@ -75,7 +75,7 @@ impl TimedCluster {
             candidacies: 0,
         };
         (0..sites.len()).for_each(|id| cluster.set_timer(id));
-        let knows = |host: &Host| host.server.node.commit_index() > Index::ZERO;
+        let knows = |host: &TimedServer| host.server.node.commit_index() > Index::ZERO;
         cluster.run_while(|cluster| !cluster.hosts.iter().all(knows));
         cluster.protocol.params = params;
         cluster
@@ -151,7 +151,7 @@ impl TimedCluster {
             }
             Due::Timer(id) => self.operate(id, Input::Tick),
             Due::Written(id) => {
-                let mut outbox = Outbox::default();
+                let mut outbox = SentMessages::default();
                 let write = self.hosts[id].server.report(1, &mut outbox);
                 self.send(outbox);
                 self.operate(id, Input::Persisted(write.expect("the disk has begun this write")));
@@ -168,7 +168,7 @@ impl TimedCluster {
         }
         let moment = Moment { now: self.now(), draw: self.draws.draw() };
         let mut effects = Effects::default();
-        let Host { server, site, .. } = &mut self.hosts[id];
+        let TimedServer { server, site, .. } = &mut self.hosts[id];
         // `Server::step` would also check claims about the whole log, which gets long here.
         self.protocol.step(&mut server.node, moment, input, &mut effects);
         assert!(effects.fatal.is_none(), "the simulated disks lose nothing");
@@ -186,7 +186,7 @@ impl TimedCluster {
         self.events.set_timer(id, deadline.max(self.now()).0);
     }
 
-    fn send(&mut self, outbox: Outbox) {
+    fn send(&mut self, outbox: SentMessages) {
         for envelope in outbox.messages {
             let (from, to) = (envelope.from.0 as usize, envelope.to.0 as usize);
             let delay = self.hosts[from.max(to)].site.link.draw(&mut self.draws);

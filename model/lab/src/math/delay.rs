@@ -42,24 +42,24 @@ impl Delay {
 /// The time until a server acknowledges an entry. For a follower, it consists of two message delays
 /// and a disk write. For the leader, it is only the disk write.
 #[derive(Clone, Copy, PartialEq, Debug)]
-pub struct Answer {
+pub struct AckTime {
     /// The minimum time, in ticks.
     pub floor: f64,
     /// The mean of each of the two exponentially distributed delays, in ticks.
     pub tail: f64,
 }
 
-impl Answer {
+impl AckTime {
     /// The time for a follower with this message delay.
     #[must_use]
-    pub fn of(delay: Delay, fsync: Duration) -> Answer {
-        Answer { floor: 2.0 * delay.floor + fsync.0 as f64, tail: delay.tail }
+    pub fn of(delay: Delay, fsync: Duration) -> AckTime {
+        AckTime { floor: 2.0 * delay.floor + fsync.0 as f64, tail: delay.tail }
     }
 
     /// The time for the leader itself, which needs only its disk.
     #[must_use]
-    pub fn own(fsync: Duration) -> Answer {
-        Answer { floor: fsync.0 as f64, tail: 0.0 }
+    pub fn own(fsync: Duration) -> AckTime {
+        AckTime { floor: fsync.0 as f64, tail: 0.0 }
     }
 
     /// The probability that the acknowledgement arrives within this many ticks. The sum of two

@@ -8,14 +8,14 @@ pub const Z95: f64 = 1.959_964;
 
 /// How many of several independent runs had some result.
 #[derive(Clone, Copy, Debug)]
-pub struct Share {
+pub struct Proportion {
     /// The number of runs with the result.
     pub happened: usize,
     /// The number of all runs.
     pub runs: usize,
 }
 
-impl Share {
+impl Proportion {
     /// The share of runs with the result.
     #[must_use]
     pub fn value(self) -> f64 {
@@ -49,7 +49,7 @@ pub struct Estimate {
 impl Estimate {
     /// Estimates a probability from a share of runs.
     #[must_use]
-    pub fn of_share(share: Share) -> Estimate {
+    pub fn of_share(share: Proportion) -> Estimate {
         let (low, high) = share.interval(Z95);
         Estimate { value: share.value(), low, high }
     }

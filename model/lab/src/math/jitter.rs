@@ -10,9 +10,9 @@ use quorate_spec::{Duration, Instant, Params, ParamsError};
 use serde::Serialize;
 
 use super::binomial::at_least;
-use super::cluster::{Site, TimedCluster};
+use super::cluster::{ServerSpeed, TimedCluster};
 use super::delay::Delay;
-use super::estimate::{Estimate, Share, Z95};
+use super::estimate::{Estimate, Proportion, Z95};
 use super::quorum::majority;
 
 /// A round trip, in ticks. Only ratios matter.
@@ -68,7 +68,7 @@ impl Setting {
     #[must_use]
     pub fn simulate(&self, runs: usize, seed: u64) -> Vec<Failover> {
         let params = self.params();
-        let site = Site { link: Delay::constant(ROUND_TRIP / 2), fsync: Duration(0) };
+        let site = ServerSpeed { link: Delay::constant(ROUND_TRIP / 2), fsync: Duration(0) };
         let mut before =
             TimedCluster::established(params, &vec![site; self.servers as usize], seed);
         // The formulas assume that all followers get their heartbeats together. A commit that all of them
@@ -127,7 +127,7 @@ fn fail_over(mut cluster: TimedCluster, params: &Params, draws: &mut Draws) -> F
 
 /// A row of the table: the measurements of a setting, next to the formula.
 #[derive(Clone, Copy, Debug, Serialize)]
-pub struct Row {
+pub struct JitterRow {
     /// The setting.
     #[serde(flatten)]
     pub setting: Setting,
@@ -149,19 +149,19 @@ pub struct Row {
     pub candidacies: Estimate,
 }
 
-impl Row {
+impl JitterRow {
     /// Measures a setting in this many runs.
     #[must_use]
-    pub fn of(setting: Setting, runs: usize, seed: u64) -> Row {
+    pub fn of(setting: Setting, runs: usize, seed: u64) -> JitterRow {
         let found = setting.simulate(runs, seed);
         let values = |of: fn(&Failover) -> f64| found.iter().map(of).collect::<Vec<f64>>();
         let mut took = values(|run| run.took);
         took.sort_by(f64::total_cmp);
         let split = found.iter().filter(|run| run.burnt > 0).count();
-        Row {
+        JitterRow {
             setting,
             runs,
-            split: Estimate::of_share(Share { happened: split, runs }),
+            split: Estimate::of_share(Proportion { happened: split, runs }),
             split_by_formula: setting.split_vote(),
             mean: Estimate::of_mean(&took, Z95),
             mean_by_formula: setting.expected_time(),

@@ -7,8 +7,8 @@ use quorate_spec::{Duration, Params};
 use serde::Serialize;
 
 use super::binomial::at_least_of;
-use super::cluster::{Site, TimedCluster};
-use super::delay::{Answer, Delay};
+use super::cluster::{ServerSpeed, TimedCluster};
+use super::delay::{AckTime, Delay};
 use super::estimate::Estimate;
 use super::quorum::majority;
 
@@ -32,21 +32,21 @@ pub struct Fleet {
 
 impl Fleet {
     /// The servers, with the slow ones last.
-    fn sites(&self) -> Vec<Site> {
+    fn sites(&self) -> Vec<ServerSpeed> {
         let site = |id: u64| {
             let factor = if id >= self.servers - self.slow { self.factor } else { 1.0 };
             let link = Delay::of_round_trip(self.round_trip, VARIES).times(factor);
-            Site { link, fsync: Duration((self.fsync * factor).round() as u64) }
+            ServerSpeed { link, fsync: Duration((self.fsync * factor).round() as u64) }
         };
         (0..self.servers).map(site).collect()
     }
 
     /// The time until each server acknowledges an entry, the leader first.
     #[must_use]
-    pub fn answers(&self) -> Vec<Answer> {
+    pub fn answers(&self) -> Vec<AckTime> {
         let sites = self.sites();
-        let follower = |site: &Site| Answer::of(site.link, site.fsync);
-        let own = Answer::own(sites[0].fsync);
+        let follower = |site: &ServerSpeed| AckTime::of(site.link, site.fsync);
+        let own = AckTime::own(sites[0].fsync);
         std::iter::once(own).chain(sites.iter().skip(1).map(follower)).collect()
     }
 
@@ -99,7 +99,7 @@ fn commit(cluster: &mut TimedCluster) -> f64 {
 
 /// A row of the table: the measurements of a cluster, next to the formula. Times are in ticks.
 #[derive(Clone, Copy, Debug, Serialize)]
-pub struct Row {
+pub struct LatencyRow {
     /// The cluster.
     #[serde(flatten)]
     pub fleet: Fleet,
@@ -115,12 +115,12 @@ pub struct Row {
     pub p99: Estimate,
 }
 
-impl Row {
+impl LatencyRow {
     /// Measures this many commits.
     #[must_use]
-    pub fn of(fleet: Fleet, runs: usize, seed: u64) -> Row {
+    pub fn of(fleet: Fleet, runs: usize, seed: u64) -> LatencyRow {
         let took = fleet.simulate(runs, seed);
-        Row {
+        LatencyRow {
             fleet,
             runs,
             p50_by_formula: fleet.quantile(0.5),

@@ -35,7 +35,7 @@ pub fn enumerate(rules: &impl Rules, voters: u64) -> Enumerated {
 pub const SERVERS: u32 = 6;
 
 /// The result for one kind of pair of configurations.
-pub struct Pairs {
+pub struct ConfigurationPairs {
     /// The kind of pair.
     pub name: &'static str,
     /// The number of pairs.
@@ -52,7 +52,7 @@ type Quorums = u64;
 /// Every pair of configurations that can be in force together during one change (§4.3). The last
 /// pair is the one that joint consensus exists to avoid.
 #[must_use]
-pub fn pairs(rules: &impl Rules) -> Vec<Pairs> {
+pub fn pairs(rules: &impl Rules) -> Vec<ConfigurationPairs> {
     let sets: Vec<u64> = (1..1 << SERVERS).collect();
     let ids = |set: u64| (0..u64::from(SERVERS)).filter(move |id| set & (1 << id) != 0).map(NodeId);
     let quorums = |old: u64, new: u64| -> Quorums {
@@ -69,10 +69,12 @@ pub fn pairs(rules: &impl Rules) -> Vec<Pairs> {
     // quorum of the other. Reversing the bits complements the sets.
     let disjoint = |a: Quorums, b: Quorums| a & b.reverse_bits() != 0;
     let count = |name, pairs: &mut dyn Iterator<Item = (Quorums, Quorums)>| {
-        pairs.fold(Pairs { name, pairs: 0, disjoint: 0 }, |found, (a, b)| Pairs {
-            pairs: found.pairs + 1,
-            disjoint: found.disjoint + usize::from(disjoint(a, b)),
-            ..found
+        pairs.fold(ConfigurationPairs { name, pairs: 0, disjoint: 0 }, |found, (a, b)| {
+            ConfigurationPairs {
+                pairs: found.pairs + 1,
+                disjoint: found.disjoint + usize::from(disjoint(a, b)),
+                ..found
+            }
         })
     };
     let both = || (0..sets.len()).flat_map(|old| (0..sets.len()).map(move |new| (old, new)));
@@ -101,7 +103,7 @@ pub fn summary(rules: &impl Rules) -> (String, bool) {
          voters, {disjoint} disjoint\n  pairs of configurations of {SERVERS} servers:"
     );
     let pairs = pairs(rules);
-    for Pairs { name, pairs, disjoint } in &pairs {
+    for ConfigurationPairs { name, pairs, disjoint } in &pairs {
         let _ = write!(text, "\n    {name}: {pairs}, {disjoint} with disjoint quorums");
     }
     text.push_str(", which is why no change goes straight from one to the other");

@@ -112,7 +112,7 @@ pub fn formula(servers: u64, quorum: u64) -> u64 {
 /// The splits of a cluster during a change of the voters, in which an old and a new majority are
 /// disjoint.
 #[derive(Clone, PartialEq, Debug, Serialize)]
-pub struct Change {
+pub struct VoterChange {
     /// The number of old voters, which are the first servers.
     pub old: u64,
     /// The number of new voters, which are the first servers.
@@ -127,10 +127,10 @@ pub struct Change {
     pub with_joint: usize,
 }
 
-impl Change {
+impl VoterChange {
     /// The change from the first `old` servers to the first `new` servers.
     #[must_use]
-    pub fn of(old: u64, new: u64) -> Change {
+    pub fn of(old: u64, new: u64) -> VoterChange {
         let servers = old.max(new);
         let (before, after) = (simple(old), simple(new));
         let joint = Configuration { outgoing: before.voters.clone(), ..after.clone() };
@@ -140,7 +140,7 @@ impl Change {
             dangerous(servers, &joint, &joint),
             dangerous(servers, &joint, &after),
         ];
-        Change {
+        VoterChange {
             old,
             new,
             splits: splits(servers).count(),

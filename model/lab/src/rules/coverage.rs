@@ -37,10 +37,10 @@ pub const ACTION_KINDS: [&str; 20] = [
 
 /// A coverage record that all checker threads share.
 #[derive(Clone, Default)]
-pub struct Coverage(Arc<Seen>);
+pub struct Coverage(Arc<Covered>);
 
 #[derive(Default)]
-struct Seen {
+struct Covered {
     actions: Bits,
     kinds: Bits,
     transitions: Bits,

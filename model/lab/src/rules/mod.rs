@@ -5,5 +5,5 @@ pub mod coverage;
 pub mod exempt;
 pub mod guards;
 pub mod mutants;
-pub mod places;
+pub mod spec_functions;
 pub mod witness;

@@ -7,13 +7,13 @@ use std::fmt::Write;
 
 use super::lane::Lane;
 use super::scene::SCENES;
-use super::script::Event;
-use super::setup::{LONGEST, Setup};
+use super::script::ScriptEvent;
+use super::setup::{LONGEST, SceneSetup};
 use crate::server::narrate::joined;
 
 /// Why a query does not describe a run, and what to do.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
-pub enum AddressError {
+pub enum QueryError {
     /// There is no scene with this name.
     #[error("There is no scene {0:?}. The scenes are {known}.", known = known())]
     UnknownScene(String),
@@ -70,7 +70,7 @@ fn known() -> String {
 }
 
 /// A number of the setup: its name in a query, its field, and its smallest and largest value.
-type Number = (&'static str, fn(&mut Setup) -> &mut u64, u64, u64);
+type Number = (&'static str, fn(&mut SceneSetup) -> &mut u64, u64, u64);
 const NUMBERS: [Number; 11] = [
     ("seed", |setup| &mut setup.seed, 0, 999_999),
     ("servers", |setup| &mut setup.servers, 1, 7),
@@ -87,22 +87,23 @@ const NUMBERS: [Number; 11] = [
 /// The shortest interval between two writes or reads, in milliseconds.
 const SHORTEST_INTERVAL: u64 = 20;
 
-impl Setup {
+impl SceneSetup {
     /// Parses the query of a URL.
     ///
     /// # Errors
     /// A sentence about what is wrong with the query, for the person who followed the link.
-    pub fn parse(query: &str) -> Result<Setup, AddressError> {
+    pub fn parse(query: &str) -> Result<SceneSetup, QueryError> {
         if query.len() > LONGEST_QUERY {
-            return Err(AddressError::TooLong);
+            return Err(QueryError::TooLong);
         }
         let mut said = Vec::new();
         for part in query.split('&').filter(|part| !part.is_empty()) {
-            said.push(part.split_once('=').ok_or_else(|| AddressError::UnknownPart(part.into()))?);
+            said.push(part.split_once('=').ok_or_else(|| QueryError::UnknownPart(part.into()))?);
         }
         let id = said.iter().find(|(name, _)| *name == "scene").map_or(SCENES[0].id, |(_, id)| id);
         let scene = SCENES.iter().find(|scene| scene.id == id);
-        let mut setup = Setup::of(scene.ok_or_else(|| AddressError::UnknownScene(id.to_owned()))?);
+        let mut setup =
+            SceneSetup::of(scene.ok_or_else(|| QueryError::UnknownScene(id.to_owned()))?);
         // Parse the events last, because they need the number of servers.
         let mut script = None;
         for (name, value) in said {
@@ -127,18 +128,17 @@ impl Setup {
         Ok(setup)
     }
 
-    fn take_number(&mut self, name: &str, value: &str) -> Result<(), AddressError> {
+    fn take_number(&mut self, name: &str, value: &str) -> Result<(), QueryError> {
         let known = NUMBERS.iter().find(|(known, ..)| *known == name);
         let Some((name, field, least, most)) = known else {
-            return Err(AddressError::UnknownPart(format!("{name}={value}")));
+            return Err(QueryError::UnknownPart(format!("{name}={value}")));
         };
         let interval = matches!(*name, "writes" | "reads");
         let number = value.parse().ok().filter(|number| (*least..=*most).contains(number));
         let number =
             number.filter(|number| !interval || *number == 0 || *number >= SHORTEST_INTERVAL);
         let least = if interval { SHORTEST_INTERVAL } else { *least };
-        let wrong =
-            || AddressError::NotANumber { name, value: value.to_owned(), least, most: *most };
+        let wrong = || QueryError::NotANumber { name, value: value.to_owned(), least, most: *most };
         *field(self) = number.ok_or_else(wrong)?;
         Ok(())
     }
@@ -147,7 +147,7 @@ impl Setup {
     #[must_use]
     pub fn address(&self) -> String {
         let mut text = format!("scene={}&seed={}", self.scene.id, self.seed);
-        let (mut mine, mut usual) = (self.clone(), Setup::of(self.scene));
+        let (mut mine, mut usual) = (self.clone(), SceneSetup::of(self.scene));
         // Writing into a String cannot fail.
         for (name, field, ..) in NUMBERS.iter().skip(1) {
             let (value, usual) = (*field(&mut mine), *field(&mut usual));
@@ -166,31 +166,31 @@ impl Setup {
     }
 }
 
-fn trips(text: &str) -> Result<Vec<u64>, AddressError> {
+fn trips(text: &str) -> Result<Vec<u64>, QueryError> {
     let trip = |word: &str| word.parse().ok().filter(|trip| *trip <= LONGEST_TRIP);
     let trips: Option<Vec<u64>> = text.split('.').map(trip).collect();
-    trips.ok_or_else(|| AddressError::BadTrips(text.to_owned()))
+    trips.ok_or_else(|| QueryError::BadTrips(text.to_owned()))
 }
 
-fn lanes(text: &str) -> Result<Vec<Lane>, AddressError> {
+fn lanes(text: &str) -> Result<Vec<Lane>, QueryError> {
     let lane =
-        |text: &str| Lane::parse(text).map_err(|why| AddressError::BadLane(text.to_owned(), why));
+        |text: &str| Lane::parse(text).map_err(|why| QueryError::BadLane(text.to_owned(), why));
     let lanes = text.split('_').map(lane).collect::<Result<Vec<_>, _>>()?;
-    if (1..=3).contains(&lanes.len()) { Ok(lanes) } else { Err(AddressError::Lanes(lanes.len())) }
+    if (1..=3).contains(&lanes.len()) { Ok(lanes) } else { Err(QueryError::Lanes(lanes.len())) }
 }
 
 /// The events, sorted by time.
-pub(super) fn events(text: &str, servers: usize) -> Result<Vec<Event>, AddressError> {
+pub(super) fn events(text: &str, servers: usize) -> Result<Vec<ScriptEvent>, QueryError> {
     let mut events = Vec::new();
     for word in text.split('_').filter(|word| !word.is_empty()) {
-        let event = Event::parse(word, servers);
-        let event = event.map_err(|why| AddressError::BadEvent(word.to_owned(), why))?;
+        let event = ScriptEvent::parse(word, servers);
+        let event = event.map_err(|why| QueryError::BadEvent(word.to_owned(), why))?;
         if event.at > LONGEST {
-            return Err(AddressError::TooLate(word.to_owned()));
+            return Err(QueryError::TooLate(word.to_owned()));
         }
         events.push(event);
         if events.len() > MOST_EVENTS {
-            return Err(AddressError::TooManyEvents);
+            return Err(QueryError::TooManyEvents);
         }
     }
     events.sort_by_key(|event| event.at);

@@ -16,7 +16,7 @@ pub(crate) struct Clients {
     /// The number in each entry.
     values: BTreeMap<EntryId, u64>,
     /// The writes that wait for their commit, by the server that accepted them.
-    waiting: BTreeMap<NodeId, Vec<Waiting>>,
+    waiting: BTreeMap<NodeId, Vec<UncommittedWrite>>,
     /// The acknowledged writes: the terms of the entries at each index.
     told: BTreeMap<Index, Vec<Term>>,
     last_token: u64,
@@ -25,7 +25,7 @@ pub(crate) struct Clients {
 }
 
 /// A write that waits for its commit.
-struct Waiting {
+struct UncommittedWrite {
     entry: EntryId,
     /// When the client sent the write.
     since: u64,
@@ -44,7 +44,7 @@ impl Clients {
     pub(crate) fn wrote(&mut self, server: NodeId, entry: EntryId, now: u64) {
         self.written += 1;
         self.values.insert(entry, self.written);
-        self.waiting.entry(server).or_default().push(Waiting { entry, since: now });
+        self.waiting.entry(server).or_default().push(UncommittedWrite { entry, since: now });
     }
 
     /// Whether there was only one write so far.
@@ -62,11 +62,11 @@ impl Clients {
     pub(crate) fn acknowledged(&mut self, node: &Node) -> Vec<Acknowledged> {
         let Some(waiting) = self.waiting.get_mut(&node.id()) else { return Vec::new() };
         let commit = node.commit_index();
-        let done = |it: &Waiting| it.entry.index <= commit && node.log().covers(it.entry);
+        let done = |it: &UncommittedWrite| it.entry.index <= commit && node.log().covers(it.entry);
         let (ready, open): (Vec<_>, Vec<_>) = std::mem::take(waiting).into_iter().partition(done);
         *waiting = if node.is_leader() { open } else { Vec::new() };
         let told = &mut self.told;
-        let tell = |Waiting { entry, since }| {
+        let tell = |UncommittedWrite { entry, since }| {
             let terms = told.entry(entry.index).or_default();
             terms.push(entry.term);
             Acknowledged { since, contradicts: terms.iter().any(|term| *term != entry.term) }

@@ -4,14 +4,14 @@ use std::fmt;
 
 use quorate_spec::{Duration, Lease, Params, Protocol};
 
-use super::setup::Setup;
-use super::world::MS;
+use super::cluster::MS;
+use super::setup::SceneSetup;
 use crate::rules::guards::Guards;
 use crate::rules::mutants::Mutation;
 
 /// How a leader answers reads.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) enum Reads {
+pub(crate) enum ReadMode {
     /// The leader asks a quorum whether it still leads (Read-Index).
     Index,
     /// From a lease that is safe under the allowed clock drift.
@@ -28,7 +28,7 @@ pub struct Lane {
     pub(crate) pre_vote: bool,
     pub(crate) promise: bool,
     pub(crate) check_quorum: bool,
-    pub(crate) reads: Reads,
+    pub(crate) reads: ReadMode,
     /// Whether the election timeouts are almost equal.
     pub(crate) narrow: bool,
     /// Whether a server does nothing else while it writes a snapshot.
@@ -64,9 +64,9 @@ impl Lane {
         };
         let reads = match (switches.contains('b'), switches.contains('n')) {
             (true, true) => return Err("a lane has one lease at most: b or n".to_owned()),
-            (true, false) => Reads::BoundedLease,
-            (false, true) => Reads::NaiveLease,
-            (false, false) => Reads::Index,
+            (true, false) => ReadMode::BoundedLease,
+            (false, true) => ReadMode::NaiveLease,
+            (false, false) => ReadMode::Index,
         };
         Ok(Lane {
             pre_vote: switches.contains('p'),
@@ -80,17 +80,19 @@ impl Lane {
     }
 
     /// The lane's protocol: its rules and parameters.
-    pub(crate) fn protocol(&self, setup: &Setup) -> Protocol<Guards> {
+    pub(crate) fn protocol(&self, setup: &SceneSetup) -> Protocol<Guards> {
         Protocol { rules: Guards::of(self.mutation), params: self.params(setup) }
     }
 
-    fn params(&self, setup: &Setup) -> Params {
+    fn params(&self, setup: &SceneSetup) -> Params {
         let [election_timeout, heartbeat, window] =
             [setup.election, setup.heartbeat, setup.window].map(|time| Duration(time * MS));
         let lease = match self.reads {
-            Reads::Index => None,
-            Reads::BoundedLease => Some(Lease::longest(election_timeout, DRIFT_PPM, Duration(0))),
-            Reads::NaiveLease => Some(Lease::longest(election_timeout, 0, Duration(0))),
+            ReadMode::Index => None,
+            ReadMode::BoundedLease => {
+                Some(Lease::longest(election_timeout, DRIFT_PPM, Duration(0)))
+            }
+            ReadMode::NaiveLease => Some(Lease::longest(election_timeout, 0, Duration(0))),
         };
         Params {
             pre_vote: self.pre_vote,
@@ -114,9 +116,9 @@ impl Lane {
         let quorum = if self.check_quorum { "check-quorum on" } else { "check-quorum off" };
 
         let reads = match self.reads {
-            Reads::Index => "each read asks a majority (Read-Index)",
-            Reads::BoundedLease => "reads from a lease that tolerates clocks 50 % off",
-            Reads::NaiveLease => "reads from a lease that trusts the clocks",
+            ReadMode::Index => "each read asks a majority (Read-Index)",
+            ReadMode::BoundedLease => "reads from a lease that tolerates clocks 50 % off",
+            ReadMode::NaiveLease => "reads from a lease that trusts the clocks",
         };
         let mut words = vec![election, quorum, reads];
         words.extend(self.narrow.then_some("almost equal election timeouts"));
@@ -133,9 +135,9 @@ impl Lane {
             (false, false) => "Naive election",
         };
         let reads = match self.reads {
-            Reads::Index => "",
-            Reads::BoundedLease => ", bounded lease",
-            Reads::NaiveLease => ", naive lease",
+            ReadMode::Index => "",
+            ReadMode::BoundedLease => ", bounded lease",
+            ReadMode::NaiveLease => ", naive lease",
         };
         let broken =
             self.mutation.map_or(String::new(), |mutation| format!(", {}", mutation.name()));
@@ -149,9 +151,9 @@ impl Lane {
 impl fmt::Display for Lane {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let lease = match self.reads {
-            Reads::Index => None,
-            Reads::BoundedLease => Some('b'),
-            Reads::NaiveLease => Some('n'),
+            ReadMode::Index => None,
+            ReadMode::BoundedLease => Some('b'),
+            ReadMode::NaiveLease => Some('n'),
         };
         let on = [(self.pre_vote, 'p'), (self.promise, 's'), (self.check_quorum, 'q')];
         let also = [(self.narrow, 'w'), (self.blocks, 'k')];

@@ -1,9 +1,9 @@
 //! The scenes of the lab: a person controls clusters in a browser, side by side under the same faults.
 //!
 //! ```text
-//!   address ──▶ Setup ──▶ a World for each Lane ──▶ spec's Protocol, one server at a time
-//!   (scene, seed, script)      │  events in simulated time
-//!                              └──▶ Record: states, messages, notes, claims ──▶ JSON ──▶ the page
+//!   address ──▶ SceneSetup ──▶ a LaneCluster for each Lane ──▶ spec's Protocol, one server at a time
+//!   (scene, seed, script)           │  events in simulated time
+//!                                   └──▶ LaneRecord: states, messages, notes, claims ──▶ JSON ──▶ the page
 //! ```
 //!
 //! Nothing is kept between two runs. A URL describes the whole run, and the same URL
@@ -14,39 +14,40 @@
 //! |---|---|
 //! | `scene`, `setup`, `address` | the scenes; the settings of a run; the settings as a URL |
 //! | `script`, `lane` | the events of a run; the rules of a lane |
-//! | `world`, `host`, `wire` | a cluster in simulated time; a server; the network |
-//! | `deeds` | the effect of each event of the script |
-//! | `work`, `client` | the clients' actions; what clients know and wait for |
+//! | `cluster`, `server`, `network` | a cluster in simulated time; a server; the network |
+//! | `interventions` | the effect of each event of the script |
+//! | `requests`, `client` | the clients' actions; what clients know and wait for |
 //! | `record`, `view`, `words` | what the page shows; a server on the page; events in plain words |
-//! | `verdict` | the result of a scene, in one sentence |
+//! | `conclusion` | the result of a scene, in one sentence |
 //! | `run` | all lanes of a run |
 
 mod address;
 mod client;
-mod deeds;
-mod host;
+mod cluster;
+mod conclusion;
+mod interventions;
 mod lane;
+mod network;
 mod record;
+mod requests;
 mod run;
 mod scene;
 mod script;
+mod server;
 mod setup;
-mod verdict;
 mod view;
-mod wire;
 mod words;
-mod work;
-mod world;
 
-pub use address::AddressError;
+pub use address::QueryError;
+pub use conclusion::Conclusion;
 pub use lane::Lane;
 pub use record::{
-    Broken, Commit, Counts, Happened, LaneRecord, Note, ReadRecord, Reign, Sent, Tone,
+    BrokenClaim, CommitRecord, LaneRecord, LaneTotals, MessageRecord, Note, ReadRecord, Reign,
+    ServerEvent, Tone,
 };
-pub use run::{Cut, Question, Run, Told, apart, fingerprint, run};
+pub use run::{Cut, Quiz, SceneRun, ScriptLine, apart, fingerprint, run};
 pub use scene::{SCENES, Scene, Texts};
-pub use script::{Deed, Event};
-pub use setup::Setup;
-pub use verdict::Verdict;
-pub use view::{HostView, Members};
+pub use script::{Intervention, ScriptEvent};
+pub use setup::SceneSetup;
+pub use view::{MembersView, ServerView};
 pub use words::message;

@@ -4,8 +4,8 @@ use serde::{Serialize, Serializer};
 
 use quorate_spec::property::ClaimSet;
 
-use super::view::HostView;
-use crate::rules::places::Place;
+use super::view::ServerView;
+use crate::rules::spec_functions::SpecFunction;
 
 /// The record of a lane.
 #[derive(Clone, Default, Serialize, Debug)]
@@ -19,36 +19,36 @@ pub struct LaneRecord {
     /// The lane's rules in words.
     pub rules: Vec<String>,
     /// The states of each server, in order.
-    pub tracks: Vec<Vec<HostView>>,
+    pub tracks: Vec<Vec<ServerView>>,
     /// All messages, in the order of sending.
-    pub messages: Vec<Sent>,
+    pub messages: Vec<MessageRecord>,
     /// The events in words.
     pub notes: Vec<Note>,
     /// The leaders, with the period of each.
     pub leaders: Vec<Reign>,
     /// The elections.
-    pub elections: Vec<Happened>,
+    pub elections: Vec<ServerEvent>,
     /// The commands that were acknowledged to clients as committed.
-    pub commits: Vec<Commit>,
+    pub commits: Vec<CommitRecord>,
     /// The commands that were committed although another one was committed at the same index.
-    pub contradicted: Vec<Happened>,
+    pub contradicted: Vec<ServerEvent>,
     /// The commands that were sent while no server led.
     pub refused: Vec<i64>,
     /// The requests for votes and pre-votes that failed because the sender's log was behind.
-    pub behind: Vec<Happened>,
+    pub behind: Vec<ServerEvent>,
     /// The reads.
     pub reads: Vec<ReadRecord>,
     /// The periods without a leader.
     pub leaderless: Vec<(i64, i64)>,
     /// The violated claims, each at the first violation.
-    pub claims: Vec<Broken>,
+    pub claims: Vec<BrokenClaim>,
     /// The totals at the end.
-    pub counts: Counts,
+    pub counts: LaneTotals,
 }
 
 /// A message.
 #[derive(Clone, Serialize, Debug)]
-pub struct Sent {
+pub struct MessageRecord {
     /// The sender.
     pub from: u64,
     /// The receiver.
@@ -80,11 +80,11 @@ pub struct Note {
     pub text: String,
     /// The function of the specification that decided the event.
     #[serde(skip_serializing_if = "Option::is_none", serialize_with = "key")]
-    pub why: Option<Place>,
+    pub why: Option<SpecFunction>,
 }
 
 /// The key by which the page finds the function's source text.
-fn key<S: Serializer>(place: &Option<Place>, serializer: S) -> Result<S::Ok, S::Error> {
+fn key<S: Serializer>(place: &Option<SpecFunction>, serializer: S) -> Result<S::Ok, S::Error> {
     place.map(|place| place.key()).serialize(serializer)
 }
 
@@ -119,7 +119,7 @@ pub struct Reign {
 
 /// An event at a server.
 #[derive(Clone, Serialize, Debug)]
-pub struct Happened {
+pub struct ServerEvent {
     /// The time of the event.
     pub at: i64,
     /// The server.
@@ -130,7 +130,7 @@ pub struct Happened {
 
 /// A write that was acknowledged to its client.
 #[derive(Clone, Serialize, Debug)]
-pub struct Commit {
+pub struct CommitRecord {
     /// When the client got the answer.
     pub at: i64,
     /// The server.
@@ -160,7 +160,7 @@ pub struct ReadRecord {
 
 /// A violated claim.
 #[derive(Clone, Serialize, Debug)]
-pub struct Broken {
+pub struct BrokenClaim {
     /// When the claim became false.
     pub at: i64,
     /// The claim's name.
@@ -171,7 +171,7 @@ pub struct Broken {
 
 /// The totals of a lane.
 #[derive(Clone, Copy, Default, Serialize, PartialEq, Eq, Debug)]
-pub struct Counts {
+pub struct LaneTotals {
     /// The number of new terms.
     pub terms: u64,
     /// The number of elections.
@@ -197,18 +197,22 @@ pub struct Counts {
 }
 
 /// Collects the record while a lane runs.
-pub(crate) struct Recorder {
+pub(crate) struct LaneRecorder {
     /// The true time at which the scene starts.
     pub(crate) start: u64,
     pub(crate) record: LaneRecord,
     seen: ClaimSet,
 }
 
-impl Recorder {
-    pub(crate) fn new(start: u64, servers: usize, (title, about): (String, String)) -> Recorder {
+impl LaneRecorder {
+    pub(crate) fn new(
+        start: u64,
+        servers: usize,
+        (title, about): (String, String),
+    ) -> LaneRecorder {
         let tracks = vec![Vec::new(); servers];
         let record = LaneRecord { title, about, tracks, ..LaneRecord::default() };
-        Recorder { start, record, seen: ClaimSet::NONE }
+        LaneRecorder { start, record, seen: ClaimSet::NONE }
     }
 
     /// Converts a moment of true time into the page's time.
@@ -217,7 +221,7 @@ impl Recorder {
     }
 
     /// Records a server's state if it has changed.
-    pub(crate) fn show(&mut self, server: usize, view: HostView) {
+    pub(crate) fn show(&mut self, server: usize, view: ServerView) {
         let track = &mut self.record.tracks[server];
         match track.last_mut() {
             Some(last) if last.same(&view) => {}
@@ -241,7 +245,7 @@ impl Recorder {
         let seen = self.seen;
         for claim in broken.iter().filter(|claim| !seen.contains(*claim)) {
             let (at, sentence) = (self.time(now), claim.entry().sentence);
-            self.record.claims.push(Broken { at, claim: claim.name(), sentence });
+            self.record.claims.push(BrokenClaim { at, claim: claim.name(), sentence });
         }
         self.seen = self.seen.union(broken);
     }
@@ -295,8 +299,8 @@ fn gaps(leaders: &[Reign], end: i64) -> Vec<(i64, i64)> {
     gaps
 }
 
-fn counts(record: &LaneRecord, end: i64) -> Counts {
-    let highest = |view: Option<&HostView>| view.map_or(0, |view| view.term);
+fn counts(record: &LaneRecord, end: i64) -> LaneTotals {
+    let highest = |view: Option<&ServerView>| view.map_or(0, |view| view.term);
     let first = record.tracks.iter().map(|track| highest(track.first())).max().unwrap_or(0);
     let last = record.tracks.iter().flatten().map(|view| view.term).max().unwrap_or(0);
     let times = record.commits.iter().map(|commit| commit.at).chain([end]);
@@ -305,7 +309,7 @@ fn counts(record: &LaneRecord, end: i64) -> Counts {
     let of = |fits: &dyn Fn(&ReadRecord) -> bool| {
         record.reads.iter().filter(|read| fits(read)).count() as u64
     };
-    Counts {
+    LaneTotals {
         terms: last - first,
         elections: record.elections.len() as u64,
         changes: record.leaders.iter().filter(|reign| reign.from > 0).count() as u64,

@@ -2,23 +2,23 @@
 
 use serde::Serialize;
 
+use super::cluster::LaneCluster;
+use super::conclusion::{Conclusion, verdict};
 use super::record::{LaneRecord, Tone};
-use super::scene::{Ask, Texts, When};
-use super::setup::Setup;
-use super::verdict::{Verdict, verdict};
-use super::world::World;
+use super::scene::{QuizTemplate, QuizTime, Texts};
+use super::setup::SceneSetup;
 
 /// A completed run, as the page receives it.
 #[derive(Serialize, Debug)]
-pub struct Run {
+pub struct SceneRun {
     /// The texts of the scene.
     pub scene: Texts,
     /// The query that reproduces this run, without the fingerprint.
     pub address: String,
     /// The settings that a person can change.
-    pub settings: Setup,
+    pub settings: SceneSetup,
     /// The script's events, in order of time.
-    pub script: Vec<Told>,
+    pub script: Vec<ScriptLine>,
     /// The cut links, with the period of each cut.
     pub cuts: Vec<Cut>,
     /// The lanes.
@@ -26,14 +26,14 @@ pub struct Run {
     /// When the lanes begin to differ, if they do.
     pub apart: Option<i64>,
     /// The question that stops the scene.
-    pub ask: Option<Question>,
+    pub ask: Option<Quiz>,
     /// The result of the scene.
-    pub verdict: Verdict,
+    pub verdict: Conclusion,
 }
 
 /// An event of the script.
 #[derive(Serialize, Debug)]
-pub struct Told {
+pub struct ScriptLine {
     /// The time of the event, in milliseconds.
     pub at: u64,
     /// The event as in a URL.
@@ -54,7 +54,7 @@ pub struct Cut {
 
 /// A question that stops the scene just before its climax.
 #[derive(Clone, Serialize, PartialEq, Eq, Debug)]
-pub struct Question {
+pub struct Quiz {
     /// When the scene stops, in microseconds.
     pub at: i64,
     /// The server that the question is about.
@@ -69,16 +69,16 @@ pub struct Question {
 
 /// Runs all lanes.
 #[must_use]
-pub fn run(setup: &Setup) -> Run {
+pub fn run(setup: &SceneSetup) -> SceneRun {
     let lanes: Vec<LaneRecord> =
-        (0..setup.lanes.len()).map(|position| World::run(setup, position)).collect();
-    let told = setup.script.iter().map(|event| Told {
+        (0..setup.lanes.len()).map(|position| LaneCluster::run(setup, position)).collect();
+    let told = setup.script.iter().map(|event| ScriptLine {
         at: event.at,
         word: event.to_string(),
-        text: event.deed.words(),
+        text: event.intervention.words(),
     });
     let verdict = verdict(setup, &lanes);
-    Run {
+    SceneRun {
         scene: setup.scene.texts(),
         address: setup.address(),
         settings: setup.clone(),
@@ -86,7 +86,7 @@ pub fn run(setup: &Setup) -> Run {
         cuts: cuts(setup),
         apart: apart(&lanes),
         ask: setup.scene.ask.as_ref().filter(|_| verdict.reached).and_then(|ask| {
-            let kept = Setup { seed: setup.seed, ..Setup::of(setup.scene) } == *setup;
+            let kept = SceneSetup { seed: setup.seed, ..SceneSetup::of(setup.scene) } == *setup;
             kept.then(|| question(ask, &lanes[0])).flatten()
         }),
         verdict,
@@ -111,14 +111,14 @@ fn told(lane: &LaneRecord) -> impl Iterator<Item = (i64, &str)> {
     shown.map(|note| (note.at, note.text.as_str()))
 }
 
-fn question(ask: &Ask, lane: &LaneRecord) -> Option<Question> {
+fn question(ask: &QuizTemplate, lane: &LaneRecord) -> Option<Quiz> {
     let at = match ask.when {
-        When::At(at) => at.cast_signed() * 1_000,
-        When::NewLeader => lane.leaders.iter().find(|reign| reign.from > 0)?.from,
+        QuizTime::At(at) => at.cast_signed() * 1_000,
+        QuizTime::NewLeader => lane.leaders.iter().find(|reign| reign.from > 0)?.from,
     };
     let track = &lane.tracks[ask.server as usize];
     let term = track.iter().take_while(|view| view.at <= at).last()?.term;
-    Some(Question {
+    Some(Quiz {
         at,
         server: ask.server,
         text: ask.text.replace("{term}", &term.to_string()),
@@ -127,7 +127,7 @@ fn question(ask: &Ask, lane: &LaneRecord) -> Option<Question> {
     })
 }
 
-impl Run {
+impl SceneRun {
     /// The JSON for the page, with a fingerprint that depends on every byte of the run. A link with
     /// a fingerprint can therefore tell whether it still shows the same run.
     #[must_use]
@@ -146,7 +146,7 @@ pub fn fingerprint(bytes: &[u8]) -> String {
 }
 
 /// The periods in which each link is cut. They depend only on the script.
-fn cuts(setup: &Setup) -> Vec<Cut> {
+fn cuts(setup: &SceneSetup) -> Vec<Cut> {
     let mut cuts: Vec<Cut> = Vec::new();
     let servers = setup.servers as usize;
     let end = setup.end.cast_signed() * 1_000;
@@ -155,7 +155,7 @@ fn cuts(setup: &Setup) -> Vec<Cut> {
         for (from, to) in (0..servers).flat_map(|from| (0..servers).map(move |to| (from, to))) {
             let same = |cut: &Cut| (cut.from, cut.to, cut.until) == (from, to, end);
             let open = cuts.iter().position(same);
-            match (event.deed.cuts(from, to).filter(|_| from != to), open) {
+            match (event.intervention.cuts(from, to).filter(|_| from != to), open) {
                 (Some(true), None) => cuts.push(Cut { from, to, at, until: end }),
                 (Some(false), Some(open)) => cuts[open].until = at,
                 _ => {}

@@ -15,7 +15,7 @@ pub struct Scene {
     pub lead: &'static str,
     /// What the scene shows, in a sentence to remember.
     pub moral: &'static str,
-    pub(crate) lanes: &'static [Told],
+    pub(crate) lanes: &'static [SceneLane],
     pub(crate) servers: u64,
     pub(crate) voters: u64,
     pub(crate) seed: u64,
@@ -30,12 +30,12 @@ pub struct Scene {
     pub(crate) begins: bool,
     /// Whether the scene explains every step of the first write.
     pub(crate) explains: bool,
-    pub(crate) ask: Option<Ask>,
+    pub(crate) ask: Option<QuizTemplate>,
 }
 
 /// A lane of a scene, with its texts.
 #[derive(PartialEq, Eq, Debug)]
-pub(crate) struct Told {
+pub(crate) struct SceneLane {
     pub(crate) switches: &'static str,
     pub(crate) title: &'static str,
     pub(crate) about: &'static str,
@@ -43,8 +43,8 @@ pub(crate) struct Told {
 
 /// A question that stops the scene just before its climax.
 #[derive(PartialEq, Eq, Debug)]
-pub(crate) struct Ask {
-    pub(crate) when: When,
+pub(crate) struct QuizTemplate {
+    pub(crate) when: QuizTime,
     /// The server that the question is about.
     pub(crate) server: u64,
     /// The question. `{term}` stands for the server's term in the first lane.
@@ -56,7 +56,7 @@ pub(crate) struct Ask {
 
 /// When a question is asked.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) enum When {
+pub(crate) enum QuizTime {
     /// At this time, in milliseconds.
     At(u64),
     /// When another leader is elected in the first lane.
@@ -123,7 +123,7 @@ const PROLOGUE: Scene = Scene {
            They elect a leader. The leader stores each write on a majority before it answers the \
            client.",
     moral: "A majority votes, and a majority stores. Two majorities always share a server, so no new leader forgets a write.",
-    lanes: &[Told {
+    lanes: &[SceneLane {
         switches: "sq",
         title: "Three servers",
         about: "The ring around a server is its election timer.",
@@ -145,12 +145,12 @@ const PRE_VOTE: Scene = Scene {
            of n2 while it is alone.",
     moral: "Pre-Vote keeps a server that missed writes from deposing a healthy leader.",
     lanes: &[
-        Told {
+        SceneLane {
             switches: "0",
             title: "Without Pre-Vote",
             about: "A server that hears no leader raises its term at once.",
         },
-        Told {
+        SceneLane {
             switches: "p",
             title: "With Pre-Vote",
             about: "It first asks whether a majority would vote for it.",
@@ -158,8 +158,8 @@ const PRE_VOTE: Scene = Scene {
     ],
     seed: 89,
     script: "500.isolate.2_2500.heal",
-    ask: Some(Ask {
-        when: When::At(2_500),
+    ask: Some(QuizTemplate {
+        when: QuizTime::At(2_500),
         server: 2,
         text: "n2 is back. Without Pre-Vote, its term is {term} now. Does n0 stay leader?",
         answers: &["Yes, in both clusters", "Only with Pre-Vote", "No, in neither"],
@@ -176,12 +176,12 @@ const ONE_WAY: Scene = Scene {
            others still hear its heartbeats. A commit needs replies from a majority.",
     moral: "Check-quorum makes a leader step down that nobody answers, so that another one can work.",
     lanes: &[
-        Told {
+        SceneLane {
             switches: "ps",
             title: "Check-quorum off",
             about: "A leader leads until it learns of a higher term.",
         },
-        Told {
+        SceneLane {
             switches: "psq",
             title: "Check-quorum on",
             about: "A leader that hears no majority steps down.",
@@ -190,8 +190,8 @@ const ONE_WAY: Scene = Scene {
     seed: 8,
     end: 4_600,
     script: "400.cut.2.0_1100.heal.2.0_1400.cut.0.2_2300.heal.0.2_2700.deafen.0",
-    ask: Some(Ask {
-        when: When::At(2_700),
+    ask: Some(QuizTemplate {
+        when: QuizTime::At(2_700),
         server: 0,
         text: "n0 hears no server now, but they all hear n0. Will clients be able to write again?",
         answers: &["Yes, soon", "Only if n0 steps down", "No, never"],
@@ -209,12 +209,12 @@ const JITTER: Scene = Scene {
            see when it becomes wide enough.",
     moral: "Random waits keep elections from colliding.",
     lanes: &[
-        Told {
+        SceneLane {
             switches: "sqw",
             title: "Narrow window",
             about: "All election timers run out almost together.",
         },
-        Told {
+        SceneLane {
             switches: "sq",
             title: "Wide window",
             about: "The timers run out at random within 300 ms, ten round trips.",
@@ -226,8 +226,8 @@ const JITTER: Scene = Scene {
     end: 1_800,
     window: 20,
     script: "400.crash.0",
-    ask: Some(Ask {
-        when: When::At(401),
+    ask: Some(QuizTemplate {
+        when: QuizTime::At(401),
         server: 0,
         text: "The leader has crashed. Which cluster has a new leader first?",
         answers: &["Narrow window", "Wide window", "Both at once"],
@@ -243,7 +243,7 @@ const LATENCY: Scene = Scene {
     lead: "The leader n0 answers a client once three of five servers have stored the write, itself \
            included. Move the sliders: each sets how long a message takes to that server and back.",
     moral: "A write waits for the server in the middle, never for the slowest.",
-    lanes: &[Told {
+    lanes: &[SceneLane {
         switches: "psq",
         title: "Five servers",
         about: "A write is committed when the third server has stored it.",
@@ -255,8 +255,8 @@ const LATENCY: Scene = Scene {
     explains: true,
     trips: &[0, 20, 40, 150, 300],
     writes: 500,
-    ask: Some(Ask {
-        when: When::At(499),
+    ask: Some(QuizTemplate {
+        when: QuizTime::At(499),
         server: 0,
         text: "n4 answers after 300 ms, n2 after 40 ms. How long will a write take?",
         answers: &["About 40 ms", "About 100 ms", "About 300 ms"],
@@ -274,17 +274,17 @@ const PHANTOM: Scene = Scene {
            loses its network, and by its slow clock, its lease is still valid.",
     moral: "A lease bound makes a leader stop answering alone before the others can replace it, as long as the clocks keep the declared bound.",
     lanes: &[
-        Told {
+        SceneLane {
             switches: "psqn",
             title: "Naive lease",
             about: "As long as the election timeout. It trusts the clocks.",
         },
-        Told {
+        SceneLane {
             switches: "psqb",
             title: "Bounded lease",
             about: "Shorter: it tolerates clocks that are up to 50 % off.",
         },
-        Told {
+        SceneLane {
             switches: "psq",
             title: "Read-Index",
             about: "No lease: the leader asks a majority for every read.",
@@ -295,8 +295,8 @@ const PHANTOM: Scene = Scene {
     writes: 80,
     reads: 40,
     script: "300.rate.0.50_300.rate.1.150_800.isolate.0_2000.heal",
-    ask: Some(Ask {
-        when: When::NewLeader,
+    ask: Some(QuizTemplate {
+        when: QuizTime::NewLeader,
         server: 0,
         text: "A new leader accepts writes now, and n0 does not know. What does n0 answer to a read?",
         answers: &["The newest value", "With the naive lease, an old value", "Always an old value"],
@@ -314,12 +314,12 @@ const STORM: Scene = Scene {
            at that moment the network splits.",
     moral: "Joint consensus keeps the old and the new members from deciding separately.",
     lanes: &[
-        Told {
+        SceneLane {
             switches: "psq-ChangesInOneStep",
             title: "In one step",
             about: "The five members replace the three at once.",
         },
-        Told {
+        SceneLane {
             switches: "psq",
             title: "Joint consensus",
             about: "During the change, a decision needs a majority of the three and of the five.",
@@ -329,8 +329,8 @@ const STORM: Scene = Scene {
     seed: 6,
     end: 3_600,
     script: "500.members.0.1.2.3.4_501.split.1.2_2000.heal_2600.members.0.1.2.3.4",
-    ask: Some(Ask {
-        when: When::At(501),
+    ask: Some(QuizTemplate {
+        when: QuizTime::At(501),
         server: 0,
         text: "n1 and n2 are cut off from n0, n3 and n4. Can both sides commit writes?",
         answers: &["Yes, in both clusters", "Only if the change was one step", "No, never"],
@@ -348,12 +348,12 @@ const SNAPSHOT: Scene = Scene {
            timeout is a third of that.",
     moral: "Write snapshots in the background, or the others replace the busy server.",
     lanes: &[
-        Told {
+        SceneLane {
             switches: "psqk",
             title: "Blocking",
             about: "The server does nothing else until the snapshot is complete.",
         },
-        Told {
+        SceneLane {
             switches: "psq",
             title: "In the background",
             about: "The server keeps answering while the snapshot is written.",
@@ -362,8 +362,8 @@ const SNAPSHOT: Scene = Scene {
     seed: 5,
     end: 2_600,
     script: "500.snapshot.0.1000",
-    ask: Some(Ask {
-        when: When::At(500),
+    ask: Some(QuizTemplate {
+        when: QuizTime::At(500),
         server: 0,
         text: "n0 writes its snapshot for one second. Is it still the leader afterwards?",
         answers: &["Yes, in both clusters", "Only in the background", "No, in neither"],
@@ -379,12 +379,12 @@ const OWN: Scene = Scene {
     lead: "Click a server, a link or a message. Each action happens in every cluster at the time shown. \
            The address in your browser contains the whole experiment, so you can share it.",
     lanes: &[
-        Told {
+        SceneLane {
             switches: "0",
             title: "Naive election",
             about: "No Pre-Vote, no check-quorum. Servers vote even while they hear a leader.",
         },
-        Told {
+        SceneLane {
             switches: "psqb",
             title: "All protections",
             about: "Production's default rules, plus a lease for reads.",

@@ -5,12 +5,12 @@ use serde::Serialize;
 use super::address::events;
 use super::lane::Lane;
 use super::scene::Scene;
-use super::script::Event;
+use super::script::ScriptEvent;
 
 /// All settings of a run. The same settings always produce the same run. Times are in milliseconds.
 /// The page gets only the numbers that a person can change there.
 #[derive(Clone, Serialize, PartialEq, Eq, Debug)]
-pub struct Setup {
+pub struct SceneSetup {
     /// The scene that the run started from.
     #[serde(skip)]
     pub scene: &'static Scene,
@@ -21,7 +21,7 @@ pub struct Setup {
     pub lanes: Vec<Lane>,
     /// The events of the script.
     #[serde(skip)]
-    pub script: Vec<Event>,
+    pub script: Vec<ScriptEvent>,
     /// The number of servers.
     pub servers: u64,
     /// The number of initial voters. The other servers are learners.
@@ -52,14 +52,14 @@ pub struct Setup {
 /// The maximum length of a run.
 pub(crate) const LONGEST: u64 = 60_000;
 
-impl Setup {
+impl SceneSetup {
     /// The original settings of the scene.
     #[must_use]
-    pub fn of(scene: &'static Scene) -> Setup {
-        let lane = |lane: &super::scene::Told| Lane::parse(lane.switches);
+    pub fn of(scene: &'static Scene) -> SceneSetup {
+        let lane = |lane: &super::scene::SceneLane| Lane::parse(lane.switches);
         let lanes = scene.lanes.iter().map(lane).collect::<Result<_, _>>();
 
-        Setup {
+        SceneSetup {
             scene,
             seed: scene.seed,
             lanes: lanes.expect("a test reads every scene"),
@@ -93,7 +93,7 @@ impl Setup {
     /// Whether the servers and lanes are still those of the scene. Only then can the scene's own
     /// conclusion apply.
     pub(crate) fn keeps_the_scene(&self) -> bool {
-        let scene = Setup::of(self.scene);
+        let scene = SceneSetup::of(self.scene);
         self.lanes == scene.lanes && (self.servers, self.voters) == (scene.servers, scene.voters)
     }
 }

@@ -5,11 +5,11 @@ use serde::Serialize;
 use quorate_spec::small::Set;
 use quorate_spec::{Configuration, Node, NodeId, Protocol, Role, Rules};
 
-use super::host::{Down, Host};
+use super::server::{Down, SceneServer};
 
 /// The state of a server. Its times are on its own clock, in microseconds.
 #[derive(Clone, Serialize, PartialEq, Eq, Debug)]
-pub struct HostView {
+pub struct ServerView {
     /// When the server entered this state, from the start of the scene.
     pub at: i64,
     /// Whether the server is running.
@@ -50,7 +50,7 @@ pub struct HostView {
     /// When the server's lease ends.
     pub lease: Option<u64>,
     /// The server's current configuration.
-    pub members: Members,
+    pub members: MembersView,
     /// The servers that support this one, including itself. A leader's supporters have answered it
     /// recently, and a candidate's supporters have granted it a vote.
     pub support: Vec<u64>,
@@ -60,7 +60,7 @@ pub struct HostView {
 
 /// A configuration.
 #[derive(Clone, Serialize, PartialEq, Eq, Debug)]
-pub struct Members {
+pub struct MembersView {
     /// The voters. In a joint configuration, these are the new ones.
     pub voters: Vec<u64>,
     /// The old voters of a joint configuration.
@@ -71,13 +71,13 @@ pub struct Members {
     pub learners: Vec<u64>,
 }
 
-impl HostView {
+impl ServerView {
     /// The state of a running node with this configuration, without clock, lease and supporters.
     #[must_use]
-    pub fn of_node(node: &Node, configuration: &Configuration, at: i64) -> HostView {
+    pub fn of_node(node: &Node, configuration: &Configuration, at: i64) -> ServerView {
         let list = |ids: &Set<NodeId>| ids.iter().map(|id| id.0).collect();
         let Configuration { voters, outgoing, learners, .. } = configuration;
-        HostView {
+        ServerView {
             at,
             up: true,
             stopped: None,
@@ -96,7 +96,7 @@ impl HostView {
             promise: 0,
             timer: 0,
             lease: None,
-            members: Members {
+            members: MembersView {
                 voters: list(voters),
                 outgoing: list(outgoing),
                 learners: list(learners),
@@ -109,17 +109,17 @@ impl HostView {
     /// The state of a server at this moment of true time. `start` is the start of the scene.
     pub(crate) fn of(
         protocol: &Protocol<impl Rules>,
-        host: &Host,
+        host: &SceneServer,
         now: u64,
         start: u64,
-    ) -> HostView {
+    ) -> ServerView {
         let (node, clock) = (&host.server.node, host.clock);
         let time = |at: u64| at.cast_signed() - start.cast_signed();
         let stopped = match host.down {
             Some(Down::Stopped(fatal)) => Some(fatal.to_string()),
             Some(Down::Crashed) | None => None,
         };
-        HostView {
+        ServerView {
             up: host.is_up(),
             stopped,
             snapshot: host.snapshot_until > now,
@@ -129,14 +129,14 @@ impl HostView {
             lease: protocol.read_view(node).lease_until.map(|until| until.0),
             support: support(host, now, protocol.params.election_timeout.0),
             decides: decides(protocol, host, now),
-            ..HostView::of_node(node, protocol.configuration(node), time(now))
+            ..ServerView::of_node(node, protocol.configuration(node), time(now))
         }
     }
 
     /// Whether both states are the same, apart from their times.
     #[must_use]
-    pub fn same(&self, other: &HostView) -> bool {
-        HostView { at: other.at, ..self.clone() } == *other
+    pub fn same(&self, other: &ServerView) -> bool {
+        ServerView { at: other.at, ..self.clone() } == *other
     }
 }
 
@@ -157,7 +157,7 @@ fn log(node: &Node) -> Vec<(u64, u64)> {
 }
 
 /// Whether the supporters of a server are a majority by the lane's rules.
-pub(crate) fn decides<R: Rules>(protocol: &Protocol<R>, host: &Host, now: u64) -> bool {
+pub(crate) fn decides<R: Rules>(protocol: &Protocol<R>, host: &SceneServer, now: u64) -> bool {
     let support = support(host, now, protocol.params.election_timeout.0);
     let counts = |id: NodeId| support.contains(&id.0);
     let configuration = protocol.configuration(&host.server.node);
@@ -166,7 +166,7 @@ pub(crate) fn decides<R: Rules>(protocol: &Protocol<R>, host: &Host, now: u64) -
 
 /// The supporters of a server. Only the drawing uses them: the specification itself counts votes
 /// and replies.
-fn support(host: &Host, now: u64, lately: u64) -> Vec<u64> {
+fn support(host: &SceneServer, now: u64, lately: u64) -> Vec<u64> {
     let node = &host.server.node;
     let mut ids: Vec<u64> = match node.role() {
         Role::Follower { .. } => return Vec::new(),

@@ -7,14 +7,14 @@ use quorate_spec::{
 
 use super::record::Tone;
 use crate::rules::guards::Guard;
-use crate::rules::places::{Change, Place, Refuser};
+use crate::rules::spec_functions::{Refuser, SpecFunction, StateChange};
 use crate::server::narrate::{names, sending};
 
 /// How the page presents a sentence, the sentence, and the function that decided what it says.
-pub(crate) type Said = (Tone, String, Place);
+pub(crate) type Remark = (Tone, String, SpecFunction);
 
 /// A step of a server, in sentences.
-pub(crate) fn step(before: &Node, input: &Input, after: &Node, effects: &Effects) -> Vec<Said> {
+pub(crate) fn step(before: &Node, input: &Input, after: &Node, effects: &Effects) -> Vec<Remark> {
     let roles = effects.changed.iter().filter_map(|change| role(*change, before, after));
     let answer = answered(input, after, effects);
     let silent = effects.changed.is_empty() && answer.is_none();
@@ -27,14 +27,14 @@ pub(crate) fn step(before: &Node, input: &Input, after: &Node, effects: &Effects
     said
 }
 
-fn role((from, to, cause): Transition, before: &Node, after: &Node) -> Option<Said> {
+fn role((from, to, cause): Transition, before: &Node, after: &Node) -> Option<Remark> {
     use RoleName::{Candidate, Follower, Leader, PreCandidate};
-    let place = Place::of_change(match (from, to, cause) {
-        (_, PreCandidate, _) => Change::PreCandidate,
-        (_, Candidate, _) => Change::Candidate,
-        (_, Leader, _) => Change::Elected,
-        (_, Follower, Cause::HigherTerm) => Change::HigherTerm,
-        (_, Follower, _) => Change::StepsDown,
+    let place = SpecFunction::of_change(match (from, to, cause) {
+        (_, PreCandidate, _) => StateChange::PreCandidate,
+        (_, Candidate, _) => StateChange::Candidate,
+        (_, Leader, _) => StateChange::Elected,
+        (_, Follower, Cause::HigherTerm) => StateChange::HigherTerm,
+        (_, Follower, _) => StateChange::StepsDown,
     });
     let (id, term, old) = (after.id(), after.current_term(), before.current_term());
     let leader = after.leader().map_or(String::new(), |leader| format!("n{leader}"));
@@ -101,42 +101,42 @@ fn role((from, to, cause): Transition, before: &Node, after: &Node) -> Option<Sa
 }
 
 /// A follower has found a leader or a later term without changing its role.
-fn followed(before: &Node, after: &Node, silent: bool) -> Option<Said> {
+fn followed(before: &Node, after: &Node, silent: bool) -> Option<Remark> {
     let (id, term) = (after.id(), after.current_term());
     match after.leader() {
         Some(leader) if silent && leader != id && before.leader() != Some(leader) => {
-            let place = Place::of_message(Kind::AppendEntries);
+            let place = SpecFunction::of_message(Kind::AppendEntries);
             Some((Tone::Good, format!("n{id} follows n{leader}, leader of term {term}."), place))
         }
         None if silent && term > before.current_term() => Some((
             Tone::Event,
             format!("n{id} learns of term {term}, and no longer follows the old leader."),
-            Place::of_change(Change::HigherTerm),
+            SpecFunction::of_change(StateChange::HigherTerm),
         )),
         Some(_) | None => None,
     }
 }
 
 /// A granted vote or pre-vote.
-fn answered(input: &Input, node: &Node, effects: &Effects) -> Option<Said> {
+fn answered(input: &Input, node: &Node, effects: &Effects) -> Option<Remark> {
     let Input::Receive(Envelope { from, .. }) = input else { return None };
     let (id, term) = (node.id(), node.current_term());
     effects.send.iter().find_map(|outgoing| match outgoing.message.body {
         Body::RequestVoteReply { granted: true } => {
-            let place = Place::of_message(Kind::RequestVote);
+            let place = SpecFunction::of_message(Kind::RequestVote);
             Some((Tone::Quiet, format!("n{id} votes for n{from} in term {term}."), place))
         }
         Body::PreVoteReply { granted: true, .. } => {
             let why =
                 if node.leader().is_none() { ", because it hears no leader either" } else { "" };
-            let place = Place::of_message(Kind::PreVote);
+            let place = SpecFunction::of_message(Kind::PreVote);
             Some((Tone::Quiet, format!("n{id} would vote for n{from}{why}."), place))
         }
         _ => None,
     })
 }
 
-fn refused(input: &Input, node: &Node, effects: &Effects) -> Option<Said> {
+fn refused(input: &Input, node: &Node, effects: &Effects) -> Option<Remark> {
     let id = node.id();
     match input {
         Input::Receive(Envelope { from, message, .. }) => {
@@ -148,14 +148,15 @@ fn refused(input: &Input, node: &Node, effects: &Effects) -> Option<Said> {
         }
         Input::ChangeMembers(_) | Input::TransferLeadership(_) | Input::Campaign => {
             let refusal = effects.refused.first()?;
-            let place = Refuser::of(refusal).place(|_| true, Place::of_change(Change::StepsDown));
+            let place = Refuser::of(refusal)
+                .place(|_| true, SpecFunction::of_change(StateChange::StepsDown));
             Some((Tone::Event, format!("n{id} refuses: {refusal}."), place))
         }
         _ => None,
     }
 }
 
-fn reason(refusal: Refusal, from: NodeId, asked: Kind, node: &Node) -> Option<Said> {
+fn reason(refusal: Refusal, from: NodeId, asked: Kind, node: &Node) -> Option<Remark> {
     let (tone, why) = match refusal {
         Refusal::PromiseInForce => (Tone::Good, "it has just heard from its leader".to_owned()),
         Refusal::IsLeader => (Tone::Event, format!("it leads term {}", node.current_term())),
@@ -176,10 +177,10 @@ fn reason(refusal: Refusal, from: NodeId, asked: Kind, node: &Node) -> Option<Sa
         Refusal::VotedForAnother(_) => Guard::vote_is_free,
         _ => Guard::votes_for_term,
     };
-    Some((tone, why, Place::of_guard(guard)))
+    Some((tone, why, SpecFunction::of_guard(guard)))
 }
 
-fn reconfigured(before: &Node, after: &Node) -> Option<Said> {
+fn reconfigured(before: &Node, after: &Node) -> Option<Remark> {
     let (was, is) = (before.log().latest_configuration().1, after.log().latest_configuration().1);
     let id = after.id();
     let decide = |it: &Configuration| (it.voters.clone(), it.outgoing.clone());
@@ -188,7 +189,7 @@ fn reconfigured(before: &Node, after: &Node) -> Option<Said> {
         let leaves = was.is_joint() && !is.is_joint();
         let guard = if leaves { Guard::leave_joint } else { Guard::enter_joint };
         let text = format!("n{id} has a new configuration: {}.", configuration(is));
-        (tone, text, Place::of_guard(guard))
+        (tone, text, SpecFunction::of_guard(guard))
     })
 }
 

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use quorate_spec::{Effects, Envelope};
 
-use super::{Outbox, Server};
+use super::{SentMessages, Server};
 
 /// An event that is due. `E` is the type of the caller's own events.
 #[derive(Clone)]
@@ -92,14 +92,14 @@ impl<E> EventLoop<E> {
         server: &mut Server,
         effects: &mut Effects,
         fsync: u64,
-    ) -> Outbox {
+    ) -> SentMessages {
         if effects.persist.is_some() {
             let id = server.node.id().0 as usize;
             let written = self.now.max(self.disk_free.remove(&id).unwrap_or(0)) + fsync;
             self.disk_free.insert(id, written);
             self.schedule(written, Due::Written(id));
         }
-        let mut outbox = Outbox::default();
+        let mut outbox = SentMessages::default();
         server.perform(effects, &mut outbox);
         outbox
     }

@@ -11,6 +11,8 @@ pub mod cluster;
 pub(crate) mod event_loop;
 pub mod narrate;
 
+use std::fmt;
+
 use quorate_spec::durable::Write;
 use quorate_spec::property::history::{Event, answered, asked, events};
 use quorate_spec::property::reads::published_in_time;
@@ -42,7 +44,7 @@ pub struct Server {
     /// The messages that wait for a write. A crash loses them.
     pub gate: Gate<(NodeId, Message)>,
     /// The disk.
-    pub disk: Disk,
+    pub disk: ServerDisk,
     /// The latest vote that the server sent. Only the checker knows it: no crash loses it, and no
     /// node sees it.
     pub last_vote: Option<SentVote>,
@@ -50,15 +52,23 @@ pub struct Server {
 
 /// A disk with a queue of writes. After a crash, the disk has the reported state and any number of
 /// the pending writes, oldest first.
-#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
-pub struct Disk {
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub struct ServerDisk {
     /// The state after the last write that was reported durable.
     pub reported: Durable,
     /// The writes that were not reported durable yet, oldest first.
     pub pending: Vec<Write>,
 }
 
-impl Disk {
+/// Links into the Explorer contain a hash of this text, so it must not change.
+impl fmt::Debug for ServerDisk {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let ServerDisk { reported, pending } = self;
+        f.debug_struct("Disk").field("reported", reported).field("pending", pending).finish()
+    }
+}
+
+impl ServerDisk {
     /// The disk's state after a crash, if this many pending writes reached it.
     #[must_use]
     pub fn recovered(&self, kept: usize) -> Durable {
@@ -77,7 +87,7 @@ impl Server {
         moment: Moment,
     ) -> Server {
         let node = protocol.start(id, durable.clone(), moment);
-        let disk = Disk { reported: durable, pending: Vec::new() };
+        let disk = ServerDisk { reported: durable, pending: Vec::new() };
         Server { node, gate: Gate::default(), disk, last_vote: None }
     }
 
@@ -117,7 +127,7 @@ impl Server {
         moment: Moment,
         input: Input,
         effects: &mut Effects,
-    ) -> Step {
+    ) -> CheckedStep {
         let (before, view) = (self.node.clone(), protocol.read_view(&self.node));
         protocol.step(&mut self.node, moment, input.clone(), effects);
         let (after, params) = (&self.node, &protocol.params);
@@ -132,11 +142,11 @@ impl Server {
         let mut happened: Vec<Event> = asked(after.id(), &input, effects).into_iter().collect();
         happened.extend(events(&before, after));
         happened.extend(answered(after.id(), effects));
-        Step { events: happened, before, broken }
+        CheckedStep { events: happened, before, broken }
     }
 
     /// Performs the effects of a step on disk and network, in order.
-    pub fn perform(&mut self, effects: &mut Effects, outbox: &mut Outbox) {
+    pub fn perform(&mut self, effects: &mut Effects, outbox: &mut SentMessages) {
         self.disk.pending.extend(effects.persist.take().map(|persist| persist.write));
         for outgoing in std::mem::take(&mut effects.send) {
             self.send(outgoing, outbox);
@@ -150,7 +160,7 @@ impl Server {
         peer: NodeId,
         now: Instant,
         limit: Limit,
-        outbox: &mut Outbox,
+        outbox: &mut SentMessages,
     ) -> bool {
         let view = protocol.read_view(&self.node);
         let outgoing = protocol.poll_transmit(&mut self.node, peer, now, limit);
@@ -166,8 +176,8 @@ impl Server {
         protocol: &Protocol<impl Rules>,
         now: Instant,
         limit: Limit,
-    ) -> Outbox {
-        let mut outbox = Outbox::default();
+    ) -> SentMessages {
+        let mut outbox = SentMessages::default();
         for peer in protocol.recipients(&self.node) {
             while self.transmit(protocol, peer, now, limit, &mut outbox) {}
         }
@@ -177,7 +187,7 @@ impl Server {
     /// Marks this many pending writes as durable, oldest first, and sends the messages that waited
     /// for them. Returns the last of these writes. The caller then tells the node about it. `None`
     /// if there are not that many writes.
-    pub fn report(&mut self, writes: usize, outbox: &mut Outbox) -> Option<WriteId> {
+    pub fn report(&mut self, writes: usize, outbox: &mut SentMessages) -> Option<WriteId> {
         let later = self.disk.pending.len().checked_sub(writes).filter(|_| writes > 0)?;
         // The pending writes are always the last ones issued, even if the node ignores reports.
         let id = WriteId(self.node.last_write().0.saturating_sub(later as u64));
@@ -191,7 +201,7 @@ impl Server {
     }
 
     /// Sends a message once its write is durable.
-    fn send(&mut self, Outgoing { needs, to, message }: Outgoing, outbox: &mut Outbox) {
+    fn send(&mut self, Outgoing { needs, to, message }: Outgoing, outbox: &mut SentMessages) {
         match self.gate.pass(needs, (to, message)) {
             Some((to, message)) => self.release(to, message, outbox),
             None => outbox.held += 1,
@@ -199,7 +209,7 @@ impl Server {
     }
 
     /// Sends a message, which no crash can recall.
-    fn release(&mut self, to: NodeId, message: Message, outbox: &mut Outbox) {
+    fn release(&mut self, to: NodeId, message: Message, outbox: &mut SentMessages) {
         let envelope = Envelope { from: self.node.id(), to, message };
         let Server { node, disk, last_vote, .. } = &*self;
         let broken = broken_by_release(&envelope, node, &disk.reported, *last_vote);
@@ -227,7 +237,7 @@ impl Server {
 }
 
 /// A step that a server has taken.
-pub struct Step {
+pub struct CheckedStep {
     /// The node before the step.
     pub before: Node,
     /// The events to record in the history.
@@ -238,7 +248,7 @@ pub struct Step {
 
 /// What a server sends.
 #[derive(Default)]
-pub struct Outbox {
+pub struct SentMessages {
     /// The messages, in order.
     pub messages: Vec<Envelope>,
     /// The claims that they violate.

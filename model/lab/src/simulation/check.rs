@@ -16,7 +16,7 @@ use super::finding::{Findings, Invariant};
 
 /// The parts of a server that an operation may have changed.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Changed {
+pub(crate) struct ChangedParts {
     /// The log in memory.
     pub(crate) log: bool,
     /// The reported disk state, or the known commit index.
@@ -26,12 +26,12 @@ pub(crate) struct Changed {
 impl SimulatedCluster {
     /// Checks all claims about the whole cluster again.
     pub fn check_everything(&mut self) {
-        let all = Changed { log: true, durable: true };
+        let all = ChangedParts { log: true, durable: true };
         (0..self.servers.len()).for_each(|id| self.check(id, all));
     }
 
     /// Checks the claims that an operation of this server can violate, given the changed parts.
-    pub(crate) fn check(&mut self, id: usize, changed: Changed) {
+    pub(crate) fn check(&mut self, id: usize, changed: ChangedParts) {
         let (server, found) = (&self.servers[id], &mut self.found);
         let params = self.protocol.params;
         alone(found, server, params.max_in_flight);

@@ -17,7 +17,7 @@ pub enum Drift {
 const MILLION: u64 = 1_000_000;
 
 /// The clocks of all servers. A crash does not reset them, and they need not agree.
-pub(crate) struct Clocks {
+pub(crate) struct DriftingClocks {
     drift: Drift,
     each: Vec<DriftingClock>,
 }
@@ -30,10 +30,10 @@ struct DriftingClock {
     rate: u64,
 }
 
-impl Clocks {
-    pub(crate) fn new(servers: usize, drift: Drift) -> Clocks {
+impl DriftingClocks {
+    pub(crate) fn new(servers: usize, drift: Drift) -> DriftingClocks {
         let clock = |i: u64| DriftingClock { shows: 10_000 * i * MILLION, rate: MILLION };
-        Clocks { drift, each: (1..=servers as u64).map(clock).collect() }
+        DriftingClocks { drift, each: (1..=servers as u64).map(clock).collect() }
     }
 
     pub(crate) fn now(&self, id: usize) -> Instant {

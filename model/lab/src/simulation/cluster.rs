@@ -6,12 +6,12 @@ use quorate_spec::{
     Refusal, Term, Token,
 };
 
-use super::check::Changed;
-use super::clock::{Clocks, Drift};
-use super::counts::{Count, Counts};
+use super::check::ChangedParts;
+use super::clock::{Drift, DriftingClocks};
+use super::counts::{Count, EventCounts};
 use super::finding::Findings;
-use super::network::Network;
-use super::server::{Happening, Outcome, Turn};
+use super::network::SimulatedNetwork;
+use super::server::{Happening, Turn, TurnOutcome};
 use super::story::Story;
 use crate::draws::Draws;
 use crate::rules::guards::Guards;
@@ -27,8 +27,8 @@ pub struct SimulatedCluster {
     pub(crate) protocol: Protocol<Guards>,
     pub(crate) first_configuration: Configuration,
     pub(crate) servers: Vec<Server>,
-    pub(crate) clocks: Clocks,
-    pub(crate) network: Network,
+    pub(crate) clocks: DriftingClocks,
+    pub(crate) network: SimulatedNetwork,
     /// The servers that faults may affect.
     pub(crate) exposed: Vec<usize>,
     /// The leader that must stay leader, and its term.
@@ -38,7 +38,7 @@ pub struct SimulatedCluster {
     pub(crate) last_read: Token,
     pub(crate) draws: Draws,
     pub(crate) found: Findings,
-    pub(crate) counts: Counts,
+    pub(crate) counts: EventCounts,
     /// The description of the run. Most runs have none, because it takes time.
     pub(crate) story: Option<Story>,
 }
@@ -60,7 +60,7 @@ impl SimulatedCluster {
             Durable::genesis(if member(id) { first.clone() } else { Configuration::default() })
         };
         let mut draws = Draws(0);
-        let clocks = Clocks::new(servers, drift);
+        let clocks = DriftingClocks::new(servers, drift);
         let start = |id: usize| {
             let (moment, id) =
                 (Moment { now: clocks.now(id), draw: draws.draw() }, NodeId(id as u64));
@@ -71,14 +71,14 @@ impl SimulatedCluster {
             clocks,
             protocol,
             first_configuration: first,
-            network: Network::new(servers),
+            network: SimulatedNetwork::new(servers),
             exposed: (0..servers).collect(),
             protected: None,
             history: History::default(),
             last_read: Token(0),
             draws,
             found: Findings::default(),
-            counts: Counts::default(),
+            counts: EventCounts::default(),
             story: None,
         };
         cluster.check_everything();
@@ -116,7 +116,7 @@ impl SimulatedCluster {
 
     /// How often each event has happened so far.
     #[must_use]
-    pub fn counts(&self) -> Counts {
+    pub fn counts(&self) -> EventCounts {
         let mut counts = self.counts.clone();
         let terms = self.servers.iter().map(|server| server.node.current_term().0).max();
         counts.add(Count::Terms, terms.unwrap_or(0));
@@ -139,7 +139,7 @@ impl SimulatedCluster {
             found: &mut self.found,
             counts: &mut self.counts,
             effects: Effects::default(),
-            outcome: Outcome::default(),
+            outcome: TurnOutcome::default(),
         };
         let outcome = turn.run(&happening, |peer| self.network.room(me, peer));
         if self.story.is_some() {
@@ -147,7 +147,7 @@ impl SimulatedCluster {
             self.say_operation(&happening, (&before, earlier, leased), after, &outcome);
         }
         let log = before.log() != self.servers[id].node.log();
-        let changed = Changed { log, durable: outcome.disk || !outcome.events.is_empty() };
+        let changed = ChangedParts { log, durable: outcome.disk || !outcome.events.is_empty() };
         self.observe(id, outcome);
         self.check(id, changed);
         self.show();
@@ -170,7 +170,7 @@ impl SimulatedCluster {
         }
     }
 
-    fn observe(&mut self, id: usize, outcome: Outcome) {
+    fn observe(&mut self, id: usize, outcome: TurnOutcome) {
         let elected = outcome.events.iter().any(|event| matches!(event, Event::Elected { .. }));
         let leads = |other: &Server| other.node.is_leader() && other.node.id().0 as usize != id;
         let phantom = elected && self.servers.iter().any(leads);

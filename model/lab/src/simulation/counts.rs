@@ -53,15 +53,15 @@ texts! {
 
 /// How often each kind of event happened.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub struct Counts([u64; Count::ALL.len()]);
+pub struct EventCounts([u64; Count::ALL.len()]);
 
-impl Default for Counts {
+impl Default for EventCounts {
     fn default() -> Self {
-        Counts([0; Count::ALL.len()])
+        EventCounts([0; Count::ALL.len()])
     }
 }
 
-impl Counts {
+impl EventCounts {
     /// How often this kind of event happened.
     #[must_use]
     pub fn of(&self, count: Count) -> u64 {
@@ -73,14 +73,14 @@ impl Counts {
     }
 
     /// Adds the counts of another run.
-    pub fn absorb(&mut self, other: &Counts) {
+    pub fn absorb(&mut self, other: &EventCounts) {
         for (mine, theirs) in self.0.iter_mut().zip(other.0) {
             *mine += theirs;
         }
     }
 }
 
-impl fmt::Display for Counts {
+impl fmt::Display for EventCounts {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         for count in Count::ALL {
             writeln!(f, "{:>10} {}", self.of(*count), count.words())?;

@@ -1,7 +1,7 @@
 //! Simulates clusters of any size under random faults, and checks the same claims as the model.
 //!
 //! ```text
-//!   Trace ──▶ Vec<Step> ──▶ Cluster::apply ──▶ spec's Protocol, one server at a time
+//!   SimulationTrace ──▶ SimulatedCluster::apply ──▶ spec's Protocol, one server at a time
 //!   (a file, or drawn)          │
 //!                               └──▶ Findings: claims of spec::property, and Invariants
 //! ```
@@ -9,14 +9,14 @@
 //! The model checks every run of small clusters. The simulation checks long runs of larger
 //! clusters, with clocks that advance, pipelined requests and production timeouts.
 //!
-//! A [`Step`] is a verb and three numbers that have a meaning in every state. So any sequence of
+//! A [`TraceStep`] is a verb and three numbers that have a meaning in every state. So any sequence of
 //! steps is a valid run, even what remains of a failing run after shrinking. This module draws no
 //! random numbers: the `tests` crate generates and shrinks the runs.
 //!
 //! | file | subject |
 //! |---|---|
 //! | `step`, `trace` | the steps of a run, as data and as text |
-//! | `cluster`, `happen` | a cluster, and the effect of each step |
+//! | `cluster`, `apply` | a cluster, and the effect of each step |
 //! | `server`, `network`, `clock` | a single server; messages under way; time |
 //! | `fair` | the scheduler without faults |
 //! | `check`, `finding` | what must hold, and what was false |
@@ -44,13 +44,13 @@ macro_rules! texts {
     };
 }
 
+mod apply;
 mod check;
 mod clock;
 mod cluster;
 mod counts;
 mod fair;
 mod finding;
-mod happen;
 mod network;
 mod property;
 mod replay;
@@ -61,10 +61,10 @@ mod trace;
 
 pub use clock::Drift;
 pub use cluster::{PARAMS, SimulatedCluster};
-pub use counts::{Count, Counts};
+pub use counts::{Count, EventCounts};
 pub use fair::{BOUND, Settled, Unsettled};
 pub use finding::{Finding, Findings, Invariant, Watch};
-pub use property::{Failure, Ran, Scenario, Setup, run};
-pub use replay::{Snapshot, replay};
-pub use step::{Step, Verb};
-pub use trace::{Trace, TraceError};
+pub use property::{FailedRun, PassedRun, Scenario, Setup, run};
+pub use replay::{ClusterState, replay};
+pub use step::{TraceStep, Verb};
+pub use trace::{SimulationTrace, TraceError};

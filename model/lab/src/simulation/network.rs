@@ -12,32 +12,32 @@ const CAPACITY: usize = 24;
 
 /// A directed link, with the number `from * servers + to`.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
-pub(crate) struct Link(usize);
+pub(crate) struct LinkId(usize);
 
 /// The network of a cluster.
-pub(crate) struct Network {
+pub(crate) struct SimulatedNetwork {
     servers: usize,
     queues: Vec<VecDeque<Envelope>>,
     cut: Vec<bool>,
 }
 
-impl Network {
-    pub(crate) fn new(servers: usize) -> Network {
+impl SimulatedNetwork {
+    pub(crate) fn new(servers: usize) -> SimulatedNetwork {
         let links = servers * servers;
-        Network { servers, queues: vec![VecDeque::new(); links], cut: vec![false; links] }
+        SimulatedNetwork { servers, queues: vec![VecDeque::new(); links], cut: vec![false; links] }
     }
 
     /// The link from one server to another.
-    pub(crate) fn link(&self, from: usize, to: usize) -> Link {
-        Link(from % self.servers * self.servers + to % self.servers)
+    pub(crate) fn link(&self, from: usize, to: usize) -> LinkId {
+        LinkId(from % self.servers * self.servers + to % self.servers)
     }
 
     /// The sender and the receiver of the link.
-    pub(crate) fn ends(&self, link: Link) -> (usize, usize) {
+    pub(crate) fn ends(&self, link: LinkId) -> (usize, usize) {
         (link.0 / self.servers, link.0 % self.servers)
     }
 
-    fn between(&self, from: NodeId, to: NodeId) -> Link {
+    fn between(&self, from: NodeId, to: NodeId) -> LinkId {
         self.link(from.0 as usize, to.0 as usize)
     }
 
@@ -61,53 +61,53 @@ impl Network {
     }
 
     /// The first link that can deliver a message, starting from this one.
-    pub(crate) fn delivering(&self, start: Link) -> Option<Link> {
+    pub(crate) fn delivering(&self, start: LinkId) -> Option<LinkId> {
         self.first(start, |link| !self.cut[link.0] && !self.queues[link.0].is_empty())
     }
 
     /// The first link with a message under way, starting from this one. The link may be cut.
-    pub(crate) fn busy(&self, start: Link) -> Option<Link> {
+    pub(crate) fn busy(&self, start: LinkId) -> Option<LinkId> {
         self.first(start, |link| !self.queues[link.0].is_empty())
     }
 
     /// The first cut link, starting from this one.
-    pub(crate) fn broken(&self, start: Link) -> Option<Link> {
+    pub(crate) fn broken(&self, start: LinkId) -> Option<LinkId> {
         self.first(start, |link| self.cut[link.0])
     }
 
-    fn first(&self, start: Link, fits: impl Fn(Link) -> bool) -> Option<Link> {
+    fn first(&self, start: LinkId, fits: impl Fn(LinkId) -> bool) -> Option<LinkId> {
         let links = self.queues.len();
-        (0..links).map(|i| Link((start.0 + i) % links)).find(|link| fits(*link))
+        (0..links).map(|i| LinkId((start.0 + i) % links)).find(|link| fits(*link))
     }
 
     /// Takes any message of the link, and returns whether it has overtaken an older one.
-    pub(crate) fn take_any(&mut self, link: Link, position: usize) -> Option<(Envelope, bool)> {
+    pub(crate) fn take_any(&mut self, link: LinkId, position: usize) -> Option<(Envelope, bool)> {
         let queue = &mut self.queues[link.0];
         let position = position.checked_rem(queue.len())?;
         queue.remove(position).map(|envelope| (envelope, position > 0))
     }
 
     /// Copies any message of the link.
-    pub(crate) fn copy_any(&self, link: Link, position: usize) -> Option<Envelope> {
+    pub(crate) fn copy_any(&self, link: LinkId, position: usize) -> Option<Envelope> {
         let queue = &self.queues[link.0];
         queue.get(position.checked_rem(queue.len())?).cloned()
     }
 
     /// Every open link, with the number of messages that it can deliver now.
-    pub(crate) fn waiting(&self) -> Vec<(Link, usize)> {
+    pub(crate) fn waiting(&self) -> Vec<(LinkId, usize)> {
         let open = (0..self.queues.len()).filter(|link| !self.cut[*link]);
-        open.map(|link| (Link(link), self.queues[link].len())).collect()
+        open.map(|link| (LinkId(link), self.queues[link].len())).collect()
     }
 
     /// Cuts a link. Returns `false` if it was already cut, or leads from a server to itself.
-    pub(crate) fn cut(&mut self, link: Link) -> bool {
+    pub(crate) fn cut(&mut self, link: LinkId) -> bool {
         let (from, to) = self.ends(link);
         let cut = from != to && !self.cut[link.0];
         self.cut[link.0] |= cut;
         cut
     }
 
-    pub(crate) fn heal(&mut self, link: Link) {
+    pub(crate) fn heal(&mut self, link: LinkId) {
         self.cut[link.0] = false;
     }
 
@@ -121,7 +121,7 @@ impl Network {
     /// The cut links, as pairs of sender and receiver.
     pub(crate) fn cuts(&self) -> impl Iterator<Item = (usize, usize)> {
         let links = (0..self.cut.len()).filter(|link| self.cut[*link]);
-        links.map(|link| self.ends(Link(link)))
+        links.map(|link| self.ends(LinkId(link)))
     }
 
     /// All messages under way.

@@ -7,11 +7,11 @@ use quorate_spec::{Configuration, Duration, NodeId, Params};
 
 use super::clock::Drift;
 use super::cluster::{PARAMS, SimulatedCluster};
-use super::counts::{Count, Counts};
+use super::counts::{Count, EventCounts};
 use super::fair::{Settled, Unsettled};
 use super::finding::{Findings, Watch};
 use super::step::Verb;
-use super::trace::Trace;
+use super::trace::SimulationTrace;
 use crate::rules::guards::Guards;
 use crate::rules::mutants::Mutation;
 
@@ -204,7 +204,7 @@ impl fmt::Display for Setup {
 /// A run in which something was false.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 #[error("after {steps} steps: {found}")]
-pub struct Failure {
+pub struct FailedRun {
     /// The findings that ended the run.
     pub found: Findings,
     /// The number of steps up to the finding.
@@ -213,9 +213,9 @@ pub struct Failure {
 
 /// A run in which everything held.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub struct Ran {
+pub struct PassedRun {
     /// How often each event happened.
-    pub counts: Counts,
+    pub counts: EventCounts,
     /// How the cluster settled, if the scenario requires it.
     pub settled: Option<Settled>,
 }
@@ -224,12 +224,12 @@ pub struct Ran {
 ///
 /// # Errors
 /// The findings that ended the run.
-pub fn run(setup: &Setup, trace: &Trace) -> Result<Ran, Failure> {
+pub fn run(setup: &Setup, trace: &SimulationTrace) -> Result<PassedRun, FailedRun> {
     let mut play = Play::begin(setup);
     play.run(trace)?;
     let mut counts = play.cluster.counts();
     counts.add(Count::Runs, 1);
-    Ok(Ran { counts, settled: play.settled })
+    Ok(PassedRun { counts, settled: play.settled })
 }
 
 /// A run in progress.
@@ -267,7 +267,7 @@ impl Play {
     ///
     /// # Errors
     /// The findings that ended the run.
-    pub(crate) fn run(&mut self, trace: &Trace) -> Result<(), Failure> {
+    pub(crate) fn run(&mut self, trace: &SimulationTrace) -> Result<(), FailedRun> {
         for (number, step) in trace.0.iter().enumerate() {
             self.cluster.apply(step);
             // Some steps only change the network. The story shows them too.
@@ -293,7 +293,7 @@ impl Play {
     }
 
     /// Checks what remains after the last step.
-    fn end(&mut self, trace: &Trace) {
+    fn end(&mut self, trace: &SimulationTrace) {
         self.cluster.check_everything();
         let seed = trace.0.last().map_or(0, |step| u64::from(step.draw));
         if self.setup.scenario.comes_to_rest() {
@@ -318,8 +318,8 @@ impl Play {
 
     /// # Errors
     /// The findings that `watch` selects.
-    fn verdict(&self, steps: usize) -> Result<(), Failure> {
+    fn verdict(&self, steps: usize) -> Result<(), FailedRun> {
         let found = self.cluster.found.watched(self.setup.watch);
-        if found.is_empty() { Ok(()) } else { Err(Failure { found, steps }) }
+        if found.is_empty() { Ok(()) } else { Err(FailedRun { found, steps }) }
     }
 }

@@ -14,13 +14,13 @@ use quorate_spec::{Envelope, Instant, Message, NodeId, Params};
 use super::cluster::SimulatedCluster;
 use super::property::{Play, Setup};
 use super::story::Story;
-use super::trace::{Trace, TraceError};
+use super::trace::{SimulationTrace, TraceError};
 use crate::server::narrate::names;
 use crate::server::{PRESENT, Server};
 
 /// A simulated cluster at one moment.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub struct Snapshot {
+pub struct ClusterState {
     /// The servers in order of their ids.
     pub servers: Vec<Server>,
     /// The messages under way.
@@ -38,8 +38,8 @@ pub struct Snapshot {
 ///
 /// # Errors
 /// If the text is not a trace file.
-pub fn replay(text: &str) -> Result<Vec<(String, Snapshot)>, TraceError> {
-    let (setup, trace) = Trace::parse(text)?;
+pub fn replay(text: &str) -> Result<Vec<(String, ClusterState)>, TraceError> {
+    let (setup, trace) = SimulationTrace::parse(text)?;
     let mut play = Play::begin(&setup);
     play.cluster.story = Some(Story::new(setup.watch));
     let opening = opening(&setup, &play.cluster);
@@ -61,13 +61,13 @@ fn opening(setup: &Setup, cluster: &SimulatedCluster) -> String {
 
 impl SimulatedCluster {
     /// The cluster now, with all clocks at [`PRESENT`].
-    pub(crate) fn snapshot(&self) -> Snapshot {
+    pub(crate) fn snapshot(&self) -> ClusterState {
         let messages = self.network.under_way().map(|envelope| {
             let Envelope { from, to, mut message } = envelope.clone();
             self.rebase(&mut message, from, to);
             Envelope { from, to, message }
         });
-        Snapshot {
+        ClusterState {
             servers: self.servers.iter().map(|server| self.at_present(server)).collect(),
             messages: messages.collect(),
             history: self.history.clone(),

@@ -8,10 +8,10 @@ use quorate_spec::{
     WriteId,
 };
 
-use super::counts::{Count, Counts};
+use super::counts::{Count, EventCounts};
 use super::finding::{Findings, Invariant};
 use crate::rules::guards::Guards;
-use crate::server::{Outbox, Server, Step};
+use crate::server::{CheckedStep, SentMessages, Server};
 
 /// An event at a server.
 #[derive(Clone, Debug)]
@@ -32,9 +32,9 @@ pub(crate) enum Happening {
 
 /// The effects of an operation, apart from the changed server.
 #[derive(Default)]
-pub(crate) struct Outcome {
+pub(crate) struct TurnOutcome {
     /// The messages that the server sent.
-    pub(crate) outbox: Outbox,
+    pub(crate) outbox: SentMessages,
     /// The events to record in the history.
     pub(crate) events: Vec<Event>,
     /// The refusals, with their reasons.
@@ -50,14 +50,18 @@ pub(crate) struct Turn<'a> {
     /// The time on the server's clock, and the random part of the operation.
     pub(crate) moment: Moment,
     pub(crate) found: &'a mut Findings,
-    pub(crate) counts: &'a mut Counts,
+    pub(crate) counts: &'a mut EventCounts,
     pub(crate) effects: Effects,
-    pub(crate) outcome: Outcome,
+    pub(crate) outcome: TurnOutcome,
 }
 
 impl Turn<'_> {
     /// Performs the event. The server then sends its requests, as many to each peer as `room` says.
-    pub(crate) fn run(mut self, happening: &Happening, room: impl Fn(NodeId) -> usize) -> Outcome {
+    pub(crate) fn run(
+        mut self,
+        happening: &Happening,
+        room: impl Fn(NodeId) -> usize,
+    ) -> TurnOutcome {
         self.perform(happening);
         let mut all_sent = true;
         for peer in self.protocol.recipients(&self.server.node) {
@@ -137,7 +141,7 @@ impl Turn<'_> {
     /// Takes one step of the protocol, and performs its effects in order.
     fn step(&mut self, input: Input) {
         let step = self.server.step(self.protocol, self.moment, input, &mut self.effects);
-        let Step { before, mut events, broken } = step;
+        let CheckedStep { before, mut events, broken } = step;
         self.found.claims(broken);
         let say_all = effects_say_all(&before, &self.server.node, &self.effects);
         self.found.require(Invariant::EffectsSayAll, say_all);
@@ -208,7 +212,7 @@ fn in_flight(node: &Node, peer: NodeId) -> usize {
     }
 }
 
-fn count_transfers(counts: &mut Counts, before: &Node, after: &Node, elected: bool) {
+fn count_transfers(counts: &mut EventCounts, before: &Node, after: &Node, elected: bool) {
     let under_way = |node: &Node| node.leadership().is_some_and(|it| it.transfer.is_some());
     let (was, is) = (under_way(before), under_way(after));
     let told = before.campaign().is_some_and(|campaign| campaign.handover);

@@ -6,7 +6,7 @@ use std::fmt;
 /// their number, or else the next possible choice. So every step has a meaning in every state. It
 /// also keeps its meaning in most similar states.
 #[derive(Clone, Copy, PartialEq, Eq, Hash)]
-pub struct Step {
+pub struct TraceStep {
     /// The kind of step.
     pub verb: Verb,
     /// The server that the step affects.
@@ -71,14 +71,14 @@ verbs! {
     Pause 12 "pause" "A server does nothing for a while, in which the others are quick.";
 }
 
-impl fmt::Display for Step {
+impl fmt::Display for TraceStep {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Step { verb, who, size, draw } = self;
+        let TraceStep { verb, who, size, draw } = self;
         write!(f, "{} {who} {size} {draw}", verb.word())
     }
 }
 
-impl fmt::Debug for Step {
+impl fmt::Debug for TraceStep {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         fmt::Display::fmt(self, f)
     }

@@ -4,14 +4,14 @@ use quorate_spec::{Duration, Input, Instant, Node};
 
 use super::cluster::SimulatedCluster;
 use super::finding::{Finding, Findings, Watch};
-use super::replay::Snapshot;
-use super::server::{Happening, Outcome};
+use super::replay::ClusterState;
+use super::server::{Happening, TurnOutcome};
 use crate::server::narrate;
 
 /// The part of a run that was described so far.
 pub(crate) struct Story {
     /// The sentences, each with the cluster after it.
-    pub(crate) scenes: Vec<(String, Snapshot)>,
+    pub(crate) scenes: Vec<(String, ClusterState)>,
     /// The events since the last scene.
     clauses: Vec<String>,
     /// The last event at a server, in case it had no effect.
@@ -73,7 +73,7 @@ impl SimulatedCluster {
         happening: &Happening,
         before: (&Node, Instant, bool),
         after: (&Node, Instant, bool),
-        outcome: &Outcome,
+        outcome: &TurnOutcome,
     ) {
         let Some(story) = &mut self.story else { return };
         let id = after.0.id();

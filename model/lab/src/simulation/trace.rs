@@ -14,12 +14,12 @@ use std::fmt;
 
 use super::finding::Watch;
 use super::property::{Scenario, Setup};
-use super::step::{Step, Verb};
+use super::step::{TraceStep, Verb};
 use crate::rules::mutants::{Mutation, claim_named};
 
 /// The steps of a run.
 #[derive(Clone, PartialEq, Eq)]
-pub struct Trace(pub Vec<Step>);
+pub struct SimulationTrace(pub Vec<TraceStep>);
 
 /// Why a text is not a trace file.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, thiserror::Error)]
@@ -32,7 +32,7 @@ pub struct TraceError {
     pub line: usize,
 }
 
-impl Trace {
+impl SimulationTrace {
     /// The text of the trace file.
     #[must_use]
     pub fn file(&self, setup: &Setup) -> String {
@@ -42,7 +42,7 @@ impl Trace {
         if let Watch::Only(claim) = setup.watch {
             lines.push(format!("finds {claim}"));
         }
-        lines.extend(self.0.iter().map(Step::to_string));
+        lines.extend(self.0.iter().map(TraceStep::to_string));
         lines.join("\n") + "\n"
     }
 
@@ -50,7 +50,7 @@ impl Trace {
     ///
     /// # Errors
     /// The first line that was not understood.
-    pub fn parse(text: &str) -> Result<(Setup, Trace), TraceError> {
+    pub fn parse(text: &str) -> Result<(Setup, SimulationTrace), TraceError> {
         let mut setup = Setup::sound(5, Scenario::Faults);
         let mut steps = Vec::new();
         for (number, line) in text.lines().enumerate() {
@@ -61,12 +61,12 @@ impl Trace {
                 read.ok_or(TraceError { line: number + 1 })?;
             }
         }
-        Ok((setup, Trace(steps)))
+        Ok((setup, SimulationTrace(steps)))
     }
 }
 
 /// Parses one line. `None` if it was not understood.
-fn read_line(words: &[&str], setup: &mut Setup, steps: &mut Vec<Step>) -> Option<()> {
+fn read_line(words: &[&str], setup: &mut Setup, steps: &mut Vec<TraceStep>) -> Option<()> {
     match words {
         ["scenario", name] => {
             let named = |scenario: &Scenario| format!("{scenario:?}") == *name;
@@ -75,7 +75,7 @@ fn read_line(words: &[&str], setup: &mut Setup, steps: &mut Vec<Step>) -> Option
         ["servers", count] => setup.servers = count.parse().ok().filter(|count| *count > 0)?,
         ["mutant", name] => setup.mutation = Some(Mutation::named(name)?),
         ["finds", name] => setup.watch = Watch::Only(claim_named(name)?),
-        [word, who, size, draw] => steps.push(Step {
+        [word, who, size, draw] => steps.push(TraceStep {
             verb: Verb::ALL.iter().copied().find(|verb| verb.word() == *word)?,
             who: who.parse().ok()?,
             size: size.parse().ok()?,
@@ -87,7 +87,7 @@ fn read_line(words: &[&str], setup: &mut Setup, steps: &mut Vec<Step>) -> Option
 }
 
 /// Prints the trace on one line. Proptest writes this text next to the seed of a failure.
-impl fmt::Debug for Trace {
+impl fmt::Debug for SimulationTrace {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{} steps: ", self.0.len())?;
         f.debug_list().entries(&self.0).finish()

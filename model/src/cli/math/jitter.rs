@@ -5,11 +5,11 @@ use std::path::PathBuf;
 use clap::value_parser;
 
 use quorate_model::math::estimate::Estimate;
-use quorate_model::math::jitter::{NARROWEST, RULE, Row, Setting, recommended};
+use quorate_model::math::jitter::{JitterRow, NARROWEST, RULE, Setting, recommended};
 use quorate_spec::{Duration, Params};
 use serde::Serialize;
 
-use super::units::{Unit, shown, time};
+use super::units::{TimeUnit, shown, time};
 use super::{SEED, percent, percents, watched};
 use crate::cli::{AS_DECLARED, Usage, folded, grouped, table, writable, write_report};
 
@@ -44,9 +44,9 @@ fn window(text: &str) -> Result<f64, String> {
 
 /// The content of the `--json` file. Times are in round trips.
 #[derive(Serialize)]
-struct Report {
+struct JitterReport {
     seed: u64,
-    rows: Vec<Row>,
+    rows: Vec<JitterRow>,
     /// The parameters for the measured round trip, in nanoseconds.
     recommended: Option<Params>,
 }
@@ -64,13 +64,13 @@ pub(super) fn run(arguments: &Arguments) -> Result<u8, Usage> {
             }));
         }
     }
-    let run = |setting: &Setting| Row::of(*setting, arguments.runs as usize, arguments.seed);
+    let run = |setting: &Setting| JitterRow::of(*setting, arguments.runs as usize, arguments.seed);
     let rows = watched("math jitter", &settings, run);
     print(&rows, arguments.rtt);
     if let (Some(rtt), Some(params)) = (arguments.rtt, &recommended) {
         say!("\n{}", advice(rtt, params));
     }
-    write_report(&arguments.json, &Report { seed: arguments.seed, rows, recommended })?;
+    write_report(&arguments.json, &JitterReport { seed: arguments.seed, rows, recommended })?;
     Ok(AS_DECLARED)
 }
 
@@ -79,8 +79,8 @@ fn recommend(rtt: Duration) -> Result<Params, Usage> {
 }
 
 /// Prints a table about split votes, and one about the time without a leader.
-fn print(rows: &[Row], rtt: Option<Duration>) {
-    let unit = rtt.map(Unit::of);
+fn print(rows: &[JitterRow], rtt: Option<Duration>) {
+    let unit = rtt.map(TimeUnit::of);
     // The measurements are in round trips.
     let time = |round_trips: f64| match (rtt, unit) {
         (Some(rtt), Some(unit)) => format!("{:.1}", unit.count(round_trips * rtt.0 as f64)),
@@ -93,7 +93,7 @@ fn print(rows: &[Row], rtt: Option<Duration>) {
         [split, percent(row.split_by_formula), splits, format!("{:.2}", lost.value), range]
     });
     let times = by_setting(rows, ["mean time", "formula", "95 %", "p99", "95 %"], |row| {
-        let Row { mean, mean_by_formula, p99, .. } = *row;
+        let JitterRow { mean, mean_by_formula, p99, .. } = *row;
         [time(mean.value), time(mean_by_formula), interval(mean), time(p99.value), interval(p99)]
     });
     let runs = grouped(rows.first().map_or(0, |row| row.runs as u64));
@@ -109,7 +109,11 @@ fn print(rows: &[Row], rtt: Option<Duration>) {
 }
 
 /// A table whose first columns describe the setting.
-fn by_setting(rows: &[Row], columns: [&str; 5], cells: impl Fn(&Row) -> [String; 5]) -> String {
+fn by_setting(
+    rows: &[JitterRow],
+    columns: [&str; 5],
+    cells: impl Fn(&JitterRow) -> [String; 5],
+) -> String {
     let header = [&["servers", "pre-vote", "window", ""][..], &columns[..]].concat();
     let rows = rows.iter().map(|row| setting(&row.setting).into_iter().chain(cells(row)));
     table(&header, &[0, 2, 4, 5, 6, 7, 8], rows)

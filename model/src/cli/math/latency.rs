@@ -4,11 +4,11 @@ use std::path::PathBuf;
 
 use clap::value_parser;
 use quorate_model::math::estimate::Estimate;
-use quorate_model::math::latency::{Fleet, Row, VARIES};
+use quorate_model::math::latency::{Fleet, LatencyRow, VARIES};
 use quorate_spec::Duration;
 use serde::Serialize;
 
-use super::units::{Unit, shown, time};
+use super::units::{TimeUnit, shown, time};
 use super::{SEED, watched};
 use crate::cli::{AS_DECLARED, Usage, grouped, table, writable, write_report};
 
@@ -50,9 +50,9 @@ fn factor(text: &str) -> Result<f64, String> {
 
 /// The content of the `--json` file. Times are in nanoseconds.
 #[derive(Serialize)]
-struct Report {
+struct LatencyReport {
     seed: u64,
-    rows: Vec<Row>,
+    rows: Vec<LatencyRow>,
 }
 
 pub(super) fn run(arguments: &Arguments) -> Result<u8, Usage> {
@@ -71,19 +71,19 @@ pub(super) fn run(arguments: &Arguments) -> Result<u8, Usage> {
     let (round_trip, fsync) = (rtt.0 as f64, fsync.0 as f64);
     let of = |slow| Fleet { servers: nodes, slow, factor, round_trip, fsync };
     let fleets: Vec<Fleet> = chosen.map(of).collect();
-    let run = |fleet: &Fleet| Row::of(*fleet, arguments.runs as usize, arguments.seed);
+    let run = |fleet: &Fleet| LatencyRow::of(*fleet, arguments.runs as usize, arguments.seed);
     let rows = watched("math latency", &fleets, run);
     print(&rows, rtt);
-    write_report(&arguments.json, &Report { seed: arguments.seed, rows })?;
+    write_report(&arguments.json, &LatencyReport { seed: arguments.seed, rows })?;
     Ok(AS_DECLARED)
 }
 
-fn print(rows: &[Row], rtt: Duration) {
-    let unit = Unit::of(rtt);
+fn print(rows: &[LatencyRow], rtt: Duration) {
+    let unit = TimeUnit::of(rtt);
     let time = |ticks: f64| format!("{:.2}", unit.count(ticks));
     let interval = |it: Estimate| format!("{} to {}", time(it.low), time(it.high));
     let header = ["servers", "slow", "p50", "formula", "95 %", "p99", "formula", "95 %"];
-    let cells = |row: &Row| {
+    let cells = |row: &LatencyRow| {
         [
             row.fleet.servers.to_string(),
             row.fleet.slow.to_string(),
@@ -95,7 +95,7 @@ fn print(rows: &[Row], rtt: Duration) {
             interval(row.p99),
         ]
     };
-    let Some(Row { fleet, runs, .. }) = rows.first() else { return };
+    let Some(LatencyRow { fleet, runs, .. }) = rows.first() else { return };
     let fixed = (1.0 - VARIES) * 100.0;
     say!("{}\n", table(&header, &[0, 1, 2, 3, 4, 5, 6, 7], rows.iter().map(cells)));
     say_folded!(

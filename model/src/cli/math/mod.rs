@@ -15,11 +15,11 @@ use super::{Usage, spinner};
 #[derive(clap::Args)]
 pub(super) struct Arguments {
     #[command(subcommand)]
-    what: What,
+    what: MathCommand,
 }
 
 #[derive(Subcommand)]
-enum What {
+enum MathCommand {
     /// Show which network splits give both sides a quorum
     Quorum(quorum::Arguments),
     /// Show how often votes split, and how long an election takes, by the window of election
@@ -33,10 +33,10 @@ enum What {
 
 pub(super) fn run(arguments: &Arguments) -> Result<u8, Usage> {
     match &arguments.what {
-        What::Quorum(arguments) => quorum::run(arguments),
-        What::Jitter(arguments) => jitter::run(arguments),
-        What::Latency(arguments) => latency::run(arguments),
-        What::Plots(arguments) => plots::run(arguments),
+        MathCommand::Quorum(arguments) => quorum::run(arguments),
+        MathCommand::Jitter(arguments) => jitter::run(arguments),
+        MathCommand::Latency(arguments) => latency::run(arguments),
+        MathCommand::Plots(arguments) => plots::run(arguments),
     }
 }
 

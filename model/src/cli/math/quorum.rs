@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 use clap::value_parser;
 use quorate_model::math::binomial::choose;
-use quorate_model::math::quorum::{Change, MOST, Side, Splits, majority};
+use quorate_model::math::quorum::{MOST, Side, Splits, VoterChange, majority};
 use quorate_model::server::narrate::names;
 use serde::Serialize;
 
@@ -32,11 +32,11 @@ pub(super) struct Arguments {
 
 /// The content of the `--json` file.
 #[derive(Serialize, Default)]
-struct Report {
+struct QuorumReport {
     splits: Vec<Splits>,
     /// The servers of both sides for each dangerous split, if one cluster was requested.
     dangerous: Vec<[Vec<u64>; 2]>,
-    changes: Vec<Change>,
+    changes: Vec<VoterChange>,
 }
 
 pub(super) fn run(arguments: &Arguments) -> Result<u8, Usage> {
@@ -51,7 +51,7 @@ pub(super) fn run(arguments: &Arguments) -> Result<u8, Usage> {
 }
 
 /// A single cluster and quorum: its splits by the sizes of the two sides.
-fn one(servers: u64, quorum: u64, list: bool) -> Result<Report, Usage> {
+fn one(servers: u64, quorum: u64, list: bool) -> Result<QuorumReport, Usage> {
     if quorum > servers {
         return Err(Usage(format!(
             "{servers} servers cannot form a quorum of {quorum}: lower --quorum"
@@ -75,7 +75,7 @@ fn one(servers: u64, quorum: u64, list: bool) -> Result<Report, Usage> {
     say!("{}", sentence(&splits));
     let sides = |(one, other): &(Side, Side)| [members(*one), members(*other)];
     let dangerous = ways.iter().map(sides).collect();
-    Ok(Report { splits: vec![splits], dangerous, ..Report::default() })
+    Ok(QuorumReport { splits: vec![splits], dangerous, ..QuorumReport::default() })
 }
 
 fn sentence(splits: &Splits) -> String {
@@ -98,7 +98,7 @@ fn sentence(splits: &Splits) -> String {
 }
 
 /// Clusters of these sizes, with a majority quorum and with one server less.
-fn several(sizes: &[u64]) -> Report {
+fn several(sizes: &[u64]) -> QuorumReport {
     let header = ["servers", "splits", "majority", "dangerous", "one less", "dangerous", ""];
     let (mut rows, mut found) = (Vec::new(), Vec::new());
     for servers in sizes {
@@ -122,30 +122,31 @@ fn several(sizes: &[u64]) -> Report {
     say!(
         "{rows}\n\n dangerous: both sides of the split have a quorum. Every split is equally likely."
     );
-    Report { splits: found, ..Report::default() }
+    QuorumReport { splits: found, ..QuorumReport::default() }
 }
 
 /// The table for all sizes, and the table for changes of the voters.
-fn all() -> Report {
+fn all() -> QuorumReport {
     let sizes: Vec<u64> = (1..=MOST).collect();
     let report = several(&sizes);
-    let changes: Vec<Change> = CHANGES.map(|(old, new)| Change::of(old, new)).into();
+    let changes: Vec<VoterChange> = CHANGES.map(|(old, new)| VoterChange::of(old, new)).into();
     let header = ["voters", "splits", "without joint consensus", "", "with joint consensus"];
-    let rows = changes.iter().map(|&Change { old, new, splits, without_joint, with_joint }| {
-        let (voters, share) = (format!("{old} → {new}"), without_joint as f64 / splits as f64);
-        [
-            voters,
-            splits.to_string(),
-            without_joint.to_string(),
-            percent(share),
-            with_joint.to_string(),
-        ]
-    });
+    let rows =
+        changes.iter().map(|&VoterChange { old, new, splits, without_joint, with_joint }| {
+            let (voters, share) = (format!("{old} → {new}"), without_joint as f64 / splits as f64);
+            [
+                voters,
+                splits.to_string(),
+                without_joint.to_string(),
+                percent(share),
+                with_joint.to_string(),
+            ]
+        });
     let rows = table(&header, &[1, 2, 3, 4], rows);
     say!(
         "\nSplits in which two majorities have no common voter while the voters change:\n\n{rows}"
     );
-    Report { changes, ..report }
+    QuorumReport { changes, ..report }
 }
 
 fn members(side: Side) -> Vec<u64> {

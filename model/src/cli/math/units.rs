@@ -7,22 +7,22 @@ const LONGEST: std::time::Duration = std::time::Duration::from_secs(10);
 
 /// A unit of time: its name and its length in ticks.
 #[derive(Clone, Copy)]
-pub(super) struct Unit {
+pub(super) struct TimeUnit {
     pub(super) name: &'static str,
     ticks: f64,
 }
 
-const UNITS: [Unit; 4] = [
-    Unit { name: "ns", ticks: 1.0 },
-    Unit { name: "us", ticks: 1e3 },
-    Unit { name: "ms", ticks: 1e6 },
-    Unit { name: "s", ticks: 1e9 },
+const UNITS: [TimeUnit; 4] = [
+    TimeUnit { name: "ns", ticks: 1.0 },
+    TimeUnit { name: "us", ticks: 1e3 },
+    TimeUnit { name: "ms", ticks: 1e6 },
+    TimeUnit { name: "s", ticks: 1e9 },
 ];
 
-impl Unit {
+impl TimeUnit {
     /// The largest unit that is not longer than this time.
-    pub(super) fn of(time: Duration) -> Unit {
-        let fits = |unit: &&Unit| time.0 as f64 >= unit.ticks;
+    pub(super) fn of(time: Duration) -> TimeUnit {
+        let fits = |unit: &&TimeUnit| time.0 as f64 >= unit.ticks;
         *UNITS.iter().rev().find(fits).unwrap_or(&UNITS[0])
     }
 

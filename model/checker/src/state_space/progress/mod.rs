@@ -13,7 +13,7 @@
 //! The verdict depends only on the servers and the links, so it is cached by them (`verdicts`). The
 //! run is hypothetical and does not count for coverage.
 
-mod talk;
+mod exchange;
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -25,12 +25,12 @@ use quorate_spec::{Index, Kind, Log, Node, NodeId, Role, Token};
 
 use crate::server::intern::Interned;
 use crate::server::permutations;
-use crate::server::{Delivery, Operation, Outcome, PRESENT};
+use crate::server::{Operation, OperationResult, PRESENT, Pacing};
 use crate::state_space::model::SliceModel;
-use crate::state_space::progress::talk::{Pair, Talk, talk};
+use crate::state_space::progress::exchange::{ExchangeResult, ServerPair, exchange_between};
 use crate::state_space::slice::Cutting;
 use crate::state_space::state::{Budget, MAX_SERVERS, Servers, State};
-use crate::state_space::table::Table;
+use crate::state_space::table::MemoTable;
 
 /// The maximum number of message rounds after each timeout: enough for an election or a repair.
 const ROUNDS: usize = 12;
@@ -39,8 +39,8 @@ const ROUNDS: usize = 12;
 pub struct Benign {
     /// Every order in which the servers can take turns.
     orders: Vec<Vec<NodeId>>,
-    after: Table<SliceModel, Exchanged, ClaimSet>,
-    talks: Table<SliceModel, Pair, Option<Talk>>,
+    after: MemoTable<SliceModel, Exchanged, ClaimSet>,
+    exchanges: MemoTable<SliceModel, ServerPair, Option<ExchangeResult>>,
 }
 
 /// The servers, the cut links, the number of an order, and the rounds left in the first exchange.
@@ -66,8 +66,8 @@ impl Benign {
         let order = |names: Vec<usize>| names.into_iter().map(|name| NodeId(name as u64)).collect();
         Benign {
             orders: permutations(&names).into_iter().map(order).collect(),
-            after: Table::new(broken_after),
-            talks: Table::new(talk),
+            after: MemoTable::new(broken_after),
+            exchanges: MemoTable::new(exchange_between),
         }
     }
 }
@@ -92,7 +92,7 @@ impl SliceModel {
 fn broken_in_turn(model: &SliceModel, state: &State, order: usize) -> ClaimSet {
     let heals = model.slice.cutting == Cutting::Heals;
     let cut = if heals { 0 } else { state.budget.cut };
-    let mut run = Run::new(model, state.servers.clone(), cut, order);
+    let mut run = BenignRun::new(model, state.servers.clone(), cut, order);
     run.write_everything();
     run.stop_moving_snapshots();
     if model.slice.claims.contains(Claim::ReadProgress) && !state.history.reads.is_empty() {
@@ -103,7 +103,7 @@ fn broken_in_turn(model: &SliceModel, state: &State, order: usize) -> ClaimSet {
 
 /// Exchanges one round of messages. Many runs meet after it, so the rest is looked up.
 fn broken_after(model: &SliceModel, (servers, cut, order, rounds): Exchanged) -> ClaimSet {
-    let mut run = Run::new(model, servers, cut, order);
+    let mut run = BenignRun::new(model, servers, cut, order);
     if rounds == 0 {
         return broken_from(&run, &BTreeMap::new());
     }
@@ -112,13 +112,13 @@ fn broken_after(model: &SliceModel, (servers, cut, order, rounds): Exchanged) ->
 }
 
 /// The claims that fail in the run that begins here, with these waiting reads.
-fn broken_from(start: &Run<'_>, reads: &BTreeMap<(NodeId, Token), Index>) -> ClaimSet {
+fn broken_from(start: &BenignRun<'_>, reads: &BTreeMap<(NodeId, Token), Index>) -> ClaimSet {
     let (model, begin) = (start.model, || start.clone());
     let mut run = begin();
-    let leader = run.until(Run::commits, |_, _| true);
+    let leader = run.until(BenignRun::commits, |_, _| true);
     let mut broken = leader.map_or(Benign::CLAIMS, |leader| run.takes_along(leader));
     let elects = leader.is_some_and(|leader| run.is_followed(leader))
-        || begin().until(Run::leads, |_, _| true).is_some();
+        || begin().until(BenignRun::leads, |_, _| true).is_some();
     broken = broken.without(Claim::ElectionProgress);
     broken.require(Claim::ElectionProgress, elects);
     let Some(leader) = leader else { return broken };
@@ -129,7 +129,7 @@ fn broken_from(start: &Run<'_>, reads: &BTreeMap<(NodeId, Token), Index>) -> Cla
         broken.require(Claim::TransferProgress, run.hands_over(leader));
     }
     if model.slice.claims.contains(Claim::ReconfigCompletes) {
-        let changed = run.until(Run::commits, Run::has_changed);
+        let changed = run.until(BenignRun::commits, BenignRun::has_changed);
         let completes = changed.is_some_and(|leader| run.dismisses(leader));
         broken.require(Claim::ReconfigCompletes, completes);
     }
@@ -137,7 +137,7 @@ fn broken_from(start: &Run<'_>, reads: &BTreeMap<(NodeId, Token), Index>) -> Cla
 }
 
 #[derive(Clone)]
-struct Run<'a> {
+struct BenignRun<'a> {
     model: &'a SliceModel,
     /// The order in which the servers take turns.
     order: &'a [NodeId],
@@ -151,10 +151,10 @@ struct Run<'a> {
     loses: Option<Kind>,
 }
 
-impl<'a> Run<'a> {
-    fn new(model: &'a SliceModel, servers: Servers, cut: u64, order: usize) -> Run<'a> {
+impl<'a> BenignRun<'a> {
+    fn new(model: &'a SliceModel, servers: Servers, cut: u64, order: usize) -> BenignRun<'a> {
         let order = &model.benign.orders[order];
-        Run {
+        BenignRun {
             model,
             order,
             servers,
@@ -165,9 +165,9 @@ impl<'a> Run<'a> {
         }
     }
 
-    fn act(&mut self, id: NodeId, operation: Operation) -> Interned<Outcome> {
+    fn act(&mut self, id: NodeId, operation: Operation) -> Interned<OperationResult> {
         let at = id.0 as usize;
-        let outcome = self.model.imagine(self.servers[at], operation, Delivery::SYNC);
+        let outcome = self.model.imagine(self.servers[at], operation, Pacing::SYNC);
         self.servers[at] = outcome.server;
         self.answered.extend(outcome.events.iter().filter_map(|event| match event {
             Event::ReadAnswered { server, token, .. } => Some((*server, *token)),
@@ -247,7 +247,7 @@ impl<'a> Run<'a> {
         }
         let open = [self.links.is_open(from, to), self.links.is_open(to, from)];
         let pair = (self.servers[i], self.servers[j], open, self.loses);
-        match self.model.benign.talks.of(self.model, pair) {
+        match self.model.benign.exchanges.of(self.model, pair) {
             Some((sender, receiver, heard)) => {
                 (self.servers[i], self.servers[j]) = (sender, receiver);
                 self.heard[j] |= heard;

@@ -15,15 +15,15 @@ use smallvec::SmallVec;
 
 use crate::server::clocks::PAST;
 use crate::server::intern::Interned;
-use crate::server::{Delivery, Operation, Server};
+use crate::server::{Operation, Pacing, Server};
 use crate::state_space::model::SliceModel;
 use crate::state_space::reduce::delivery::Guess;
 use crate::state_space::reduce::late_messages::still_told;
-use crate::state_space::slice::{Network, Slice};
+use crate::state_space::slice::{NetworkModel, Slice};
 use crate::state_space::state::{Net, State, link};
 
 /// What is left of a message between two servers.
-pub(crate) struct Fate {
+pub(crate) struct Remains {
     /// The message is idle while all these replies to it are under way. `None` if it never is.
     pub(crate) idle_beside: Option<Vec<Interned<Envelope>>>,
     pub(crate) idle: Option<Left>,
@@ -41,10 +41,10 @@ pub(crate) struct Left {
 }
 
 /// The message, its sender and its receiver, and whether a server can still crash.
-pub(crate) type Case = (Interned<Envelope>, Interned<Server>, Interned<Server>, bool);
+pub(crate) type MessageCase = (Interned<Envelope>, Interned<Server>, Interned<Server>, bool);
 
 /// What is left of the message in this case.
-pub(crate) fn fate(model: &SliceModel, (envelope, from, to, crashes): Case) -> Fate {
+pub(crate) fn fate(model: &SliceModel, (envelope, from, to, crashes): MessageCase) -> Remains {
     let max_term = Term(model.slice.max_term);
     let tested = |left: Option<Interned<Envelope>>, idle| {
         let left = left.map(|left| Left::new(left, &model.slice));
@@ -58,25 +58,28 @@ pub(crate) fn fate(model: &SliceModel, (envelope, from, to, crashes): Case) -> F
     });
     let idle_beside = model.idle_beside((envelope, from, to, crashes));
     let idle = idle_beside.as_ref().and_then(|_| tested(spent(envelope, &from, max_term), true));
-    Fate { idle_beside, idle, otherwise: tested(told, false) }
+    Remains { idle_beside, idle, otherwise: tested(told, false) }
 }
 
 impl SliceModel {
     /// The replies to an AppendEntries that changes nothing now, and nothing later in its term. It
     /// can be dropped while they are under way. `None` if it can still have an effect.
-    fn idle_beside(&self, (envelope, from, to, crashes): Case) -> Option<Vec<Interned<Envelope>>> {
+    fn idle_beside(
+        &self,
+        (envelope, from, to, crashes): MessageCase,
+    ) -> Option<Vec<Interned<Envelope>>> {
         let election = self.slice.election;
         let timeless = !(election.pre_vote || election.stickiness || election.check_quorum);
         if !timeless || crashes || !stays_without_effect(&envelope, &to) {
             return None;
         }
-        let outcome = self.imagine(to, Operation::Receive(envelope), Delivery::SYNC);
+        let outcome = self.imagine(to, Operation::Receive(envelope), Pacing::SYNC);
         let silent = outcome.events.is_empty() && outcome.broken.is_empty();
         let max_term = Term(self.slice.max_term);
         let matters =
             |reply: &Interned<Envelope>| what_matters(*reply, &to, &from, max_term).is_some();
         let replies: Vec<_> = outcome.sent.iter().copied().filter(matters).collect();
-        let known = replies.is_empty() || self.slice.network == Network::Async;
+        let known = replies.is_empty() || self.slice.network == NetworkModel::Async;
         (outcome.server == to && silent && known).then_some(replies)
     }
 
@@ -111,7 +114,7 @@ impl Left {
     /// a link look alike: each provokes a rejection, which tells the sender the term.
     fn new(envelope: Interned<Envelope>, slice: &Slice) -> Left {
         let Envelope { from, to, ref message } = *envelope;
-        let merges = slice.network == Network::Async && !slice.election.check_quorum;
+        let merges = slice.network == NetworkModel::Async && !slice.election.check_quorum;
         if !(merges && message.body.kind().is_request() && is_bare(message)) {
             return Left::whole(envelope);
         }

@@ -15,19 +15,19 @@ use quorate_spec::{
 
 use crate::rules::guards::Guards;
 use crate::server::intern::Interned;
-use crate::server::{Delivery, Machine, Operation, Outcome, Server};
+use crate::server::{Operation, OperationResult, Pacing, Server, ServerModel};
 use crate::state_space::model::SliceModel;
-use crate::state_space::table::Table;
+use crate::state_space::table::MemoTable;
 
 type Lives = smallvec::SmallVec<[Interned<Server>; 6]>;
 type Sent = Vec<Interned<Envelope>>;
 
 /// The replies to the whole message, and the replies to its reduced form.
-type Replies = (Sent, Sent);
+type ComparedReplies = (Sent, Sent);
 
 /// Replies that differ if only what is left of a message arrives. `None` if the receiver itself
 /// would differ.
-type Differing = Option<&'static [Replies]>;
+type Differing = Option<&'static [ComparedReplies]>;
 
 /// What is probably left of a message.
 #[derive(Clone, Copy, PartialEq, Eq, Hash)]
@@ -42,22 +42,24 @@ pub(crate) struct Guess {
 
 /// The tests so far, and the machine that lets any timer fire.
 pub(crate) struct Deliveries {
-    untimed: Machine<Guards>,
-    replies: Table<SliceModel, (Guess, Interned<Server>), Differing>,
-    lives: Table<SliceModel, Interned<Server>, Lives>,
-    same_news: Table<SliceModel, (&'static Replies, Interned<Server>), bool>,
+    untimed: ServerModel<Guards>,
+    replies: MemoTable<SliceModel, (Guess, Interned<Server>), Differing>,
+    lives: MemoTable<SliceModel, Interned<Server>, Lives>,
+    same_news: MemoTable<SliceModel, (&'static ComparedReplies, Interned<Server>), bool>,
 }
 
 impl Deliveries {
-    pub(crate) fn new(untimed: Machine<Guards>) -> Deliveries {
+    pub(crate) fn new(untimed: ServerModel<Guards>) -> Deliveries {
         Deliveries {
             untimed,
-            replies: Table::new(SliceModel::differing_replies),
-            lives: Table::new(SliceModel::lives),
-            same_news: Table::new(|model: &SliceModel, ((a, b), sender): (&Replies, _)| {
-                let lives = model.deliveries.lives.of(model, sender);
-                lives.iter().all(|life| model.told(*life, a) == model.told(*life, b))
-            }),
+            replies: MemoTable::new(SliceModel::differing_replies),
+            lives: MemoTable::new(SliceModel::lives),
+            same_news: MemoTable::new(
+                |model: &SliceModel, ((a, b), sender): (&ComparedReplies, _)| {
+                    let lives = model.deliveries.lives.of(model, sender);
+                    lives.iter().all(|life| model.told(*life, a) == model.told(*life, b))
+                },
+            ),
         }
     }
 }
@@ -86,7 +88,7 @@ impl SliceModel {
         let mut differing = Vec::new();
         for life in lives.iter().filter(|it| !idle || it.node.current_term() > whole.message.term) {
             let receive =
-                |envelope| self.imagine(*life, Operation::Receive(envelope), Delivery::SYNC);
+                |envelope| self.imagine(*life, Operation::Receive(envelope), Pacing::SYNC);
             let (a, b) = (receive(whole), left.map(receive));
             let same = b.map_or(is_silent(&a) && a.server == *life, |b| {
                 (a.server, &a.events, a.broken) == (b.server, &b.events, b.broken)
@@ -106,7 +108,7 @@ impl SliceModel {
     /// the same acknowledgement.
     fn stays_idle(&self, envelope: Interned<Envelope>, receiver: Interned<Server>) -> bool {
         let receive =
-            |server, envelope| self.imagine(server, Operation::Receive(envelope), Delivery::SYNC);
+            |server, envelope| self.imagine(server, Operation::Receive(envelope), Pacing::SYNC);
         let now = receive(receiver, envelope);
         if !now.sent.iter().all(|reply| reply.message.body.kind() == Kind::AppendAccepted) {
             return true;
@@ -123,10 +125,14 @@ impl SliceModel {
 
     /// What these replies do to the server: the server afterwards, and everything else that changed
     /// something.
-    fn told(&self, server: Interned<Server>, replies: &Sent) -> (Interned<Server>, Vec<Outcome>) {
+    fn told(
+        &self,
+        server: Interned<Server>,
+        replies: &Sent,
+    ) -> (Interned<Server>, Vec<OperationResult>) {
         let mut told = (server, Vec::new());
         for reply in replies {
-            let outcome = self.imagine(told.0, Operation::Receive(*reply), Delivery::SYNC);
+            let outcome = self.imagine(told.0, Operation::Receive(*reply), Pacing::SYNC);
             told.0 = outcome.server;
             if !is_silent(&outcome) || !outcome.sent.is_empty() {
                 told.1.push((*outcome).clone());
@@ -164,14 +170,14 @@ impl SliceModel {
         others.fold(now, |leader, from| {
             let body = Body::AppendEntriesReply(AppendOutcome::Accepted { match_index });
             let envelope = Envelope { from, to: id, message: Message::new(term, body) };
-            self.imagine(leader, Operation::Receive(Interned::new(envelope)), Delivery::SYNC).server
+            self.imagine(leader, Operation::Receive(Interned::new(envelope)), Pacing::SYNC).server
         })
     }
 
     /// The server after this operation, with everything on disk and its vote sent. Only the checker
     /// knows whether a server has already sent the vote on its disk.
     fn settled(&self, server: Interned<Server>, operation: Operation) -> Interned<Server> {
-        let server = self.silent.perform(&server, operation, Delivery::SYNC).server;
+        let server = self.silent.perform(&server, operation, Pacing::SYNC).server;
         let node = &server.node;
         let Some(vote) = node.voted_for() else { return server };
         let last_vote = Some((node.current_term(), vote));
@@ -185,7 +191,7 @@ impl SliceModel {
         let tell = |server: Interned<Server>, from, term, body| {
             let message = Message::new(term, body);
             let envelope = Interned::new(Envelope { from, to: id, message });
-            untimed.perform(&server, Operation::Receive(envelope), Delivery::SYNC).server
+            untimed.perform(&server, Operation::Receive(envelope), Pacing::SYNC).server
         };
         let others: Vec<NodeId> = self.ids().filter(|other| *other != id).collect();
         let hears = |from: &NodeId| {
@@ -195,7 +201,7 @@ impl SliceModel {
         if now.node.is_leader() {
             return lives;
         }
-        let mut next = untimed.perform(&now, Operation::Timeout, Delivery::SYNC).server;
+        let mut next = untimed.perform(&now, Operation::Timeout, Pacing::SYNC).server;
         for from in &others {
             if let Role::PreCandidate(campaign) = next.node.role() {
                 let round = campaign.round;
@@ -219,6 +225,6 @@ impl SliceModel {
 }
 
 /// Whether the operation added nothing to the history and violated no claim.
-fn is_silent(outcome: &Outcome) -> bool {
+fn is_silent(outcome: &OperationResult) -> bool {
     outcome.events.is_empty() && outcome.broken.is_empty()
 }

@@ -22,7 +22,7 @@ use crate::server::intern::Interned;
 use crate::server::{PRESENT, Server};
 use crate::state_space::slice::Slice;
 use crate::state_space::state::State;
-use crate::state_space::table::Table;
+use crate::state_space::table::MemoTable;
 
 /// What a timed slice can forget, with a cache of the reduced servers.
 pub(crate) struct Timeless {
@@ -34,7 +34,7 @@ pub(crate) struct Timeless {
     rejections_confirm: bool,
     /// The clocks of every state in which no time matters.
     pub(crate) clocks: Leeway,
-    servers: Table<Timeless, (Interned<Server>, bool), Interned<Server>>,
+    servers: MemoTable<Timeless, (Interned<Server>, bool), Interned<Server>>,
 }
 
 /// Says whether a message with some property is under way.
@@ -49,7 +49,7 @@ impl Timeless {
             settled: slice.changes.is_empty() && slice.established.is_none(),
             rejections_confirm: rules.confirms(Kind::AppendStale),
             clocks: slice.clocks?.initial(slice.servers).first().copied()?,
-            servers: Table::new(|timeless: &Timeless, (server, over)| {
+            servers: MemoTable::new(|timeless: &Timeless, (server, over)| {
                 timeless.server(server, over)
             }),
         })

@@ -12,9 +12,9 @@ use crate::server::clocks::Leeway;
 use crate::server::intern::{Internable, Interned, content_hash};
 use crate::server::permutations;
 use crate::server::{Server, in_order};
-use crate::state_space::slice::{Network, Slice};
+use crate::state_space::slice::{NetworkModel, Slice};
 use crate::state_space::state::{Net, Servers, State};
-use crate::state_space::table::Table;
+use crate::state_space::table::MemoTable;
 
 /// The new name of each server, indexed by the old name.
 type Names = smallvec::SmallVec<[u8; 6]>;
@@ -47,9 +47,9 @@ pub(crate) struct Canonical {
     /// Whether to sort the messages held at a gate. In an asynchronous network, a server adds its
     /// requests in the order of the receivers' names.
     sorts: bool,
-    servers: Table<(), (Interned<Server>, Code), Interned<Server>>,
-    envelopes: Table<(), (Interned<Envelope>, Code), Interned<Envelope>>,
-    histories: Table<(), (Interned<History>, Code), Interned<History>>,
+    servers: MemoTable<(), (Interned<Server>, Code), Interned<Server>>,
+    envelopes: MemoTable<(), (Interned<Envelope>, Code), Interned<Envelope>>,
+    histories: MemoTable<(), (Interned<History>, Code), Interned<History>>,
 }
 
 impl Canonical {
@@ -58,10 +58,10 @@ impl Canonical {
     pub(crate) fn new(slice: &Slice) -> Canonical {
         Canonical {
             classes: slice.alike(),
-            sorts: slice.network == Network::Async,
-            servers: Table::new(renamed),
-            envelopes: Table::new(renamed),
-            histories: Table::new(renamed),
+            sorts: slice.network == NetworkModel::Async,
+            servers: MemoTable::new(renamed),
+            envelopes: MemoTable::new(renamed),
+            histories: MemoTable::new(renamed),
         }
     }
 

@@ -14,21 +14,21 @@ use crate::server::Server;
 use crate::server::intern::Interned;
 use crate::state_space::model::SliceModel;
 use crate::state_space::state::State;
-use crate::state_space::table::Table;
+use crate::state_space::table::MemoTable;
 
 /// Tables of the reduced servers and histories.
 pub(crate) struct Oblivion {
-    servers: Table<(), (Interned<Server>, bool), Interned<Server>>,
-    histories: Table<(), (Interned<History>, Term), Interned<History>>,
-    counted: Table<Guards, (Interned<Server>, Interned<Server>), bool>,
+    servers: MemoTable<(), (Interned<Server>, bool), Interned<Server>>,
+    histories: MemoTable<(), (Interned<History>, Term), Interned<History>>,
+    counted: MemoTable<Guards, (Interned<Server>, Interned<Server>), bool>,
 }
 
 impl Default for Oblivion {
     fn default() -> Self {
         Oblivion {
-            servers: Table::new(without_votes),
-            histories: Table::new(without_past),
-            counted: Table::new(vote_is_counted),
+            servers: MemoTable::new(without_votes),
+            histories: MemoTable::new(without_past),
+            counted: MemoTable::new(vote_is_counted),
         }
     }
 }

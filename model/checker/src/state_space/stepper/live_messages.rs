@@ -3,9 +3,9 @@
 //! The answer depends on the message and on both of its servers, so this is the largest table of a
 //! search. It has one byte for each answer, and keeps the answers of a pair of servers together.
 
-use super::parts::{Id, Numbers, Parts};
+use super::parts::{Id, NumberedState, Parts};
 use crate::state_space::flat_map::FlatMap;
-use crate::state_space::reduce::dead_messages::{Fate, Left, fate};
+use crate::state_space::reduce::dead_messages::{Left, Remains, fate};
 
 /// With its key, a row fills half of a cache line.
 const ROW: usize = 20;
@@ -18,7 +18,7 @@ const STAYS_IF_ALONE: u8 = 3;
 const OTHER: u8 = 4;
 
 #[derive(Clone, Copy, PartialEq, Eq, Hash)]
-struct Key {
+struct MessageKey {
     sender: Id,
     receiver: Id,
     row: u16,
@@ -28,14 +28,14 @@ struct Key {
 /// One thread's table.
 #[derive(Default)]
 pub(super) struct LiveMessages {
-    rows: FlatMap<Key, [u8; ROW]>,
+    rows: FlatMap<MessageKey, [u8; ROW]>,
     /// For each message, the few fates in which it changes, or depends on other messages.
     others: Vec<Vec<NumberedFate>>,
     /// The messages of the present state, each with its answer.
     answers: Vec<(Id, u8)>,
 }
 
-/// A [`Fate`] whose messages are numbers. Each has one of the three plain answers.
+/// A [`Remains`] whose messages are numbers. Each has one of the three plain answers.
 #[derive(PartialEq)]
 struct NumberedFate {
     idle_beside: Option<Vec<Id>>,
@@ -45,14 +45,14 @@ struct NumberedFate {
 
 impl LiveMessages {
     /// Starts to load the answer for the state's latest message.
-    pub(super) fn prefetch(&self, parts: &Parts, state: &Numbers) {
+    pub(super) fn prefetch(&self, parts: &Parts, state: &NumberedState) {
         if let Some(message) = state.net.last() {
             self.rows.prefetch(&place(parts, state, *message).0);
         }
     }
 
     /// Does what `SliceModel::without_the_dead` does.
-    pub(super) fn drop_the_dead(&mut self, parts: &mut Parts, state: &mut Numbers) {
+    pub(super) fn drop_the_dead(&mut self, parts: &mut Parts, state: &mut NumberedState) {
         if !parts.model.slice.reduced || state.net.is_empty() {
             return;
         }
@@ -84,7 +84,12 @@ impl LiveMessages {
     }
 
     /// Whether sending this message adds nothing: it is dead, or its reduced form is under way.
-    pub(super) fn is_redundant(&mut self, parts: &mut Parts, state: &Numbers, message: Id) -> bool {
+    pub(super) fn is_redundant(
+        &mut self,
+        parts: &mut Parts,
+        state: &NumberedState,
+        message: Id,
+    ) -> bool {
         if !parts.model.slice.reduced {
             return state.net.contains(&message);
         }
@@ -94,7 +99,7 @@ impl LiveMessages {
     }
 
     #[inline(always)]
-    fn look_up(&self, parts: &Parts, state: &Numbers, message: Id) -> u8 {
+    fn look_up(&self, parts: &Parts, state: &NumberedState, message: Id) -> u8 {
         let (key, column) = place(parts, state, message);
         self.rows.get(&key).map_or(UNKNOWN, |row| row[column])
     }
@@ -103,7 +108,7 @@ impl LiveMessages {
     fn resolve(
         &mut self,
         parts: &mut Parts,
-        state: &Numbers,
+        state: &NumberedState,
         message: Id,
         mut answer: u8,
     ) -> (Id, u8) {
@@ -119,9 +124,9 @@ impl LiveMessages {
     }
 
     #[cold]
-    fn compute(&mut self, parts: &mut Parts, message: Id, key: Key) -> u8 {
+    fn compute(&mut self, parts: &mut Parts, message: Id, key: MessageKey) -> u8 {
         let (from, to) = (*parts.servers.value(key.sender), *parts.servers.value(key.receiver));
-        let Fate { idle_beside, idle, otherwise } =
+        let Remains { idle_beside, idle, otherwise } =
             fate(parts.model, (parts.messages[message].it, from, to, key.crashes_left));
         let [idle, otherwise] = [idle, otherwise].map(|left: Option<Left>| match left {
             Some(left) if left.replaceable => (parts.message(left.envelope), STAYS_IF_ALONE),
@@ -145,9 +150,9 @@ impl LiveMessages {
 
 /// The row and the column of a message's answer.
 #[inline(always)]
-fn place(parts: &Parts, state: &Numbers, message: Id) -> (Key, usize) {
+fn place(parts: &Parts, state: &NumberedState, message: Id) -> (MessageKey, usize) {
     let part = &parts.messages[message];
-    let key = Key {
+    let key = MessageKey {
         sender: state.servers[part.from],
         receiver: state.servers[part.to],
         row: u16::try_from(part.rank / ROW as u32).expect("a link has under a million messages"),

@@ -35,24 +35,24 @@ impl<K: Copy + Eq + Hash, V: Copy> Memo<K, V> {
 
 /// The known results of a function of one part and a small number. Each number has a column, indexed by
 /// part. Parts that were found at the same time are close in memory.
-pub(super) struct Columns<V>(Vec<Vec<Option<V>>>);
+pub(super) struct ColumnMemo<V>(Vec<Vec<Option<V>>>);
 
-type Cell = (Id, u32);
+type ColumnKey = (Id, u32);
 
-impl<V> Default for Columns<V> {
+impl<V> Default for ColumnMemo<V> {
     fn default() -> Self {
-        Columns(Vec::new())
+        ColumnMemo(Vec::new())
     }
 }
 
-impl<V: Copy> Columns<V> {
+impl<V: Copy> ColumnMemo<V> {
     /// The function's result for this part and number.
     #[inline(always)]
     pub(super) fn of(
         &mut self,
         parts: &mut Parts,
-        key: Cell,
-        compute: fn(&mut Parts, Cell) -> V,
+        key: ColumnKey,
+        compute: fn(&mut Parts, ColumnKey) -> V,
     ) -> V {
         match self.0.get(key.1 as usize).and_then(|column| column.get(key.0 as usize)) {
             Some(Some(known)) => *known,
@@ -61,7 +61,12 @@ impl<V: Copy> Columns<V> {
     }
 
     #[cold]
-    fn add(&mut self, parts: &mut Parts, key: Cell, compute: fn(&mut Parts, Cell) -> V) -> V {
+    fn add(
+        &mut self,
+        parts: &mut Parts,
+        key: ColumnKey,
+        compute: fn(&mut Parts, ColumnKey) -> V,
+    ) -> V {
         let (row, column) = (key.0 as usize, key.1 as usize);
         self.0.resize_with(self.0.len().max(column + 1), Vec::new);
         let column = &mut self.0[column];

@@ -12,15 +12,15 @@ mod reducer;
 use quorate_spec::NodeId;
 use quorate_spec::property::ClaimSet;
 
-use self::memo::{Columns, Memo};
-use self::parts::{Effect, Id, MessagePart, Numbers, Parts, Step};
+use self::memo::{ColumnMemo, Memo};
+use self::parts::{Effect, Id, MessagePart, NumberedResult, NumberedState, Parts};
 use self::reducer::Reducer;
-use crate::server::clocks::Moved;
-use crate::server::{Delivery, Operation};
-use crate::state_space::action::{Action, Fate, Fates, What};
+use crate::server::clocks::TimeShift;
+use crate::server::{Operation, Pacing};
+use crate::state_space::action::{Action, Fate, Fates, RequestContent};
 use crate::state_space::flat_map::FlatMap;
 use crate::state_space::model::SliceModel;
-use crate::state_space::slice::{Cutting, Network};
+use crate::state_space::slice::{Cutting, NetworkModel};
 use crate::state_space::state::{MAX_SERVERS, State};
 
 /// One thread's tables of steps.
@@ -28,50 +28,51 @@ pub struct Stepper<'a> {
     pub(crate) model: &'a SliceModel,
     pub(crate) parts: Parts<'a>,
     reducer: Reducer,
-    steps: Steps,
+    steps: StepTables,
     /// The successors of the present state, each with its fingerprint.
-    pub(crate) found: Vec<(u64, Numbers)>,
+    pub(crate) found: Vec<(u64, NumberedState)>,
     /// Message buffers of earlier successors, for reuse.
     spare: Vec<Vec<Id>>,
 }
 
 #[derive(Default)]
-struct Steps {
-    own: Columns<&'static [Own]>,
-    requests: Columns<&'static [Request]>,
-    arrivals: Memo<(Id, Id, bool), Step>,
-    ticks: Columns<Step>,
-    fates: Columns<&'static [Fates]>,
+struct StepTables {
+    own: ColumnMemo<&'static [OwnStep]>,
+    requests: ColumnMemo<&'static [DueRequest]>,
+    arrivals: Memo<(Id, Id, bool), NumberedResult>,
+    ticks: ColumnMemo<NumberedResult>,
+    fates: ColumnMemo<&'static [Fates]>,
     histories: Memo<(Id, Id), (Id, ClaimSet)>,
-    moved_messages: Memo<(Id, u8, Moved), Id>,
-    moved_gates: Memo<(Id, u8, Moved), Id>,
+    moved_messages: Memo<(Id, u8, TimeShift), Id>,
+    moved_gates: Memo<(Id, u8, TimeShift), Id>,
 }
 
 /// Something that a server can do by itself.
-struct Own {
+struct OwnStep {
     action: Action,
-    step: Step,
+    step: NumberedResult,
     budget: Id,
 }
 
 /// A request that is due, and the step in which its sender sends it.
-struct Request {
-    what: What,
+struct DueRequest {
+    what: RequestContent,
     message: Id,
-    step: Step,
+    step: NumberedResult,
 }
 
 /// The state whose successors are wanted.
 struct Present<'a> {
     state: &'a State,
-    numbers: Numbers,
+    numbers: NumberedState,
 }
 
 impl<'a> Stepper<'a> {
     /// Empty tables for this model.
     #[must_use]
     pub fn new(model: &'a SliceModel) -> Stepper<'a> {
-        let (parts, reducer, steps) = (Parts::new(model), Reducer::new(model), Steps::default());
+        let (parts, reducer, steps) =
+            (Parts::new(model), Reducer::new(model), StepTables::default());
         Stepper { model, parts, reducer, steps, found: Vec::new(), spare: Vec::new() }
     }
 
@@ -102,9 +103,9 @@ impl<'a> Stepper<'a> {
         if slice.clocks.is_some_and(|clocks| !clocks.are_own()) {
             self.advance_all(now);
         }
-        let may_skip = slice.network == Network::Async && !self.has_dead_messages(now);
+        let may_skip = slice.network == NetworkModel::Async && !self.has_dead_messages(now);
         (0..state.net.len()).for_each(|at| self.deliver(now, at, may_skip));
-        if let Network::Pull { parked } = slice.network {
+        if let NetworkModel::Pull { parked } = slice.network {
             self.exchange_all(now, state.net.len() < parked);
         }
         match slice.cutting {
@@ -116,7 +117,7 @@ impl<'a> Stepper<'a> {
     }
 
     /// Reduces the successors, and drops those that then equal the present state.
-    fn reduce(&mut self, now: &Numbers) {
+    fn reduce(&mut self, now: &NumberedState) {
         let Stepper { parts, reducer, found, .. } = self;
         found.iter().for_each(|(_, next)| reducer.live.prefetch(parts, next));
         for (fingerprint, next) in found.iter_mut() {
@@ -130,8 +131,8 @@ impl<'a> Stepper<'a> {
 
     /// Changes a copy of the present state, and keeps the copy if it differs.
     #[inline(always)]
-    fn successor(&mut self, now: &Present, change: impl FnOnce(&mut Self, &mut Numbers)) {
-        let mut next = Numbers { net: self.spare.pop().unwrap_or_default(), ..now.numbers };
+    fn successor(&mut self, now: &Present, change: impl FnOnce(&mut Self, &mut NumberedState)) {
+        let mut next = NumberedState { net: self.spare.pop().unwrap_or_default(), ..now.numbers };
         next.net.clone_from(&now.numbers.net);
         change(self, &mut next);
         if next == now.numbers { self.spare.push(next.net) } else { self.found.push((0, next)) }
@@ -152,7 +153,7 @@ impl<'a> Stepper<'a> {
     /// Takes the steps that this server can take by itself.
     fn own_steps(&mut self, now: &Present, id: usize) {
         let key = (now.numbers.servers[id], now.numbers.budget);
-        for Own { action, step, budget } in self.steps.own.of(&mut self.parts, key, own_steps) {
+        for OwnStep { action, step, budget } in self.steps.own.of(&mut self.parts, key, own_steps) {
             let clocks = match action {
                 Action::Wipe(_) => {
                     self.plain_step(now, *action);
@@ -195,7 +196,7 @@ impl<'a> Stepper<'a> {
         }
         let step = self.arrival(&now.numbers, message);
         let action = Action::Deliver(it, Fates::ON_THEIR_WAY);
-        let stays = self.model.slice.network == Network::Async;
+        let stays = self.model.slice.network == NetworkModel::Async;
         if may_skip && step.server == receiver && self.is_redundant(&now.numbers, step.effect) {
             return self.saw(action);
         }
@@ -207,13 +208,13 @@ impl<'a> Stepper<'a> {
     }
 
     /// Whether the message's link is open.
-    fn can_pass(&self, state: &Numbers, message: Id) -> bool {
+    fn can_pass(&self, state: &NumberedState, message: Id) -> bool {
         let MessagePart { from, to, .. } = self.parts.messages[message];
         self.parts.budgets.value(state.budget).is_open(NodeId(from as u64), NodeId(to as u64))
     }
 
     /// Whether the effect only sends redundant messages, as most repeated deliveries do.
-    fn is_redundant(&mut self, state: &Numbers, effect: Id) -> bool {
+    fn is_redundant(&mut self, state: &NumberedState, effect: Id) -> bool {
         let (it, sent) = (self.parts.effects.value(effect), self.parts.effects[effect]);
         let is_silent = it.events.is_none() && it.broken.is_empty() && it.moved.is_nothing();
         is_silent
@@ -235,12 +236,13 @@ impl<'a> Stepper<'a> {
         for request in due.clone() {
             self.steps.arrivals.0.prefetch(&self.arrival_key(&now.numbers, request.message));
         }
-        for &Request { what, message, step } in due {
+        for &DueRequest { what, message, step } in due {
             let MessagePart { from, to, may_be_late, .. } = self.parts.messages[message];
             let (sender, receiver) = (NodeId(from as u64), NodeId(to as u64));
             let broken = now.state.broken.union(self.parts.effects.value(step.effect).broken);
-            let send =
-                |next: &mut Numbers| (next.servers[from], next.broken) = (step.server, broken);
+            let send = |next: &mut NumberedState| {
+                (next.servers[from], next.broken) = (step.server, broken)
+            };
             if parks && may_be_late {
                 self.saw(Action::Park(sender, receiver, what));
                 self.successor(now, |_, next| {
@@ -258,17 +260,17 @@ impl<'a> Stepper<'a> {
 
     /// The message's receiver, the message, and whether the receiver's writes are durable at once.
     #[inline(always)]
-    fn arrival_key(&self, state: &Numbers, message: Id) -> (Id, Id, bool) {
+    fn arrival_key(&self, state: &NumberedState, message: Id) -> (Id, Id, bool) {
         let server = state.servers[self.parts.messages[message].to];
         let crashes = self.parts.budgets.value(state.budget).crashes;
         (server, message, self.parts.servers[server].sync[usize::from(crashes > 0)])
     }
 
     /// The step that this message causes at its receiver.
-    fn arrival(&mut self, state: &Numbers, message: Id) -> Step {
+    fn arrival(&mut self, state: &NumberedState, message: Id) -> NumberedResult {
         let key = self.arrival_key(state, message);
         self.steps.arrivals.of(&mut self.parts, key, |parts, (server, message, sync)| {
-            let delivery = Delivery { sync, eager: parts.model.slice.network == Network::Async };
+            let delivery = Pacing { sync, eager: parts.model.slice.network == NetworkModel::Async };
             let receive = Operation::Receive(parts.messages[message].it);
             parts.step(&parts.model.machine.perform(parts.servers.value(server), receive, delivery))
         })
@@ -279,13 +281,13 @@ impl<'a> Stepper<'a> {
         &mut self,
         now: &Present,
         action: Action,
-        (id, step): (usize, Step),
-        prepare: impl Fn(&mut Numbers),
+        (id, step): (usize, NumberedResult),
+        prepare: impl Fn(&mut NumberedState),
     ) {
         self.saw(action);
         let all = match self.model.slice.network {
-            Network::Async => &[Fates::ON_THEIR_WAY],
-            Network::Pull { parked } => {
+            NetworkModel::Async => &[Fates::ON_THEIR_WAY],
+            NetworkModel::Pull { parked } => {
                 let under_way =
                     now.state.net.len() - usize::from(matches!(action, Action::Deliver(..)));
                 let room = parked.saturating_sub(under_way) as u32;
@@ -301,7 +303,7 @@ impl<'a> Stepper<'a> {
     }
 
     /// Stores a step of server `id`. Then delivers, loses or parks each message.
-    fn put(&mut self, state: &mut Numbers, id: usize, step: Step, fates: Fates) {
+    fn put(&mut self, state: &mut NumberedState, id: usize, step: NumberedResult, fates: Fates) {
         let Effect { events, broken, moved, .. } = *self.parts.effects.value(step.effect);
         (state.servers[id], state.broken) = (step.server, state.broken.union(broken));
         if let Some(events) = events {
@@ -313,7 +315,7 @@ impl<'a> Stepper<'a> {
             self.move_times(state, id, moved);
         }
         for (at, message) in self.parts.effects[step.effect].iter().copied().enumerate() {
-            let asynchronous = self.model.slice.network == Network::Async;
+            let asynchronous = self.model.slice.network == NetworkModel::Async;
             match if asynchronous { Fate::Parked } else { fates.of(at) } {
                 Fate::Parked => state.send(message),
                 Fate::Arrives if self.can_pass(state, message) => {
@@ -327,7 +329,7 @@ impl<'a> Stepper<'a> {
 
     /// Shifts all timestamps of this server's clock, in messages under way and in messages held
     /// back by other servers.
-    fn move_times(&mut self, state: &mut Numbers, id: usize, by: Moved) {
+    fn move_times(&mut self, state: &mut NumberedState, id: usize, by: TimeShift) {
         let Stepper { model, parts, steps, .. } = self;
         state.change_messages(|message| {
             Some(steps.moved_messages.of(parts, (message, id as u8, by), |parts, (it, id, by)| {
@@ -347,9 +349,9 @@ impl<'a> Stepper<'a> {
     }
 }
 
-fn own_steps(parts: &mut Parts, (server, budget): (Id, Id)) -> &'static [Own] {
+fn own_steps(parts: &mut Parts, (server, budget): (Id, Id)) -> &'static [OwnStep] {
     let steps = parts.model.own_steps(*parts.servers.value(server), *parts.budgets.value(budget));
-    let numbered = steps.into_iter().map(|(action, outcome, budget)| Own {
+    let numbered = steps.into_iter().map(|(action, outcome, budget)| OwnStep {
         action,
         step: parts.step(&outcome),
         budget: parts.budget(budget),
@@ -357,21 +359,22 @@ fn own_steps(parts: &mut Parts, (server, budget): (Id, Id)) -> &'static [Own] {
     numbered.collect::<Vec<_>>().leak()
 }
 
-fn tick(parts: &mut Parts, (server, budget): (Id, Id)) -> Step {
+fn tick(parts: &mut Parts, (server, budget): (Id, Id)) -> NumberedResult {
     let server = *parts.servers.value(server);
     let delivery = parts.model.delivery(parts.budgets.value(budget), server);
     parts.step(&parts.model.perform(server, Operation::Advance, delivery))
 }
 
 /// The server's due requests. `receivers` has one bit for each server.
-fn requests(parts: &mut Parts, (server, receivers): (Id, u32)) -> &'static [Request] {
+fn requests(parts: &mut Parts, (server, receivers): (Id, u32)) -> &'static [DueRequest] {
     let (model, server, mut due) = (parts.model, *parts.servers.value(server), Vec::new());
     for to in model.ids().filter(|to| receivers >> to.0 & 1 == 1 && *to != server.node.id()) {
-        for what in
-            [What::Entries].into_iter().chain(model.slice.heartbeats.then_some(What::Heartbeat))
+        for what in [RequestContent::Entries]
+            .into_iter()
+            .chain(model.slice.heartbeats.then_some(RequestContent::Heartbeat))
         {
             if let Some((outcome, message)) = model.request_of(server, to, what) {
-                due.push(Request {
+                due.push(DueRequest {
                     what,
                     message: parts.message(message),
                     step: parts.step(&outcome),

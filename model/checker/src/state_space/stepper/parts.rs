@@ -10,9 +10,9 @@ use quorate_spec::property::history::{Event, History};
 use quorate_spec::{Envelope, Kind};
 use smallvec::SmallVec;
 
-use crate::server::clocks::{Leeway, Moved};
+use crate::server::clocks::{Leeway, TimeShift};
 use crate::server::intern::{Interned, content_hash};
-use crate::server::{Outcome, Server, in_order};
+use crate::server::{OperationResult, Server, in_order};
 use crate::state_space::flat_map::FlatMap;
 use crate::state_space::model::SliceModel;
 use crate::state_space::reduce::symmetry::{Code, keys_of_message};
@@ -23,7 +23,7 @@ pub(super) type Id = u32;
 
 /// A state whose parts are numbers.
 #[derive(Clone, PartialEq, Eq)]
-pub(crate) struct Numbers {
+pub(crate) struct NumberedState {
     pub(super) servers: [Id; MAX_SERVERS],
     pub(super) history: Id,
     pub(super) budget: Id,
@@ -33,7 +33,7 @@ pub(crate) struct Numbers {
     pub(super) net: Vec<Id>,
 }
 
-impl Numbers {
+impl NumberedState {
     /// Adds a message to those under way. A duplicate changes nothing.
     pub(super) fn send(&mut self, message: Id) {
         if !self.net.contains(&message) {
@@ -98,7 +98,7 @@ pub(super) struct MessagePart {
 
 /// An outcome whose parts are numbers.
 #[derive(Clone, Copy)]
-pub(super) struct Step {
+pub(super) struct NumberedResult {
     pub(super) server: Id,
     pub(super) effect: Id,
 }
@@ -111,23 +111,23 @@ pub(super) struct Effect {
     /// The number of the list of events, if there are any.
     pub(super) events: Option<Id>,
     pub(super) broken: ClaimSet,
-    pub(super) moved: Moved,
+    pub(super) moved: TimeShift,
 }
 
 /// Distinct values, each with a number and what the search asks about it.
-pub(super) struct Numbered<T, P> {
+pub(super) struct Numbering<T, P> {
     numbers: FlatMap<T, Id>,
     values: Vec<T>,
     parts: Vec<P>,
 }
 
-impl<T, P> Default for Numbered<T, P> {
+impl<T, P> Default for Numbering<T, P> {
     fn default() -> Self {
-        Numbered { numbers: FlatMap::default(), values: Vec::new(), parts: Vec::new() }
+        Numbering { numbers: FlatMap::default(), values: Vec::new(), parts: Vec::new() }
     }
 }
 
-impl<T: Clone + Eq + Hash, P> Numbered<T, P> {
+impl<T: Clone + Eq + Hash, P> Numbering<T, P> {
     pub(super) fn number(&mut self, value: &T, part: impl FnOnce() -> P) -> Id {
         if let Some(id) = self.numbers.get(value) {
             return *id;
@@ -144,7 +144,7 @@ impl<T: Clone + Eq + Hash, P> Numbered<T, P> {
     }
 }
 
-impl<T, P> std::ops::Index<Id> for Numbered<T, P> {
+impl<T, P> std::ops::Index<Id> for Numbering<T, P> {
     type Output = P;
     fn index(&self, id: Id) -> &P {
         &self.parts[id as usize]
@@ -154,15 +154,15 @@ impl<T, P> std::ops::Index<Id> for Numbered<T, P> {
 /// All parts that one thread has met.
 pub(crate) struct Parts<'a> {
     pub(super) model: &'a SliceModel,
-    pub(super) servers: Numbered<Interned<Server>, ServerPart>,
-    pub(super) messages: Numbered<Interned<Envelope>, MessagePart>,
-    pub(super) histories: Numbered<Interned<History>, u64>,
-    pub(super) budgets: Numbered<Budget, u64>,
+    pub(super) servers: Numbering<Interned<Server>, ServerPart>,
+    pub(super) messages: Numbering<Interned<Envelope>, MessagePart>,
+    pub(super) histories: Numbering<Interned<History>, u64>,
+    pub(super) budgets: Numbering<Budget, u64>,
     /// Each effect, with the messages that it sends.
-    pub(super) effects: Numbered<Effect, &'static [Id]>,
-    sent: Numbered<Vec<Id>, &'static [Id]>,
-    pub(super) events: Numbered<Vec<Event>, ()>,
-    pub(super) renamings: Numbered<Code, ()>,
+    pub(super) effects: Numbering<Effect, &'static [Id]>,
+    sent: Numbering<Vec<Id>, &'static [Id]>,
+    pub(super) events: Numbering<Vec<Event>, ()>,
+    pub(super) renamings: Numbering<Code, ()>,
     ranks: [[u32; MAX_SERVERS]; MAX_SERVERS],
 }
 
@@ -170,14 +170,14 @@ impl<'a> Parts<'a> {
     pub(super) fn new(model: &'a SliceModel) -> Parts<'a> {
         Parts {
             model,
-            servers: Numbered::default(),
-            messages: Numbered::default(),
-            histories: Numbered::default(),
-            budgets: Numbered::default(),
-            effects: Numbered::default(),
-            sent: Numbered::default(),
-            events: Numbered::default(),
-            renamings: Numbered::default(),
+            servers: Numbering::default(),
+            messages: Numbering::default(),
+            histories: Numbering::default(),
+            budgets: Numbering::default(),
+            effects: Numbering::default(),
+            sent: Numbering::default(),
+            events: Numbering::default(),
+            renamings: Numbering::default(),
             ranks: Default::default(),
         }
     }
@@ -230,28 +230,28 @@ impl<'a> Parts<'a> {
         self.budgets.number(&it, || mixed(3, content_hash(&it)))
     }
 
-    pub(super) fn step(&mut self, it: &Outcome) -> Step {
+    pub(super) fn step(&mut self, it: &OperationResult) -> NumberedResult {
         let messages: Vec<Id> = it.sent.iter().map(|envelope| self.message(*envelope)).collect();
         let sent = self.sent.number(&messages, || messages.clone().leak());
         let events = (!it.events.is_empty()).then(|| self.events.number(&it.events, || ()));
         let effect = Effect { sent, events, broken: it.broken, moved: it.moved };
         let effect = self.effects.number(&effect, || self.sent[sent]);
-        Step { server: self.server(it.server), effect }
+        NumberedResult { server: self.server(it.server), effect }
     }
 
     /// The state as numbers.
-    pub(crate) fn numbers(&mut self, state: &State) -> Numbers {
+    pub(crate) fn numbers(&mut self, state: &State) -> NumberedState {
         let mut servers = [0; MAX_SERVERS];
         for (at, server) in state.servers.iter().enumerate() {
             servers[at] = self.server(*server);
         }
         let (history, budget) = (self.history(state.history), self.budget(state.budget));
         let net = state.net.iter().map(|it| self.message(*it)).collect();
-        Numbers { servers, net, history, budget, clocks: state.clocks, broken: state.broken }
+        NumberedState { servers, net, history, budget, clocks: state.clocks, broken: state.broken }
     }
 
     /// The state that these numbers stand for.
-    pub(crate) fn state(&self, numbers: &Numbers) -> State {
+    pub(crate) fn state(&self, numbers: &NumberedState) -> State {
         let count = self.model.slice.servers;
         let mut net: Net = numbers.net.iter().map(|id| self.messages[*id].it).collect();
         net.sort_unstable();
@@ -266,7 +266,7 @@ impl<'a> Parts<'a> {
     }
 
     /// A 64-bit hash of the state, the same in every thread and in every run.
-    pub(crate) fn fingerprint(&self, state: &Numbers) -> u64 {
+    pub(crate) fn fingerprint(&self, state: &NumberedState) -> u64 {
         let count = self.model.slice.servers;
         let mut sum = self.histories[state.history].wrapping_add(self.budgets[state.budget]);
         // Servers and messages contain their ids, so the sum depends on their positions.

@@ -3,34 +3,34 @@
 use quorate_spec::{Envelope, Term};
 
 use super::live_messages::LiveMessages;
-use super::memo::{Columns, Memo};
-use super::parts::{Id, Numbers, Parts};
+use super::memo::{ColumnMemo, Memo};
+use super::parts::{Id, NumberedState, Parts};
 use crate::server::in_order;
 use crate::state_space::model::SliceModel;
 use crate::state_space::reduce::old_times::Timeless;
 use crate::state_space::reduce::symmetry::{Code, add_clocks_to_keys};
 use crate::state_space::reduce::unused::{vote_is_counted, without_past, without_votes};
-use crate::state_space::slice::Network;
+use crate::state_space::slice::NetworkModel;
 use crate::state_space::state::MAX_SERVERS;
 
 /// The new name of each server, indexed by the old name.
-type Names = [u8; MAX_SERVERS];
+type NameArray = [u8; MAX_SERVERS];
 
-const UNCHANGED: Names = [0, 1, 2, 3, 4, 5, 6];
+const UNCHANGED: NameArray = [0, 1, 2, 3, 4, 5, 6];
 
 /// One thread's tables of reductions.
 #[derive(Default)]
 pub(super) struct Reducer {
     pub(super) live: LiveMessages,
     counted_votes: Memo<(Id, Id), bool>,
-    without_votes: Columns<Id>,
-    without_past: Columns<Id>,
-    timeless_servers: Columns<Id>,
-    timeless_messages: Columns<Id>,
+    without_votes: ColumnMemo<Id>,
+    without_past: ColumnMemo<Id>,
+    timeless_servers: ColumnMemo<Id>,
+    timeless_messages: ColumnMemo<Id>,
     sorted_gates: Memo<Id, Id>,
-    renamed_servers: Columns<Id>,
-    renamed_messages: Columns<Id>,
-    renamed_histories: Columns<Id>,
+    renamed_servers: ColumnMemo<Id>,
+    renamed_messages: ColumnMemo<Id>,
+    renamed_histories: ColumnMemo<Id>,
     terms_fall: bool,
 }
 
@@ -40,7 +40,7 @@ impl Reducer {
     }
 
     /// Does what [`SliceModel::stored`] does.
-    pub(super) fn store(&mut self, parts: &mut Parts, state: &mut Numbers) {
+    pub(super) fn store(&mut self, parts: &mut Parts, state: &mut NumberedState) {
         let model = parts.model;
         let forgets = model.slice.forgets && parts.budgets.value(state.budget).wipes == 0;
         let servers = &state.servers[..model.slice.servers];
@@ -61,7 +61,7 @@ impl Reducer {
     }
 
     /// Drops spent votes, and the history of terms that every disk has passed.
-    fn forget_votes(&mut self, parts: &mut Parts, state: &mut Numbers) {
+    fn forget_votes(&mut self, parts: &mut Parts, state: &mut NumberedState) {
         let mut passed = u32::MAX;
         for at in 0..parts.model.slice.servers {
             let server = state.servers[at];
@@ -87,7 +87,7 @@ impl Reducer {
     }
 
     /// Drops the times that no longer matter.
-    fn forget_times(&mut self, parts: &mut Parts, state: &mut Numbers) {
+    fn forget_times(&mut self, parts: &mut Parts, state: &mut NumberedState) {
         let count = parts.model.slice.servers;
         let servers = state.servers.map(|id| *parts.servers.value(id));
         let is_under_way = |wanted: &dyn Fn(&Envelope) -> bool| {
@@ -112,7 +112,7 @@ impl Reducer {
     }
 
     /// Gives the servers their canonical names.
-    fn name(&mut self, parts: &mut Parts, classes: &[Vec<usize>], state: &mut Numbers) {
+    fn name(&mut self, parts: &mut Parts, classes: &[Vec<usize>], state: &mut NumberedState) {
         let count = parts.model.slice.servers;
         let mut keys = [0u64; MAX_SERVERS];
         for (key, id) in keys.iter_mut().zip(&mut state.servers[..count]) {
@@ -151,7 +151,7 @@ impl Reducer {
         }
     }
 
-    fn rename(&mut self, parts: &mut Parts, state: &mut Numbers, names: Names) {
+    fn rename(&mut self, parts: &mut Parts, state: &mut NumberedState, names: NameArray) {
         let names = &names[..parts.model.slice.servers];
         let code = parts.renamings.number(&Code::of(names), || ());
         for (server, new) in state.servers.into_iter().zip(names) {
@@ -182,8 +182,8 @@ fn is_counted(parts: &mut Parts, (voter, candidate): (Id, Id)) -> bool {
 /// Only an asynchronous network ignores the order in which messages leave a gate.
 fn with_sorted_gate(parts: &mut Parts, server: Id) -> Id {
     match parts.model.slice.network {
-        Network::Async => parts.server(in_order(*parts.servers.value(server))),
-        Network::Pull { .. } => server,
+        NetworkModel::Async => parts.server(in_order(*parts.servers.value(server))),
+        NetworkModel::Pull { .. } => server,
     }
 }
 

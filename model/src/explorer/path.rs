@@ -8,19 +8,19 @@ use std::sync::{Arc, OnceLock};
 use quorate_spec::property::{Claim, ClaimSet};
 use serde::Serialize;
 
-use super::counted::Counted;
-use super::quorum::{Case, Explanation};
+use super::decisions::Decisions;
+use super::explanation::{Evidence, Explanation};
 use super::source::SOURCES;
-use super::story::{Event, Told};
+use super::story::{DiagramEvent, StepStory};
 use super::tally::ticks;
 use super::view::{self, StateView};
-use super::walk::{Lease, Walk};
+use super::walk::{HeldLease, Walk};
 use crate::rules::guards::Guards;
 use crate::rules::mutants::claim_named;
 
 /// A state of the walk with its path. Stateright prints it with `{:#?}`, which gives the page's
 /// JSON. Two values are equal if their states are, even if their paths differ.
-pub struct Shown<W: Walk> {
+pub struct PathState<W: Walk> {
     pub(super) walk: Arc<W>,
     /// The state.
     pub state: W::State,
@@ -30,27 +30,27 @@ pub struct Shown<W: Walk> {
 
 /// The last step of a path, and the path before it.
 pub(super) struct Past<W: Walk> {
-    pub(super) before: Shown<W>,
-    pub(super) step: Arc<Step<W>>,
+    pub(super) before: PathState<W>,
+    pub(super) step: Arc<PathStep<W>>,
 }
 
 /// A step, with its description once it is needed.
-pub(super) struct Step<W: Walk> {
+pub(super) struct PathStep<W: Walk> {
     pub(super) action: W::Action,
     pub(super) next: W::State,
-    pub(super) told: OnceLock<Told>,
+    pub(super) told: OnceLock<StepStory>,
 }
 
-impl<W: Walk> Step<W> {
+impl<W: Walk> PathStep<W> {
     /// The description of the step, which begins in the state `before`.
-    pub(super) fn told(&self, walk: &W, before: &W::State) -> &Told {
+    pub(super) fn told(&self, walk: &W, before: &W::State) -> &StepStory {
         self.told.get_or_init(|| walk.tell(before, &self.action, &self.next))
     }
 }
 
-impl<W: Walk> Shown<W> {
+impl<W: Walk> PathState<W> {
     /// The states of the path, from the start to this one.
-    pub(super) fn way(&self) -> Vec<&Shown<W>> {
+    pub(super) fn way(&self) -> Vec<&PathState<W>> {
         let mut way = vec![self];
         while let Some(past) = way.last().and_then(|shown| shown.past.as_deref()) {
             way.push(&past.before);
@@ -60,7 +60,7 @@ impl<W: Walk> Shown<W> {
     }
 
     /// The description of the last step. `None` at the start.
-    pub(super) fn told(&self) -> Option<&Told> {
+    pub(super) fn told(&self) -> Option<&StepStory> {
         let past = self.past.as_deref()?;
         Some(past.step.told(&self.walk, &past.before.state))
     }
@@ -71,7 +71,7 @@ impl<W: Walk> Shown<W> {
         let cluster = self.walk.cluster(&self.state);
         let mut view = view::state(&cluster, self.walk.verdicts(&self.state));
         for lease in self.walk.leases(&self.state) {
-            let Lease { holder, index, ticks: left } = lease;
+            let HeldLease { holder, index, ticks: left } = lease;
             let left = left.map_or(String::new(), |left| format!(" for {} more", ticks(left)));
             let says = format!("serves reads at {index}{left}");
             view.nodes[holder.0 as usize].lease = Some(says);
@@ -98,25 +98,25 @@ impl<W: Walk> Shown<W> {
         let mutation = trial.and_then(|trial| trial.mutation);
         let rules = Guards::of(mutation).silent();
         let events = |step: usize| way[step].told().map_or(&[][..], |told| &told.events);
-        let counted: Vec<Counted> = (1..way.len())
+        let counted: Vec<Decisions> = (1..way.len())
             .map(|step| {
                 let pair = (&clusters[step - 1], &clusters[step]);
-                Counted::of(step, pair, events(step), &rules)
+                Decisions::of(step, pair, events(step), &rules)
             })
             .collect();
-        let told: Vec<&[Event]> = (1..way.len()).map(events).collect();
+        let told: Vec<&[DiagramEvent]> = (1..way.len()).map(events).collect();
         let explain = |(step, claim): (usize, Claim)| {
             let before = step.saturating_sub(1);
-            let arrived = events(step).first().and_then(Event::arriving);
+            let arrived = events(step).first().and_then(DiagramEvent::arriving);
             let asked = trial.zip(arrived).map(|(trial, it)| trial.asked(&clusters[before], it));
-            let case = Case {
+            let case = Evidence {
                 step,
                 // For a claim that is false at the start, this is the start itself.
                 before: &clusters[before],
                 after: &clusters[step],
                 counted: &counted[..step],
                 leases: &self.walk.leases(&way[step].state),
-                actor: events(step).first().and_then(Event::actor),
+                actor: events(step).first().and_then(DiagramEvent::actor),
                 rules: trial.map(|_| &rules),
                 events: &told[..step],
                 asked: asked.as_ref(),
@@ -132,27 +132,31 @@ impl<W: Walk> Shown<W> {
     }
 }
 
-impl<W: Walk> Clone for Shown<W> {
+impl<W: Walk> Clone for PathState<W> {
     fn clone(&self) -> Self {
-        Shown { walk: Arc::clone(&self.walk), state: self.state.clone(), past: self.past.clone() }
+        PathState {
+            walk: Arc::clone(&self.walk),
+            state: self.state.clone(),
+            past: self.past.clone(),
+        }
     }
 }
 
-impl<W: Walk> PartialEq for Shown<W> {
+impl<W: Walk> PartialEq for PathState<W> {
     fn eq(&self, other: &Self) -> bool {
         self.state == other.state
     }
 }
 
-impl<W: Walk> Eq for Shown<W> {}
+impl<W: Walk> Eq for PathState<W> {}
 
-impl<W: Walk> Hash for Shown<W> {
+impl<W: Walk> Hash for PathState<W> {
     fn hash<H: Hasher>(&self, state: &mut H) {
         self.state.hash(state);
     }
 }
 
-impl<W: Walk> fmt::Debug for Shown<W> {
+impl<W: Walk> fmt::Debug for PathState<W> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let mut view = self.view();
         if self.past.is_none() {

@@ -7,7 +7,7 @@ use std::path::Path;
 use serde::{Deserialize, Serialize};
 
 use crate::ledger::machine;
-use crate::search::check::Checked;
+use crate::search::check::SliceResult;
 use crate::slices;
 use crate::state_space::slice::Slice;
 
@@ -16,14 +16,14 @@ pub const SPECIFICATION: &str = env!("QUORATE_SPEC_HASH");
 
 /// The recorded results, one for each slice.
 #[derive(Clone, Serialize, Deserialize, Default, Debug, PartialEq)]
-pub struct Record {
+pub struct ResultFile {
     /// The results, in the order of the catalogue.
-    pub results: Vec<Found>,
+    pub results: Vec<RecordedResult>,
 }
 
 /// The recorded result of a slice.
 #[derive(Clone, Serialize, Deserialize, Debug, PartialEq)]
-pub struct Found {
+pub struct RecordedResult {
     /// The slice's name.
     pub slice: String,
     /// The slice's bounds at that time.
@@ -51,11 +51,11 @@ pub struct Found {
     pub machine: String,
 }
 
-impl Found {
+impl RecordedResult {
     /// The result of this run, with this machine and today's date.
     #[must_use]
-    pub fn of(run: &Checked) -> Found {
-        Found {
+    pub fn of(run: &SliceResult) -> RecordedResult {
+        RecordedResult {
             slice: run.slice.name.to_owned(),
             bounds: run.slice.bounds(),
             verdict: run.verdict().to_string(),
@@ -81,28 +81,30 @@ impl Found {
 
     /// Whether another run found the same. Times, dates and the specification's hash may differ.
     #[must_use]
-    pub fn agrees_with(&self, other: &Found) -> bool {
-        let facts = |it: &Found| {
-            let Found { slice, bounds, verdict, claims, witnesses, unique, .. } = it.clone();
+    pub fn agrees_with(&self, other: &RecordedResult) -> bool {
+        let facts = |it: &RecordedResult| {
+            let RecordedResult { slice, bounds, verdict, claims, witnesses, unique, .. } =
+                it.clone();
             (slice, bounds, verdict, claims, witnesses, unique)
         };
         facts(self) == facts(other)
     }
 }
 
-impl Record {
+impl ResultFile {
     /// The results of these runs.
     #[must_use]
-    pub fn of_runs(runs: &[Checked]) -> Record {
-        let mut record = Record::default();
-        runs.iter().for_each(|run| record.take(Found::of(run)));
+    pub fn of_runs(runs: &[SliceResult]) -> ResultFile {
+        let mut record = ResultFile::default();
+        runs.iter().for_each(|run| record.take(RecordedResult::of(run)));
         record
     }
 
     /// The first slice of `fresh` whose result is missing here, or differs.
     #[must_use]
-    pub fn outdated<'a>(&self, fresh: &'a Record) -> Option<&'a str> {
-        let known = |found: &Found| self.of(&found.slice).is_some_and(|it| it.agrees_with(found));
+    pub fn outdated<'a>(&self, fresh: &'a ResultFile) -> Option<&'a str> {
+        let known =
+            |found: &RecordedResult| self.of(&found.slice).is_some_and(|it| it.agrees_with(found));
         fresh.results.iter().find(|found| !known(found)).map(|found| &*found.slice)
     }
 
@@ -110,10 +112,10 @@ impl Record {
     ///
     /// # Errors
     /// If the file cannot be read, or is not a record.
-    pub fn load(path: &Path) -> Result<Record, String> {
+    pub fn load(path: &Path) -> Result<ResultFile, String> {
         match std::fs::read_to_string(path) {
             Ok(text) => serde_json::from_str(&text).map_err(|error| error.to_string()),
-            Err(error) if error.kind() == std::io::ErrorKind::NotFound => Ok(Record::default()),
+            Err(error) if error.kind() == std::io::ErrorKind::NotFound => Ok(ResultFile::default()),
             Err(error) => Err(error.to_string()),
         }
     }
@@ -131,17 +133,17 @@ impl Record {
 
     /// The result of this slice, if there is one.
     #[must_use]
-    pub fn of(&self, slice: &str) -> Option<&Found> {
+    pub fn of(&self, slice: &str) -> Option<&RecordedResult> {
         self.results.iter().find(|found| found.slice == slice)
     }
 
     /// Adds a result, and replaces an older one of the same slice. Drops results of slices that no
     /// longer exist.
-    pub fn take(&mut self, found: Found) {
+    pub fn take(&mut self, found: RecordedResult) {
         self.results.retain(|other| other.slice != found.slice);
         self.results.push(found);
         let names: Vec<&str> = slices::all().iter().map(|slice| slice.name).collect();
-        let place = |found: &Found| names.iter().position(|name| *name == found.slice);
+        let place = |found: &RecordedResult| names.iter().position(|name| *name == found.slice);
         self.results.retain(|found| place(found).is_some());
         self.results.sort_by_key(place);
     }

@@ -5,13 +5,13 @@ use quorate_spec::property::reads::{lease_exclusive, lease_read_is_linearizable}
 use quorate_spec::property::{Claim, ClaimSet};
 use quorate_spec::{Index, Input};
 
+use super::cluster::LaneCluster;
 use super::record::{ReadRecord, Tone};
 use super::view::decides;
-use super::world::World;
 use crate::rules::guards::Guard;
-use crate::rules::places::Place;
+use crate::rules::spec_functions::SpecFunction;
 
-impl World<'_> {
+impl LaneCluster<'_> {
     /// Sends a command to every leader, because each server has its own clients.
     pub(crate) fn write(&mut self) {
         let leaders = self.leaders();
@@ -38,7 +38,7 @@ impl World<'_> {
                 true => (format!("n{id} is busy with its snapshot, so writes wait."), None),
                 false => (
                     format!("n{id} leads, but no majority answers it, so writes wait."),
-                    Some(Place::of_guard(Guard::is_quorum)),
+                    Some(SpecFunction::of_guard(Guard::is_quorum)),
                 ),
             };
             self.tell(Some(id), Tone::Bad, &text, why);
@@ -85,7 +85,7 @@ impl World<'_> {
                     let text = format!(
                         "The lease of n{id} has expired. It asks a majority before it answers."
                     );
-                    self.tell(Some(id), Tone::Good, &text, Place::LEASE_READ);
+                    self.tell(Some(id), Tone::Good, &text, SpecFunction::LEASE_READ);
                 }
                 let token = self.clients.asked(number);
                 self.operate(id, Input::Read(token));
@@ -103,7 +103,7 @@ impl World<'_> {
         };
         if self.hosts[id].leads() && self.recorder.record.reads.iter().any(waits) {
             let text = format!("n{id} cannot confirm that it still leads, so its reads wait.");
-            self.tell(Some(id), Tone::Good, &text, Place::of_guard(Guard::confirms_round));
+            self.tell(Some(id), Tone::Good, &text, SpecFunction::of_guard(Guard::confirms_round));
         }
     }
 
@@ -121,7 +121,7 @@ impl World<'_> {
                 let text = format!(
                     "n{id} answers a read with {value}, but {newest} is committed: a stale read."
                 );
-                self.tell(Some(id), Tone::Bad, &text, Place::LEASE_READ);
+                self.tell(Some(id), Tone::Bad, &text, SpecFunction::LEASE_READ);
             }
             None => self.say(
                 Some(id),

@@ -23,30 +23,30 @@ const TRANSMIT: &str = "spec/src/transition/transmit.rs";
 
 /// A function of the specification, or of the model for actions outside the protocol.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
-pub struct Place {
+pub struct SpecFunction {
     /// The function's file, from the root of the repository.
     pub file: &'static str,
     /// The function's name.
     pub function: &'static str,
 }
 
-const fn place(file: &'static str, function: &'static str) -> Place {
-    Place { file, function }
+const fn place(file: &'static str, function: &'static str) -> SpecFunction {
+    SpecFunction { file, function }
 }
 
-impl Place {
+impl SpecFunction {
     /// The function that decides whether a lease is still valid.
-    pub const LEASE_READ: Place = place("spec/src/read_view.rs", "lease_read");
+    pub const LEASE_READ: SpecFunction = place("spec/src/read_view.rs", "lease_read");
 
     /// The function of a guard.
     #[must_use]
-    pub fn of_guard(guard: Guard) -> Place {
+    pub fn of_guard(guard: Guard) -> SpecFunction {
         place("spec/src/rules.rs", guard.name())
     }
 
     /// The function that handles a message of this kind.
     #[must_use]
-    pub fn of_message(kind: Kind) -> Place {
+    pub fn of_message(kind: Kind) -> SpecFunction {
         match kind {
             Kind::PreVote => place(PRE_VOTE, "on_pre_vote"),
             Kind::PreVoteGrant | Kind::PreVoteRejection => place(PRE_VOTE, "on_pre_vote_reply"),
@@ -66,11 +66,11 @@ impl Place {
     /// The function that performs an action of this kind, apart from handling its messages; see
     /// [`ACTION_KINDS`]. `None` if the action only delivers a message.
     #[must_use]
-    pub fn of_action(kind: &str) -> Option<Place> {
+    pub fn of_action(kind: &str) -> Option<SpecFunction> {
         Some(match kind {
             "Timeout" => place(ELECTION, "tick"),
             "Tick" => place(ELECTION, "check_quorum"),
-            "Lapse" => Place::of_guard(Guard::promise_permits_vote),
+            "Lapse" => SpecFunction::of_guard(Guard::promise_permits_vote),
             "Campaign" => place(ELECTION, "campaign"),
             "Propose" => place(REPLICATION, "propose"),
             "Report" => place(DURABILITY, "persisted"),
@@ -79,7 +79,7 @@ impl Place {
             "TakeSnapshot" => place(SNAPSHOT, "snapshot_taken"),
             "StopMoving" => place(SNAPSHOT, "snapshot_failed"),
             "ChangeMembers" => place(MEMBERSHIP, "change_members"),
-            "Wipe" => Place::of_guard(Guard::is_addressed),
+            "Wipe" => SpecFunction::of_guard(Guard::is_addressed),
             "Read" => place(READ, "read"),
             "Transfer" => place(TRANSFER, "transfer_leadership"),
             "Advance" | "AdvanceAll" => place("model/checker/src/server/clocks.rs", "advance"),
@@ -90,24 +90,24 @@ impl Place {
 
     /// The function that causes a change of a server's state.
     #[must_use]
-    pub fn of_change(change: Change) -> Place {
+    pub fn of_change(change: StateChange) -> SpecFunction {
         match change {
-            Change::Elected => place(ELECTION, "tally_votes"),
-            Change::PreCandidate => place(ELECTION, "become_pre_candidate"),
-            Change::Candidate => place(ELECTION, "become_candidate"),
-            Change::StepsDown => place(ELECTION, "step_down"),
-            Change::HigherTerm => place(TERM, "receive"),
-            Change::LeaderCommits => place(REPLICATION, "advance_commit"),
-            Change::FollowerCommits => Place::of_guard(Guard::follower_commit),
+            StateChange::Elected => place(ELECTION, "tally_votes"),
+            StateChange::PreCandidate => place(ELECTION, "become_pre_candidate"),
+            StateChange::Candidate => place(ELECTION, "become_candidate"),
+            StateChange::StepsDown => place(ELECTION, "step_down"),
+            StateChange::HigherTerm => place(TERM, "receive"),
+            StateChange::LeaderCommits => place(REPLICATION, "advance_commit"),
+            StateChange::FollowerCommits => SpecFunction::of_guard(Guard::follower_commit),
         }
     }
 
     /// All functions that the tables name.
-    pub fn all() -> impl Iterator<Item = Place> {
-        let guards = Guard::ALL.iter().map(|guard| Place::of_guard(*guard));
-        let messages = Kind::ALL.into_iter().map(Place::of_message);
-        let actions = ACTION_KINDS.into_iter().filter_map(Place::of_action);
-        let changes = Change::ALL.into_iter().map(Place::of_change);
+    pub fn all() -> impl Iterator<Item = SpecFunction> {
+        let guards = Guard::ALL.iter().map(|guard| SpecFunction::of_guard(*guard));
+        let messages = Kind::ALL.into_iter().map(SpecFunction::of_message);
+        let actions = ACTION_KINDS.into_iter().filter_map(SpecFunction::of_action);
+        let changes = StateChange::ALL.into_iter().map(SpecFunction::of_change);
         guards.chain(messages).chain(actions).chain(changes).chain(REFUSING)
     }
 
@@ -120,7 +120,7 @@ impl Place {
 
 /// A change of a server's state. Each one has its own function.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
-pub enum Change {
+pub enum StateChange {
     /// A server has become leader.
     Elected,
     /// A server has become pre-candidate.
@@ -137,16 +137,16 @@ pub enum Change {
     FollowerCommits,
 }
 
-impl Change {
+impl StateChange {
     /// All changes.
-    pub const ALL: [Change; 7] = [
-        Change::Elected,
-        Change::PreCandidate,
-        Change::Candidate,
-        Change::StepsDown,
-        Change::HigherTerm,
-        Change::LeaderCommits,
-        Change::FollowerCommits,
+    pub const ALL: [StateChange; 7] = [
+        StateChange::Elected,
+        StateChange::PreCandidate,
+        StateChange::Candidate,
+        StateChange::StepsDown,
+        StateChange::HigherTerm,
+        StateChange::LeaderCommits,
+        StateChange::FollowerCommits,
     ];
 }
 
@@ -158,11 +158,11 @@ pub struct Refuser {
     pub guards: &'static [Guard],
     /// The function that refuses without a guard. `None` if several functions do, each for its own
     /// input.
-    pub otherwise: Option<Place>,
+    pub otherwise: Option<SpecFunction>,
 }
 
-/// The functions that refuse without a guard, for [`Place::all`].
-const REFUSING: [Place; 15] = [
+/// The functions that refuse without a guard, for [`SpecFunction::all`].
+const REFUSING: [SpecFunction; 15] = [
     place(TERM, "promise_permits"),
     place(TERM, "receive"),
     place(ELECTION, "may_campaign"),
@@ -177,7 +177,7 @@ const REFUSING: [Place; 15] = [
     place(READ, "fail_reads"),
     place(READ, "read"),
     place("spec/src/configuration.rs", "is_possible"),
-    Place::LEASE_READ,
+    SpecFunction::LEASE_READ,
 ];
 
 impl Refuser {
@@ -185,7 +185,7 @@ impl Refuser {
     #[must_use]
     pub fn of(refusal: &Refusal) -> Refuser {
         let possible = place("spec/src/configuration.rs", "is_possible");
-        let (guards, otherwise): (&[Guard], Place) = match refusal {
+        let (guards, otherwise): (&[Guard], SpecFunction) = match refusal {
             Refusal::Malformed | Refusal::NotInThatRole | Refusal::NotLeader { .. } => {
                 return Refuser { guards: &[], otherwise: None };
             }
@@ -247,7 +247,7 @@ impl Refuser {
                 (&[Guard::may_compact, Guard::may_install], place(SNAPSHOT, "snapshot_taken"))
             }
             Refusal::NotCommitted => (&[Guard::may_compact], place(SNAPSHOT, "snapshot_taken")),
-            Refusal::NoLease => (&[], Place::LEASE_READ),
+            Refusal::NoLease => (&[], SpecFunction::LEASE_READ),
             Refusal::TransferInFlight => (
                 &[Guard::may_propose, Guard::lease_survives],
                 place(TRANSFER, "transfer_leadership"),
@@ -262,9 +262,9 @@ impl Refuser {
     /// The function that caused the refusal. This is the first guard that refused, or else the
     /// function that refuses without a guard. `takes` is the function that handles the input.
     #[must_use]
-    pub fn place(&self, said_no: impl Fn(Guard) -> bool, takes: Place) -> Place {
+    pub fn place(&self, said_no: impl Fn(Guard) -> bool, takes: SpecFunction) -> SpecFunction {
         let guard = self.guards.iter().find(|guard| said_no(**guard));
-        let guard = guard.map(|guard| Place::of_guard(*guard));
+        let guard = guard.map(|guard| SpecFunction::of_guard(*guard));
         guard.or(self.otherwise).unwrap_or(takes)
     }
 }

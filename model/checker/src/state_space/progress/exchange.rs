@@ -4,20 +4,23 @@ use quorate_spec::property::history::Event;
 use quorate_spec::{Envelope, Kind};
 
 use crate::server::intern::Interned;
-use crate::server::{Delivery, Operation, Server};
+use crate::server::{Operation, Pacing, Server};
 use crate::state_space::model::SliceModel;
 
 /// Two servers that exchange messages: the sender of the request, its receiver, whether the links to
 /// the receiver and back are open, and the kind of message that is lost.
-pub(super) type Pair = (Interned<Server>, Interned<Server>, [bool; 2], Option<Kind>);
+pub(super) type ServerPair = (Interned<Server>, Interned<Server>, [bool; 2], Option<Kind>);
 
 /// Both servers after an exchange, and whether the receiver then heard the sender as its leader.
-pub(super) type Talk = (Interned<Server>, Interned<Server>, bool);
+pub(super) type ExchangeResult = (Interned<Server>, Interned<Server>, bool);
 
 /// What a request from the first server to the second one does to both. `None` if it concerns a third
 /// server, or a read.
-pub(super) fn talk(model: &SliceModel, (from, to, open, loses): Pair) -> Option<Talk> {
-    let act = |server, operation| model.imagine(server, operation, Delivery::SYNC);
+pub(super) fn exchange_between(
+    model: &SliceModel,
+    (from, to, open, loses): ServerPair,
+) -> Option<ExchangeResult> {
+    let act = |server, operation| model.imagine(server, operation, Pacing::SYNC);
     let (id, node) = (to.node.id(), &from.node);
     let sent = act(from, Operation::Transmit(id));
     let arrives =

@@ -52,7 +52,7 @@ pub(crate) enum Down {
 }
 
 /// A server with its clock and status.
-pub(crate) struct Host {
+pub(crate) struct SceneServer {
     pub(crate) server: Server,
     pub(crate) clock: AdjustableClock,
     /// Why the server is not running. `None` if it is running.
@@ -71,11 +71,21 @@ pub(crate) struct Host {
     pub(crate) heard: BTreeMap<NodeId, u64>,
 }
 
-impl Host {
-    pub(crate) fn new(server: Server, clock: AdjustableClock) -> Host {
+impl SceneServer {
+    pub(crate) fn new(server: Server, clock: AdjustableClock) -> SceneServer {
         let (inbox, heard) = Default::default();
         let (down, blocked, lease_over, snapshot_until, busy_until) = (None, false, false, 0, 0);
-        Host { server, clock, down, blocked, lease_over, snapshot_until, busy_until, inbox, heard }
+        SceneServer {
+            server,
+            clock,
+            down,
+            blocked,
+            lease_over,
+            snapshot_until,
+            busy_until,
+            inbox,
+            heard,
+        }
     }
 
     pub(crate) fn is_up(&self) -> bool {

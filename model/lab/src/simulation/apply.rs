@@ -4,15 +4,15 @@ use quorate_spec::{Duration, Envelope, Index, Input, Node, NodeId, Target};
 
 use super::cluster::{PARAMS, SimulatedCluster};
 use super::counts::Count;
-use super::network::Link;
+use super::network::LinkId;
 use super::server::Happening;
-use super::step::{Step, Verb};
+use super::step::{TraceStep, Verb};
 use crate::draws::Draws;
 use crate::server::narrate;
 
 impl SimulatedCluster {
     /// Applies the step.
-    pub fn apply(&mut self, step: &Step) {
+    pub fn apply(&mut self, step: &TraceStep) {
         self.counts.add(Count::Steps, 1);
         self.draws = Draws(u64::from(step.draw));
         let (who, size) = (usize::from(step.who), usize::from(step.size));
@@ -80,7 +80,7 @@ impl SimulatedCluster {
         (0..self.servers.len()).map(|i| self.any(start + i)).find(fits)
     }
 
-    fn deliver(&mut self, start: Link) {
+    fn deliver(&mut self, start: LinkId) {
         if let Some(link) = self.network.delivering(start) {
             self.drain(link, 1);
         }
@@ -95,7 +95,7 @@ impl SimulatedCluster {
     }
 
     /// Delivers this many messages of the link, oldest first.
-    pub(crate) fn drain(&mut self, link: Link, count: usize) {
+    pub(crate) fn drain(&mut self, link: LinkId, count: usize) {
         for _ in 0..count {
             if let Some((envelope, _)) = self.network.take_any(link, 0) {
                 self.receive(envelope);
@@ -103,7 +103,7 @@ impl SimulatedCluster {
         }
     }
 
-    fn overtake(&mut self, start: Link, position: usize) {
+    fn overtake(&mut self, start: LinkId, position: usize) {
         let link = self.network.delivering(start);
         if let Some((envelope, overtakes)) =
             link.and_then(|link| self.network.take_any(link, position))
@@ -113,7 +113,7 @@ impl SimulatedCluster {
         }
     }
 
-    fn duplicate(&mut self, start: Link, position: usize) {
+    fn duplicate(&mut self, start: LinkId, position: usize) {
         let link = self.network.delivering(start);
         if let Some(envelope) = link.and_then(|link| self.network.copy_any(link, position)) {
             self.counts.add(Count::Duplicates, 1);
@@ -125,7 +125,7 @@ impl SimulatedCluster {
         self.input(envelope.to.0 as usize, Input::Receive(envelope));
     }
 
-    fn lose(&mut self, start: Link, position: usize) {
+    fn lose(&mut self, start: LinkId, position: usize) {
         let Some(link) = self.network.busy(start) else { return };
         if !self.may_fail(self.network.ends(link)) {
             return;
@@ -295,7 +295,7 @@ impl SimulatedCluster {
         self.say_links("is cut", "are cut", &cut);
     }
 
-    fn heal(&mut self, start: Link) {
+    fn heal(&mut self, start: LinkId) {
         if let Some(link) = self.network.broken(start) {
             self.network.heal(link);
             self.say_links("heals", "heal", &[self.network.ends(link)]);

@@ -7,12 +7,12 @@ use quorate_spec::small::Set;
 use quorate_spec::{Configuration, EntryId, Index, Node, NodeId, Rules, Token};
 use serde::Serialize;
 
-use super::asked::Asked;
-use super::counted::{Commit, Counted, Election};
-use super::story::Event;
+use super::decisions::{Decisions, LeaderCommit, WonElection};
+use super::guards::AskedGuards;
+use super::story::DiagramEvent;
 use super::tally::{capital, committed, list, needs, shown, ticks, won};
 use super::view::name;
-use super::walk::Lease;
+use super::walk::HeldLease;
 use crate::server::PRESENT;
 use crate::server::narrate::configuration as signs;
 use crate::state_space::state::State;
@@ -29,14 +29,14 @@ pub struct Explanation {
     /// The explanation in sentences.
     pub sentences: Vec<String>,
     /// The servers to highlight, with the reason.
-    pub marks: Vec<Mark>,
+    pub marks: Vec<ServerLabel>,
     /// The function that checks the claim, with its path from the root of the repository.
     pub decided_by: String,
 }
 
 /// A label for a server.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize)]
-pub struct Mark {
+pub struct ServerLabel {
     /// The server.
     pub server: String,
     /// What the server was counted for.
@@ -45,7 +45,7 @@ pub struct Mark {
 
 /// The information for an explanation: the step that made the claim false, and what was counted up
 /// to then.
-pub struct Case<'a, R> {
+pub struct Evidence<'a, R> {
     /// The number of the step.
     pub step: usize,
     /// The state before the step.
@@ -53,42 +53,42 @@ pub struct Case<'a, R> {
     /// The state after the step.
     pub after: &'a State,
     /// The elections and commits of each step up to this one.
-    pub counted: &'a [Counted],
+    pub counted: &'a [Decisions],
     /// The servers that may serve lease reads after the step.
-    pub leases: &'a [Lease],
+    pub leases: &'a [HeldLease],
     /// The server that acted in the step, if there is one.
     pub actor: Option<NodeId>,
     /// The rules, if they are known.
     pub rules: Option<&'a R>,
     /// The events of each step up to this one.
-    pub events: &'a [&'a [Event]],
+    pub events: &'a [&'a [DiagramEvent]],
     /// The guards that were asked in the step, if they are known.
-    pub asked: Option<&'a Asked>,
+    pub asked: Option<&'a AskedGuards>,
 }
 
 /// The sentences and labels of an explanation.
 #[derive(Default)]
-pub(super) struct Told {
+pub(super) struct Draft {
     sentences: Vec<String>,
-    marks: Vec<Mark>,
+    marks: Vec<ServerLabel>,
 }
 
-impl Told {
+impl Draft {
     pub(super) fn say(&mut self, sentence: impl Into<String>) {
         self.sentences.push(sentence.into());
     }
 
     pub(super) fn mark(&mut self, servers: impl IntoIterator<Item = NodeId>, says: &str) {
-        let mark = |id| Mark { server: name(id), says: says.to_owned() };
+        let mark = |id| ServerLabel { server: name(id), says: says.to_owned() };
         self.marks.extend(servers.into_iter().map(mark));
     }
 }
 
-impl<R: Rules> Case<'_, R> {
+impl<R: Rules> Evidence<'_, R> {
     /// Explains why the claim is false.
     #[must_use]
     pub fn explain(&self, claim: Claim) -> Explanation {
-        let mut told = Told::default();
+        let mut told = Draft::default();
         let known = match claim {
             Claim::ElectionSafety | Claim::EntryIdentity => self.two_leaders(&mut told),
             Claim::VoteOncePerTerm => self.two_votes(&mut told),
@@ -105,7 +105,7 @@ impl<R: Rules> Case<'_, R> {
         if known.is_none() {
             told = self.compared(claim);
         }
-        let (entry, Told { sentences, marks }) = (claim.entry(), told);
+        let (entry, Draft { sentences, marks }) = (claim.entry(), told);
         Explanation {
             claim: claim.name().to_owned(),
             title: self.title(claim),
@@ -116,16 +116,16 @@ impl<R: Rules> Case<'_, R> {
         }
     }
 
-    pub(super) fn elections(&self) -> impl Iterator<Item = &Election> {
+    pub(super) fn elections(&self) -> impl Iterator<Item = &WonElection> {
         self.counted.iter().flat_map(|counted| &counted.elections)
     }
 
-    fn commits(&self) -> impl Iterator<Item = &Commit> {
+    fn commits(&self) -> impl Iterator<Item = &LeaderCommit> {
         self.counted.iter().flat_map(|counted| &counted.commits)
     }
 
     /// Explains two leaders in one term by their votes, and by the servers that voted for both.
-    fn two_leaders(&self, told: &mut Told) -> Option<()> {
+    fn two_leaders(&self, told: &mut Draft) -> Option<()> {
         let latest = self.elections().last()?;
         let other =
             self.elections().find(|it| it.term == latest.term && it.leader != latest.leader);
@@ -139,7 +139,7 @@ impl<R: Rules> Case<'_, R> {
                 told.say(format!("That is not a quorum: a quorum needs {}.", needs(configuration)));
             }
         }
-        let [a, b] = both.map(Election::voters);
+        let [a, b] = both.map(WonElection::voters);
         let shared: Set<NodeId> = a.intersection(&b).copied().collect();
         let same = both[0].configuration == both[1].configuration;
         if shared.is_empty() {
@@ -165,7 +165,7 @@ impl<R: Rules> Case<'_, R> {
     }
 
     /// Explains an election or a commit in this step that had no quorum.
-    fn no_quorum(&self, told: &mut Told) -> Option<()> {
+    fn no_quorum(&self, told: &mut Draft) -> Option<()> {
         let here = self.counted.last()?;
         let elections = here.elections.iter().map(|it| (won(it), it.voters(), &it.configuration));
         let commits =
@@ -187,7 +187,7 @@ impl<R: Rules> Case<'_, R> {
     }
 
     /// Explains two servers that could both win an election now, with disjoint quorums.
-    fn disjoint(&self, told: &mut Told) -> Option<()> {
+    fn disjoint(&self, told: &mut Draft) -> Option<()> {
         let rules = self.rules?;
         let electable = self.electable();
         let pairs = electable.iter().flat_map(|a| electable.iter().map(move |b| (*a, *b)));
@@ -245,7 +245,7 @@ impl<R: Rules> Case<'_, R> {
     }
 
     /// Explains a leader without a committed entry: which servers had the entry, and which voted.
-    fn incomplete(&self, told: &mut Told) -> Option<()> {
+    fn incomplete(&self, told: &mut Draft) -> Option<()> {
         let election = self.counted.last()?.elections.last()?;
         let log = self.before.server(election.leader).node.log().clone();
         let earlier = self.before.history.committed.iter();
@@ -279,8 +279,8 @@ impl<R: Rules> Case<'_, R> {
     /// Explains whether a voter with the entry should have refused, or the commit was unsafe.
     fn should_have_refused(
         &self,
-        told: &mut Told,
-        election: &Election,
+        told: &mut Draft,
+        election: &WonElection,
         shared: &Set<NodeId>,
         entry: EntryId,
     ) {
@@ -309,7 +309,7 @@ impl<R: Rules> Case<'_, R> {
     }
 
     /// Explains two different entries that were committed at one index.
-    fn two_entries(&self, told: &mut Told) -> Option<()> {
+    fn two_entries(&self, told: &mut Draft) -> Option<()> {
         let known = |id: NodeId| {
             let node = &self.after.server(id).node;
             node.log().known(Index(1), node.commit_index()).collect::<Vec<_>>()
@@ -341,7 +341,7 @@ impl<R: Rules> Case<'_, R> {
     }
 
     /// Explains a committed entry that too few servers have.
-    fn not_held(&self, told: &mut Told, on_disk: bool) -> Option<()> {
+    fn not_held(&self, told: &mut Draft, on_disk: bool) -> Option<()> {
         let electable = self.electable();
         let clash = self.after.history.committed.iter().find_map(|(index, (term, _))| {
             let entry = EntryId { term: *term, index: *index };
@@ -368,7 +368,7 @@ impl<R: Rules> Case<'_, R> {
     }
 
     /// Explains a read that misses committed entries.
-    fn stale_read(&self, told: &mut Told) -> Option<()> {
+    fn stale_read(&self, told: &mut Draft) -> Option<()> {
         let last = self.after.history.last_committed();
         let behind = self.leases.iter().find(|lease| lease.index < last);
         if let Some(lease) = behind {
@@ -411,7 +411,7 @@ impl<R: Rules> Case<'_, R> {
 
     /// Explains a lease that is still valid while another server leads a later term, with the
     /// promises behind the lease.
-    fn two_holders(&self, told: &mut Told) -> Option<()> {
+    fn two_holders(&self, told: &mut Draft) -> Option<()> {
         let term_of = |id: NodeId| self.after.server(id).node.current_term();
         let latest = self.after.history.leaders.last_key_value()?.0;
         let lease = self.leases.iter().find(|lease| term_of(lease.holder) < *latest)?;
@@ -436,7 +436,7 @@ impl<R: Rules> Case<'_, R> {
     }
 
     /// Adds the promises that this server's lease depends on, and how long they still last.
-    fn promises(&self, told: &mut Told, holder: NodeId) {
+    fn promises(&self, told: &mut Draft, holder: NodeId) {
         let server = self.after.server(holder);
         let Some(leadership) = server.node.leadership() else { return };
         for (id, peer) in &leadership.peers {
@@ -460,8 +460,8 @@ impl<R: Rules> Case<'_, R> {
     }
 
     /// Explains any other claim by its sentence and the servers that the step changed.
-    fn compared(&self, claim: Claim) -> Told {
-        let mut told = Told::default();
+    fn compared(&self, claim: Claim) -> Draft {
+        let mut told = Draft::default();
         let servers = self.before.servers.iter().zip(&self.after.servers);
         let changed = servers.filter(|(was, is)| was.node != is.node || was.disk != is.disk);
         let changed: Set<NodeId> = changed.map(|(was, _)| was.node.id()).collect();
@@ -474,7 +474,7 @@ impl<R: Rules> Case<'_, R> {
         told
     }
 
-    fn commit_of(&self, index: Index) -> Option<&Commit> {
+    fn commit_of(&self, index: Index) -> Option<&LeaderCommit> {
         self.commits().find(|it| it.first <= index && index <= it.last.index)
     }
 

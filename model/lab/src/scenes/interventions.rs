@@ -1,51 +1,51 @@
 //! Applies the events of the script to a lane.
 
-use quorate_spec::property::history::Event as Remembered;
+use quorate_spec::property::history::Event;
 use quorate_spec::{Input, Moment, Target};
 
-use super::host::Down;
+use super::cluster::{Cue, LaneCluster, MS};
+use super::network::mix;
 use super::record::Tone;
-use super::script::{Deed, node};
-use super::wire::mix;
-use super::world::{Cue, MS, World};
+use super::script::{Intervention, node};
+use super::server::Down;
 use crate::server::event_loop::Due;
 
-impl World<'_> {
-    pub(crate) fn perform_deed(&mut self, deed: &Deed) {
+impl LaneCluster<'_> {
+    pub(crate) fn intervene(&mut self, intervention: &Intervention) {
         let servers = self.hosts.len();
         for (from, to) in (0..servers).flat_map(|from| (0..servers).map(move |to| (from, to))) {
-            if let Some(cut) = deed.cuts(from, to).filter(|_| from != to) {
+            if let Some(cut) = intervention.cuts(from, to).filter(|_| from != to) {
                 self.wire.set_cut(from, to, cut).into_iter().for_each(|lost| self.lose(lost));
             }
         }
-        match deed {
-            Deed::Isolate(_)
-            | Deed::Cut(..)
-            | Deed::Split(_)
-            | Deed::Deafen(_)
-            | Deed::HealAll
-            | Deed::Heal(..) => {}
-            Deed::Crash(id) => self.crash(*id),
-            Deed::Restart(id) => self.restart(*id),
-            Deed::Drop(from, to, position) => {
+        match intervention {
+            Intervention::Isolate(_)
+            | Intervention::Cut(..)
+            | Intervention::Split(_)
+            | Intervention::Deafen(_)
+            | Intervention::HealAll
+            | Intervention::Heal(..) => {}
+            Intervention::Crash(id) => self.crash(*id),
+            Intervention::Restart(id) => self.restart(*id),
+            Intervention::Drop(from, to, position) => {
                 if let Some(lost) = self.wire.drop_one(*from, *to, *position) {
                     self.lose(lost);
                 }
             }
-            Deed::Rate(id, rate) => {
+            Intervention::Rate(id, rate) => {
                 self.hosts[*id].clock.set_rate(self.events.now, *rate);
                 self.settle(*id);
             }
-            Deed::Snapshot(id, takes) => self.write_snapshot(*id, *takes),
-            Deed::Propose => self.write(),
-            Deed::Read(id) => self.read(*id),
-            Deed::Members(ids) => {
+            Intervention::Snapshot(id, takes) => self.write_snapshot(*id, *takes),
+            Intervention::Propose => self.write(),
+            Intervention::Read(id) => self.read(*id),
+            Intervention::Members(ids) => {
                 let voters = ids.iter().map(|id| node(*id)).collect();
                 let target = Target { voters, learners: Default::default() };
                 self.ask_leaders(&Input::ChangeMembers(target));
             }
-            Deed::Transfer(to) => self.ask_leaders(&Input::TransferLeadership(node(*to))),
-            Deed::Campaign(id) => self.operate(*id, Input::Campaign),
+            Intervention::Transfer(to) => self.ask_leaders(&Input::TransferLeadership(node(*to))),
+            Intervention::Campaign(id) => self.operate(*id, Input::Campaign),
         }
     }
 
@@ -103,7 +103,7 @@ impl World<'_> {
         let broken = host.server.crash(&self.protocol, 0, moment);
         host.down = None;
         self.recorder.broke(now, broken);
-        self.history.observe(&Remembered::Restarted(node(id)));
+        self.history.observe(&Event::Restarted(node(id)));
         self.settle(id);
     }
 }

@@ -2,14 +2,14 @@
 
 use serde::Serialize;
 
-use super::record::{Counts, Happened, LaneRecord, Reign};
-use super::script::{Deed, Event};
-use super::setup::Setup;
+use super::record::{LaneRecord, LaneTotals, Reign, ServerEvent};
+use super::script::{Intervention, ScriptEvent};
+use super::setup::SceneSetup;
 use crate::server::narrate::{counted, joined};
 
 /// The result of a run.
 #[derive(Serialize, PartialEq, Eq, Debug)]
-pub struct Verdict {
+pub struct Conclusion {
     /// Whether the run shows what its scene is about.
     pub reached: bool,
     /// The result in sentences.
@@ -17,8 +17,8 @@ pub struct Verdict {
 }
 
 /// The result of a run with these lanes.
-pub(crate) fn verdict(setup: &Setup, lanes: &[LaneRecord]) -> Verdict {
-    let counts: Vec<Counts> = lanes.iter().map(|lane| lane.counts).collect();
+pub(crate) fn verdict(setup: &SceneSetup, lanes: &[LaneRecord]) -> Conclusion {
+    let counts: Vec<LaneTotals> = lanes.iter().map(|lane| lane.counts).collect();
     let told = match (setup.scene.id, &counts[..]) {
         _ if !setup.keeps_the_scene() => None,
         ("prologue", [_]) => prologue(&lanes[0]),
@@ -32,8 +32,8 @@ pub(crate) fn verdict(setup: &Setup, lanes: &[LaneRecord]) -> Verdict {
         _ => None,
     };
     match told {
-        Some(sentence) => Verdict { reached: true, sentence },
-        None => Verdict { reached: false, sentence: plain(lanes) },
+        Some(sentence) => Conclusion { reached: true, sentence },
+        None => Conclusion { reached: false, sentence: plain(lanes) },
     }
 }
 
@@ -49,7 +49,7 @@ fn prologue(lane: &LaneRecord) -> Option<String> {
 }
 
 /// Votes split while all timers run out together.
-fn jitter(narrow: &Counts, wide: &Counts) -> Option<String> {
+fn jitter(narrow: &LaneTotals, wide: &LaneTotals) -> Option<String> {
     let shown = narrow.leaderless > wide.leaderless && narrow.elections > 2 * wide.elections;
     let won = match wide.elections {
         1 => "the first candidate won".to_owned(),
@@ -67,7 +67,7 @@ fn jitter(narrow: &Counts, wide: &Counts) -> Option<String> {
 }
 
 /// A write takes as long as the median server. Each server also writes to its disk.
-fn latency(setup: &Setup, lane: &LaneRecord) -> Option<String> {
+fn latency(setup: &SceneSetup, lane: &LaneRecord) -> Option<String> {
     let leader = lane.leaders.first().filter(|_| lane.leaders.len() == 1)?.server as usize;
     let there =
         |(id, trip): (usize, &u64)| if id == leader { 0 } else { trip + setup.trips[leader] };
@@ -93,7 +93,7 @@ fn latency(setup: &Setup, lane: &LaneRecord) -> Option<String> {
 }
 
 /// A leader writes a snapshot: does it stay leader?
-fn snapshot(blocking: &Counts, background: &Counts) -> Option<String> {
+fn snapshot(blocking: &LaneTotals, background: &LaneTotals) -> Option<String> {
     let shown = blocking.changes > 0 && background.changes == 0 && background.leaderless == 0;
     shown.then(|| {
         format!(
@@ -110,7 +110,7 @@ fn milliseconds(micros: u64) -> String {
 }
 
 /// A separated server returns: does its higher term depose a working leader?
-fn pre_vote(setup: &Setup, lanes: &[LaneRecord]) -> Option<String> {
+fn pre_vote(setup: &SceneSetup, lanes: &[LaneRecord]) -> Option<String> {
     let (id, left, back) = alone(setup)?;
     let [naive, asks] = lanes else { return None };
     let (term, kept) = (term_at(naive, id, back), term_at(asks, id, back));
@@ -118,7 +118,7 @@ fn pre_vote(setup: &Setup, lanes: &[LaneRecord]) -> Option<String> {
     // leader.
     let works = |reign: &&Reign| reign.server != id && reign.from < left && reign.until > back;
     let deposed = naive.leaders.iter().find(|reign| works(reign) && reign.deposed_by.is_some())?;
-    let by_it = |election: &Happened| election.server == id || election.at > deposed.until;
+    let by_it = |election: &ServerEvent| election.server == id || election.at > deposed.until;
     let leads = asks.leaders.iter().find(|reign| works(reign) && reign.until >= end(setup))?;
     let noticed = asks.counts.terms + asks.counts.changes + asks.counts.leaderless;
     if term == kept || !naive.elections.iter().all(by_it) || noticed > 0 {
@@ -157,12 +157,13 @@ fn pre_vote(setup: &Setup, lanes: &[LaneRecord]) -> Option<String> {
 }
 
 /// The server that was isolated first, when that happened, and when all links were healed.
-fn alone(setup: &Setup) -> Option<(u64, i64, i64)> {
-    let (left, id) = setup.script.iter().find_map(|event| match event.deed {
-        Deed::Isolate(id) => Some((event.at, id as u64)),
+fn alone(setup: &SceneSetup) -> Option<(u64, i64, i64)> {
+    let (left, id) = setup.script.iter().find_map(|event| match event.intervention {
+        Intervention::Isolate(id) => Some((event.at, id as u64)),
         _ => None,
     })?;
-    let healed = |event: &&Event| event.deed == Deed::HealAll && event.at > left;
+    let healed =
+        |event: &&ScriptEvent| event.intervention == Intervention::HealAll && event.at > left;
     let back = setup.script.iter().find(healed)?.at;
     let micros = |at: u64| at.cast_signed() * 1_000;
     Some((id, micros(left), micros(back)))
@@ -174,11 +175,11 @@ fn term_at(lane: &LaneRecord, server: u64, at: i64) -> u64 {
     track.iter().take_while(|view| view.at <= at).last().map_or(0, |view| view.term)
 }
 
-fn end(setup: &Setup) -> i64 {
+fn end(setup: &SceneSetup) -> i64 {
     setup.end.cast_signed() * 1_000
 }
 
-fn one_way(off: &Counts, on: &Counts) -> Option<String> {
+fn one_way(off: &LaneTotals, on: &LaneTotals) -> Option<String> {
     let shown = off.changes == 0 && on.changes > 0 && on.longest_wait < off.longest_wait;
     shown.then(|| {
         format!(
@@ -191,7 +192,7 @@ fn one_way(off: &Counts, on: &Counts) -> Option<String> {
     })
 }
 
-fn phantom(naive: &Counts, bounded: &Counts, index: &Counts) -> Option<String> {
+fn phantom(naive: &LaneTotals, bounded: &LaneTotals, index: &LaneTotals) -> Option<String> {
     let shown = naive.stale > 0 && bounded.stale == 0 && index.stale == 0 && bounded.fresh > 0;
     shown.then(|| {
         format!(
@@ -209,7 +210,7 @@ fn stopped(lane: &LaneRecord) -> usize {
     last.filter(|view| view.stopped.is_some()).count()
 }
 
-fn storm(one_step: &Counts, joint: &Counts, stopped: usize) -> Option<String> {
+fn storm(one_step: &LaneTotals, joint: &LaneTotals, stopped: usize) -> Option<String> {
     let shown = one_step.contradicted > 0 && joint.contradicted == 0 && joint.broken == 0;
     shown.then(|| {
         format!(
@@ -227,7 +228,7 @@ fn storm(one_step: &Counts, joint: &Counts, stopped: usize) -> Option<String> {
 /// The totals of each lane, if the scene's own conclusion does not apply.
 fn plain(lanes: &[LaneRecord]) -> String {
     let lane = |lane: &LaneRecord| {
-        let Counts { terms, changes, leaderless, commits, stale, broken, .. } = lane.counts;
+        let LaneTotals { terms, changes, leaderless, commits, stale, broken, .. } = lane.counts;
         let mut text = format!(
             "{}: {}, {}, {} without a leader, {}",
             lane.title,

@@ -3,8 +3,8 @@
 use quorate_spec::property::release::{SentVote, vote_in};
 use quorate_spec::{Envelope, NodeId, Rules};
 
-use super::quorum::{Case, Told};
-use super::story::Event;
+use super::explanation::{Draft, Evidence};
+use super::story::DiagramEvent;
 use crate::rules::guards::Guard;
 
 /// How the sentence begins that lists the guards of the last step.
@@ -12,16 +12,16 @@ pub(crate) const GUARDS_CHECKED: &str = "Guards that were checked in this step:"
 
 /// The guards that were asked in a step.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub struct Asked {
+pub struct AskedGuards {
     /// The guards, in the order of `rules.rs`.
     pub guards: Vec<Guard>,
     /// The mutant's broken guard, if it was asked, and whether the sound guard would refuse.
     pub broken: Option<(Guard, bool)>,
 }
 
-impl<R: Rules> Case<'_, R> {
+impl<R: Rules> Evidence<'_, R> {
     /// Explains a violation by a server that voted for two candidates in one term.
-    pub(super) fn two_votes(&self, told: &mut Told) -> Option<()> {
+    pub(super) fn two_votes(&self, told: &mut Draft) -> Option<()> {
         let here = self.events.last()?;
         let (voter, before, now) = here.iter().filter_map(sent).find_map(|envelope| {
             let vote = vote_in(&envelope)?;
@@ -48,8 +48,8 @@ impl<R: Rules> Case<'_, R> {
     }
 
     /// Adds the guards that could have prevented the step.
-    pub(super) fn guards_asked(&self, told: &mut Told) {
-        let Some(Asked { guards, broken }) = self.asked else { return };
+    pub(super) fn guards_asked(&self, told: &mut Draft) {
+        let Some(AskedGuards { guards, broken }) = self.asked else { return };
         if let Some((guard, refuses)) = broken {
             let name = guard.name();
             told.say(match refuses {
@@ -67,12 +67,12 @@ impl<R: Rules> Case<'_, R> {
 }
 
 /// The message that is sent in an event, if there is one.
-fn sent(event: &Event) -> Option<Envelope> {
+fn sent(event: &DiagramEvent) -> Option<Envelope> {
     match event {
-        Event::Passes(envelope) | Event::Leaves(envelope) | Event::IsLost(envelope) => {
-            Some((**envelope).clone())
-        }
-        Event::At(..) | Event::Everywhere(_) | Event::Arrives(_) => None,
+        DiagramEvent::Passes(envelope)
+        | DiagramEvent::Leaves(envelope)
+        | DiagramEvent::IsLost(envelope) => Some((**envelope).clone()),
+        DiagramEvent::At(..) | DiagramEvent::Everywhere(_) | DiagramEvent::Arrives(_) => None,
     }
 }
 

@@ -14,7 +14,7 @@ pub(crate) struct InFlight {
 }
 
 /// All directed links.
-pub(crate) struct Wire {
+pub(crate) struct SceneNetwork {
     servers: usize,
     seed: u64,
     /// The shortest latency of a message, in microseconds.
@@ -22,11 +22,11 @@ pub(crate) struct Wire {
     /// The round trip from each server to the centre of the network, in microseconds. If this is
     /// empty, latencies are random.
     trips: Vec<u64>,
-    links: Vec<Link>,
+    links: Vec<SceneLink>,
 }
 
 #[derive(Default)]
-struct Link {
+struct SceneLink {
     is_cut: bool,
     /// How many of the next messages are lost.
     drops: u32,
@@ -36,10 +36,10 @@ struct Link {
     under_way: Vec<InFlight>,
 }
 
-impl Wire {
-    pub(crate) fn new(servers: usize, seed: u64, latency: u64, trips: Vec<u64>) -> Wire {
-        let links = (0..servers * servers).map(|_| Link::default()).collect();
-        Wire { servers, seed, latency, trips, links }
+impl SceneNetwork {
+    pub(crate) fn new(servers: usize, seed: u64, latency: u64, trips: Vec<u64>) -> SceneNetwork {
+        let links = (0..servers * servers).map(|_| SceneLink::default()).collect();
+        SceneNetwork { servers, seed, latency, trips, links }
     }
 
     /// How long a message takes that is sent now.
@@ -50,7 +50,7 @@ impl Wire {
         }
     }
 
-    fn link(&mut self, from: usize, to: usize) -> &mut Link {
+    fn link(&mut self, from: usize, to: usize) -> &mut SceneLink {
         &mut self.links[from * self.servers + to]
     }
 

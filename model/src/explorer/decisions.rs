@@ -7,13 +7,13 @@ use std::collections::BTreeMap;
 use quorate_spec::small::Set;
 use quorate_spec::{Body, Configuration, EntryId, Envelope, Index, Node, NodeId, Rules, Term};
 
-use super::story::Event;
+use super::story::DiagramEvent;
 use crate::server::intern::Interned;
 use crate::state_space::state::State;
 
 /// A won election.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub struct Election {
+pub struct WonElection {
     /// The number of the step.
     pub step: usize,
     /// The new leader.
@@ -28,7 +28,7 @@ pub struct Election {
 
 /// A commit by a leader.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub struct Commit {
+pub struct LeaderCommit {
     /// The number of the step.
     pub step: usize,
     /// The leader.
@@ -45,7 +45,7 @@ pub struct Commit {
     pub configuration: Configuration,
 }
 
-impl Election {
+impl WonElection {
     /// The servers whose votes were counted.
     #[must_use]
     pub fn voters(&self) -> Set<NodeId> {
@@ -55,23 +55,23 @@ impl Election {
 
 /// The elections and commits in a step.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
-pub struct Counted {
+pub struct Decisions {
     /// The elections.
-    pub elections: Vec<Election>,
+    pub elections: Vec<WonElection>,
     /// The commits.
-    pub commits: Vec<Commit>,
+    pub commits: Vec<LeaderCommit>,
 }
 
-impl Counted {
+impl Decisions {
     /// Finds the elections and commits in step number `step`, between these states.
     #[must_use]
     pub fn of(
         step: usize,
         (before, after): (&State, &State),
-        events: &[Event],
+        events: &[DiagramEvent],
         rules: &impl Rules,
-    ) -> Counted {
-        let mut counted = Counted::default();
+    ) -> Decisions {
+        let mut counted = Decisions::default();
         for (was, is) in before.servers.iter().zip(&after.servers) {
             let (was, is) = (&was.node, &is.node);
             if !is.is_leader() {
@@ -82,7 +82,7 @@ impl Counted {
                 let votes = votes(was, is, &arrived(before, events, after));
                 let configuration = was.log().configuration().clone();
                 let (leader, term) = (is.id(), is.current_term());
-                let election = Election { step, leader, term, votes, configuration };
+                let election = WonElection { step, leader, term, votes, configuration };
                 counted.elections.push(election);
             }
             counted.commits.extend(commit(step, was, is, rules));
@@ -93,8 +93,8 @@ impl Counted {
 
 /// The messages that arrived in the step. If the events are unknown, these are the messages that
 /// are no longer under way.
-fn arrived(before: &State, events: &[Event], after: &State) -> Vec<Interned<Envelope>> {
-    let told: Vec<_> = events.iter().filter_map(Event::arriving).collect();
+fn arrived(before: &State, events: &[DiagramEvent], after: &State) -> Vec<Interned<Envelope>> {
+    let told: Vec<_> = events.iter().filter_map(DiagramEvent::arriving).collect();
     if !told.is_empty() {
         return told;
     }
@@ -118,7 +118,7 @@ fn votes(was: &Node, is: &Node, arrived: &[Interned<Envelope>]) -> BTreeMap<Node
     votes
 }
 
-fn commit(step: usize, was: &Node, is: &Node, rules: &impl Rules) -> Option<Commit> {
+fn commit(step: usize, was: &Node, is: &Node, rules: &impl Rules) -> Option<LeaderCommit> {
     let leadership = is.leadership()?;
     let last = is.commit_index();
     if last <= was.commit_index() {
@@ -127,7 +127,7 @@ fn commit(step: usize, was: &Node, is: &Node, rules: &impl Rules) -> Option<Comm
     let peers = leadership.peers.iter().filter(|(_, peer)| peer.match_index >= last);
     let own = rules.own_match(is.durable_index(), is.log().last().index);
     let own = (own >= last).then(|| is.id());
-    Some(Commit {
+    Some(LeaderCommit {
         step,
         leader: is.id(),
         term: is.current_term(),

@@ -10,17 +10,19 @@ use quorate_spec::{
 };
 
 use super::client::Clients;
-use super::host::{AdjustableClock, Down, Host};
-use super::record::{Commit, Happened, LaneRecord, Note, Recorder, Sent, Tone};
+use super::network::{InFlight, SceneNetwork, mix};
+use super::record::{
+    CommitRecord, LaneRecord, LaneRecorder, MessageRecord, Note, ServerEvent, Tone,
+};
 use super::script::node;
-use super::setup::Setup;
-use super::view::HostView;
-use super::wire::{InFlight, Wire, mix};
+use super::server::{AdjustableClock, Down, SceneServer};
+use super::setup::SceneSetup;
+use super::view::ServerView;
 use super::words;
 use crate::rules::guards::{Guard, Guards};
-use crate::rules::places::{Change, Place};
+use crate::rules::spec_functions::{SpecFunction, StateChange};
 use crate::server::event_loop::{Due, EventLoop, Ties};
-use crate::server::{Outbox, Server, Step};
+use crate::server::{CheckedStep, SentMessages, Server};
 
 /// Microseconds in a millisecond.
 pub(crate) const MS: u64 = 1_000;
@@ -47,44 +49,48 @@ pub(crate) enum Cue {
     Read,
 }
 
-pub(crate) struct World<'a> {
-    pub(crate) setup: &'a Setup,
+pub(crate) struct LaneCluster<'a> {
+    pub(crate) setup: &'a SceneSetup,
     /// The position of the lane in the setup.
     pub(crate) lane: usize,
     pub(crate) protocol: Protocol<Guards>,
     pub(crate) events: EventLoop<Cue>,
-    pub(crate) hosts: Vec<Host>,
-    pub(crate) wire: Wire,
+    pub(crate) hosts: Vec<SceneServer>,
+    pub(crate) wire: SceneNetwork,
 
     pub(crate) history: History,
     pub(crate) clients: Clients,
-    pub(crate) recorder: Recorder,
+    pub(crate) recorder: LaneRecorder,
     /// Whether the page was told that clients find no leader.
     pub(crate) leaderless: bool,
 }
 
-impl<'a> World<'a> {
+impl<'a> LaneCluster<'a> {
     /// Runs lane number `position` of the setup to its end.
-    pub(crate) fn run(setup: &'a Setup, position: usize) -> LaneRecord {
-        let mut world = World::new(setup, position);
-        let end = world.recorder.start + setup.end * MS;
-        while let Some(due) = world.events.next(end) {
+    pub(crate) fn run(setup: &'a SceneSetup, position: usize) -> LaneRecord {
+        let mut cluster = LaneCluster::new(setup, position);
+        let end = cluster.recorder.start + setup.end * MS;
+        while let Some(due) = cluster.events.next(end) {
             match due {
-                Due::Arrival(envelope) => world.arrive(envelope),
-                Due::Written(id) => world.written(id),
-                Due::Timer(id) => world.operate(id, Input::Tick),
-                Due::Other(cue) => world.on_cue(cue),
+                Due::Arrival(envelope) => cluster.arrive(envelope),
+                Due::Written(id) => cluster.written(id),
+                Due::Timer(id) => cluster.operate(id, Input::Tick),
+                Due::Other(cue) => cluster.on_cue(cue),
             }
-            if world.recorder.record.messages.len() > MOST_MESSAGES {
-                world.say(None, Tone::Bad, "The run ends here: a page can show no more messages.");
-                return world.recorder.finish(world.events.now);
+            if cluster.recorder.record.messages.len() > MOST_MESSAGES {
+                cluster.say(
+                    None,
+                    Tone::Bad,
+                    "The run ends here: a page can show no more messages.",
+                );
+                return cluster.recorder.finish(cluster.events.now);
             }
         }
 
-        world.recorder.finish(end)
+        cluster.recorder.finish(end)
     }
 
-    fn new(setup: &'a Setup, position: usize) -> World<'a> {
+    fn new(setup: &'a SceneSetup, position: usize) -> LaneCluster<'a> {
         let (servers, lane) = (setup.servers as usize, &setup.lanes[position]);
         let (election, beat) = (Duration(setup.election * MS), Duration(setup.heartbeat * MS));
         // Until the scene starts, all lanes have the same rules. So they start with the same cluster,
@@ -100,37 +106,37 @@ impl<'a> World<'a> {
             let draw = election.0 / setup.servers * id as u64;
             let moment = Moment { now: clock.now(0), draw };
             let durable = Durable::genesis(first.clone());
-            Host::new(Server::start(&protocol, node(id), durable, moment), clock)
+            SceneServer::new(Server::start(&protocol, node(id), durable, moment), clock)
         };
         let hosts = (0..servers).map(start).collect();
         let begin = if setup.scene.begins { 0 } else { setup.election * MS * WARM_UP };
         let trips = setup.trips.iter().map(|trip| trip * MS).collect();
-        let mut world = World {
+        let mut cluster = LaneCluster {
             setup,
             lane: position,
             events: EventLoop::new(Ties::AsScheduled),
             hosts,
-            wire: Wire::new(servers, setup.seed, setup.latency * MS, trips),
+            wire: SceneNetwork::new(servers, setup.seed, setup.latency * MS, trips),
 
             history: History::default(),
             clients: Clients::default(),
-            recorder: Recorder::new(begin, servers, setup.title(position)),
+            recorder: LaneRecorder::new(begin, servers, setup.title(position)),
             leaderless: false,
             protocol,
         };
-        world.recorder.record.switches = lane.to_string();
-        world.recorder.record.rules = lane.switches();
-        world.events.schedule(begin, Due::Other(Cue::Begin));
+        cluster.recorder.record.switches = lane.to_string();
+        cluster.recorder.record.rules = lane.switches();
+        cluster.events.schedule(begin, Due::Other(Cue::Begin));
         for (number, event) in setup.script.iter().enumerate() {
-            world.events.schedule(begin + event.at * MS, Due::Other(Cue::Script(number)));
+            cluster.events.schedule(begin + event.at * MS, Due::Other(Cue::Script(number)));
         }
         for (interval, cue) in [(setup.writes, Cue::Write), (setup.reads, Cue::Read)] {
             if interval > 0 {
-                world.events.schedule(begin + interval * MS, Due::Other(cue));
+                cluster.events.schedule(begin + interval * MS, Due::Other(cue));
             }
         }
-        (0..servers).for_each(|id| world.settle(id));
-        world
+        (0..servers).for_each(|id| cluster.settle(id));
+        cluster
     }
 
     fn on_cue(&mut self, cue: Cue) {
@@ -140,7 +146,7 @@ impl<'a> World<'a> {
                 self.protocol = setup.lanes[self.lane].protocol(setup);
                 (0..self.hosts.len()).for_each(|id| self.settle(id));
             }
-            Cue::Script(number) => self.perform_deed(&setup.script[number].deed),
+            Cue::Script(number) => self.intervene(&setup.script[number].intervention),
             Cue::Snapshot(id, index) => self.snapshot_taken(id, index),
             Cue::Write => {
                 self.write();
@@ -201,7 +207,7 @@ impl<'a> World<'a> {
                 let text = format!(
                     "A client writes. The leader n{id} stores the entry, and sends it to the others."
                 );
-                self.tell(Some(id), Tone::Event, &text, Place::of_action("Propose"));
+                self.tell(Some(id), Tone::Event, &text, SpecFunction::of_action("Propose"));
             }
         }
         for answer in effects.reads {
@@ -212,7 +218,7 @@ impl<'a> World<'a> {
     }
 
     /// Puts messages on the network.
-    fn send(&mut self, outbox: Outbox) {
+    fn send(&mut self, outbox: SentMessages) {
         self.recorder.broke(self.events.now, outbox.broken);
         for envelope in outbox.messages {
             let (from, to) = (envelope.from.0, envelope.to.0);
@@ -221,7 +227,8 @@ impl<'a> World<'a> {
             let (due, lost) = self.wire.send(&mut self.events, number, envelope);
             let times = [self.events.now, due, lost.unwrap_or(due)];
             let [sent, due, until] = times.map(|at| self.recorder.time(at));
-            let message = Sent { from, to, sent, due, until, lost: lost.is_some(), kind, text };
+            let message =
+                MessageRecord { from, to, sent, due, until, lost: lost.is_some(), kind, text };
             self.recorder.record.messages.push(message);
         }
     }
@@ -252,7 +259,7 @@ impl<'a> World<'a> {
         if !self.hosts[id].is_up() {
             return;
         }
-        let mut outbox = Outbox::default();
+        let mut outbox = SentMessages::default();
         let Some(write) = self.hosts[id].server.report(1, &mut outbox) else { return };
         self.send(outbox);
         self.operate(id, Input::Persisted(write));
@@ -272,12 +279,12 @@ impl<'a> World<'a> {
 
     pub(crate) fn show(&mut self, id: usize) {
         let view =
-            HostView::of(&self.protocol, &self.hosts[id], self.events.now, self.recorder.start);
+            ServerView::of(&self.protocol, &self.hosts[id], self.events.now, self.recorder.start);
         self.recorder.show(id, view);
     }
 
     /// Records the results of a step: the history, violated claims, leaders, replies, and notes.
-    fn observe(&mut self, id: usize, input: &Input, step: &Step, effects: &Effects) {
+    fn observe(&mut self, id: usize, input: &Input, step: &CheckedStep, effects: &Effects) {
         let mut broken = step.broken;
         for event in &step.events {
             broken = broken.union(self.history.observe(event));
@@ -296,18 +303,23 @@ impl<'a> World<'a> {
         let (at, server, term) =
             (self.recorder.time(self.events.now), id as u64, after.current_term().0);
         if effects.changed.iter().any(|(_, to, _)| *to == RoleName::Candidate) {
-            self.recorder.record.elections.push(Happened { at, server, term });
+            self.recorder.record.elections.push(ServerEvent { at, server, term });
         }
         for acknowledged in self.clients.acknowledged(&after) {
             let took = self.events.now - acknowledged.since;
-            self.recorder.record.commits.push(Commit { at, server, term, took });
+            self.recorder.record.commits.push(CommitRecord { at, server, term, took });
             if self.setup.scene.explains && self.clients.is_first() {
                 let text = format!(
                     "A majority has stored the entry. It is committed, and the client gets its \
                      answer after {} ms.",
                     (took + 500) / 1_000
                 );
-                self.tell(Some(id), Tone::Good, &text, Place::of_change(Change::LeaderCommits));
+                self.tell(
+                    Some(id),
+                    Tone::Good,
+                    &text,
+                    SpecFunction::of_change(StateChange::LeaderCommits),
+                );
             }
             if acknowledged.contradicts {
                 if self.recorder.record.contradicted.is_empty() {
@@ -315,10 +327,10 @@ impl<'a> World<'a> {
                         "n{id} acknowledges a write. Another leader has acknowledged a \
                          different write at the same index."
                     );
-                    let why = Place::of_guard(Guard::enter_joint);
+                    let why = SpecFunction::of_guard(Guard::enter_joint);
                     self.tell(Some(id), Tone::Bad, &text, why);
                 }
-                self.recorder.record.contradicted.push(Happened { at, server, term });
+                self.recorder.record.contradicted.push(ServerEvent { at, server, term });
             }
             self.commits_again(id);
         }
@@ -358,7 +370,7 @@ impl<'a> World<'a> {
         let asks = matches!(message.body, Body::RequestVote { .. } | Body::PreVote { .. });
         if asks && effects.refused.iter().any(behind) {
             let (at, term) = (self.recorder.time(self.events.now), message.term.0);
-            self.recorder.record.behind.push(Happened { at, server: from.0, term });
+            self.recorder.record.behind.push(ServerEvent { at, server: from.0, term });
         }
     }
 
@@ -380,7 +392,7 @@ impl<'a> World<'a> {
         };
         let stored = stored(before) == Some(false) && stored(after) == Some(true);
         if self.setup.scene.explains && stored {
-            let (from, place) = (from.0 as usize, Place::of_message(Kind::AppendEntries));
+            let (from, place) = (from.0 as usize, SpecFunction::of_message(Kind::AppendEntries));
             let text = format!("n{from} has stored the entry too.");
             self.tell(Some(from), Tone::Event, &text, place);
         }
@@ -396,7 +408,7 @@ impl<'a> World<'a> {
         server: Option<usize>,
         tone: Tone,
         text: &str,
-        why: impl Into<Option<Place>>,
+        why: impl Into<Option<SpecFunction>>,
     ) {
         let (at, server) = (self.recorder.time(self.events.now), server.map(|id| id as u64));
         self.recorder.note(Note { at, server, tone, text: text.to_owned(), why: why.into() });
