@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 
 use quorate_model::explorer::{
     ActorWalk, Counterexample, SliceWalk, TraceWalk, Walk, choose, clean_up_at_the_end, export,
-    link, serve, url,
+    link, serve,
 };
 use quorate_model::rules::mutants::Mutation;
 use quorate_model::search::narrate;
@@ -140,25 +140,31 @@ fn open_violation(slice: Slice, claim: Claim, to: &Destination) -> Result<u8, Us
 
 /// Prints the trace, then serves it or writes it to a file.
 fn show(found: Counterexample, to: &Destination) -> Result<u8, Usage> {
-    let Counterexample { walk, claim, trace } = &found;
-    say!("{}\n", folded(&narrate::trace(walk.model(), trace, *claim)));
+    say!("{}\n", folded(&narrate::trace(found.walk.model(), &found.trace, found.claim)));
     if let Some(file) = to.export.filter(|file| is_scenario(file)) {
         return write(file, &found.scenario().to_string());
     }
-    let actions = found.actions();
-    if to.export.is_none() {
-        say!("The violation in the Explorer: {}", link(walk, to.at, &actions));
-    }
-    finish(found.walk, &actions, to)
+    finish(found.walk, &found.trace.actions(), "The violation", to)
 }
 
 fn is_scenario(file: &Path) -> bool {
     file.extension().is_some_and(|extension| extension == "scenario")
 }
 
-/// Serves the walk, or writes the path through these actions to a file.
-fn finish<W: Walk>(walk: W, actions: &[W::Action], to: &Destination) -> Result<u8, Usage> {
-    let Some(file) = to.export else { return serve_until_told(walk, to.at) };
+/// Serves the walk, or writes the path through these actions to a file. `end` names the path's
+/// last state.
+fn finish<W: Walk>(
+    walk: W,
+    actions: &[W::Action],
+    end: &str,
+    to: &Destination,
+) -> Result<u8, Usage> {
+    let Some(file) = to.export else {
+        say!("{end} in the Explorer: {}\nPress Ctrl-C to stop.", link(&walk, to.at, actions));
+        clean_up_at_the_end();
+        serve(walk, to.at).map_err(|error| Usage(error.to_string()))?;
+        return Ok(AS_DECLARED);
+    };
     let document = export(walk, actions).expect("the path belongs to the walk");
     let text =
         serde_json::to_string_pretty(&document).expect("the keys of the document are strings");
@@ -215,10 +221,7 @@ fn open_actors(
     };
     let trace = way.trace(walk.model());
     say!("{}", folded(&narrate::trace(&walk.model().raft, &trace, claim)));
-    if to.export.is_none() {
-        say!("The violation in the Explorer: {}", link(&walk, to.at, &way.actions()));
-    }
-    finish(walk, &way.actions(), to)
+    finish(walk, &way.actions(), "The violation", to)
 }
 
 fn open_trace(file: &Path, arguments: &Arguments) -> Result<u8, Usage> {
@@ -246,26 +249,14 @@ fn open_trace(file: &Path, arguments: &Arguments) -> Result<u8, Usage> {
         Ok(_) => say!("No claim is false in this trace.\n"),
         Err(failure) => say!("False at the end: {}\n", failure.found),
     }
-    if to.export.is_none() {
-        say!("The last step in the Explorer: {}{}", url(to.at), walk.link());
-    }
+
     let actions: Vec<usize> = (1..=walk.last()).collect();
-    finish(walk, &actions, &to)
+    finish(walk, &actions, "The last step", &to)
 }
 
 fn open<W: Walk>(walk: W, to: &Destination) -> Result<u8, Usage> {
     let header = walk.header();
     say!("{} {}: {}", header.kind, header.slice, header.about);
     say!("{}\n", header.bounds);
-    if to.export.is_none() {
-        say!("The start in the Explorer: {}", link(&walk, to.at, &[]));
-    }
-    finish(walk, &[], to)
-}
-
-fn serve_until_told<W: Walk>(walk: W, at: SocketAddr) -> Result<u8, Usage> {
-    say!("Press Ctrl-C to stop.");
-    clean_up_at_the_end();
-    serve(walk, at).map_err(|error| Usage(error.to_string()))?;
-    Ok(AS_DECLARED)
+    finish(walk, &[], "The start", to)
 }

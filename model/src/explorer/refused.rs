@@ -58,21 +58,18 @@ impl Trial {
         }
         for server in &state.servers {
             let node = &server.node;
-            let transfer = state.servers.iter().map(|it| it.node.id()).find(|id| *id != node.id());
+            let other = state.servers.iter().map(|it| it.node.id()).find(|id| *id != node.id());
+            let transfer = other.map(Input::TransferLeadership);
+            let uncommitted = node.commit_index().next();
+            let snapshot = (uncommitted <= node.log().last().index)
+                .then_some(Input::SnapshotTaken { index: uncommitted });
             let asks = [
                 ("an election timeout", Some(Input::Tick)),
                 ("an operator's request to campaign", Some(Input::Campaign)),
                 ("a client's command", Some(Input::Propose { count: 1 })),
                 ("a client's read", Some(Input::Read(Token(u64::MAX)))),
-                (
-                    "an operator's request to transfer leadership",
-                    transfer.map(Input::TransferLeadership),
-                ),
-                (
-                    "a snapshot that covers an uncommitted entry",
-                    Some(Input::SnapshotTaken { index: node.commit_index().next() })
-                        .filter(|_| node.log().last().index > node.commit_index()),
-                ),
+                ("an operator's request to transfer leadership", transfer),
+                ("a snapshot that covers an uncommitted entry", snapshot),
             ];
             for (what, input) in asks {
                 let tried = input.map(|input| self.try_input(node, what, input));
@@ -133,14 +130,9 @@ impl Trial {
         let protocol = Protocol { rules, params: self.params };
         let read = protocol.read_view(node).lease_read(PRESENT);
         let refused = read.err().filter(|_| self.params.lease.is_some());
-        let what = "a client's lease read";
-
-        refused
-            .iter()
-            .map(|refusal| {
-                view((node.id(), what), refusal, (|_| false, SpecFunction::LEASE_READ), false)
-            })
-            .collect()
+        let (input, cause) =
+            ((node.id(), "a client's lease read"), (|_| false, SpecFunction::LEASE_READ));
+        refused.iter().map(|refusal| view(input, refusal, cause, false)).collect()
     }
 }
 

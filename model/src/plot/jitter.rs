@@ -7,7 +7,7 @@ use plotters::style::text_anchor::HPos;
 
 use super::style::{
     Area, Axis, COLOURS, Chart, FAINT, LogAxis, axes, dashes, letters, line, point, rule, sheet,
-    title, word,
+    word,
 };
 use super::{ELECTIONS, PlotError};
 use crate::math::estimate::Estimate;
@@ -39,15 +39,12 @@ fn across(name: &str) -> Axis<'_> {
 }
 
 pub(super) fn draw_splits(rows: &[JitterRow]) -> Result<String, PlotError> {
-    sheet((1_000, 540), |area| {
-        title(
-            area,
-            "How often the first vote splits after a leader dies",
-            &format!(
-                "lines: formula; points: {ELECTIONS} simulated elections each, with 95 % \
+    let title = "How often the first vote splits after a leader dies";
+    let subtitle = format!(
+        "lines: formula; points: {ELECTIONS} simulated elections each, with 95 % \
                  intervals; the same with and without pre-vote"
-            ),
-        )?;
+    );
+    sheet((1_000, 540), title, &subtitle, |area| {
         let (_, below) = area.split_vertically(66);
         let percent = |share: &f64| format!("{} %", (share * 1_000.0).round() / 10.0);
         let y = Axis {
@@ -79,15 +76,12 @@ pub(super) fn draw_splits(rows: &[JitterRow]) -> Result<String, PlotError> {
 }
 
 pub(super) fn draw_times(rows: &[JitterRow]) -> Result<String, PlotError> {
-    sheet((1_000, 540), |area| {
-        title(
-            area,
-            "How long a cluster is without a leader",
-            &format!(
-                "points: {ELECTIONS} simulated elections each, with 95 % intervals; filled: with \
+    let title = "How long a cluster is without a leader";
+    let subtitle = format!(
+        "points: {ELECTIONS} simulated elections each, with 95 % intervals; filled: with \
                  pre-vote, hollow: without; election timeout 10 RTT"
-            ),
-        )?;
+    );
+    sheet((1_000, 540), title, &subtitle, |area| {
         let (_, below) = area.split_vertically(66);
         let (left, right) = below.split_horizontally(500);
         let mean = |row: &JitterRow| row.mean;
@@ -129,12 +123,8 @@ fn time_panel(
         let key = (23.0, 210.0 / 1.17_f64.powi(i as i32));
         word(&mut chart, &format!("{servers} servers"), key, letters(16, colour, HPos::Left))?;
     }
-    if by_formula {
-        let (text, at) = ("curves: approximate formula", (62.0, 9.8));
-        word(&mut chart, text, at, letters(13, FAINT, HPos::Right))
-    } else {
-        word(&mut chart, "lines only guide the eye", (62.0, 9.8), letters(13, FAINT, HPos::Right))
-    }
+    let text = if by_formula { "curves: approximate formula" } else { "lines only guide the eye" };
+    word(&mut chart, text, (62.0, 9.8), letters(13, FAINT, HPos::Right))
 }
 
 /// Draws the measurements of clusters of one size.

@@ -3,9 +3,7 @@
 use plotters::prelude::*;
 use plotters::style::text_anchor::HPos;
 
-use super::style::{
-    Axis, COLOURS, FAINT, RED, axes, dashes, letters, line, point, sheet, title, word,
-};
+use super::style::{Axis, COLOURS, FAINT, RED, axes, dashes, letters, line, point, sheet, word};
 use super::{COMMITS, PlotError};
 use crate::math::latency::{Fleet, LatencyRow};
 
@@ -26,15 +24,12 @@ pub(super) fn measure(seed: u64) -> Vec<LatencyRow> {
 }
 
 pub(super) fn draw(rows: &[LatencyRow]) -> Result<String, PlotError> {
-    sheet((1_000, 520), |area| {
-        title(
-            area,
-            "Commit latency of five servers: what a slow minority costs, and a slow majority",
-            &format!(
-                "bars: formula; points: {COMMITS} simulated commits each, with 95 % intervals; \
+    let title = "Commit latency of five servers: what a slow minority costs, and a slow majority";
+    let subtitle = format!(
+        "bars: formula; points: {COMMITS} simulated commits each, with 95 % intervals; \
                  RTT 10 ms, disk 1 ms, slow servers ten times that"
-            ),
-        )?;
+    );
+    sheet((1_000, 520), title, &subtitle, |area| {
         let (_, below) = area.split_vertically(66);
         let slow: Vec<f64> = rows.iter().map(|row| row.fleet.slow as f64).collect();
         let x = Axis {

@@ -5,7 +5,7 @@ use plotters::prelude::*;
 use plotters::style::text_anchor::HPos;
 
 use super::PlotError;
-use super::style::{Area, COLOURS, FAINT, INK, RED, letters, sheet, title};
+use super::style::{Area, COLOURS, FAINT, INK, RED, letters, sheet};
 use crate::math::quorum::{Side, Splits, splits};
 
 const SERVERS: u64 = 6;
@@ -18,16 +18,13 @@ const ROW: i32 = 58;
 const TOP: i32 = 112;
 
 pub(super) fn draw() -> Result<String, PlotError> {
-    sheet(SIZE, |area| {
-        let Splits { splits: all, dangerous, .. } = Splits::of(SERVERS, QUORUM);
-        title(
-            area,
-            &format!(
-                "Six servers with a quorum of three: {dangerous} of {all} splits can give both sides a leader"
-            ),
-            "each ring is a split, each dot a server, each colour a side of the network; with a \
-             quorum of four, no split is dangerous",
-        )?;
+    let Splits { splits: all, dangerous, .. } = Splits::of(SERVERS, QUORUM);
+    let title = format!(
+        "Six servers with a quorum of three: {dangerous} of {all} splits can give both sides a leader"
+    );
+    let subtitle = "each ring is a split, each dot a server, each colour a side of the network; with a \
+             quorum of four, no split is dangerous";
+    sheet(SIZE, &title, subtitle, |area| {
         let bad = Splits::ways(SERVERS, QUORUM);
         for size in 1..SERVERS {
             let of_size = |(side, _): &(Side, Side)| u64::from(side.count_ones()) == size;

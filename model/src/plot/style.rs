@@ -28,15 +28,20 @@ pub(super) type LogAxis = WithKeyPoints<LogCoord<f64>>;
 pub(super) type Area<'a> = DrawingArea<SVGBackend<'a>, plotters::coord::Shift>;
 pub(super) type Chart<'a, 'b, X> = ChartContext<'a, SVGBackend<'b>, Cartesian2d<X, LogAxis>>;
 
-/// Draws on a sheet of this size, and returns the SVG.
+/// Draws on a sheet of this size with a title and a subtitle, and returns the SVG.
 pub(super) fn sheet(
     size: (u32, u32),
+    title: &str,
+    subtitle: &str,
     draw: impl FnOnce(&Area<'_>) -> Result<(), PlotError>,
 ) -> Result<String, PlotError> {
     let mut svg = String::new();
     {
         let area = SVGBackend::with_string(&mut svg, size).into_drawing_area();
         area.fill(&PAPER)?;
+        let bold = (FAMILY, 19, FontStyle::Bold).into_font().color(&INK);
+        area.draw(&Text::new(title, (24, 18), bold))?;
+        area.draw(&Text::new(subtitle, (24, 43), (FAMILY, 14).into_font().color(&FAINT)))?;
         draw(&area)?;
         area.present()?;
     }
@@ -46,13 +51,6 @@ pub(super) fn sheet(
 /// Text of this size, placed at this side of its point and vertically centred.
 pub(super) fn letters(size: u32, colour: RGBColor, side: HPos) -> TextStyle<'static> {
     (FAMILY, size).into_font().color(&colour).pos(Pos::new(side, VPos::Center))
-}
-
-pub(super) fn title(area: &Area<'_>, text: &str, below: &str) -> Result<(), PlotError> {
-    let bold = (FAMILY, 19, FontStyle::Bold).into_font().color(&INK);
-    area.draw(&Text::new(text.to_owned(), (24, 18), bold))?;
-    let style = (FAMILY, 14).into_font().color(&FAINT);
-    area.draw(&Text::new(below.to_owned(), (24, 43), style))
 }
 
 /// An axis: its name with the unit, its range, and its marks.

@@ -185,8 +185,7 @@ impl SliceResult {
     /// The claims that the run settles.
     #[must_use]
     pub fn settled(&self) -> ClaimSet {
-        let settled = self.slice.claims.iter().filter(|claim| self.settles(*claim));
-        settled.fold(ClaimSet::NONE, |set, claim| set.union(ClaimSet::of(&[claim])))
+        ClaimSet::of(&Vec::from_iter(self.slice.claims.iter().filter(|claim| self.settles(*claim))))
     }
 
     /// The expected number of 64-bit fingerprint collisions, `n²/2^65`. TLC calls this estimate

@@ -114,19 +114,19 @@ pub fn changes(before: &Node, after: &Node) -> Vec<String> {
             clauses.push(format!("n{id} steps back to follower in term {term}"));
         }
         Role::Follower { .. } if !same_term => clauses.push(format!("n{id} moves to term {term}")),
-        Role::Follower { .. } => {}
-        Role::PreCandidate(_) if before.role() != after.role() && !same_role => {
+
+        Role::PreCandidate(_) if !same_role => {
             clauses.push(format!("n{id} becomes a pre-candidate, still in term {term}"));
         }
-        Role::PreCandidate(_) => {}
+
         Role::Candidate(_) if !same_role || !same_term => {
             clauses.push(format!("n{id} becomes a candidate and votes for itself in term {term}"));
         }
-        Role::Candidate(_) => {}
+
         Role::Leader(_) if !same_role || !same_term => {
             clauses.push(format!("n{id} becomes leader of term {term}"));
         }
-        Role::Leader(_) => {}
+        _ => {}
     }
     let (was, is) = (before.log(), after.log());
     if (was.last(), was.base()) != (is.last(), is.base()) {

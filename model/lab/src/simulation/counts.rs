@@ -82,9 +82,6 @@ impl EventCounts {
 
 impl fmt::Display for EventCounts {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        for count in Count::ALL {
-            writeln!(f, "{:>10} {}", self.of(*count), count.words())?;
-        }
-        Ok(())
+        Count::ALL.iter().try_for_each(|it| writeln!(f, "{:>10} {}", self.of(*it), it.words()))
     }
 }
