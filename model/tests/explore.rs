@@ -10,8 +10,8 @@ use std::process::{Command, Stdio};
 use crate::common::connections;
 use crate::common::mutants::MUTANTS;
 use quorate_model::explorer::{
-    ActorWalk, Choice, Counterexample, Explored, ListenError, RegressionScenario, Replayed,
-    ServeError, SliceWalk, TraceWalk, Walk, choose, drawing, export, follow, hash, serve,
+    ActorWalk, Choice, Counterexample, Explored, ListenError, Regression, Replayed, ServeError,
+    SliceWalk, TraceWalk, Walk, choose, drawing, export, follow, hash, serve,
 };
 use quorate_model::rules::guards::Guards;
 use quorate_model::rules::mutants::Mutation;
@@ -372,8 +372,8 @@ fn an_exported_scenario_replays_the_violation() {
     for mutation in MUTANTS {
         let found = counterexample(mutation);
         let scenario = found.scenario();
-        let read = RegressionScenario::parse(&scenario.to_string())
-            .expect("the printed scenario can be parsed");
+        let read =
+            Regression::parse(&scenario.to_string()).expect("the printed scenario can be parsed");
         assert_eq!(read, scenario);
         assert_eq!(read.steps.len(), found.trace.steps.len());
         assert_eq!(read.replay(), Replayed::Violated(read.steps.len()), "{}", mutation.name());
@@ -383,16 +383,15 @@ fn an_exported_scenario_replays_the_violation() {
     }
     let short = counterexample(Mutation::CountsOldVotes).scenario();
     let steps = short.steps[..short.steps.len() - 1].to_vec();
-    assert_eq!(RegressionScenario { steps, ..short.clone() }.replay(), Replayed::Holds);
+    assert_eq!(Regression { steps, ..short.clone() }.replay(), Replayed::Holds);
     let steps = ["the sky falls".to_owned()].into_iter().chain(short.steps.clone()).collect();
-    assert_eq!(RegressionScenario { steps, ..short }.replay(), Replayed::Impossible(1));
+    assert_eq!(Regression { steps, ..short }.replay(), Replayed::Impossible(1));
 }
 
 #[test]
 fn an_unknown_name_in_a_scenario_is_refused_with_its_line() {
-    let wrong = |text: &str| {
-        RegressionScenario::parse(text).expect_err("the text is not a scenario").to_string()
-    };
+    let wrong =
+        |text: &str| Regression::parse(text).expect_err("the text is not a scenario").to_string();
     assert_eq!(wrong("# a\nslice electoin\n"), "line 2: there is no slice electoin");
     assert_eq!(wrong("slice election\nfinds Nothing\n"), "line 2: there is no claim Nothing");
     assert!(wrong("slice election\n").contains("finds CLAIM"));
@@ -426,10 +425,7 @@ fn explore_can_export_a_counterexample_to_a_file() {
     let printed = explore(&["--mutant", "CountsOldVotes", "--export", &text]);
     assert!(printed.ends_with(&format!("written to {text}\n")), "{printed}");
     let written = std::fs::read_to_string(&text).expect("the file exists");
-    assert!(matches!(
-        RegressionScenario::parse(&written).map(|it| it.replay()),
-        Ok(Replayed::Violated(7))
-    ));
+    assert!(matches!(Regression::parse(&written).map(|it| it.replay()), Ok(Replayed::Violated(7))));
     explore(&["--mutant", "CountsOldVotes", "--export", &json]);
     let written = std::fs::read_to_string(&json).expect("the file exists");
     let document: serde_json::Value = serde_json::from_str(&written).expect("JSON");

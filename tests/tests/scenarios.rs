@@ -3,10 +3,10 @@
 
 #![allow(missing_docs)]
 
-use quorate_model::explorer::{RegressionScenario, Replayed};
+use quorate_model::explorer::{Regression, Replayed};
 use quorate_model::rules::guards::Guards;
 
-fn kept() -> Vec<(String, RegressionScenario)> {
+fn kept() -> Vec<(String, Regression)> {
     let folder = concat!(env!("CARGO_MANIFEST_DIR"), "/scenarios");
     let entries = std::fs::read_dir(folder).expect("the folder exists");
     let mut paths: Vec<_> =
@@ -16,8 +16,7 @@ fn kept() -> Vec<(String, RegressionScenario)> {
     let read = |path: &std::path::PathBuf| {
         let name = path.display().to_string();
         let text = std::fs::read_to_string(path).expect("the file can be read");
-        let scenario =
-            RegressionScenario::parse(&text).unwrap_or_else(|error| panic!("{name}: {error}"));
+        let scenario = Regression::parse(&text).unwrap_or_else(|error| panic!("{name}: {error}"));
         (name, scenario)
     };
     paths.iter().map(read).collect()

@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 
-use quorate_model::explorer::RegressionScenario;
+use quorate_model::explorer::Regression;
 use quorate_model::ledger::report::CheckReport;
 use quorate_model::ledger::unrefined::breaks_refines;
 use quorate_model::rules::guards::Guards;
@@ -58,10 +58,7 @@ pub(super) fn run(arguments: &Arguments) -> Result<u8, Usage> {
 /// The mutant's counterexample as a text that can be replayed.
 fn scenario(run: &Killed) -> Option<String> {
     let (slice, trace) = (run.slice?, run.trace.as_ref()?);
-    Some(
-        RegressionScenario::of(&slice, Some(run.mutation), run.mutation.killer(), trace)
-            .to_string(),
-    )
+    Some(Regression::of(&slice, Some(run.mutation), run.mutation.killer(), trace).to_string())
 }
 
 /// Prints how many mutants survived, and returns the exit code.

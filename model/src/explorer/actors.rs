@@ -8,7 +8,7 @@ use stateright::{Expectation, Model};
 use super::link;
 use super::refused::Trial;
 use super::slice::{header, leases, verdicts};
-use super::story::{self, DiagramEvent, StepStory};
+use super::story::{self, StepEvent, StepStory};
 use super::walk::{ClaimView, HeldLease, PageHeader, Walk};
 use crate::actors::{ActorAction, ActorState, Actors, can_act, node_id};
 use crate::rules::guards::Guards;
@@ -119,7 +119,7 @@ impl Walk for ActorWalk {
         let lost = Envelope { from, to, message: envelope.msg.clone() };
         StepStory {
             sentence: format!("a message from n{from} to n{to} is lost: {}", message(&lost)),
-            events: vec![DiagramEvent::At(to, "a message is lost".to_owned())],
+            events: vec![StepEvent::At(to, "a message is lost".to_owned())],
             sources: Vec::new(),
         }
     }

@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use quorate_spec::small::Set;
 use quorate_spec::{Body, Configuration, EntryId, Envelope, Index, Node, NodeId, Rules, Term};
 
-use super::story::DiagramEvent;
+use super::story::StepEvent;
 use crate::server::intern::Interned;
 use crate::state_space::state::State;
 
@@ -68,7 +68,7 @@ impl Decisions {
     pub fn of(
         step: usize,
         (before, after): (&State, &State),
-        events: &[DiagramEvent],
+        events: &[StepEvent],
         rules: &impl Rules,
     ) -> Decisions {
         let mut counted = Decisions::default();
@@ -93,8 +93,8 @@ impl Decisions {
 
 /// The messages that arrived in the step. If the events are unknown, these are the messages that
 /// are no longer under way.
-fn arrived(before: &State, events: &[DiagramEvent], after: &State) -> Vec<Interned<Envelope>> {
-    let told: Vec<_> = events.iter().filter_map(DiagramEvent::arriving).collect();
+fn arrived(before: &State, events: &[StepEvent], after: &State) -> Vec<Interned<Envelope>> {
+    let told: Vec<_> = events.iter().filter_map(StepEvent::arriving).collect();
     if !told.is_empty() {
         return told;
     }

@@ -8,7 +8,7 @@ use std::fmt::Write;
 
 use quorate_spec::{Envelope, NodeId};
 
-use super::story::{DiagramEvent, label};
+use super::story::{StepEvent, label};
 use crate::server::intern::Interned;
 
 /// The height of an event.
@@ -30,7 +30,7 @@ const STUB: usize = 34;
 struct PlacedEvent<'a> {
     row: usize,
     y: usize,
-    event: &'a DiagramEvent,
+    event: &'a StepEvent,
     /// For an arriving message: the row and height where it was sent.
     origin: Option<(usize, usize)>,
     /// For a sent message: whether it arrives in a later row.
@@ -45,7 +45,7 @@ struct DiagramLayout {
 
 /// Draws these steps. Each step is a list of events.
 #[must_use]
-pub(super) fn svg(servers: usize, steps: &[Vec<DiagramEvent>]) -> String {
+pub(super) fn svg(servers: usize, steps: &[Vec<StepEvent>]) -> String {
     let (placed, rows) = place(steps);
     let layout = layout(servers, &placed, &rows);
     let mut svg = String::new();
@@ -85,7 +85,7 @@ pub(super) fn svg(servers: usize, steps: &[Vec<DiagramEvent>]) -> String {
 }
 
 /// Gives each event its height, and each arriving message its origin.
-fn place(steps: &[Vec<DiagramEvent>]) -> (Vec<PlacedEvent<'_>>, Vec<(usize, usize)>) {
+fn place(steps: &[Vec<StepEvent>]) -> (Vec<PlacedEvent<'_>>, Vec<(usize, usize)>) {
     let mut placed: Vec<PlacedEvent> = Vec::new();
     let (mut y, mut rows) = (TOP, Vec::new());
     for (row, events) in steps.iter().enumerate() {
@@ -93,12 +93,12 @@ fn place(steps: &[Vec<DiagramEvent>]) -> (Vec<PlacedEvent<'_>>, Vec<(usize, usiz
         y += PADDING / 2;
         for event in events {
             let origin = match event {
-                DiagramEvent::Arrives(envelope) => origin(&mut placed, envelope),
+                StepEvent::Arrives(envelope) => origin(&mut placed, envelope),
                 _ => None,
             };
             placed.push(PlacedEvent { row, y: y + LINE / 2, event, origin, arrives: false });
             // The label of a slanted arrow stands below its head.
-            y += if matches!(event, DiagramEvent::Arrives(_)) { LINE + BELOW } else { LINE };
+            y += if matches!(event, StepEvent::Arrives(_)) { LINE + BELOW } else { LINE };
         }
         y = y.max(top + LINE) + PADDING / 2;
         rows.push((top, y));
@@ -110,9 +110,9 @@ fn place(steps: &[Vec<DiagramEvent>]) -> (Vec<PlacedEvent<'_>>, Vec<(usize, usiz
 /// the same kind between the two servers is the right one then.
 fn origin(placed: &mut [PlacedEvent], arrived: &Interned<Envelope>) -> Option<(usize, usize)> {
     let kind = arrived.message.body.kind();
-    let alike = |event: &DiagramEvent, exactly: bool| match event {
-        DiagramEvent::Leaves(sent) if exactly => sent == arrived,
-        DiagramEvent::Leaves(sent) => {
+    let alike = |event: &StepEvent, exactly: bool| match event {
+        StepEvent::Leaves(sent) if exactly => sent == arrived,
+        StepEvent::Leaves(sent) => {
             (sent.from, sent.to) == (arrived.from, arrived.to) && sent.message.body.kind() == kind
         }
         _ => false,
@@ -126,9 +126,8 @@ fn origin(placed: &mut [PlacedEvent], arrived: &Interned<Envelope>) -> Option<(u
 fn layout(servers: usize, placed: &[PlacedEvent], rows: &[(usize, usize)]) -> DiagramLayout {
     let letters = |place: &PlacedEvent| text_of(place.event).chars().count();
     let longest = placed.iter().map(letters).max().unwrap_or(0);
-    let crosses = |place: &&PlacedEvent| {
-        matches!(place.event, DiagramEvent::Arrives(_) | DiagramEvent::Passes(_))
-    };
+    let crosses =
+        |place: &&PlacedEvent| matches!(place.event, StepEvent::Arrives(_) | StepEvent::Passes(_));
     let between = placed.iter().filter(crosses).map(letters).max().unwrap_or(0);
     let text = longest.max(8) * LETTER;
     let column = (between * LETTER + 36).clamp(130, 260);
@@ -141,12 +140,12 @@ fn x_of(layout: &DiagramLayout, server: u64) -> usize {
 }
 
 /// The label of an event.
-fn text_of(event: &DiagramEvent) -> String {
+fn text_of(event: &StepEvent) -> String {
     match event {
-        DiagramEvent::At(_, text) | DiagramEvent::Everywhere(text) => text.clone(),
-        DiagramEvent::Arrives(envelope) | DiagramEvent::Passes(envelope) => label(envelope),
-        DiagramEvent::Leaves(envelope) => format!("{} → n{}", label(envelope), envelope.to),
-        DiagramEvent::IsLost(envelope) => format!("{} → n{}, lost", label(envelope), envelope.to),
+        StepEvent::At(_, text) | StepEvent::Everywhere(text) => text.clone(),
+        StepEvent::Arrives(envelope) | StepEvent::Passes(envelope) => label(envelope),
+        StepEvent::Leaves(envelope) => format!("{} → n{}", label(envelope), envelope.to),
+        StepEvent::IsLost(envelope) => format!("{} → n{}, lost", label(envelope), envelope.to),
     }
 }
 
@@ -159,13 +158,13 @@ fn ends(
     let (from, to) = (x_of(layout, envelope.from.0), x_of(layout, envelope.to.0));
     let stub = if to > from { from + STUB } else { from - STUB };
     match place.event {
-        DiagramEvent::Arrives(_) => {
+        StepEvent::Arrives(_) => {
             // The message was sent before these steps, so its arrow starts just above.
             let begins = place.origin.map_or(place.y - LINE / 2, |(_, y)| y);
             (from, begins, to, place.y)
         }
-        DiagramEvent::Leaves(_) | DiagramEvent::IsLost(_) => (from, place.y, stub, place.y),
-        DiagramEvent::At(..) | DiagramEvent::Everywhere(_) | DiagramEvent::Passes(_) => {
+        StepEvent::Leaves(_) | StepEvent::IsLost(_) => (from, place.y, stub, place.y),
+        StepEvent::At(..) | StepEvent::Everywhere(_) | StepEvent::Passes(_) => {
             (from, place.y, to, place.y)
         }
     }
@@ -180,12 +179,12 @@ fn lines(svg: &mut String, layout: &DiagramLayout, place: &PlacedEvent) {
         );
     };
     let (envelope, class) = match place.event {
-        DiagramEvent::At(id, _) => return dot("at", *id, 4),
-        DiagramEvent::Everywhere(_) => return,
-        DiagramEvent::Arrives(envelope) | DiagramEvent::Passes(envelope) => (envelope, "arrow"),
-        DiagramEvent::Leaves(envelope) if place.arrives => return dot("leaves", envelope.from, 3),
-        DiagramEvent::Leaves(envelope) => (envelope, "arrow waits"),
-        DiagramEvent::IsLost(envelope) => (envelope, "arrow lost"),
+        StepEvent::At(id, _) => return dot("at", *id, 4),
+        StepEvent::Everywhere(_) => return,
+        StepEvent::Arrives(envelope) | StepEvent::Passes(envelope) => (envelope, "arrow"),
+        StepEvent::Leaves(envelope) if place.arrives => return dot("leaves", envelope.from, 3),
+        StepEvent::Leaves(envelope) => (envelope, "arrow waits"),
+        StepEvent::IsLost(envelope) => (envelope, "arrow lost"),
     };
     arrow(svg, class, place, ends(layout, place, envelope));
 }
@@ -205,7 +204,7 @@ fn arrow(
     let [x1, y1, x2, y2] = [x1, y1, x2, y2].map(|n| n as f64);
     let length = (x2 - x1).hypot(y2 - y1).max(1.0);
     let (dx, dy) = ((x2 - x1) / length, (y2 - y1) / length);
-    let shape = if matches!(place.event, DiagramEvent::IsLost(_)) {
+    let shape = if matches!(place.event, StepEvent::IsLost(_)) {
         format!("M{} {} l8 8 m0 -8 l-8 8", x2 - 4.0, y2 - 4.0)
     } else {
         let (bx, by) = (x2 - 10.0 * dx, y2 - 10.0 * dy);
@@ -218,24 +217,24 @@ fn arrow(
 fn labels(svg: &mut String, layout: &DiagramLayout, place: &PlacedEvent) {
     let text = text_of(place.event);
     let y = match place.event {
-        DiagramEvent::Arrives(_) => place.y + 4 + BELOW,
-        DiagramEvent::Passes(_) => place.y - 4,
-        DiagramEvent::At(..)
-        | DiagramEvent::Everywhere(_)
-        | DiagramEvent::Leaves(_)
-        | DiagramEvent::IsLost(_) => place.y + 4,
+        StepEvent::Arrives(_) => place.y + 4 + BELOW,
+        StepEvent::Passes(_) => place.y - 4,
+        StepEvent::At(..)
+        | StepEvent::Everywhere(_)
+        | StepEvent::Leaves(_)
+        | StepEvent::IsLost(_) => place.y + 4,
     };
     let (x, anchor, class) = match place.event {
-        DiagramEvent::At(id, _) => (x_of(layout, id.0) + 10, "start", "label note"),
-        DiagramEvent::Everywhere(_) => (LEFT + 10, "start", "label note"),
-        DiagramEvent::Leaves(_) if place.arrives => return,
-        DiagramEvent::Leaves(envelope) | DiagramEvent::IsLost(envelope) => {
+        StepEvent::At(id, _) => (x_of(layout, id.0) + 10, "start", "label note"),
+        StepEvent::Everywhere(_) => (LEFT + 10, "start", "label note"),
+        StepEvent::Leaves(_) if place.arrives => return,
+        StepEvent::Leaves(envelope) | StepEvent::IsLost(envelope) => {
             let from = x_of(layout, envelope.from.0);
             let right = envelope.to > envelope.from;
             // The left side may have no room for this label, so it stands to the right of the line.
             (if right { from + STUB + 8 } else { from + 10 }, "start", "label")
         }
-        DiagramEvent::Arrives(envelope) | DiagramEvent::Passes(envelope) => {
+        StepEvent::Arrives(envelope) | StepEvent::Passes(envelope) => {
             // The label stands beside the arrow's head, on the sender's side.
             let to = x_of(layout, envelope.to.0);
             if envelope.from < envelope.to {

@@ -9,7 +9,7 @@ use serde::Serialize;
 
 use super::decisions::{Decisions, LeaderCommit, WonElection};
 use super::guards::AskedGuards;
-use super::story::DiagramEvent;
+use super::story::StepEvent;
 use super::tally::{capital, committed, list, needs, shown, ticks, won};
 use super::view::name;
 use super::walk::HeldLease;
@@ -61,7 +61,7 @@ pub struct Evidence<'a, R> {
     /// The rules, if they are known.
     pub rules: Option<&'a R>,
     /// The events of each step up to this one.
-    pub events: &'a [&'a [DiagramEvent]],
+    pub events: &'a [&'a [StepEvent]],
     /// The guards that were asked in the step, if they are known.
     pub asked: Option<&'a AskedGuards>,
 }

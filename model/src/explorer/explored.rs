@@ -11,7 +11,7 @@ use super::diagram;
 use super::fields::StepView;
 use super::path::{Past, PathState, PathStep, json};
 use super::refused::RefusedView;
-use super::story::DiagramEvent;
+use super::story::StepEvent;
 use super::walk::Walk;
 
 /// The cached steps of a state. Stateright replays every path from its beginning many times.
@@ -69,7 +69,7 @@ pub fn drawing<W: Walk>(shown: &PathState<W>) -> String {
     let servers = shown.walk.cluster(&shown.state).servers.len();
     let way = shown.way();
     let told = way.iter().filter_map(|shown| shown.told());
-    let events: Vec<Vec<DiagramEvent>> = told.map(|told| told.events.clone()).collect();
+    let events: Vec<Vec<StepEvent>> = told.map(|told| told.events.clone()).collect();
     diagram::svg(servers, &events)
 }
 
@@ -143,7 +143,7 @@ pub(super) fn step<W: Walk>(last: &PathState<W>, next: &PathState<W>) -> Option<
     let told = next.told()?;
     let mut view = StepView::new(told.sentence.clone(), &last.view(), &next.view());
     view.sources = told.sources.iter().map(|place| place.key()).collect();
-    let first = told.events.first().and_then(DiagramEvent::arriving);
+    let first = told.events.first().and_then(StepEvent::arriving);
     if let (Some(envelope), Some(trial)) = (first, next.walk.trial()) {
         view.refused = trial.of_message(&next.walk.cluster(&last.state), envelope);
     }

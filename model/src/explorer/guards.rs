@@ -4,7 +4,7 @@ use quorate_spec::property::release::{SentVote, vote_in};
 use quorate_spec::{Envelope, NodeId, Rules};
 
 use super::explanation::{Draft, Evidence};
-use super::story::DiagramEvent;
+use super::story::StepEvent;
 use crate::rules::guards::Guard;
 
 /// How the sentence begins that lists the guards of the last step.
@@ -67,12 +67,12 @@ impl<R: Rules> Evidence<'_, R> {
 }
 
 /// The message that is sent in an event, if there is one.
-fn sent(event: &DiagramEvent) -> Option<Envelope> {
+fn sent(event: &StepEvent) -> Option<Envelope> {
     match event {
-        DiagramEvent::Passes(envelope)
-        | DiagramEvent::Leaves(envelope)
-        | DiagramEvent::IsLost(envelope) => Some((**envelope).clone()),
-        DiagramEvent::At(..) | DiagramEvent::Everywhere(_) | DiagramEvent::Arrives(_) => None,
+        StepEvent::Passes(envelope) | StepEvent::Leaves(envelope) | StepEvent::IsLost(envelope) => {
+            Some((**envelope).clone())
+        }
+        StepEvent::At(..) | StepEvent::Everywhere(_) | StepEvent::Arrives(_) => None,
     }
 }
 

@@ -11,7 +11,7 @@ use serde::Serialize;
 use super::decisions::Decisions;
 use super::explanation::{Evidence, Explanation};
 use super::source::SOURCES;
-use super::story::{DiagramEvent, StepStory};
+use super::story::{StepEvent, StepStory};
 use super::tally::ticks;
 use super::view::{self, StateView};
 use super::walk::{HeldLease, Walk};
@@ -104,10 +104,10 @@ impl<W: Walk> PathState<W> {
                 Decisions::of(step, pair, events(step), &rules)
             })
             .collect();
-        let told: Vec<&[DiagramEvent]> = (1..way.len()).map(events).collect();
+        let told: Vec<&[StepEvent]> = (1..way.len()).map(events).collect();
         let explain = |(step, claim): (usize, Claim)| {
             let before = step.saturating_sub(1);
-            let arrived = events(step).first().and_then(DiagramEvent::arriving);
+            let arrived = events(step).first().and_then(StepEvent::arriving);
             let asked = trial.zip(arrived).map(|(trial, it)| trial.asked(&clusters[before], it));
             let case = Evidence {
                 step,
@@ -116,7 +116,7 @@ impl<W: Walk> PathState<W> {
                 after: &clusters[step],
                 counted: &counted[..step],
                 leases: &self.walk.leases(&way[step].state),
-                actor: events(step).first().and_then(DiagramEvent::actor),
+                actor: events(step).first().and_then(StepEvent::actor),
                 rules: trial.map(|_| &rules),
                 events: &told[..step],
                 asked: asked.as_ref(),

@@ -29,7 +29,7 @@ use crate::state_space::state::State;
 
 /// A path through a slice, in words.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub struct RegressionScenario {
+pub struct Regression {
     /// The slice's name.
     pub slice: String,
     /// The mutant, if the rules are not sound.
@@ -54,7 +54,7 @@ pub enum Replayed {
 
 /// Why a text is not a scenario.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
-pub enum ScenarioError {
+pub enum RegressionError {
     /// A line names a slice, a mutant or a claim that does not exist.
     #[error("line {line}: there is no {what} {name}")]
     Unknown {
@@ -70,7 +70,7 @@ pub enum ScenarioError {
     Incomplete,
 }
 
-impl RegressionScenario {
+impl Regression {
     /// The scenario of a trace through this slice.
     #[must_use]
     pub fn of(
@@ -78,20 +78,20 @@ impl RegressionScenario {
         mutation: Option<Mutation>,
         claim: Claim,
         trace: &Trace,
-    ) -> RegressionScenario {
+    ) -> Regression {
         let steps = trace.steps.iter().map(|(action, _)| words(slice, *action)).collect();
-        RegressionScenario { slice: slice.name.to_owned(), mutation, claim, steps }
+        Regression { slice: slice.name.to_owned(), mutation, claim, steps }
     }
 
     /// Reads a scenario from a file's text.
     ///
     /// # Errors
     /// If a name is unknown or missing.
-    pub fn parse(text: &str) -> Result<RegressionScenario, ScenarioError> {
+    pub fn parse(text: &str) -> Result<Regression, RegressionError> {
         let (mut slice, mut mutation, mut claim, mut steps) = (None, None, None, Vec::new());
         for (number, line) in text.lines().enumerate() {
             let line = line.trim();
-            let unknown = |what, name: &str| ScenarioError::Unknown {
+            let unknown = |what, name: &str| RegressionError::Unknown {
                 line: number + 1,
                 what,
                 name: name.to_owned(),
@@ -112,9 +112,9 @@ impl RegressionScenario {
             }
         }
         let (Some(slice), Some(claim)) = (slice, claim) else {
-            return Err(ScenarioError::Incomplete);
+            return Err(RegressionError::Incomplete);
         };
-        Ok(RegressionScenario { slice, mutation, claim, steps })
+        Ok(Regression { slice, mutation, claim, steps })
     }
 
     /// The actions with the states after them, up to the first state in which the claim is false.
@@ -181,9 +181,9 @@ impl RegressionScenario {
     }
 }
 
-impl fmt::Display for RegressionScenario {
+impl fmt::Display for Regression {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let RegressionScenario { slice, mutation, claim, steps } = self;
+        let Regression { slice, mutation, claim, steps } = self;
         let about = mutation.map_or(claim.entry().sentence, Mutation::about);
         writeln!(f, "# {about}")?;
         writeln!(f, "slice {slice}")?;

@@ -6,7 +6,7 @@ use quorate_spec::{Envelope, NodeId};
 
 use super::link;
 use super::refused::Trial;
-use super::scenario::RegressionScenario;
+use super::scenario::Regression;
 use super::story::{self, StepStory};
 use super::walk::{ClaimView, HeldLease, MutantView, PageHeader, Walk};
 use crate::rules::guards::Guards;
@@ -65,9 +65,9 @@ impl Counterexample {
 
     /// The counterexample as a text that can be saved and replayed.
     #[must_use]
-    pub fn scenario(&self) -> RegressionScenario {
+    pub fn scenario(&self) -> Regression {
         let SliceWalk { model, mutation, .. } = &self.walk;
-        RegressionScenario::of(&model.slice, *mutation, self.claim, &self.trace)
+        Regression::of(&model.slice, *mutation, self.claim, &self.trace)
     }
 
     /// The actions that lead to the violation.

@@ -19,14 +19,14 @@ pub struct StepStory {
     /// The step in a sentence.
     pub sentence: String,
     /// The step's events, in order.
-    pub events: Vec<DiagramEvent>,
+    pub events: Vec<StepEvent>,
     /// The functions that performed the step.
     pub sources: Vec<SpecFunction>,
 }
 
 /// An event in the diagram.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub enum DiagramEvent {
+pub enum StepEvent {
     /// Something happens at one server.
     At(NodeId, String),
     /// Something happens to the whole cluster.
@@ -41,15 +41,15 @@ pub enum DiagramEvent {
     IsLost(Interned<Envelope>),
 }
 
-impl DiagramEvent {
+impl StepEvent {
     /// The server at which the event happens, if there is one.
     #[must_use]
     pub fn actor(&self) -> Option<NodeId> {
         match self {
-            DiagramEvent::At(id, _) => Some(*id),
-            DiagramEvent::Arrives(envelope) | DiagramEvent::Passes(envelope) => Some(envelope.to),
-            DiagramEvent::Leaves(envelope) | DiagramEvent::IsLost(envelope) => Some(envelope.from),
-            DiagramEvent::Everywhere(_) => None,
+            StepEvent::At(id, _) => Some(*id),
+            StepEvent::Arrives(envelope) | StepEvent::Passes(envelope) => Some(envelope.to),
+            StepEvent::Leaves(envelope) | StepEvent::IsLost(envelope) => Some(envelope.from),
+            StepEvent::Everywhere(_) => None,
         }
     }
 
@@ -57,11 +57,11 @@ impl DiagramEvent {
     #[must_use]
     pub fn arriving(&self) -> Option<Interned<Envelope>> {
         match self {
-            DiagramEvent::Arrives(envelope) | DiagramEvent::Passes(envelope) => Some(*envelope),
-            DiagramEvent::At(..)
-            | DiagramEvent::Everywhere(_)
-            | DiagramEvent::Leaves(_)
-            | DiagramEvent::IsLost(_) => None,
+            StepEvent::Arrives(envelope) | StepEvent::Passes(envelope) => Some(*envelope),
+            StepEvent::At(..)
+            | StepEvent::Everywhere(_)
+            | StepEvent::Leaves(_)
+            | StepEvent::IsLost(_) => None,
         }
     }
 }
@@ -70,13 +70,13 @@ impl DiagramEvent {
 /// resulting changes.
 fn sources(
     kind: Option<&str>,
-    events: &[DiagramEvent],
+    events: &[StepEvent],
     before: &State,
     after: &State,
 ) -> Vec<SpecFunction> {
     let mut places: Vec<SpecFunction> =
         kind.and_then(SpecFunction::of_action).into_iter().collect();
-    let arrived = events.iter().filter_map(DiagramEvent::arriving);
+    let arrived = events.iter().filter_map(StepEvent::arriving);
     places.extend(arrived.map(|it| SpecFunction::of_message(it.message.body.kind())));
     let servers = before.servers.iter().zip(&after.servers);
     let changes = servers.flat_map(|(was, is)| {
@@ -107,13 +107,13 @@ pub(super) fn of_slice(
     after: &State,
 ) -> StepStory {
     let explained = model.explain(before, action);
-    let at = |id: NodeId, label: &str| vec![DiagramEvent::At(id, label.to_owned())];
-    let mut events: Vec<DiagramEvent> = match action {
-        Action::Deliver(envelope, _) => vec![DiagramEvent::Arrives(envelope)],
-        Action::Exchange(..) => explained.request.map(DiagramEvent::Passes).into_iter().collect(),
-        Action::Park(..) => explained.request.map(DiagramEvent::Leaves).into_iter().collect(),
+    let at = |id: NodeId, label: &str| vec![StepEvent::At(id, label.to_owned())];
+    let mut events: Vec<StepEvent> = match action {
+        Action::Deliver(envelope, _) => vec![StepEvent::Arrives(envelope)],
+        Action::Exchange(..) => explained.request.map(StepEvent::Passes).into_iter().collect(),
+        Action::Park(..) => explained.request.map(StepEvent::Leaves).into_iter().collect(),
         Action::AdvanceAll | Action::Heal | Action::Break => {
-            vec![DiagramEvent::Everywhere(action.to_string())]
+            vec![StepEvent::Everywhere(action.to_string())]
         }
         Action::Timeout(id, _) => at(id, "timeout"),
         Action::Tick(id, _) => at(id, "checks its quorum"),
@@ -135,9 +135,9 @@ pub(super) fn of_slice(
     }
     let at_once = model.slice.delivers_at_once();
     events.extend(explained.sent.iter().map(|(envelope, fate)| match fate {
-        Fate::Arrives if at_once => DiagramEvent::Passes(*envelope),
-        Fate::Arrives | Fate::Parked => DiagramEvent::Leaves(*envelope),
-        Fate::Lost => DiagramEvent::IsLost(*envelope),
+        Fate::Arrives if at_once => StepEvent::Passes(*envelope),
+        Fate::Arrives | Fate::Parked => StepEvent::Leaves(*envelope),
+        Fate::Lost => StepEvent::IsLost(*envelope),
     }));
     events.extend(notes_of_others(before, after, explained.actor));
     let kind = match action {
@@ -154,19 +154,19 @@ pub(super) fn of_slice(
 #[must_use]
 pub(super) fn by_difference(sentence: &str, before: &State, after: &State) -> StepStory {
     let sent = after.net.iter().filter(|sent| !before.net.contains(sent));
-    let mut events: Vec<DiagramEvent> = sent.copied().map(DiagramEvent::Leaves).collect();
+    let mut events: Vec<StepEvent> = sent.copied().map(StepEvent::Leaves).collect();
     events.extend(notes_of_others(before, after, None));
     let sources = sources(None, &events, before, after);
     StepStory { sentence: sentence.to_owned(), events, sources }
 }
 
-fn notes_of_others(before: &State, after: &State, actor: Option<NodeId>) -> Vec<DiagramEvent> {
+fn notes_of_others(before: &State, after: &State, actor: Option<NodeId>) -> Vec<StepEvent> {
     let ids = before.servers.iter().map(|server| server.node.id());
     ids.filter(|id| Some(*id) != actor).flat_map(|id| notes(before, after, id)).collect()
 }
 
 /// Short labels for the changes at a server.
-fn notes(before: &State, after: &State, id: NodeId) -> Vec<DiagramEvent> {
+fn notes(before: &State, after: &State, id: NodeId) -> Vec<StepEvent> {
     let (was, is) = (&before.server(id).node, &after.server(id).node);
     let term = is.current_term();
     let mut notes = Vec::new();
@@ -181,7 +181,7 @@ fn notes(before: &State, after: &State, id: NodeId) -> Vec<DiagramEvent> {
     if was.commit_index() != is.commit_index() {
         notes.push(format!("commit {}", is.commit_index()));
     }
-    notes.into_iter().map(|note| DiagramEvent::At(id, note)).collect()
+    notes.into_iter().map(|note| StepEvent::At(id, note)).collect()
 }
 
 /// A short label for a message: its kind and term, as in the list of messages, and how far it goes.

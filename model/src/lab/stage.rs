@@ -12,8 +12,8 @@ use quorate_spec::{Envelope, NodeId, RoleName};
 use serde::Serialize;
 
 use crate::explorer::{
-    Decisions, DiagramEvent, Explanation, GUARDS_CHECKED, MutantView, RegressionScenario,
-    SliceWalk, StepStory, Walk, capital, explain, instead,
+    Decisions, Explanation, GUARDS_CHECKED, MutantView, Regression, SliceWalk, StepEvent,
+    StepStory, Walk, capital, explain, instead,
 };
 use crate::rules::guards::Guards;
 use crate::rules::mutants::Mutation;
@@ -58,16 +58,14 @@ pub struct Rule {
     pub bounds: String,
 }
 
-static SCENARIOS: LazyLock<Vec<RegressionScenario>> = LazyLock::new(|| {
+static SCENARIOS: LazyLock<Vec<Regression>> = LazyLock::new(|| {
     let texts = RECORDED.split("\n\n").filter(|text| !text.trim().is_empty());
-    texts
-        .map(|text| RegressionScenario::parse(text).expect("a test reads every scenario"))
-        .collect()
+    texts.map(|text| Regression::parse(text).expect("a test reads every scenario")).collect()
 });
 
 /// The recorded counterexamples.
 #[must_use]
-pub fn recorded() -> &'static [RegressionScenario] {
+pub fn recorded() -> &'static [Regression] {
     &SCENARIOS
 }
 
@@ -176,7 +174,7 @@ impl StageLane {
         walk: &SliceWalk,
         title: &str,
         steps: Vec<Option<(Action, State)>>,
-        broken: Option<(&RegressionScenario, &Explanation)>,
+        broken: Option<(&Regression, &Explanation)>,
     ) -> LaneRecord {
         let initial = walk.initial();
         let voters = |id: usize| initial.servers[id].node.log().configuration().voters.clone();
@@ -218,23 +216,23 @@ impl StageLane {
 
     fn step(&mut self, walk: &SliceWalk, at: i64, before: &State, action: Action, after: &State) {
         let told = walk.tell(before, &action, after);
-        let actor = told.events.first().and_then(DiagramEvent::actor);
+        let actor = told.events.first().and_then(StepEvent::actor);
         let (first, then) = (at + PASSES, at + 2 * PASSES);
         for (position, event) in told.events.iter().enumerate() {
             match event {
-                DiagramEvent::Arrives(envelope) => self.arrives(*envelope, first),
-                DiagramEvent::Passes(envelope) if position == 0 => {
+                StepEvent::Arrives(envelope) => self.arrives(*envelope, first),
+                StepEvent::Passes(envelope) if position == 0 => {
                     self.send(*envelope, at, first, false)
                 }
-                DiagramEvent::Passes(envelope) => self.send(*envelope, first, then, false),
-                DiagramEvent::IsLost(envelope) => {
+                StepEvent::Passes(envelope) => self.send(*envelope, first, then, false),
+                StepEvent::IsLost(envelope) => {
                     self.send(*envelope, first, first + PASSES / 2, true)
                 }
-                DiagramEvent::Leaves(envelope) => {
+                StepEvent::Leaves(envelope) => {
                     self.under_way.push((*envelope, self.record.messages.len()));
                     self.send(*envelope, first, first, false);
                 }
-                DiagramEvent::At(..) | DiagramEvent::Everywhere(_) => {}
+                StepEvent::At(..) | StepEvent::Everywhere(_) => {}
             }
         }
         let rules = &walk.model().silent.protocol.rules;
@@ -389,7 +387,7 @@ fn decided(told: &StepStory, before: &State, after: &State) -> Option<SpecFuncti
     };
     let role = roles.into_iter().filter(|(role, _)| became(*role));
     let role = role.map(|(_, change)| SpecFunction::of_change(change));
-    let message = told.events.iter().find_map(DiagramEvent::arriving);
+    let message = told.events.iter().find_map(StepEvent::arriving);
     let message = message.map(|envelope| SpecFunction::of_message(envelope.message.body.kind()));
     let mut places = role.chain(message).chain(told.sources.first().copied());
     // The model's own functions decide nothing in production.

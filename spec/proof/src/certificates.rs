@@ -8,7 +8,7 @@ use std::fmt::Write as _;
 
 use crate::clauses::Contradiction;
 use crate::ground::Ground;
-use crate::logic::{Formula, LogicTerm, Signatures, Sort, Substitution};
+use crate::logic::{Expr, Formula, Signatures, Sort, Substitution};
 use crate::obligations::{Obligation, obligations};
 use crate::theory::Theory;
 
@@ -80,8 +80,8 @@ fn instance(
 }
 
 /// Reads a term of this sort, as `f` or `(f a b)`.
-fn term(text: &str, sort: &Sort, known: &Signatures) -> Result<LogicTerm, String> {
-    let mut open: Vec<Vec<LogicTerm>> = vec![Vec::new()];
+fn term(text: &str, sort: &Sort, known: &Signatures) -> Result<Expr, String> {
+    let mut open: Vec<Vec<Expr>> = vec![Vec::new()];
     let mut heads = Vec::new();
     let spaced = text.replace('(', " ( ").replace(')', " ) ");
     let mut words = spaced.split_whitespace();
@@ -94,9 +94,9 @@ fn term(text: &str, sort: &Sort, known: &Signatures) -> Result<LogicTerm, String
             }
             ")" => {
                 let arguments = open.pop().unwrap_or_default();
-                LogicTerm::Apply(heads.pop().ok_or("a bracket is missing")?, arguments)
+                Expr::Apply(heads.pop().ok_or("a bracket is missing")?, arguments)
             }
-            name => LogicTerm::Apply(name.to_owned(), Vec::new()),
+            name => Expr::Apply(name.to_owned(), Vec::new()),
         };
         open.last_mut().ok_or("a bracket is missing")?.push(done);
     }
@@ -164,7 +164,7 @@ pub fn for_solver(theory: &Theory, obligation: &Obligation) -> Result<String, St
         for (i, variable) in clause.variables.iter().enumerate() {
             let name = format!("V{number}_{i}");
             let _ = write!(bound, "({name} {})", variable.sort);
-            new.insert(variable.clone(), LogicTerm::Apply(name, Vec::new()));
+            new.insert(variable.clone(), Expr::Apply(name, Vec::new()));
         }
         let body = written(&clause.body.with(&new));
         let _ = match clause.variables.is_empty() {
@@ -178,9 +178,7 @@ pub fn for_solver(theory: &Theory, obligation: &Obligation) -> Result<String, St
 fn written(formula: &Formula) -> String {
     let all = |all: &[Formula]| all.iter().map(written).collect::<Vec<_>>().join(" ");
     match formula {
-        Formula::Holds(name, arguments) => {
-            LogicTerm::Apply(name.clone(), arguments.clone()).to_string()
-        }
+        Formula::Holds(name, arguments) => Expr::Apply(name.clone(), arguments.clone()).to_string(),
         Formula::Equal(a, b) => format!("(= {a} {b})"),
         Formula::Not(inner) => format!("(not {})", written(inner)),
         Formula::And(parts) if parts.is_empty() => "true".into(),

@@ -5,7 +5,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::logic::{Formula, LogicTerm, Signature, Signatures, Substitution, Variable};
+use crate::logic::{Expr, Formula, Signature, Signatures, Substitution, Variable};
 use crate::obligations::Obligation;
 
 /// A formula without quantifiers that holds for all values of its variables. "Not" stands only
@@ -43,7 +43,7 @@ impl Contradiction {
         for variable in fixed {
             let signature = Signature { arguments: Vec::new(), value: Some(variable.sort.clone()) };
             let name = this.name(base(&variable.name), signature);
-            constants.insert(variable, LogicTerm::Apply(name, Vec::new()));
+            constants.insert(variable, Expr::Apply(name, Vec::new()));
         }
         for (name, formula) in all {
             formula.check(&this.signatures).map_err(|error| format!("{name}: {error}"))?;
@@ -117,8 +117,8 @@ impl Contradiction {
             let arguments = free.iter().map(|variable| variable.sort.clone()).collect();
             let signature = Signature { arguments, value: Some(variable.sort.clone()) };
             let function = self.name(&format!("{}!{name}", base(&variable.name)), signature);
-            let arguments = free.iter().cloned().map(LogicTerm::Variable).collect();
-            new.insert(variable.clone(), LogicTerm::Apply(function, arguments));
+            let arguments = free.iter().cloned().map(Expr::Variable).collect();
+            new.insert(variable.clone(), Expr::Apply(function, arguments));
         }
         inner.with(&new)
     }
@@ -157,14 +157,14 @@ fn base(name: &str) -> &str {
 
 /// The formula without its first "if": both cases, each under its condition.
 fn by_cases(formula: &Formula) -> Option<Formula> {
-    let terms: Vec<&LogicTerm> = match formula {
+    let terms: Vec<&Expr> = match formula {
         Formula::Holds(_, terms) => terms.iter().collect(),
         Formula::Equal(a, b) => vec![a, b],
         _ => return None,
     };
     let choice = terms.into_iter().find_map(first_if)?.clone();
-    let LogicTerm::If(condition, yes, no) = &choice else { return None };
-    let with = |value: &LogicTerm| match formula {
+    let Expr::If(condition, yes, no) = &choice else { return None };
+    let with = |value: &Expr| match formula {
         Formula::Holds(name, terms) => {
             Formula::Holds(name.clone(), terms.iter().map(|t| instead(t, &choice, value)).collect())
         }
@@ -179,22 +179,21 @@ fn by_cases(formula: &Formula) -> Option<Formula> {
     ]))
 }
 
-fn first_if(term: &LogicTerm) -> Option<&LogicTerm> {
+fn first_if(term: &Expr) -> Option<&Expr> {
     match term {
-        LogicTerm::Variable(_) => None,
-        LogicTerm::Apply(_, arguments) => arguments.iter().find_map(first_if),
-        LogicTerm::If(..) => Some(term),
+        Expr::Variable(_) => None,
+        Expr::Apply(_, arguments) => arguments.iter().find_map(first_if),
+        Expr::If(..) => Some(term),
     }
 }
 
 /// The term with `value` wherever it has `old`.
-fn instead(term: &LogicTerm, old: &LogicTerm, value: &LogicTerm) -> LogicTerm {
+fn instead(term: &Expr, old: &Expr, value: &Expr) -> Expr {
     match term {
         _ if term == old => value.clone(),
-        LogicTerm::Apply(name, arguments) => LogicTerm::Apply(
-            name.clone(),
-            arguments.iter().map(|t| instead(t, old, value)).collect(),
-        ),
-        LogicTerm::Variable(_) | LogicTerm::If(..) => term.clone(),
+        Expr::Apply(name, arguments) => {
+            Expr::Apply(name.clone(), arguments.iter().map(|t| instead(t, old, value)).collect())
+        }
+        Expr::Variable(_) | Expr::If(..) => term.clone(),
     }
 }

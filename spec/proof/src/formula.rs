@@ -1,6 +1,6 @@
 //! Evaluates formulas over finitely many things.
 
-use crate::logic::{Formula, LogicTerm, Signatures, Sort, Variable};
+use crate::logic::{Expr, Formula, Signatures, Sort, Variable};
 
 /// A thing: its number among the things of its sort, from 0.
 pub type Thing = usize;
@@ -16,20 +16,20 @@ pub trait Meaning {
 
 /// A term that is quick to evaluate.
 #[derive(Clone, Debug)]
-pub enum CompiledTerm {
+pub enum CompiledExpr {
     /// The variable with this number.
     Variable(usize),
     /// The function with this number.
-    Apply(usize, Vec<CompiledTerm>),
+    Apply(usize, Vec<CompiledExpr>),
 }
 
 /// A formula that is quick to evaluate.
 #[derive(Clone, Debug)]
 pub enum CompiledFormula {
     /// A relation holds.
-    Holds(usize, Vec<CompiledTerm>),
+    Holds(usize, Vec<CompiledExpr>),
     /// Both name the same thing.
-    Equal(CompiledTerm, CompiledTerm),
+    Equal(CompiledExpr, CompiledExpr),
     /// It does not hold.
     Not(Box<CompiledFormula>),
     /// All hold.
@@ -82,14 +82,14 @@ impl<'k> Compiler<'k> {
     }
 
     /// Prepares a term.
-    pub fn term(&mut self, term: &LogicTerm) -> CompiledTerm {
+    pub fn term(&mut self, term: &Expr) -> CompiledExpr {
         match term {
-            LogicTerm::Variable(variable) => CompiledTerm::Variable(self.variable(variable)),
-            LogicTerm::Apply(name, arguments) => CompiledTerm::Apply(
+            Expr::Variable(variable) => CompiledExpr::Variable(self.variable(variable)),
+            Expr::Apply(name, arguments) => CompiledExpr::Apply(
                 self.symbol(name),
                 arguments.iter().map(|t| self.term(t)).collect(),
             ),
-            LogicTerm::If(..) => unreachable!("only the state after a step needs an if"),
+            Expr::If(..) => unreachable!("only the state after a step needs an if"),
         }
     }
 
@@ -152,12 +152,12 @@ fn conjuncts<'f>(formula: &'f Formula, is: bool, parts: &mut Vec<(&'f Formula, b
     }
 }
 
-impl CompiledTerm {
+impl CompiledExpr {
     /// The thing that the term names. `values` are those of the variables.
     pub fn thing(&self, values: &[Thing], meaning: &impl Meaning) -> Thing {
         match self {
-            CompiledTerm::Variable(variable) => values[*variable],
-            CompiledTerm::Apply(symbol, arguments) => applied(*symbol, arguments, values, meaning),
+            CompiledExpr::Variable(variable) => values[*variable],
+            CompiledExpr::Apply(symbol, arguments) => applied(*symbol, arguments, values, meaning),
         }
     }
 }
@@ -167,7 +167,7 @@ const MOST_ARGUMENTS: usize = 3;
 
 fn applied(
     symbol: usize,
-    terms: &[CompiledTerm],
+    terms: &[CompiledExpr],
     values: &[Thing],
     meaning: &impl Meaning,
 ) -> Thing {

@@ -5,7 +5,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::logic::{Formula, LogicTerm};
+use crate::logic::{Expr, Formula};
 
 /// How many cases to try. A proof needs far fewer.
 const MOST_CASES: usize = 20_000;
@@ -93,16 +93,16 @@ impl Ground {
         }
     }
 
-    fn term(&mut self, term: &LogicTerm) -> usize {
+    fn term(&mut self, term: &Expr) -> usize {
         match term {
-            LogicTerm::Variable(variable) => self.constant(variable.name.clone()),
-            LogicTerm::Apply(name, arguments) => self.apply(name, arguments),
+            Expr::Variable(variable) => self.constant(variable.name.clone()),
+            Expr::Apply(name, arguments) => self.apply(name, arguments),
             // A thing that nothing is known of.
-            LogicTerm::If(..) => self.constant(format!("?{}", self.terms.len())),
+            Expr::If(..) => self.constant(format!("?{}", self.terms.len())),
         }
     }
 
-    fn apply(&mut self, name: &str, arguments: &[LogicTerm]) -> usize {
+    fn apply(&mut self, name: &str, arguments: &[Expr]) -> usize {
         let arguments = arguments.iter().map(|term| self.term(term)).collect();
         self.number(name.to_owned(), arguments)
     }

@@ -17,22 +17,22 @@ pub struct Variable {
 
 /// Something that names a thing.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
-pub enum LogicTerm {
+pub enum Expr {
     /// A variable.
     Variable(Variable),
     /// A function of other terms. A constant is a function of none.
-    Apply(String, Vec<LogicTerm>),
+    Apply(String, Vec<Expr>),
     /// The first term if the formula holds, otherwise the second.
-    If(Box<Formula>, Box<LogicTerm>, Box<LogicTerm>),
+    If(Box<Formula>, Box<Expr>, Box<Expr>),
 }
 
 /// Something that holds or not.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 pub enum Formula {
     /// A relation holds between these terms.
-    Holds(String, Vec<LogicTerm>),
+    Holds(String, Vec<Expr>),
     /// Both terms name the same thing.
-    Equal(LogicTerm, LogicTerm),
+    Equal(Expr, Expr),
     /// The formula does not hold.
     Not(Box<Formula>),
     /// All of these hold. With none of them, this is "true".
@@ -58,21 +58,21 @@ pub struct Signature {
 pub type Signatures = BTreeMap<String, Signature>;
 
 /// New terms for variables.
-pub type Substitution = BTreeMap<Variable, LogicTerm>;
+pub type Substitution = BTreeMap<Variable, Expr>;
 
-impl LogicTerm {
+impl Expr {
     /// The sort of the term, if each function in it is known and has arguments of the right sorts.
     ///
     /// # Errors
     /// What is wrong.
     pub fn sort(&self, known: &Signatures) -> Result<Sort, String> {
         match self {
-            LogicTerm::Variable(variable) => Ok(variable.sort.clone()),
-            LogicTerm::Apply(name, arguments) => match check(name, arguments, known)? {
+            Expr::Variable(variable) => Ok(variable.sort.clone()),
+            Expr::Apply(name, arguments) => match check(name, arguments, known)? {
                 Some(sort) => Ok(sort.clone()),
                 None => Err(format!("{name} is a relation, not a function")),
             },
-            LogicTerm::If(condition, yes, no) => {
+            Expr::If(condition, yes, no) => {
                 condition.check(known)?;
                 same_sort(yes, no, known)
             }
@@ -81,14 +81,13 @@ impl LogicTerm {
 
     /// The term with other terms in place of variables.
     #[must_use]
-    pub fn with(&self, new: &Substitution) -> LogicTerm {
+    pub fn with(&self, new: &Substitution) -> Expr {
         match self {
-            LogicTerm::Variable(variable) => new.get(variable).unwrap_or(self).clone(),
-            LogicTerm::Apply(name, arguments) => LogicTerm::Apply(
-                name.clone(),
-                arguments.iter().map(|term| term.with(new)).collect(),
-            ),
-            LogicTerm::If(condition, yes, no) => LogicTerm::If(
+            Expr::Variable(variable) => new.get(variable).unwrap_or(self).clone(),
+            Expr::Apply(name, arguments) => {
+                Expr::Apply(name.clone(), arguments.iter().map(|term| term.with(new)).collect())
+            }
+            Expr::If(condition, yes, no) => Expr::If(
                 Box::new(condition.with(new)),
                 Box::new(yes.with(new)),
                 Box::new(no.with(new)),
@@ -163,7 +162,7 @@ impl Formula {
     /// contain may be bound inside.
     #[must_use]
     pub fn with(&self, new: &Substitution) -> Formula {
-        let terms = |terms: &[LogicTerm]| terms.iter().map(|term| term.with(new)).collect();
+        let terms = |terms: &[Expr]| terms.iter().map(|term| term.with(new)).collect();
         let all = |all: &[Formula]| all.iter().map(|formula| formula.with(new)).collect();
         let inside = |variables: &[Variable], inner: &Formula| {
             let mut free = new.clone();
@@ -182,17 +181,15 @@ impl Formula {
     }
 }
 
-fn free_in(term: &LogicTerm, bound: &mut Vec<Variable>, found: &mut Vec<Variable>) {
+fn free_in(term: &Expr, bound: &mut Vec<Variable>, found: &mut Vec<Variable>) {
     match term {
-        LogicTerm::Variable(variable) => {
+        Expr::Variable(variable) => {
             if !bound.contains(variable) && !found.contains(variable) {
                 found.push(variable.clone());
             }
         }
-        LogicTerm::Apply(_, arguments) => {
-            arguments.iter().for_each(|term| free_in(term, bound, found))
-        }
-        LogicTerm::If(condition, yes, no) => {
+        Expr::Apply(_, arguments) => arguments.iter().for_each(|term| free_in(term, bound, found)),
+        Expr::If(condition, yes, no) => {
             condition.free(bound, found);
             free_in(yes, bound, found);
             free_in(no, bound, found);
@@ -203,7 +200,7 @@ fn free_in(term: &LogicTerm, bound: &mut Vec<Variable>, found: &mut Vec<Variable
 /// The sort of the value, if the arguments have the right sorts. None for a relation.
 fn check<'k>(
     name: &str,
-    arguments: &[LogicTerm],
+    arguments: &[Expr],
     known: &'k Signatures,
 ) -> Result<Option<&'k Sort>, String> {
     let signature = known.get(name).ok_or_else(|| format!("nothing is named {name}"))?;
@@ -222,7 +219,7 @@ fn check<'k>(
     Ok(signature.value.as_ref())
 }
 
-fn same_sort(a: &LogicTerm, b: &LogicTerm, known: &Signatures) -> Result<Sort, String> {
+fn same_sort(a: &Expr, b: &Expr, known: &Signatures) -> Result<Sort, String> {
     let (of_a, of_b) = (a.sort(known)?, b.sort(known)?);
     if of_a == of_b { Ok(of_a) } else { Err(format!("{a} is a {of_a}, but {b} is a {of_b}")) }
 }
@@ -233,18 +230,18 @@ impl fmt::Display for Variable {
     }
 }
 
-impl fmt::Display for LogicTerm {
+impl fmt::Display for Expr {
     /// As certificates write it: `f` or `(f a b)`.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            LogicTerm::Variable(variable) => write!(f, "{variable}"),
-            LogicTerm::Apply(name, arguments) if arguments.is_empty() => f.write_str(name),
-            LogicTerm::Apply(name, arguments) => {
+            Expr::Variable(variable) => write!(f, "{variable}"),
+            Expr::Apply(name, arguments) if arguments.is_empty() => f.write_str(name),
+            Expr::Apply(name, arguments) => {
                 write!(f, "({name}")?;
                 arguments.iter().try_for_each(|argument| write!(f, " {argument}"))?;
                 f.write_str(")")
             }
-            LogicTerm::If(_, yes, no) => write!(f, "(if … {yes} {no})"),
+            Expr::If(_, yes, no) => write!(f, "(if … {yes} {no})"),
         }
     }
 }

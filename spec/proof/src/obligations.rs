@@ -4,7 +4,7 @@
 //! A lemma by induction may assume itself for smaller things: terms are numbers, and logs are
 //! finite.
 
-use crate::logic::{Formula, LogicTerm, Substitution, Variable};
+use crate::logic::{Expr, Formula, Substitution, Variable};
 use crate::reader::order;
 use crate::theory::{Lemma, MachineStep, Theory, Update};
 
@@ -101,14 +101,14 @@ fn prove(lemma: &Lemma, place: &str, known: &[(String, Formula)], all: &mut Vec<
 /// last term is smaller, or else the one that is a prefix of the other.
 fn smaller(lemma: &Lemma, variable: &Variable) -> Formula {
     let other = Variable { name: format!("{}'", variable.name), sort: variable.sort.clone() };
-    let (one, two) = (LogicTerm::Variable(other.clone()), LogicTerm::Variable(variable.clone()));
-    let less = |a: &LogicTerm, b: &LogicTerm, sort: &str| {
+    let (one, two) = (Expr::Variable(other.clone()), Expr::Variable(variable.clone()));
+    let less = |a: &Expr, b: &Expr, sort: &str| {
         let at_most = Formula::Holds(order(sort), vec![a.clone(), b.clone()]);
         Formula::And(vec![at_most, Formula::Equal(a.clone(), b.clone()).not()])
     };
     let mut before = less(&one, &two, &variable.sort);
     if variable.sort == "Log" {
-        let last = |log: &LogicTerm| LogicTerm::Apply("last".into(), vec![log.clone()]);
+        let last = |log: &Expr| Expr::Apply("last".into(), vec![log.clone()]);
         let (a, b) = (last(&one), last(&two));
         let same = Formula::And(vec![Formula::Equal(a.clone(), b.clone()), before]);
         before = Formula::Or(vec![less(&a, &b, "Term"), same]);
@@ -120,11 +120,11 @@ fn smaller(lemma: &Lemma, variable: &Variable) -> Formula {
 /// The formula about the state after these changes, as a formula about the state before them.
 #[must_use]
 pub fn after(formula: &Formula, changes: &[Update]) -> Formula {
-    let terms = |terms: &[LogicTerm]| terms.iter().map(|term| term_after(term, changes)).collect();
+    let terms = |terms: &[Expr]| terms.iter().map(|term| term_after(term, changes)).collect();
     let all = |all: &[Formula]| all.iter().map(|formula| after(formula, changes)).collect();
     match formula {
         Formula::Holds(name, arguments) => {
-            let arguments: Vec<LogicTerm> = terms(arguments);
+            let arguments: Vec<Expr> = terms(arguments);
             let mut ways = vec![Formula::Holds(name.clone(), arguments.clone())];
             for change in changes {
                 if let Update::Holds(changed, at, bound, condition) = change
@@ -147,16 +147,11 @@ pub fn after(formula: &Formula, changes: &[Update]) -> Formula {
 }
 
 /// Whether a change makes the relation hold for these arguments.
-fn becomes_so(
-    arguments: &[LogicTerm],
-    at: &[LogicTerm],
-    bound: &[Variable],
-    condition: &Formula,
-) -> Formula {
+fn becomes_so(arguments: &[Expr], at: &[Expr], bound: &[Variable], condition: &Formula) -> Formula {
     let (mut same, mut new) = (Vec::new(), Substitution::new());
     for (argument, place) in arguments.iter().zip(at) {
         match place {
-            LogicTerm::Variable(variable) if bound.contains(variable) => {
+            Expr::Variable(variable) if bound.contains(variable) => {
                 new.insert(variable.clone(), argument.clone());
             }
             _ => same.push(Formula::Equal(argument.clone(), place.clone())),
@@ -166,21 +161,17 @@ fn becomes_so(
     Formula::And(same)
 }
 
-fn term_after(term: &LogicTerm, changes: &[Update]) -> LogicTerm {
-    let LogicTerm::Apply(name, arguments) = term else { return term.clone() };
-    let arguments: Vec<LogicTerm> =
-        arguments.iter().map(|term| term_after(term, changes)).collect();
-    let mut value = LogicTerm::Apply(name.clone(), arguments.clone());
+fn term_after(term: &Expr, changes: &[Update]) -> Expr {
+    let Expr::Apply(name, arguments) = term else { return term.clone() };
+    let arguments: Vec<Expr> = arguments.iter().map(|term| term_after(term, changes)).collect();
+    let mut value = Expr::Apply(name.clone(), arguments.clone());
     for change in changes {
         match change {
             Update::Value(changed, at, new) if changed == name => {
                 let same = arguments.iter().zip(at);
                 let same = same.map(|(a, b)| Formula::Equal(a.clone(), b.clone())).collect();
-                value = LogicTerm::If(
-                    Box::new(Formula::And(same)),
-                    Box::new(new.clone()),
-                    Box::new(value),
-                );
+                value =
+                    Expr::If(Box::new(Formula::And(same)), Box::new(new.clone()), Box::new(value));
             }
             Update::Value(..) | Update::Holds(..) => {}
         }

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::logic::{Formula, LogicTerm, Signature, Signatures, Sort, Variable};
+use crate::logic::{Expr, Formula, Signature, Signatures, Sort, Variable};
 
 /// What the names in a formula stand for.
 #[derive(Clone, Debug, Default)]
@@ -18,7 +18,7 @@ pub struct Vocabulary {
 }
 
 /// What a name stands for that no signature declares.
-pub type Scope = Vec<(String, LogicTerm)>;
+pub type Scope = Vec<(String, Expr)>;
 
 /// What to do with a variable that nothing binds.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -98,7 +98,7 @@ impl Vocabulary {
     ///
     /// # Errors
     /// What is wrong, a sort for example.
-    pub fn term(&mut self, text: &str, scope: &mut Scope, free: Free) -> Result<LogicTerm, String> {
+    pub fn term(&mut self, text: &str, scope: &mut Scope, free: Free) -> Result<Expr, String> {
         let text = words(text);
         let mut reader =
             FormulaParser { names: self, text: &text, scope, inner: Scope::new(), free };
@@ -191,7 +191,7 @@ impl FormulaParser<'_> {
         while !self.takes(":") {
             let letter = self.next()?;
             let variable = self.names.fresh(&letter)?;
-            self.inner.push((letter, LogicTerm::Variable(variable.clone())));
+            self.inner.push((letter, Expr::Variable(variable.clone())));
             bound.push(variable);
         }
         let inner = Box::new(self.formula()?);
@@ -220,8 +220,8 @@ impl FormulaParser<'_> {
         let sign = self.peek().to_owned();
         if !matches!(&*sign, "=" | "!=" | "<=" | "<") {
             return match a {
-                LogicTerm::Apply(name, arguments) => Ok(Formula::Holds(name, arguments)),
-                LogicTerm::Variable(_) | LogicTerm::If(..) => Err(format!("{a} is no formula")),
+                Expr::Apply(name, arguments) => Ok(Formula::Holds(name, arguments)),
+                Expr::Variable(_) | Expr::If(..) => Err(format!("{a} is no formula")),
             };
         }
         self.next()?;
@@ -237,10 +237,10 @@ impl FormulaParser<'_> {
         })
     }
 
-    fn term(&mut self) -> Result<LogicTerm, String> {
+    fn term(&mut self) -> Result<Expr, String> {
         let name = self.next()?;
         if self.peek() == "(" {
-            return Ok(LogicTerm::Apply(name, self.arguments()?));
+            return Ok(Expr::Apply(name, self.arguments()?));
         }
         let mut around = self.scope.iter().chain(&self.inner).rev();
         if let Some((_, term)) = around.find(|(bound, _)| *bound == name) {
@@ -249,18 +249,18 @@ impl FormulaParser<'_> {
         if let Some(Signature { arguments, .. }) = self.names.signatures.get(&name)
             && arguments.is_empty()
         {
-            return Ok(LogicTerm::Apply(name, Vec::new()));
+            return Ok(Expr::Apply(name, Vec::new()));
         }
         let variable = match self.free {
             Free::Refuse => return Err(format!("nothing binds {name}")),
             Free::Keep => Variable { sort: self.names.sort_of(&name)?, name: name.clone() },
             Free::Bind => self.names.fresh(&name)?,
         };
-        self.scope.push((name, LogicTerm::Variable(variable.clone())));
-        Ok(LogicTerm::Variable(variable))
+        self.scope.push((name, Expr::Variable(variable.clone())));
+        Ok(Expr::Variable(variable))
     }
 
-    fn arguments(&mut self) -> Result<Vec<LogicTerm>, String> {
+    fn arguments(&mut self) -> Result<Vec<Expr>, String> {
         self.expect("(")?;
         let mut arguments = vec![self.term()?];
         while self.takes(",") {

@@ -5,8 +5,8 @@
 
 use std::collections::BTreeMap;
 
-use crate::formula::{CompiledFormula, CompiledTerm, Compiler, Meaning, Thing, ValueSearch};
-use crate::logic::{Formula, LogicTerm, Variable};
+use crate::formula::{CompiledExpr, CompiledFormula, Compiler, Meaning, Thing, ValueSearch};
+use crate::logic::{Expr, Formula, Variable};
 use crate::theory::{Lemma, MachineStep, Theory, Update};
 use crate::universe::{Universe, UniverseSize};
 
@@ -59,9 +59,9 @@ struct CompiledStep<'t> {
 }
 
 enum CompiledUpdate {
-    Value(usize, Vec<CompiledTerm>, CompiledTerm),
+    Value(usize, Vec<CompiledExpr>, CompiledExpr),
     /// For each thing of the sort in the variable, if the test passes.
-    Holds(usize, Vec<CompiledTerm>, Option<(usize, String)>, CompiledFormula),
+    Holds(usize, Vec<CompiledExpr>, Option<(usize, String)>, CompiledFormula),
 }
 
 /// Repeatable random numbers.
@@ -254,7 +254,7 @@ fn effect(change: &Update, compiler: &mut Compiler<'_>) -> CompiledUpdate {
 fn is_news(change: &Update) -> Formula {
     match change {
         Update::Value(name, at, value) => {
-            Formula::Equal(LogicTerm::Apply(name.clone(), at.clone()), value.clone()).not()
+            Formula::Equal(Expr::Apply(name.clone(), at.clone()), value.clone()).not()
         }
         Update::Holds(name, at, bound, condition) => {
             let new = Formula::Holds(name.clone(), at.clone()).not();
@@ -277,7 +277,7 @@ impl CompiledStep<'_> {
     fn change(&self, values: &mut [Thing], universe: &mut Universe) {
         let mut new = Vec::new();
         for effect in &self.changes {
-            let at = |terms: &[CompiledTerm], values: &[Thing]| {
+            let at = |terms: &[CompiledExpr], values: &[Thing]| {
                 terms.iter().map(|term| term.thing(values, &*universe)).collect::<Vec<_>>()
             };
             match effect {

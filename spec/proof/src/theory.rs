@@ -1,6 +1,6 @@
 //! The abstract machine, its invariant and the outline of the proof, as the page tells them.
 
-use crate::logic::{Formula, LogicTerm, Signature, Variable};
+use crate::logic::{Expr, Formula, Signature, Variable};
 use crate::reader::{Free, Scope, Vocabulary, order, words};
 
 /// The page that explains the proof. The blocks marked `proof` are its formal text.
@@ -55,10 +55,10 @@ pub struct Precondition {
 #[derive(Clone, Debug)]
 pub enum Update {
     /// The function has this value for these arguments from now on.
-    Value(String, Vec<LogicTerm>, LogicTerm),
+    Value(String, Vec<Expr>, Expr),
     /// The relation also holds for these arguments from now on, for all values of the variables for
     /// which the formula holds now.
-    Holds(String, Vec<LogicTerm>, Vec<Variable>, Formula),
+    Holds(String, Vec<Expr>, Vec<Variable>, Formula),
 }
 
 /// A consequence that the proof needs on its way.
@@ -189,7 +189,7 @@ impl Theory {
         Ok(())
     }
 
-    /// `LogicTerm: t u` declares a sort, the order of its things, and the letters of its variables.
+    /// `Expr: t u` declares a sort, the order of its things, and the letters of its variables.
     fn declare_sort(&mut self, text: &str) {
         let (sort, letters) = text.split_once(':').unwrap_or((text, ""));
         let signature = Signature { arguments: vec![sort.into(), sort.into()], value: None };
@@ -254,7 +254,7 @@ impl Theory {
             if left.sort(&known)? != right.sort(&known)? {
                 return Err(format!("{left} and {right} are of different sorts"));
             }
-            let LogicTerm::Apply(name, at) = left else {
+            let Expr::Apply(name, at) = left else {
                 return Err("only functions change".into());
             };
             return Ok(Update::Value(name, at, right));
@@ -264,7 +264,7 @@ impl Theory {
         let mut formula = Formula::TRUE;
         if let Some((letter, condition)) = condition.split_once(':') {
             let variable = self.names.fresh(letter.trim())?;
-            scope.push((letter.trim().to_owned(), LogicTerm::Variable(variable.clone())));
+            scope.push((letter.trim().to_owned(), Expr::Variable(variable.clone())));
             bound.push(variable);
             formula = self.names.formula(condition, &mut scope, Free::Keep)?;
         }
@@ -284,7 +284,7 @@ impl Theory {
         let (mut scope, mut variables) = (Scope::new(), Vec::new());
         for parameter in &parameters {
             let variable = self.names.fresh(parameter)?;
-            scope.push((parameter.clone(), LogicTerm::Variable(variable.clone())));
+            scope.push((parameter.clone(), Expr::Variable(variable.clone())));
             variables.push(variable);
         }
         if by_induction && variables.len() != 1 {

@@ -18,7 +18,7 @@ use std::time::{Duration, Instant};
 
 use mutants::MUTANTS;
 use quorate_model::explorer::{
-    ClaimView, Counterexample, RegressionScenario, TraceWalk, Walk, choose, clean_up, link, serve,
+    ClaimView, Counterexample, Regression, TraceWalk, Walk, choose, clean_up, link, serve,
 };
 use quorate_model::rules::mutants::Mutation;
 use quorate_model::simulation::{Scenario, Setup, Watch};
@@ -350,8 +350,7 @@ async fn a_step_shows_what_changed_by_which_rule_and_what_would_be_refused() {
     assert_eq!(path.len(), served.steps + 1);
     assert!(document["served"]["sources"].is_null(), "the export leaves out the sources");
     let text = page.evaluate("view.served.scenario").await;
-    let scenario =
-        RegressionScenario::parse(text.as_str().expect("text")).expect("the text is a scenario");
+    let scenario = Regression::parse(text.as_str().expect("text")).expect("the text is a scenario");
     assert_eq!((scenario.claim, scenario.steps.len()), (served.claim, served.steps));
     page.close().await;
 }

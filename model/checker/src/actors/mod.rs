@@ -26,7 +26,7 @@ use stateright::actor::{
 
 pub use self::cluster::{Actors, Unseen, can_act};
 use crate::server::intern::Interned;
-use crate::server::{Operation, OperationResult, PRESENT, Pacing, Server};
+use crate::server::{Operation, PRESENT, Pacing, Reaction, Server};
 use crate::state_space::model::SliceModel;
 use crate::state_space::slice::Slice;
 
@@ -57,7 +57,7 @@ pub struct ActorServer {
     /// The server.
     pub server: Interned<Server>,
     /// What its last step did. [`Actors`] enters the step in the record and clears this field.
-    step: Option<Interned<OperationResult>>,
+    step: Option<Interned<Reaction>>,
 }
 
 /// A server's timers. All timers of a server are always set, and are set again when they fire.

@@ -16,7 +16,7 @@ use quorate_spec::{Envelope, NodeId, Rename};
 
 use crate::server::intern::internable;
 use crate::server::intern::{Interned, content_hash};
-pub use crate::server::operation::{Operation, OperationResult, Pacing, ServerModel};
+pub use crate::server::operation::{Operation, Pacing, Reaction, ServerModel};
 
 internable!(Server, signature);
 

@@ -60,7 +60,7 @@ pub enum Operation {
 
 /// The effects of an operation.
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
-pub struct OperationResult {
+pub struct Reaction {
     /// The server afterwards.
     pub server: Interned<Server>,
     /// The messages that the server sent, in order.
@@ -73,7 +73,7 @@ pub struct OperationResult {
     pub moved: TimeShift,
 }
 
-internable!(OperationResult);
+internable!(Reaction);
 
 /// The protocol, and how a slice drives single servers.
 pub struct ServerModel<R> {
@@ -104,12 +104,7 @@ impl<R: Rules> ServerModel<R> {
     }
 
     /// Performs the operation on the server, and returns its effects.
-    pub fn perform(
-        &self,
-        server: &Server,
-        operation: Operation,
-        delivery: Pacing,
-    ) -> OperationResult {
+    pub fn perform(&self, server: &Server, operation: Operation, delivery: Pacing) -> Reaction {
         let mut run = OperationRun {
             machine: self,
             server: server.clone(),
@@ -291,7 +286,7 @@ impl<R: Rules> OperationRun<'_, R> {
 
     /// Moves the clock's origin back and renumbers the writes, so that the number of states stays
     /// finite.
-    fn finish(mut self) -> OperationResult {
+    fn finish(mut self) -> Reaction {
         let params = self.machine.protocol.params;
         self.broken = self.broken.union(self.server.broken_on_disk(params));
         let Server { node, gate, .. } = &mut self.server;
@@ -313,7 +308,7 @@ impl<R: Rules> OperationRun<'_, R> {
                 elapsed.apply(self.machine.timed(), message);
             }
         }
-        OperationResult {
+        Reaction {
             server: Interned::new(self.server),
             sent: messages.into_iter().map(Interned::new).collect(),
             events: self.events,

@@ -6,7 +6,7 @@ use quorate_spec::Protocol;
 use crate::rules::coverage::Coverage;
 use crate::rules::guards::Guards;
 use crate::server::intern::Interned;
-use crate::server::{Operation, OperationResult, Pacing, Server, ServerModel};
+use crate::server::{Operation, Pacing, Reaction, Server, ServerModel};
 use crate::state_space::model::SliceModel;
 use crate::state_space::table::MemoTable;
 
@@ -16,9 +16,9 @@ type OperationKey = (Interned<Server>, Operation, Pacing);
 /// Otherwise coverage would miss the step.
 pub(crate) struct OperationCache {
     /// Steps of the explored graph.
-    explored: MemoTable<ServerModel<Guards>, OperationKey, Interned<OperationResult>>,
+    explored: MemoTable<ServerModel<Guards>, OperationKey, Interned<Reaction>>,
     /// Hypothetical steps.
-    imagined: MemoTable<ServerModel<Guards>, OperationKey, Interned<OperationResult>>,
+    imagined: MemoTable<ServerModel<Guards>, OperationKey, Interned<Reaction>>,
 }
 
 impl Default for OperationCache {
@@ -30,7 +30,7 @@ impl Default for OperationCache {
 fn compute(
     machine: &ServerModel<Guards>,
     (server, operation, delivery): OperationKey,
-) -> Interned<OperationResult> {
+) -> Interned<Reaction> {
     Interned::new(machine.perform(&server, operation, delivery))
 }
 
@@ -51,7 +51,7 @@ impl SliceModel {
         server: Interned<Server>,
         operation: Operation,
         delivery: Pacing,
-    ) -> Interned<OperationResult> {
+    ) -> Interned<Reaction> {
         let key = (server, operation, delivery);
         match &self.memory {
             Some(memory) => memory.explored.of(&self.machine, key),
@@ -66,7 +66,7 @@ impl SliceModel {
         server: Interned<Server>,
         operation: Operation,
         delivery: Pacing,
-    ) -> Interned<OperationResult> {
+    ) -> Interned<Reaction> {
         let key = (server, operation, delivery);
         match &self.memory {
             Some(memory) => memory.imagined.of(&self.silent, key),

@@ -5,7 +5,7 @@ use quorate_spec::{Body, Envelope, Index, NodeId, Token};
 use crate::server::clocks::Clocks;
 use crate::server::intern::Interned;
 use crate::server::members::TargetMembers;
-use crate::server::{Operation, OperationResult, PRESENT, Server};
+use crate::server::{Operation, PRESENT, Reaction, Server};
 use crate::state_space::action::{Action, Fate, Fates, RequestContent};
 use crate::state_space::model::SliceModel;
 use crate::state_space::slice::NetworkModel;
@@ -174,7 +174,7 @@ impl SliceModel {
         &self,
         server: Interned<Server>,
         budget: Budget,
-    ) -> Vec<(Action, Interned<OperationResult>, Budget)> {
+    ) -> Vec<(Action, Interned<Reaction>, Budget)> {
         let delivery = self.delivery(&budget, server);
         let step = |(action, operation)| {
             let outcome = self.perform(server, operation, delivery);

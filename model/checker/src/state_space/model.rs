@@ -16,7 +16,7 @@ use crate::rules::coverage::Coverage;
 use crate::rules::guards::Guards;
 use crate::server::clocks::Clocks;
 use crate::server::intern::Interned;
-use crate::server::{Operation, OperationResult, Pacing, Server, ServerModel};
+use crate::server::{Operation, Pacing, Reaction, Server, ServerModel};
 use crate::state_space::action::{Action, Fates, RequestContent};
 use crate::state_space::cache::{OperationCache, silent};
 use crate::state_space::progress::Benign;
@@ -138,7 +138,7 @@ impl SliceModel {
         state: &State,
         id: NodeId,
         operation: Operation,
-    ) -> Interned<OperationResult> {
+    ) -> Interned<Reaction> {
         let server = state.server(id);
         self.perform(server, operation, self.delivery(&state.budget, server))
     }
@@ -151,7 +151,7 @@ impl SliceModel {
         from: NodeId,
         to: NodeId,
         what: RequestContent,
-    ) -> Option<(Interned<OperationResult>, Interned<Envelope>)> {
+    ) -> Option<(Interned<Reaction>, Interned<Envelope>)> {
         self.request_of(state.server(from), to, what)
     }
 
@@ -161,7 +161,7 @@ impl SliceModel {
         server: Interned<Server>,
         to: NodeId,
         what: RequestContent,
-    ) -> Option<(Interned<OperationResult>, Interned<Envelope>)> {
+    ) -> Option<(Interned<Reaction>, Interned<Envelope>)> {
         if what == RequestContent::Heartbeat && !server.node.is_leader() {
             return None;
         }

@@ -6,7 +6,7 @@ use quorate_spec::{Envelope, NodeId};
 
 use crate::server::clocks::TimeShift;
 use crate::server::intern::Interned;
-use crate::server::{Operation, OperationResult, Pacing, Server};
+use crate::server::{Operation, Pacing, Reaction, Server};
 use crate::state_space::action::{Fate, Fates};
 use crate::state_space::model::SliceModel;
 use crate::state_space::slice::NetworkModel;
@@ -19,7 +19,7 @@ impl SliceModel {
         &self,
         state: &mut State,
         id: NodeId,
-        outcome: Interned<OperationResult>,
+        outcome: Interned<Reaction>,
         fates: Fates,
     ) {
         self.take(state, id, outcome);
@@ -50,7 +50,7 @@ impl SliceModel {
     }
 
     /// Stores the outcome of an operation of this server, and records its events in the history.
-    pub(crate) fn take(&self, state: &mut State, id: NodeId, outcome: Interned<OperationResult>) {
+    pub(crate) fn take(&self, state: &mut State, id: NodeId, outcome: Interned<Reaction>) {
         state.servers[id.0 as usize] = outcome.server;
         state.broken = state.broken.union(outcome.broken);
         if !outcome.events.is_empty() {

@@ -25,7 +25,7 @@ use quorate_spec::{Index, Kind, Log, Node, NodeId, Role, Token};
 
 use crate::server::intern::Interned;
 use crate::server::permutations;
-use crate::server::{Operation, OperationResult, PRESENT, Pacing};
+use crate::server::{Operation, PRESENT, Pacing, Reaction};
 use crate::state_space::model::SliceModel;
 use crate::state_space::progress::exchange::{ExchangeResult, ServerPair, exchange_between};
 use crate::state_space::slice::Cutting;
@@ -165,7 +165,7 @@ impl<'a> BenignRun<'a> {
         }
     }
 
-    fn act(&mut self, id: NodeId, operation: Operation) -> Interned<OperationResult> {
+    fn act(&mut self, id: NodeId, operation: Operation) -> Interned<Reaction> {
         let at = id.0 as usize;
         let outcome = self.model.imagine(self.servers[at], operation, Pacing::SYNC);
         self.servers[at] = outcome.server;

@@ -15,7 +15,7 @@ use quorate_spec::{
 
 use crate::rules::guards::Guards;
 use crate::server::intern::Interned;
-use crate::server::{Operation, OperationResult, Pacing, Server, ServerModel};
+use crate::server::{Operation, Pacing, Reaction, Server, ServerModel};
 use crate::state_space::model::SliceModel;
 use crate::state_space::table::MemoTable;
 
@@ -125,11 +125,7 @@ impl SliceModel {
 
     /// What these replies do to the server: the server afterwards, and everything else that changed
     /// something.
-    fn told(
-        &self,
-        server: Interned<Server>,
-        replies: &Sent,
-    ) -> (Interned<Server>, Vec<OperationResult>) {
+    fn told(&self, server: Interned<Server>, replies: &Sent) -> (Interned<Server>, Vec<Reaction>) {
         let mut told = (server, Vec::new());
         for reply in replies {
             let outcome = self.imagine(told.0, Operation::Receive(*reply), Pacing::SYNC);
@@ -225,6 +221,6 @@ impl SliceModel {
 }
 
 /// Whether the operation added nothing to the history and violated no claim.
-fn is_silent(outcome: &OperationResult) -> bool {
+fn is_silent(outcome: &Reaction) -> bool {
     outcome.events.is_empty() && outcome.broken.is_empty()
 }

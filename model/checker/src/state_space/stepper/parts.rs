@@ -12,7 +12,7 @@ use smallvec::SmallVec;
 
 use crate::server::clocks::{Leeway, TimeShift};
 use crate::server::intern::{Interned, content_hash};
-use crate::server::{OperationResult, Server, in_order};
+use crate::server::{Reaction, Server, in_order};
 use crate::state_space::flat_map::FlatMap;
 use crate::state_space::model::SliceModel;
 use crate::state_space::reduce::symmetry::{Code, keys_of_message};
@@ -230,7 +230,7 @@ impl<'a> Parts<'a> {
         self.budgets.number(&it, || mixed(3, content_hash(&it)))
     }
 
-    pub(super) fn step(&mut self, it: &OperationResult) -> NumberedResult {
+    pub(super) fn step(&mut self, it: &Reaction) -> NumberedResult {
         let messages: Vec<Id> = it.sent.iter().map(|envelope| self.message(*envelope)).collect();
         let sent = self.sent.number(&messages, || messages.clone().leak());
         let events = (!it.events.is_empty()).then(|| self.events.number(&it.events, || ()));
