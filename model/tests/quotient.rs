@@ -57,9 +57,9 @@ fn server_names_do_not_change_the_verdicts() {
                 let initial = pattern.histories.states(&model, quotient, pattern.led_by);
                 let graph = Graph::explore(&model, quotient, initial, usize::MAX);
                 let walker = Walker { model: &model, quotient, graph: &graph };
-                let stable = matches!(lasso::find(&walker), lasso::Stability::None);
+                let stable = matches!(lasso::find(&walker), Ok(None));
                 let live = live::find(&walker);
-                (stable, matches!(live, live::Liveness::Live))
+                (stable, matches!(live, Ok(None)))
             };
             let canonical = Quotient::new(pattern.servers, model.cuts());
             let plain = Quotient::without_renaming(pattern.servers);
@@ -78,7 +78,7 @@ fn the_benign_scheduler_makes_progress_in_every_live_pattern() {
             let initial = pattern.histories.states(&model, &quotient, pattern.led_by);
             let graph = Graph::explore(&model, &quotient, initial, usize::MAX);
             let walker = Walker { model: &model, quotient: &quotient, graph: &graph };
-            if !matches!(live::find(&walker), live::Liveness::Live) {
+            if !matches!(live::find(&walker), Ok(None)) {
                 continue;
             }
             for state in graph.states.iter().zip(&graph.is_busy).filter(|(_, busy)| !**busy) {

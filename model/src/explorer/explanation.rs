@@ -45,7 +45,7 @@ pub struct ServerLabel {
 
 /// The information for an explanation: the step that made the claim false, and what was counted up
 /// to then.
-pub struct Evidence<'a, R> {
+pub(super) struct Evidence<'a, R> {
     /// The number of the step.
     pub step: usize,
     /// The state before the step.
@@ -87,7 +87,7 @@ impl Draft {
 impl<R: Rules> Evidence<'_, R> {
     /// Explains why the claim is false.
     #[must_use]
-    pub fn explain(&self, claim: Claim) -> Explanation {
+    pub(super) fn explain(&self, claim: Claim) -> Explanation {
         let mut told = Draft::default();
         let known = match claim {
             Claim::ElectionSafety | Claim::EntryIdentity => self.two_leaders(&mut told),

@@ -14,11 +14,8 @@ use super::walk::Walk;
 #[must_use]
 pub fn explain<W: Walk>(walk: W, actions: &[W::Action]) -> Option<Vec<Explanation>> {
     let model = Explored::new(walk);
-    let start = model.init_states().pop()?;
-    let mut actions = actions.iter();
-    let end = actions
-        .try_fold(start, |shown, action| model.next_state(&shown, Choice::Step(action.clone())))?;
-    Some(end.view().explained)
+    let step = |path, action: &W::Action| model.next_state(&path, Choice::Step(action.clone()));
+    Some(actions.iter().try_fold(model.init_states().pop()?, step)?.view().explained)
 }
 
 /// The document of the path through these actions. `None` if one of them is not possible.

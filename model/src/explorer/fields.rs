@@ -7,34 +7,34 @@ use super::view::{EntryView, MessageView, NodeView, StateView};
 
 /// A step in the page's list of steps.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize)]
-pub struct StepView {
+pub(super) struct StepView {
     /// The step in a sentence.
-    pub sentence: String,
+    pub(super) sentence: String,
     /// The fields that the step changes.
-    pub changed: Vec<ChangedField>,
+    pub(super) changed: Vec<ChangedField>,
     /// The new messages, as positions in the list of messages after the step.
-    pub sent: Vec<usize>,
+    pub(super) sent: Vec<usize>,
     /// The claims that became false in this step.
-    pub broke: Vec<String>,
+    pub(super) broke: Vec<String>,
     /// The functions that performed the step, by their keys in the header's sources.
-    pub sources: Vec<String>,
+    pub(super) sources: Vec<String>,
     /// The inputs that the protocol refused in this step.
-    pub refused: Vec<RefusedView>,
+    pub(super) refused: Vec<RefusedView>,
 }
 
 /// A changed field.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize)]
-pub struct ChangedField {
+pub(super) struct ChangedField {
     /// The server.
-    pub server: String,
+    pub(super) server: String,
     /// The part of the server's row that shows the field, by the page's name for it.
-    pub part: &'static str,
+    pub(super) part: &'static str,
     /// The name of the field.
-    pub field: String,
+    pub(super) field: String,
     /// The old value, or an empty string if the field is new.
-    pub before: String,
+    pub(super) before: String,
     /// The new value, or an empty string if the field is gone.
-    pub after: String,
+    pub(super) after: String,
 }
 
 /// A field of a server, with its value.
@@ -47,7 +47,7 @@ struct Field {
 impl StepView {
     /// The step between these two states.
     #[must_use]
-    pub fn new(sentence: String, before: &StateView, after: &StateView) -> StepView {
+    pub(super) fn new(sentence: String, before: &StateView, after: &StateView) -> StepView {
         let nodes = before.nodes.iter().zip(&after.nodes);
         let held = |claim: &str| before.claims.iter().any(|v| v.claim == claim && v.holds);
         let broke = after.claims.iter().filter(|v| !v.holds && held(&v.claim));

@@ -46,20 +46,19 @@ use stateright::Model;
 
 pub use actors::ActorWalk;
 pub use address::{ListenError, choose, url};
-pub use decisions::{Decisions, LeaderCommit, WonElection};
-pub use guards::AskedGuards;
-pub(crate) use guards::GUARDS_CHECKED;
+pub use decisions::Decisions;
 
-pub use explanation::{Evidence, Explanation, ServerLabel};
+pub use explanation::Explanation;
 pub use explored::{Choice, Explored, drawing};
 pub use export::{explain, export};
-pub use fields::{ChangedField, StepView};
+
+pub(crate) use guards::GUARDS_CHECKED;
 pub use link::{follow, hash};
 pub use page::{clean_up, clean_up_at_the_end};
 pub use path::PathState;
 pub(crate) use path::json;
 pub use recorded::{ReplayError, replay, tell};
-pub use refused::{RefusedView, Trial};
+
 pub use scenario::{Regression, RegressionError, Replayed};
 pub use slice::{Counterexample, SliceWalk};
 pub(crate) use source::SOURCES;
@@ -67,7 +66,7 @@ pub use source::{FunctionSource, find, instead};
 pub use story::{StepEvent, StepStory};
 pub(crate) use tally::capital;
 pub use trace::TraceWalk;
-pub use view::{CommittedView, EntryView, MessageView, NodeView, PeerView, StateView, state};
+pub use view::StateView;
 pub use walk::{ClaimView, HeldLease, MutantView, PageHeader, Walk};
 
 /// The link to the state after these actions.

@@ -173,8 +173,9 @@ impl Walk for SliceWalk {
         let ids = || self.model.ids().filter(|_| at_once);
         let links = ids().flat_map(|from| ids().map(move |to| (from, to)));
         let links = links.filter(|(from, to)| open(*from, *to));
-        let made = links
-            .filter_map(|(from, to)| self.model.request(state, from, to, RequestContent::Entries));
+        let made = links.filter_map(|(from, to)| {
+            self.model.request(state.server(from), to, RequestContent::Entries)
+        });
         under_way.chain(made.map(|(_, request)| request)).collect()
     }
 

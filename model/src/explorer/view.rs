@@ -137,7 +137,7 @@ pub struct MessageView {
 /// The view of a state, with the verdicts on its claims. The state may come from a model or from a
 /// recorded trace.
 #[must_use]
-pub fn state(state: &State, mut claims: Vec<ClaimView>) -> StateView {
+pub(super) fn state(state: &State, mut claims: Vec<ClaimView>) -> StateView {
     claims.sort_by_key(|verdict| verdict.holds);
     let ids = || state.servers.iter().map(|server| server.node.id());
     let cut = ids().flat_map(|from| ids().map(move |to| (from, to)));

@@ -5,7 +5,7 @@
 use std::collections::HashMap;
 
 use super::graph::{Edge, Graph};
-use super::walk::{CutRun, Walker};
+use super::walk::{CutRun, Undecided, Walker};
 use crate::search::shortest::Trace;
 
 /// How many depositions to try, the nearest first, before taking the shortest lasso.
@@ -20,18 +20,12 @@ pub struct Lasso {
     pub cycle: Trace,
 }
 
-/// The result of the search for a lasso.
-pub enum Stability {
-    /// The quotient has no such cycle, so the protocol has none either.
-    None,
-    /// A lasso that was confirmed in concrete states.
-    Lasso(Box<Lasso>),
-    /// The quotient has such cycles, but none of those that were tried is a run of the protocol.
-    Unconfirmed,
-}
-
-/// Searches for a cycle in which a leader is deposed.
-pub fn find(walker: &Walker<'_>) -> Stability {
+/// Searches for a cycle in which a leader is deposed. If the quotient has none, the protocol has none
+/// either.
+///
+/// # Errors
+/// If the quotient has such cycles, but none of those that were tried is a run of the protocol.
+pub fn find(walker: &Walker<'_>) -> Result<Option<Lasso>, Undecided> {
     let graph = walker.graph;
     let components = components(graph);
     let same = |edge: &&Edge| edge.deposes && components[edge.from] == components[edge.to];
@@ -48,11 +42,8 @@ pub fn find(walker: &Walker<'_>) -> Stability {
         }
     }
     let walked = lassos.into_iter().find_map(|(_, cycle)| walk(walker, &cycle));
-    match walked {
-        Some(lasso) => Stability::Lasso(Box::new(lasso)),
-        None if graph.edges.iter().any(|edge| same(&edge)) => Stability::Unconfirmed,
-        None => Stability::None,
-    }
+    let has_cycles = graph.edges.iter().any(|edge| same(&edge));
+    if walked.is_none() && has_cycles { Err(Undecided) } else { Ok(walked) }
 }
 
 /// The shortest path within a component, if it has fewer than `limit` steps.

@@ -8,7 +8,7 @@ use quorate_spec::NodeId;
 use quorate_spec::property::Claim;
 
 use super::graph::{Edge, Graph, has_quorum};
-use super::walk::{CutRun, Walker};
+use super::walk::{CutRun, Undecided, Walker};
 use crate::state_space::model::SliceModel;
 use crate::state_space::state::State;
 
@@ -23,22 +23,15 @@ pub struct Stuck {
     pub run: CutRun,
 }
 
-/// The result of the search.
-pub enum Liveness {
-    /// Progress is possible from every state.
-    Live,
-    /// Progress is impossible from this state.
-    Stuck(Box<Stuck>),
-    /// The search could show neither.
-    Unclear,
-}
-
 /// Searches for a state from which no path leads to a leader, or to a leader that commits.
-pub fn find(walker: &Walker<'_>) -> Liveness {
+///
+/// # Errors
+/// If the search could show neither that there is such a state, nor that there is none.
+pub fn find(walker: &Walker<'_>) -> Result<Option<Stuck>, Undecided> {
     if !walker.graph.whole {
-        return Liveness::Unclear;
+        return Err(Undecided);
     }
-    let mut found = Liveness::Live;
+    let mut found = Ok(None);
     for claim in [Claim::ElectionProgress, Claim::NoDeadlock] {
         let is_goal = |at: usize| !walker.graph.is_busy[at] && is_goal(walker, at, claim);
         let goals: Vec<usize> = (0..walker.graph.is_busy.len()).filter(|at| is_goal(*at)).collect();
@@ -48,8 +41,8 @@ pub fn find(walker: &Walker<'_>) -> Liveness {
         let some = lead(walker.graph, &goals, Outcomes::Some);
         let mut stuck = (0..some.len()).filter(|at| !some[*at]).take(TRIED);
         match stuck.find_map(|at| walker.to(at)) {
-            Some((run, _)) => return Liveness::Stuck(Box::new(Stuck { claim, run })),
-            None => found = Liveness::Unclear,
+            Some((run, _)) => return Ok(Some(Stuck { claim, run })),
+            None => found = Err(Undecided),
         }
     }
     found

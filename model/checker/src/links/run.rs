@@ -25,9 +25,9 @@ pub struct PatternResult {
     /// The expected verdict.
     pub declared: PatternVerdict,
     /// A state from which no progress is possible, if the pattern is not live.
-    pub stuck: Option<Box<Stuck>>,
+    pub stuck: Option<Stuck>,
     /// A cycle in which leaders are deposed, if the pattern is not stable.
-    pub lasso: Option<Box<Lasso>>,
+    pub lasso: Option<Lasso>,
     /// Whether the whole graph was explored and every cycle was confirmed or excluded.
     pub whole: bool,
     /// The number of states in the graph.
@@ -66,15 +66,14 @@ pub fn check(pattern: &'static Pattern, combination: usize, guards: Guards) -> P
 
     let graph = Graph::explore(&model, &quotient, initial, LIMIT);
     let walker = Walker { model: &model, quotient: &quotient, graph: &graph };
-    let (cycle, way) = (lasso::find(&walker), live::find(&walker));
-    let settled =
-        !matches!(cycle, lasso::Stability::Unconfirmed) && !matches!(way, live::Liveness::Unclear);
+    let (lasso, stuck) = (lasso::find(&walker), live::find(&walker));
+    let settled = lasso.is_ok() && stuck.is_ok();
     PatternResult {
         pattern,
         election,
         declared,
-        stuck: if let live::Liveness::Stuck(stuck) = way { Some(stuck) } else { None },
-        lasso: if let lasso::Stability::Lasso(lasso) = cycle { Some(lasso) } else { None },
+        stuck: stuck.unwrap_or(None),
+        lasso: lasso.unwrap_or(None),
         whole: graph.whole && settled,
         unique: graph.states.len(),
 

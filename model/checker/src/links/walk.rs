@@ -15,6 +15,9 @@ pub struct CutRun {
     pub trace: Trace,
 }
 
+/// The graph is incomplete, or none of the counterexamples in it could be replayed.
+pub struct Undecided;
+
 /// A graph, with the model and the quotient that created it.
 pub struct Walker<'a> {
     /// The rules and the cut links.

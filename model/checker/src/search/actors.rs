@@ -13,7 +13,7 @@ use crate::actors::{ActorAction, ActorState, Actors, Timer, node_id};
 use crate::rules::guards::Guards;
 use crate::search::check::{CheckOptions, TRACE_LIMIT};
 use crate::search::exhaust::search;
-use crate::search::result::{ClaimViolation, Reach, SliceResult};
+use crate::search::result::{ClaimViolation, SliceResult, Verdict};
 use crate::search::shortest::{Trace, steps_to};
 use crate::server::intern::Interned;
 use crate::state_space::action::{Action, Fates, RequestContent};
@@ -40,7 +40,7 @@ pub(crate) fn exhaust(
     let violations = failure.map_or_else(Vec::new, |path| violations(&raft, TRACE_LIMIT, path));
     let whole = !stopped && failure.is_none();
     let unseen = names(Expectation::Sometimes).filter(|name| whole && !found.contains_key(name));
-    let reach = if whole { Reach::All } else { Reach::Part };
+    let reach = if whole { Verdict::Exhausted } else { Verdict::Incomplete };
     let states = (checker.unique_state_count(), checker.state_count());
     SliceResult { unseen: unseen.collect(), ..SliceResult::of(&raft, reach, violations, states) }
 }

@@ -8,7 +8,7 @@ use crate::rules::guards::Guards;
 use crate::rules::mutants::Mutation;
 use crate::search::breadth_first::{Search, SearchResult};
 use crate::search::exhaust::exhaust;
-pub use crate::search::result::{ClaimViolation, Reach, SliceResult, Verdict, not_covered};
+pub use crate::search::result::{ClaimViolation, SliceResult, Verdict, not_covered};
 use crate::search::shortest::{Trace, plain_trace, shortest};
 use crate::state_space::model::SliceModel;
 use crate::state_space::slice::{Declared, Slice};
@@ -80,9 +80,9 @@ fn search(model: &SliceModel, watch: &CheckOptions<'_>, start: Instant) -> Slice
     };
     let found = search.run(model);
     let reach = match (found.stopped, found.cut_short) {
-        (true, _) => Reach::Part,
-        (false, true) => Reach::Within(depth),
-        (false, false) => Reach::All,
+        (true, _) => Verdict::Incomplete,
+        (false, true) => Verdict::Bounded(depth),
+        (false, false) => Verdict::Exhausted,
     };
     let violation = |(claim, path): &(_, Vec<_>)| {
         let trace = plain_trace(model, path);

@@ -10,7 +10,7 @@ use quorate_spec::property::Claim;
 use stateright::{Checker, HasDiscoveries, Model};
 
 use crate::search::check::CheckOptions;
-use crate::search::result::{ClaimViolation, Reach, SliceResult};
+use crate::search::result::{ClaimViolation, SliceResult, Verdict};
 use crate::search::shortest::plain_trace;
 
 use crate::state_space::model::SliceModel;
@@ -29,7 +29,7 @@ pub(crate) fn exhaust(model: SliceModel, watch: &CheckOptions<'_>, start: Instan
     let failing: Vec<Claim> = model.slice.claims.iter().filter(name).collect();
     // If every claim has failed, the search ends early, and nothing is left to check.
     let whole = !stopped && (failing.is_empty() || expects);
-    let reach = if whole { Reach::All } else { Reach::Part };
+    let reach = if whole { Verdict::Exhausted } else { Verdict::Incomplete };
     let violation = |claim: &Claim| {
         let path = discoveries[claim.name()].clone().into_states();
         let trace = plain_trace(model, &path);

@@ -42,12 +42,14 @@ impl SliceModel {
             Action::StopMoving(id, peer) => (id, Operation::StopMoving(peer), None),
             Action::Crash(id, kept) => (id, Operation::Crash(kept), None),
             Action::Deliver(envelope, _) => (envelope.to, Operation::Receive(envelope), None),
-            Action::Exchange(from, to, what, _) => match self.request(state, from, to, what) {
+            Action::Exchange(from, to, what, _) => match self.request(state.server(from), to, what)
+            {
                 Some((_, request)) => (to, Operation::Receive(request), Some(request)),
                 None => return ActionMessages::default(),
             },
             Action::Park(from, to, what) => {
-                let request = self.request(state, from, to, what).map(|(_, request)| request);
+                let request =
+                    self.request(state.server(from), to, what).map(|(_, request)| request);
                 return ActionMessages { actor: Some(from), request, sent: Vec::new() };
             }
             Action::AdvanceAll | Action::Heal | Action::Break => return ActionMessages::default(),

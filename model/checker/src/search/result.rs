@@ -53,29 +53,6 @@ impl fmt::Display for Verdict {
     }
 }
 
-/// Which part of a slice's states a run has checked.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Reach {
-    /// Every reachable state.
-    All,
-    /// Every state within this many steps.
-    Within(usize),
-    /// Only some states: the run ended early.
-    Part,
-}
-
-impl Reach {
-    /// The verdict on a claim that held in every checked state.
-    #[must_use]
-    pub fn verdict(self) -> Verdict {
-        match self {
-            Reach::All => Verdict::Exhausted,
-            Reach::Within(depth) => Verdict::Bounded(depth),
-            Reach::Part => Verdict::Incomplete,
-        }
-    }
-}
-
 /// A failing claim, with the path to the violation.
 pub struct ClaimViolation {
     /// The claim.
@@ -92,8 +69,8 @@ pub struct ClaimViolation {
 pub struct SliceResult {
     /// The slice.
     pub slice: Slice,
-    /// Which part of the slice's states was checked.
-    pub reach: Reach,
+    /// The verdict on the claims that held in every checked state. It says how far the run got.
+    pub reach: Verdict,
     /// The claims that fail, undeclared ones first.
     pub violations: Vec<ClaimViolation>,
     /// What the actor model should show sometimes and has never shown.
@@ -122,7 +99,7 @@ impl SliceResult {
     /// The result of a search that found so many unique and generated states.
     pub(crate) fn of(
         model: &SliceModel,
-        reach: Reach,
+        reach: Verdict,
         violations: Vec<ClaimViolation>,
         (unique, generated): (usize, usize),
     ) -> SliceResult {
@@ -146,16 +123,16 @@ impl SliceResult {
     pub fn verdict(&self) -> Verdict {
         match (self.undeclared().next(), self.violations.first()) {
             (Some(violation), _) => Verdict::Violated(violation.claim),
-            (None, Some(_)) if self.reach == Reach::Part => Verdict::Incomplete,
+            (None, Some(_)) if self.reach == Verdict::Incomplete => Verdict::Incomplete,
             (None, Some(violation)) => Verdict::Violated(violation.claim),
-            (None, None) => self.reach.verdict(),
+            (None, None) => self.reach,
         }
     }
 
     /// The verdict on one claim of the slice. A violation of another claim does not affect it.
     #[must_use]
     pub fn verdict_on(&self, claim: Claim) -> Verdict {
-        self.violation(claim).map_or(self.reach.verdict(), |_| Verdict::Violated(claim))
+        self.violation(claim).map_or(self.reach, |_| Verdict::Violated(claim))
     }
 
     /// The violation of this claim, if there is one.
@@ -219,7 +196,7 @@ impl SliceResult {
         }
         // A search ends once every claim has failed. Stateright gets there by another way.
         let ends_early = self.violations.len() == self.slice.claims.iter().count();
-        let whole = self.reach == Reach::All && !(ends_early && self.is_by_stateright());
+        let whole = self.reach == Verdict::Exhausted && !(ends_early && self.is_by_stateright());
         let pinned = self.slice.pinned.filter(|pinned| whole && *pinned != self.unique)?;
         Some(format!("has {} unique states, but {pinned} are expected", self.unique))
     }

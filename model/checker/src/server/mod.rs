@@ -14,8 +14,7 @@ pub use quorate_lab::server::{
 };
 use quorate_spec::{Envelope, NodeId, Rename};
 
-use crate::server::intern::internable;
-use crate::server::intern::{Interned, content_hash};
+use crate::server::intern::{Interned, content_hash, internable};
 pub use crate::server::operation::{Operation, Pacing, Reaction, ServerModel};
 
 internable!(Server, signature);

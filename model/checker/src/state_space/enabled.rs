@@ -218,7 +218,9 @@ impl SliceModel {
                     if off || !(parks || arrives) {
                         continue;
                     }
-                    let Some((_, request)) = self.request(state, from, to, what) else { continue };
+                    let Some((_, request)) = self.request(state.server(from), to, what) else {
+                        continue;
+                    };
                     if parks && self.may_be_late(request) {
                         actions.push(Action::Park(from, to, what));
                     }

@@ -143,20 +143,9 @@ impl SliceModel {
         self.perform(server, operation, self.delivery(&state.budget, server))
     }
 
-    /// The request that `from` would send to `to`, with the sender afterwards. `None` if nothing is
-    /// due, or if the sender's term is not durable yet.
+    /// The request that the server would send to `to`, with the server afterwards. `None` if nothing
+    /// is due, or if the server's term is not durable yet.
     pub fn request(
-        &self,
-        state: &State,
-        from: NodeId,
-        to: NodeId,
-        what: RequestContent,
-    ) -> Option<(Interned<Reaction>, Interned<Envelope>)> {
-        self.request_of(state.server(from), to, what)
-    }
-
-    /// The request that this server would send.
-    pub(crate) fn request_of(
         &self,
         server: Interned<Server>,
         to: NodeId,
@@ -307,17 +296,14 @@ impl SliceModel {
                 }
                 self.own(&mut state, envelope.to, Operation::Receive(envelope), fates);
             }
-            Action::Exchange(from, to, what, _) => {
-                let (sender, request) = self.request(&state, from, to, what)?;
+            Action::Exchange(from, to, what, _) | Action::Park(from, to, what) => {
+                let (sender, request) = self.request(state.server(from), to, what)?;
                 state.servers[from.0 as usize] = sender.server;
                 state.broken = state.broken.union(sender.broken);
-                self.own(&mut state, to, Operation::Receive(request), fates);
-            }
-            Action::Park(from, to, what) => {
-                let (sender, request) = self.request(&state, from, to, what)?;
-                state.servers[from.0 as usize] = sender.server;
-                state.broken = state.broken.union(sender.broken);
-                state.add(request);
+                match action {
+                    Action::Park(..) => state.add(request),
+                    _ => self.own(&mut state, to, Operation::Receive(request), fates),
+                }
             }
             Action::Heal => state.budget.cut = 0,
             Action::Break => state.budget.cut = self.cuts(),

@@ -245,7 +245,7 @@ impl<'a> LaneCluster<'a> {
     /// Loses a message now.
     pub(crate) fn lose(&mut self, InFlight { number, arrival }: InFlight) {
         self.events.cancel(arrival);
-        let until = self.recorder.time(self.events.now);
+        let until = self.page_time();
         let message = &mut self.recorder.record.messages[number];
         (message.until, message.lost) = (until, true);
     }
@@ -300,8 +300,7 @@ impl<'a> LaneCluster<'a> {
         self.follow_leadership(id, input, before, &after);
         self.note_behind(input, effects);
         self.hear(id, input, before, &after);
-        let (at, server, term) =
-            (self.recorder.time(self.events.now), id as u64, after.current_term().0);
+        let (at, server, term) = (self.page_time(), id as u64, after.current_term().0);
         if effects.changed.iter().any(|(_, to, _)| *to == RoleName::Candidate) {
             self.recorder.record.elections.push(ServerEvent { at, server, term });
         }
@@ -369,7 +368,7 @@ impl<'a> LaneCluster<'a> {
         let behind = |refusal: &Refusal| matches!(refusal, Refusal::LogNotUpToDate { .. });
         let asks = matches!(message.body, Body::RequestVote { .. } | Body::PreVote { .. });
         if asks && effects.refused.iter().any(behind) {
-            let (at, term) = (self.recorder.time(self.events.now), message.term.0);
+            let (at, term) = (self.page_time(), message.term.0);
             self.recorder.record.behind.push(ServerEvent { at, server: from.0, term });
         }
     }
@@ -410,8 +409,13 @@ impl<'a> LaneCluster<'a> {
         text: &str,
         why: impl Into<Option<SpecFunction>>,
     ) {
-        let (at, server) = (self.recorder.time(self.events.now), server.map(|id| id as u64));
+        let (at, server) = (self.page_time(), server.map(|id| id as u64));
         self.recorder.note(Note { at, server, tone, text: text.to_owned(), why: why.into() });
+    }
+
+    /// The current time, from the start of the scene.
+    pub(crate) fn page_time(&self) -> i64 {
+        self.recorder.time(self.events.now)
     }
 
     pub(crate) fn leaders(&self) -> Vec<usize> {

@@ -16,7 +16,7 @@ impl LaneCluster<'_> {
     pub(crate) fn write(&mut self) {
         let leaders = self.leaders();
         if leaders.is_empty() {
-            self.recorder.record.refused.push(self.recorder.time(self.events.now));
+            self.recorder.record.refused.push(self.page_time());
             if !std::mem::replace(&mut self.leaderless, true) {
                 self.say(None, Tone::Bad, "No server leads, so clients cannot write.");
             }
@@ -56,7 +56,7 @@ impl LaneCluster<'_> {
     /// majority.
     pub(crate) fn read(&mut self, id: usize) {
         let newest = self.clients.newest(&self.history.committed);
-        let (at, server) = (self.recorder.time(self.events.now), id as u64);
+        let (at, server) = (self.page_time(), id as u64);
         let read = ReadRecord { at, server, answered: None, value: None, newest, stale: false };
         let number = self.recorder.record.reads.len();
         self.recorder.record.reads.push(read);
@@ -95,7 +95,7 @@ impl LaneCluster<'_> {
 
     /// Notes that a leader cannot answer reads, because it does not know whether it still leads.
     fn note_waiting(&mut self, id: usize) {
-        let (now, server) = (self.recorder.time(self.events.now), id as u64);
+        let (now, server) = (self.page_time(), id as u64);
         let waits = |read: &ReadRecord| {
             read.server == server
                 && read.answered.is_none()
@@ -111,7 +111,7 @@ impl LaneCluster<'_> {
     pub(crate) fn answer(&mut self, number: usize, id: usize, index: Option<Index>) {
         let (node, committed) = (&self.hosts[id].server.node, &self.history.committed);
         let value = index.map(|index| self.clients.value(node, index, committed));
-        let answered = Some(self.recorder.time(self.events.now));
+        let answered = Some(self.page_time());
         let read = &mut self.recorder.record.reads[number];
         let stale = value.is_some_and(|value| value < read.newest);
         let newest = read.newest;

@@ -73,18 +73,16 @@ pub(crate) struct SceneServer {
 
 impl SceneServer {
     pub(crate) fn new(server: Server, clock: AdjustableClock) -> SceneServer {
-        let (inbox, heard) = Default::default();
-        let (down, blocked, lease_over, snapshot_until, busy_until) = (None, false, false, 0, 0);
         SceneServer {
             server,
             clock,
-            down,
-            blocked,
-            lease_over,
-            snapshot_until,
-            busy_until,
-            inbox,
-            heard,
+            down: None,
+            blocked: false,
+            lease_over: false,
+            snapshot_until: 0,
+            busy_until: 0,
+            inbox: Vec::new(),
+            heard: BTreeMap::new(),
         }
     }
 

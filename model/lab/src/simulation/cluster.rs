@@ -102,12 +102,6 @@ impl SimulatedCluster {
         self.protocol.read_view(&self.servers[id].node).lease_read(self.clocks.now(id))
     }
 
-    /// The history of the run.
-    #[must_use]
-    pub fn history(&self) -> &History {
-        &self.history
-    }
-
     /// All claims and invariants that were false so far.
     #[must_use]
     pub fn found(&self) -> &Findings {

@@ -369,16 +369,11 @@ fn tick(parts: &mut Parts, (server, budget): (Id, Id)) -> NumberedResult {
 fn requests(parts: &mut Parts, (server, receivers): (Id, u32)) -> &'static [DueRequest] {
     let (model, server, mut due) = (parts.model, *parts.servers.value(server), Vec::new());
     for to in model.ids().filter(|to| receivers >> to.0 & 1 == 1 && *to != server.node.id()) {
-        for what in [RequestContent::Entries]
-            .into_iter()
-            .chain(model.slice.heartbeats.then_some(RequestContent::Heartbeat))
-        {
-            if let Some((outcome, message)) = model.request_of(server, to, what) {
-                due.push(DueRequest {
-                    what,
-                    message: parts.message(message),
-                    step: parts.step(&outcome),
-                });
+        let heartbeat = model.slice.heartbeats.then_some(RequestContent::Heartbeat);
+        for what in std::iter::once(RequestContent::Entries).chain(heartbeat) {
+            if let Some((outcome, message)) = model.request(server, to, what) {
+                let (message, step) = (parts.message(message), parts.step(&outcome));
+                due.push(DueRequest { what, message, step });
             }
         }
     }
