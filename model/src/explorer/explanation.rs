@@ -195,21 +195,13 @@ impl<R: Rules> Evidence<'_, R> {
             !quorums_intersect(rules, a.log().configuration(), b.log().configuration())
         };
         let (a, b) = pairs.into_iter().find(apart)?;
-        let ids: Vec<NodeId> = self.after.servers.iter().map(|it| it.node.id()).collect();
-        let chosen = (0u32..1 << ids.len()).find_map(|subset| {
-            let split = |inside: bool| -> Set<NodeId> {
-                let is_in = |(i, _): &(usize, &NodeId)| (subset & (1 << i) != 0) == inside;
-                ids.iter().enumerate().filter(is_in).map(|(_, id)| *id).collect()
-            };
-            let (of_a, of_b) = (split(true), split(false));
-            let quorum = |configuration: &Configuration, set: &Set<NodeId>| {
-                rules.is_quorum(configuration, &|id| set.contains(&id))
-            };
-            let fits =
-                quorum(a.log().configuration(), &of_a) && quorum(b.log().configuration(), &of_b);
-            fits.then_some((of_a, of_b))
-        });
-        let (of_a, of_b) = chosen?;
+        let servers = self.after.servers.len() as u64;
+        let side = |bits: u64| (0..servers).filter(|id| bits >> id & 1 == 1).map(NodeId).collect();
+        let wins = |node: &Node, votes: &Set<NodeId>| {
+            rules.is_quorum(node.log().configuration(), &|id| votes.contains(&id))
+        };
+        let mut splits = (0..1 << servers).map(|bits: u64| (side(bits), side(!bits)));
+        let (of_a, of_b) = splits.find(|(of_a, of_b)| wins(a, of_a) && wins(b, of_b))?;
         for (node, set) in [(a, &of_a), (b, &of_b)] {
             let configuration = node.log().configuration();
             let voters = configuration.all_voters().filter(|id| set.contains(id)).collect();
@@ -329,8 +321,7 @@ impl<R: Rules> Evidence<'_, R> {
             told.say(format!("{} is committed according to {who_says}.", capital(&shown(entry))));
             told.mark(who, &format!("commits {}", shown(entry)));
         }
-        let mut commits = self.commits().filter(|it| it.first <= first.index);
-        if let Some(commit) = commits.find(|it| it.last.index >= first.index) {
+        if let Some(commit) = self.commit_of(first.index) {
             told.say(committed(commit));
         }
         told.say(

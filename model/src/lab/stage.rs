@@ -198,14 +198,14 @@ impl StageLane {
                     lane.step(walk, at, &before, action, &after);
                     before = after;
                 }
-                None => lane.note(at + PASSES, None, Tone::Quiet, "This does not happen here."),
+                None => lane.note(at + PASSES, Tone::Quiet, "This does not happen here."),
             }
         }
         if let Some((scenario, explained)) = broken {
             let at = ends - STEP + 2 * PASSES;
             let (claim, sentence) = (scenario.claim.name(), scenario.claim.entry().sentence);
             lane.record.claims.push(BrokenClaim { at, claim, sentence });
-            lane.note(at, None, Tone::Bad, &format!("{}.", explained.title));
+            lane.note(at, Tone::Bad, &format!("{}.", explained.title));
         }
         for (_, position) in &lane.under_way {
             let message = &mut lane.record.messages[*position];
@@ -243,42 +243,13 @@ impl StageLane {
             let own = actor == Some(NodeId(id as u64));
             self.show(walk, after, id, if own { first } else { then });
         }
-        self.tell(first, actor, before, action, after, decided(&told, before, after));
+        let (tone, text) = described(at / STEP + 1, before, action, after);
+        let (server, why) = (actor.map(|id| id.0), decided(&told, before, after));
+        self.record.notes.push(Note { at: first, server, tone, text, why });
     }
 
-    /// Puts the step into words: what happened, and what it changed.
-    fn tell(
-        &mut self,
-        at: i64,
-        actor: Option<NodeId>,
-        before: &State,
-        action: Action,
-        after: &State,
-        why: Option<SpecFunction>,
-    ) {
-        let pairs = || before.servers.iter().zip(&after.servers);
-        let changed = pairs().flat_map(|(was, is)| changes(&was.node, &is.node));
-        // The picture shows the logs.
-        let changed = changed.filter(|clause| !clause.contains("'s log is now"));
-        let what = match action {
-            Action::Exchange(from, to, ..) => format!("n{to} hears from n{from}"),
-            _ => action.to_string(),
-        };
-        let clauses = std::iter::once(what).chain(changed.take(3));
-        let text: Vec<String> = clauses.map(|clause| sentence(&clause)).collect();
-        // The result refers to steps by their numbers.
-        let text = format!("Step {}: {}", at / STEP + 1, text.join(" "));
-        let elected = pairs().any(|(was, is)| is.node.is_leader() && !was.node.is_leader());
-        let tone = if elected { Tone::Good } else { Tone::Event };
-        self.note(at, actor, tone, &text);
-        if let Some(note) = self.record.notes.last_mut() {
-            note.why = why;
-        }
-    }
-
-    fn note(&mut self, at: i64, server: Option<NodeId>, tone: Tone, text: &str) {
-        let server = server.map(|id| id.0);
-        self.record.notes.push(Note { at, server, tone, text: text.to_owned(), why: None });
+    fn note(&mut self, at: i64, tone: Tone, text: &str) {
+        self.record.notes.push(Note { at, server: None, tone, text: text.to_owned(), why: None });
     }
 
     fn send(&mut self, envelope: Interned<Envelope>, sent: i64, due: i64, lost: bool) {
@@ -371,6 +342,24 @@ impl StageLane {
         self.record.commits.sort_by_key(|commit| commit.at);
         self.record
     }
+}
+
+/// The step with this number in words: what happened, and what it changed.
+fn described(number: i64, before: &State, action: Action, after: &State) -> (Tone, String) {
+    let pairs = || before.servers.iter().zip(&after.servers);
+    let changed = pairs().flat_map(|(was, is)| changes(&was.node, &is.node));
+    // The picture shows the logs.
+    let changed = changed.filter(|clause| !clause.contains("'s log is now"));
+    let what = match action {
+        Action::Exchange(from, to, ..) => format!("n{to} hears from n{from}"),
+        _ => action.to_string(),
+    };
+    let clauses = std::iter::once(what).chain(changed.take(3));
+    let text: Vec<String> = clauses.map(|clause| sentence(&clause)).collect();
+    // The result refers to steps by their numbers.
+    let text = format!("Step {}: {}", number, text.join(" "));
+    let elected = pairs().any(|(was, is)| is.node.is_leader() && !was.node.is_leader());
+    (if elected { Tone::Good } else { Tone::Event }, text)
 }
 
 /// The function of the specification that decided a step: the one that changed a server's role, or else

@@ -235,66 +235,40 @@ impl SliceModel {
         (0..self.slice.servers as u64).map(NodeId)
     }
 
+    /// The server that acts, and its operation. `None` if the action is not a single operation.
+    pub(crate) fn operation(&self, state: &State, action: Action) -> Option<(NodeId, Operation)> {
+        Some(match action {
+            Action::Timeout(id, _) => (id, Operation::Timeout),
+            Action::Tick(id, _) => (id, Operation::Tick),
+            Action::Lapse(id) => (id, self.lapse()),
+            Action::Advance(id) => (id, Operation::Advance),
+            Action::Campaign(id, _) => (id, Operation::Campaign),
+            Action::Propose(id, _) => (id, Operation::Propose),
+            Action::ChangeMembers(id, to, _) => (id, Operation::ChangeMembers(to)),
+            Action::Read(id, _) => (id, Operation::Read(self.next_token(&state.budget))),
+            Action::Transfer(id, to, _) => (id, Operation::Transfer(to)),
+            Action::Report(id, writes, _) => (id, Operation::Report(writes)),
+            Action::Crash(id, kept) => (id, Operation::Crash(kept)),
+            Action::TakeSnapshot(id, index) => (id, Operation::TakeSnapshot(index)),
+            Action::StopMoving(id, peer) => (id, Operation::StopMoving(peer)),
+            Action::Deliver(envelope, _) => (envelope.to, Operation::Receive(envelope)),
+            Action::Exchange(..) | Action::Park(..) | Action::AdvanceAll => return None,
+            Action::Wipe(_) | Action::Heal | Action::Break => return None,
+        })
+    }
+
     /// The state after the action, before any reduction. `None` if the action changes nothing.
     pub(crate) fn after(&self, last: &State, action: Action) -> Option<State> {
         let mut state = last.clone();
         let fates = action.fates();
         match action {
-            Action::Timeout(id, _) => self.own(&mut state, id, Operation::Timeout, fates),
-            Action::Tick(id, _) => self.own(&mut state, id, Operation::Tick, fates),
-            Action::Lapse(id) => self.own(&mut state, id, self.lapse(), fates),
-            Action::Advance(id) => {
-                state.clocks = state.clocks.advance(id, self.slice.servers)?;
-                self.own(&mut state, id, Operation::Advance, fates);
-            }
+            Action::Advance(id) => state.clocks = state.clocks.advance(id, self.slice.servers)?,
             Action::AdvanceAll => {
                 self.ids().for_each(|id| self.own(&mut state, id, Operation::Advance, fates));
             }
-            Action::Campaign(id, _) => self.own(&mut state, id, Operation::Campaign, fates),
-            Action::Propose(id, _) => {
-                state.budget.commands -= 1;
-                self.own(&mut state, id, Operation::Propose, fates);
-            }
-            Action::ChangeMembers(id, to, _) => {
-                let operation = Operation::ChangeMembers(to);
-                if self.act(&state, id, operation).server == state.server(id) {
-                    return None;
-                }
-                state.budget.changes -= 1;
-                self.own(&mut state, id, operation, fates);
-            }
-            Action::Read(id, _) => {
-                let token = self.next_token(&state.budget);
-                state.budget.reads -= 1;
-                self.own(&mut state, id, Operation::Read(token), fates);
-            }
-            Action::Transfer(id, to, _) => {
-                state.budget.transfers -= 1;
-                self.own(&mut state, id, Operation::Transfer(to), fates);
-            }
             Action::Wipe(id) => self.wipe(&mut state, id),
-            Action::Report(id, writes, _) => {
-                self.own(&mut state, id, Operation::Report(writes), fates);
-            }
-            Action::Crash(id, kept) => {
-                self.own(&mut state, id, Operation::Crash(kept), fates);
-                state.budget.crashes -= 1;
-            }
-            Action::TakeSnapshot(id, index) => {
-                self.own(&mut state, id, Operation::TakeSnapshot(index), fates);
-                // A refused snapshot does not count against the budget.
-                if state.servers != last.servers {
-                    state.budget.snapshots = state.budget.snapshots.saturating_sub(1);
-                }
-            }
-            Action::StopMoving(id, peer) => {
-                self.own(&mut state, id, Operation::StopMoving(peer), fates);
-            }
-            Action::Deliver(envelope, _) => {
-                if matches!(self.slice.network, NetworkModel::Pull { .. }) {
-                    state.net.retain(|other| *other != envelope);
-                }
-                self.own(&mut state, envelope.to, Operation::Receive(envelope), fates);
+            Action::Deliver(envelope, _) if self.slice.network != NetworkModel::Async => {
+                state.net.retain(|other| *other != envelope);
             }
             Action::Exchange(from, to, what, _) | Action::Park(from, to, what) => {
                 let (sender, request) = self.request(state.server(from), to, what)?;
@@ -307,6 +281,24 @@ impl SliceModel {
             }
             Action::Heal => state.budget.cut = 0,
             Action::Break => state.budget.cut = self.cuts(),
+            _ => {}
+        }
+        if let Some((id, operation)) = self.operation(last, action) {
+            self.own(&mut state, id, operation, fates);
+        }
+        // Not `Budget::after`, which the other search uses: the two searches check each other.
+        match action {
+            Action::Propose(..) => state.budget.commands -= 1,
+            Action::Read(..) => state.budget.reads -= 1,
+            Action::Transfer(..) => state.budget.transfers -= 1,
+            Action::Crash(..) => state.budget.crashes -= 1,
+            Action::ChangeMembers(id, ..) if state.server(id) == last.server(id) => return None,
+            Action::ChangeMembers(..) => state.budget.changes -= 1,
+            // A refused snapshot does not count against the budget.
+            Action::TakeSnapshot(..) if state.servers != last.servers => {
+                state.budget.snapshots = state.budget.snapshots.saturating_sub(1);
+            }
+            _ => {}
         }
         (state != *last).then_some(state)
     }
