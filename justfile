@@ -36,6 +36,10 @@ pictures:
 test:
     cargo test --features browser
 
+# The tests of nodes, random runs and pages, many times in a row: none may depend on the machine's speed
+repeat TIMES="50":
+    for run in $(seq {{TIMES}}); do cargo test -p quorate -p quorate-tests -F quorate-tests/browser --tests || exit; done
+
 # Try every interleaving of the threads of a node (two minutes to build at first, then seconds)
 loom *ARGUMENTS:
     RUSTFLAGS="--cfg quorate_loom -D warnings" cargo test -p quorate-sync --test loom --target-dir target/loom -- {{ARGUMENTS}}
