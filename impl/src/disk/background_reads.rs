@@ -41,8 +41,8 @@ impl<D: DiskFolder> Clone for SegmentReader<D> {
 
 impl<D: DiskFolder> SegmentReader<D> {
     /// The records of this stretch, up to the first unreadable one. An error is returned only if
-    /// the first record is unreadable. They are read on a thread that may wait for the disk, and that
-    /// stops early once nobody waits for the result.
+    /// the first record is unreadable. A thread that may wait for the disk reads the records. The
+    /// thread stops early once nobody waits for the result.
     pub(super) async fn records(self, stretch: Stretch) -> Result<Vec<Record>, StorageError> {
         let (answer, outcome) = oneshot::channel();
         let turn = Arc::clone(&self.turns).acquire_owned().await;

@@ -17,11 +17,13 @@ impl<H: NodeHost> Driver<H> {
     /// clients write. So the leader keeps the entries for active followers until the log reaches
     /// `entries_kept_for_peers`.
     pub(super) fn compact(&mut self) -> Result<(), StopReason> {
-        if self.kept <= self.offered || self.is_needed(self.kept, self.clock.now()) {
+        if self.snapshot_durable <= self.snapshot_compacted
+            || self.is_needed(self.snapshot_durable, self.clock.now())
+        {
             return Ok(());
         }
-        self.offered = self.kept;
-        self.step(Input::SnapshotTaken { index: self.kept }, ContentSource::Protocol)
+        self.snapshot_compacted = self.snapshot_durable;
+        self.step(Input::SnapshotTaken { index: self.snapshot_durable }, ContentSource::Protocol)
     }
 
     /// Whether an active peer still needs entries up to `index` and the log is short enough to keep
@@ -39,7 +41,7 @@ impl<H: NodeHost> Driver<H> {
     /// Whether a part of a snapshot has already been sent to the peer. A new peer shares no entries with
     /// this log until it has the snapshot.
     fn is_receiving_snapshot(&self, peer: NodeId) -> bool {
-        let moving = self.moving.get(&peer);
+        let moving = self.snapshots_in_flight.get(&peer);
         moving.is_some_and(|moving| self.outbox.moved(peer) > moving.begun)
     }
 

@@ -4,7 +4,7 @@ use quorate_spec::{Configuration, EntryId, Index, NodeId, Refusal, RoleName, Tar
 use tokio::sync::oneshot;
 
 use super::errors::ChangeError;
-use super::transfers;
+use super::leadership_transfers;
 
 /// A request to the task that owns the node.
 #[derive(Debug)]
@@ -13,7 +13,7 @@ pub(crate) enum Control {
     Campaign(oneshot::Sender<Option<Refusal>>),
     ChangeMembers(Target, oneshot::Sender<Result<(), ChangeError>>),
     /// To this voter, or to the one that can take over soonest.
-    Transfer(Option<NodeId>, transfers::TransferAnswer),
+    Transfer(Option<NodeId>, leadership_transfers::TransferAnswer),
     Shutdown,
 }
 

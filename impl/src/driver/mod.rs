@@ -8,11 +8,11 @@ pub(crate) mod changes;
 mod compact;
 pub(crate) mod control;
 pub(crate) mod errors;
+pub(crate) mod leadership_transfers;
 mod operate;
 pub(crate) mod outbox;
 mod perform;
 pub(crate) mod reads;
-pub(crate) mod transfers;
 
 use std::collections::BTreeMap;
 use std::pin::Pin;
@@ -28,9 +28,9 @@ use tracing::{error, info, warn};
 use crate::driver::changes::Changes;
 use crate::driver::control::Control;
 use crate::driver::errors::StopReason;
+use crate::driver::leadership_transfers::Transfers;
 use crate::driver::outbox::PacketOutbox;
 use crate::driver::reads::{ReadRounds, WaitingReader};
-use crate::driver::transfers::Transfers;
 use crate::machine::apply::ApplyQueue;
 use crate::machine::errors::ProposeError;
 use crate::machine::pending::{PendingProposals, Proposal};
@@ -66,15 +66,15 @@ pub(crate) struct Driver<H> {
     pub(crate) view: watch::Sender<ReadView>,
     pub(crate) effects: Effects,
     /// The last entry covered by the latest snapshot that is durable or being installed.
-    pub(crate) kept: Index,
+    pub(crate) snapshot_durable: Index,
     /// The last entries covered by the latest snapshot handed to the storage, and by the latest one
     /// that the storage reported durable or abandoned. While they differ, a snapshot is being written.
-    pub(crate) handed: Index,
-    pub(crate) reported: Index,
+    pub(crate) snapshot_submitted: Index,
+    pub(crate) snapshot_finished: Index,
     /// The last snapshot index that was reported to the node.
-    pub(crate) offered: Index,
+    pub(crate) snapshot_compacted: Index,
     /// Snapshots being sent, by receiving peer.
-    pub(crate) moving: BTreeMap<NodeId, SnapshotInFlight>,
+    pub(crate) snapshots_in_flight: BTreeMap<NodeId, SnapshotInFlight>,
     pub(crate) observer: Observer,
     pub(crate) host: H,
 }
@@ -196,7 +196,7 @@ impl<H: NodeHost> Driver<H> {
         let most = self.limits.waiting_reads.max(1);
         // Takes the next snapshot only when the previous one is durable. Otherwise a state machine
         // that is faster than the disk would fill the disk with snapshots.
-        let is_kept = self.handed <= self.reported;
+        let is_kept = self.snapshot_submitted <= self.snapshot_finished;
         tokio::select! {
             biased;
             // The last handle was dropped: nobody can use this node any more.
@@ -237,7 +237,7 @@ impl<H: NodeHost> Driver<H> {
             // `run` passes the reads on after every event.
             DriverEvent::Reads => Ok(()),
             DriverEvent::Snapshot(state) => {
-                self.keep(state);
+                self.submit_snapshot(state);
                 Ok(())
             }
             DriverEvent::Fetched(fetched) => self.fetched(fetched),
@@ -251,7 +251,7 @@ impl<H: NodeHost> Driver<H> {
 
     /// When the next timer is due: the protocol's, or a check on a snapshot transfer.
     fn next_deadline(&self) -> Instant {
-        let given_up = self.moving.values().map(|moving| moving.until).min();
+        let given_up = self.snapshots_in_flight.values().map(|moving| moving.until).min();
         let protocol = self.protocol.next_deadline(&self.node);
         given_up.map_or(protocol, |at| at.min(protocol))
     }
@@ -260,7 +260,8 @@ impl<H: NodeHost> Driver<H> {
     fn give_up_stalled_snapshots(&mut self) -> Result<(), StopReason> {
         let (now, patience) = (self.clock.now(), self.patience());
         let mut over = Vec::new();
-        for (peer, moving) in self.moving.iter_mut().filter(|(_, it)| it.until <= now) {
+        for (peer, moving) in self.snapshots_in_flight.iter_mut().filter(|(_, it)| it.until <= now)
+        {
             let moved = self.outbox.moved(*peer);
             if moved == moving.moved {
                 over.push((*peer, moving.last));
@@ -269,7 +270,7 @@ impl<H: NodeHost> Driver<H> {
             }
         }
         for (peer, index) in over {
-            self.moving.remove(&peer);
+            self.snapshots_in_flight.remove(&peer);
             self.step(Input::SnapshotFailed { peer, index }, ContentSource::Protocol)?;
         }
         Ok(())
@@ -293,22 +294,22 @@ impl<H: NodeHost> Driver<H> {
             self.transmit(now);
         }
         // `run` reports this to the node through `compact`.
-        self.kept = self.kept.max(kept);
-        if abandoned > self.reported {
+        self.snapshot_durable = self.snapshot_durable.max(kept);
+        if abandoned > self.snapshot_finished {
             self.observer.metrics.snapshots_failed.inc();
             warn!(
                 index = abandoned.0,
                 "the disk has no room for the snapshot, so the log was not compacted"
             );
         }
-        self.reported = self.reported.max(kept).max(abandoned);
+        self.snapshot_finished = self.snapshot_finished.max(kept).max(abandoned);
         failed.map_or(Ok(()), |error| Err(StopReason::Storage(error)))
     }
 
     /// Hands a snapshot to the storage. At most one of the node's own snapshots is written at a
     /// time.
-    fn keep(&mut self, state: MachineState) {
-        self.handed = self.handed.max(state.last.index);
+    fn submit_snapshot(&mut self, state: MachineState) {
+        self.snapshot_submitted = self.snapshot_submitted.max(state.last.index);
         self.storage.keep(state);
     }
 

@@ -6,7 +6,7 @@ use quorate_spec::{Input, NodeId, Target};
 use super::Driver;
 use crate::driver::control::{Control, Status};
 use crate::driver::errors::{ChangeError, StopReason};
-use crate::driver::transfers;
+use crate::driver::leadership_transfers;
 use crate::runtime::host::NodeHost;
 use crate::storage::record::ContentSource;
 
@@ -35,8 +35,8 @@ impl<H: NodeHost> Driver<H> {
             Control::Transfer(to, answer) => {
                 let now = self.clock.now();
                 let params = &self.protocol.params;
-                let until = transfers::deadline(params, now);
-                let successor = || transfers::successor(&self.node, params, now);
+                let until = leadership_transfers::deadline(params, now);
+                let successor = || leadership_transfers::successor(&self.node, params, now);
                 // Without a successor, the protocol refuses with the reason.
                 let to = to.or_else(successor).unwrap_or(self.node.id());
                 self.step(Input::TransferLeadership(to), ContentSource::Protocol)?;

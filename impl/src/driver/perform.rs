@@ -45,7 +45,7 @@ impl<H: NodeHost> Driver<H> {
         let metrics = &self.observer.metrics;
         metrics.held.set(signed(self.outbox.held() as u64));
         metrics.waiting.set(signed(self.pending.len() as u64));
-        metrics.moving.set(signed(self.moving.len() as u64));
+        metrics.moving.set(signed(self.snapshots_in_flight.len() as u64));
         self.observer.show(Vitals::of(&self.node, self.published.last_applied()));
         self.changes.answer_if_ended(&self.node);
         self.transfers.answer_if_ended(&self.node, moment.now);
@@ -149,9 +149,9 @@ impl<H: NodeHost> Driver<H> {
             let ContentSource::Snapshot(bytes) = source else {
                 return Err(StopReason::ContentMissing(last.index));
             };
-            (self.kept, self.offered) = (last.index, last.index);
+            (self.snapshot_durable, self.snapshot_compacted) = (last.index, last.index);
             let state = MachineState { last, bytes };
-            self.keep(state.clone());
+            self.submit_snapshot(state.clone());
             self.storage.submit(persist, Vec::new());
             return Ok(Some(state));
         }
@@ -200,7 +200,8 @@ impl<H: NodeHost> Driver<H> {
                     let (last, moved) = (self.node.log().base().index, self.outbox.moved(peer));
                     // If no bytes have moved by then, the transfer has failed and is started again.
                     let until = now.after(self.patience());
-                    self.moving.insert(peer, SnapshotInFlight { last, begun: moved, moved, until });
+                    self.snapshots_in_flight
+                        .insert(peer, SnapshotInFlight { last, begun: moved, moved, until });
                 }
                 self.outbox.post(request, records, state);
             }

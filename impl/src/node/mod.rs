@@ -18,9 +18,9 @@ use crate::client::handle::Handle;
 use crate::driver::changes::Changes;
 use crate::driver::control::Control;
 use crate::driver::errors::StopReason;
+use crate::driver::leadership_transfers::Transfers;
 use crate::driver::outbox::PacketOutbox;
 use crate::driver::reads::{ReadPath, ReadRounds};
-use crate::driver::transfers::Transfers;
 use crate::driver::{Drive, Driver, Inputs};
 use crate::machine::StateMachine;
 use crate::machine::apply::Applier;
@@ -180,10 +180,10 @@ impl Builder {
                 taken: Vec::new(),
                 came: Vec::new(),
             },
-            kept: base.index,
-            offered: base.index,
-            handed: Index::ZERO,
-            reported: Index::ZERO,
+            snapshot_durable: base.index,
+            snapshot_compacted: base.index,
+            snapshot_submitted: Index::ZERO,
+            snapshot_finished: Index::ZERO,
             fetches: Fetches::new(&limits),
             outbox: PacketOutbox::new(id, transport, limits.held_limit(), metrics.dropped.clone()),
             pending: PendingProposals::default(),
@@ -191,7 +191,7 @@ impl Builder {
             transfers: Transfers::default(),
             reads: ReadRounds::new(host.unique()),
             effects: Effects::default(),
-            moving: BTreeMap::new(),
+            snapshots_in_flight: BTreeMap::new(),
             protocol,
             node,
             limits,

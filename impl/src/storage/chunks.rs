@@ -151,16 +151,22 @@ struct ChunkStoreState {
 /// written. The task that owns the node never locks it.
 struct Chunks {
     known: BTreeMap<ChunkName, Weak<SnapshotChunk>>,
-    /// The last entry of the snapshot that was offered last.
-    offered: Option<EntryId>,
-    /// The chunks of that snapshot that are here, with which a broken transfer can continue.
-    resumable: BTreeMap<ChunkName, Arc<SnapshotChunk>>,
-    /// The chunks of the offer before it. The next snapshot usually shares most of them.
-    superseded: BTreeMap<ChunkName, Arc<SnapshotChunk>>,
+    /// The latest offer. A broken transfer continues with its chunks.
+    latest: OfferedChunks,
+    /// The previous offer. The next snapshot usually shares most of its chunks.
+    previous: OfferedChunks,
     /// When a transfer last stored a chunk or looked for one.
     last_use: Instant,
     /// Whether files may still be written and removed.
     is_open: bool,
+}
+
+/// The stored chunks of a snapshot that a leader has offered.
+#[derive(Default)]
+struct OfferedChunks {
+    /// The snapshot's last entry. None for the chunks that were on the disk at the start.
+    last: Option<EntryId>,
+    chunks: BTreeMap<ChunkName, Arc<SnapshotChunk>>,
 }
 
 impl Default for ChunkStore {
@@ -190,12 +196,11 @@ impl ChunkStore {
                 .iter()
                 .map(move |name| Arc::new(SnapshotChunk { name: *name, location: location(files) }))
         });
-        let resumable: BTreeMap<_, _> = found.map(|chunk| (chunk.name, chunk)).collect();
+        let found: BTreeMap<_, _> = found.map(|chunk| (chunk.name, chunk)).collect();
         let chunks = Chunks {
-            known: resumable.iter().map(|(name, chunk)| (*name, Arc::downgrade(chunk))).collect(),
-            offered: None,
-            resumable,
-            superseded: BTreeMap::new(),
+            known: found.iter().map(|(name, chunk)| (*name, Arc::downgrade(chunk))).collect(),
+            latest: OfferedChunks { last: None, chunks: found },
+            previous: OfferedChunks::default(),
             last_use: Instant::now(),
             is_open: true,
         };
@@ -259,23 +264,33 @@ impl ChunkStore {
     /// A transfer of the snapshot up to `last` begins or continues. Only the chunks of this snapshot and
     /// of the previous one stay, or a slow node would collect every snapshot that it was offered.
     pub(crate) fn offer(&self, last: EntryId) {
-        let mut chunks = self.lock();
-        if chunks.offered.replace(last) != Some(last) {
-            chunks.superseded = std::mem::take(&mut chunks.resumable);
+        let Chunks { latest, previous, last_use, .. } = &mut *self.lock();
+        *last_use = Instant::now();
+        if latest.last == Some(last) {
+            return;
         }
+        if previous.last == Some(last) {
+            std::mem::swap(latest, previous);
+        } else if !latest.chunks.is_empty() {
+            *previous = std::mem::take(latest);
+        }
+        latest.last = Some(last);
     }
 
-    /// The chunk with this name, if a transfer can use it. A chunk of an earlier snapshot is read,
-    /// because it may have rotted, and the node could not restore the snapshot then.
-    pub(crate) fn reusable(&self, name: ChunkName) -> Option<Arc<SnapshotChunk>> {
-        let is_recent = self.lock().resumable.contains_key(&name);
-        self.get(name).filter(|it| if is_recent { it.is_intact() } else { it.read().is_ok() })
+    /// The chunk with this name, if the transfer of the snapshot up to `last` can use it. A chunk of
+    /// another snapshot is read first. If it has rotted, the node could not restore the new one.
+    pub(crate) fn reusable(&self, name: ChunkName, last: EntryId) -> Option<Arc<SnapshotChunk>> {
+        let chunks = self.lock();
+        let chunk = chunks.get(name)?;
+        let is_of_it = chunks.latest.last == Some(last) && chunks.latest.chunks.contains_key(&name);
+        drop(chunks);
+        (is_of_it && chunk.is_intact() || chunk.read().is_ok()).then_some(chunk)
     }
 
     /// Keeps a chunk for the next attempt, in case the transfer breaks.
     pub(crate) fn keep_resumable(&self, chunk: Arc<SnapshotChunk>) {
         let mut chunks = self.lock();
-        chunks.resumable.insert(chunk.name, chunk);
+        chunks.latest.chunks.insert(chunk.name, chunk);
         chunks.last_use = Instant::now();
     }
 
@@ -330,8 +345,8 @@ impl Chunks {
     }
 
     fn release_transfers(&mut self) {
-        self.resumable.clear();
-        self.superseded.clear();
+        self.latest.chunks.clear();
+        self.previous.chunks.clear();
     }
 }
 
@@ -339,5 +354,31 @@ impl fmt::Debug for ChunkStore {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let place = if self.0.files.is_some() { "on a disk" } else { "in memory" };
         write!(f, "ChunkStore({place}, {} chunks)", self.lock().known.len())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use quorate_spec::{Index, Term};
+
+    use super::*;
+
+    /// Offers these snapshots in turn. Each may bring one chunk. Returns the chunks that stay.
+    fn staying(offers: &[(u64, Option<u8>)]) -> Vec<u8> {
+        let store = ChunkStore::default();
+        for (index, byte) in offers {
+            store.offer(EntryId { term: Term(1), index: Index(*index) });
+            if let Some(byte) = byte {
+                store.keep_resumable(store.put(&[*byte], 0).expect("memory has room").0);
+            }
+        }
+        (0..10).filter(|byte| store.get(ChunkName::of(&[*byte])).is_some()).collect()
+    }
+
+    #[test]
+    fn the_chunks_of_the_last_two_transfers_stay() {
+        assert_eq!(staying(&[(1, Some(1)), (2, Some(2)), (3, Some(3))]), [2, 3]);
+        assert_eq!(staying(&[(1, Some(1)), (2, Some(2)), (1, Some(3))]), [1, 2, 3], "two leaders");
+        assert_eq!(staying(&[(1, Some(1)), (2, None), (3, Some(3))]), [1, 3], "an empty attempt");
     }
 }

@@ -189,7 +189,7 @@ impl Theory {
         Ok(())
     }
 
-    /// `Expr: t u` declares a sort, the order of its things, and the letters of its variables.
+    /// `Term: t u` declares a sort, the order of its things, and the letters of its variables.
     fn declare_sort(&mut self, text: &str) {
         let (sort, letters) = text.split_once(':').unwrap_or((text, ""));
         let signature = Signature { arguments: vec![sort.into(), sort.into()], value: None };

@@ -10,6 +10,9 @@
 //! * [`history`]: holds over the whole run. It remembers who led, and what was created and
 //!   committed.
 //! * [`cluster`]: holds between the servers in one state.
+//!
+//! To add a claim, write its function in one of these, name it in [`claim`], and describe it in the
+//! table in [`entry`]. `CONTRIBUTING.md` has the steps.
 
 pub mod claim;
 pub mod cluster;

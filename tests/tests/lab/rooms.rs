@@ -165,7 +165,11 @@ async fn axe_finds_nothing() {
             .into_iter()
             .chain(others.map(str::to_owned));
         for address in all {
-            page.follow(&format!("#{address}")).await;
+            match others.contains(&address.as_str()) {
+                // These pages must also be complete if no scene was shown before.
+                true => page.visit(&format!("#{address}")).await,
+                false => page.follow(&format!("#{address}")).await,
+            }
             let found = page.violations(&axe).await;
             assert_eq!(found, Vec::<String>::new(), "{address}, {width} wide, {scheme}");
         }

@@ -5,7 +5,7 @@ use std::io;
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
-use quorate_spec::{Body, Envelope, NodeId};
+use quorate_spec::{Body, EntryId, Envelope, NodeId};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::task::{JoinError, JoinHandle};
 use tracing::{Instrument, info, info_span, warn};
@@ -144,7 +144,7 @@ async fn take(
                 if !is_honest {
                     return Err(SnapshotFault::WrongLength.into());
                 }
-                chunks.extend(arriving.chunks(&names).await?);
+                chunks.extend(arriving.chunks(&names, offer.last).await?);
             }
             (FrameKind::Finish, body) if length == offer.length => {
                 break codec::decode_install(body)?;
@@ -174,11 +174,15 @@ struct IncomingSnapshot<'a> {
 }
 
 impl IncomingSnapshot<'_> {
-    /// The chunks with these names, from this node's store or from the sender.
-    async fn chunks(&mut self, names: &[ChunkName]) -> Result<Vec<Arc<SnapshotChunk>>, Fault> {
+    /// These chunks of the snapshot up to `last`, from this node's store or from the sender.
+    async fn chunks(
+        &mut self,
+        names: &[ChunkName],
+        last: EntryId,
+    ) -> Result<Vec<Arc<SnapshotChunk>>, Fault> {
         let (wanted, is_known) = (names.to_vec(), self.is_known);
         let look = move |store: &ChunkStore| {
-            let found: Vec<_> = wanted.into_iter().map(|name| store.reusable(name)).collect();
+            let found: Vec<_> = wanted.into_iter().map(|name| store.reusable(name, last)).collect();
             if is_known {
                 found.iter().flatten().for_each(|chunk| store.keep_resumable(Arc::clone(chunk)));
             }

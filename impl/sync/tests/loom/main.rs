@@ -2,7 +2,7 @@
 //! them see. They run only under `--cfg quorate_loom`; `CONTRIBUTING.md` has the command.
 //!
 //! Each test requires a minimum number of executions. A type that loom does not know would give
-//! only one, and prove nothing. For each promise of `Promises`, one test breaks it and expects loom to
+//! only one, and prove nothing. For each constant of `Promises`, one test breaks it and expects loom to
 //! find the bug.
 
 #[cfg(quorate_loom)]
