@@ -10,7 +10,6 @@ use std::convert::Infallible;
 use std::io;
 use std::sync::{Arc, Mutex, MutexGuard, mpsc};
 use std::thread;
-use std::time::Duration;
 
 use quorate_spec::{EntryId, Index};
 use xxhash_rust::xxh3::xxh3_64_with_seed;
@@ -25,9 +24,6 @@ use crate::storage::StorageError;
 use crate::storage::chunks::{ChunkFiles, ChunkName, ChunkStore, SnapshotChunk};
 use crate::storage::record::MachineState;
 use crate::storage::state::StateBytes;
-
-/// How long the chunks of a broken transfer stay if the transport does not decide it.
-const RESUMABLE: Duration = Duration::from_secs(10 * 60);
 
 /// The names of files that are still being written.
 const UNFINISHED: &str = "list.part";
@@ -100,7 +96,7 @@ impl<D: DiskFolder> SnapshotFiles<D> {
         states.held.remove(&last.index);
         drop(states);
         bytes.drop_here();
-        self.chunks.sweep(RESUMABLE);
+        self.chunks.sweep();
         Job::Abandoned(last, failure)
     }
 
@@ -123,7 +119,7 @@ impl<D: DiskFolder> SnapshotFiles<D> {
                 let _ = self.disk.remove(&name);
             }
         }
-        self.chunks.sweep(RESUMABLE);
+        self.chunks.sweep();
         Ok(())
     }
 

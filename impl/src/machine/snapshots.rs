@@ -4,7 +4,6 @@ use std::io::{self, Write};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 use std::thread;
-use std::time::Duration;
 
 use quorate_spec::{EntryId, Index};
 use tokio::sync::{mpsc, watch};
@@ -54,7 +53,7 @@ impl Snapshots {
         let alive = self.alive.clone();
         let started = host.spawn(move || {
             // Makes room first. Chunks of a broken transfer stay.
-            chunks.sweep(Duration::MAX);
+            chunks.sweep();
             let written = || written(last, write, page);
             // If there is no snapshot, dropping `room` makes room for the next one.
             if let Some(taken) = catch_unwind(AssertUnwindSafe(written)).transpose() {
@@ -65,7 +64,7 @@ impl Snapshots {
                 }
             } else {
                 // Frees what the abandoned snapshot has written, because the disk may be full.
-                chunks.sweep(Duration::MAX);
+                chunks.sweep();
             }
             drop(alive);
         });

@@ -21,6 +21,9 @@ use crate::storage::state::StateBytes;
 /// none has more than twice.
 pub(crate) const MEAN_LENGTH: usize = 1 << 20;
 
+/// How long the chunks of a broken transfer stay, unless the transport sets another time.
+pub(crate) const DEFAULT_PATIENCE: Duration = Duration::from_secs(10 * 60);
+
 /// The length of a stored name in bytes.
 const NAME_LENGTH: usize = OUT_LEN + 4;
 
@@ -157,6 +160,8 @@ struct Chunks {
     previous: OfferedChunks,
     /// When a transfer last stored a chunk or looked for one.
     last_use: Instant,
+    /// How long after `last_use` the offered chunks stay.
+    patience: Duration,
     /// Whether files may still be written and removed.
     is_open: bool,
 }
@@ -202,6 +207,7 @@ impl ChunkStore {
             latest: OfferedChunks { last: None, chunks: found },
             previous: OfferedChunks::default(),
             last_use: Instant::now(),
+            patience: DEFAULT_PATIENCE,
             is_open: true,
         };
         ChunkStore(Arc::new(ChunkStoreState { files, mean, chunks: Mutex::new(chunks) }))
@@ -210,6 +216,11 @@ impl ChunkStore {
     /// The mean length of a chunk in bytes.
     pub(crate) fn mean(&self) -> usize {
         self.0.mean
+    }
+
+    /// Sets how long the chunks of a broken transfer stay.
+    pub(crate) fn set_patience(&self, patience: Duration) {
+        self.lock().patience = patience;
     }
 
     /// The chunk with this name. Its bytes may be damaged.
@@ -301,18 +312,21 @@ impl ChunkStore {
         }
     }
 
-    /// Removes the chunks that no snapshot contains any more. Chunks of a broken transfer are removed once
-    /// no transfer has used the store for `patience`.
-    pub(crate) fn sweep(&self, patience: Duration) {
-        {
-            let mut chunks = self.lock();
-            if chunks.last_use.elapsed() >= patience {
-                chunks.release_transfers();
-            }
-        }
+    /// Removes the chunks of broken transfers at once, and all other unused chunks.
+    pub(crate) fn abandon_transfers(&self) {
+        self.lock().release_transfers();
+        self.sweep();
+    }
+
+    /// Removes the chunks that no snapshot contains any more. The chunks of a broken transfer stay until
+    /// the store's patience ends.
+    pub(crate) fn sweep(&self) {
         let is_unused = |chunk: &Weak<SnapshotChunk>| chunk.strong_count() == 0;
         let unused: Vec<ChunkName> = {
-            let chunks = self.lock();
+            let mut chunks = self.lock();
+            if chunks.last_use.elapsed() >= chunks.patience {
+                chunks.release_transfers();
+            }
             let unused = chunks.known.iter().filter(|(_, chunk)| is_unused(chunk));
             unused.map(|(name, _)| *name).collect()
         };
@@ -373,6 +387,18 @@ mod tests {
             }
         }
         (0..10).filter(|byte| store.get(ChunkName::of(&[*byte])).is_some()).collect()
+    }
+
+    #[test]
+    fn the_chunks_of_a_broken_transfer_stay_until_the_patience_ends() {
+        let store = ChunkStore::default();
+        store.set_patience(3 * DEFAULT_PATIENCE);
+        store.keep_resumable(store.put(&[1], 0).expect("memory has room").0);
+        for stays in [true, false] {
+            store.lock().last_use -= 2 * DEFAULT_PATIENCE;
+            store.sweep();
+            assert_eq!(store.get(ChunkName::of(&[1])).is_some(), stays);
+        }
     }
 
     #[test]

@@ -5,6 +5,7 @@ use std::time::Duration;
 use super::codec::MAX_HEAD;
 use crate::machine::sessions::pieces;
 use crate::runtime::limits::{Limits, LimitsError};
+use crate::storage::chunks::DEFAULT_PATIENCE;
 use crate::transport::inbox::MOST_BYTES;
 
 /// How much a transport accepts, and how long it waits. Use the same `max_frame` and `max_snapshot`
@@ -82,7 +83,7 @@ impl Default for NetLimits {
             longest_backoff: Duration::from_secs(1),
             snapshot_rate: 64 << 20,
             max_snapshot: 1 << 40,
-            snapshot_patience: Duration::from_secs(10 * 60),
+            snapshot_patience: DEFAULT_PATIENCE,
         }
     }
 }

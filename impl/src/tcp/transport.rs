@@ -159,6 +159,7 @@ impl TcpTransport {
                 tracing::info!(node = %id, cluster = %me.cluster, %listening, "listening with TLS");
             }
         }
+        chunks.set_patience(limits.snapshot_patience);
         let (inbox, packets) = inbox(limits.inbox, limits.inbox_bytes);
         let (letters_in, letters) =
             crate::transport::inbox::inbox(limits.inbox, limits.inbox_bytes);
@@ -331,9 +332,9 @@ async fn run(shared: Arc<TransportState>, listener: TcpListener, mut tasks: Peer
             },
             Some(_) = visitors.join_next() => {}
             _ = looks.tick() => {
-                let (chunks, patience) = (shared.chunks.clone(), limits.snapshot_patience);
+                let chunks = shared.chunks.clone();
                 // The disk may be slow.
-                drop(tokio::task::spawn_blocking(move || chunks.sweep(patience)));
+                drop(tokio::task::spawn_blocking(move || chunks.sweep()));
             }
             // Cannot fail, because `shared` contains the sender.
             _ = addresses.changed() => {}

@@ -274,7 +274,7 @@ async fn a_transfer_continues_after_a_crash_of_the_receiver() {
     let one = open(1, slow).await;
     let sent = install(2, 9, &state(16 << 20));
 
-    let (mut two, storage) = receiver_on_disk(&path, &one).await;
+    let (mut two, storage) = receiver_on_disk(&path, &one, limits()).await;
     one.reaches(&mut two).await;
     one.transport.send(sent.clone());
     eventually("a half has arrived", || (came(&two) > 8 << 20).then_some(())).await;
@@ -286,7 +286,7 @@ async fn a_transfer_continues_after_a_crash_of_the_receiver() {
     assert!(there > 4 << 20, "{there} bytes are on the disk");
     let damaged = damage(&files[0]);
 
-    let (mut two, storage) = receiver_on_disk(&path, &one).await;
+    let (mut two, storage) = receiver_on_disk(&path, &one, limits()).await;
     let arrived = next_state(&mut two).await.state.expect("the packet has a snapshot");
     assert_eq!(Some(&arrived), sent.state.as_ref());
     assert!(arrived.to_vec().expect("the damaged chunk was replaced") == bytes_of(&sent));
@@ -298,7 +298,7 @@ async fn a_transfer_continues_after_a_crash_of_the_receiver() {
 async fn a_chunk_that_rots_while_the_receiver_runs_is_requested_again() {
     let folder = tempfile::tempdir().expect("a temporary directory can be created");
     let one = open(1, limits()).await;
-    let (mut two, storage) = receiver_on_disk(folder.path(), &one).await;
+    let (mut two, storage) = receiver_on_disk(folder.path(), &one, limits()).await;
     one.reaches(&mut two).await;
     let state = state(3 << 20);
     one.transport.send(install(2, 9, &state));
@@ -315,7 +315,7 @@ async fn a_chunk_that_rots_while_the_receiver_runs_is_requested_again() {
 async fn chunks_of_outdated_transfers_do_not_pile_up() {
     let folder = tempfile::tempdir().expect("a temporary directory can be created");
     let one = open(1, limits()).await;
-    let (mut two, storage) = receiver_on_disk(folder.path(), &one).await;
+    let (mut two, storage) = receiver_on_disk(folder.path(), &one, limits()).await;
     one.reaches(&mut two).await;
     for index in 1..=6 {
         // Each state is one chunk, and the node installs none of them.
@@ -326,12 +326,28 @@ async fn chunks_of_outdated_transfers_do_not_pile_up() {
     storage.close().await;
 }
 
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn chunks_that_no_transfer_uses_are_removed_after_the_snapshot_patience() {
+    let folder = tempfile::tempdir().expect("a temporary directory can be created");
+    let one = open(1, limits()).await;
+    let impatient = NetLimits { snapshot_patience: Duration::from_secs(1), ..limits() };
+    let (mut two, storage) = receiver_on_disk(folder.path(), &one, impatient).await;
+    one.reaches(&mut two).await;
+    one.transport.send(install(2, 9, &state(1 << 16)));
+    let arrived = next_state(&mut two).await;
+    assert_eq!(chunk_files(folder.path()).len(), 1);
+    drop(arrived);
+    eventually("the chunk is removed", || chunk_files(folder.path()).is_empty().then_some(()))
+        .await;
+    storage.close().await;
+}
+
 /// Starts node 2, which knows the sender and stores its chunks in this directory.
-async fn receiver_on_disk(directory: &Path, sender: &End) -> (End, DiskStorage) {
+async fn receiver_on_disk(directory: &Path, sender: &End, limits: NetLimits) -> (End, DiskStorage) {
     let disk = DiskOptions::new(7, TWO, Configuration::default());
     let storage = DiskStorage::open(directory, disk).expect("the directory is closed");
-    let two = End::start(TcpOptions { chunks: storage.chunks(), ..options(2, Security::Open) });
-    let two = two.await;
+    let chunks = storage.chunks();
+    let two = End::start(TcpOptions { chunks, limits, ..options(2, Security::Open) }).await;
     two.learn(sender);
     sender.learn(&two);
     (two, storage)

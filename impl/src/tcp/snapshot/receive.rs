@@ -3,7 +3,6 @@
 use std::collections::BTreeMap;
 use std::io;
 use std::sync::{Arc, Mutex, MutexGuard};
-use std::time::Duration;
 
 use quorate_spec::{Body, EntryId, Envelope, NodeId};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
@@ -75,7 +74,7 @@ pub(crate) async fn receive(
                 if reason == SnapshotFault::NotStored {
                     // Gives the room back. The received chunks are dropped by now.
                     let chunks = shared.chunks.clone();
-                    drop(tokio::task::spawn_blocking(move || chunks.sweep(Duration::ZERO)));
+                    drop(tokio::task::spawn_blocking(move || chunks.abandon_transfers()));
                 }
                 let _ = answer(shared, &mut frames, FrameKind::Declined, |body| {
                     codec::put(&reason, body)
@@ -124,7 +123,7 @@ async fn take(
         if is_known {
             store.offer(offer.last);
         }
-        store.sweep(Duration::MAX);
+        store.sweep();
     };
     arriving.in_background(make_room).await.map_err(ended)?;
     let (mut chunks, mut length) = (Vec::new(), 0);

@@ -230,7 +230,7 @@ async fn a_link_that_is_cut_at_any_byte_repeats_at_most_one_chunk() {
             assert!(at > 3 * CHUNK, "only {at} cuts");
             return println!("{at} cuts");
         }
-        storage.chunks().sweep(Duration::ZERO);
+        storage.chunks().abandon_transfers();
     }
 }
 
