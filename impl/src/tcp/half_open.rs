@@ -9,6 +9,7 @@
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv6Addr};
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 
 use tokio::sync::oneshot;
@@ -18,6 +19,9 @@ use crate::runtime::lock::lock;
 /// The places of all half-open connections.
 pub(crate) struct HalfOpen {
     most: usize,
+    /// The next connection's number. None is used twice, because an evicted connection frees its
+    /// number late. The lowest number is the oldest connection.
+    next: AtomicU64,
     taken: Mutex<BTreeMap<u64, SlotHolder>>,
 }
 
@@ -38,7 +42,7 @@ pub(crate) struct HandshakeSlot {
 
 impl HalfOpen {
     pub(crate) fn new(most: usize) -> HalfOpen {
-        HalfOpen { most: most.max(1), taken: Mutex::default() }
+        HalfOpen { most: most.max(1), next: AtomicU64::new(0), taken: Mutex::default() }
     }
 
     /// Gives a place to a new connection. If there are too many, another connection loses its
@@ -46,8 +50,7 @@ impl HalfOpen {
     pub(crate) fn enter(self: &Arc<HalfOpen>, from: IpAddr, is_peer: bool) -> HandshakeSlot {
         let (keeps, lost) = oneshot::channel();
         let mut taken = lock(&self.taken);
-        // Numbers grow with time, so the lowest is the oldest.
-        let number = taken.last_key_value().map_or(0, |(last, _)| last + 1);
+        let number = self.next.fetch_add(1, Ordering::Relaxed);
         taken.insert(number, SlotHolder { from: network(from), is_peer, _keeps: keeps });
         if taken.len() > self.most {
             evict(&mut taken);
@@ -120,6 +123,16 @@ mod tests {
         assert!(has_place(&mut peer));
         drop((peer, strangers));
         assert!(lock(&all.taken).is_empty(), "each place is free again");
+    }
+
+    #[test]
+    fn a_connection_that_lost_its_place_frees_no_other_one() {
+        let all = Arc::new(HalfOpen::new(1));
+        let _earlier_peer = enter(&all, [10, 0, 0, 1], true);
+        let stranger = enter(&all, LOUD, false);
+        let mut peer = enter(&all, [10, 0, 0, 1], true);
+        drop(stranger);
+        assert!(has_place(&mut peer));
     }
 
     #[test]

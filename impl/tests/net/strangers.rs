@@ -247,6 +247,27 @@ async fn silent_connections_from_many_addresses_do_not_keep_a_node_out() {
     gets_in_beside((2..72).map(|host| Ipv4Addr::new(127, 0, 0, host))).await;
 }
 
+#[cfg(target_os = "linux")]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_slow_handshake_from_a_peers_address_outlasts_a_flood() {
+    let forever = Duration::from_secs(3600);
+    let limits = NetLimits { handshake_patience: forever, ..options(1, Security::Open).limits };
+    let one = End::start(TcpOptions { limits, ..options(1, Security::Open) }).await;
+    let mut two = End::open(2).await;
+    one.learn(&two);
+    one.reaches(&mut two).await;
+    let mut slow = TcpStream::connect(one.address()).await.expect("the node listens");
+    let mut flood = JoinSet::new();
+    for host in 2..72 {
+        flood.spawn(stay_silent(Ipv4Addr::new(127, 0, 0, host), one.transport.listening()));
+    }
+    one.turned_away(|fault| *fault == Fault::Crowded).await;
+    slow.write_all(&hello(3, 1)).await.expect("the connection is still open");
+    let mut answer = [0; 114];
+    slow.read_exact(&mut answer).await.expect("the node answers");
+    assert_eq!(verdict(&answer), Some(0));
+}
+
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn strangers_who_finish_their_handshake_do_not_keep_a_known_node_out() {
     // Without this, the strangers would be disconnected for their silence.
