@@ -1,6 +1,9 @@
 //! The warnings in a node's log. This is a program of its own, because a process remembers whether
 //! anyone listens to a log line.
 
+#[path = "common/patience.rs"]
+mod patience;
+
 use std::fmt::Debug;
 use std::path::Path;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -10,15 +13,18 @@ use quorate::storage::ChunkStore;
 use quorate::tcp::tls::certificate_name;
 use quorate::tcp::{Addresses, ClusterId, NetLimits, Security, TcpOptions, TcpTransport, Tls};
 use quorate::testing::NoState;
+use quorate::transport::{Packet, Transport};
 use quorate::{Begin, Builder, Site, TcpNode};
-use quorate_spec::NodeId;
-use tokio::io::AsyncWriteExt;
+use quorate_spec::{Body, Envelope, Message, NodeId, Term};
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::task::JoinSet;
-use tokio::time::Duration;
+use tokio::time::{Duration, Instant};
 use tracing::field::{Field, Visit};
 use tracing::span::{Attributes, Id, Record};
 use tracing::{Event, Level, Metadata, Subscriber};
+
+use self::patience::{eventually, soon};
 
 /// Stores all warnings.
 #[derive(Clone, Default)]
@@ -113,9 +119,7 @@ async fn an_unreachable_peer_is_logged_once() {
     let (transport, _arrivals) =
         TcpTransport::start(start).await.expect("the transport can listen");
     let faults = || warnings.all().into_iter().filter(|it| it.contains("no connection")).count();
-    while faults() == 0 {
-        tokio::time::sleep(few).await;
-    }
+    eventually("the peer is logged", || (faults() > 0).then_some(())).await;
     tokio::time::sleep(10 * few).await;
     assert_eq!(faults(), 1, "{:?}", warnings.all());
     transport.shutdown().await;
@@ -145,10 +149,8 @@ async fn a_waiting_founder_logs_the_missing_founders() {
     let node = builder.open(site(folder.path(), &[1, 2]), NoState).await.expect("the node starts");
     let begins = "the new cluster has not begun";
     let told = || warnings.all().into_iter().find(|it| it.contains(begins));
-    while told().is_none() {
-        tokio::time::sleep(few).await;
-    }
-    assert!(told().is_some_and(|it| it.contains("missing=\"2\"")), "{:?}", warnings.all());
+    let told = eventually("the founder says that it waits", told).await;
+    assert!(told.contains("missing=\"2\""), "{told}");
     node.shutdown().await;
 }
 
@@ -206,22 +208,27 @@ async fn two_processes_with_one_id_are_logged_but_a_restart_is_not() {
             TcpOptions { id: NodeId(2), addresses, register: Register::default(), ..start.clone() };
         let (two, _) = TcpTransport::start(start).await.expect("the transport can listen");
         let this = two.identity().incarnation;
-        while one.status().heard.get(&NodeId(2)).is_none_or(|heard| heard.incarnation != this) {
-            tokio::time::sleep(Duration::from_millis(2)).await;
-        }
+        let heard = || one.status().heard.remove(&NodeId(2)).filter(|it| it.incarnation == this);
+        eventually("the process has connected", heard).await;
         two
     };
     let told = || warnings.all().into_iter().filter(|it| it.contains("peer=2")).collect::<Vec<_>>();
     let address = one.listening().to_string();
     process(lingering(address.clone()).await).await.shutdown().await;
     let second = process(address.clone()).await;
+    // A node judges a process after each of its packets, so the second one shows the first verdict.
+    let message = Message::new(Term(1), Body::TimeoutNow);
+    let envelope = Envelope { from: NodeId(2), to: NodeId(1), message };
+    let two_arrived = || {
+        second.send(Packet { envelope: envelope.clone(), records: Vec::new(), state: None });
+        one.status().heard.remove(&NodeId(2)).filter(|heard| heard.packets >= 2)
+    };
+    eventually("two packets have arrived", two_arrived).await;
     assert_eq!(told(), Vec::<String>::new(), "a restarted process causes no warning");
 
     let third = process(address).await;
-    while told().is_empty() {
-        tokio::time::sleep(Duration::from_millis(2)).await;
-    }
-    assert!(told()[0].contains("two processes run under the id"), "{:?}", told());
+    let warning = eventually("the node warns", || told().pop()).await;
+    assert!(warning.contains("two processes run under the id"), "{warning}");
     for transport in [second, third, one] {
         transport.shutdown().await;
     }
@@ -242,16 +249,30 @@ async fn many_connection_lines_do_not_suppress_a_warning() {
         let start = TcpOptions { id, addresses, ..options(Security::Open) };
         others.push(TcpTransport::start(start).await.expect("it can listen"));
     }
-    while one.status().heard.len() < others.len() {
-        tokio::time::sleep(Duration::from_millis(2)).await;
-    }
+    let all_connected = || (one.status().heard.len() == others.len()).then_some(());
+    eventually("all have connected", all_connected).await;
     let mut http = TcpStream::connect(one.listening()).await.expect("it listens");
     http.write_all(&b"GET / HTTP/1.1\r\n\r\n".repeat(9)).await.expect("it reads");
-    let warned = async {
-        while !warnings.all().iter().any(|it| it.contains("refused a connection")) {
-            tokio::time::sleep(Duration::from_millis(2)).await;
-        }
-    };
-    let warned = tokio::time::timeout(Duration::from_secs(60), warned).await;
-    assert!(warned.is_ok(), "{:?}", warnings.all());
+    let refusal = || warnings.all().into_iter().find(|it| it.contains("refused a connection"));
+    eventually("the refusal is logged", refusal).await;
+}
+
+#[tokio::test]
+async fn a_hundred_refusals_cause_few_warnings() {
+    let warnings = Warnings::default();
+    let _heard = tracing::subscriber::set_default(warnings.clone());
+    let began = Instant::now();
+    let (one, _arrivals) =
+        TcpTransport::start(options(Security::Open)).await.expect("it can listen");
+    // The same fault twice in a row is logged only once, so two faults alternate.
+    let wrong = [vec![7; 200], b"QUORATE\n".repeat(25)];
+    for bytes in wrong.iter().cycle().take(100) {
+        let mut stream = TcpStream::connect(one.listening()).await.expect("it listens");
+        stream.write_all(bytes).await.expect("it reads");
+        // A reset connection has ended as well.
+        let _ = soon("the connection ends", stream.read_to_end(&mut Vec::new())).await;
+    }
+    let lines = warnings.all().iter().filter(|it| it.contains("refused a connection")).count();
+    let minutes = 1 + began.elapsed().as_secs() / 60;
+    assert!((10..=10 * minutes).contains(&(lines as u64)), "{lines} lines");
 }
