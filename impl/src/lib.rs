@@ -97,11 +97,15 @@
 //! The protocol is the function [`quorate_spec::Protocol::step`]. The model checker explores this
 //! function, and the driver calls it. So this crate decides nothing about terms, votes, quorums or
 //! commits: it moves bytes, reads the clock and performs the effects of each step. Two decisions
-//! remain:
+//! about safety remain:
 //!
 //! * With whom a node talks. It refuses a node that lost its disk, and waits for all founders of a
 //!   new cluster (`src/disk/founding.rs`). To the protocol, this looks like a cut link.
-//! * When the protocol hears that a snapshot is durable. Any moment is safe (rule S12).
+//! * Whether a node may start with its log. It cuts off an incomplete last write, and refuses any
+//!   other damage.
+//!
+//! The driver also chooses when the protocol hears that a snapshot is durable. Any moment is safe
+//! (rule S12).
 //!
 //! The driver keeps these promises to the protocol:
 //!
