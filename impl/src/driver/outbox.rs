@@ -16,10 +16,12 @@ use crate::transport::{Packet, Transport};
 
 /// The room in one request, in entries and in bytes. One entry always fits, because a large one
 /// could never be sent otherwise. An entry that is not in memory does not fit: until it is fetched
-/// from disk, the peer gets only heartbeats.
+/// from disk, the peer gets only heartbeats. Nothing fits while the link to the peer is congested.
 pub(crate) struct RequestRoom<'a> {
     in_memory: EntriesInMemory<'a>,
     limits: &'a Limits,
+    transport: &'a dyn Transport,
+    peer: NodeId,
     /// The last entry of the snapshot that replaces compacted entries. `None` while a snapshot is
     /// on its way to the peer.
     snapshot: Option<EntryId>,
@@ -35,15 +37,7 @@ pub(crate) struct RequestContents {
     pub(crate) want: Option<EntryId>,
 }
 
-impl<'a> RequestRoom<'a> {
-    pub(crate) fn of(
-        in_memory: EntriesInMemory<'a>,
-        limits: &'a Limits,
-        snapshot: Option<EntryId>,
-    ) -> Self {
-        RequestRoom { in_memory, limits, snapshot, found: RefCell::default() }
-    }
-
+impl RequestRoom<'_> {
     pub(crate) fn found(self) -> RequestContents {
         self.found.into_inner()
     }
@@ -51,6 +45,9 @@ impl<'a> RequestRoom<'a> {
 
 impl Room for &RequestRoom<'_> {
     fn fits(&self, entries: &mut dyn Iterator<Item = EntryId>) -> u64 {
+        if self.transport.is_congested(self.peer) {
+            return 0;
+        }
         let most = usize::try_from(self.limits.entries_per_request).unwrap_or(usize::MAX);
         let RequestContents { records, want, .. } = &mut *self.found.borrow_mut();
         let mut bytes = 0;
@@ -105,6 +102,18 @@ impl PacketOutbox {
     ) -> PacketOutbox {
         let (gate, persisted) = (Gate::default(), WriteId::NONE);
         PacketOutbox { id, gate, persisted, most, transport, dropped }
+    }
+
+    /// The room in the next request to this peer.
+    pub(crate) fn room<'a>(
+        &'a self,
+        peer: NodeId,
+        in_memory: EntriesInMemory<'a>,
+        limits: &'a Limits,
+        snapshot: Option<EntryId>,
+    ) -> RequestRoom<'a> {
+        let transport = &*self.transport;
+        RequestRoom { in_memory, limits, transport, peer, snapshot, found: RefCell::default() }
     }
 
     /// Sends the message with its contents, now or as soon as its write is durable. Drops it if too

@@ -10,7 +10,7 @@ use tracing::trace_span;
 
 use super::{Driver, SnapshotInFlight};
 use crate::driver::errors::StopReason;
-use crate::driver::outbox::{RequestContents, RequestRoom};
+use crate::driver::outbox::RequestContents;
 use crate::machine::apply::MissingEntry;
 use crate::machine::errors::ProposeError;
 use crate::machine::pending::ProposalAnswer;
@@ -189,7 +189,7 @@ impl<H: NodeHost> Driver<H> {
             loop {
                 let in_memory = self.fetches.in_memory(consumer, &*self.storage);
                 let snapshot = self.snapshot_for(peer);
-                let room = RequestRoom::of(in_memory, &self.limits, snapshot);
+                let room = self.outbox.room(peer, in_memory, &self.limits, snapshot);
                 let request = self.protocol.poll_transmit(&mut self.node, peer, now, &room);
                 let RequestContents { records, state, want } = room.found();
                 if let Some(first) = want {

@@ -18,7 +18,8 @@ pub struct NetLimits {
     pub max_frame: usize,
     /// Packets that wait for one peer. Further ones are dropped. The same limit applies to letters.
     pub queued_packets: usize,
-    /// Bytes of these packets. The same limit applies to letters. A longer packet waits alone.
+    /// Bytes of these packets. The same limit applies to letters. A longer packet waits alone. A
+    /// leader adds no entries to a queue that has more than an eighth of this.
     pub queued_bytes: usize,
     /// Received packets that wait for the node. At this limit, the peers have to wait. The same
     /// limit applies to received letters, but further letters are dropped.

@@ -73,6 +73,10 @@ impl Peer {
         }
     }
 
+    pub(crate) fn is_congested(&self) -> bool {
+        self.packets.is_congested()
+    }
+
     pub(crate) fn status(&self) -> PeerStatus {
         let (packets, letters) = (self.packets.counts(), self.letters.counts());
         let unsendable = self.unsendable.load(Ordering::Relaxed);

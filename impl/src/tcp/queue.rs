@@ -69,6 +69,12 @@ impl<T: Weighed> SendQueue<T> {
         taken
     }
 
+    /// Whether more than an eighth of the queue is taken. That is enough to keep a connection busy,
+    /// and the rest is room for what must not be dropped.
+    pub(crate) fn is_congested(&self) -> bool {
+        self.lock().bytes > self.most_bytes / 8
+    }
+
     /// Opens the queue until the returned value is dropped.
     pub(crate) fn open(&self) -> OpenQueue<'_, T> {
         self.lock().connection = Some(watch::Sender::new(()));

@@ -250,6 +250,10 @@ impl Transport for TcpTransport {
         self.shared.addresses.knows(id)
     }
 
+    fn is_congested(&self, to: NodeId) -> bool {
+        self.shared.peer(to).is_some_and(|peer| peer.is_congested())
+    }
+
     fn moved(&self, to: NodeId) -> u64 {
         self.shared.peer(to).map_or(0, |peer| peer.snapshot.moved())
     }

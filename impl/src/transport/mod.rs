@@ -78,6 +78,13 @@ pub trait Transport: Send + Sync + 'static {
     /// adds an unknown node is refused, because the leader could not replicate to it.
     fn knows(&self, id: NodeId) -> bool;
 
+    /// Whether so many bytes wait for this node that it should get no more entries now. The leader
+    /// then sends only heartbeats, and asks again after its next step. The default is never congested.
+    fn is_congested(&self, to: NodeId) -> bool {
+        let _ = to;
+        false
+    }
+
     /// The number of snapshot bytes that were sent to this node so far, or that it already had. As
     /// long as this number grows, the leader waits for the snapshot to arrive, however slow the
     /// network is. Otherwise the leader gives the transfer up after a while, and sends the snapshot
