@@ -9,7 +9,7 @@ use quorate_spec::NodeId;
 use tokio::io::{AsyncReadExt, AsyncWrite, AsyncWriteExt, ReadHalf, WriteHalf};
 use tokio::net::TcpStream;
 use tokio::sync::OwnedSemaphorePermit;
-use tokio::time::timeout;
+use tokio::time::{Instant, timeout};
 use tracing::{Instrument, info_span};
 
 use super::codec;
@@ -258,8 +258,9 @@ async fn receive_packets(
     from: NodeId,
     life: PeerProcess,
 ) -> Fault {
+    let mut last_pong = Instant::now();
     loop {
-        if let Err(fault) = receive_packet(shared, &mut frames, from).await {
+        if let Err(fault) = receive_packet(shared, &mut frames, from, &mut last_pong).await {
             return fault;
         }
         // The handshake alone proves nothing, because a process may have ended before it got the
@@ -280,6 +281,7 @@ async fn receive_packet(
     shared: &TransportState,
     frames: &mut FrameReader<Stream>,
     from: NodeId,
+    last_pong: &mut Instant,
 ) -> Result<(), Fault> {
     let header = frames.header().await?;
     let share = match header.long() {
@@ -290,11 +292,18 @@ async fn receive_packet(
         }
         None => None,
     };
-    match frames.rest(header, share).await?.0 {
-        FrameKind::Packet => pass_to_inbox(shared, frames, from).await,
-        FrameKind::Ping => pong(&shared.limits, frames.stream()).await,
-        _ => Err(WireError::OutOfTurn.into()),
+    let kind = frames.rest(header, share).await?.0;
+    match kind {
+        FrameKind::Packet => pass_to_inbox(shared, frames, from).await?,
+        FrameKind::Ping => {}
+        _ => return Err(WireError::OutOfTurn.into()),
     }
+    // On a slow link, a ping may wait behind packets for longer than the other side's patience.
+    if kind == FrameKind::Ping || last_pong.elapsed() >= shared.limits.ping_interval {
+        pong(&shared.limits, frames.stream()).await?;
+        *last_pong = Instant::now();
+    }
+    Ok(())
 }
 
 /// Which room a long frame of this node needs: the one of its kind, or the one of strangers.
