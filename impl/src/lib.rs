@@ -101,8 +101,8 @@
 //!
 //! * With whom a node talks. It refuses a node that lost its disk, and waits for all founders of a
 //!   new cluster (`src/disk/founding.rs`). To the protocol, this looks like a cut link.
-//! * Whether a node may start with its log. It cuts off an incomplete last write, and refuses any
-//!   other damage.
+//! * Whether a node may start with its log. The node cuts off an incomplete last write, and
+//!   refuses any other damage.
 //!
 //! The driver also chooses when the protocol hears that a snapshot is durable. Any moment is safe
 //! (rule S12).

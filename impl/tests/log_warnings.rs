@@ -216,7 +216,7 @@ async fn two_processes_with_one_id_are_logged_but_a_restart_is_not() {
     let address = one.listening().to_string();
     process(lingering(address.clone()).await).await.shutdown().await;
     let second = process(address.clone()).await;
-    // A node judges a process after each of its packets, so the second one shows the first verdict.
+    // The node checks for a duplicate process after each packet. After two packets, one check is done.
     let message = Message::new(Term(1), Body::TimeoutNow);
     let envelope = Envelope { from: NodeId(2), to: NodeId(1), message };
     let two_arrived = || {

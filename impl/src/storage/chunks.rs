@@ -319,7 +319,7 @@ impl ChunkStore {
     }
 
     /// Removes the chunks that no snapshot contains any more. The chunks of a broken transfer stay until
-    /// the store's patience ends.
+    /// no transfer has used the store for `patience`.
     pub(crate) fn sweep(&self) {
         let is_unused = |chunk: &Weak<SnapshotChunk>| chunk.strong_count() == 0;
         let unused: Vec<ChunkName> = {

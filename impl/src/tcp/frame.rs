@@ -23,10 +23,9 @@ const MAGIC: [u8; 2] = *b"Qf";
 pub(crate) enum FrameKind {
     /// A packet of the protocol: see [`codec`](super::codec).
     Packet = 1,
-    /// Asks whether the other side is still there. Pings keep a quiet connection open and detect a
-    /// dead one.
+    /// Shows that the sender is still there. Pings keep a quiet connection open.
     Ping = 2,
-    /// Answers a ping.
+    /// Shows that the receiver is still there. It sends one in every ping interval.
     Pong = 3,
     /// Offers a snapshot: see [`snapshot`](super::snapshot).
     Offer = 4,
@@ -178,8 +177,6 @@ pub(crate) struct FrameReader<R> {
     /// The received bytes. Those before `start` were already returned.
     buffer: Vec<u8>,
     start: usize,
-    /// The length of the body that was returned last. This body ends at `start`.
-    given: usize,
     /// The share of the room that the current long frame uses.
     share: Option<FrameReservation>,
 }
@@ -201,8 +198,8 @@ impl<R: AsyncRead + Unpin> FrameReader<R> {
         limit: usize,
         patience: Option<Duration>,
     ) -> FrameReader<R> {
-        let (buffer, start, given, share) = (Vec::new(), 0, 0, None);
-        FrameReader { stream, version, limit, patience, buffer, start, given, share }
+        let (buffer, start, share) = (Vec::new(), 0, None);
+        FrameReader { stream, version, limit, patience, buffer, start, share }
     }
 
     /// The stream, for writing.
@@ -239,20 +236,13 @@ impl<R: AsyncRead + Unpin> FrameReader<R> {
         self.fill(HEADER + header.length, began).await?;
         let from = self.start;
         self.start += HEADER + header.length;
-        self.given = header.length;
         let (head, body) = self.buffer[from..self.start].split_at(HEADER);
         header.fits(&head[..8], body)?;
         Ok((header.kind, body))
     }
 
-    /// The body of the last frame.
-    pub(crate) fn body(&self) -> &[u8] {
-        &self.buffer[self.start - self.given..self.start]
-    }
-
     /// Frees what the previous frame needed: first its memory, and only then its share.
     fn release_last_frame(&mut self) {
-        self.given = 0;
         if self.share.is_some() {
             self.buffer.drain(..self.start);
             self.start = 0;
@@ -268,7 +258,7 @@ impl<R: AsyncRead + Unpin> FrameReader<R> {
             return Ok(());
         }
         self.buffer.drain(..self.start);
-        (self.start, self.given) = (0, 0);
+        self.start = 0;
         if self.buffer.capacity() > KEPT && wanted <= STRIDE && self.buffer.len() <= STRIDE {
             self.buffer.shrink_to(STRIDE);
         }
@@ -384,7 +374,6 @@ mod tests {
         let whole = long(3 * KEPT, 0);
         let (mut first, _first) = reader(&whole).await;
         assert_eq!(next(&mut first, &room).await, Ok(3 * KEPT));
-        assert_eq!(first.body().len(), 3 * KEPT);
         assert_eq!(room.left(), 2 * KEPT);
         let (mut second, _second) = reader(&whole).await;
         let wait = timeout(Duration::from_secs(60), next(&mut second, &room)).await;

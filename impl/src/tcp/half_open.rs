@@ -19,8 +19,8 @@ use crate::runtime::lock::lock;
 /// The places of all half-open connections.
 pub(crate) struct HalfOpen {
     most: usize,
-    /// The next connection's number. None is used twice, because an evicted connection frees its
-    /// number late. The lowest number is the oldest connection.
+    /// The next connection's number. No number is used twice, because an evicted connection frees
+    /// its number late. The lowest number is the oldest connection.
     next: AtomicU64,
     taken: Mutex<BTreeMap<u64, SlotHolder>>,
 }

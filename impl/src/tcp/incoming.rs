@@ -6,10 +6,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use quorate_spec::NodeId;
-use tokio::io::{AsyncReadExt, AsyncWrite, AsyncWriteExt, ReadHalf, WriteHalf};
+use tokio::io::{AsyncReadExt, AsyncWriteExt, ReadHalf, WriteHalf};
 use tokio::net::TcpStream;
 use tokio::sync::OwnedSemaphorePermit;
-use tokio::time::{Instant, timeout};
+use tokio::time::timeout;
 use tracing::{Instrument, info_span};
 
 use super::codec;
@@ -196,16 +196,14 @@ async fn serve_admitted(shared: &TransportState, visitor: Visitor, from: SocketA
         match purpose {
             Purpose::Messages => {
                 let life = announce(shared, &greeting, from);
-                let frames = FrameReader::new(stream, version, limit, patience);
-                receive_packets(shared, frames, id, life).await
+                let (reader, writer) = tokio::io::split(stream);
+                let frames = FrameReader::new(reader, version, limit, patience);
+                with_pongs(&shared.limits, writer, receive_packets(shared, frames, id, life)).await
             }
             Purpose::Letters => {
                 let (reader, writer) = tokio::io::split(stream);
                 let frames = FrameReader::new(reader, version, limit, patience);
-                tokio::select! {
-                    Err(fault) = receive_letters(shared, frames, id) => fault,
-                    Err(fault) = keep_alive(&shared.limits, writer) => fault,
-                }
+                with_pongs(&shared.limits, writer, receive_letters(shared, frames, id)).await
             }
             // Snapshots arrive in short frames, and use none of the room for long ones.
             Purpose::Snapshot => {
@@ -254,14 +252,15 @@ fn announce(shared: &TransportState, greeting: &Greeting, from: SocketAddr) -> P
 /// Passes every packet to the node until the connection ends. Waits while the node is busy.
 async fn receive_packets(
     shared: &TransportState,
-    mut frames: FrameReader<Stream>,
+    mut frames: FrameReader<ReadHalf<Stream>>,
     from: NodeId,
     life: PeerProcess,
-) -> Fault {
-    let mut last_pong = Instant::now();
+) -> Result<Infallible, Fault> {
     loop {
-        if let Err(fault) = receive_packet(shared, &mut frames, from, &mut last_pong).await {
-            return fault;
+        match next_frame(shared, &mut frames, from, LongFrame::Packet).await? {
+            (FrameKind::Packet, body) => pass_to_inbox(shared, body, from).await?,
+            (FrameKind::Ping, _) => {}
+            _ => return Err(WireError::OutOfTurn.into()),
         }
         // The handshake alone proves nothing, because a process may have ended before it got the
         // answer.
@@ -277,40 +276,6 @@ async fn receive_packets(
     }
 }
 
-async fn receive_packet(
-    shared: &TransportState,
-    frames: &mut FrameReader<Stream>,
-    from: NodeId,
-    last_pong: &mut Instant,
-) -> Result<(), Fault> {
-    let header = frames.header().await?;
-    let share = match header.long() {
-        Some(length) => {
-            let share =
-                shared.frame_budget.share(length, budget_class(shared, from, LongFrame::Packet));
-            Some(with_pongs(&shared.limits, frames.stream(), share).await??)
-        }
-        None => None,
-    };
-    let kind = frames.rest(header, share).await?.0;
-    match kind {
-        FrameKind::Packet => pass_to_inbox(shared, frames, from).await?,
-        FrameKind::Ping => {}
-        _ => return Err(WireError::OutOfTurn.into()),
-    }
-    // On a slow link, a ping may wait behind packets for longer than the other side's patience.
-    if kind == FrameKind::Ping || last_pong.elapsed() >= shared.limits.ping_interval {
-        pong(&shared.limits, frames.stream()).await?;
-        *last_pong = Instant::now();
-    }
-    Ok(())
-}
-
-/// Which room a long frame of this node needs: the one of its kind, or the one of strangers.
-fn budget_class(shared: &TransportState, from: NodeId, kind: LongFrame) -> LongFrame {
-    if shared.addresses.knows(from) { kind } else { LongFrame::FromStranger }
-}
-
 /// Passes every letter to the node until the connection ends.
 async fn receive_letters(
     shared: &TransportState,
@@ -318,18 +283,8 @@ async fn receive_letters(
     from: NodeId,
 ) -> Result<Infallible, Fault> {
     loop {
-        let header = frames.header().await?;
-        let share = match header.long() {
-            // Long packets must not wait for letters, so letters leave half of the room to them.
-            Some(length) => Some(
-                shared
-                    .frame_budget
-                    .share(length, budget_class(shared, from, LongFrame::Letter))
-                    .await?,
-            ),
-            None => None,
-        };
-        match frames.rest(header, share).await? {
+        // Long packets must not wait for letters, so letters leave half of the room to them.
+        match next_frame(shared, &mut frames, from, LongFrame::Letter).await? {
             (FrameKind::Letter, body) => {
                 // Drops the letter if the node does not read its letters.
                 let letter = || (from, body.into());
@@ -341,56 +296,57 @@ async fn receive_letters(
     }
 }
 
-/// Sends pongs without being asked. A ping may have to wait behind a letter for longer than the
-/// other side's patience.
-async fn keep_alive(
-    limits: &NetLimits,
-    mut writer: WriteHalf<Stream>,
-) -> Result<Infallible, Fault> {
-    loop {
-        tokio::time::sleep(limits.ping_interval).await;
-        pong(limits, &mut writer).await?;
-    }
+/// Reads the next frame. A long frame first waits for room. Strangers have a room of their own.
+async fn next_frame<'a>(
+    shared: &TransportState,
+    frames: &'a mut FrameReader<ReadHalf<Stream>>,
+    from: NodeId,
+    kind: LongFrame,
+) -> Result<(FrameKind, &'a [u8]), Fault> {
+    let header = frames.header().await?;
+    let share = match header.long() {
+        Some(length) => {
+            let kind = if shared.addresses.knows(from) { kind } else { LongFrame::FromStranger };
+            Some(shared.frame_budget.share(length, kind).await?)
+        }
+        None => None,
+    };
+    frames.rest(header, share).await
 }
 
 /// Passes the received packet to the node. The packet is decoded only when there is room for it, so
 /// that a waiting packet takes no more memory than its bytes.
-async fn pass_to_inbox(
-    shared: &TransportState,
-    frames: &mut FrameReader<Stream>,
-    from: NodeId,
-) -> Result<(), Fault> {
-    let room = shared.inbox.room(codec::weight(frames.body()));
-    let room = with_pongs(&shared.limits, frames.stream(), room).await?;
+async fn pass_to_inbox(shared: &TransportState, body: &[u8], from: NodeId) -> Result<(), Fault> {
     // If nobody reads the inbox, the node has stopped.
-    let room = room.map_err(|_| Fault::Closed)?;
-    let packet = codec::decode_body(frames.body())?;
+    let room = shared.inbox.room(codec::weight(body)).await.map_err(|_| Fault::Closed)?;
+    let packet = codec::decode_body(body)?;
     let (claimed, to) = (packet.envelope.from, packet.envelope.to);
     if (claimed, to) != (from, shared.me.id) {
         return Err(Fault::Impersonation { from, claimed, to });
     }
     shared.visits.came(from, 1, 0);
-    let put = shared.inbox.put(packet, room);
-    with_pongs(&shared.limits, frames.stream(), put).await?.map_err(|_| Fault::Closed)
+    shared.inbox.put(packet, room).await.map_err(|_| Fault::Closed)
 }
 
-/// Waits for something on this node. Meanwhile it reads nothing from the other side, not even
-/// pings. So it sends pongs without being asked. Otherwise the other side would reconnect and start
-/// to wait again.
-async fn with_pongs<T>(
+/// Receives until the connection ends, and sends a pong in every ping interval. Pongs do not wait for
+/// pings, because a ping may wait behind data for longer than the sender's `silence`.
+async fn with_pongs(
     limits: &NetLimits,
-    stream: &mut Stream,
-    wait: impl Future<Output = T>,
-) -> Result<T, Fault> {
-    tokio::pin!(wait);
-    loop {
-        match timeout(limits.ping_interval, &mut wait).await {
-            Ok(done) => return Ok(done),
-            Err(_) => pong(limits, stream).await?,
+    mut writer: WriteHalf<Stream>,
+    receive: impl Future<Output = Result<Infallible, Fault>>,
+) -> Fault {
+    let pong = frame::bare(codec::VERSION, FrameKind::Pong);
+    let pongs = async {
+        loop {
+            tokio::time::sleep(limits.ping_interval).await;
+            if let Err(fault) = write(&mut writer, &pong, limits.silence).await {
+                return fault;
+            }
         }
+    };
+    tokio::select! {
+        biased;
+        Err(fault) = receive => fault,
+        fault = pongs => fault,
     }
-}
-
-async fn pong(limits: &NetLimits, stream: &mut (impl AsyncWrite + Unpin)) -> Result<(), Fault> {
-    write(stream, &frame::bare(codec::VERSION, FrameKind::Pong), limits.silence).await
 }

@@ -19,7 +19,7 @@ pub struct NetLimits {
     /// Packets that wait for one peer. Further ones are dropped. The same limit applies to letters.
     pub queued_packets: usize,
     /// Bytes of these packets. The same limit applies to letters. A longer packet waits alone. A
-    /// leader adds no entries to a queue that has more than an eighth of this.
+    /// leader sends no entries while the queue is more than an eighth full.
     pub queued_bytes: usize,
     /// Received packets that wait for the node. At this limit, the peers have to wait. The same
     /// limit applies to received letters, but further letters are dropped.
@@ -40,10 +40,10 @@ pub struct NetLimits {
     pub handshake_patience: Duration,
     /// The time limit for opening a connection.
     pub connect_patience: Duration,
-    /// How often a node asks the other side of a connection whether it is still there.
+    /// How often each side of a connection shows that it is still there.
     pub ping_interval: Duration,
     /// How long the other side may be silent, or accept no bytes, before the connection is closed.
-    /// Allow for several pings. After a long network failure a new connection is faster than TCP,
+    /// Allow for several pings of every node. After a long network failure a new connection is faster than TCP,
     /// whose next attempt may be minutes away.
     pub silence: Duration,
     /// The pause after the first failed attempt to connect. It doubles after each further one, up

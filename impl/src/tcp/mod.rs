@@ -25,8 +25,8 @@
 //!   bytes, never with the length that a header claims.
 //! * **Snapshots** are sent in chunks on a connection of their own, at a limited rate. After an
 //!   interruption, the transfer continues where it stopped.
-//! * **Network failures** are detected by pings. If nothing is answered, the node opens a new
-//!   connection.
+//! * **Network failures** are detected by pings and pongs. If the other side is silent, the node
+//!   opens a new connection.
 
 mod addresses;
 mod backoff;

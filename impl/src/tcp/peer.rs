@@ -283,8 +283,7 @@ fn put_letter(letter: &Payload, limit: usize, buffer: &mut Vec<u8>) -> Result<()
     })
 }
 
-/// Counts the pongs until the connection ends. A peer also sends pongs without being asked: while
-/// packets arrive, and while it waits for room.
+/// Counts the pongs until the connection ends. The peer sends them without being asked.
 async fn count_pongs<R>(mut frames: FrameReader<R>, heard: &AtomicU64) -> Fault
 where
     R: tokio::io::AsyncRead + Unpin,

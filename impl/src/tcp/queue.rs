@@ -69,10 +69,11 @@ impl<T: Weighed> SendQueue<T> {
         taken
     }
 
-    /// Whether more than an eighth of the queue is taken. That is enough to keep a connection busy,
-    /// and the rest is room for what must not be dropped.
+    /// Whether the queue is more than an eighth full. An eighth keeps the connection busy, and leaves
+    /// room for heartbeats and votes.
     pub(crate) fn is_congested(&self) -> bool {
-        self.lock().bytes > self.most_bytes / 8
+        let waiting = self.lock();
+        waiting.bytes > self.most_bytes / 8 || waiting.items.len() > self.most / 8
     }
 
     /// Opens the queue until the returned value is dropped.

@@ -70,16 +70,18 @@ pub type Disconnection = Pin<Box<dyn Future<Output = ()> + Send>>;
 /// [`conformance`] checks a transport of your own.
 pub trait Transport: Send + Sync + 'static {
     /// Sends the packet to `packet.envelope.to`, or drops it. This method never waits. The protocol
-    /// repeats lost messages, and limits the messages under way to a peer
-    /// (`Params::max_in_flight`).
+    /// repeats lost messages.
+    ///
+    /// Until a follower answers, the leader repeats its first request with every heartbeat. If your
+    /// transport queues packets, implement [`is_congested`](Self::is_congested).
     fn send(&self, packet: Packet);
 
     /// Whether the transport knows an address or a channel for this node. A membership change that
     /// adds an unknown node is refused, because the leader could not replicate to it.
     fn knows(&self, id: NodeId) -> bool;
 
-    /// Whether so many bytes wait for this node that it should get no more entries now. The leader
-    /// then sends only heartbeats, and asks again after its next step. The default is never congested.
+    /// Whether the link to this node is congested. The leader then sends only heartbeats, and asks
+    /// again after its next step. This method never waits. The default returns `false`.
     fn is_congested(&self, to: NodeId) -> bool {
         let _ = to;
         false

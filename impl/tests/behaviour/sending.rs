@@ -1,11 +1,13 @@
 //! What a leader sends in one request, and which entries it reads for that.
 
+use std::sync::atomic::Ordering;
+
 use quorate::Limits;
 use quorate::transport::Packet;
 use quorate_spec::message::Kind;
 use quorate_spec::{AppendOutcome, Body, EntryId, Index, NodeId};
 
-use crate::lab::Recorder;
+use crate::lab::{Recorder, params};
 use crate::solo::Solo;
 
 const PEER: NodeId = NodeId(2);
@@ -87,6 +89,20 @@ async fn a_long_command_is_sent_alone() {
     for entries in [&[2][..], &[3], &[4, 5]] {
         assert_eq!(next_entries(&mut solo).await, entries);
     }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_congested_link_gets_only_heartbeats_until_it_is_free() {
+    let mut solo = Solo::start(3, Limits::default(), Recorder::default());
+    solo.lead_by(PEER).await;
+    solo.is_congested.store(true, Ordering::SeqCst);
+    take(&solo, &[b"1"]).await;
+    solo.clock.advance(params().heartbeat_interval);
+    let heartbeat = solo.next_to(PEER, Kind::AppendEntries).await;
+    assert_eq!(heartbeat.packet.records, []);
+    solo.is_congested.store(false, Ordering::SeqCst);
+    solo.accept(&heartbeat, 1).await;
+    assert_eq!(next_entries(&mut solo).await, [2]);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

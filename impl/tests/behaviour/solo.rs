@@ -2,7 +2,7 @@
 
 use std::pin::pin;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use quorate::clock::Clock;
 use quorate::memory::MemoryDisk;
@@ -75,6 +75,7 @@ impl Sent {
 
 /// A transport that shows the test everything that the node sends.
 struct Outlet {
+    is_congested: Arc<AtomicBool>,
     moved: Arc<AtomicU64>,
     disk: MemoryDisk,
     view: Published,
@@ -96,6 +97,10 @@ impl Transport for Outlet {
         true
     }
 
+    fn is_congested(&self, _: NodeId) -> bool {
+        self.is_congested.load(Ordering::SeqCst)
+    }
+
     fn moved(&self, _: NodeId) -> u64 {
         self.moved.load(Ordering::SeqCst)
     }
@@ -110,6 +115,8 @@ fn no_sessions() -> Vec<u8> {
 }
 
 pub(crate) struct Solo {
+    /// Whether the transport claims that all links are congested.
+    pub(crate) is_congested: Arc<AtomicBool>,
     /// The number of snapshot bytes that the transport claims to have sent.
     pub(crate) moved: Arc<AtomicU64>,
     pub(crate) node: RunningNode,
@@ -185,7 +192,9 @@ impl Solo {
             control: Arc::clone(&control),
             view: Arc::clone(&view),
         };
+        let is_congested = Arc::new(AtomicBool::new(false));
         let transport = Outlet {
+            is_congested: Arc::clone(&is_congested),
             moved: Arc::clone(&moved),
             disk: disk.clone(),
             view: Arc::clone(&view),
@@ -198,7 +207,7 @@ impl Solo {
             None => builder.start(storage, wire, machine)?,
         };
         view.set(node.handle().watch()).expect("the view is set once");
-        Ok(Solo { moved, node, disk, clock, sent, inbox, storage: control })
+        Ok(Solo { is_congested, moved, node, disk, clock, sent, inbox, storage: control })
     }
 
     /// Sends packets to the node.

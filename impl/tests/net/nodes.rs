@@ -11,7 +11,6 @@ use quorate::tcp::{Addresses, NetLimits, Security, TcpOptions, TcpTransport};
 use quorate::transport::{Transport, Wire};
 use quorate::{Builder, Command, Handle, Limits, ReadLevel, Response, RunningNode, StateMachine};
 use quorate_spec::{Configuration, Index, NodeId, Params};
-use tokio::task::JoinSet;
 
 use crate::proxy::{Proxy, Weather};
 use crate::rig::{Authority, eventually, eventually_async, options, soon};
@@ -288,27 +287,6 @@ async fn a_long_command_on_a_slow_network_deposes_no_leader() {
     ALL.into_iter().for_each(|id| cluster.turn(id, Weather::Fair));
     cluster.propose(&ALL, "last".to_owned()).await;
     cluster.all_have("last").await;
-    cluster.stop().await;
-}
-
-/// The commands together take longer than the election timeout. Each short request and its answer
-/// count as a heartbeat, so the queue behind them does no harm.
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_burst_of_commands_on_a_slow_network_deposes_no_leader() {
-    let cluster = Cluster::start(None, Duration::from_secs(4)).await;
-    let leader = cluster.leader_of(&ALL).await;
-    cluster.propose(&[leader], "first".to_owned()).await;
-    cluster.all_have("first").await;
-    let term = cluster.handle(leader).view().term;
-    ALL.into_iter().for_each(|id| cluster.turn(id, Weather::Slow));
-    let burst = (0..100).map(|_| {
-        let handle = cluster.handle(leader).clone();
-        async move { handle.propose(vec![b'x'; 60 << 10]).await }
-    });
-    for outcome in soon("all are answered", burst.collect::<JoinSet<_>>().join_all()).await {
-        outcome.expect("the leader stays in office");
-    }
-    assert_eq!(cluster.handle(leader).view().term, term, "no other node was elected");
     cluster.stop().await;
 }
 

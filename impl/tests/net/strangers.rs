@@ -146,6 +146,21 @@ fn frame(packet: &Packet) -> Vec<u8> {
     bytes
 }
 
+/// On a slow link, a ping waits behind packets for so long that the sender would give up.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_node_sends_pongs_while_a_packet_is_still_arriving() {
+    let silence = Duration::from_secs(3600);
+    let limits = NetLimits { silence, ..options(1, Security::Open).limits };
+    let one = End::start(TcpOptions { limits, ..options(1, Security::Open) }).await;
+    let mut stream = TcpStream::connect(one.address()).await.expect("the node listens");
+    let packet = frame(&packet(NodeId(3), NodeId(1), 7));
+    let bytes = [&hello(3, 1), &packet[..packet.len() - 1]].concat();
+    stream.write_all(&bytes).await.expect("the node reads");
+    let mut answer = [0; 114 + 4];
+    soon("a pong arrives", stream.read_exact(&mut answer)).await.expect("the connection is open");
+    assert_eq!(answer[114..], [b'Q', b'f', VERSION, 3]);
+}
+
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_message_with_a_forged_sender_ends_the_connection() {
     let (mut one, mut two) = pair().await;
@@ -264,7 +279,7 @@ async fn a_slow_handshake_from_a_peers_address_outlasts_a_flood() {
     one.turned_away(|fault| *fault == Fault::Crowded).await;
     slow.write_all(&hello(3, 1)).await.expect("the connection is still open");
     let mut answer = [0; 114];
-    slow.read_exact(&mut answer).await.expect("the node answers");
+    soon("the node answers", slow.read_exact(&mut answer)).await.expect("the connection is open");
     assert_eq!(verdict(&answer), Some(0));
 }
 

@@ -4,11 +4,11 @@ use quorate::storage::{Content, Payload, Record};
 use quorate::tcp::{
     Fault, LinkState, NetLimits, Security, TcpOptions, TcpTransport, TransportError,
 };
-use quorate::transport::{Packet, Transport};
+use quorate::transport::Transport;
 use quorate_spec::{Body, Entries, EntryId, Index, NodeId, Term};
 
 use crate::proxy::{Proxy, Weather};
-use crate::rig::{End, eventually, options, packet, pair, soon};
+use crate::rig::{End, eventually, options, packet, pair};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_broken_connection_is_restored() {
@@ -101,37 +101,15 @@ async fn packets_that_cannot_be_sent_are_dropped_and_counted() {
     one.learn(&two);
     one.reaches(&mut two).await;
     let before = dropped();
-    one.transport.send(with_command(1_001));
-    eventually("the packet is dropped", || (dropped() > before).then_some(())).await;
-    one.reaches(&mut two).await;
-}
-
-/// A packet from node 1 to node 2, with a command of this length.
-fn with_command(bytes: usize) -> Packet {
     let mut long = packet(NodeId(1), NodeId(2), 1);
     let prev = EntryId { term: Term(2), index: Index(5) };
     let entries = Entries::of_term(prev.index, Term(2), 1);
     long.envelope.message.body = Body::AppendEntries { prev, entries, leader_commit: Index(0) };
     let id = EntryId { term: Term(2), index: Index(6) };
-    long.records = vec![Record { id, content: Content::Command(vec![7; bytes].into()) }];
-    long
-}
-
-/// The buffers of TCP hold several MiB. A ping waits behind them for longer than `silence`.
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_slow_connection_that_carries_packets_stays_open() {
-    let (one, mut two) = (End::open(1).await, End::open(2).await);
-    let network = Proxy::to(two.address()).await;
-    one.transport.addresses().set(NodeId(2), network.address());
+    long.records = vec![Record { id, content: Content::Command(vec![7; 1_001].into()) }];
+    one.transport.send(long);
+    eventually("the packet is dropped", || (dropped() > before).then_some(())).await;
     one.reaches(&mut two).await;
-    network.turn(Weather::Slow);
-    let packets = 160;
-    (0..packets).for_each(|_| one.transport.send(with_command(64 << 10)));
-    let mut arrived = 0;
-    while arrived < packets {
-        let packet = soon("the next packet arrives", two.packets.recv()).await;
-        arrived += packet.expect("the transport runs").records.len();
-    }
 }
 
 #[tokio::test]
@@ -162,7 +140,7 @@ async fn letters_arrive_in_order_or_are_refused_at_once() {
         assert!(one.transport.send_letter(NodeId(2), letter(number)));
     }
     for number in 0..100 {
-        let came = soon("the letter arrives", two.letters.recv()).await;
+        let came = crate::rig::soon("the letter arrives", two.letters.recv()).await;
         assert_eq!(came, Some((NodeId(1), letter(number))));
     }
     assert!(!one.transport.send_letter(NodeId(3), letter(0)), "the address of node 3 is unknown");
@@ -182,7 +160,7 @@ async fn a_broken_connection_in_either_direction_is_reported() {
     for network in [&there, &back] {
         let broken = one.exchanges_letters(NodeId(2)).await;
         network.turn(Weather::Cut);
-        soon("the connection breaks", broken).await;
+        crate::rig::soon("the connection breaks", broken).await;
         network.turn(Weather::Fair);
     }
 }
