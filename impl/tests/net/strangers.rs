@@ -311,7 +311,12 @@ async fn strangers_who_finish_their_handshake_do_not_keep_a_known_node_out() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_later_connection_replaces_the_earlier_one_of_the_same_node() {
-    let (mut one, mut two) = pair().await;
+    // Otherwise its silence would end the earlier connection too.
+    let silence = Duration::from_secs(3600);
+    let limits = NetLimits { silence, ..options(1, Security::Open).limits };
+    let mut one = End::start(TcpOptions { limits, ..options(1, Security::Open) }).await;
+    let mut two = End::open(2).await;
+    one.learn(&two);
     let connect = async || {
         let mut stream = TcpStream::connect(one.address()).await.expect("the node listens");
         stream.write_all(&hello(3, 1)).await.expect("the node reads");
@@ -322,9 +327,8 @@ async fn a_later_connection_replaces_the_earlier_one_of_the_same_node() {
     };
     let mut earlier = connect().await;
     let mut later = connect().await;
-    let mut byte = [0];
-    let ended = soon("the earlier connection ends", earlier.read(&mut byte)).await;
-    assert!(!matches!(ended, Ok(1)), "the node does not answer on the earlier connection");
+    // Pongs may arrive first. A reset connection has ended as well.
+    let _ = soon("the earlier connection ends", earlier.read_to_end(&mut Vec::new())).await;
     // Whatever is still sent on the earlier connection is ignored.
     let _ = earlier.write_all(&frame(&packet(NodeId(3), NodeId(1), 1))).await;
     later.write_all(&frame(&packet(NodeId(3), NodeId(1), 2))).await.expect("the node reads");
