@@ -99,6 +99,10 @@ figures:
 ci:
     bash .ci/run
 
+# The slow stages, before an issue is closed (`just long planted` runs one)
+long *STAGES:
+    .ci/long {{STAGES}}
+
 # Format, and the lints with warnings denied
 lint:
     cargo fmt --all
