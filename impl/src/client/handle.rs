@@ -12,6 +12,7 @@ use crate::driver::leadership_transfers::TransferError;
 use crate::driver::reads::{ReadError, ReadLevel, ReadPath};
 use crate::machine::Applied;
 use crate::machine::errors::ProposeError;
+use crate::machine::level::ClusterLevel;
 use crate::machine::pending::Proposer;
 use crate::machine::sessions::pieces::{self, Piece};
 use crate::machine::sessions::{self, SessionId};
@@ -34,6 +35,7 @@ pub struct Handle {
     pub(crate) control: mpsc::Sender<Control>,
     pub(crate) reads: ReadPath,
     pub(crate) view: watch::Receiver<ReadView>,
+    pub(crate) level: watch::Receiver<ClusterLevel>,
     pub(crate) vitals: VitalsWatch,
     pub(crate) metrics: Arc<Metrics>,
     pub(crate) inbox: Level,
@@ -151,6 +153,14 @@ impl Handle {
     /// [`ReadError`] says what to do next.
     pub async fn read(&self, level: ReadLevel) -> Result<Index, ReadError> {
         self.reads.read(level).await
+    }
+
+    /// The cluster's level, as far as this node has applied the log: see
+    /// [`Builder::level`](crate::Builder::level). All members know this level. A node that has just
+    /// started may show a lower one, until a linearizable [read](Handle::read) has returned.
+    #[must_use]
+    pub fn level(&self) -> u32 {
+        self.level.borrow().machine
     }
 
     /// What the node published last: term, leader, commit index and lease.

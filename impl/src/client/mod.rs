@@ -1,4 +1,5 @@
 //! What callers hold: the handle to a node, and sessions that apply each command once.
 
 pub(crate) mod handle;
+pub(crate) mod raise_level;
 pub(crate) mod session;

@@ -2,6 +2,7 @@
 
 pub(crate) mod apply;
 pub(crate) mod errors;
+pub(crate) mod level;
 pub(crate) mod pending;
 pub(crate) mod sessions;
 pub(crate) mod snapshots;
@@ -16,7 +17,7 @@ pub struct Command<'a> {
     /// The log entry of the command. It is the same on every node and greater than that of every
     /// earlier command.
     pub id: EntryId,
-    /// The bytes that a client proposed.
+    /// The bytes that a client proposed, and then the leader's [stamp](crate::Builder::stamp), if any.
     pub bytes: &'a [u8],
 }
 

@@ -1,6 +1,7 @@
 //! Matches committed entries with the clients that proposed them.
 
 use std::collections::BTreeMap;
+use std::fmt;
 use std::sync::Arc;
 
 use quorate_spec::{EntryId, Index, NodeId, Proposed, ReadView, Term};
@@ -8,7 +9,7 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, oneshot};
 
 use crate::machine::Applied;
 use crate::machine::errors::ProposeError;
-use crate::machine::sessions::{command_length, is_known, pieces};
+use crate::machine::sessions::{command_end, command_length, is_known, pieces};
 use crate::runtime::limits::Limits;
 use crate::storage::record::Payload;
 
@@ -36,6 +37,28 @@ pub(crate) struct Proposal {
     pub(crate) answer: ProposalAnswer,
 }
 
+/// The most bytes of a stamp.
+pub(crate) const LONGEST_STAMP: usize = 64;
+
+/// See [`Builder::stamp`](crate::Builder::stamp).
+#[derive(Clone)]
+pub(crate) struct Stamper(pub(crate) Arc<dyn Fn() -> Option<Vec<u8>> + Send + Sync>);
+
+impl Stamper {
+    /// The entry with a stamp after its command, if a command ends in it.
+    fn stamp(&self, entry: Payload) -> Result<Payload, ProposeError> {
+        let Some(end) = command_end(&entry) else { return Ok(entry) };
+        let stamp = self.0().ok_or(ProposeError::Overloaded)?;
+        Ok([&entry[..end], &stamp, &entry[end..]].concat().into())
+    }
+}
+
+impl fmt::Debug for Stamper {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Stamper").finish_non_exhaustive()
+    }
+}
+
 /// Sends proposals to the task that owns this node. It never forwards them to another node.
 #[derive(Clone, Debug)]
 pub(crate) struct Proposer {
@@ -43,19 +66,27 @@ pub(crate) struct Proposer {
     /// One permit for each byte that waiting commands may have.
     pub(crate) bytes: Arc<Semaphore>,
     pub(crate) most_bytes: usize,
+    pub(crate) stamper: Option<Stamper>,
 }
 
 impl Proposer {
     /// Also returns the end of the queue for the owner of the node.
-    pub(crate) fn new(limits: &Limits) -> (Proposer, mpsc::Receiver<Proposal>) {
+    pub(crate) fn new(
+        limits: &Limits,
+        stamper: Option<Stamper>,
+    ) -> (Proposer, mpsc::Receiver<Proposal>) {
         let (proposals, queue) = mpsc::channel(limits.queued_proposals);
         let bytes = Arc::new(Semaphore::new(limits.proposal_bytes));
-        (Proposer { proposals, bytes, most_bytes: limits.proposal_bytes }, queue)
+        (Proposer { proposals, bytes, most_bytes: limits.proposal_bytes, stamper }, queue)
     }
 
     /// Proposes an entry on this node. Returns the outcome once this node has applied the entry.
     pub(crate) async fn propose(&self, payload: Payload) -> Result<Applied, ProposeError> {
         let room = self.room_for(&payload)?;
+        let payload = match &self.stamper {
+            Some(stamper) => stamper.stamp(payload)?,
+            None => payload,
+        };
         let (answer, outcome) = oneshot::channel();
         let answer = ProposalAnswer { client: answer, room };
         self.proposals.try_send(Proposal { payload, answer }).map_err(|refused| match refused {

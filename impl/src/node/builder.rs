@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use quorate_spec::{NodeId, Params};
 
+use crate::machine::pending::{LONGEST_STAMP, Stamper};
 use crate::runtime::clock::{Clock, MonotonicClock, span};
 use crate::runtime::host::{NodeHost, Process};
 use crate::runtime::limits::Limits;
@@ -36,6 +37,8 @@ pub struct Builder {
     pub(super) limits: Limits,
     pub(super) clock: Arc<dyn Clock>,
     pub(super) network: NetLimits,
+    pub(super) level: u32,
+    pub(super) stamper: Option<Stamper>,
 }
 
 /// An election timeout that disks and networks within one site meet easily.
@@ -58,6 +61,8 @@ impl Builder {
             limits: Limits::default(),
             clock: Arc::new(MonotonicClock::new()),
             network: NetLimits::default(),
+            level: 0,
+            stamper: None,
         }
     }
 
@@ -78,6 +83,35 @@ impl Builder {
     #[must_use]
     pub fn network(self, network: NetLimits) -> Builder {
         Builder { network, ..self }
+    }
+
+    /// Declares the newest level that your state machine knows. The default is 0. Raise the number in
+    /// each release that has new commands or a new form of snapshots.
+    ///
+    /// The leader raises the cluster's level by a log entry once all members, learners too, have
+    /// announced a higher one. The level never falls. Propose a new command only once
+    /// [`Handle::level`](crate::Handle::level) has reached its level. A program that knows only a
+    /// lower level stops at that entry, with an error. Members announce their level in
+    /// [letters](crate::transport::Wire::letters).
+    #[must_use]
+    pub fn level(self, level: u32) -> Builder {
+        Builder { level, ..self }
+    }
+
+    /// Appends up to 64 bytes to each command that this node accepts as the leader, for example the
+    /// time. Every state machine gets the same bytes, so `apply` may depend on them. A leader without
+    /// a stamp logs commands as they are, so your state machine must tell both forms apart.
+    ///
+    /// `stamp` must not wait. While it returns `None`, this node refuses commands as
+    /// [`Overloaded`](crate::ProposeError::Overloaded). Stamps may reach the log in another order
+    /// than that of the calls.
+    #[must_use]
+    pub fn stamp<const N: usize>(
+        self,
+        stamp: impl Fn() -> Option<[u8; N]> + Send + Sync + 'static,
+    ) -> Builder {
+        const { assert!(N <= LONGEST_STAMP, "a stamp has at most 64 bytes") };
+        Builder { stamper: Some(Stamper(Arc::new(move || stamp().map(Vec::from)))), ..self }
     }
 
     /// Sets the clock.

@@ -15,6 +15,7 @@ use tokio::task::JoinHandle;
 use tracing::{Instrument, info_span};
 
 use crate::client::handle::Handle;
+use crate::client::raise_level;
 use crate::driver::changes::Changes;
 use crate::driver::control::Control;
 use crate::driver::errors::StopReason;
@@ -24,11 +25,12 @@ use crate::driver::reads::{ReadPath, ReadRounds};
 use crate::driver::{Drive, Driver, Inputs};
 use crate::machine::StateMachine;
 use crate::machine::apply::Applier;
+use crate::machine::level::ClusterLevel;
 use crate::machine::pending::{PendingProposals, Proposer};
 use crate::machine::sessions::Sessions;
 use crate::node::builder::Builder;
 use crate::runtime::host::Process;
-use crate::runtime::limits::{LimitsError, SessionLimits};
+use crate::runtime::limits::LimitsError;
 use crate::runtime::random::SplitMix;
 use crate::storage::fetches::Fetches;
 use crate::storage::{AnyStorage, Storage};
@@ -112,7 +114,7 @@ impl Builder {
         Wire { transport, packets, letters }: Wire,
         machine: M,
     ) -> Result<RunningNode, StartError> {
-        let Builder { id, params, seed, limits, clock, network: _ } = self;
+        let Builder { id, params, seed, limits, clock, network: _, level, stamper } = self;
         params.validate().map_err(StartError::Params)?;
         limits.validate().map_err(StartError::Limits)?;
         if params.lease.is_some() && !clock.counts_suspended_time() {
@@ -126,7 +128,9 @@ impl Builder {
         let moment = Moment { now: clock.now(), draw: random.next() };
         let node = protocol.start(id, storage.recovered(), moment);
         let (base, committed) = (node.log().base(), node.commit_index());
-        let machine = restored(machine, limits.sessions, base, &*storage)?;
+        let known = ClusterLevel::known(level);
+        let machine = Sessions::new(machine, limits.sessions).knowing(known);
+        let (level, machine) = (machine.level(), restored(machine, base, &*storage)?);
 
         let metrics = Arc::new(Metrics::of(id, &storage.syncs()));
         let observer = Observer::new(Arc::clone(&metrics), &node, params.election_timeout);
@@ -144,7 +148,7 @@ impl Builder {
         );
         let applied = applier.applied.clone();
         let (control, requests) = mpsc::channel(CONTROLS);
-        let (proposer, proposals) = Proposer::new(&limits);
+        let (proposer, proposals) = Proposer::new(&limits, stamper);
         let (reads, readers) = ReadPath::new(
             limits.waiting_reads,
             Arc::clone(&clock),
@@ -156,12 +160,14 @@ impl Builder {
             id,
             forwarder: letters.map(|letters| {
                 let (transport, proposer) = (Arc::clone(&transport), proposer.clone());
-                Forwarder::start(transport, letters, proposer, view.clone(), &limits, host.unique())
+                let (view, first) = (view.clone(), host.unique());
+                Forwarder::start(transport, letters, proposer, view, &limits, first, known)
             }),
             proposer,
             control,
             reads,
             view,
+            level,
             vitals: VitalsWatch { owner: observer.vitals(), applied },
             metrics: Arc::clone(&metrics),
             inbox: packets.level(),
@@ -169,6 +175,7 @@ impl Builder {
             transport: Arc::downgrade(&transport),
             stopped,
         };
+        raise_level::start(&handle, known);
         let driver = Driver {
             inputs: Inputs {
                 control: requests,
@@ -206,21 +213,17 @@ impl Builder {
         };
         drop(within);
         let run = Drive::drive(driver);
-        let run = async move {
-            stops.send_replace(Some(run.await));
-        };
+        let run = async move { drop(stops.send_replace(Some(run.await))) };
         Ok(RunningNode { handle, driver: tokio::spawn(run.instrument(span)), applier })
     }
 }
 
 /// Restores the machine from the snapshot with which the log begins.
 fn restored<M: StateMachine>(
-    machine: M,
-    limits: SessionLimits,
+    mut machine: Sessions<M>,
     last: EntryId,
     storage: &dyn Storage,
 ) -> Result<Sessions<M>, StartError> {
-    let mut machine = Sessions::new(machine, limits);
     if last.index > Index::ZERO {
         let state = storage.state(last).ok_or(StartError::StateMissing(last))?;
         let read = machine.restore(state.bytes.reader());

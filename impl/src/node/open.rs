@@ -11,6 +11,8 @@ use crate::client::handle::Handle;
 use crate::disk::{DiskOptions, DiskStorage, OpenError};
 use crate::driver::errors::StopReason;
 use crate::machine::StateMachine;
+use crate::machine::pending::LONGEST_STAMP;
+use crate::machine::sessions::pieces::ENTRY;
 use crate::node::builder::Builder;
 use crate::node::{RunningNode, StartError};
 use crate::storage::Storage;
@@ -202,7 +204,12 @@ impl Builder {
                 "nobody has tested on this system that data survives a crash: use Linux in production"
             );
         }
-        self.limits.validate_with(&limits).map_err(StartError::Limits)?;
+        let mut longest = self.limits;
+        if self.stamper.is_some() {
+            // A request holds at least one entry, with its stamp.
+            longest.bytes_per_request = longest.bytes_per_request.max(ENTRY + LONGEST_STAMP);
+        }
+        longest.validate_with(&limits).map_err(StartError::Limits)?;
         let Site { cluster, directory, listen, peers: addresses, security, begin } = site;
         let is_new = !DiskStorage::is_at(&directory);
         let configuration = match &begin {

@@ -8,6 +8,7 @@ use thiserror::Error;
 
 use crate::disk::{DiskOptions, DiskStorage, OpenError};
 use crate::machine::StateMachine;
+use crate::machine::sessions::Sessions;
 use crate::node::StartError;
 use crate::node::open::open_storage;
 use crate::runtime::limits::SessionLimits;
@@ -69,7 +70,7 @@ impl Salvage {
         let options = DiskOptions::new(cluster.number(), id, Configuration::default());
         let storage = open_storage(options, directory).await?;
         let log = storage.recovered().log;
-        let mut machine = super::restored(machine, sessions, log.base(), &storage)?;
+        let mut machine = super::restored(Sessions::new(machine, sessions), log.base(), &storage)?;
         let (mut done, last) = (log.base(), log.last());
         while done.index < last.index {
             let index = done.index.next();

@@ -91,8 +91,9 @@ impl Default for Limits {
 /// How much the nodes store for sessions. The product of the three limits is the most memory that
 /// the stored answers take.
 ///
-/// **Use the same limits on every node**, because they decide which sessions expire. A node stops
-/// with an error when it receives a snapshot that was taken with other limits.
+/// **Use the same limits on every node**, because they decide which sessions expire. A snapshot
+/// contains the limits with which it was taken. A node that restores it keeps those, and warns if its
+/// own differ.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct SessionLimits {
     /// The maximum number of sessions. When another session is opened, the one that has been idle

@@ -22,8 +22,12 @@ use super::wire_error::WireError;
 use crate::storage::record::{Content, Payload, Record};
 use crate::transport::Packet;
 
-/// The version of everything that this node sends after the handshake.
+/// The version of the frames of [`encode`] and [`decode`], and the oldest version of the protocol that
+/// this node speaks.
 pub const VERSION: u8 = 3;
+/// The newest version of the protocol that this node speaks. A connection uses the newest one that both
+/// nodes know. Version 4 adds the letter that asks for a node's level.
+pub(crate) const NEWEST_VERSION: u8 = 4;
 
 /// The kind of a record, without its bytes.
 #[derive(Clone, Copy, Serialize, Deserialize)]
@@ -46,7 +50,17 @@ const LENGTH: usize = 4;
 /// [`WireError::TooLong`] if the body is longer than `limit`, or the head longer than [`MAX_HEAD`].
 /// The buffer is then unchanged.
 pub fn encode(packet: &Packet, limit: usize, buffer: &mut Vec<u8>) -> Result<(), WireError> {
-    frame::append(buffer, (VERSION, FrameKind::Packet), limit, |buffer| put_packet(packet, buffer))
+    encode_in(VERSION, packet, limit, buffer)
+}
+
+/// Like [`encode`], for a connection of this version.
+pub(crate) fn encode_in(
+    version: u8,
+    packet: &Packet,
+    limit: usize,
+    buffer: &mut Vec<u8>,
+) -> Result<(), WireError> {
+    frame::append(buffer, (version, FrameKind::Packet), limit, |buffer| put_packet(packet, buffer))
 }
 
 /// Decodes one whole frame. The packet takes the memory of its commands, and some dozens of bytes

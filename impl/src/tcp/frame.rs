@@ -202,6 +202,11 @@ impl<R: AsyncRead + Unpin> FrameReader<R> {
         FrameReader { stream, version, limit, patience, buffer, start, share }
     }
 
+    /// The version that both nodes have agreed on.
+    pub(crate) fn version(&self) -> u8 {
+        self.version
+    }
+
     /// The stream, for writing.
     pub(crate) fn stream(&mut self) -> &mut R {
         &mut self.stream

@@ -19,7 +19,7 @@ use quorate_spec::NodeId;
 use thiserror::Error;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 
-use super::codec::VERSION;
+use super::codec::{NEWEST_VERSION, VERSION};
 use super::fault::Fault;
 use super::identity::{ClusterId, Identity, Incarnation};
 use super::wire_error::WireError;
@@ -175,7 +175,7 @@ pub(crate) struct Greeting {
 
 impl Greeting {
     pub(crate) fn new(sender: &Identity, to: NodeId, purpose: Purpose) -> Greeting {
-        let versions = (VERSION, VERSION);
+        let versions = (VERSION, NEWEST_VERSION);
         Greeting { verdict: None, versions, purpose, sender: sender.clone(), to }
     }
 
@@ -192,7 +192,7 @@ impl Greeting {
             return Err(Objection::SameNode);
         }
         let (oldest, newest) = self.versions;
-        let (oldest, newest) = (oldest.max(VERSION), newest.min(VERSION));
+        let (oldest, newest) = (oldest.max(VERSION), newest.min(NEWEST_VERSION));
         let is_common = oldest <= newest && self.purpose != Purpose::Unknown;
         is_common.then_some(newest).ok_or(Objection::Version)
     }
@@ -303,15 +303,17 @@ mod tests {
     fn each_mismatch_in_a_greeting_has_its_own_objection() {
         let me = identity("a", 2);
         let hello = Greeting::new(&identity("a", 1), NodeId(2), Purpose::Messages);
-        assert_eq!(hello.judge(&me), Ok(VERSION));
+        assert_eq!(hello.judge(&me), Ok(NEWEST_VERSION));
+        let older = Greeting { versions: (3, 3), ..hello.clone() };
+        assert_eq!(older.judge(&me), Ok(3));
         assert_eq!(hello.judge(&identity("b", 2)), Err(Objection::ForeignCluster));
         assert_eq!(hello.judge(&identity("a", 3)), Err(Objection::WrongNode));
         let mine = Greeting { sender: me.clone(), ..hello.clone() };
         assert_eq!(mine.judge(&me), Err(Objection::SameNode));
-        let later = Greeting { versions: (VERSION + 1, VERSION + 4), ..hello.clone() };
+        let later = Greeting { versions: (NEWEST_VERSION + 1, VERSION + 4), ..hello.clone() };
         assert_eq!(later.judge(&me), Err(Objection::Version));
         let both = Greeting { versions: (0, VERSION + 4), ..hello };
-        assert_eq!(both.judge(&me), Ok(VERSION));
+        assert_eq!(both.judge(&me), Ok(NEWEST_VERSION));
     }
 
     #[test]

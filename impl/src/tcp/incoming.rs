@@ -198,12 +198,19 @@ async fn serve_admitted(shared: &TransportState, visitor: Visitor, from: SocketA
                 let life = announce(shared, &greeting, from);
                 let (reader, writer) = tokio::io::split(stream);
                 let frames = FrameReader::new(reader, version, limit, patience);
-                with_pongs(&shared.limits, writer, receive_packets(shared, frames, id, life)).await
+                with_pongs(
+                    &shared.limits,
+                    version,
+                    writer,
+                    receive_packets(shared, frames, id, life),
+                )
+                .await
             }
             Purpose::Letters => {
                 let (reader, writer) = tokio::io::split(stream);
                 let frames = FrameReader::new(reader, version, limit, patience);
-                with_pongs(&shared.limits, writer, receive_letters(shared, frames, id)).await
+                with_pongs(&shared.limits, version, writer, receive_letters(shared, frames, id))
+                    .await
             }
             // Snapshots arrive in short frames, and use none of the room for long ones.
             Purpose::Snapshot => {
@@ -332,10 +339,11 @@ async fn pass_to_inbox(shared: &TransportState, body: &[u8], from: NodeId) -> Re
 /// pings, because a ping may wait behind data for longer than the sender's `silence`.
 async fn with_pongs(
     limits: &NetLimits,
+    version: u8,
     mut writer: WriteHalf<Stream>,
     receive: impl Future<Output = Result<Infallible, Fault>>,
 ) -> Fault {
-    let pong = frame::bare(codec::VERSION, FrameKind::Pong);
+    let pong = frame::bare(version, FrameKind::Pong);
     let pongs = async {
         loop {
             tokio::time::sleep(limits.ping_interval).await;

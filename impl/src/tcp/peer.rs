@@ -28,6 +28,7 @@ use crate::runtime::lock::lock;
 use crate::storage::record::Payload;
 use crate::telemetry::traffic::{Moved, PeerTraffic};
 use crate::transport::Packet;
+use crate::transport::forward::letter::is_readable_in;
 use crate::transport::inbox::Weighed;
 
 /// A peer, and everything that is being sent to it.
@@ -139,7 +140,7 @@ async fn send_packets(shared: &TransportState, peer: &Peer) {
                 let span = info_span!(
                     "connection", direction = "out", node = %shared.me.id, peer = %peer.id
                 );
-                let packets = send_queued(shared, peer, link, &peer.packets, codec::encode);
+                let packets = send_queued(shared, peer, link, &peer.packets, codec::encode_in);
                 let both = async {
                     tokio::select! {
                         fault = packets => fault,
@@ -197,8 +198,8 @@ async fn send_letters(shared: &TransportState, peer: &Peer) -> ! {
     }
 }
 
-/// Appends an item to the buffer as one frame of at most this length.
-type Encode<T> = fn(&T, usize, &mut Vec<u8>) -> Result<(), WireError>;
+/// Appends an item to the buffer as one frame of this version, and of at most this length.
+type Encode<T> = fn(u8, &T, usize, &mut Vec<u8>) -> Result<(), WireError>;
 
 /// Sends the queued items and pings, until the connection ends.
 async fn send_queued<T: Weighed>(
@@ -223,7 +224,7 @@ async fn send_queued<T: Weighed>(
         tokio::select! {
             fault = &mut answers => return fault,
             items = queue.take(limits.batch_bytes) => {
-                count = encode_all(shared, peer, &items, encode, &mut buffer);
+                count = encode_all(shared, peer, link.version, &items, encode, &mut buffer);
             }
             _ = ping.tick() => {
                 let now = heard.load(Ordering::Relaxed);
@@ -257,13 +258,14 @@ const KEPT: usize = 1 << 20;
 fn encode_all<T>(
     shared: &TransportState,
     peer: &Peer,
+    version: u8,
     items: &[T],
     encode: Encode<T>,
     buffer: &mut Vec<u8>,
 ) -> u64 {
     let mut count = 0;
     for item in items {
-        match encode(item, shared.limits.max_frame, buffer) {
+        match encode(version, item, shared.limits.max_frame, buffer) {
             Ok(()) => count += 1,
             Err(error) => {
                 peer.unsendable.fetch_add(1, Ordering::Relaxed);
@@ -276,8 +278,17 @@ fn encode_all<T>(
     count
 }
 
-fn put_letter(letter: &Payload, limit: usize, buffer: &mut Vec<u8>) -> Result<(), WireError> {
-    frame::append(buffer, (codec::VERSION, FrameKind::Letter), limit, |body| {
+/// Leaves out a letter that the peer's version does not have.
+fn put_letter(
+    version: u8,
+    letter: &Payload,
+    limit: usize,
+    buffer: &mut Vec<u8>,
+) -> Result<(), WireError> {
+    if !is_readable_in(version, letter) {
+        return Ok(());
+    }
+    frame::append(buffer, (version, FrameKind::Letter), limit, |body| {
         body.extend_from_slice(letter);
         Ok(())
     })

@@ -7,6 +7,7 @@
 
 use quorate_spec::{EntryId, Index, Term};
 
+use crate::machine::level::ClusterLevel;
 use crate::machine::sessions::envelope::{self, LoggedRequest};
 use crate::machine::sessions::table::SessionTable;
 use crate::machine::sessions::{CommandName, SessionId, Sessions};
@@ -63,11 +64,13 @@ pub fn entry(bytes: &[u8]) -> bool {
             LoggedRequest::Open => envelope::open(),
             LoggedRequest::Close(session) => envelope::close(session),
             LoggedRequest::Piece(piece) => envelope::piece(piece),
+            LoggedRequest::Rise(level) => envelope::rise(level),
         };
         assert_eq!(&written[..], bytes);
     }
     assert!(envelope::command_length(bytes) <= bytes.len());
-    let mut machine = Sessions::new(NoState, SessionLimits::default());
+    let every = ClusterLevel::from_number(u64::MAX);
+    let mut machine = Sessions::new(NoState, SessionLimits::default()).knowing(every);
     let opened = envelope::open();
     let id = |index| EntryId { term: Term(1), index: Index(index) };
     let batch = [(id(1), &opened[..]), (id(2), bytes), (id(3), bytes)];

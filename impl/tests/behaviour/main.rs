@@ -8,6 +8,7 @@ mod evidence;
 mod fetching;
 mod lab;
 mod leases;
+mod levels;
 #[path = "../common/members.rs"]
 mod members;
 mod membership;

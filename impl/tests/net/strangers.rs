@@ -93,7 +93,7 @@ async fn a_second_node_with_the_same_id_is_refused() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn only_peers_without_a_common_protocol_version_are_refused() {
     let (one, mut two) = pair().await;
-    let later = greeting(cluster().as_str(), (VERSION + 1, 9), (3, 88), 1);
+    let later = greeting(cluster().as_str(), (8, 9), (3, 88), 1);
     assert_eq!(verdict(&say(&one, &later).await), Some(4));
     one.turned_away(|fault| *fault == Fault::TurnedAway(Objection::Version)).await;
     // A later version may open connections for purposes that this version does not know.

@@ -5,6 +5,7 @@ use quorate_spec::Index;
 
 use super::pieces::Piece;
 use super::{CommandName, SessionId};
+use crate::machine::level::ClusterLevel;
 use crate::storage::record::Payload;
 
 /// The meaning of a log entry.
@@ -20,6 +21,8 @@ pub(crate) enum LoggedRequest<'a> {
     Close(SessionId),
     /// Store this piece of a long entry. The last piece completes the entry.
     Piece(Piece<'a>),
+    /// Raise the cluster's level to at least this one.
+    Rise(ClusterLevel),
 }
 
 const PLAIN: u8 = 0;
@@ -28,6 +31,12 @@ const OPEN: u8 = 2;
 const CLOSE: u8 = 3;
 const PIECE: u8 = 4;
 const LAST_PIECE: u8 = 5;
+const RISE: u8 = 6;
+
+/// The bytes after a command of a session: three numbers and the kind.
+pub(super) const NAMED_TRAILER: usize = 3 * 8 + 1;
+/// The bytes after a piece: two numbers and the kind.
+const PIECE_TRAILER: usize = 2 * 8 + 1;
 
 /// Encodes a command without a session.
 pub(crate) fn plain(command: Vec<u8>) -> Payload {
@@ -60,6 +69,24 @@ pub(crate) fn piece(piece: Piece<'_>) -> Payload {
     )
 }
 
+/// Encodes the request to raise the level.
+pub(crate) fn rise(level: ClusterLevel) -> Payload {
+    with_trailer(Vec::new(), &[level.to_number()], RISE)
+}
+
+/// The place in an entry at which a command ends. `None` if no command ends in this entry.
+pub(crate) fn command_end(entry: &[u8]) -> Option<usize> {
+    let whole = match *entry.last()? {
+        LAST_PIECE => &entry[..entry.len().checked_sub(PIECE_TRAILER)?],
+        _ => entry,
+    };
+    match *whole.last()? {
+        PLAIN => Some(whole.len() - 1),
+        NAMED => whole.len().checked_sub(NAMED_TRAILER),
+        _ => None,
+    }
+}
+
 fn with_trailer(mut command: Vec<u8>, numbers: &[u64], kind: u8) -> Payload {
     command.reserve_exact(numbers.len() * 8 + 1);
     numbers.iter().for_each(|number| command.extend_from_slice(&number.to_le_bytes()));
@@ -72,7 +99,7 @@ pub(crate) fn command_length(bytes: &[u8]) -> usize {
     match read(bytes) {
         Some(LoggedRequest::Plain(command) | LoggedRequest::Named(_, command)) => command.len(),
         Some(LoggedRequest::Piece(piece)) => piece.bytes.len(),
-        Some(LoggedRequest::Open | LoggedRequest::Close(_)) => 0,
+        Some(LoggedRequest::Open | LoggedRequest::Close(_) | LoggedRequest::Rise(_)) => 0,
         None => bytes.len(),
     }
 }
@@ -84,7 +111,7 @@ pub(crate) fn is_known(entry: &[u8]) -> bool {
         Some(LoggedRequest::Piece(piece)) if piece.is_last => piece.bytes,
         _ => entry,
     };
-    long.last().is_none_or(|kind| *kind <= LAST_PIECE)
+    long.last().is_none_or(|kind| *kind <= RISE)
 }
 
 /// Decodes an entry. Returns `None` if the entry is malformed or of an unknown kind.
@@ -111,6 +138,10 @@ pub(crate) fn read(bytes: &[u8]) -> Option<LoggedRequest<'_>> {
             let first = Some(Index(first)).filter(|first| *first > Index::ZERO);
             let is_last = *kind == LAST_PIECE;
             Some(LoggedRequest::Piece(Piece { first, offset, is_last, bytes }))
+        }
+        RISE => {
+            let (rest, level) = number(rest)?;
+            rest.is_empty().then_some(LoggedRequest::Rise(ClusterLevel::from_number(level)))
         }
         _ => None,
     }
@@ -141,9 +172,15 @@ mod tests {
 
     #[test]
     fn malformed_requests_are_rejected() {
-        for bytes in
-            [&b""[..], b"x\x02", b"1234567\x03", b"123456789\x03", b"12345678\x01", b"\x09"]
-        {
+        for bytes in [
+            &b""[..],
+            b"x\x02",
+            b"1234567\x03",
+            b"123456789\x03",
+            b"12345678\x01",
+            b"123456789\x06",
+            b"\x09",
+        ] {
             assert_eq!(read(bytes), None, "{bytes:?}");
         }
     }

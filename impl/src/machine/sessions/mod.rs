@@ -16,12 +16,17 @@ use std::io::{self, Read, Write};
 
 use quorate_spec::{EntryId, Index};
 use thiserror::Error;
+use tokio::sync::watch;
+use tracing::info;
 
 use self::envelope::{LoggedRequest, read};
-pub(crate) use self::envelope::{close, command_length, is_known, named, open, piece, plain};
+pub(crate) use self::envelope::{
+    close, command_end, command_length, is_known, named, open, piece, plain, rise,
+};
 use self::pieces::Pieces;
 use self::table::{Admission, SessionTable};
 use crate::machine::errors::ProposeError;
+use crate::machine::level::ClusterLevel;
 use crate::machine::{Command, Response, StateMachine};
 use crate::runtime::limits::SessionLimits;
 
@@ -56,6 +61,12 @@ pub(crate) enum ApplyError {
          and it continues with this entry"
     )]
     UnknownKind(Index),
+    /// Later entries may mean something else than this program thinks.
+    #[error(
+        "the cluster has risen to a level that this program does not know: upgrade this node, and it \
+         continues from here"
+    )]
+    UnknownLevel,
 }
 
 /// The user's state machine with its sessions.
@@ -63,6 +74,9 @@ pub(crate) enum ApplyError {
 pub(crate) struct Sessions<M> {
     table: SessionTable,
     pieces: Pieces,
+    level: watch::Sender<ClusterLevel>,
+    /// The newest level that this program knows.
+    known: ClusterLevel,
     machine: M,
 }
 
@@ -76,7 +90,32 @@ struct UnappliedCommands<'a> {
 
 impl<M: StateMachine> Sessions<M> {
     pub(crate) fn new(machine: M, limits: SessionLimits) -> Sessions<M> {
-        Sessions { table: SessionTable::new(limits), pieces: Pieces::default(), machine }
+        let (table, pieces) = (SessionTable::new(limits), Pieces::default());
+        let (level, known) = (watch::Sender::default(), ClusterLevel::known(u32::MAX));
+        Sessions { table, pieces, level, known, machine }
+    }
+
+    /// Refuses every level above this one. Without this call, the state machine decides what it reads.
+    pub(crate) fn knowing(self, known: ClusterLevel) -> Sessions<M> {
+        Sessions { known, ..self }
+    }
+
+    /// Follows the level of the applied entries.
+    pub(crate) fn level(&self) -> watch::Receiver<ClusterLevel> {
+        self.level.subscribe()
+    }
+
+    fn raise(&mut self, to: ClusterLevel) -> Result<(), ApplyError> {
+        if !self.known.covers(to) {
+            return Err(ApplyError::UnknownLevel);
+        }
+        let level = *self.level.borrow();
+        if !level.covers(to) {
+            let ClusterLevel { library, machine } = level.join(to);
+            info!(library, machine, "the cluster has reached a higher level");
+            self.level.send_replace(level.join(to));
+        }
+        Ok(())
     }
 
     /// Applies a batch of entries and returns the outcome of each. The result is the same as if the
@@ -97,6 +136,7 @@ impl<M: StateMachine> Sessions<M> {
                 Some(LoggedRequest::Plain(bytes)) => fresh.push(place, None, *id, bytes),
                 Some(LoggedRequest::Open) => self.table.open(id.index),
                 Some(LoggedRequest::Close(session)) => self.table.close(session),
+                Some(LoggedRequest::Rise(level)) => self.raise(level)?,
                 Some(LoggedRequest::Piece(piece)) => match self.pieces.add(id.index, piece) {
                     Ok(None) => {}
                     Ok(Some(whole)) => {
@@ -164,8 +204,9 @@ impl<M: StateMachine> Sessions<M> {
         &self,
     ) -> impl FnOnce(&mut dyn Write) -> io::Result<()> + Send + 'static {
         let (table, pieces) = (self.table.clone(), self.pieces.clone());
-        let machine = self.machine.snapshot();
+        let (level, machine) = (*self.level.borrow(), self.machine.snapshot());
         move |out: &mut dyn Write| {
+            level.write(out)?;
             table.write(out)?;
             pieces.write(out)?;
             machine(out)
@@ -173,7 +214,9 @@ impl<M: StateMachine> Sessions<M> {
     }
 
     /// Restores the sessions and the state machine from a snapshot.
-    pub(crate) fn restore(&mut self, mut state: impl Read) -> io::Result<()> {
+    pub(crate) fn restore(&mut self, state: impl Read) -> io::Result<()> {
+        let (level, mut state) = ClusterLevel::read(state)?;
+        self.raise(level).map_err(io::Error::other)?;
         self.table = SessionTable::read(self.table.limits(), &mut state)?;
         self.pieces = Pieces::read(&mut state)?;
         self.machine.restore(&mut state)

@@ -12,6 +12,7 @@ use std::sync::Arc;
 
 use quorate_spec::Index;
 
+use super::envelope::NAMED_TRAILER;
 use super::table::{bytes, number, put};
 use crate::machine::errors::ProposeError;
 
@@ -126,12 +127,19 @@ impl Pieces {
 /// Cuts a long entry into pieces. The caller sets `first` in all later pieces, once the first one
 /// is logged.
 pub(crate) fn cut(entry: &[u8]) -> impl Iterator<Item = Piece<'_>> {
-    let last = entry.len().saturating_sub(1) / PIECE;
-    entry.chunks(PIECE).enumerate().map(move |(number, bytes)| Piece {
-        first: None,
-        offset: (number * PIECE) as u64,
-        is_last: number == last,
-        bytes,
+    let mut offset = 0;
+    std::iter::from_fn(move || {
+        let rest = &entry[offset..];
+        // The last piece holds the end of the command, where the leader puts its stamp.
+        let length = match rest.len() {
+            0 => return None,
+            length @ ..=PIECE => length,
+            length => PIECE.min(length - NAMED_TRAILER),
+        };
+        let (is_last, bytes) = (length == rest.len(), &rest[..length]);
+        let piece = Piece { first: None, offset: offset as u64, is_last, bytes };
+        offset += length;
+        Some(piece)
     })
 }
 

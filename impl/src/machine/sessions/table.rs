@@ -151,11 +151,11 @@ impl SessionTable {
         Ok(())
     }
 
-    /// Reads a table that [`Self::write`] has written.
+    /// Reads a table that [`Self::write`] has written. The table keeps the limits with which it was
+    /// written, because other limits would let other sessions expire than on the other nodes.
     ///
     /// # Errors
-    /// The bytes are invalid, or the table has other limits. With other limits, other sessions
-    /// would expire.
+    /// The bytes are invalid.
     pub(crate) fn read(limits: SessionLimits, from: &mut dyn Read) -> io::Result<SessionTable> {
         if number(from)? != FORMAT {
             return Err(io::Error::other(
@@ -163,16 +163,17 @@ impl SessionTable {
                  node",
             ));
         }
-        let theirs = [number(from)?, number(from)?, number(from)?];
-        if theirs != numbers(limits) {
-            return Err(io::Error::other(format!(
-                "the snapshot was written with the session limits {theirs:?} (sessions, open \
-                 commands, bytes of an answer), but this node has {:?}: set the same limits on \
-                 every node",
-                numbers(limits)
-            )));
+        let mut limit = || usize::try_from(number(from)?).map_err(io::Error::other);
+        let stored =
+            SessionLimits { sessions: limit()?, open_commands: limit()?, answer_bytes: limit()? };
+        if stored != limits {
+            tracing::warn!(
+                ?stored, configured = ?limits,
+                "the snapshot has other session limits than this node, which keeps those of the \
+                 snapshot: set the same limits on every node"
+            );
         }
-        let mut table = SessionTable::new(limits);
+        let mut table = SessionTable::new(stored);
         for _ in 0..number(from)? {
             let (session, used) = (SessionId(number(from)?), Index(number(from)?));
             let open_from = number(from)?;
@@ -235,11 +236,11 @@ fn numbers(limits: SessionLimits) -> [u64; 3] {
     [sessions as u64, open_commands as u64, answer_bytes as u64]
 }
 
-pub(super) fn put(out: &mut dyn Write, number: u64) -> io::Result<()> {
+pub(crate) fn put(out: &mut dyn Write, number: u64) -> io::Result<()> {
     out.write_all(&number.to_le_bytes())
 }
 
-pub(super) fn number(from: &mut dyn Read) -> io::Result<u64> {
+pub(crate) fn number(from: &mut dyn Read) -> io::Result<u64> {
     let mut bytes = [0; 8];
     from.read_exact(&mut bytes)?;
     Ok(u64::from_le_bytes(bytes))

@@ -145,7 +145,9 @@ impl Dumb {
     fn apply(&mut self, id: EntryId, bytes: &[u8]) -> CommandOutcome {
         match read(bytes).expect("the test wrote the entry") {
             LoggedRequest::Plain(command) => Ok(self.execute(command)),
-            LoggedRequest::Piece(_) => unreachable!("the scripts have short commands"),
+            LoggedRequest::Piece(_) | LoggedRequest::Rise(_) => {
+                unreachable!("the scripts have short commands")
+            }
             LoggedRequest::Open => {
                 if self.sessions.len() == LIMITS.sessions {
                     self.sessions.remove(0);
@@ -353,12 +355,12 @@ fn broken_session_layers_are_caught() {
 }
 
 #[test]
-fn a_snapshot_with_other_session_limits_is_refused() {
+fn a_snapshot_keeps_its_session_limits_on_a_node_with_other_ones() {
     let mut bytes = Vec::new();
     layer().snapshot()(&mut bytes).expect("a vector accepts all bytes");
     let mut other = Sessions::new(Journal::default(), SessionLimits::default());
-    let error = other.restore(&bytes[..]).expect_err("the snapshot has other limits");
-    assert!(error.to_string().contains("set the same limits on every node"), "{error}");
+    other.restore(&bytes[..]).expect("the snapshot is whole");
+    assert_eq!(other.table.limits(), LIMITS);
     let mut same = layer();
     assert!(same.restore(&bytes[..bytes.len() - 1]).is_err(), "a snapshot that ends too early");
     assert!(same.restore(&b"something else"[..]).is_err());

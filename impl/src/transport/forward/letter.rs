@@ -19,6 +19,8 @@ pub(crate) enum Letter {
     Ask { ticket: u64, question: Vec<u8> },
     /// The answer to the question with this ticket, or a refusal.
     Answer { ticket: u64, answer: Option<Vec<u8>> },
+    /// Asks for the newest level that the node knows. The node replies with a [`Letter::Answer`].
+    AskLevel { ticket: u64 },
 }
 
 const FORWARD: u8 = 1;
@@ -27,6 +29,12 @@ const REFUSED: u8 = 3;
 const ASK: u8 = 4;
 const ANSWERED: u8 = 5;
 const UNANSWERED: u8 = 6;
+const ASK_LEVEL: u8 = 7;
+
+/// Whether a node that speaks this version of the protocol can read the letter.
+pub(crate) fn is_readable_in(version: u8, letter: &[u8]) -> bool {
+    version >= 4 || letter.first() != Some(&ASK_LEVEL)
+}
 
 impl Letter {
     pub(crate) fn to_bytes(&self) -> Payload {
@@ -57,6 +65,7 @@ impl Letter {
                 begin(&mut bytes, kind, *ticket);
                 bytes.extend_from_slice(answer.as_deref().unwrap_or_default());
             }
+            Letter::AskLevel { ticket } => begin(&mut bytes, ASK_LEVEL, *ticket),
         }
         bytes.into()
     }
@@ -84,6 +93,7 @@ impl Letter {
             ASK => Some(Letter::Ask { ticket, question: rest.to_vec() }),
             ANSWERED => Some(Letter::Answer { ticket, answer: Some(rest.to_vec()) }),
             UNANSWERED => rest.is_empty().then_some(Letter::Answer { ticket, answer: None }),
+            ASK_LEVEL => rest.is_empty().then_some(Letter::AskLevel { ticket }),
             _ => None,
         }
     }
@@ -163,13 +173,14 @@ mod tests {
             .chain([
                 Letter::Forward { ticket: u64::MAX, entry: [1, 2].into() },
                 Letter::Ask { ticket: 8, question: vec![3, 4] },
+                Letter::AskLevel { ticket: 2 },
             ])
             .collect()
     }
 
     #[test]
     fn every_letter_survives_encoding() {
-        assert_eq!(letters().len(), 20);
+        assert_eq!(letters().len(), 21);
         for letter in letters() {
             assert_eq!(Letter::from_bytes(&letter.to_bytes()), Some(letter));
         }
@@ -182,6 +193,7 @@ mod tests {
             // The last field of a letter may have any length.
             let head = match letter {
                 Letter::Forward { .. } | Letter::Ask { .. } | Letter::Answer { .. } => 9,
+                Letter::AskLevel { .. } => bytes.len(),
                 Letter::Forwarded { outcome: Ok(_), .. } => 25,
                 Letter::Forwarded { outcome: Err(_), .. } => bytes.len(),
             };

@@ -21,6 +21,7 @@ use self::letter::Letter;
 use self::questions::{AskError, Question, Questions};
 use crate::machine::Applied;
 use crate::machine::errors::ProposeError;
+use crate::machine::level::ClusterLevel;
 use crate::machine::pending::Proposer;
 use crate::runtime::limits::Limits;
 use crate::runtime::lock::lock;
@@ -39,6 +40,8 @@ pub(crate) struct Forwarder {
     /// Shows who leads.
     view: watch::Receiver<ReadView>,
     patience: Duration,
+    /// The newest level that this program knows.
+    known: ClusterLevel,
 }
 
 struct ForwardedProposals {
@@ -115,6 +118,7 @@ impl Forwarder {
         view: watch::Receiver<ReadView>,
         limits: &Limits,
         first: u64,
+        known: ClusterLevel,
     ) -> Forwarder {
         let shared = ForwardedProposals {
             next: AtomicU64::new(first),
@@ -123,7 +127,7 @@ impl Forwarder {
         };
         let (shared, patience) = (Arc::new(shared), limits.forward_patience);
         let questions = Arc::new(Questions::new(first));
-        let forwarder = Forwarder { transport, proposer, shared, questions, view, patience };
+        let forwarder = Forwarder { transport, proposer, shared, questions, view, patience, known };
         tokio::spawn(forwarder.clone().serve(letters, limits.forwarded_proposals));
         forwarder
     }
@@ -178,6 +182,13 @@ impl Forwarder {
             () = self.proposer.closed() => Err(AskError::NoAnswer(node)),
             answer = self.questions.ask(&*self.transport, node, question) => answer,
         }
+    }
+
+    /// Asks `node` for the newest level that it knows. A version without levels never answers.
+    pub(crate) async fn known_level(&self, node: NodeId) -> Option<ClusterLevel> {
+        let letter = |ticket| Letter::AskLevel { ticket };
+        let answer = self.questions.exchange(&*self.transport, node, letter).await;
+        ClusterLevel::from_announcement(&answer.ok()?)
     }
 
     /// Receives the questions of other nodes' programs.
@@ -256,6 +267,12 @@ impl Forwarder {
                 }
                 Some(Letter::Answer { ticket, answer }) => {
                     self.questions.answered(from, ticket, answer);
+                }
+                Some(Letter::AskLevel { ticket }) => {
+                    let answer = Some(self.known.to_announcement());
+                    let letter = Letter::Answer { ticket, answer };
+                    // If the answer is lost, the leader asks again.
+                    let _ = self.transport.send_letter(from, letter.to_bytes());
                 }
             }
         }
@@ -340,11 +357,13 @@ mod tests {
         let transport = Arc::new(Window(window, watched));
         let (proposals_in, proposals) = mpsc::channel(16);
         let bytes = Arc::new(Semaphore::new(1 << 20));
-        let proposer = Proposer { proposals: proposals_in, bytes, most_bytes: 1 << 20 };
+        let proposer =
+            Proposer { proposals: proposals_in, bytes, most_bytes: 1 << 20, stamper: None };
         let limits =
             Limits { forwarded_proposals: 16, forward_patience: NEVER, ..Limits::default() };
         let (view_in, view) = watch::channel(view(1, Some(LEADER)));
-        let forwarder = Forwarder::start(transport, inbox, proposer, view, &limits, 7);
+        let forwarder =
+            Forwarder::start(transport, inbox, proposer, view, &limits, 7, ClusterLevel::default());
         Desk { forwarder, posted, letters, view: view_in, proposals, connection }
     }
 

@@ -92,11 +92,21 @@ impl Questions {
         if question.len() > LONGEST {
             return Err(AskError::TooLong(question.len()));
         }
+        self.exchange(transport, node, |ticket| Letter::Ask { ticket, question }).await
+    }
+
+    /// Sends the letter with a new ticket, and waits for the answer.
+    pub(super) async fn exchange(
+        &self,
+        transport: &dyn Transport,
+        node: NodeId,
+        letter: impl FnOnce(u64) -> Letter,
+    ) -> Result<Vec<u8>, AskError> {
         let number = self.next.fetch_add(1, Ordering::Relaxed);
         let (reply, answer) = oneshot::channel();
         lock(&self.waiting).insert(number, (node, reply));
         let _ticket = Ticket(&self.waiting, number);
-        let letter = Letter::Ask { ticket: number, question };
+        let letter = letter(number);
         // Watch the connection first, so that no break is missed.
         let broken = transport.watch_connection(node);
         let broken = broken.filter(|_| transport.send_letter(node, letter.to_bytes()));

@@ -1,0 +1,91 @@
+//! Raises the cluster's level once all members know a higher one.
+//!
+//! The leader asks all members in one round, and remembers nothing from earlier rounds. So a node
+//! that went back to an older program since its last answer keeps the level down.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use quorate_spec::{NodeId, ReadView};
+use tokio::sync::{mpsc, oneshot, watch};
+use tokio::time::{sleep, timeout};
+
+use crate::client::handle::Handle;
+use crate::driver::control::Control;
+use crate::machine::level::ClusterLevel;
+use crate::machine::pending::Proposer;
+use crate::machine::sessions;
+use crate::transport::forward::Forwarder;
+
+/// How long all members together may take to answer.
+const PATIENCE: Duration = Duration::from_secs(2);
+/// The pause between two rounds. It doubles up to the longest one.
+const FIRST_PAUSE: Duration = Duration::from_millis(10);
+const LONGEST_PAUSE: Duration = Duration::from_millis(500);
+
+/// The parts of a [`Handle`] that the task needs. A whole handle would keep the node running.
+struct LevelRaiser {
+    id: NodeId,
+    known: ClusterLevel,
+    level: watch::Receiver<ClusterLevel>,
+    view: watch::Receiver<ReadView>,
+    control: mpsc::WeakSender<Control>,
+    proposer: Proposer,
+    forwarder: Option<Forwarder>,
+}
+
+/// Starts the task, unless the cluster is at the level `known`. The task ends with the node.
+pub(crate) fn start(handle: &Handle, known: ClusterLevel) {
+    if handle.level.borrow().covers(known) {
+        return;
+    }
+    let Handle { id, level, view, control, proposer, forwarder, .. } = handle.clone();
+    let (control, node) = (control.downgrade(), proposer.clone());
+    let raiser = LevelRaiser { id, known, level, view, control, proposer, forwarder };
+    tokio::spawn(async move {
+        tokio::select! {
+            biased;
+            () = node.closed() => {}
+            () = raiser.run() => {}
+        }
+    });
+}
+
+impl LevelRaiser {
+    async fn run(mut self) {
+        let (id, mut pause) = (self.id, FIRST_PAUSE);
+        while self.view.wait_for(|view| view.leader == Some(id)).await.is_ok() {
+            let level = *self.level.borrow();
+            if level.covers(self.known) {
+                return;
+            }
+            if let Ok(Some(common)) = timeout(PATIENCE, self.common_level()).await
+                && !level.covers(common)
+            {
+                // After an error, the next round tries again.
+                let _ = self.proposer.propose(sessions::rise(common)).await;
+            }
+            sleep(pause).await;
+            pause = (pause * 2).min(LONGEST_PAUSE);
+        }
+    }
+
+    /// The highest level that all members know. `None` if one is silent, or the members change.
+    async fn common_level(&self) -> Option<ClusterLevel> {
+        let (members, mut common) = (self.members().await?, self.known);
+        for member in members.iter().filter(|member| **member != self.id) {
+            common = common.meet(self.forwarder.as_ref()?.known_level(*member).await?);
+        }
+        (self.members().await? == members).then_some(common)
+    }
+
+    /// All voters and learners, and those that a change is adding.
+    async fn members(&self) -> Option<BTreeSet<NodeId>> {
+        let (answer, status) = oneshot::channel();
+        self.control.upgrade()?.send(Control::Status(answer)).await.ok()?;
+        let configuration = status.await.ok()?.configuration;
+        let coming = configuration.destination();
+        let coming = coming.voters.iter().chain(&coming.learners).copied();
+        Some(configuration.members().chain(coming).collect())
+    }
+}
