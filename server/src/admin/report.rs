@@ -12,8 +12,9 @@ pub(crate) enum MemberReport {
     Unreachable(String),
 }
 
-/// The state of one node.
-#[derive(Clone, Serialize, Deserialize, Debug)]
+/// The state of one node. The report of an older version lacks newer fields.
+#[derive(Clone, Default, Serialize, Deserialize, Debug)]
+#[serde(default)]
 pub(crate) struct NodeReport {
     pub(crate) id: u64,
     pub(crate) cluster: String,

@@ -4,13 +4,14 @@ use std::io::{self, BufRead, Write};
 use std::path::PathBuf;
 
 use clap::Args;
+use quorate::NodeId;
 use quorate::Salvage;
 use quorate::tcp::ClusterId;
-use quorate::{NodeId, SessionLimits};
 use serde::Serialize;
 
 use super::backup::save;
 use crate::CommandError;
+use crate::serve::options::SESSIONS;
 use crate::store::{Store, backup, count};
 
 /// Saves the data of one stopped node, after a majority of the nodes was lost for good
@@ -67,7 +68,7 @@ impl Recover {
                 return Err("nothing was done".into());
             }
         }
-        let (store, sessions) = (Store::default(), SessionLimits::default());
+        let (store, sessions) = (Store::default(), SESSIONS);
         let (directory, cluster) = (data.join("node"), ClusterId::new(cluster)?);
         let salvage = Salvage { directory, cluster, id: NodeId(id), sessions };
         let last = salvage.read(store.clone()).await?;

@@ -8,7 +8,7 @@ use std::time::Duration;
 use clap::Args;
 use quorate::clock::span;
 use quorate::tcp::{Addresses, ClusterId, Security, Tls};
-use quorate::{Begin, Builder, NodeId, Params, ReadLevel, Site};
+use quorate::{Begin, Builder, Limits, NodeId, Params, ReadLevel, SessionLimits, Site};
 
 use crate::CommandError;
 
@@ -84,13 +84,17 @@ impl FromStr for MemberAddress {
 /// The time without a leader after which the others elect one.
 const ELECTION_TIMEOUT: Duration = Duration::from_millis(1_000);
 const HEARTBEAT: Duration = Duration::from_millis(100);
+/// Nodes of all versions need the same limits, whatever the library's default becomes.
+pub(crate) const SESSIONS: SessionLimits =
+    SessionLimits { sessions: 4_096, open_commands: 64, answer_bytes: 4_096 };
 
 impl ServeOptions {
     /// The configuration of the node.
     pub(crate) fn builder(&self) -> Builder {
         let params = Params::new(span(ELECTION_TIMEOUT), span(HEARTBEAT));
         let uncertainty = span(Duration::from_millis(1));
-        Builder::new(NodeId(self.id)).params(match self.clock_drift {
+        let limits = Limits { sessions: SESSIONS, ..Limits::default() };
+        Builder::new(NodeId(self.id)).limits(limits).params(match self.clock_drift {
             Some(drift) => params.with_lease(drift, uncertainty),
             None => params,
         })

@@ -2,6 +2,8 @@
 
 pub(crate) mod backup;
 mod data;
+#[cfg(test)]
+mod fixtures;
 pub(crate) mod operation;
 mod snapshot;
 

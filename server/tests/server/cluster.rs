@@ -152,9 +152,9 @@ impl Cluster {
         node.process = Some(Process(process.expect("the program runs")));
     }
 
-    /// From its next start, the node runs the program under test.
-    pub(crate) fn upgrade(&mut self, id: u64) {
-        self.nodes.get_mut(&id).expect("the node exists").program = QUORATE.into();
+    /// From its next start, the node runs this program.
+    pub(crate) fn use_program(&mut self, id: u64, program: &Path) {
+        self.nodes.get_mut(&id).expect("the node exists").program = program.to_owned();
     }
 
     /// Waits until the node has a leader and has applied all that was acknowledged.
@@ -166,14 +166,21 @@ impl Cluster {
 
     /// Asks the node's admin interface, without any library. `None` if the node does not answer.
     pub(crate) fn http_get(&self, id: u64, path: &str) -> Option<String> {
-        let address = format!("127.0.0.1:{}", self.nodes[&id].admin);
-        let mut stream = std::net::TcpStream::connect(&address).ok()?;
-        let request =
-            format!("GET {path} HTTP/1.1\r\nHost: {address}\r\nConnection: close\r\n\r\n");
-        stream.write_all(request.as_bytes()).ok()?;
-        let mut answer = String::new();
-        stream.read_to_string(&mut answer).ok()?;
-        Some(answer)
+        self.http(id, &format!("GET {path}"), "127.0.0.1", b"")
+    }
+
+    /// Like [`Cluster::http_get`], for `METHOD PATH` with this header `Host` and this body.
+    pub(crate) fn http(&self, id: u64, request: &str, host: &str, body: &[u8]) -> Option<String> {
+        let mut stream = std::net::TcpStream::connect(("127.0.0.1", self.nodes[&id].admin)).ok()?;
+        let head = format!(
+            "{request} HTTP/1.1\r\nHost: {host}\r\nConnection: close\r\n\
+             Content-Type: application/json\r\nContent-Length: {}\r\n\r\n",
+            body.len()
+        );
+        stream.write_all(&[head.as_bytes(), body].concat()).ok()?;
+        let mut answer = Vec::new();
+        stream.read_to_end(&mut answer).ok()?;
+        Some(String::from_utf8_lossy(&answer).into_owned())
     }
 
     /// Asks the node to stop, as systemd does, and waits until it has.

@@ -5,8 +5,8 @@ use std::os::unix::fs::PermissionsExt;
 
 use tempfile::TempDir;
 
+use crate::client::Client;
 use crate::cluster::{Cluster, QUORATE};
-use crate::requests::Client;
 
 /// The node needs files for its log, its snapshots and its peers, and stops without them.
 #[test]

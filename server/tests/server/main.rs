@@ -1,7 +1,9 @@
 //! Tests of the server and of the operator's commands, on real processes.
 #![allow(missing_docs)]
 
+mod client;
 mod cluster;
+mod interface;
 mod limits;
 mod load;
 mod members;

@@ -1,40 +1,7 @@
 //! What Redis clients send, and what they get.
 
-use std::io::{Read, Write};
-use std::net::TcpStream;
-use std::time::Duration;
-
+use crate::client::Client;
 use crate::cluster::{Cluster, eventually};
-
-/// A client that sends bytes and compares the reply.
-pub(crate) struct Client(TcpStream);
-
-impl Client {
-    pub(crate) fn new(port: u16) -> Client {
-        let stream = TcpStream::connect(("127.0.0.1", port)).expect("the server listens");
-        stream.set_read_timeout(Some(Duration::from_secs(120))).expect("the socket is open");
-        Client(stream)
-    }
-
-    /// Sends lines of words, and returns the reply. Stops reading where it is not the expected one.
-    fn ask(&mut self, request: &str, expected: &str) -> String {
-        self.0.write_all(format!("{request}\r\n").as_bytes()).expect("the server reads");
-        let mut reply = Vec::new();
-        while reply.len() < expected.len() && expected.as_bytes().starts_with(&reply) {
-            let mut next = vec![0; expected.len() - reply.len()];
-            let length = self.0.read(&mut next).expect("the server replies");
-            assert!(length > 0, "the server closed the connection after {request}");
-            reply.extend_from_slice(&next[..length]);
-        }
-        String::from_utf8_lossy(&reply).into_owned()
-    }
-
-    pub(crate) fn check(&mut self, conversation: &[(&str, &str)]) {
-        for (request, reply) in conversation {
-            assert_eq!(self.ask(request, reply), *reply, "{request}");
-        }
-    }
-}
 
 #[test]
 fn clients_get_the_replies_of_redis_at_every_node() {
@@ -105,9 +72,7 @@ fn a_key_ends_at_all_nodes_and_one_with_a_new_end_does_not() {
         ("SET short 1 PX 50", "+OK\r\n"),
         ("SET long 1 EX 1000", "+OK\r\n"),
     ]);
-    eventually("the key ends", || {
-        (clients[1].ask("EXISTS short", ":0\r\n") == ":0\r\n").then_some(())
-    });
+    eventually("the key ends", || (clients[1].call("EXISTS short") == ":0\r\n").then_some(()));
     // Once one node has said so, no other one shows the key again.
     clients[2].check(&[
         ("GET short", "$-1\r\n"),

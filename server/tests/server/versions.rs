@@ -1,31 +1,92 @@
-//! Nodes of two versions in one cluster.
+//! Nodes of two versions in one cluster. `.ci/rolling-upgrade` builds the released program, and names
+//! it in `QUORATE_PREVIOUS`.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
-use crate::cluster::Cluster;
-use crate::requests::Client;
+use crate::client::{Client, request};
+use crate::cluster::{Cluster, QUORATE, eventually, has};
+use crate::load::Load;
 
-/// An upgrade of one node after the other. `QUORATE_PREVIOUS` is the program of the previous release.
-#[test]
-fn two_versions_form_one_cluster() {
-    let Some(previous) = std::env::var_os("QUORATE_PREVIOUS") else {
-        println!("SKIPPED: QUORATE_PREVIOUS names no program of the previous release");
-        return;
-    };
-    let mut cluster = Cluster::found_with(Path::new(&previous), "versions", &[1, 2, 3]);
-    let mut written = 0;
-    for upgraded in [1, 2, 3] {
-        cluster.stop(upgraded);
-        cluster.upgrade(upgraded);
-        cluster.start(upgraded);
-        cluster.wait_until_ready(upgraded);
-        // Writes and reads at nodes of both versions, with leaders of both.
-        for leader in ["1", "2", "3"] {
-            cluster.quorate(upgraded, &["transfer", leader]).ok();
-            for id in [1, 2, 3] {
-                written += 1;
-                Client::new(cluster.port(id)).check(&[("INCR n", &format!(":{written}\r\n"))]);
-            }
+fn released() -> Option<PathBuf> {
+    let program = std::env::var_os("QUORATE_PREVIOUS").map(PathBuf::from);
+    if program.is_none() {
+        println!("SKIPPED: this test needs the released program. Run .ci/rolling-upgrade");
+    }
+    program.filter(|_| has("redis-cli", "redis-tools"))
+}
+
+fn replace(cluster: &mut Cluster, id: u64, program: &Path) {
+    cluster.stop(id);
+    cluster.use_program(id, program);
+    cluster.start(id);
+    cluster.wait_until_ready(id);
+}
+
+/// Writes and reads at each of the nodes, under each of them as the leader.
+fn exercise(cluster: &Cluster, ids: &[u64]) {
+    let long = "x".repeat(200_000);
+    for leader in ids {
+        cluster.operate(ids[0], &["transfer", &leader.to_string()]);
+        for id in ids {
+            let mut client = Client::new(cluster.port(*id));
+            client.check(&[
+                (&format!("SET n {id} EX 1000\r\nINCR n"), &format!("+OK\r\n:{}\r\n", id + 1)),
+                (
+                    "MULTI\r\nEXPIRE n 99\r\nTTL n\r\nEXEC",
+                    "+OK\r\n+QUEUED\r\n+QUEUED\r\n*2\r\n:1\r\n:99\r\n",
+                ),
+                ("SET short 1 PX 1", "+OK\r\n"),
+            ]);
+            assert_eq!(client.call(&format!("SET long {id}{long}")), "+OK\r\n");
+            assert!(client.call("GET long") == format!("$200001\r\n{id}{long}\r\n"));
+            eventually("the key ends", || (client.call("EXISTS short") == ":0\r\n").then_some(()));
         }
     }
+    let status = cluster.operate(ids[0], &["status"]);
+    for id in ids {
+        assert_eq!(status[id.to_string()]["node"]["id"], *id, "{status}");
+    }
+}
+
+#[test]
+fn a_rolling_upgrade_under_load_loses_no_write() {
+    let Some(released) = released() else { return };
+    let (released, new) = (released.as_path(), Path::new(QUORATE));
+    let mut cluster = Cluster::found_with(released, "versions", &[1, 2, 3]);
+    let load = Load::start(3, [1, 2, 3].map(|id| cluster.port(id)).into());
+    replace(&mut cluster, 1, new);
+    exercise(&cluster, &[1, 2, 3]);
+    replace(&mut cluster, 2, new);
+    exercise(&cluster, &[3, 2, 1]);
+
+    // The last old node dies. The one that replaces it is old too, and reads all that the new ones wrote.
+    cluster.lose(3);
+    let four = cluster.plan(4);
+    cluster.use_program(4, released);
+    cluster.start(4);
+    load.use_ports([1, 2, 4].map(|id| cluster.port(id)).into());
+    cluster.operate(1, &["members", "replace", "3", &four]);
+    cluster.wait_until_ready(4);
+    // While the level has not risen, a node can go back.
+    replace(&mut cluster, 2, released);
+    exercise(&cluster, &[1, 2, 4]);
+    replace(&mut cluster, 2, new);
+    replace(&mut cluster, 4, new);
+    exercise(&cluster, &[1, 2, 4]);
+
+    let acknowledged = load.stop();
+    for id in [1, 2, 4] {
+        let mut client = Client::new(cluster.port(id));
+        for (writer, moments) in acknowledged.iter().enumerate() {
+            assert!(!moments.is_empty(), "writer {writer} has written nothing");
+            let keys = (0..moments.len()).map(|number| format!("w{writer}:{number}"));
+            client.send(request(["MGET".to_owned()].into_iter().chain(keys)));
+            let reply = client.reply();
+            let found = reply.lines().skip(2).step_by(2).map(|value| value.parse().ok());
+            assert!(found.eq((0..moments.len()).map(Some)), "writer {writer} at node {id}");
+        }
+        assert!(!cluster.log(id).contains("cannot be read"), "node {id} got an unknown letter");
+    }
+    let writes: usize = acknowledged.iter().map(Vec::len).sum();
+    println!("all {writes} acknowledged writes are at all nodes");
 }
