@@ -113,13 +113,13 @@
 //! * **Effects in order.** The effects of a step are performed in the order of their fields.
 //! * **No half-done steps.** The task waits only between steps, never while it performs effects. So
 //!   a shutdown or a kill never separates two effects of one step.
-//! * **One clock.** Every step gets its time from one [`Clock`](clock::Clock), which includes the time that the
+//! * **One clock.** Every step gets its time from one [`clock::Clock`], which includes the time that the
 //!   machine was suspended. No timer fires early.
 //! * **Publish first.** Readers see a new view before any message leaves that makes the old view
 //!   false, and before any client learns of a commit.
 //! * **No blocking.** The task never waits for a disk or for your state machine, which have threads
 //!   of their own. [`StateMachine`] says which of its methods may take long. Old entries are read
-//!   from disk in the background ([`Storage::fetch`](storage::Storage::fetch)).
+//!   from disk in the background ([`storage::Storage::fetch`]).
 //! * **Fail-stop.** After a failed write, the node sends and acknowledges nothing more.
 //!
 //! # Exactly-once commands
@@ -157,7 +157,7 @@
 //! | Packets and letters to be sent, for each peer | 64 MiB | twice [`NetLimits::queued_bytes`](tcp::NetLimits::queued_bytes) |
 //! | Received packets, letters and long frames | 432 MiB | three times [`NetLimits::inbox_bytes`](tcp::NetLimits::inbox_bytes) |
 //! | Buffers of connections | 1 MiB each | three for each known node, and [`NetLimits::connections`](tcp::NetLimits::connections) |
-//! | Snapshots, with [`DiskStorage`](disk::DiskStorage) | 4 MiB for each that is being written, 2 MiB for each that is being sent, received or read, and 0.2 KiB for each MiB of their size | fixed |
+//! | Snapshots, with [`disk::DiskStorage`] | 4 MiB for each that is being written, 2 MiB for each that is being sent, received or read, and 0.2 KiB for each MiB of their size | fixed |
 //!
 //! Snapshots remove applied entries from the log.
 //!
@@ -233,11 +233,16 @@
 //! | [`clock::Clock`] | [`clock::MonotonicClock`] | |
 
 mod client;
+#[doc(hidden)]
+mod deprecated;
 pub mod disk;
 mod driver;
-mod machine;
+// These two were public at d4223df.
+#[doc(hidden)]
+pub mod machine;
 pub mod memory;
-mod node;
+#[doc(hidden)]
+pub mod node;
 mod runtime;
 pub mod storage;
 pub mod tcp;
@@ -248,6 +253,8 @@ pub mod transport;
 
 pub use client::handle::Handle;
 pub use client::session::{Numbered, Session};
+#[doc(hidden)]
+pub use deprecated::*;
 pub use driver::control::Status;
 pub use driver::errors::{CampaignError, ChangeError, StopReason, Stopped};
 pub use driver::leadership_transfers::TransferError;

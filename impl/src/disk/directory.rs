@@ -20,6 +20,7 @@ use quorate_spec::NodeId;
 use xxhash_rust::xxh3::xxh3_64;
 
 use crate::disk::error::OpenError;
+use crate::disk::peer_directories::DirectoryId;
 
 /// The format of the directories that this version reads and writes: `docs/log-format.md`.
 const FORMAT: u64 = 6;
@@ -69,8 +70,13 @@ impl Drop for Lock {
 
 impl Directory {
     /// Opens the directory of this node. If there is none, creates one, which the caller must fill
-    /// and then [finish](Self::finish).
-    pub(super) fn open(path: &Path, cluster: u64, node: NodeId) -> Result<Directory, OpenError> {
+    /// and then [finish](Self::finish). Its id is random, unless one is given.
+    pub(super) fn open(
+        path: &Path,
+        cluster: u64,
+        node: NodeId,
+        id: Option<DirectoryId>,
+    ) -> Result<Directory, OpenError> {
         make(path).map_err(OpenError::io("create", path))?;
         // This check comes before locking, because the lock is a file in the directory.
         if !exists(path) {
@@ -79,7 +85,7 @@ impl Directory {
         let lock = lock(path)?;
         let identity = path.join(IDENTITY);
         let Some(text) = text_of(&identity)? else {
-            let (identity, path) = (begin(path, cluster, node)?, path.to_path_buf());
+            let (identity, path) = (begin(path, cluster, node, id)?, path.to_path_buf());
             return Ok(Directory { path, identity, is_new: true, _lock: lock });
         };
         let found = parse(path, &text)?;
@@ -163,7 +169,12 @@ fn sync_name(path: &Path) -> io::Result<()> {
 }
 
 /// Starts to create a directory. First removes the remains of an interrupted attempt.
-fn begin(path: &Path, cluster: u64, node: NodeId) -> Result<DirectoryIdentity, OpenError> {
+fn begin(
+    path: &Path,
+    cluster: u64,
+    node: NodeId,
+    id: Option<DirectoryId>,
+) -> Result<DirectoryIdentity, OpenError> {
     // The interrupted attempt may have ended before the directory's own name was durable.
     let named = fs::canonicalize(path).and_then(|path| sync_name(&path));
     named.map_err(OpenError::io("sync the folder of", path))?;
@@ -176,7 +187,7 @@ fn begin(path: &Path, cluster: u64, node: NodeId) -> Result<DirectoryIdentity, O
         }
     }
     // Zero means that there is no directory.
-    let incarnation = RandomState::new().hash_one(node).max(1);
+    let incarnation = id.map_or_else(|| RandomState::new().hash_one(node).max(1), |id| id.0.get());
     let identity = DirectoryIdentity { cluster, node, incarnation };
     let draft = path.join(DRAFT);
     write_synced(&draft, print(&identity).as_bytes())
@@ -292,7 +303,7 @@ mod tests {
     const CLUSTER: u64 = 0xfeed;
 
     fn open(path: &Path) -> Result<Directory, OpenError> {
-        let directory = Directory::open(path, CLUSTER, NodeId(1))?;
+        let directory = Directory::open(path, CLUSTER, NodeId(1), None)?;
         if directory.is_new {
             directory.finish()?;
         }
@@ -338,9 +349,9 @@ mod tests {
     {
         let folder = tempfile::tempdir()?;
         open(folder.path())?;
-        let other = Directory::open(folder.path(), CLUSTER + 1, NodeId(1));
+        let other = Directory::open(folder.path(), CLUSTER + 1, NodeId(1), None);
         assert!(matches!(other, Err(OpenError::OtherCluster { found: CLUSTER, .. })));
-        let other = Directory::open(folder.path(), CLUSTER, NodeId(2));
+        let other = Directory::open(folder.path(), CLUSTER, NodeId(2), None);
         assert!(matches!(other, Err(OpenError::OtherNode { found: NodeId(1), .. })));
         Ok(())
     }

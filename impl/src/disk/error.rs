@@ -111,9 +111,10 @@ impl OpenError {
 
 /// What to do with a directory of another format.
 fn advice(found: u64, known: u64) -> &'static str {
-    match found > known {
-        true => "start the newer program again",
-        false => {
+    match found {
+        _ if found > known => "start the newer program again",
+        2 => "convert it with `quorate-upgrade DIRECTORY`, on every node of the cluster",
+        _ => {
             "run the older program, or add this server again under a new id, on an empty directory"
         }
     }

@@ -47,6 +47,8 @@ pub use self::error::OpenError;
 pub(crate) use self::founding::DirectoryMatch;
 pub(crate) use self::peer_directories::NotNoted;
 pub use self::peer_directories::{DirectoryId, Register, forget};
+#[doc(hidden)]
+pub use crate::deprecated::in_disk::*;
 
 use self::device::Folder;
 use self::directory::Directory;
@@ -105,10 +107,21 @@ impl DiskStorage {
     /// # Errors
     /// [`OpenError`] says what is wrong with the directory, and what to do next.
     pub fn open(path: impl AsRef<Path>, options: DiskOptions) -> Result<DiskStorage, OpenError> {
+        DiskStorage::open_as(path, options, None)
+    }
+
+    /// Like [`open`](Self::open), but a new directory gets this id. It is for `quorate-upgrade`, which
+    /// then copies the votes and the log. Any other use lets a node vote twice.
+    #[doc(hidden)]
+    pub fn open_as(
+        path: impl AsRef<Path>,
+        options: DiskOptions,
+        id: Option<DirectoryId>,
+    ) -> Result<DiskStorage, OpenError> {
         let DiskOptions { cluster, node, configuration, recent_bytes } = options;
         let path_shown = path.as_ref().display();
         let _within = info_span!("open", %node, directory = %path_shown).entered();
-        let directory = Directory::open(path.as_ref(), cluster, node)?;
+        let directory = Directory::open(path.as_ref(), cluster, node, id)?;
         let (identity, is_new) = (directory.identity, directory.is_new);
         let format = Format { seed: identity.incarnation };
         if !is_new && !directory.log().is_dir() {

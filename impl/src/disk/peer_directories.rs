@@ -422,7 +422,7 @@ mod tests {
             "the folder belongs to no node"
         );
         assert_eq!(fs::read_dir(folder.path())?.count(), 0, "the folder stays empty");
-        let running = Directory::open(folder.path(), 7, TWO)?;
+        let running = Directory::open(folder.path(), 7, TWO, None)?;
         let (path, own) = (running.register(), running.identity);
         fs::write(&path, Register::fresh(&own, BTreeSet::new()))?;
         running.finish()?;

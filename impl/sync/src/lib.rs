@@ -10,6 +10,8 @@
 //! threads, and every value that the memory model lets a thread see. They also break one promise at
 //! a time (see [`Promises`]), and loom must find each bug.
 
+#[doc(hidden)]
+mod deprecated;
 pub mod group;
 mod places;
 mod primitives;
@@ -17,6 +19,8 @@ mod promises;
 mod published;
 mod queue;
 
+#[doc(hidden)]
+pub use deprecated::*;
 pub use group::{GroupWriter, Next, run, step};
 pub use places::{LogChange, RecordPlace, RecordPlaces};
 pub use promises::{KeepsPromises, Promises};

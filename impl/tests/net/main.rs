@@ -8,6 +8,7 @@ mod nodes;
 #[path = "../common/patience.rs"]
 mod patience;
 mod proxy;
+mod released;
 mod rig;
 mod snapshots;
 mod strangers;

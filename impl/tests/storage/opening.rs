@@ -118,11 +118,15 @@ async fn a_missing_file_is_named_in_the_error() {
 #[tokio::test]
 async fn an_older_format_is_refused_with_advice() {
     let disk = Copies::new();
-    fs::write(disk.path().join("identity"), "quorate format 2\n").expect("the file can be written");
-    let said = refusal(&disk, options());
-    assert!(
-        said.contains("DIR has format 2, but this program reads format 6: run the older program")
-    );
+    for (format, advice) in [(1, "run the older program"), (2, "convert it with `quorate-upgrade")]
+    {
+        let identity = format!("quorate format {format}\n");
+        fs::write(disk.path().join("identity"), identity).expect("the file can be written");
+        let said = refusal(&disk, options());
+        let expected =
+            format!("DIR has format {format}, but this program reads format 6: {advice}");
+        assert!(said.contains(&expected), "{said}");
+    }
 }
 
 #[tokio::test]

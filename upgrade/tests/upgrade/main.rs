@@ -1,0 +1,11 @@
+//! Directories that the released commits wrote open whole: unchanged, or after `quorate-upgrade`.
+
+#[cfg(target_os = "linux")]
+mod interrupted;
+mod old_program;
+#[path = "../../../impl/tests/common/patience.rs"]
+mod patience;
+mod refusals;
+mod released;
+mod rig;
+mod sample;
