@@ -46,6 +46,8 @@ mod operator;
 mod peer;
 mod peer_verification;
 mod queue;
+#[cfg(test)]
+mod samples;
 mod seats;
 mod shared;
 mod snapshot;

@@ -29,10 +29,10 @@ pub(crate) use send::{OutgoingSnapshot, send};
 
 /// A snapshot that a leader offers to a follower.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
-struct Offer {
+pub(super) struct Offer {
     /// The last entry that the snapshot covers.
-    last: EntryId,
-    length: u64,
+    pub(super) last: EntryId,
+    pub(super) length: u64,
 }
 
 /// How many chunks are named at once: as many as an answer has bits.
