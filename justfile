@@ -40,9 +40,9 @@ test:
 repeat TIMES="50":
     for run in $(seq {{TIMES}}); do cargo test -p quorate -p quorate-tests -F quorate-tests/browser --tests || exit; done
 
-# Try every interleaving of the threads of a node (two minutes to build at first, then seconds)
+# Try the interleavings of the threads of a node (`cargo test` does it too)
 loom *ARGUMENTS:
-    RUSTFLAGS="--cfg quorate_loom -D warnings" cargo test -p quorate-sync --test loom --target-dir target/loom -- {{ARGUMENTS}}
+    cargo test -p quorate-sync --test loom -- {{ARGUMENTS}}
 
 # Whole nodes in a simulated world: so many times as many runs as in the tests
 simulate SCALE="10":

@@ -5,11 +5,12 @@
 //! * [`group::run`]: the loop of the writer thread. It decides what counts as durable, and when.
 //! * [`RecordPlaces`]: where each durable entry is on the disk.
 //!
-//! Production runs these types on the standard library's locks and atomics. Under `--cfg
-//! quorate_loom` they use loom's. The tests in `tests/loom` then try every interleaving of the
-//! threads, and every value that the memory model lets a thread see. They also break one promise at
-//! a time (see [`Promises`]), and loom must find each bug.
+//! Production runs these types on the standard library's locks and atomics. The tests in `tests/loom`
+//! compile the same files with loom's. They try the interleavings of the threads, and every value
+//! that the memory model lets a thread see. They also break one promise at a time (see
+//! [`Promises`]), and loom must find each bug.
 
+mod backend;
 #[doc(hidden)]
 mod deprecated;
 pub mod group;

@@ -1,17 +1,36 @@
 //! Tests that try every interleaving of the threads, and every value that the memory model lets
-//! them see. They run only under `--cfg quorate_loom`; `CONTRIBUTING.md` has the command.
+//! them see. This program compiles the crate's own source files, and replaces only `backend`.
 //!
 //! Each test requires a minimum number of executions. A type that loom does not know would give
 //! only one, and prove nothing. For each constant of `Promises`, one test breaks it and expects loom to
 //! find the bug.
 
-#[cfg(quorate_loom)]
-mod explore;
-#[cfg(quorate_loom)]
+#![allow(dead_code, unreachable_pub, reason = "the crate's files offer more than the models use")]
+
+#[path = "../../src/group.rs"]
 mod group;
-#[cfg(quorate_loom)]
-mod mistakes;
-#[cfg(quorate_loom)]
+#[path = "../../src/places.rs"]
+mod places;
+#[path = "../../src/primitives.rs"]
+mod primitives;
+#[path = "../../src/promises.rs"]
+mod promises;
+#[path = "../../src/published.rs"]
 mod published;
-#[cfg(quorate_loom)]
+#[path = "../../src/queue.rs"]
 mod queue;
+
+mod backend;
+mod explore;
+mod mistakes;
+mod models {
+    mod group;
+    mod published;
+    mod queue;
+}
+
+use group::*;
+use places::*;
+use promises::*;
+use published::*;
+use queue::*;

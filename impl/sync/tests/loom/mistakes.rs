@@ -1,6 +1,6 @@
 //! Broken promises that more than one data structure is tested with.
 
-use quorate_sync::Promises;
+use crate::Promises;
 
 /// A new item wakes nobody.
 pub(crate) struct NeverCalls;

@@ -3,10 +3,10 @@
 
 use std::sync::Arc;
 
+use crate::{KeepsPromises, Promises, Published, SharedNumber};
 use loom::sync::atomic::{AtomicU64, Ordering};
 use loom::thread;
 use quorate_spec::{Index, Instant, ReadView, Term};
-use quorate_sync::{KeepsPromises, Promises, Published, SharedNumber};
 
 use crate::explore::{finds, holds};
 

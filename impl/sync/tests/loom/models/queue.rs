@@ -2,8 +2,8 @@
 
 use std::collections::VecDeque;
 
+use crate::{KeepsPromises, Promises, QueueState, Receiver, Sender, queue};
 use loom::thread;
-use quorate_sync::{KeepsPromises, Promises, QueueState, Receiver, Sender, queue};
 
 use crate::explore::{Preemptions, finds, holds};
 use crate::mistakes::{EndsAtOnce, GoesSilently, NeverCalls, WaitsBlindly};

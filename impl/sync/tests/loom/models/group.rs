@@ -3,13 +3,13 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
+use crate::{
+    GroupWriter, KeepsPromises, LogChange, Promises, RecordPlace, RecordPlaces, Sender, queue, run,
+};
 use loom::sync::atomic::{AtomicU64, Ordering};
 use loom::sync::{Condvar, Mutex};
 use loom::thread;
 use quorate_spec::Index;
-use quorate_sync::{
-    GroupWriter, KeepsPromises, LogChange, Promises, RecordPlace, RecordPlaces, Sender, queue, run,
-};
 
 use crate::explore::{finds, holds};
 use crate::mistakes::{EndsAtOnce, GoesSilently, NeverCalls, WaitsBlindly};
