@@ -259,6 +259,7 @@ pub use driver::control::Status;
 pub use driver::errors::{CampaignError, ChangeError, StopReason, Stopped};
 pub use driver::leadership_transfers::TransferError;
 pub use driver::reads::{ReadError, ReadLevel};
+pub use driver::snapshots::SnapshotError;
 pub use machine::errors::ProposeError;
 pub use machine::sessions::SessionId;
 pub use machine::{Applied, Command, Response, StateMachine};

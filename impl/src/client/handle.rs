@@ -10,6 +10,7 @@ use crate::driver::control::{Control, Status};
 use crate::driver::errors::{CampaignError, ChangeError, StopReason, Stopped};
 use crate::driver::leadership_transfers::TransferError;
 use crate::driver::reads::{ReadError, ReadLevel, ReadPath};
+use crate::driver::snapshots::SnapshotError;
 use crate::machine::Applied;
 use crate::machine::errors::ProposeError;
 use crate::machine::level::ClusterLevel;
@@ -255,6 +256,16 @@ impl Handle {
     pub async fn transfer(&self, to: impl Into<Option<NodeId>>) -> Result<(), TransferError> {
         let transfer = |answer| Control::Transfer(to.into(), answer);
         self.request(transfer).await?.unwrap_or(Err(TransferError::OutcomeUnknown))
+    }
+
+    /// Takes a snapshot of this node's state machine now, unless the latest one covers all that the
+    /// machine has applied. Returns the snapshot's last entry once it is durable. The node then compacts
+    /// its log, as soon as no active follower needs the entries.
+    ///
+    /// # Errors
+    /// [`SnapshotError`] says why there is no snapshot.
+    pub async fn snapshot(&self) -> Result<Index, SnapshotError> {
+        self.request(Control::Snapshot).await?.ok_or(Stopped)?
     }
 
     /// Asks the program that runs another node, over the connection between the nodes. Use it to pass

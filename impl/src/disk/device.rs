@@ -49,6 +49,11 @@ pub(crate) trait DiskFolder: Clone + Send + Sync + 'static {
         true
     }
 
+    /// The free bytes on the disk, if they are known.
+    fn free_space(&self) -> Option<u64> {
+        None
+    }
+
     /// Whether only the part for the log is free, so that no large snapshot may grow.
     fn is_nearly_full(&self) -> bool {
         !self.has_room_for_snapshot(u64::MAX)
@@ -149,6 +154,12 @@ impl DiskFolder for Folder {
             let free = disk.f_bavail * disk.f_frsize;
             free > reserved || written < free / 4
         })
+    }
+
+    #[cfg(target_os = "linux")]
+    fn free_space(&self) -> Option<u64> {
+        let disk = rustix::fs::statvfs(&self.0).ok().filter(|disk| disk.f_blocks > 0)?;
+        Some(disk.f_bavail * disk.f_frsize)
     }
 
     fn path(&self, name: &str) -> PathBuf {

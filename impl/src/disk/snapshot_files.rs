@@ -212,6 +212,10 @@ impl<D: DiskFolder> ChunkFiles for ChunkFolder<D> {
         // A file that stays is found by the next opening.
         let _ = self.0.remove(&name.to_string());
     }
+
+    fn free_space(&self) -> Option<u64> {
+        self.0.free_space()
+    }
 }
 
 /// A file is synced after this many bytes, so that a sync of the log never waits for more of them.

@@ -15,14 +15,14 @@ impl<H: NodeHost> Driver<H> {
     /// snapshot instead (rule S12). But a large snapshot takes a while to arrive. If the leader
     /// compacts again meanwhile, the follower needs the next snapshot, and so on for as long as
     /// clients write. So the leader keeps the entries for active followers until the log reaches
-    /// `entries_kept_for_peers`.
+    /// `entries_kept_for_peers`, or its budget of bytes.
     pub(super) fn compact(&mut self) -> Result<(), StopReason> {
         if self.snapshot_durable <= self.snapshot_compacted
             || self.is_needed(self.snapshot_durable, self.clock.now())
         {
             return Ok(());
         }
-        self.snapshot_compacted = self.snapshot_durable;
+        (self.snapshot_compacted, self.logged_bytes) = (self.snapshot_durable, 0);
         self.step(Input::SnapshotTaken { index: self.snapshot_durable }, ContentSource::Protocol)
     }
 
@@ -30,8 +30,13 @@ impl<H: NodeHost> Driver<H> {
     /// them.
     fn is_needed(&self, index: Index, now: Instant) -> bool {
         let (log, limit) = (self.node.log(), self.limits.entries_kept_for_peers);
-        let is_long = log.last().index.0 - log.base().index.0 >= limit;
-        let peers = self.node.leadership().filter(|_| !is_long).map(|it| &it.peers);
+        let is_long = log.last().index.0 - log.base().index.0 >= limit
+            || self.logged_bytes >= self.budget.kept_for_peers();
+        let peers = self
+            .node
+            .leadership()
+            .filter(|_| !is_long && !self.is_base_damaged())
+            .map(|it| &it.peers);
         peers.into_iter().flatten().any(|(peer, progress)| {
             progress.match_index < index
                 && (self.is_receiving_snapshot(*peer) || self.is_responsive(progress, now))

@@ -5,6 +5,7 @@ use tokio::sync::oneshot;
 
 use super::errors::ChangeError;
 use super::leadership_transfers;
+use super::snapshots::SnapshotAnswer;
 
 /// A request to the task that owns the node.
 #[derive(Debug)]
@@ -14,6 +15,7 @@ pub(crate) enum Control {
     ChangeMembers(Target, oneshot::Sender<Result<(), ChangeError>>),
     /// To this voter, or to the one that can take over soonest.
     Transfer(Option<NodeId>, leadership_transfers::TransferAnswer),
+    Snapshot(SnapshotAnswer),
     Shutdown,
 }
 

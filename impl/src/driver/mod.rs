@@ -13,6 +13,7 @@ mod operate;
 pub(crate) mod outbox;
 mod perform;
 pub(crate) mod reads;
+pub(crate) mod snapshots;
 
 use std::collections::BTreeMap;
 use std::pin::Pin;
@@ -31,16 +32,19 @@ use crate::driver::errors::StopReason;
 use crate::driver::leadership_transfers::Transfers;
 use crate::driver::outbox::PacketOutbox;
 use crate::driver::reads::{ReadRounds, WaitingReader};
+use crate::driver::snapshots::WantedSnapshots;
 use crate::machine::apply::ApplyQueue;
 use crate::machine::errors::ProposeError;
 use crate::machine::pending::{PendingProposals, Proposal};
-use crate::machine::snapshots::SnapshotResult;
+use crate::machine::schedule::LogBudget;
+use crate::machine::snapshots::{SnapshotResult, TakenSnapshot};
 use crate::runtime::clock::{Clock, until};
 use crate::runtime::host::{NodeHost, Process};
 use crate::runtime::limits::Limits;
 use crate::runtime::random::SplitMix;
 use crate::storage::fetches::{Consumer, Fetched, Fetches};
 use crate::storage::record::{ContentSource, MachineState, Payload};
+use crate::storage::state::DamageReport;
 use crate::storage::{AnyStorage, StorageError, WriteProgress};
 use crate::telemetry::observer::Observer;
 use crate::transport::Packet;
@@ -75,6 +79,10 @@ pub(crate) struct Driver<H> {
     pub(crate) snapshot_compacted: Index,
     /// Snapshots being sent, by receiving peer.
     pub(crate) snapshots_in_flight: BTreeMap<NodeId, SnapshotInFlight>,
+    pub(crate) wanted: WantedSnapshots,
+    pub(crate) budget: Arc<LogBudget>,
+    /// The bytes of the entries that were written since the last compaction.
+    pub(crate) logged_bytes: u64,
     pub(crate) observer: Observer,
     pub(crate) host: H,
 }
@@ -104,6 +112,7 @@ pub(crate) struct SnapshotInFlight {
     moved: u64,
     /// When progress is checked next. A transfer without progress since the last check is given up.
     until: Instant,
+    damage: DamageReport,
 }
 
 /// How many packets that have already arrived are handled before a deadline. Without them, a leader
@@ -133,7 +142,7 @@ enum DriverEvent {
     Packet(Packet),
     Proposals,
     Reads,
-    Snapshot(MachineState),
+    Snapshot(TakenSnapshot),
     Fetched(Fetched),
     MachineReady,
     MachineGone,
@@ -151,8 +160,11 @@ impl<H: NodeHost> Driver<H> {
             if matches!(event, DriverEvent::Proposals) {
                 self.gather_proposals().await;
             }
-            let handled =
-                self.handle(event).and_then(|()| self.read()).and_then(|()| self.compact());
+            let handled = self
+                .handle(event)
+                .and_then(|()| self.read())
+                .and_then(|()| self.compact())
+                .and_then(|()| self.serve_wanted_snapshots());
             if let Err(reason) = handled {
                 break reason;
             }
@@ -229,6 +241,7 @@ impl<H: NodeHost> Driver<H> {
                     let Some(packet) = self.inputs.packets.try_recv() else { break };
                     self.receive(packet)?;
                 }
+                self.replace_damaged_snapshot(self.clock.now())?;
                 self.give_up_stalled_snapshots()?;
                 self.step(Input::Tick, ContentSource::Protocol)
             }
@@ -236,10 +249,7 @@ impl<H: NodeHost> Driver<H> {
             DriverEvent::Proposals => self.propose(),
             // `run` passes the reads on after every event.
             DriverEvent::Reads => Ok(()),
-            DriverEvent::Snapshot(state) => {
-                self.submit_snapshot(state);
-                Ok(())
-            }
+            DriverEvent::Snapshot(taken) => self.snapshot_taken(taken),
             DriverEvent::Fetched(fetched) => self.fetched(fetched),
             DriverEvent::MachineReady => self.deliver(),
             DriverEvent::MachineGone => Err(match self.delivery.failure() {
@@ -256,14 +266,19 @@ impl<H: NodeHost> Driver<H> {
         given_up.map_or(protocol, |at| at.min(protocol))
     }
 
-    /// Reports snapshot transfers that have made no progress since the last check as failed.
+    /// Reports snapshot transfers that have made no progress since the last check as failed. So are those
+    /// whose snapshot was damaged and has been replaced.
     fn give_up_stalled_snapshots(&mut self) -> Result<(), StopReason> {
         let (now, patience) = (self.clock.now(), self.patience());
         let mut over = Vec::new();
-        for (peer, moving) in self.snapshots_in_flight.iter_mut().filter(|(_, it)| it.until <= now)
-        {
+        let base = self.node.log().base().index;
+        for (peer, moving) in &mut self.snapshots_in_flight {
+            let is_replaced = moving.last < base && moving.damage.is_reported();
+            if moving.until > now && !is_replaced {
+                continue;
+            }
             let moved = self.outbox.moved(*peer);
-            if moved == moving.moved {
+            if moved == moving.moved || is_replaced {
                 over.push((*peer, moving.last));
             } else {
                 (moving.moved, moving.until) = (moved, now.after(patience));
@@ -310,6 +325,7 @@ impl<H: NodeHost> Driver<H> {
     /// time.
     fn submit_snapshot(&mut self, state: MachineState) {
         self.snapshot_submitted = self.snapshot_submitted.max(state.last.index);
+        self.budget.set_state(state.bytes.len());
         self.storage.keep(state);
     }
 

@@ -1,5 +1,5 @@
-//! Handles the requests of operators: status, campaign, membership change, leadership transfer and
-//! shutdown.
+//! Handles the requests of operators: status, campaign, membership change, leadership transfer,
+//! snapshot and shutdown.
 
 use quorate_spec::{Input, NodeId, Target};
 
@@ -44,6 +44,7 @@ impl<H: NodeHost> Driver<H> {
                 self.transfers.asked(&self.node, to, refused, answer, until);
                 self.transfers.answer_if_ended(&self.node, now);
             }
+            Control::Snapshot(answer) => self.wanted.add(self.published.last_applied(), answer),
             Control::Shutdown => return Err(StopReason::Shutdown),
         }
         Ok(())

@@ -14,6 +14,7 @@ use crate::driver::outbox::RequestContents;
 use crate::machine::apply::MissingEntry;
 use crate::machine::errors::ProposeError;
 use crate::machine::pending::ProposalAnswer;
+use crate::machine::schedule::BYTES_PER_ENTRY;
 use crate::runtime::host::NodeHost;
 use crate::storage::fetches::Consumer;
 use crate::storage::record::{Content, ContentSource, MachineState, Record};
@@ -150,6 +151,7 @@ impl<H: NodeHost> Driver<H> {
                 return Err(StopReason::ContentMissing(last.index));
             };
             (self.snapshot_durable, self.snapshot_compacted) = (last.index, last.index);
+            self.logged_bytes = 0;
             let state = MachineState { last, bytes };
             self.submit_snapshot(state.clone());
             self.storage.submit(persist, Vec::new());
@@ -162,6 +164,8 @@ impl<H: NodeHost> Driver<H> {
             }
             None => Vec::new(),
         };
+        self.logged_bytes +=
+            records.iter().map(|it| it.len() as u64 + BYTES_PER_ENTRY).sum::<u64>();
         self.storage.submit(persist, records);
         Ok(None)
     }
@@ -196,12 +200,14 @@ impl<H: NodeHost> Driver<H> {
                     self.fetches.begin(consumer, first, &*self.storage);
                 }
                 let Some(request) = request else { break };
-                if state.is_some() {
+                if let Some(state) = &state {
                     let (last, moved) = (self.node.log().base().index, self.outbox.moved(peer));
                     // If no bytes have moved by then, the transfer has failed and is started again.
-                    let until = now.after(self.patience());
-                    self.snapshots_in_flight
-                        .insert(peer, SnapshotInFlight { last, begun: moved, moved, until });
+                    let (until, damage) = (now.after(self.patience()), state.damage());
+                    self.snapshots_in_flight.insert(
+                        peer,
+                        SnapshotInFlight { last, begun: moved, moved, until, damage },
+                    );
                 }
                 self.outbox.post(request, records, state);
             }

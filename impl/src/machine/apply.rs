@@ -8,6 +8,7 @@ use quorate_sync::Published;
 use tokio::sync::{mpsc, watch};
 
 use crate::machine::pending::{PendingProposals, ProposalAnswer};
+use crate::machine::schedule::{BYTES_PER_ENTRY, SnapshotSchedule};
 use crate::machine::sessions::Sessions;
 use crate::machine::snapshots::{SnapshotResult, Snapshots};
 use crate::machine::{Applied, StateMachine};
@@ -34,6 +35,8 @@ enum MachineWork {
     Apply(Vec<Committed>),
     /// Replaces the machine's state by this snapshot.
     Restore(MachineState),
+    /// Takes a snapshot, unless one is being written.
+    Snapshot,
 }
 
 /// A committed entry is missing in the storage, although the protocol knows it.
@@ -50,6 +53,8 @@ pub(crate) struct ApplyQueue {
     commit_index: Index,
     /// A snapshot to restore before any later entry.
     restore: Option<MachineState>,
+    /// Whether the machine has to be asked for a snapshot.
+    wants_snapshot: bool,
     /// The next entry is being fetched from disk, so room in the queue is of no use yet.
     waits: bool,
     /// The maximum size of a batch. A single entry may be larger.
@@ -66,6 +71,7 @@ impl ApplyQueue {
             delivered: from,
             commit_index: from,
             restore: None,
+            wants_snapshot: false,
             waits: false,
             most: limits.batch_limit(),
         };
@@ -78,6 +84,11 @@ impl ApplyQueue {
         self.restore = Some(state);
     }
 
+    /// Asks for a snapshot of everything that was delivered.
+    pub(crate) fn snapshot(&mut self) {
+        self.wants_snapshot = true;
+    }
+
     /// Allows delivery up to `index`.
     pub(crate) fn commit(&mut self, index: Index) {
         self.commit_index = index;
@@ -85,7 +96,7 @@ impl ApplyQueue {
 
     /// Whether there is anything to deliver.
     pub(crate) fn is_behind(&self) -> bool {
-        self.restore.is_some() || self.delivered < self.commit_index
+        self.restore.is_some() || self.wants_snapshot || self.delivered < self.commit_index
     }
 
     /// Whether something could be delivered at once if the queue had room.
@@ -125,6 +136,10 @@ impl ApplyQueue {
             if let Some(state) = self.restore.take() {
                 self.delivered = state.last.index;
                 permit.send(MachineWork::Restore(state));
+                continue;
+            }
+            if std::mem::take(&mut self.wants_snapshot) {
+                permit.send(MachineWork::Snapshot);
                 continue;
             }
             let in_memory = fetches.in_memory(Consumer::Machine, storage);
@@ -192,7 +207,7 @@ impl Applier {
     /// queue to the thread, and the snapshots that the thread takes.
     pub(crate) fn start(
         machine: Sessions<impl StateMachine>,
-        from: Index,
+        (from, schedule): (Index, SnapshotSchedule),
         limits: &Limits,
         published: Arc<Published>,
         metrics: Arc<Metrics>,
@@ -206,8 +221,8 @@ impl Applier {
         let (kill, failure) = (Arc::clone(&killed), Arc::clone(&delivery.failure));
         let mut apply = MachineThread {
             machine,
-            covered: from,
-            every: limits.entries_per_snapshot.max(1),
+            last: None,
+            schedule,
             published,
             host: host.clone(),
             snapshots: Snapshots { taken, metrics, chunks, alive },
@@ -238,10 +253,9 @@ impl Applier {
 /// The state of the machine's thread.
 struct MachineThread<M, H> {
     machine: Sessions<M>,
-    /// The last entry that a snapshot covers.
-    covered: Index,
-    /// Takes a snapshot after this many entries, unless the previous one is still being written.
-    every: u64,
+    /// The last entry that this thread has applied or restored.
+    last: Option<EntryId>,
+    schedule: SnapshotSchedule,
     published: Arc<Published>,
     host: H,
     snapshots: Snapshots,
@@ -256,18 +270,32 @@ impl<M: StateMachine, H: NodeHost> MachineThread<M, H> {
                 restored.map_err(|error| {
                     format!("it cannot read the snapshot up to entry {last}: {error}")
                 })?;
-                self.covered = last;
-                self.applied(last);
+                self.schedule.covered(last);
+                self.applied(state.last);
+                Ok(())
+            }
+            MachineWork::Snapshot => {
+                self.snapshot();
                 Ok(())
             }
             MachineWork::Apply(batch) => self.batch(batch),
         }
     }
 
-    /// Publishes that the machine contains every entry up to this index.
-    fn applied(&self, index: Index) {
-        self.published.applied(index);
-        self.snapshots.alive.send_replace(index);
+    /// Publishes that the machine contains every entry up to this one.
+    fn applied(&mut self, last: EntryId) {
+        self.last = Some(last);
+        self.published.applied(last.index);
+        self.snapshots.alive.send_replace(last.index);
+    }
+
+    /// Begins a snapshot, unless the previous one is still being written.
+    fn snapshot(&mut self) {
+        if let Some(last) = self.last
+            && self.snapshots.take(&self.machine, last, &self.host)
+        {
+            self.schedule.covered(last.index);
+        }
     }
 
     /// Applies a batch, then answers its clients. So no client hears of a command before this node
@@ -277,17 +305,17 @@ impl<M: StateMachine, H: NodeHost> MachineThread<M, H> {
         let commands: Vec<(EntryId, &[u8])> =
             batch.iter().filter_map(|it| Some((it.id, &**it.command.as_ref()?))).collect();
         let outcomes = self.machine.apply(&commands).map_err(|wrong| wrong.to_string())?;
-        self.applied(last.index);
+        let bytes = commands.iter().map(|(_, command)| command.len() as u64).sum::<u64>()
+            + batch.len() as u64 * BYTES_PER_ENTRY;
+        self.applied(last);
         let answered = batch.into_iter().filter(|committed| committed.command.is_some());
         for (Committed { id, answer, .. }, outcome) in answered.zip(outcomes) {
             if let Some(answer) = answer {
                 answer.send(outcome.map(|response| Applied { entry: id, response }));
             }
         }
-        if last.index.0 - self.covered.0 >= self.every
-            && self.snapshots.take(&self.machine, last, &self.host)
-        {
-            self.covered = last.index;
+        if self.schedule.applied(last.index, bytes, || self.snapshots.chunks.free_space()) {
+            self.snapshot();
         }
         Ok(())
     }

@@ -4,6 +4,7 @@ pub(crate) mod apply;
 pub(crate) mod errors;
 pub(crate) mod level;
 pub(crate) mod pending;
+pub(crate) mod schedule;
 pub(crate) mod sessions;
 pub(crate) mod snapshots;
 

@@ -18,7 +18,10 @@ use crate::storage::state::Cutter;
 use crate::telemetry::metrics::{Metrics, signed};
 
 /// A snapshot for the owner of the node, or the panic of the state machine that was writing it.
-pub(crate) type SnapshotResult = thread::Result<MachineState>;
+pub(crate) type SnapshotResult = thread::Result<TakenSnapshot>;
+
+/// A snapshot, or its last entry and why it failed.
+pub(crate) type TakenSnapshot = Result<MachineState, (Index, String)>;
 
 /// Takes snapshots of the state machine.
 pub(crate) struct Snapshots {
@@ -55,32 +58,33 @@ impl Snapshots {
             // Makes room first. Chunks of a broken transfer stay.
             chunks.sweep();
             let written = || written(last, write, page);
-            // If there is no snapshot, dropping `room` makes room for the next one.
-            if let Some(taken) = catch_unwind(AssertUnwindSafe(written)).transpose() {
-                let is_snapshot = taken.is_ok();
-                room.send(taken);
-                if is_snapshot {
-                    metrics.snapshots.inc();
-                }
-            } else {
+            let taken = catch_unwind(AssertUnwindSafe(written));
+            if matches!(taken, Ok(Err(_))) {
                 // Frees what the abandoned snapshot has written, because the disk may be full.
                 chunks.sweep();
+            }
+            let is_snapshot = matches!(taken, Ok(Ok(_)));
+            room.send(taken);
+            if is_snapshot {
+                metrics.snapshots.inc();
             }
             drop(alive);
         });
         if let Err(error) = &started {
             warn!(%error, "no thread for the snapshot, which is taken later");
+            // There is room, because the closure has dropped its reservation.
+            let _ = self.taken.try_send(Ok(Err((last.index, error.to_string()))));
         }
         started.is_ok()
     }
 }
 
-/// Writes a snapshot. None if writing failed or the node has stopped.
+/// Writes a snapshot.
 fn written(
     last: EntryId,
     write: impl FnOnce(&mut dyn Write) -> io::Result<()>,
     mut page: SnapshotSink,
-) -> Option<MachineState> {
+) -> TakenSnapshot {
     let index = last.index.0;
     let _within = info_span!("snapshot", index).entered();
     info!("started to write a snapshot");
@@ -90,13 +94,13 @@ fn written(
     match written {
         Ok(bytes) => {
             info!(index, bytes = bytes.len(), new = page.cutter.new_bytes, "took a snapshot");
-            Some(MachineState { last, bytes })
+            Ok(MachineState { last, bytes })
         }
-        Err(_) if page.node.is_closed() => None,
+        Err(error) if page.node.is_closed() => Err((last.index, error.to_string())),
         Err(error) => {
             page.metrics.snapshots_failed.inc();
             warn!(index, %error, "the snapshot failed, so the log was not compacted");
-            None
+            Err((last.index, error.to_string()))
         }
     }
 }

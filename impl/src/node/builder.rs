@@ -37,6 +37,7 @@ pub struct Builder {
     pub(super) limits: Limits,
     pub(super) clock: Arc<dyn Clock>,
     pub(super) network: NetLimits,
+    pub(super) bytes_per_snapshot: u64,
     pub(super) level: u32,
     pub(super) stamper: Option<Stamper>,
 }
@@ -61,6 +62,7 @@ impl Builder {
             limits: Limits::default(),
             clock: Arc::new(MonotonicClock::new()),
             network: NetLimits::default(),
+            bytes_per_snapshot: 64 << 20,
             level: 0,
             stamper: None,
         }
@@ -83,6 +85,16 @@ impl Builder {
     #[must_use]
     pub fn network(self, network: NetLimits) -> Builder {
         Builder { network, ..self }
+    }
+
+    /// Sets after how many bytes of the log a snapshot is due, if [`Limits::entries_per_snapshot`] does
+    /// not come first. The default is 64 MiB. A larger state waits for as many bytes as its last snapshot
+    /// had. On a small disk, a snapshot is due once the log is larger than the free space.
+    ///
+    /// A leader keeps four times as many bytes for followers that are catching up.
+    #[must_use]
+    pub fn bytes_per_snapshot(self, bytes: u64) -> Builder {
+        Builder { bytes_per_snapshot: bytes, ..self }
     }
 
     /// Declares the newest level that your state machine knows. The default is 0. Raise the number in

@@ -22,11 +22,13 @@ use crate::driver::errors::StopReason;
 use crate::driver::leadership_transfers::Transfers;
 use crate::driver::outbox::PacketOutbox;
 use crate::driver::reads::{ReadPath, ReadRounds};
+use crate::driver::snapshots::WantedSnapshots;
 use crate::driver::{Drive, Driver, Inputs};
 use crate::machine::StateMachine;
 use crate::machine::apply::Applier;
 use crate::machine::level::ClusterLevel;
 use crate::machine::pending::{PendingProposals, Proposer};
+use crate::machine::schedule::{LogBudget, SnapshotSchedule};
 use crate::machine::sessions::Sessions;
 use crate::node::builder::Builder;
 use crate::runtime::host::Process;
@@ -114,12 +116,9 @@ impl Builder {
         Wire { transport, packets, letters }: Wire,
         machine: M,
     ) -> Result<RunningNode, StartError> {
-        let Builder { id, params, seed, limits, clock, network: _, level, stamper } = self;
-        params.validate().map_err(StartError::Params)?;
-        limits.validate().map_err(StartError::Limits)?;
-        if params.lease.is_some() && !clock.counts_suspended_time() {
-            return Err(StartError::ClockStops);
-        }
+        self.validate()?;
+        let (schedule, budget) = self.schedule(&*storage);
+        let Builder { id, params, seed, limits, clock, level, stamper, .. } = self;
         // All threads and tasks that start here log with the node's id.
         let span = info_span!("node", %id);
         let within = span.enter();
@@ -139,7 +138,7 @@ impl Builder {
         let (publish, view) = watch::channel(first_view);
         let (applier, delivery, snapshots) = Applier::start(
             machine,
-            committed,
+            (committed, schedule),
             &limits,
             Arc::clone(&published),
             Arc::clone(&metrics),
@@ -176,17 +175,11 @@ impl Builder {
             stopped,
         };
         raise_level::start(&handle, known);
+        let (control, progress, taken, came) = (requests, storage.progress(), vec![], vec![]);
+        let inputs =
+            Inputs { control, progress, packets, proposals, readers, snapshots, taken, came };
         let driver = Driver {
-            inputs: Inputs {
-                control: requests,
-                progress: storage.progress(),
-                packets,
-                proposals,
-                readers,
-                snapshots,
-                taken: Vec::new(),
-                came: Vec::new(),
-            },
+            inputs,
             snapshot_durable: base.index,
             snapshot_compacted: base.index,
             snapshot_submitted: Index::ZERO,
@@ -199,6 +192,9 @@ impl Builder {
             reads: ReadRounds::new(host.unique()),
             effects: Effects::default(),
             snapshots_in_flight: BTreeMap::new(),
+            wanted: WantedSnapshots::default(),
+            logged_bytes: 0,
+            budget,
             protocol,
             node,
             limits,
@@ -215,6 +211,23 @@ impl Builder {
         let run = Drive::drive(driver);
         let run = async move { drop(stops.send_replace(Some(run.await))) };
         Ok(RunningNode { handle, driver: tokio::spawn(run.instrument(span)), applier })
+    }
+
+    fn validate(&self) -> Result<(), StartError> {
+        self.params.validate().map_err(StartError::Params)?;
+        self.limits.validate().map_err(StartError::Limits)?;
+        if self.params.lease.is_some() && !self.clock.counts_suspended_time() {
+            return Err(StartError::ClockStops);
+        }
+        Ok(())
+    }
+
+    fn schedule(&self, storage: &dyn Storage) -> (SnapshotSchedule, Arc<LogBudget>) {
+        let base = storage.recovered().log.base();
+        let state_bytes = storage.state(base).map_or(0, |state| state.bytes.len());
+        let budget = Arc::new(LogBudget::new(self.bytes_per_snapshot, state_bytes));
+        let entries = self.limits.entries_per_snapshot;
+        (SnapshotSchedule::new(entries, Arc::clone(&budget), base.index), budget)
     }
 }
 

@@ -102,6 +102,11 @@ pub(crate) trait ChunkFiles: Send + Sync {
     fn read(&self, name: ChunkName) -> io::Result<Vec<u8>>;
 
     fn remove(&self, name: ChunkName);
+
+    /// The free bytes on the disk, if they are known.
+    fn free_space(&self) -> Option<u64> {
+        None
+    }
 }
 
 impl SnapshotChunk {
@@ -216,6 +221,11 @@ impl ChunkStore {
     /// The mean length of a chunk in bytes.
     pub(crate) fn mean(&self) -> usize {
         self.0.mean
+    }
+
+    /// The free bytes on the disk, if they are known. May wait for the disk.
+    pub(crate) fn free_space(&self) -> Option<u64> {
+        self.0.files.as_ref()?.free_space()
     }
 
     /// Sets how long the chunks of a broken transfer stay.

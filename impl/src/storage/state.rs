@@ -5,6 +5,7 @@ use std::borrow::Cow;
 use std::fmt;
 use std::io::{self, Read, Write};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
 
 use fastcdc::v2020::FastCDC;
@@ -23,12 +24,27 @@ pub struct StateBytes(Arc<ChunkList>);
 struct ChunkList {
     chunks: Vec<Arc<SnapshotChunk>>,
     length: u64,
+    damage: DamageReport,
+}
+
+/// Tells the driver that a reader could not read a snapshot. Unlike the snapshot, it keeps no chunk.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct DamageReport(Arc<AtomicBool>);
+
+impl DamageReport {
+    pub(crate) fn report(&self) {
+        self.0.store(true, Ordering::Relaxed);
+    }
+
+    pub(crate) fn is_reported(&self) -> bool {
+        self.0.load(Ordering::Relaxed)
+    }
 }
 
 impl StateBytes {
     pub(crate) fn of(chunks: Vec<Arc<SnapshotChunk>>) -> StateBytes {
         let length = chunks.iter().map(|chunk| u64::from(chunk.name.length)).sum();
-        StateBytes(Arc::new(ChunkList { chunks, length }))
+        StateBytes(Arc::new(ChunkList { chunks, length, damage: DamageReport::default() }))
     }
 
     /// The number of bytes.
@@ -46,7 +62,12 @@ impl StateBytes {
     /// Reads all bytes in order. Has one chunk of about a MiB in memory at a time.
     #[must_use]
     pub fn reader(&self) -> impl Read + '_ {
-        ChunkReader { chunk: Cow::Borrowed(&[]), read: 0, rest: self.chunks() }
+        ChunkReader {
+            chunk: Cow::Borrowed(&[]),
+            read: 0,
+            rest: self.chunks(),
+            damage: &self.0.damage,
+        }
     }
 
     /// Copies all bytes into one vector. Use this only for small snapshots.
@@ -61,6 +82,10 @@ impl StateBytes {
 
     pub(crate) fn chunks(&self) -> &[Arc<SnapshotChunk>] {
         &self.0.chunks
+    }
+
+    pub(crate) fn damage(&self) -> DamageReport {
+        self.0.damage.clone()
     }
 
     fn names(&self) -> impl Iterator<Item = ChunkName> + '_ {
@@ -85,6 +110,7 @@ struct ChunkReader<'a> {
     /// How many bytes of the chunk were read.
     read: usize,
     rest: &'a [Arc<SnapshotChunk>],
+    damage: &'a DamageReport,
 }
 
 impl Read for ChunkReader<'_> {
@@ -95,7 +121,7 @@ impl Read for ChunkReader<'_> {
             self.chunk = Cow::Borrowed(&[]);
             self.read = 0;
             // After an error, the next call reads the same chunk again.
-            self.chunk = next.read()?;
+            self.chunk = next.read().inspect_err(|_| self.damage.report())?;
             self.rest = rest;
         }
         let count = (&self.chunk[self.read..]).read(into)?;

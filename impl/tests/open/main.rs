@@ -14,4 +14,5 @@ mod members;
 mod patience;
 mod refusals;
 mod rig;
+mod snapshots;
 mod wiped;

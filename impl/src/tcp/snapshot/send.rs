@@ -180,7 +180,10 @@ async fn deliver(shared: &TransportState, peer: &Peer, offer: Offer, state: &Sta
                 }
                 match &fault {
                     // Another attempt would fail as well.
-                    Fault::Unreadable(_) => patience = Duration::ZERO,
+                    Fault::Unreadable(_) => {
+                        state.damage().report();
+                        patience = Duration::ZERO;
+                    }
                     Fault::Snapshot(_) => {}
                     // The peer looks for its chunks again, which may take long.
                     _ => furthest = 0,
@@ -278,7 +281,7 @@ async fn read(shared: &TransportState, chunk: &Arc<SnapshotChunk>) -> Result<Vec
     // Fails only if the runtime is shutting down.
     let read = read.await.map_err(|_| Fault::Closed)?;
     read.map_err(|error| {
-        warn!(node = %shared.me.id, %error, "cannot read the snapshot, so it is not sent; the next snapshot will replace it");
+        warn!(node = %shared.me.id, %error, "cannot read the snapshot, so it is not sent");
         Fault::Unreadable(error.to_string())
     })
 }

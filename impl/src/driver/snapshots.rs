@@ -1,0 +1,143 @@
+//! Gets a snapshot out of turn: because an operator asks for one, or because the leader's own is damaged.
+
+use quorate_spec::{Index, Input, Instant};
+use thiserror::Error;
+use tokio::sync::oneshot;
+use tracing::warn;
+
+use super::{Driver, leadership_transfers};
+use crate::driver::errors::{StopReason, Stopped};
+use crate::machine::sessions::{self, SessionId};
+use crate::machine::snapshots::TakenSnapshot;
+use crate::runtime::host::NodeHost;
+use crate::storage::record::ContentSource;
+
+/// Why [`Handle::snapshot`](crate::Handle::snapshot) has no snapshot.
+#[derive(Clone, PartialEq, Eq, Debug, Error)]
+#[non_exhaustive]
+pub enum SnapshotError {
+    /// The state machine or the disk could not write the snapshot. The node goes on, with its whole log.
+    #[error("the snapshot failed, so the log was not compacted: {0}")]
+    Failed(String),
+    /// The node has stopped.
+    #[error(transparent)]
+    Stopped(#[from] Stopped),
+}
+
+pub(crate) type SnapshotAnswer = oneshot::Sender<Result<Index, SnapshotError>>;
+
+const NO_ROOM: &str = "the disk has no room for it. Make room, and try again after the next write";
+
+/// The snapshots that are wanted out of turn.
+#[derive(Debug, Default)]
+pub(crate) struct WantedSnapshots {
+    /// The operators who wait, each for a snapshot that covers this entry.
+    operators: Vec<(Index, SnapshotAnswer)>,
+    /// The last entry of a damaged snapshot, until a later one is durable or has failed.
+    damaged: Option<Index>,
+    /// The last damaged snapshot, and when the damage was found.
+    last_damage: Option<(Index, Instant)>,
+    /// Whether the state machine was asked, and has delivered no result since.
+    is_asked: bool,
+}
+
+impl WantedSnapshots {
+    pub(super) fn add(&mut self, applied: Index, answer: SnapshotAnswer) {
+        self.operators.retain(|(_, answer)| !answer.is_closed());
+        self.operators.push((applied, answer));
+    }
+
+    /// Answers the operators for whom a snapshot up to `last` is enough.
+    fn answer(&mut self, last: Index, outcome: impl Fn() -> Result<Index, SnapshotError>) {
+        for (_, answer) in self.operators.extract_if(.., |(wanted, _)| *wanted <= last) {
+            let _ = answer.send(outcome());
+        }
+    }
+}
+
+impl<H: NodeHost> Driver<H> {
+    /// Answers the operators whose snapshot is durable, and asks the state machine for the next one.
+    pub(super) fn serve_wanted_snapshots(&mut self) -> Result<(), StopReason> {
+        let (wanted, durable) = (&mut self.wanted, self.snapshot_durable);
+        if wanted.operators.is_empty() && wanted.damaged.is_none() {
+            return Ok(());
+        }
+        wanted.answer(durable, || Ok(durable));
+        wanted.damaged.take_if(|damaged| *damaged < durable);
+        // Any other finished snapshot was abandoned, and the storage never takes it again.
+        wanted.answer(self.snapshot_finished, || Err(SnapshotError::Failed(NO_ROOM.to_owned())));
+        if self.snapshot_finished > durable && wanted.damaged.take().is_some() {
+            return self.hand_over();
+        }
+        let applied = self.published.last_applied();
+        let is_new = |last: Index| last > self.snapshot_submitted && last <= applied;
+        let mut asked =
+            wanted.operators.iter().map(|(last, _)| *last).chain(wanted.damaged.map(Index::next));
+        if !wanted.is_asked && asked.any(is_new) {
+            wanted.is_asked = true;
+            self.delivery.snapshot();
+            self.deliver()?;
+        }
+        Ok(())
+    }
+
+    /// Hands a snapshot of the state machine to the storage, or reports its failure.
+    pub(super) fn snapshot_taken(&mut self, taken: TakenSnapshot) -> Result<(), StopReason> {
+        self.wanted.is_asked = false;
+        match taken {
+            // The machine may answer a request with a snapshot that it had just taken by itself.
+            Ok(state) if state.last.index <= self.snapshot_submitted.max(self.snapshot_durable) => {
+            }
+            Ok(state) => self.submit_snapshot(state),
+            Err((last, why)) => {
+                self.wanted.answer(last, || Err(SnapshotError::Failed(why.clone())));
+                if self.wanted.damaged.take().is_some() {
+                    return self.hand_over();
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// Whether a peer needs the snapshot that the log begins with, and that snapshot cannot be read.
+    pub(super) fn is_base_damaged(&self) -> bool {
+        let base = self.node.log().base().index;
+        self.snapshots_in_flight.values().any(|it| it.last == base && it.damage.is_reported())
+    }
+
+    /// Starts to replace a snapshot that a transfer could not read. `compact` then makes the log begin with
+    /// the new one, and the transfer starts again.
+    pub(super) fn replace_damaged_snapshot(&mut self, now: Instant) -> Result<(), StopReason> {
+        let base = self.node.log().base().index;
+        if !self.is_base_damaged() || self.wanted.damaged.is_some() || self.snapshot_durable > base
+        {
+            return Ok(());
+        }
+        let recent = self.wanted.last_damage.filter(|(_, at)| now < at.after(self.patience()));
+        // The replacement has just failed. The next attempt comes with the next transfer.
+        if recent.is_some_and(|(last, _)| last == base) {
+            return Ok(());
+        }
+        warn!(
+            index = base.0,
+            "the snapshot is damaged, so the node takes a new one: check the disk"
+        );
+        (self.wanted.damaged, self.wanted.last_damage) = (Some(base), Some((base, now)));
+        // The new snapshot needs a later entry. No session has the id 0, so this one changes nothing.
+        if self.node.log().last().index == base {
+            let nothing = ContentSource::Clients(vec![sessions::close(SessionId(0))]);
+            self.step(Input::Propose { count: 1 }, nothing)?;
+        }
+        // Two damaged snapshots in a row point to a failing disk.
+        if recent.is_some() { self.hand_over() } else { Ok(()) }
+    }
+
+    /// Lets a voter lead whose disk may be in better order.
+    fn hand_over(&mut self) -> Result<(), StopReason> {
+        let successor =
+            leadership_transfers::successor(&self.node, &self.protocol.params, self.clock.now());
+        let Some(to) = successor else { return Ok(()) };
+        warn!(%to, "the node has no intact snapshot for its peers, so it hands its leadership over");
+        self.step(Input::TransferLeadership(to), ContentSource::Protocol)
+    }
+}

@@ -1,0 +1,129 @@
+//! Decides when a snapshot is due, so that the log's size follows the data and not its history.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+
+use quorate_spec::Index;
+
+/// About the bytes of an entry on the disk, beside its command.
+pub(crate) const BYTES_PER_ENTRY: u64 = 64;
+
+/// The disk is asked for its free space after this many bytes of the log. Even a full disk gets no more
+/// than one snapshot for them.
+const BYTES_PER_CHECK: u64 = 2 << 20;
+
+/// A leader keeps the log of this many snapshots for its peers, as with the default numbers of entries.
+const SNAPSHOTS_KEPT_FOR_PEERS: u64 = 4;
+
+/// How many bytes the log may have. The state machine's thread and the driver share it.
+#[derive(Debug)]
+pub(crate) struct LogBudget {
+    /// See [`Builder::bytes_per_snapshot`](crate::Builder::bytes_per_snapshot).
+    configured: u64,
+    /// The size of the latest snapshot.
+    state: AtomicU64,
+    /// The free space on the disk at the last check.
+    free: AtomicU64,
+}
+
+impl LogBudget {
+    pub(crate) fn new(configured: u64, state: u64) -> LogBudget {
+        LogBudget { configured, state: state.into(), free: u64::MAX.into() }
+    }
+
+    pub(crate) fn set_state(&self, bytes: u64) {
+        self.state.store(bytes, Ordering::Relaxed);
+    }
+
+    /// A leader compacts a log of this size, even if a peer still needs it.
+    pub(crate) fn kept_for_peers(&self) -> u64 {
+        self.of_snapshots(SNAPSHOTS_KEPT_FOR_PEERS)
+    }
+
+    /// A snapshot reads the whole state, so it waits for as many bytes of the log. But the log takes at
+    /// most half of the space that it could use.
+    fn of_snapshots(&self, count: u64) -> u64 {
+        let usual = self.configured.max(self.state.load(Ordering::Relaxed)).saturating_mul(count);
+        usual.min(self.free.load(Ordering::Relaxed).max(BYTES_PER_CHECK))
+    }
+}
+
+/// Counts what the state machine has applied since its last snapshot.
+pub(crate) struct SnapshotSchedule {
+    /// See [`Limits::entries_per_snapshot`](crate::Limits::entries_per_snapshot).
+    entries_per_snapshot: u64,
+    budget: Arc<LogBudget>,
+    /// The last entry that a snapshot covers.
+    covered: Index,
+    /// The bytes of the entries after it.
+    bytes: u64,
+    /// The bytes since the disk was asked for its free space.
+    unchecked: u64,
+}
+
+impl SnapshotSchedule {
+    pub(crate) fn new(entries_per_snapshot: u64, budget: Arc<LogBudget>, covered: Index) -> Self {
+        SnapshotSchedule { entries_per_snapshot, budget, covered, bytes: 0, unchecked: 0 }
+    }
+
+    /// Counts the entries up to `last`, which have so many bytes. Returns whether a snapshot is due.
+    pub(crate) fn applied(
+        &mut self,
+        last: Index,
+        bytes: u64,
+        free: impl FnOnce() -> Option<u64>,
+    ) -> bool {
+        // Programs whose state machine cannot write snapshots turn them off in this way.
+        if self.entries_per_snapshot == u64::MAX {
+            return false;
+        }
+        self.bytes += bytes;
+        self.unchecked += bytes;
+        if self.unchecked >= BYTES_PER_CHECK {
+            self.unchecked = 0;
+            self.budget.free.store(free().unwrap_or(u64::MAX), Ordering::Relaxed);
+        }
+        last.0 - self.covered.0 >= self.entries_per_snapshot
+            || self.bytes >= self.budget.of_snapshots(1)
+    }
+
+    /// A snapshot up to `last` was begun or restored.
+    pub(crate) fn covered(&mut self, last: Index) {
+        (self.covered, self.bytes) = (last, 0);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const MIB: u64 = 1 << 20;
+
+    /// After how many entries of 1 MiB a snapshot is due, and how many MiB a leader then keeps for peers.
+    fn due(entries_per_snapshot: u64, state: u64, disk: Option<u64>) -> Option<(u64, u64)> {
+        let budget = Arc::new(LogBudget::new(64 * MIB, state * MIB));
+        let mut schedule =
+            SnapshotSchedule::new(entries_per_snapshot, Arc::clone(&budget), Index(0));
+        let mut is_due =
+            |count| schedule.applied(Index(count), MIB, || Some((disk? - count) * MIB));
+        let count = (1..1000).find(|count| is_due(*count))?;
+        Some((count, budget.kept_for_peers() / MIB))
+    }
+
+    #[test]
+    fn a_snapshot_is_due_by_entries_or_by_bytes() {
+        assert_eq!(due(10, 1, None), Some((10, 256)));
+        assert_eq!(due(65_536, 1, None), Some((64, 256)));
+        assert_eq!(due(u64::MAX, 1, None), None);
+    }
+
+    #[test]
+    fn a_large_state_waits_for_as_much_log() {
+        assert_eq!(due(65_536, 500, Some(100_000)), Some((500, 2000)));
+    }
+
+    #[test]
+    fn the_log_takes_half_of_a_small_disk_and_no_peer_can_hold_it() {
+        assert_eq!(due(65_536, 500, Some(40)), Some((20, 20)));
+    }
+}
