@@ -172,6 +172,7 @@
 //! | `quorate_index` | Last entry of each `kind`: `last`, `durable`, `committed`, `applied` |
 //! | `quorate_lag_entries` | By `kind`: uncommitted (`commit`), committed but unapplied (`apply`) |
 //! | `quorate_lease_left_seconds` | How long the leader may still answer reads locally |
+//! | `quorate_certificate_expiry_timestamp_seconds` | With TLS: when the node's certificate expires, as a Unix time |
 //!
 //! | Queues | Meaning |
 //! |---|---|

@@ -197,6 +197,7 @@ impl Handle {
             forwarded: self.forwarder.as_ref().map_or(0, Forwarder::len),
             packets: self.inbox.items(),
             packet_bytes: self.inbox.bytes(),
+            certificate_expires: self.transport.upgrade().and_then(|it| it.certificate_expires()),
             traffic: self.transport.upgrade().map(|it| it.traffic()).unwrap_or_default(),
         })
     }

@@ -31,6 +31,8 @@
 mod addresses;
 mod backoff;
 pub mod codec;
+mod credentials;
+mod expiry;
 mod fault;
 mod founding;
 pub(crate) mod frame;

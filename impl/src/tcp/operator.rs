@@ -6,8 +6,9 @@ use quorate_spec::NodeId;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::TcpStream;
 
+use super::credentials::has_name;
 use super::identity::ClusterId;
-use super::tls::{Tls, has_name};
+use super::tls::Tls;
 
 /// The name that the certificate of an operator must have.
 #[must_use]
@@ -29,7 +30,7 @@ impl Tls {
         let stream = self.accept(stream).await.map_err(|(error, _)| error)?;
         let certificates = stream.get_ref().1.peer_certificates().unwrap_or_default();
         match certificates.first() {
-            Some(own) if has_name(own, operator_name(cluster)) => Ok(stream),
+            Some(own) if has_name(own, &operator_name(cluster)) => Ok(stream),
             _ => Err(io::Error::new(
                 io::ErrorKind::PermissionDenied,
                 format!(

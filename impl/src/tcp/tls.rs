@@ -3,33 +3,30 @@
 //! All nodes of a cluster trust the same certificate authority, and nothing else. The authority
 //! signs the certificate of each node. The certificate must have the name from
 //! [`certificate_name`], such as `node-7.shop-4f1c09.quorate`, as a DNS subject alternative name.
-//! It must be valid for clients and for servers. The name is never looked up in the DNS, so a node
+//! A wildcard does not count. The certificate must be valid for clients and for servers. A node checks
+//! all this and the dates when it starts. The name is never looked up in the DNS, so a node
 //! can move to any address with its certificate. A connection is refused if the certificate does
 //! not have the name of the node that the handshake claims.
 //!
 //! Sessions are not resumed, so every connection checks the certificate again.
 
+use std::collections::BTreeSet;
 use std::fmt;
 use std::io;
-use std::sync::Arc;
+use std::ops::Range;
+use std::sync::{Arc, Mutex};
+use std::time::SystemTime;
 
 use quorate_spec::NodeId;
 use thiserror::Error;
 use tokio::net::TcpStream;
-use tokio_rustls::rustls::client::{Resumption, verify_server_name};
-use tokio_rustls::rustls::crypto::CryptoProvider;
-use tokio_rustls::rustls::pki_types::pem::PemObject;
-use tokio_rustls::rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName};
-use tokio_rustls::rustls::server::{
-    NoServerSessionStorage, ParsedCertificate, WebPkiClientVerifier,
-};
-use tokio_rustls::rustls::version::TLS13;
-use tokio_rustls::rustls::{
-    AlertDescription, CertificateError, ClientConfig, Error, RootCertStore, ServerConfig,
-};
-use tokio_rustls::{TlsAcceptor, TlsConnector, client, server};
+use tokio_rustls::rustls::pki_types::{CertificateDer, ServerName};
+use tokio_rustls::rustls::{AlertDescription, CertificateError, Error};
+use tokio_rustls::{client, server};
 
+use super::credentials::{Credentials, has_name};
 use super::identity::ClusterId;
+use crate::runtime::lock::lock;
 
 /// Whether connections are encrypted. It must be the same on all nodes.
 #[derive(Clone, Debug)]
@@ -42,19 +39,15 @@ pub enum Security {
     Tls(Tls),
 }
 
-/// This node's certificate and key, and the authority that it trusts.
+/// This node's certificate and key, and the authority that it trusts. Clones share them, so
+/// [`Tls::reload`] reaches a running node.
 #[derive(Clone)]
-pub struct Tls {
-    connector: TlsConnector,
-    acceptor: TlsAcceptor,
-    own: CertificateDer<'static>,
-}
+pub struct Tls(Arc<Mutex<TlsState>>);
 
-/// Newer versions of rustls call it deprecated, because it has no post-quantum algorithms. The provider that
-/// has them needs more than a C compiler.
-#[allow(deprecated)]
-fn provider() -> CryptoProvider {
-    tokio_rustls::rustls::crypto::ring::default_provider()
+struct TlsState {
+    credentials: Arc<Credentials>,
+    /// The names of the nodes that were started with these files. New files must have them too.
+    names: BTreeSet<String>,
 }
 
 /// The name that a node's certificate must have.
@@ -74,8 +67,9 @@ pub enum TlsError {
         /// The parser's error.
         error: String,
     },
-    /// The files do not match each other.
-    #[error("the certificate, its key and the authority do not match: {0}")]
+    /// The files do not match each other, or peers would refuse the certificate: for its authority, its
+    /// dates or its usage.
+    #[error("the certificate is unusable: {0}")]
     Mismatch(String),
     /// The certificate belongs to another node.
     #[error(
@@ -91,50 +85,43 @@ impl Tls {
     /// # Errors
     /// A file is unreadable, or the files do not match each other.
     pub fn from_pem(authority: &[u8], chain: &[u8], key: &[u8]) -> Result<Tls, TlsError> {
-        let mut roots = RootCertStore::empty();
-        for root in certificates("file of the authority", authority)? {
-            roots.add(root).map_err(mismatch)?;
-        }
-        let chain = certificates("file of the certificate", chain)?;
-        let own = chain.first().expect("`certificates` returns at least one").clone();
-        let key = PrivateKeyDer::from_pem_slice(key).map_err(|error| TlsError::Pem {
-            file: "file of the private key",
-            error: error.to_string(),
-        })?;
-        let (roots, provider) = (Arc::new(roots), Arc::new(provider()));
-
-        let verifier =
-            WebPkiClientVerifier::builder_with_provider(Arc::clone(&roots), Arc::clone(&provider));
-        let mut server = ServerConfig::builder_with_provider(Arc::clone(&provider))
-            .with_protocol_versions(&[&TLS13])
-            .map_err(mismatch)?
-            .with_client_cert_verifier(verifier.build().map_err(mismatch)?)
-            .with_single_cert(chain.clone(), key.clone_key())
-            .map_err(mismatch)?;
-        server.session_storage = Arc::new(NoServerSessionStorage {});
-        server.send_tls13_tickets = 0;
-
-        let mut client = ClientConfig::builder_with_provider(provider)
-            .with_protocol_versions(&[&TLS13])
-            .map_err(mismatch)?
-            .with_root_certificates(roots)
-            .with_client_auth_cert(chain, key)
-            .map_err(mismatch)?;
-        client.resumption = Resumption::disabled();
-        Ok(Tls {
-            connector: TlsConnector::from(Arc::new(client)),
-            acceptor: TlsAcceptor::from(Arc::new(server)),
-            own,
-        })
+        let credentials = Arc::new(Credentials::from_pem(authority, chain, key)?);
+        Ok(Tls(Arc::new(Mutex::new(TlsState { credentials, names: BTreeSet::new() }))))
     }
 
-    /// Checks whether this node's certificate belongs to the node `id`.
-    pub(crate) fn is_of(&self, cluster: &ClusterId, id: NodeId) -> Result<(), TlsError> {
-        if proves(&self.own, cluster, id) {
-            Ok(())
-        } else {
-            Err(TlsError::OtherNode(certificate_name(cluster, id)))
-        }
+    /// Replaces the files of [`Tls::from_pem`] while the node runs. New connections use the new files,
+    /// and open ones stay.
+    ///
+    /// # Errors
+    /// The node could not start with these files. It keeps the old ones then.
+    pub fn reload(&self, authority: &[u8], chain: &[u8], key: &[u8]) -> Result<(), TlsError> {
+        let credentials = Credentials::from_pem(authority, chain, key)?;
+        let mut state = lock(&self.0);
+        state.names.iter().try_for_each(|name| credentials.verify(name))?;
+        state.credentials = Arc::new(credentials);
+        Ok(())
+    }
+
+    /// When the certificate or an intermediate one expires. `None` if the authority has not signed it.
+    #[must_use]
+    pub fn expires(&self) -> Option<SystemTime> {
+        self.validity().map(|validity| validity.end)
+    }
+
+    pub(super) fn validity(&self) -> Option<Range<SystemTime>> {
+        self.credentials().validity.clone()
+    }
+
+    fn credentials(&self) -> Arc<Credentials> {
+        Arc::clone(&lock(&self.0).credentials)
+    }
+
+    /// Checks that peers will accept this certificate from the node `id`, and holds later files to that.
+    pub(crate) fn claim(&self, cluster: &ClusterId, id: NodeId) -> Result<(), TlsError> {
+        let (name, mut state) = (certificate_name(cluster, id), lock(&self.0));
+        state.credentials.verify(&name)?;
+        state.names.insert(name);
+        Ok(())
     }
 
     /// Connects to the node, and checks that its certificate belongs to it.
@@ -145,7 +132,14 @@ impl Tls {
         id: NodeId,
     ) -> io::Result<client::TlsStream<TcpStream>> {
         let name = ServerName::try_from(certificate_name(cluster, id)).map_err(io::Error::other)?;
-        self.connector.connect(name, stream).await
+        let stream = self.credentials().connector.connect(name, stream).await?;
+        // rustls also accepts a wildcard.
+        match stream.get_ref().1.peer_certificates().and_then(<[_]>::first) {
+            Some(shown) if proves(shown, cluster, id) => Ok(stream),
+            _ => {
+                Err(io::Error::other(Error::InvalidCertificate(CertificateError::NotValidForName)))
+            }
+        }
     }
 
     /// Accepts a connection from a client whose certificate the authority has signed. If that
@@ -155,7 +149,7 @@ impl Tls {
         &self,
         stream: TcpStream,
     ) -> Result<server::TlsStream<TcpStream>, (io::Error, TcpStream)> {
-        self.acceptor.accept(stream).into_fallible().await
+        self.credentials().acceptor.accept(stream).into_fallible().await
     }
 }
 
@@ -167,26 +161,7 @@ impl fmt::Debug for Tls {
 
 /// Whether the other side's certificate belongs to the node `id`.
 pub(crate) fn proves(certificate: &CertificateDer<'_>, cluster: &ClusterId, id: NodeId) -> bool {
-    has_name(certificate, certificate_name(cluster, id))
-}
-
-/// Whether a certificate has this name as a DNS subject alternative name.
-pub(super) fn has_name(certificate: &CertificateDer<'_>, name: String) -> bool {
-    let name = ServerName::try_from(name);
-    let certificate = ParsedCertificate::try_from(certificate);
-    let (Ok(name), Ok(certificate)) = (name, certificate) else { return false };
-    verify_server_name(&certificate, &name).is_ok()
-}
-
-fn certificates(file: &'static str, pem: &[u8]) -> Result<Vec<CertificateDer<'static>>, TlsError> {
-    let error = |error: String| TlsError::Pem { file, error };
-    let all: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(pem).collect();
-    let all = all.map_err(|it| error(it.to_string()))?;
-    if all.is_empty() { Err(error("the file contains no certificate".into())) } else { Ok(all) }
-}
-
-fn mismatch(error: impl fmt::Display) -> TlsError {
-    TlsError::Mismatch(error.to_string())
+    has_name(certificate, &certificate_name(cluster, id))
 }
 
 /// Why an encrypted connection failed.

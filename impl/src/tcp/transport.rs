@@ -77,7 +77,7 @@ pub enum TransportError {
         /// The system's error.
         error: io::Error,
     },
-    /// The certificate belongs to another node.
+    /// Peers would refuse this node's certificate.
     #[error("{0}")]
     Certificate(#[from] TlsError),
     /// The limits are invalid.
@@ -109,8 +109,7 @@ impl TcpTransport {
     /// Starts to listen and to connect, on the current tokio runtime.
     ///
     /// # Errors
-    /// The address is unavailable, the certificate belongs to another node, or the limits are
-    /// invalid.
+    /// The address is unavailable, peers would refuse the certificate, or the limits are invalid.
     ///
     /// # Panics
     /// Outside a tokio runtime.
@@ -132,7 +131,7 @@ impl TcpTransport {
     ) -> Result<(TcpListener, SocketAddr), TransportError> {
         limits.validate()?;
         if let Security::Tls(tls) = security {
-            tls.is_of(cluster, id)?;
+            tls.claim(cluster, id)?;
         }
         let failed = |error| TransportError::Listen { address: listen.to_owned(), error };
         let listener = TcpListener::bind(listen).await.map_err(failed)?;
@@ -270,6 +269,13 @@ impl Transport for TcpTransport {
         traffic
     }
 
+    fn certificate_expires(&self) -> Option<std::time::SystemTime> {
+        match &self.shared.security {
+            Security::Open => None,
+            Security::Tls(tls) => tls.expires(),
+        }
+    }
+
     /// Letters are sent in order, on a connection of their own. If this connection breaks, the
     /// letter is lost: sending it again could deliver it twice.
     fn send_letter(&self, to: NodeId, letter: Payload) -> bool {
@@ -312,6 +318,9 @@ async fn run(shared: Arc<TransportState>, listener: TcpListener, mut tasks: Peer
     let half_open = Arc::new(HalfOpen::new(limits.handshakes));
     let mut visitors = JoinSet::new();
     visitors.spawn(founding::warn_of_missing(Arc::clone(&shared)));
+    if let Security::Tls(tls) = &shared.security {
+        visitors.spawn(super::expiry::warn_of_expiry(shared.me.id, tls.clone()));
+    }
     let mut addresses = shared.addresses.watch();
     let often = limits.snapshot_patience.max(Duration::from_secs(1)) / 2;
     let mut looks = tokio::time::interval(often);

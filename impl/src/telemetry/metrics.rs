@@ -1,6 +1,7 @@
 //! Collects the metrics of a node and renders them in the text format of Prometheus.
 
 use std::fmt;
+use std::time::SystemTime;
 
 use prometheus_client::encoding::text::{encode, encode_registry};
 use prometheus_client::metrics::counter::Counter;
@@ -62,6 +63,7 @@ pub(crate) struct Sample {
     pub(crate) packets: usize,
     pub(crate) packet_bytes: usize,
     pub(crate) traffic: Traffic,
+    pub(crate) certificate_expires: Option<SystemTime>,
 }
 
 const ROLES: [RoleName; 4] =
@@ -212,6 +214,15 @@ impl Metrics {
             Unit::Seconds,
             ConstGauge::new(seconds(sample.lease_left)),
         );
+        if let Some(expires) = sample.certificate_expires {
+            let since_1970 = expires.duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();
+            all.register_with_unit(
+                "certificate_expiry_timestamp",
+                "When the node's certificate expires, as a Unix time",
+                Unit::Seconds,
+                ConstGauge::new(signed(since_1970.as_secs())),
+            );
+        }
         traffic::show(&sample.traffic, &mut all);
         all
     }
@@ -288,6 +299,7 @@ mod tests {
             forwarded: 0,
             packets: 1,
             packet_bytes: 1000,
+            certificate_expires: None,
             traffic,
         }
     }

@@ -121,6 +121,11 @@ pub trait Transport: Send + Sync + 'static {
     fn traffic(&self) -> Traffic {
         Traffic::default()
     }
+
+    /// When this node's certificate expires, for the metrics. The default reports nothing.
+    fn certificate_expires(&self) -> Option<std::time::SystemTime> {
+        None
+    }
 }
 
 #[cfg(test)]

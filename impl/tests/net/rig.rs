@@ -168,30 +168,34 @@ impl Authority {
 
     /// The node's certificate, together with this authority as the one that the node trusts.
     pub(crate) fn vouches(&self, id: u64) -> Tls {
-        self.issue(id, 4000, self)
+        self.issues(id, |_| {})
     }
 
-    pub(crate) fn expired(&self, id: u64) -> Tls {
-        self.issue(id, 2001, self)
+    /// The same, with a changed certificate.
+    pub(crate) fn issues(&self, id: u64, change: impl FnOnce(&mut CertificateParams)) -> Tls {
+        tls(&self.root_pem(), self.changed_pem(id, change))
     }
 
-    /// A certificate from this authority for a node that trusts another one.
+    /// A certificate from this authority for a node that also trusts another one.
     pub(crate) fn trusting(&self, id: u64, trusted: &Authority) -> Tls {
-        self.issue(id, 4000, trusted)
-    }
-
-    fn issue(&self, id: u64, until: i32, trusted: &Authority) -> Tls {
-        let (chain, key) = self.pem(id, until);
-        Tls::from_pem(trusted.0.pem().as_bytes(), chain.as_bytes(), key.as_bytes())
-            .expect("the key belongs to the certificate")
+        tls(&(self.root_pem() + &trusted.root_pem()), self.pem(id, 4000))
     }
 
     /// The node's certificate and its key.
     pub(crate) fn pem(&self, id: u64, until: i32) -> (String, String) {
+        self.changed_pem(id, |params| params.not_after = date_time_ymd(until, 1, 1))
+    }
+
+    fn changed_pem(
+        &self,
+        id: u64,
+        change: impl FnOnce(&mut CertificateParams),
+    ) -> (String, String) {
         let name = certificate_name(&cluster(), NodeId(id));
         let mut params = CertificateParams::new(vec![name]).expect("the name is a DNS name");
         params.not_before = date_time_ymd(2000, 1, 1);
-        params.not_after = date_time_ymd(until, 1, 1);
+        params.not_after = date_time_ymd(4000, 1, 1);
+        change(&mut params);
         let key = KeyPair::generate().expect("the system has random numbers");
         let certificate = params.signed_by(&key, &self.0).expect("the certificate can be signed");
         (certificate.pem(), key.serialize_pem())
@@ -200,4 +204,9 @@ impl Authority {
     pub(crate) fn root_pem(&self) -> String {
         self.0.pem()
     }
+}
+
+pub(crate) fn tls(authority: &str, (chain, key): (String, String)) -> Tls {
+    Tls::from_pem(authority.as_bytes(), chain.as_bytes(), key.as_bytes())
+        .expect("the key belongs to the certificate")
 }

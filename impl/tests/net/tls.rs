@@ -1,6 +1,8 @@
 //! Encrypted connections: which certificates are accepted, and what the nodes report if one is
 //! refused.
 
+use std::time::{Duration, UNIX_EPOCH};
+
 use quorate::tcp::tls::certificate_name;
 use quorate::tcp::{
     Fault, Objection, Security, TcpTransport, Tls, TlsError, TlsFault, TransportError,
@@ -13,7 +15,7 @@ use tokio_rustls::rustls::pki_types::pem::PemObject;
 use tokio_rustls::rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName};
 use tokio_rustls::rustls::{ClientConfig, RootCertStore, crypto::ring, version::TLS13};
 
-use crate::rig::{Authority, End, cluster, options, soon};
+use crate::rig::{Authority, End, cluster, eventually, eventually_async, options, soon};
 use crate::strangers::hello;
 
 async fn encrypted(id: u64, tls: Tls) -> End {
@@ -72,7 +74,18 @@ async fn a_node_learns_why_its_certificate_is_refused() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn an_expired_certificate_is_refused_with_the_reason() {
     let authority = Authority::new();
-    let (one, two, three) = with(encrypted(2, authority.expired(2)).await, &authority).await;
+    // The certificate expires after the start. A slow machine may need several attempts for that.
+    let (two, expires) = eventually_async("node 2 starts in time", async || {
+        let end = UNIX_EPOCH.elapsed().expect("it is after 1970") + Duration::from_secs(2);
+        let tls = authority.issues(2, |it| it.not_after = rcgen::date_time_ymd(1970, 1, 1) + end);
+        let (transport, arrivals) =
+            TcpTransport::start(options(2, Security::Tls(tls.clone()))).await.ok()?;
+        let (packets, letters) = (arrivals.packets, arrivals.letters);
+        Some((End { transport: transport.into(), packets, letters }, tls.expires()?))
+    })
+    .await;
+    eventually("the expiry", || expires.elapsed().ok().filter(|since| since.as_secs() > 0)).await;
+    let (one, two, three) = with(two, &authority).await;
     one.down(NodeId(2), |fault| *fault == Fault::Tls(TlsFault::Expired)).await;
     let refused = |fault: &Fault| matches!(fault, Fault::Tls(TlsFault::OwnRefused(_)));
     let fault = two.down(NodeId(1), refused).await;

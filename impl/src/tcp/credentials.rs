@@ -1,0 +1,158 @@
+//! Reads a node's certificate, key and authority, and verifies them as its peers will.
+
+use std::fmt;
+use std::ops::Range;
+use std::sync::Arc;
+use std::time::{Duration, SystemTime};
+
+use tokio_rustls::rustls::client::Resumption;
+use tokio_rustls::rustls::crypto::CryptoProvider;
+use tokio_rustls::rustls::pki_types::pem::PemObject;
+use tokio_rustls::rustls::pki_types::{CertificateDer, PrivateKeyDer, UnixTime};
+use tokio_rustls::rustls::server::{NoServerSessionStorage, WebPkiClientVerifier};
+use tokio_rustls::rustls::version::TLS13;
+use tokio_rustls::rustls::{ClientConfig, RootCertStore, ServerConfig};
+use tokio_rustls::{TlsAcceptor, TlsConnector};
+use webpki::{EndEntityCert, KeyUsage};
+
+use super::tls::TlsError;
+
+pub(super) struct Credentials {
+    pub(super) connector: TlsConnector,
+    pub(super) acceptor: TlsAcceptor,
+    /// When the whole chain is valid. `None` if it never is.
+    pub(super) validity: Option<Range<SystemTime>>,
+    chain: Chain,
+}
+
+/// The own certificate and its intermediate ones, with the trusted authorities.
+struct Chain {
+    certificates: Vec<CertificateDer<'static>>,
+    roots: Arc<RootCertStore>,
+}
+
+impl Credentials {
+    pub(super) fn from_pem(authority: &[u8], chain: &[u8], key: &[u8]) -> Result<Self, TlsError> {
+        let mut roots = RootCertStore::empty();
+        for root in certificates("file of the authority", authority)? {
+            roots.add(root).map_err(mismatch)?;
+        }
+        let certificates = certificates("file of the certificate", chain)?;
+        let key = PrivateKeyDer::from_pem_slice(key).map_err(|error| TlsError::Pem {
+            file: "file of the private key",
+            error: error.to_string(),
+        })?;
+        let (roots, provider) = (Arc::new(roots), Arc::new(provider()));
+
+        let verifier =
+            WebPkiClientVerifier::builder_with_provider(Arc::clone(&roots), Arc::clone(&provider));
+        let mut server = ServerConfig::builder_with_provider(Arc::clone(&provider))
+            .with_protocol_versions(&[&TLS13])
+            .map_err(mismatch)?
+            .with_client_cert_verifier(verifier.build().map_err(mismatch)?)
+            .with_single_cert(certificates.clone(), key.clone_key())
+            .map_err(mismatch)?;
+        server.session_storage = Arc::new(NoServerSessionStorage {});
+        server.send_tls13_tickets = 0;
+
+        let mut client = ClientConfig::builder_with_provider(provider)
+            .with_protocol_versions(&[&TLS13])
+            .map_err(mismatch)?
+            .with_root_certificates(Arc::clone(&roots))
+            .with_client_auth_cert(certificates.clone(), key)
+            .map_err(mismatch)?;
+        client.resumption = Resumption::disabled();
+        let chain = Chain { certificates, roots };
+        Ok(Credentials {
+            connector: TlsConnector::from(Arc::new(client)),
+            acceptor: TlsAcceptor::from(Arc::new(server)),
+            validity: chain.validity(),
+            chain,
+        })
+    }
+
+    /// Checks that a peer with the same authority accepts the certificate now, under this name.
+    pub(super) fn verify(&self, name: &str) -> Result<(), TlsError> {
+        if !has_name(&self.chain.certificates[0], name) {
+            return Err(TlsError::OtherNode(name.to_owned()));
+        }
+        let now = UnixTime::now();
+        let mut usages = [KeyUsage::server_auth(), KeyUsage::client_auth()].into_iter();
+        let verified = usages.try_for_each(|usage| self.chain.verify(now, usage));
+        let hours = |from: UnixTime, to: UnixTime| {
+            to.as_secs().saturating_sub(from.as_secs()).div_ceil(3600)
+        };
+        verified.map_err(|error| TlsError::Mismatch(match error {
+            webpki::Error::CertExpired { not_after, .. } => {
+                format!("it expired up to {} h ago. Renew it, or set the clock", hours(not_after, now))
+            }
+            webpki::Error::CertNotValidYet { not_before, .. } => {
+                format!("it is not valid yet, for up to {} h. Wait, or set the clock", hours(now, not_before))
+            }
+            webpki::Error::RequiredEkuNotFoundContext(_) => {
+                "its extended key usage must allow both serverAuth and clientAuth".to_owned()
+            }
+            webpki::Error::UnknownIssuer | webpki::Error::InvalidSignatureForPublicKey => {
+                "the authority has not signed it. Use the right authority, or append the intermediate certificates".to_owned()
+            }
+            other => format!("peers would refuse it with the error {other}"),
+        }))
+    }
+}
+
+impl Chain {
+    fn verify(&self, at: UnixTime, usage: KeyUsage) -> Result<(), webpki::Error> {
+        let (own, intermediates) = (&self.certificates[0], &self.certificates[1..]);
+        let algorithms = provider().signature_verification_algorithms.all;
+        let own = EndEntityCert::try_from(own)?;
+        own.verify_for_usage(algorithms, &self.roots.roots, intermediates, at, usage, None, None)
+            .map(drop)
+    }
+
+    /// The verifier tells a date only when that date is violated. So this starts at each end of time, and
+    /// follows the errors.
+    fn validity(&self) -> Option<Range<SystemTime>> {
+        let nearest_valid = |seconds| {
+            let mut at = UnixTime::since_unix_epoch(Duration::from_secs(seconds));
+            for _ in 0..=self.certificates.len() {
+                at = match self.verify(at, KeyUsage::client_auth()) {
+                    Ok(()) => {
+                        return SystemTime::UNIX_EPOCH
+                            .checked_add(Duration::from_secs(at.as_secs()));
+                    }
+                    Err(webpki::Error::CertExpired { not_after, .. }) => not_after,
+                    Err(webpki::Error::CertNotValidYet { not_before, .. }) => not_before,
+                    Err(_) => break,
+                };
+            }
+            None
+        };
+        Some(nearest_valid(0)?..nearest_valid(u64::MAX)?)
+    }
+}
+
+/// Whether a certificate has exactly this DNS subject alternative name. A wildcard would let one key stand
+/// for every node, and for the operator.
+pub(super) fn has_name(certificate: &CertificateDer<'_>, name: &str) -> bool {
+    let certificate = EndEntityCert::try_from(certificate);
+    certificate.is_ok_and(|it| it.valid_dns_names().any(|found| found.eq_ignore_ascii_case(name)))
+}
+
+/// Newer versions of rustls call it deprecated, because it has no post-quantum algorithms. The provider that
+/// has them needs more than a C compiler.
+#[allow(deprecated)]
+fn provider() -> CryptoProvider {
+    tokio_rustls::rustls::crypto::ring::default_provider()
+}
+
+/// Returns at least one certificate.
+fn certificates(file: &'static str, pem: &[u8]) -> Result<Vec<CertificateDer<'static>>, TlsError> {
+    let error = |error: String| TlsError::Pem { file, error };
+    let all: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(pem).collect();
+    let all = all.map_err(|it| error(it.to_string()))?;
+    if all.is_empty() { Err(error("the file contains no certificate".into())) } else { Ok(all) }
+}
+
+fn mismatch(error: impl fmt::Display) -> TlsError {
+    TlsError::Mismatch(format!("it does not match its key or the authority: {error}"))
+}
