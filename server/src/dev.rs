@@ -5,8 +5,9 @@ use std::path::PathBuf;
 use clap::Args;
 use tokio::task::JoinSet;
 
-use crate::serve::KeyValueServer;
-use crate::serve::options::{self, MemberAddress, TlsFiles};
+use crate::operator::print;
+use crate::serve::options::{self, CommaList, MemberAddress, TlsFiles};
+use crate::serve::{KeyValueServer, memory};
 use crate::{CommandError, stop_signal};
 
 /// The options of `quorate dev`.
@@ -34,24 +35,29 @@ pub(crate) async fn run(DevOptions { data, port }: DevOptions) -> Result<(), Com
     let options = |id: u16| options::ServeOptions {
         id: id.into(),
         data: data.join(id.to_string()),
-        members: members.clone(),
+        members: vec![CommaList(members.clone())],
         join: false,
         clients: address(id, 0),
         admin: address(id, ADMIN),
         listen: None,
         cluster: "dev".to_owned(),
         clock_drift: None,
+        // The three nodes share the memory of one process.
+        max_memory: Some(memory::for_data(memory::allowed()) / 3),
         tls: TlsFiles::default(),
     };
     let mut servers = Vec::new();
     for id in 1..=3 {
         servers.push(KeyValueServer::start(&options(id)).await?);
     }
-    println!("Three nodes run. Their data is in {}.", data.display());
-    println!("  redis-cli -p {port} set colour blue");
-    println!("  redis-cli -p {} get colour", port + 2);
-    println!("  quorate status --admin 127.0.0.1:{}", port + ADMIN);
-    println!("Press Ctrl-C to stop them.");
+    // The nodes run even if nobody reads this.
+    let _ = print(&format!(
+        "Three nodes run. Their data is in {}.\n  redis-cli -p {port} set colour blue\n  \
+         redis-cli -p {} get colour\n  quorate status --admin 127.0.0.1:{}\nPress Ctrl-C to stop them.",
+        data.display(),
+        port + 2,
+        port + ADMIN
+    ));
     stop_signal().await?;
     let mut stopped = JoinSet::new();
     for server in servers {

@@ -2,8 +2,8 @@
 //!
 //! - One log entry holds all commands that a client sent at once. The state machine executes them in their
 //!   order, so a pipeline costs one round of replication.
-//! - The log decides when a key ends: the leader writes the moment into it. So all nodes agree on which
-//!   keys exist (`serve/expiry.rs`).
+//! - The leader stamps its time and its limit of memory on every entry. So all nodes agree on which keys
+//!   exist, and on which writes are refused (`time.rs`, `store/entry.rs`).
 //! - An operator needs to reach one node. It writes the addresses of new members to the log, and passes
 //!   other requests on to the leader.
 //! - A node that stops hands leadership over first, to the follower that lacks least of the log.
@@ -11,13 +11,18 @@
 
 mod admin;
 mod dev;
+mod files;
+mod logging;
 mod operator;
 mod resp;
 mod serve;
 mod store;
 mod time;
 
+use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
+use std::pin::pin;
 use std::process::ExitCode;
+use std::time::Duration;
 
 use clap::{Parser, Subcommand};
 use tokio::signal::unix::{SignalKind, signal};
@@ -58,6 +63,8 @@ enum ServerCommand {
     Restore(operator::Restore),
     /// Saves the data of one stopped node, after a majority of the nodes was lost for good
     Recover(operator::Recover),
+    /// Makes a stopped node forget an id that another server took by mistake. Never use it for a lost disk
+    Forget(operator::Forget),
 }
 
 fn main() -> ExitCode {
@@ -66,25 +73,35 @@ fn main() -> ExitCode {
         ServerCommand::Serve(_) => LevelFilter::INFO,
         _ => LevelFilter::WARN,
     };
-    let log = log.unwrap_or(usual);
-    tracing_subscriber::fmt().with_writer(std::io::stderr).with_max_level(log).init();
+    logging::start(log.unwrap_or(usual));
     let runtime = tokio::runtime::Runtime::new().expect("the system has threads");
-    match runtime.block_on(run(command)) {
-        Ok(()) => ExitCode::SUCCESS,
-        Err(error) => {
-            eprintln!("error: {error}");
-            ExitCode::FAILURE
-        }
+    // The message of a panic is in the queue too.
+    let outcome = catch_unwind(AssertUnwindSafe(|| runtime.block_on(run(command))));
+    if let Ok(Err(error)) = &outcome {
+        logging::say(&format!("error: {error}\n"));
+    }
+    // A thread may still wait for a name server.
+    runtime.shutdown_timeout(Duration::from_secs(1));
+    logging::finish();
+    match outcome {
+        Ok(Ok(())) => ExitCode::SUCCESS,
+        Ok(Err(_)) => ExitCode::FAILURE,
+        Err(panic) => resume_unwind(panic),
     }
 }
 
 async fn run(command: ServerCommand) -> Result<(), CommandError> {
     match command {
         ServerCommand::Serve(options) => {
+            let mut hangup = signal(SignalKind::hangup())?;
             let server = KeyValueServer::start(&options).await?;
-            tokio::select! {
-                stopped = stop_signal() => stopped?,
-                reason = server.stopped() => return Err(reason.into()),
+            let mut stop = pin!(stop_signal());
+            loop {
+                tokio::select! {
+                    stopped = &mut stop => break stopped?,
+                    reason = server.stopped() => return Err(reason.into()),
+                    _ = hangup.recv() => server.reload(&options),
+                }
             }
             server.hand_over().await;
             server.stop().await;
@@ -97,6 +114,7 @@ async fn run(command: ServerCommand) -> Result<(), CommandError> {
         ServerCommand::Backup(backup) => backup.run().await,
         ServerCommand::Restore(restore) => restore.run().await,
         ServerCommand::Recover(recover) => recover.run().await,
+        ServerCommand::Forget(forget) => forget.run(),
     }
 }
 

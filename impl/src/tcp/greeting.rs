@@ -60,17 +60,18 @@ pub enum Objection {
     Certificate,
     /// The connection is not encrypted, and this node requires encryption.
     #[error(
-        "the refusing node requires TLS, and the other one does not use it: use the same `Security` on \
-         all nodes"
+        "the refusing node requires TLS, and the other one does not use it: use TLS on all nodes \
+         or on none"
     )]
     NeedsTls,
     /// The connection is encrypted, and this node does not use encryption.
     #[error(
-        "the refusing node does not use TLS, and the other one does: use the same `Security` on all \
-         nodes"
+        "the refusing node does not use TLS, and the other one does: use TLS on all nodes or on \
+         none"
     )]
     IsOpen,
-    /// The node has another directory than before.
+    /// The node has another directory than before. In your own program, [`forget`](crate::disk::forget)
+    /// does what the command in the message does.
     #[error(
         "this id was used with another data directory before. Its disk was emptied or replaced, or \
          another server used the id first. A server that has lost its votes must not vote: remove this \
@@ -78,7 +79,7 @@ pub enum Objection {
          majority of the members lost their disks, the members cannot be changed: put an old disk back, \
          or found a new cluster, under a new name, with the data of a node that still has it. If this id \
          never had another directory, stop the refusing node and make it forget the id \
-         (`quorate::disk::forget`)"
+         (`quorate forget ID --data DIRECTORY`)"
     )]
     OtherDirectory,
     /// This node could not save the other node's directory.

@@ -190,7 +190,7 @@ pub enum TlsFault {
     #[error("TLS: the other side refuses this node's certificate: {0}")]
     OwnRefused(&'static str),
     /// The other side does not speak TLS.
-    #[error("TLS: the other side does not use TLS: use the same `Security` on all nodes")]
+    #[error("TLS: the other side does not use TLS: use TLS on all nodes or on none")]
     NotSpoken,
     /// Any other TLS error.
     #[error("TLS: {0}")]

@@ -9,12 +9,14 @@ use std::time::Duration;
 
 use axum::extract::State;
 use quorate::tcp::LinkState;
-use quorate::{NodeId, ReadLevel, Status};
-use tokio::time::{Instant, sleep};
+use quorate::{NodeId, Status};
+use tokio::time::{Instant, sleep, timeout};
 
-use super::report::{Leader, MembersRequest, Membership, TransferRequest};
-use super::{Admin, Refused};
-use crate::resp::RespVersion;
+use super::nodes::AdminRequest;
+use super::report::{Leader, MembersRequest, Membership, NodeReport, TransferRequest};
+use super::{Admin, PATIENCE, Refused};
+use crate::serve::options;
+use crate::serve::proposals::Caller;
 use crate::store::operation::StoreOperation;
 
 type NodeIds = BTreeSet<u64>;
@@ -31,11 +33,13 @@ impl Admin {
     ) -> Result<Membership, Refused> {
         let turn = self.changes.lock().await;
         // A new leader can change the members once it has committed an entry.
-        self.proposals.read(ReadLevel::ReadIndex).await.map_err(Refused::unavailable)?;
+        self.proposals.catch_up(&Caller::server()).await.map_err(Refused::unavailable)?;
         self.plan(change).await?;
         let mut tried = Vec::new();
         for (id, address) in &change.add {
+            options::address(address).map_err(Refused::conflict)?;
             tried.push(self.reach(NodeId(*id), address).await?);
+            self.check_level(NodeId(*id)).await?;
         }
         // Meanwhile, another node may have changed the members.
         let (status, after) = self.plan(change).await?;
@@ -54,9 +58,7 @@ impl Admin {
         let gone = known.keys().filter(|id| !is_member(id));
         addresses.extend(gone.map(|id| StoreOperation::SetNode { id: *id, address: None }));
         if !addresses.is_empty() {
-            let told =
-                self.proposals.execute(addresses, RespVersion::Resp2, ReadLevel::Stale).await;
-            told.map_err(Refused::unavailable)?;
+            self.proposals.write(addresses).await.map_err(Refused::unavailable)?;
         }
         drop(tried);
 
@@ -115,6 +117,28 @@ impl Admin {
                 )));
             }
             sleep(PAUSE).await;
+        }
+    }
+
+    /// Refuses a new member whose program would stop at the cluster's level. A node that does not know the
+    /// leader's address yet cannot answer, and passes.
+    async fn check_level(&self, id: NodeId) -> Result<(), Refused> {
+        let report = async {
+            loop {
+                match self.ask_other::<NodeReport>(id, &AdminRequest::Report).await {
+                    Ok(report) => return report,
+                    Err(_) => sleep(PAUSE).await,
+                }
+            }
+        };
+        match timeout(PATIENCE, report).await {
+            Ok(report) if report.known_level < self.node.level() => {
+                Err(Refused::conflict(format!(
+                    "nothing was changed, because node {id} runs an older version than the cluster needs: \
+                 upgrade it first"
+                )))
+            }
+            _ => Ok(()),
         }
     }
 

@@ -1,73 +1,174 @@
 //! Backups and restores over HTTP.
+//!
+//! A restore passes the keys through the log in slices, and every node keeps them aside. One last entry makes
+//! all of them visible, once the checksum of the backup has proved right.
 
-use std::io::{self, Write};
+use std::io;
 use std::path::Path;
-use std::pin::Pin;
 use std::sync::Arc;
-use std::task::{Context, Poll};
+use std::time::Duration;
 
 use axum::Json;
 use axum::body::{Body, Bytes};
 use axum::extract::{RawQuery, State};
-use hyper::body::Frame;
-use tokio::sync::mpsc;
+use http_body_util::BodyExt;
+use serde_bytes::Bytes as Text;
+use tokio::sync::{OwnedSemaphorePermit, mpsc};
+use tokio::task::{JoinSet, spawn_blocking};
+use tokio::time::timeout;
 
 use super::report::Restored;
+use super::stream::{self, PieceReader, STALL};
 use super::{Admin, Refused};
-use crate::resp::RespVersion;
-use crate::store::operation::{Expiry, StoreOperation};
-use crate::store::{backup, count};
+use crate::serve::proposals::{Caller, Proposals, Unanswered};
+use crate::store::backup::{self, SavedKey};
+use crate::store::operation::{RestoreStep, StoreOperation};
 
-/// A restore writes batches of about this size to the log.
-const BATCH_BYTES: usize = 1 << 20;
+/// The most backups and restores at a time. Each may keep a version of all data in memory.
+pub(crate) const MOST_TRANSFERS: usize = 4;
+/// The bytes of a slice. A longer entry would need several rounds of replication.
+const SLICE_BYTES: usize = 60 << 10;
+/// So many slices are on their way at a time. More would keep the entries of clients waiting.
+const SLICES: usize = 8;
+/// How long a step waits for a leader, or for the state machine.
+const PATIENCE: Duration = Duration::from_secs(60);
+
+type KeySlice = Vec<SavedKey<Vec<u8>>>;
 
 /// Sends a backup of all keys. It contains every write that was acknowledged before the request.
 pub(super) async fn backup(State(admin): State<Arc<Admin>>) -> Result<Body, Refused> {
-    admin.proposals.read(admin.proposals.reads).await.map_err(Refused::unavailable)?;
+    let turn = admin.transfer_turn()?;
+    admin.proposals.catch_up(&Caller::server()).await.map_err(Refused::unavailable)?;
     let data = admin.proposals.store.now();
-    let (sender, pieces) = mpsc::channel(4);
-    tokio::task::spawn_blocking(move || {
-        let out = io::BufWriter::with_capacity(64 << 10, BackupWriter(sender.clone()));
-        if let Err(error) = backup::write(&data, out) {
-            // The operator's tool sees that the backup is incomplete.
-            let _ = sender.blocking_send(Err(error));
-        }
-    });
-    Ok(Body::new(BackupBody(pieces)))
+    Ok(stream::body(move |out| {
+        let _turn = turn;
+        data.write_backup(out)
+    }))
 }
 
-/// Sets all keys of a backup. Unless the query is `overwrite`, the cluster must have no keys.
+/// Sets all keys of a backup, or none. Unless the query is `overwrite`, the cluster must have no keys.
 pub(super) async fn restore(
     State(admin): State<Arc<Admin>>,
     RawQuery(query): RawQuery,
-    bytes: Bytes,
+    mut body: Body,
 ) -> Result<Json<Restored>, Refused> {
-    let read = tokio::task::spawn_blocking(move || backup::read(&bytes)).await;
-    let data = read.map_err(io::Error::other).flatten().map_err(Refused::conflict)?;
-    admin.proposals.read(admin.proposals.reads).await.map_err(Refused::unavailable)?;
-    let present = admin.proposals.store.now().len();
-    if present > 0 && query.as_deref() != Some("overwrite") {
-        return Err(Refused::conflict(format!(
-            "the cluster has {}: restore into an empty one, or use --overwrite",
-            count(present as u64)
-        )));
+    let (sender, pieces) = mpsc::channel(4);
+    // Reads to the end even after a refusal, because the operator's tool sends before it listens.
+    let receive = async move {
+        while let Ok(Some(Ok(frame))) = timeout(STALL, body.frame()).await {
+            let _ = sender.send(frame.into_data().unwrap_or_default()).await;
+        }
+    };
+    let reader = PieceReader { pieces, rest: Bytes::new() };
+    let ((), keys) =
+        tokio::join!(receive, load(&admin, reader, query.as_deref() == Some("overwrite")));
+    Ok(Json(Restored { keys: keys? }))
+}
+
+/// Returns the number of keys.
+async fn load(admin: &Admin, backup: PieceReader, overwrite: bool) -> Result<u64, Refused> {
+    let (_turn, proposals) = (admin.transfer_turn()?, &admin.proposals);
+    if proposals.level(&Caller::server()).await.map_err(Refused::unavailable)? == 0 {
+        return Err(Refused::conflict(
+            "nothing was restored, because a member is down or runs an older version: start or upgrade it",
+        ));
     }
-    let (mut batch, mut bytes) = (Vec::new(), 0);
-    let mut all = data.all().peekable();
-    while let Some((key, value, end)) = all.next() {
-        bytes += key.len() + value.len();
-        batch.push(StoreOperation::put(key, value, end.map_or(Expiry::Never, Expiry::At)));
-        if bytes >= BATCH_BYTES || all.peek().is_none() {
-            let batch = std::mem::take(&mut batch);
-            let set =
-                admin.proposals.execute(batch, RespVersion::Resp2, admin.proposals.reads).await;
-            set.map_err(|error| {
-                Refused::unavailable(format!("{error}. Some keys are restored: use --overwrite"))
-            })?;
+    let id = proposals.store.waiting().unique();
+    let mut open = OpenRestore(Some((Arc::clone(proposals), id)));
+    step(proposals, id, RestoreStep::Begin { overwrite }).await?;
+
+    let (sender, mut slices) = mpsc::channel(1);
+    let reading = spawn_blocking(move || cut(backup, &sender));
+    let mut sent = JoinSet::new();
+    while let Some(slice) = slices.recv().await {
+        // A slice with a long value goes alone.
+        let is_long = slice.last().is_some_and(|it| it.0.len() + it.1.len() > 4 * SLICE_BYTES);
+        settle(&mut sent, if is_long { 0 } else { SLICES - 1 }).await?;
+        let proposals = Arc::clone(proposals);
+        sent.spawn(async move {
+            let keys =
+                slice.iter().map(|(key, value, end)| (Text::new(key), Text::new(value), *end));
+            step(&proposals, id, RestoreStep::Keys(keys.collect())).await
+        });
+    }
+    settle(&mut sent, 0).await?;
+    let keys = reading.await.map_err(io::Error::other).flatten();
+    let keys = keys.map_err(|error| Refused::conflict(format!("nothing was restored: {error}")))?;
+    step(proposals, id, RestoreStep::Finish { overwrite }).await?;
+    open.0 = None;
+    Ok(keys)
+}
+
+/// Cuts the keys of a backup into slices, and returns their number.
+fn cut(backup: PieceReader, slices: &mpsc::Sender<KeySlice>) -> io::Result<u64> {
+    let send =
+        |slice| slices.blocking_send(slice).map_err(|_| io::Error::other("the restore has ended"));
+    let (mut slice, mut bytes) = (Vec::new(), 0);
+    let count = backup::read(backup, |key| {
+        // Two lengths and an end take up to 20 bytes.
+        let length = key.0.len() + key.1.len() + 20;
+        if bytes + length > SLICE_BYTES && bytes > 0 {
+            send(std::mem::take(&mut slice))?;
             bytes = 0;
         }
+        slice.push(key);
+        bytes += length;
+        Ok(())
+    })?;
+    send(slice).map(|()| count)
+}
+
+/// Waits until at most so many slices are on their way.
+async fn settle(sent: &mut JoinSet<Result<(), Refused>>, most: usize) -> Result<(), Refused> {
+    while sent.len() > most
+        && let Some(outcome) = sent.join_next().await
+    {
+        outcome.map_err(Refused::unavailable)??;
     }
-    Ok(Json(Restored { keys: data.len() as u64 }))
+    Ok(())
+}
+
+async fn step(proposals: &Proposals, id: u64, step: RestoreStep<'_>) -> Result<(), Refused> {
+    let is_last = matches!(step, RestoreStep::Finish { .. });
+    let caller = Caller { patience: PATIENCE, ..Caller::server() };
+    let why = match proposals.log(vec![StoreOperation::Restore { id, step }], &caller).await {
+        Ok(reply) if reply.starts_with(b"+") => return Ok(()),
+        Ok(reply) if reply.starts_with(b"-OOM") => {
+            "the keys do not fit into --max-memory".to_owned()
+        }
+        Ok(reply) => {
+            String::from_utf8_lossy(&reply).trim_start_matches("-ERR ").trim_end().to_owned()
+        }
+        Err(Unanswered::Unknown(_)) if is_last => {
+            return Err(Refused::unavailable(
+                "either all keys or none were restored: look at `quorate status`",
+            ));
+        }
+        Err(_) => {
+            return Err(Refused::unavailable("nothing was restored: look at `quorate status`"));
+        }
+    };
+    Err(Refused::conflict(format!("nothing was restored: {why}")))
+}
+
+/// Frees the keys of a restore that does not finish. If this fails too, they expire.
+struct OpenRestore(Option<(Arc<Proposals>, u64)>);
+
+impl Drop for OpenRestore {
+    fn drop(&mut self) {
+        if let Some((proposals, id)) = self.0.take() {
+            tokio::spawn(async move { step(&proposals, id, RestoreStep::Abandon).await.is_ok() });
+        }
+    }
+}
+
+impl Admin {
+    fn transfer_turn(&self) -> Result<OwnedSemaphorePermit, Refused> {
+        let busy = format!(
+            "this node serves {MOST_TRANSFERS} backups and restores already: try again later"
+        );
+        Arc::clone(&self.transfers).try_acquire_owned().map_err(|_| Refused::unavailable(busy))
+    }
 }
 
 /// The bytes of all files in a directory.
@@ -81,33 +182,4 @@ pub(super) fn bytes_in(directory: &Path) -> u64 {
             Err(_) => 0,
         })
         .sum()
-}
-
-/// Passes what a thread writes on to a connection.
-struct BackupWriter(mpsc::Sender<io::Result<Bytes>>);
-
-impl Write for BackupWriter {
-    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        let sent = self.0.blocking_send(Ok(Bytes::copy_from_slice(bytes)));
-        sent.map(|()| bytes.len()).map_err(|_| io::ErrorKind::BrokenPipe.into())
-    }
-
-    fn flush(&mut self) -> io::Result<()> {
-        Ok(())
-    }
-}
-
-/// The other end of [`BackupWriter`].
-struct BackupBody(mpsc::Receiver<io::Result<Bytes>>);
-
-impl hyper::body::Body for BackupBody {
-    type Data = Bytes;
-    type Error = io::Error;
-
-    fn poll_frame(
-        mut self: Pin<&mut Self>,
-        context: &mut Context<'_>,
-    ) -> Poll<Option<io::Result<Frame<Bytes>>>> {
-        self.0.poll_recv(context).map(|piece| piece.map(|piece| piece.map(Frame::data)))
-    }
 }

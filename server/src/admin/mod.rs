@@ -1,35 +1,32 @@
 //! The admin interface of a node: HTTP on an address of its own, on loopback or with mutual TLS.
 
 mod change;
+mod clock;
 mod data;
+pub(crate) mod listener;
 mod nodes;
 pub(crate) mod report;
+pub(crate) mod stream;
 
-use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-use axum::extract::{DefaultBodyLimit, Request, State};
+use axum::extract::{DefaultBodyLimit, State};
 use axum::http::{StatusCode, header};
-use axum::middleware::{self, Next};
 use axum::response::{IntoResponse, Response};
 use axum::routing::{get, post};
-use axum::{Json, Router};
-use hyper::server::conn::http1;
-use hyper_util::rt::{TokioIo, TokioTimer};
-use hyper_util::service::TowerToHyperService;
+use axum::{Json, Router, middleware};
 use quorate::tcp::{ClusterId, LinkState, Security, TcpTransport};
 use quorate::{Handle, NodeId, ReadLevel, RoleName};
-use tokio::net::{TcpListener, TcpStream};
-use tokio::sync::Mutex;
-use tokio::time::{sleep, timeout};
-use tracing::{debug, warn};
+use tokio::sync::{Mutex, Semaphore};
+use tokio::task::spawn_blocking;
+use tokio::time::timeout;
 
+pub(crate) use self::data::MOST_TRANSFERS;
 use self::report::{NodeReport, Problem};
-use crate::CommandError;
-use crate::serve::listen_on;
 use crate::serve::proposals::Proposals;
+use crate::store::entry::LEVEL;
 
 /// What the admin interface works with.
 pub(crate) struct Admin {
@@ -43,10 +40,14 @@ pub(crate) struct Admin {
     pub(crate) clients: String,
     /// Held by a change of the members until the node has it. So no change undoes another.
     pub(crate) changes: Mutex<()>,
+    /// A permit for each backup or restore that may run.
+    pub(crate) transfers: Arc<Semaphore>,
 }
 
 /// How long a node may take to show that it works.
 const PATIENCE: Duration = Duration::from_secs(2);
+/// The most bytes of a request in JSON.
+const LONGEST_BODY: usize = 2 << 20;
 
 /// Why a request failed: an HTTP status, and what to do next.
 pub(super) struct Refused(StatusCode, String);
@@ -75,57 +76,6 @@ impl IntoResponse for Refused {
     }
 }
 
-/// Listens on the address. Without TLS it must be one of this machine alone.
-pub(crate) async fn listen(
-    address: &str,
-    security: &Security,
-) -> Result<TcpListener, CommandError> {
-    let listener = listen_on(address, "--admin").await?;
-    if matches!(security, Security::Open) && !listener.local_addr()?.ip().is_loopback() {
-        let error = "without certificates, everybody who reaches the admin interface could change \
-                     the cluster: choose an address like 127.0.0.1:8379, or use --authority, \
-                     --certificate and --key";
-        return Err(error.into());
-    }
-    Ok(listener)
-}
-
-/// Serves operators until the task is aborted.
-pub(crate) async fn serve(listener: TcpListener, admin: Arc<Admin>) {
-    let router = router(Arc::clone(&admin));
-    loop {
-        match listener.accept().await {
-            Ok((stream, from)) => {
-                drop(tokio::spawn(serve_one(stream, from, Arc::clone(&admin), router.clone())));
-            }
-            Err(error) => {
-                warn!(%error, "cannot accept an operator, trying again");
-                sleep(Duration::from_millis(100)).await;
-            }
-        }
-    }
-}
-
-async fn serve_one(stream: TcpStream, from: SocketAddr, admin: Arc<Admin>, router: Router) {
-    let service = TowerToHyperService::new(router);
-    let mut http = http1::Builder::new();
-    http.timer(TokioTimer::new());
-    let served = match &admin.security {
-        Security::Open => http.serve_connection(TokioIo::new(stream), service).await,
-        Security::Tls(tls) => {
-            let accepted = timeout(PATIENCE, tls.accept_operator(stream, &admin.cluster)).await;
-            match accepted {
-                Ok(Ok(stream)) => http.serve_connection(TokioIo::new(stream), service).await,
-                Ok(Err(error)) => return warn!(%from, %error, "refused an operator"),
-                Err(_) => return debug!(%from, "an operator did not finish the TLS handshake"),
-            }
-        }
-    };
-    if let Err(error) = served {
-        debug!(%from, %error, "the connection of an operator has ended");
-    }
-}
-
 fn router(admin: Arc<Admin>) -> Router {
     Router::new()
         .route("/health", get(health))
@@ -137,19 +87,10 @@ fn router(admin: Arc<Admin>) -> Router {
         .route("/transfer", post(nodes::transfer))
         .route("/campaign", post(change::campaign))
         .route("/backup", get(data::backup))
-        .route("/restore", post(data::restore).layer(DefaultBodyLimit::disable()))
-        .layer(middleware::from_fn(refuse_web_pages))
+        .route("/restore", post(data::restore))
+        .layer(DefaultBodyLimit::max(LONGEST_BODY))
+        .layer(middleware::from_fn_with_state(Arc::clone(&admin), listener::refuse_web_pages))
         .with_state(admin)
-}
-
-/// A browser sends the header `Origin` with what a web page asks. No page may operate a cluster only
-/// because its reader can reach the address.
-async fn refuse_web_pages(request: Request, next: Next) -> Response {
-    if request.headers().contains_key(header::ORIGIN) {
-        return Refused(StatusCode::FORBIDDEN, "web pages may not ask this".to_owned())
-            .into_response();
-    }
-    next.run(request).await
 }
 
 /// The node runs and answers. Restart the process if this fails for long.
@@ -168,7 +109,7 @@ async fn ready(State(admin): State<Arc<Admin>>) -> Result<&'static str, Refused>
 
 async fn metrics(State(admin): State<Arc<Admin>>) -> impl IntoResponse {
     let format = "application/openmetrics-text; version=1.0.0; charset=utf-8";
-    ([(header::CONTENT_TYPE, format)], admin.node.metrics())
+    ([(header::CONTENT_TYPE, format)], admin.proposals.metrics())
 }
 
 impl Admin {
@@ -183,6 +124,8 @@ impl Admin {
             LinkState::Down(fault) => Some((id.0, fault.to_string())),
         });
         let members = status.configuration.destination();
+        let directory = self.directory.clone();
+        let disk_bytes = spawn_blocking(move || data::bytes_in(&directory)).await.unwrap_or(0);
         Ok(NodeReport {
             id: status.id.0,
             cluster: self.cluster.to_string(),
@@ -196,13 +139,15 @@ impl Admin {
             committed: status.commit_index.0,
             applied: status.applied.0,
             snapshot: status.base.index.0,
-            disk_bytes: data::bytes_in(&self.directory),
+            disk_bytes,
             keys: self.proposals.store.now().len() as u64,
             voters: numbers(&mut members.voters.iter().copied()),
             learners: numbers(&mut members.learners.iter().copied()),
             is_changing: status.configuration.is_joint() || status.configuration.target.is_some(),
             missing_founders: numbers(&mut network.missing_founders.iter().copied()),
             unreachable: down.collect(),
+            level: self.node.level(),
+            known_level: LEVEL,
         })
     }
 }

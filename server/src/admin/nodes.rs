@@ -22,10 +22,11 @@ use super::{Admin, PATIENCE, Refused};
 
 /// What one node asks of another, as JSON.
 #[derive(Serialize, Deserialize, Debug)]
-enum AdminRequest {
+pub(super) enum AdminRequest {
     Report,
     ChangeMembers(MembersRequest),
     Transfer(TransferRequest),
+    Clock,
 }
 
 /// What the other node answers, as JSON. An error has an HTTP status and a text.
@@ -111,7 +112,7 @@ impl Admin {
 
     /// Only members may pass on what changes the cluster. A removed node still has its certificate.
     async fn check(&self, from: NodeId, errand: &AdminRequest) -> Result<(), Refused> {
-        if matches!(errand, AdminRequest::Report) {
+        if matches!(errand, AdminRequest::Report | AdminRequest::Clock) {
             return Ok(());
         }
         let status = self.node.status().await.map_err(Refused::unavailable)?;
@@ -132,6 +133,7 @@ impl Admin {
             AdminRequest::Report => json(self.report().await),
             AdminRequest::ChangeMembers(change) => json(self.change_members(change).await),
             AdminRequest::Transfer(transfer) => json(self.transfer(transfer).await),
+            AdminRequest::Clock => json(Ok(self.clock_report())),
         }
     }
 
@@ -141,20 +143,23 @@ impl Admin {
         node: NodeId,
         errand: &AdminRequest,
     ) -> Result<T, Refused> {
-        let answer = if node == self.node.id() {
-            self.run(errand).await
-        } else {
-            let question = serde_json::to_vec(errand).map_err(Refused::conflict)?;
-            self.node.ask(node, question).await.map_err(|error| match error {
-                AskError::Unreachable(_) => Refused::not_begun(error),
-                _ => Refused::unavailable(error),
-            })?
-        };
-        let answer: AdminAnswer<T> =
-            serde_json::from_slice(&answer).map_err(Refused::unavailable)?;
-        answer.map_err(|(status, error)| {
-            Refused(StatusCode::from_u16(status).unwrap_or(StatusCode::CONFLICT), error)
-        })
+        match node == self.node.id() {
+            true => read(&self.run(errand).await),
+            false => self.ask_other(node, errand).await,
+        }
+    }
+
+    /// Has another node do something.
+    pub(super) async fn ask_other<T: DeserializeOwned>(
+        &self,
+        node: NodeId,
+        errand: &AdminRequest,
+    ) -> Result<T, Refused> {
+        let question = serde_json::to_vec(errand).map_err(Refused::conflict)?;
+        read(&self.node.ask(node, question).await.map_err(|error| match error {
+            AskError::Unreachable(_) => Refused::not_begun(error),
+            _ => Refused::unavailable(error),
+        })?)
     }
 
     /// Has the leader do something. During an election, waits for the next leader. Never asks again after
@@ -179,6 +184,13 @@ impl Admin {
         let view = led.map_err(|_| none())?;
         view.map_err(Refused::unavailable)?.leader.ok_or_else(none)
     }
+}
+
+fn read<T: DeserializeOwned>(answer: &[u8]) -> Result<T, Refused> {
+    let answer: AdminAnswer<T> = serde_json::from_slice(answer).map_err(Refused::unavailable)?;
+    answer.map_err(|(status, error)| {
+        Refused(StatusCode::from_u16(status).unwrap_or(StatusCode::CONFLICT), error)
+    })
 }
 
 fn json<T: Serialize>(result: Result<T, Refused>) -> Vec<u8> {

@@ -43,6 +43,9 @@ pub(crate) struct NodeReport {
     pub(crate) missing_founders: BTreeSet<u64>,
     /// Why other nodes cannot be reached from this one.
     pub(crate) unreachable: BTreeMap<u64, String>,
+    /// The level of the cluster, and the newest one that this node's program knows.
+    pub(crate) level: u32,
+    pub(crate) known_level: u32,
 }
 
 /// A change of the members: `POST /members`. All of it happens, or nothing.

@@ -1,20 +1,24 @@
 //! Saves the data of a cluster to a file, and loads it into another cluster.
 
-use std::fs::{self, File};
-use std::io::{self, BufReader, BufWriter, Write};
+use std::fs::File;
+use std::io::{self, Read, Seek, Write};
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::sync::atomic::Ordering::Relaxed;
 
-use axum::body::Bytes;
+use axum::body::Body;
 use clap::Args;
 use http_body_util::BodyExt;
 use hyper::Method;
 use serde::Serialize;
-use tokio::sync::mpsc;
+use tokio::time::timeout;
 
 use super::client::{AdminClient, AdminTarget};
 use super::show;
 use crate::CommandError;
 use crate::admin::report::Restored;
+use crate::admin::stream::{self, STALL};
+use crate::files::DraftFile;
 use crate::store::{backup, count};
 
 /// Saves all keys to a file, while the cluster works
@@ -46,27 +50,19 @@ impl Backup {
     pub(crate) async fn run(self) -> Result<(), CommandError> {
         let Backup { file, target } = self;
         let client = AdminClient::new(&target)?;
-        let mut answer = client.send(Method::GET, "/backup", Bytes::new()).await?;
-        let (sender, mut pieces) = mpsc::channel::<Bytes>(4);
-        let path = file.clone();
-        let saved = tokio::task::spawn_blocking(move || {
-            save(&path, |out| {
-                while let Some(piece) = pieces.blocking_recv() {
-                    out.write_all(&piece)?;
-                }
-                Ok(())
-            })
-        });
-        while let Some(frame) = answer.body_mut().frame().await {
-            // If the file cannot be written, `saved` has the reason.
-            if let Ok(bytes) = frame?.into_data()
-                && sender.send(bytes).await.is_err()
-            {
-                break;
+        let mut draft = begin(&file)?;
+        let receive = async {
+            let mut body = client.send(Method::GET, "/backup", Body::empty()).await?.into_body();
+            let stalled = |_| "the node sends no more of the backup: try again";
+            while let Some(frame) = timeout(STALL, body.frame()).await.map_err(stalled)? {
+                let bytes = frame?.into_data().unwrap_or_default();
+                draft.file.write_all(&bytes).map_err(|error| unwritable(&file, &error))?;
+                client.moved.fetch_add(bytes.len() as u64, Relaxed);
             }
-        }
-        drop(sender);
-        let bytes = saved.await??;
+            Ok(())
+        };
+        client.supervise("Saving the backup", receive).await?;
+        let bytes = finish(draft, &file)?;
         show(&target, &Saved { file: &file, bytes }, || {
             format!("Saved {bytes} bytes to {}.", file.display())
         })
@@ -76,35 +72,43 @@ impl Backup {
 impl Restore {
     pub(crate) async fn run(self) -> Result<(), CommandError> {
         let Restore { file, overwrite, target } = self;
-        checked(&file)?;
+        let unreadable = |error| format!("{}: {error}", file.display());
+        let mut backup = File::open(&file).map_err(unreadable)?;
+        check(&mut backup).map_err(unreadable)?;
         let client = AdminClient::new(&target)?;
+        let moved = Arc::clone(&client.moved);
+        let send = move |out: &mut dyn Write| loop {
+            match io::copy(&mut (&mut backup).take(1 << 20), out)? {
+                0 => return Ok(()),
+                bytes => moved.fetch_add(bytes, Relaxed),
+            };
+        };
         let path = if overwrite { "/restore?overwrite" } else { "/restore" };
-        let restored: Restored = client.post(path, fs::read(&file)?).await?;
+        let restore = async { client.post(path, stream::body(send)).await };
+        let restored: Restored = client.supervise("Restoring", restore).await?;
         show(&target, &restored, || format!("Restored {}.", count(restored.keys)))
     }
 }
 
-/// Writes a backup to a file, which gets its name once it is complete. Returns its length.
-pub(super) fn save(
-    file: &Path,
-    write: impl FnOnce(&mut dyn Write) -> io::Result<()>,
-) -> Result<u64, CommandError> {
-    let draft = file.with_extension("part");
-    let failed = |error| format!("cannot write {}: {error}", draft.display());
-    let mut out = BufWriter::new(File::create(&draft).map_err(failed)?);
-    write(&mut out).map_err(failed)?;
-    out.flush().and_then(|()| out.get_ref().sync_all()).map_err(failed)?;
-    // Reads the file again, so that a damaged backup is noticed today.
-    let length = checked(&draft)?;
-    fs::rename(&draft, file).map_err(failed)?;
-    Ok(length)
+/// Begins the file of a backup.
+pub(super) fn begin(file: &Path) -> Result<DraftFile, CommandError> {
+    DraftFile::new(file).map_err(|error| unwritable(file, &error))
 }
 
-/// The length of an undamaged backup.
-fn checked(path: &Path) -> Result<u64, CommandError> {
-    let unreadable = |error| format!("{}: {error}", path.display());
-    let file = File::open(path).map_err(unreadable)?;
-    let length = file.metadata().map_err(unreadable)?.len();
-    backup::check(BufReader::new(file), length).map_err(unreadable)?;
-    Ok(length)
+/// Gives the backup its name, and returns its length. Reads it first, so that damage is noticed today.
+pub(super) fn finish(mut draft: DraftFile, file: &Path) -> Result<u64, CommandError> {
+    let finished = check(&mut draft.file).and_then(|length| draft.finish().map(|()| length));
+    finished.map_err(|error| unwritable(file, &error))
+}
+
+pub(super) fn unwritable(file: &Path, error: &io::Error) -> CommandError {
+    format!("cannot write {}: {error}", file.display()).into()
+}
+
+/// The length of an undamaged backup. The file is at its beginning afterwards.
+fn check(file: &mut File) -> io::Result<u64> {
+    file.rewind()?;
+    backup::read(&*file, |_| Ok(()))?;
+    file.rewind()?;
+    Ok(file.metadata()?.len())
 }

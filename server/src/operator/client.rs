@@ -1,10 +1,14 @@
-//! Asks the admin interface of a node.
+//! Asks the admin interface of a node, within a time limit.
 
+use std::io::IsTerminal;
+use std::pin::pin;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::time::Duration;
 
-use axum::body::Bytes;
+use axum::body::Body;
 use clap::Args;
-use http_body_util::{BodyExt, Full};
+use http_body_util::{BodyExt, Limited};
 use hyper::client::conn::http1;
 use hyper::{Method, Request, Response, body::Incoming, header};
 use hyper_util::rt::TokioIo;
@@ -13,11 +17,12 @@ use quorate::tcp::{ClusterId, Security, operator_name};
 use serde::de::DeserializeOwned;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::TcpStream;
-use tokio::time::timeout;
+use tokio::time::{Instant, sleep, timeout};
 
-use crate::CommandError;
-use crate::admin::report::Problem;
-use crate::serve::options::TlsFiles;
+use super::status::size;
+use crate::admin::report::{NodeReport, Problem};
+use crate::serve::options::{TlsFiles, address};
+use crate::{CommandError, logging};
 
 /// Which cluster a command is for, and how it prints its result.
 #[derive(Args, Clone, Debug)]
@@ -25,9 +30,12 @@ pub(crate) struct AdminTarget {
     /// The admin address of any node, as HOST:PORT. With certificates, add the node's id: ID=HOST:PORT
     #[arg(long, default_value = "127.0.0.1:8379", value_name = "ADDRESS")]
     admin: String,
-    /// The name of the cluster, which is part of its certificates
-    #[arg(long, default_value = "quorate", value_name = "NAME")]
-    cluster: String,
+    /// Does nothing unless the node belongs to this cluster. Certificates contain the name [default: quorate]
+    #[arg(long, value_name = "NAME")]
+    cluster: Option<String>,
+    /// Gives up after this time. A node that stops answering ends the command within seconds
+    #[arg(long, default_value_t = 3_600, value_name = "SECONDS", value_parser = clap::value_parser!(u32).range(1..))]
+    timeout: u32,
     /// Prints JSON
     #[arg(long)]
     pub(super) json: bool,
@@ -39,40 +47,101 @@ pub(crate) struct AdminTarget {
 pub(super) struct AdminClient {
     security: Security,
     cluster: ClusterId,
+    /// Whether the operator has named the cluster.
+    is_named: bool,
     address: String,
     /// Only needed to check the node's certificate.
     id: Option<NodeId>,
+    timeout: Duration,
+    /// The bytes of a backup that have come or gone.
+    pub(super) moved: Arc<AtomicU64>,
 }
 
-/// How long a node may take to accept a connection.
+/// How long a node may take to accept a connection, and to show that it runs.
 const CONNECT: Duration = Duration::from_secs(3);
+const SIGN_OF_LIFE: Duration = Duration::from_secs(5);
+/// The pause between two looks at a node, and between two lines of progress.
+const LOOK: Duration = Duration::from_secs(2);
+/// The most bytes of an answer in JSON.
+const LONGEST_ANSWER: usize = 16 << 20;
 
 impl AdminClient {
     pub(super) fn new(target: &AdminTarget) -> Result<AdminClient, CommandError> {
-        let (security, cluster) = (target.tls.security()?, ClusterId::new(&target.cluster)?);
-        let (id, address) = match target.admin.split_once('=') {
-            Some((id, address)) => {
-                let id =
-                    id.parse().map_err(|_| format!("--admin {id}=…: {id} is no node's number"))?;
-                (Some(NodeId(id)), address)
+        let cluster = ClusterId::new(target.cluster.as_deref().unwrap_or("quorate"))?;
+        let (id, host) = match target.admin.split_once('=') {
+            Some((id, host)) => {
+                let wrong = |_| format!("--admin {id}=…: {id} is no node's number");
+                (Some(NodeId(id.trim().parse().map_err(wrong)?)), host)
             }
             None => (None, target.admin.as_str()),
         };
-        Ok(AdminClient { security, cluster, address: address.to_owned(), id })
+        Ok(AdminClient {
+            security: target.tls.security()?,
+            cluster,
+            is_named: target.cluster.is_some(),
+            address: address(host).map_err(|error| format!("--admin: {error}"))?,
+            id,
+            timeout: Duration::from_secs(target.timeout.into()),
+            moved: Arc::default(),
+        })
+    }
+
+    /// Does `work` if the node belongs to the named cluster, and as long as it answers. If that takes long,
+    /// shows `doing` and the progress.
+    pub(super) async fn supervise<T>(
+        &self,
+        doing: &str,
+        work: impl Future<Output = Result<T, CommandError>>,
+    ) -> Result<T, CommandError> {
+        let (address, began) = (&self.address, Instant::now());
+        let silent = || format!("the node at {address} does not answer");
+        let report =
+            timeout(SIGN_OF_LIFE.min(self.timeout), self.get::<NodeReport>("/status")).await;
+        let own = report
+            .map_err(|_| silent() + ". Nothing was done: ask another one with --admin")??
+            .cluster;
+        if self.is_named && own != self.cluster.as_str() {
+            let wrong = format!(
+                "the node at {address} belongs to the cluster {own:?}, not {:?}",
+                self.cluster.as_str()
+            );
+            return Err(format!("{wrong}. Nothing was done: check --admin and --cluster").into());
+        }
+        let mut progress = ProgressLine::default();
+        let watch = async {
+            loop {
+                sleep(LOOK).await;
+                let moved = Some(self.moved.load(Relaxed)).filter(|bytes| *bytes > 0);
+                let moved = moved.map_or_else(String::new, |bytes| format!(", {}", size(bytes)));
+                progress.show(&format!("{doing}: {} s{moved}", began.elapsed().as_secs()));
+                // Any answer will do. A node that has ended has closed the connection of the work.
+                if timeout(SIGN_OF_LIFE, self.send(Method::GET, "/health", Body::empty()))
+                    .await
+                    .is_err()
+                {
+                    return silent();
+                }
+            }
+        };
+        let why = tokio::select! {
+            biased;
+            done = pin!(work) => return done,
+            why = watch => why,
+            () = sleep(self.timeout) => format!("gave up after the {} s of --timeout", self.timeout.as_secs()),
+        };
+        Err(format!("{why}. A change may still happen: look at `quorate status`").into())
     }
 
     pub(super) async fn get<T: DeserializeOwned>(&self, path: &str) -> Result<T, CommandError> {
-        let answer = self.send(Method::GET, path, Bytes::new()).await?;
-        Ok(serde_json::from_slice(&answer.into_body().collect().await?.to_bytes())?)
+        json(self.send(Method::GET, path, Body::empty()).await?).await
     }
 
     pub(super) async fn post<T: DeserializeOwned>(
         &self,
         path: &str,
-        body: impl Into<Bytes>,
+        body: impl Into<Body>,
     ) -> Result<T, CommandError> {
-        let answer = self.send(Method::POST, path, body.into()).await?;
-        Ok(serde_json::from_slice(&answer.into_body().collect().await?.to_bytes())?)
+        json(self.send(Method::POST, path, body.into()).await?).await
     }
 
     /// Sends a request, and returns the answer if it is a success.
@@ -80,7 +149,7 @@ impl AdminClient {
         &self,
         method: Method,
         path: &str,
-        body: Bytes,
+        body: Body,
     ) -> Result<Response<Incoming>, CommandError> {
         let address = &self.address;
         let unreachable = |why: String| {
@@ -95,9 +164,10 @@ impl AdminClient {
         let request = Request::builder()
             .method(method)
             .uri(path)
-            .header(header::HOST, address)
+            // Without TLS, the node accepts no other name.
+            .header(header::HOST, "localhost")
             .header(header::CONTENT_TYPE, "application/json")
-            .body(Full::new(body))?;
+            .body(body)?;
         let failed = |error: CommandError, advice: &str| format!("{address}: {error}. {advice}");
         let answer = match (&self.security, self.id) {
             (Security::Open, _) => exchange(stream, request).await.map_err(|error| {
@@ -118,18 +188,51 @@ impl AdminClient {
                 return Err(error.into());
             }
         };
-        if answer.status().is_success() {
+        let status = answer.status();
+        if status.is_success() {
             return Ok(answer);
         }
-        let (status, body) = (answer.status(), answer.into_body().collect().await?.to_bytes());
-        let problem = serde_json::from_slice(&body).map(|Problem { error }| error);
+        let problem = json(answer).await.map(|Problem { error }| error);
         Err(problem.unwrap_or_else(|_| format!("{address} answers {status}")).into())
     }
 }
 
+/// Shows progress on stderr. On a terminal, each line replaces the one before, and the last one disappears.
+#[derive(Default)]
+struct ProgressLine {
+    is_on_terminal: bool,
+}
+
+const ERASE: &str = "\r\x1b[K";
+
+impl ProgressLine {
+    fn show(&mut self, text: &str) {
+        self.is_on_terminal = std::io::stderr().is_terminal();
+        logging::say(&if self.is_on_terminal {
+            format!("{ERASE}{text}")
+        } else {
+            format!("{text}\n")
+        });
+    }
+}
+
+impl Drop for ProgressLine {
+    fn drop(&mut self) {
+        if self.is_on_terminal {
+            logging::say(ERASE);
+            logging::finish();
+        }
+    }
+}
+
+async fn json<T: DeserializeOwned>(answer: Response<Incoming>) -> Result<T, CommandError> {
+    let body = Limited::new(answer.into_body(), LONGEST_ANSWER).collect().await?;
+    Ok(serde_json::from_slice(&body.to_bytes())?)
+}
+
 async fn exchange(
     stream: impl AsyncRead + AsyncWrite + Send + Unpin + 'static,
-    request: Request<Full<Bytes>>,
+    request: Request<Body>,
 ) -> Result<Response<Incoming>, CommandError> {
     let (mut sender, connection) = http1::handshake(TokioIo::new(stream)).await?;
     tokio::spawn(connection);

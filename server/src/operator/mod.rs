@@ -2,10 +2,12 @@
 
 mod backup;
 mod client;
+mod forget;
 mod recover;
 mod status;
 
 use std::collections::BTreeMap;
+use std::io::Write;
 
 use clap::{Args, Subcommand};
 use serde::Serialize;
@@ -13,11 +15,12 @@ use serde::Serialize;
 pub(crate) use self::backup::{Backup, Restore};
 use self::client::AdminClient;
 pub(crate) use self::client::AdminTarget;
+pub(crate) use self::forget::Forget;
 pub(crate) use self::recover::Recover;
 pub(crate) use self::status::StatusCommand;
 use crate::CommandError;
 use crate::admin::report::{Leader, MembersRequest, Membership, TransferRequest};
-use crate::serve::options::MemberAddress;
+use crate::serve::options::{CommaList, MemberAddress};
 
 /// Changes the members of the cluster
 #[derive(Args, Debug)]
@@ -32,7 +35,7 @@ enum MembersChange {
     Add {
         /// The new nodes, as ID=HOST:PORT. The address is the one for other nodes
         #[arg(required = true)]
-        nodes: Vec<MemberAddress>,
+        nodes: Vec<CommaList<MemberAddress>>,
         /// Adds them without a vote: they receive all data, but no decision needs them
         #[arg(long)]
         learner: bool,
@@ -42,7 +45,7 @@ enum MembersChange {
     /// Removes nodes. Stop them afterwards
     Remove {
         #[arg(required = true)]
-        nodes: Vec<u64>,
+        nodes: Vec<CommaList<u64>>,
         #[command(flatten)]
         target: AdminTarget,
     },
@@ -58,7 +61,7 @@ enum MembersChange {
     /// Gives learners a vote
     Promote {
         #[arg(required = true)]
-        nodes: Vec<u64>,
+        nodes: Vec<CommaList<u64>>,
         #[command(flatten)]
         target: AdminTarget,
     },
@@ -71,11 +74,14 @@ impl MembersCommand {
         };
         let (change, target) = match self.change {
             MembersChange::Add { nodes, learner, target } => {
-                let add = added(nodes);
+                let add = added(items(nodes)?);
                 (MembersRequest { add, as_learners: learner, ..MembersRequest::default() }, target)
             }
             MembersChange::Remove { nodes, target } => (
-                MembersRequest { remove: nodes.into_iter().collect(), ..MembersRequest::default() },
+                MembersRequest {
+                    remove: items(nodes)?.into_iter().collect(),
+                    ..MembersRequest::default()
+                },
                 target,
             ),
             MembersChange::Replace { old, new, target } => {
@@ -84,14 +90,15 @@ impl MembersCommand {
             }
             MembersChange::Promote { nodes, target } => (
                 MembersRequest {
-                    promote: nodes.into_iter().collect(),
+                    promote: items(nodes)?.into_iter().collect(),
                     ..MembersRequest::default()
                 },
                 target,
             ),
         };
         let client = AdminClient::new(&target)?;
-        let members: Membership = client.post("/members", serde_json::to_vec(&change)?).await?;
+        let change = client.post("/members", serde_json::to_vec(&change)?);
+        let members: Membership = client.supervise("Changing the members", change).await?;
         show(&target, &members, || {
             let list = |ids: &std::collections::BTreeSet<u64>| {
                 ids.iter().map(u64::to_string).collect::<Vec<_>>().join(", ")
@@ -121,7 +128,8 @@ impl TransferCommand {
     pub(crate) async fn run(self) -> Result<(), CommandError> {
         let client = AdminClient::new(&self.target)?;
         let transfer = serde_json::to_vec(&TransferRequest { to: self.to })?;
-        let now: Leader = client.post("/transfer", transfer).await?;
+        let now: Leader =
+            client.supervise("Handing over", client.post("/transfer", transfer)).await?;
         show(&self.target, &now, || match now.leader {
             Some(leader) => format!("Node {leader} leads now."),
             None => "The leader has changed.".to_owned(),
@@ -136,6 +144,16 @@ fn show(
     text: impl FnOnce() -> String,
 ) -> Result<(), CommandError> {
     let line = if target.json { serde_json::to_string(result)? } else { text() };
-    println!("{line}");
-    Ok(())
+    print(&line)
+}
+
+/// Prints a line. Unlike `println!`, it does not panic if nobody reads.
+pub(crate) fn print(line: &str) -> Result<(), CommandError> {
+    writeln!(std::io::stdout(), "{line}").map_err(|error| format!("cannot print: {error}").into())
+}
+
+/// The nodes of all arguments.
+fn items<T>(lists: Vec<CommaList<T>>) -> Result<Vec<T>, CommandError> {
+    let all: Vec<T> = lists.into_iter().flat_map(|list| list.0).collect();
+    if all.is_empty() { Err("name at least one node".into()) } else { Ok(all) }
 }

@@ -1,6 +1,6 @@
 //! Saves what one node has, after the majority of the nodes was lost for good.
 
-use std::io::{self, BufRead, Write};
+use std::io::{self, BufRead};
 use std::path::PathBuf;
 
 use clap::Args;
@@ -9,10 +9,11 @@ use quorate::Salvage;
 use quorate::tcp::ClusterId;
 use serde::Serialize;
 
-use super::backup::save;
-use crate::CommandError;
+use super::backup::{begin, finish, unwritable};
+use super::print;
 use crate::serve::options::SESSIONS;
-use crate::store::{Store, backup, count};
+use crate::store::{Store, count};
+use crate::{CommandError, logging};
 
 /// Saves the data of one stopped node, after a majority of the nodes was lost for good
 #[derive(Args, Debug)]
@@ -60,8 +61,7 @@ impl Recover {
     pub(crate) async fn run(self) -> Result<(), CommandError> {
         let Recover { file, id, data, cluster, yes, json } = self;
         if !yes {
-            eprint!("{WARNING}\nType yes to go on: ");
-            io::stderr().flush()?;
+            logging::say(&format!("{WARNING}\nType yes to go on: "));
             let mut answer = String::new();
             io::stdin().lock().read_line(&mut answer)?;
             if answer.trim() != "yes" {
@@ -71,24 +71,22 @@ impl Recover {
         let (store, sessions) = (Store::default(), SESSIONS);
         let (directory, cluster) = (data.join("node"), ClusterId::new(cluster)?);
         let salvage = Salvage { directory, cluster, id: NodeId(id), sessions };
+        let mut draft = begin(&file)?;
         let last = salvage.read(store.clone()).await?;
         let found = store.now();
-        save(&file, |out| backup::write(&found, out))?;
+        found.write_backup(&mut draft.file).map_err(|error| unwritable(&file, &error))?;
+        finish(draft, &file)?;
         let result =
             RecoveryResult { keys: found.len() as u64, term: last.term.0, index: last.index.0 };
-        println!(
-            "{}",
-            match json {
-                true => serde_json::to_string(&result)?,
-                false => format!(
-                    "Saved {} to {}. The last entry is {} of term {}.",
-                    count(result.keys),
-                    file.display(),
-                    result.index,
-                    result.term
-                ),
-            }
-        );
-        Ok(())
+        print(&match json {
+            true => serde_json::to_string(&result)?,
+            false => format!(
+                "Saved {} to {}. The last entry is {} of term {}.",
+                count(result.keys),
+                file.display(),
+                result.index,
+                result.term
+            ),
+        })
     }
 }

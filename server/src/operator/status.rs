@@ -8,6 +8,7 @@ use comfy_table::{CellAlignment, Table, presets};
 use tokio::time::sleep;
 
 use super::client::{AdminClient, AdminTarget};
+use super::print;
 use crate::CommandError;
 use crate::admin::report::MemberReport;
 
@@ -25,18 +26,14 @@ impl StatusCommand {
     pub(crate) async fn run(self) -> Result<(), CommandError> {
         let client = AdminClient::new(&self.target)?;
         loop {
-            match client.get("/nodes").await {
+            match client.supervise("Asking the nodes", client.get("/nodes")).await {
                 // A node that is being restarted comes back.
-                Err(error) if self.watch => println!("{error}"),
+                Err(error) if self.watch => print(&error.to_string())?,
                 Err(error) => return Err(error),
-                Ok(rows) if self.target.json => println!("{}", serde_json::to_string(&rows)?),
-                Ok(rows) => {
-                    if self.watch {
-                        // Clears the terminal.
-                        print!("\x1b[2J\x1b[H");
-                    }
-                    println!("{}", text(&rows));
-                }
+                Ok(rows) if self.target.json => print(&serde_json::to_string(&rows)?)?,
+                // Clears the terminal.
+                Ok(rows) if self.watch => print(&format!("\x1b[2J\x1b[H{}", text(&rows)))?,
+                Ok(rows) => print(&text(&rows))?,
             }
             if !self.watch {
                 return Ok(());
@@ -97,6 +94,10 @@ fn text(rows: &BTreeMap<u64, MemberReport>) -> String {
             }
         }
     }
+    let newest = nodes().map(|node| node.known_level).max().unwrap_or(0);
+    for node in nodes().filter(|node| node.known_level < newest) {
+        text.push_str(&format!("\nnode {} runs an older version: upgrade it", node.id));
+    }
     if nodes().any(|node| node.is_changing) {
         text.push_str(
             "\nA change of the members is in progress. To give it up, remove its new nodes.",
@@ -106,7 +107,7 @@ fn text(rows: &BTreeMap<u64, MemberReport>) -> String {
 }
 
 /// A number of bytes for people.
-fn size(bytes: u64) -> String {
+pub(super) fn size(bytes: u64) -> String {
     match bytes {
         0..10_000 => format!("{bytes} B"),
         10_000..10_000_000 => format!("{} kB", bytes / 1_000),

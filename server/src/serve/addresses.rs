@@ -10,17 +10,16 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
+use quorate::NodeId;
 use quorate::tcp::TcpTransport;
-use quorate::{NodeId, ReadLevel};
 use tokio::time::sleep;
 use tracing::{info, warn};
 
 use super::options::MemberAddress;
-use super::proposals::Proposals;
-use crate::CommandError;
-use crate::resp::RespVersion;
+use super::proposals::{Caller, Proposals};
 use crate::store::Store;
 use crate::store::operation::StoreOperation;
+use crate::{CommandError, files};
 
 /// The file with the addresses from the log, beside the node's own directory.
 pub(super) fn file(data: &Path) -> PathBuf {
@@ -58,7 +57,7 @@ pub(super) async fn learn(
         known.difference(&ids).for_each(|gone| network.addresses().remove(*gone));
         known = ids;
         let text: String = others.iter().map(|(id, it)| format!("{id}={it}\n")).collect();
-        if let Err(error) = replace(&file, &text) {
+        if let Err(error) = tokio::task::block_in_place(|| files::replace(&file, &text)) {
             warn!(%error, file = %file.display(), "cannot save the addresses of the members");
         }
         if nodes.changed().await.is_err() {
@@ -67,29 +66,18 @@ pub(super) async fn learn(
     }
 }
 
-/// Writes the file if its text changes. A crash leaves the old or the new one.
-fn replace(file: &Path, text: &str) -> std::io::Result<()> {
-    if std::fs::read_to_string(file).unwrap_or_default() == text {
-        return Ok(());
-    }
-    let draft = file.with_extension("new");
-    std::fs::write(&draft, text)?;
-    std::fs::File::open(&draft)?.sync_all()?;
-    std::fs::rename(draft, file)
-}
-
 /// Writes this node's address to the log, unless it is there.
 pub(super) async fn announce(proposals: Arc<Proposals>, own: String) {
     let id = proposals.node.id().0;
     while proposals.store.nodes().get(&id) != Some(&own) {
         // A node that has just started does not know yet what the log says.
-        if proposals.read(ReadLevel::ReadIndex).await.is_ok()
+        if proposals.catch_up(&Caller::server()).await.is_ok()
             && proposals.store.nodes().get(&id) != Some(&own)
         {
             info!(address = own, "telling the other nodes a new address");
             let set = StoreOperation::SetNode { id, address: Some(&own) };
             // After an error the loop tries again.
-            let _ = proposals.execute(vec![set], RespVersion::Resp2, ReadLevel::Stale).await;
+            let _ = proposals.write(vec![set]).await;
         }
         sleep(Duration::from_millis(100)).await;
     }

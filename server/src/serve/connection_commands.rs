@@ -3,112 +3,121 @@
 
 use quorate::ReadLevel;
 
-use super::commands::{NAMES, wrong_arguments};
-use super::connection::{Connection, Transaction};
+use super::commands::{
+    COMMANDS, ErrorReply, NOT_A_NUMBER, SYNTAX, keyword, shown, wrong_arguments,
+};
+use super::connection::Connection;
+use super::transaction::Transaction;
 use crate::resp::RespVersion;
+use crate::resp::request::integer;
 
 /// The version of Redis whose commands this server understands. Clients choose their commands by it.
 const REDIS_VERSION: &str = "7.2.0";
-
-/// The commands of this file.
-const OWN_NAMES: [&str; 17] = [
-    "PING",
-    "ECHO",
-    "QUIT",
-    "RESET",
-    "HELLO",
-    "AUTH",
-    "SELECT",
-    "CLIENT",
-    "COMMAND",
-    "CONFIG",
-    "INFO",
-    "READONLY",
-    "READWRITE",
-    "MULTI",
-    "EXEC",
-    "DISCARD",
-    "ROLE",
-];
+/// The most bytes of a connection's name.
+const LONGEST_NAME: usize = 4 << 10;
 
 impl Connection {
-    pub(super) async fn answer_for_connection(&mut self, name: &str, arguments: &[&[u8]]) {
-        let first = arguments.first().map(|it| String::from_utf8_lossy(it).to_ascii_uppercase());
-        let first = first.as_deref();
-        match (name, first) {
-            ("PING", None) => self.replies.simple("PONG"),
-            ("PING" | "ECHO", Some(_)) => self.replies.bulk(arguments[0]),
-            ("QUIT", _) => {
-                self.is_over = true;
-                self.replies.ok();
-            }
+    /// `name` comes from `commands::find`, which has checked the number of arguments.
+    pub(super) fn answer_for_connection(&mut self, name: &str, arguments: &[&[u8]]) {
+        let answered = match (name, arguments) {
+            ("HELLO", _) => self.greet(arguments),
+            ("PING", [_, _, ..]) => Err(wrong_arguments(name)),
+            ("EXEC", _) => Err("ERR EXEC without MULTI".to_owned()),
+            _ if self.tell(name, arguments) => Ok(()),
+            _ => self.change(name, arguments).map(|()| self.replies.ok()),
+        };
+        answered.unwrap_or_else(|error| self.replies.error(&error));
+    }
+
+    /// Answers a command whose reply is not `OK`. Returns false for any other.
+    fn tell(&mut self, name: &str, arguments: &[&[u8]]) -> bool {
+        match (name, arguments) {
+            ("PING", []) => self.replies.simple("PONG"),
+            ("PING" | "ECHO", [text]) => self.replies.bulk(text),
             ("RESET", _) => {
-                *self = Connection::new(self.id, self.proposals.clone());
+                (self.transaction, self.name) = (None, Vec::new());
+                (self.level, self.replies.protocol) = (self.proposals.reads, RespVersion::Resp2);
                 self.replies.simple("RESET");
             }
-            ("HELLO", version) => self.greet(version, arguments),
-            ("AUTH", Some(_)) => self.replies.error("ERR this server has no passwords"),
-            ("SELECT", Some("0")) => self.replies.ok(),
-            ("SELECT", Some(_)) => self.replies.error("ERR this server has only the database 0"),
-            ("CLIENT", Some("ID")) => self.replies.integer(self.id.cast_signed()),
-            ("CLIENT", Some("GETNAME")) => self.replies.null(),
-            ("CLIENT", Some("SETNAME" | "SETINFO" | "NO-EVICT" | "NO-TOUCH")) => self.replies.ok(),
-            ("COMMAND", Some("COUNT")) => {
-                self.replies.integer((NAMES.len() + OWN_NAMES.len()) as i64);
-            }
-            ("COMMAND", Some("DOCS")) => self.replies.map(0),
-            ("COMMAND", _) => self.replies.array(0),
-            ("CONFIG", Some("GET")) => self.show_settings(&arguments[1..]),
-            ("INFO", _) => self.replies.bulk(self.proposals.info()),
+            ("CLIENT|ID", _) => self.replies.integer(self.id.cast_signed()),
+            ("CLIENT|GETNAME", _) if self.name.is_empty() => self.replies.null(),
+            ("CLIENT|GETNAME", _) => self.replies.bulk(&self.name),
+            ("COMMAND|COUNT", _) => self.replies.integer(COMMANDS.len() as i64),
+            ("COMMAND|DOCS", _) => self.replies.map(0),
+            _ if name.starts_with("COMMAND") => self.replies.array(0),
+            ("CONFIG|GET", [_, names @ ..]) => self.show_settings(names),
+            ("INFO", sections) => self.replies.text(&self.proposals.info(sections)),
             ("ROLE", _) => {
                 self.replies.array(3);
                 self.replies.bulk("master");
                 self.replies.integer(0);
                 self.replies.array(0);
             }
-            ("READONLY", _) => {
-                self.level = ReadLevel::Stale;
-                self.replies.ok();
-            }
-            ("READWRITE", _) => {
-                self.level = self.proposals.reads;
-                self.replies.ok();
-            }
-            ("MULTI", _) => {
-                self.transaction = Some(Transaction::default());
-                self.replies.ok();
-            }
-            ("EXEC" | "DISCARD", _) => match self.transaction.take() {
-                None => self.replies.error(&format!("ERR {name} without MULTI")),
-                Some(_) if name == "DISCARD" => self.replies.ok(),
-                Some(transaction) => self.execute_transaction(transaction).await,
-            },
-            (known, None) if OWN_NAMES.contains(&known) => {
-                self.replies.error(&wrong_arguments(name))
-            }
-            (_, argument) => {
-                let argument = argument.filter(|_| OWN_NAMES.contains(&name)).unwrap_or_default();
-                self.replies.error(&format!(
-                    "ERR unknown command '{}'. This server stores strings: {}",
-                    format!("{name} {argument}").trim_end(),
-                    NAMES.join(" ")
-                ));
-            }
+            _ => return false,
         }
+        true
     }
 
-    /// `HELLO [version]`: chooses the version of the protocol, and describes the server.
-    fn greet(&mut self, version: Option<&str>, arguments: &[&[u8]]) {
-        if arguments.iter().any(|argument| argument.eq_ignore_ascii_case(b"AUTH")) {
-            return self.replies.error("ERR this server has no passwords");
+    /// Executes a command whose reply is `OK`.
+    fn change(&mut self, name: &str, arguments: &[&[u8]]) -> Result<(), ErrorReply> {
+        match (name, arguments) {
+            ("QUIT", _) => self.is_over = true,
+            ("MULTI", _) => self.transaction = Some(Transaction::default()),
+            ("DISCARD", _) => drop(self.transaction.take().ok_or("ERR DISCARD without MULTI")?),
+            ("READONLY", _) => self.level = ReadLevel::Stale,
+            ("READWRITE", _) => self.level = self.proposals.reads,
+            ("AUTH", [_]) => {
+                return Err(
+                    "ERR AUTH <password> called without any password configured for the default \
+                            user. Are you sure your configuration is correct?"
+                        .to_owned(),
+                );
+            }
+            ("AUTH", [user, _]) => check_user(user)?,
+            ("SELECT", [number]) => match integer(number).ok_or(NOT_A_NUMBER)? {
+                0 => {}
+                _ => return Err("ERR DB index is out of range".to_owned()),
+            },
+            ("CLIENT|SETNAME", [_, name]) => self.name = plain("Client names", name)?.to_vec(),
+            ("CLIENT|SETINFO", [_, option, text]) => {
+                let unknown = || format!("ERR Unrecognized option '{}'", shown(option));
+                keyword(option, &["LIB-NAME", "LIB-VER"]).ok_or_else(unknown)?;
+                plain(&shown(option), text)?;
+            }
+            ("CLIENT|NO-EVICT" | "CLIENT|NO-TOUCH", [_, switch])
+                if keyword(switch, &["ON", "OFF"]).is_some() => {}
+            _ => return Err(SYNTAX.to_owned()),
         }
-        self.replies.protocol = match version {
+        Ok(())
+    }
+
+    /// `HELLO [version [AUTH user password] [SETNAME name]]`: chooses the version of the protocol, and
+    /// describes the server.
+    fn greet(&mut self, arguments: &[&[u8]]) -> Result<(), ErrorReply> {
+        let protocol = match arguments.first().map(|version| integer(version)) {
             None => self.replies.protocol,
-            Some("2") => RespVersion::Resp2,
-            Some("3") => RespVersion::Resp3,
-            Some(_) => return self.replies.error("NOPROTO unsupported protocol version"),
+            Some(Some(2)) => RespVersion::Resp2,
+            Some(Some(3)) => RespVersion::Resp3,
+            Some(Some(_)) => return Err("NOPROTO unsupported protocol version".to_owned()),
+            Some(None) => {
+                return Err("ERR Protocol version is not an integer or out of range".to_owned());
+            }
         };
-        let proto = if self.replies.protocol == RespVersion::Resp3 { 3 } else { 2 };
+        let (mut options, mut user, mut name) =
+            (arguments.get(1..).unwrap_or_default(), None, None);
+        while let [option, rest @ ..] = options {
+            match (keyword(option, &["AUTH", "SETNAME"]), rest) {
+                (Some("AUTH"), [given, _, rest @ ..]) => (user, options) = (Some(*given), rest),
+                (Some("SETNAME"), [given, rest @ ..]) => {
+                    (name, options) = (Some(plain("Client names", given)?), rest);
+                }
+                _ => return Err(format!("ERR Syntax error in HELLO option '{}'", shown(option))),
+            }
+        }
+        user.map_or(Ok(()), check_user)?;
+        name.into_iter().for_each(|name| self.name = name.to_vec());
+        self.replies.protocol = protocol;
+        let proto = if protocol == RespVersion::Resp3 { 3 } else { 2 };
         self.replies.map(7);
         for (name, text) in [("server", "redis"), ("version", REDIS_VERSION)] {
             self.replies.bulk(name);
@@ -124,17 +133,47 @@ impl Connection {
         }
         self.replies.bulk("modules");
         self.replies.array(0);
+        Ok(())
     }
 
-    /// `CONFIG GET`: `redis-benchmark` asks how the server saves its data.
+    /// `CONFIG GET`: `redis-benchmark` asks how the server saves its data. A name may end with `*`.
     fn show_settings(&mut self, names: &[&[u8]]) {
-        let settings = [("appendonly", "yes"), ("appendfsync", "always"), ("save", "")];
-        let asked = |name: &str| names.iter().any(|it| it.eq_ignore_ascii_case(name.as_bytes()));
-        let found: Vec<_> = settings.into_iter().filter(|(name, _)| asked(name)).collect();
+        let most = self.proposals.shown_max_memory().to_string();
+        let settings = [
+            ("appendonly", "yes"),
+            ("appendfsync", "always"),
+            ("save", ""),
+            ("maxmemory", &most),
+            ("maxmemory-policy", "noeviction"),
+        ];
+        let is = |name: &[u8], asked: &[u8]| match asked.strip_suffix(b"*") {
+            Some(start) => name.get(..start.len()).is_some_and(|it| it.eq_ignore_ascii_case(start)),
+            None => name.eq_ignore_ascii_case(asked),
+        };
+        let is_asked = |name: &str| names.iter().any(|asked| is(name.as_bytes(), asked));
+        let found: Vec<_> = settings.into_iter().filter(|(name, _)| is_asked(name)).collect();
         self.replies.map(found.len());
         for (name, value) in found {
             self.replies.bulk(name);
             self.replies.bulk(value);
         }
+    }
+}
+
+/// As in a Redis without passwords, there is one user, who may give any password.
+fn check_user(user: &[u8]) -> Result<(), ErrorReply> {
+    match user {
+        b"default" => Ok(()),
+        _ => Err("WRONGPASS invalid username-password pair or user is disabled.".to_owned()),
+    }
+}
+
+fn plain<'a>(what: &str, text: &'a [u8]) -> Result<&'a [u8], ErrorReply> {
+    if text.len() > LONGEST_NAME {
+        return Err(format!("ERR {what} cannot have more than {LONGEST_NAME} bytes."));
+    }
+    match text.iter().all(u8::is_ascii_graphic) {
+        true => Ok(text),
+        false => Err(format!("ERR {what} cannot contain spaces, newlines or special characters.")),
     }
 }

@@ -1,31 +1,40 @@
 //! Runs a node with its state machine, and serves Redis clients and operators.
 
 mod addresses;
+pub(crate) mod budget;
 mod commands;
 mod connection;
 mod connection_commands;
 mod expiry;
 mod info;
+pub(crate) mod memory;
 pub(crate) mod options;
 pub(crate) mod proposals;
+mod socket;
+mod transaction;
 
+use std::io::Write;
 use std::sync::Arc;
 use std::time::Duration;
 
+use quorate::tcp::Security;
 use quorate::{NodeId, StopReason, TcpNode};
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use tokio::net::TcpListener;
-use tokio::sync::{Mutex, watch};
+use tokio::sync::{Mutex, Semaphore, watch};
 use tokio::task::{JoinHandle, JoinSet};
 use tokio::time::{sleep, timeout};
 use tracing::{info, warn};
 
-use self::connection::Connection;
+use self::budget::ClientBudget;
 use self::options::ServeOptions;
 use self::proposals::Proposals;
 use crate::CommandError;
-use crate::admin::{self, Admin};
+use crate::admin::listener::{self, MOST_OPERATORS};
+use crate::admin::{Admin, MOST_TRANSFERS};
 use crate::store::Store;
+use crate::store::entry::LeaderStamp;
+use crate::time::{self, ClusterClock};
 
 /// The most clients at a time, if the system allows as many.
 const MOST_CLIENTS: usize = 4_000;
@@ -35,6 +44,7 @@ const FAREWELL: Duration = Duration::from_secs(5);
 /// A running node, its clients and its operators.
 pub(crate) struct KeyValueServer {
     node: TcpNode,
+    security: Security,
     clients: JoinHandle<()>,
     /// Everything else, which ends with this value.
     _tasks: JoinSet<()>,
@@ -46,35 +56,52 @@ impl KeyValueServer {
     pub(crate) async fn start(options: &ServeOptions) -> Result<KeyValueServer, CommandError> {
         let listener = listen_on(&options.clients, "--clients").await?;
         let security = options.tls.security()?;
-        let operators = admin::listen(&options.admin, &security).await?;
+        let operators = listener::listen(&options.admin, &security).await?;
 
         let file = addresses::file(&options.data);
         let site = options.site(security.clone(), addresses::remembered(&file)?)?;
         let (cluster, directory) = (site.cluster.clone(), site.directory.clone());
         let peers = site.peers.of(NodeId(options.id)).unwrap_or_default();
         let store = Store::default();
-        let node = options.builder().open(site, store.clone()).await?;
+        let (clock, allowed) =
+            (Arc::new(ClusterClock::open(&options.data, store.clone())), memory::allowed());
+        let (max_memory, leaders) =
+            (options.max_memory.unwrap_or(memory::for_data(allowed)), Arc::clone(&clock));
+        let stamp = move || {
+            Some(LeaderStamp { time: leaders.now()?, wall: time::now(), max_memory }.to_bytes())
+        };
+        let node = options.builder().stamp(stamp).open(site, store.clone()).await?;
 
         let (clients, admin) = (listener.local_addr()?, operators.local_addr()?);
         if !clients.ip().is_loopback() {
             warn!(%clients, "clients need no password: everybody who reaches this address can read and write");
         }
-        info!(node = options.id, %clients, %admin, "the node runs");
+        info!(node = options.id, %clients, %admin, max_memory, "the node runs");
 
-        let proposals = Proposals::new(node.handle().clone(), store.clone(), options.reads());
-        let proposals = Arc::new(proposals);
+        let proposals = Arc::new(Proposals {
+            node: node.handle().clone(),
+            store: store.clone(),
+            clock,
+            budget: Arc::new(ClientBudget::new(memory::for_clients(allowed))),
+            reads: options.reads(),
+            max_memory,
+            idle: Default::default(),
+            has_caught_up: false.into(),
+        });
         let (stopping, stops) = watch::channel(false);
         let network = Arc::clone(node.network());
-        let listed = options.members.iter().map(|member| member.id).collect();
+        let listed =
+            options.members.iter().flat_map(|list| &list.0).map(|member| member.id).collect();
         let admin = Admin {
             cluster,
-            security,
+            security: security.clone(),
             node: node.handle().clone(),
             network: Arc::clone(&network),
             proposals: Arc::clone(&proposals),
             directory,
             clients: addresses::reachable(clients, &peers),
             changes: Mutex::default(),
+            transfers: Arc::new(Semaphore::new(MOST_TRANSFERS)),
         };
         let admin = Arc::new(admin);
         let mut tasks = JoinSet::new();
@@ -82,9 +109,22 @@ impl KeyValueServer {
         tasks.spawn(addresses::announce(Arc::clone(&proposals), peers));
         tasks.spawn(expiry::remove_expired(Arc::clone(&proposals)));
         tasks.spawn(Arc::clone(&admin).serve_nodes());
-        tasks.spawn(admin::serve(operators, admin));
-        let clients = tokio::spawn(accept(listener, proposals, stops));
-        Ok(KeyValueServer { node, clients, _tasks: tasks, stopping })
+        tasks.spawn(Arc::clone(&admin).keep_time());
+        let most = most_clients();
+        tasks.spawn(listener::serve(operators, admin, (most / 4).clamp(4, MOST_OPERATORS)));
+        let clients = tokio::spawn(accept(listener, proposals, stops, most));
+        Ok(KeyValueServer { node, security, clients, _tasks: tasks, stopping })
+    }
+
+    /// Reads the certificate files again. New connections use them. After an error, the old ones stay.
+    pub(crate) fn reload(&self, options: &ServeOptions) {
+        let Security::Tls(used) = &self.security else {
+            return info!("this node has no certificates to reload");
+        };
+        match options.tls.reload(used) {
+            Ok(()) => info!("reloaded the certificates"),
+            Err(error) => warn!(%error, "cannot reload the certificates, so the old ones stay"),
+        }
     }
 
     /// Waits until the node stops by itself, for example because its disk is full.
@@ -149,19 +189,26 @@ async fn accept(
     listener: TcpListener,
     proposals: Arc<Proposals>,
     mut stops: watch::Receiver<bool>,
+    most: usize,
 ) {
-    let (mut served, mut next_id, most) = (JoinSet::new(), 1, most_clients());
+    let (mut served, mut next_id) = (JoinSet::new(), 1);
     loop {
         let accepted = tokio::select! {
-            accepted = listener.accept(), if served.len() < most => accepted,
-            Some(_) = served.join_next() => continue,
+            biased;
             _ = stops.wait_for(|stopping| *stopping) => break,
+            Some(_) = served.join_next() => continue,
+            accepted = listener.accept() => accepted,
         };
         match accepted {
+            Ok((client, _)) if served.len() >= most => {
+                let refusal = b"-ERR max number of clients reached\r\n";
+                // The client may have gone.
+                let _ = client.into_std().and_then(|mut client| client.write_all(refusal));
+            }
             Ok((client, _)) => {
-                let connection = Connection::new(next_id, Arc::clone(&proposals));
+                let (account, proposals) = (proposals.budget.open(next_id), Arc::clone(&proposals));
                 // An error only means that the client has gone.
-                served.spawn(connection.serve(client, stops.clone()));
+                served.spawn(connection::serve(client, account, proposals, stops.clone()));
                 next_id += 1;
             }
             Err(error) => {

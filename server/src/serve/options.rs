@@ -1,6 +1,7 @@
 //! The options of a node, and what they mean for the library.
 
 use std::collections::BTreeMap;
+use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::str::FromStr;
 use std::time::Duration;
@@ -10,7 +11,10 @@ use quorate::clock::span;
 use quorate::tcp::{Addresses, ClusterId, Security, Tls};
 use quorate::{Begin, Builder, Limits, NodeId, Params, ReadLevel, SessionLimits, Site};
 
+use super::memory;
 use crate::CommandError;
+use crate::store::SHORT_REPLIES;
+use crate::store::entry::LEVEL;
 
 /// The options of `quorate serve`.
 #[derive(Args, Clone, Debug)]
@@ -22,19 +26,19 @@ pub(crate) struct ServeOptions {
     #[arg(long, value_name = "DIRECTORY")]
     pub(crate) data: PathBuf,
     /// The address of every node for the other nodes, as 1=HOST:PORT,2=HOST:PORT,3=HOST:PORT
-    #[arg(long, value_delimiter = ',', required = true, value_name = "LIST")]
-    pub(crate) members: Vec<MemberAddress>,
+    #[arg(long, required = true, value_name = "LIST")]
+    pub(crate) members: Vec<CommaList<MemberAddress>>,
     /// Waits until `quorate members add` adds this node to a cluster that exists
     #[arg(long)]
     pub(crate) join: bool,
     /// The address for Redis clients. Everybody who reaches it can read and write
-    #[arg(long, default_value = "127.0.0.1:6379", value_name = "HOST:PORT")]
+    #[arg(long, default_value = "127.0.0.1:6379", value_name = "HOST:PORT", value_parser = address)]
     pub(crate) clients: String,
     /// The address for operators. One that other machines reach needs certificates
-    #[arg(long, default_value = "127.0.0.1:8379", value_name = "HOST:PORT")]
+    #[arg(long, default_value = "127.0.0.1:8379", value_name = "HOST:PORT", value_parser = address)]
     pub(crate) admin: String,
     /// The address for the other nodes, if it is not the one in `--members`
-    #[arg(long, value_name = "HOST:PORT")]
+    #[arg(long, value_name = "HOST:PORT", value_parser = address)]
     pub(crate) listen: Option<String>,
     /// The name of the cluster. No other cluster that this node can reach may have it
     #[arg(long, default_value = "quorate", value_name = "NAME")]
@@ -43,6 +47,10 @@ pub(crate) struct ServeOptions {
     /// than this, in parts per million. All nodes need the same value
     #[arg(long, value_name = "PPM")]
     pub(crate) clock_drift: Option<u32>,
+    /// While this node leads, refuses writes that would let the data grow beyond this size, such as 8GiB.
+    /// 0 is no limit. The default follows the memory that the process may use
+    #[arg(long, value_name = "SIZE", value_parser = memory::size)]
+    pub(crate) max_memory: Option<u64>,
     #[command(flatten)]
     pub(crate) tls: TlsFiles,
 }
@@ -72,12 +80,42 @@ impl FromStr for MemberAddress {
     type Err = String;
 
     fn from_str(text: &str) -> Result<MemberAddress, String> {
-        let (id, address) = text.split_once('=').unwrap_or_default();
-        let port = address.rsplit_once(':').and_then(|(_, port)| port.parse::<u16>().ok());
-        match (id.parse(), port) {
-            (Ok(id), Some(_)) => Ok(MemberAddress { id: NodeId(id), address: address.to_owned() }),
-            _ => Err(format!("`{text}` is not ID=HOST:PORT, for example 1=10.0.0.1:7000")),
-        }
+        let wrong = || format!("`{text}` is not ID=HOST:PORT, for example 1=10.0.0.1:7000");
+        let (id, host) = text.split_once('=').ok_or_else(wrong)?;
+        let id = NodeId(id.trim().parse().map_err(|_| wrong())?);
+        Ok(MemberAddress { id, address: address(host)? })
+    }
+}
+
+/// Items with commas between them. Spaces around an item, and empty items, do not count.
+#[derive(Clone, Debug)]
+pub(crate) struct CommaList<T>(pub(crate) Vec<T>);
+
+impl<T: FromStr> FromStr for CommaList<T> {
+    type Err = T::Err;
+
+    fn from_str(text: &str) -> Result<CommaList<T>, T::Err> {
+        let items = text.split([',', '\n']).map(str::trim).filter(|item| !item.is_empty());
+        items.map(str::parse).collect::<Result<_, _>>().map(CommaList)
+    }
+}
+
+/// Checks that the text is `HOST:PORT`, and drops spaces around it.
+pub(crate) fn address(text: &str) -> Result<String, String> {
+    let text = text.trim();
+    if let Some((scheme, rest)) = text.split_once("://") {
+        let rest = rest.trim_end_matches('/');
+        return Err(format!("an address has no `{scheme}://`: write {rest}"));
+    }
+    let is_host = |host: &str| {
+        !host.is_empty() && !host.contains(|it: char| it.is_whitespace() || "/=,@".contains(it))
+    };
+    let is_named = text
+        .rsplit_once(':')
+        .is_some_and(|(host, port)| is_host(host) && port.parse::<u16>().is_ok());
+    match is_named || text.parse::<SocketAddr>().is_ok() {
+        true => Ok(text.to_owned()),
+        false => Err(format!("`{text}` is not HOST:PORT, for example 10.0.0.1:7000")),
     }
 }
 
@@ -86,7 +124,7 @@ const ELECTION_TIMEOUT: Duration = Duration::from_millis(1_000);
 const HEARTBEAT: Duration = Duration::from_millis(100);
 /// Nodes of all versions need the same limits, whatever the library's default becomes.
 pub(crate) const SESSIONS: SessionLimits =
-    SessionLimits { sessions: 4_096, open_commands: 64, answer_bytes: 4_096 };
+    SessionLimits { sessions: 4_096, open_commands: 64, answer_bytes: SHORT_REPLIES };
 
 impl ServeOptions {
     /// The configuration of the node.
@@ -94,7 +132,7 @@ impl ServeOptions {
         let params = Params::new(span(ELECTION_TIMEOUT), span(HEARTBEAT));
         let uncertainty = span(Duration::from_millis(1));
         let limits = Limits { sessions: SESSIONS, ..Limits::default() };
-        Builder::new(NodeId(self.id)).limits(limits).params(match self.clock_drift {
+        Builder::new(NodeId(self.id)).level(LEVEL).limits(limits).params(match self.clock_drift {
             Some(drift) => params.with_lease(drift, uncertainty),
             None => params,
         })
@@ -112,7 +150,7 @@ impl ServeOptions {
         known: BTreeMap<NodeId, String>,
     ) -> Result<Site, CommandError> {
         let mut members: BTreeMap<NodeId, String> = BTreeMap::new();
-        for MemberAddress { id, address } in &self.members {
+        for MemberAddress { id, address } in self.members.iter().flat_map(|list| &list.0) {
             if members.insert(*id, address.clone()).is_some() {
                 return Err(format!("node {id} is listed twice in --members").into());
             }
@@ -136,14 +174,33 @@ impl ServeOptions {
 
 impl TlsFiles {
     pub(crate) fn security(&self) -> Result<Security, CommandError> {
+        let Some([authority, chain, key]) = self.read()? else { return Ok(Security::Open) };
+        Ok(Security::Tls(Tls::from_pem(&authority, &chain, &key)?))
+    }
+
+    /// Gives a running node what the files contain now.
+    pub(super) fn reload(&self, used: &Tls) -> Result<(), CommandError> {
+        let Some([authority, chain, key]) = self.read()? else { return Ok(()) };
+        Ok(used.reload(&authority, &chain, &key)?)
+    }
+
+    fn read(&self) -> Result<Option<[Vec<u8>; 3]>, String> {
         let TlsFiles { authority: Some(authority), certificate: Some(certificate), key: Some(key) } =
             self
         else {
-            return Ok(Security::Open);
+            return Ok(None);
         };
-        let read = |path: &PathBuf| {
-            std::fs::read(path).map_err(|error| format!("cannot read {}: {error}", path.display()))
+        let read = |path: &PathBuf| match std::fs::read(path) {
+            Ok(bytes) => Ok(plain_pem(&bytes)),
+            Err(error) => Err(format!("cannot read {}: {error}", path.display())),
         };
-        Ok(Security::Tls(Tls::from_pem(&read(authority)?, &read(certificate)?, &read(key)?)?))
+        Ok(Some([read(authority)?, read(certificate)?, read(key)?]))
     }
+}
+
+/// A PEM file without what editors add: byte order marks, the zeros of UTF-16, and spaces around lines.
+fn plain_pem(bytes: &[u8]) -> Vec<u8> {
+    let ascii: Vec<u8> = bytes.iter().copied().filter(|byte| (1..128).contains(byte)).collect();
+    let lines = ascii.split(|byte| b"\r\n".contains(byte)).map(<[u8]>::trim_ascii);
+    lines.filter(|line| !line.is_empty()).flat_map(|line| [line, b"\n"].concat()).collect()
 }

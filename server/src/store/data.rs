@@ -1,196 +1,176 @@
-//! Executes operations on the keys. The result depends on the operations alone, so every node gets
-//! the same one.
+//! The replicated state, and the operations that only read it.
 
 use std::sync::Arc;
 
-use rpds::{RedBlackTreeMapSync, RedBlackTreeSetSync};
-
 use super::Nodes;
-use super::operation::{
-    Expiry, SetCondition, SetReply, StoreOperation, Text, TimeUnit, UnixMillis,
-};
-use crate::resp::RespReplies;
+use super::entry::ClusterMillis;
+use super::keys::{KeyRecord, Keys};
+use super::operation::{StoreOperation, Text, TimeUnit, UnixMillis};
+use crate::resp::{REPLY_TOO_LONG, RespReplies};
 
-type StoreKey = Box<[u8]>;
-
-/// All keys. A clone costs nothing and does not change any more.
+/// The state of the store. A clone costs nothing and does not change any more.
 #[derive(Clone, Default)]
 pub(crate) struct Data {
-    pub(super) keys: RedBlackTreeMapSync<StoreKey, Value>,
-    /// The ends of the keys that have one, in the order of time.
-    ends: RedBlackTreeSetSync<(UnixMillis, StoreKey)>,
+    pub(super) keys: Keys,
+    /// The leader's time of day at the time of the keys.
+    pub(super) wall: UnixMillis,
     /// Where the nodes can be reached.
     pub(super) nodes: Arc<Nodes>,
+    pub(super) restore: Option<StagedRestore>,
 }
 
-/// What a key holds.
-#[derive(Clone, PartialEq, Eq, Debug)]
-pub(super) struct Value {
-    pub(super) bytes: Box<[u8]>,
-    /// When the key may be removed.
-    pub(super) end: Option<UnixMillis>,
+/// The keys of a restore that is not complete. No client sees them.
+#[derive(Clone)]
+pub(super) struct StagedRestore {
+    pub(super) id: u64,
+    /// When the last keys came.
+    pub(super) used: ClusterMillis,
+    pub(super) keys: Keys,
 }
+
+/// Says whether the replies may grow to so many bytes.
+pub(crate) type ReplyRoom<'a> = &'a mut dyn FnMut(usize) -> bool;
+
+/// The most bytes that a value takes in a reply, beside its own.
+const FRAMING: usize = 16;
 
 impl Data {
-    /// The earliest end of a key.
-    pub(crate) fn next_end(&self) -> Option<UnixMillis> {
-        self.ends.first().map(|(end, _)| *end)
+    /// The time of the latest entry that had one, or 0.
+    pub(crate) fn time(&self) -> ClusterMillis {
+        self.keys.time()
     }
 
     pub(crate) fn len(&self) -> usize {
-        self.keys.size()
-    }
-
-    /// All keys with their values and ends, in order.
-    pub(crate) fn all(&self) -> impl Iterator<Item = (&[u8], &[u8], Option<UnixMillis>)> {
-        self.keys.iter().map(|(key, value)| (&key[..], &value.bytes[..], value.end))
+        self.keys.len()
     }
 
     /// The number of keys that have an end.
     pub(crate) fn ending(&self) -> usize {
-        self.ends.size()
+        self.keys.ending()
     }
 
-    /// Replies to an operation that changes nothing, and ignores any other.
-    pub(crate) fn read(&self, operation: &StoreOperation<'_>, replies: &mut RespReplies) {
+    /// The memory that counts against `--max-memory`, in bytes.
+    pub(crate) fn bytes(&self) -> u64 {
+        self.keys.bytes() + self.restore.as_ref().map_or(0, |restore| restore.keys.bytes())
+    }
+
+    /// All keys that have not ended, in order, with their values and their ends as times of day.
+    pub(crate) fn all(&self) -> impl Iterator<Item = (&[u8], &[u8], Option<UnixMillis>)> {
+        let live = self.keys.iter().filter(|record| !self.keys.has_ended(record));
+        let wall = |end| shifted(end, self.time(), self.wall);
+        live.map(move |record| (record.key(), record.value(), record.end().map(wall)))
+    }
+
+    /// A time of day on the cluster's clock.
+    pub(super) fn cluster_time(&self, wall: UnixMillis) -> ClusterMillis {
+        shifted(wall, self.wall, self.time())
+    }
+
+    /// Whether one of the operations looks at a key that exists here, but ends before `horizon`.
+    pub(crate) fn may_have_ended(
+        &self,
+        reads: &[StoreOperation<'_>],
+        horizon: ClusterMillis,
+    ) -> bool {
+        let is_near = |end: Option<ClusterMillis>| end.is_some_and(|end| end < horizon);
+        let ends = |key: &Text<'_>| is_near(self.keys.get(key).and_then(KeyRecord::end));
+        is_near(self.keys.first_end())
+            && reads.iter().any(|operation| match operation {
+                StoreOperation::Get(key) | StoreOperation::Remaining { key, .. } => ends(key),
+                StoreOperation::GetAll(keys) | StoreOperation::Exists(keys) => {
+                    keys.iter().any(ends)
+                }
+                _ => is_near(self.keys.coming_ends().next()),
+            })
+    }
+
+    /// About how many bytes the reply has at most, if values of up to `written` bytes may be set first.
+    pub(crate) fn reply_bytes(&self, operation: &StoreOperation<'_>, written: usize) -> usize {
+        let length = |key: &Text<'_>| match self.keys.longest() {
+            // Saves the look-up.
+            longest @ ..1024 => longest,
+            _ => self.keys.get(key).map_or(0, |record| record.value().len()),
+        };
+        operation.replied_keys().iter().map(|key| length(key).max(written) + FRAMING).sum()
+    }
+
+    /// Replies to an operation that changes nothing, and ignores any other. A time to live counts from
+    /// `now`.
+    pub(crate) fn read(
+        &self,
+        operation: &StoreOperation<'_>,
+        now: ClusterMillis,
+        replies: &mut RespReplies,
+        room: ReplyRoom<'_>,
+    ) {
+        let left = |key: Text<'_>, now, round: &dyn Fn(u64) -> u64| match self.keys.get(key) {
+            None => -2,
+            Some(record) => record.end().map_or(-1, |end| signed(round(end.saturating_sub(now)))),
+        };
         match operation {
-            StoreOperation::Get(key) => self.reply_value(key, replies),
+            StoreOperation::Get(key) => reply_value(self.keys.get(key), replies, room),
             StoreOperation::GetAll(keys) => {
+                let found = keys.iter().map(|key| self.keys.get(key).map(KeyRecord::value));
+                let values: Vec<Option<&[u8]>> = found.collect();
+                let length: usize =
+                    values.iter().map(|it| it.map_or(0, <[u8]>::len) + FRAMING).sum();
+                if !room(replies.bytes.len() + length) {
+                    return replies.error(REPLY_TOO_LONG);
+                }
+                replies.bytes.reserve(length + FRAMING);
                 replies.array(keys.len());
-                keys.iter().for_each(|key| self.reply_value(key, replies));
+                for value in values {
+                    match value {
+                        Some(value) => replies.bulk(value),
+                        None => replies.null(),
+                    }
+                }
             }
             StoreOperation::Exists(keys) => {
-                let count = keys.iter().filter(|key| self.keys.contains_key(&key[..])).count();
+                let count = keys.iter().filter(|key| self.keys.get(key).is_some()).count();
                 replies.integer(signed(count as u64));
             }
             StoreOperation::TimeToLive { key, now, unit } => {
-                let left = |end: UnixMillis| match unit {
-                    TimeUnit::Milliseconds => signed(end.saturating_sub(*now)),
-                    TimeUnit::Seconds => signed(end.saturating_sub(*now).div_ceil(1000)),
-                };
-                replies.integer(match self.keys.get(&key[..]) {
-                    None => -2,
-                    Some(value) => value.end.map_or(-1, left),
-                });
+                let now = self.cluster_time(*now);
+                replies.integer(left(key, now, &|left| left.div_ceil(unit.millis())));
+            }
+            StoreOperation::Remaining { key, unit } => {
+                let round = |left: u64| left.saturating_add(unit.millis() / 2) / unit.millis();
+                replies.integer(left(key, now.max(self.time()), &round));
             }
             StoreOperation::Size => replies.integer(signed(self.len() as u64)),
             _ => {}
         }
     }
+}
 
-    /// Executes an operation, and replies to it.
-    pub(super) fn execute(&mut self, operation: &StoreOperation<'_>, replies: &mut RespReplies) {
-        match operation {
-            StoreOperation::Set { key, value, condition, expiry, reply } => {
-                let before = self.keys.get(&key[..]);
-                let holds = match condition {
-                    SetCondition::Always => true,
-                    SetCondition::Absent => before.is_none(),
-                    SetCondition::Present => before.is_some(),
-                    SetCondition::Equal(expected) => {
-                        before.is_some_and(|it| *it.bytes == expected[..])
-                    }
-                };
-                match reply {
-                    SetReply::Done if holds => replies.ok(),
-                    SetReply::Done => replies.null(),
-                    SetReply::Before => self.reply_value(key, replies),
-                    SetReply::Number => replies.integer(i64::from(holds)),
-                }
-                if holds {
-                    let end = match expiry {
-                        Expiry::Never => None,
-                        Expiry::Keep => before.and_then(|value| value.end),
-                        Expiry::At(end) => Some(*end),
-                    };
-                    self.put(key, Value { bytes: value[..].into(), end });
-                }
-            }
-            StoreOperation::SetAll(pairs) => {
-                for (key, value) in pairs {
-                    self.put(key, Value { bytes: value[..].into(), end: None });
-                }
-                replies.ok();
-            }
-            StoreOperation::Delete(keys) => {
-                let count = keys.iter().filter(|key| self.remove(key)).count();
-                replies.integer(signed(count as u64));
-            }
-            StoreOperation::DeleteIfEqual { key, expected } => {
-                let holds = self.keys.get(&key[..]).is_some_and(|it| *it.bytes == expected[..]);
-                replies.integer(i64::from(holds && self.remove(key)));
-            }
-            StoreOperation::Add { key, amount } => match self.add(key, *amount) {
-                Ok(sum) => replies.integer(sum),
-                Err(error) => replies.error(error),
-            },
-            StoreOperation::Expire { key, at } => {
-                let value = self.keys.get(&key[..]).cloned();
-                // `PERSIST` counts only a key that had an end.
-                let changes = value.filter(|value| at.is_some() || value.end.is_some());
-                replies.integer(i64::from(changes.is_some()));
-                if let Some(value) = changes {
-                    self.put(key, Value { end: *at, ..value });
-                }
-            }
-            StoreOperation::RemoveExpired(now) => {
-                while let Some((_, key)) = self.ends.first().filter(|(end, _)| end <= now).cloned()
-                {
-                    self.remove(&key);
-                }
-                replies.ok();
-            }
-            StoreOperation::SetNode { id, address } => {
-                let nodes = Arc::make_mut(&mut self.nodes);
-                match address {
-                    Some(address) => drop(nodes.insert(*id, (*address).to_owned())),
-                    None => drop(nodes.remove(id)),
-                }
-                replies.ok();
-            }
-            _ => self.read(operation, replies),
+impl TimeUnit {
+    pub(crate) fn millis(self) -> u64 {
+        match self {
+            TimeUnit::Seconds => 1_000,
+            TimeUnit::Milliseconds => 1,
         }
-    }
-
-    fn reply_value(&self, key: Text<'_>, replies: &mut RespReplies) {
-        match self.keys.get(&key[..]) {
-            Some(value) => replies.bulk(&value.bytes),
-            None => replies.null(),
-        }
-    }
-
-    fn add(&mut self, key: Text<'_>, amount: i64) -> Result<i64, &'static str> {
-        let before = self.keys.get(&key[..]);
-        let number = match before {
-            Some(value) => std::str::from_utf8(&value.bytes).ok().and_then(|it| it.parse().ok()),
-            None => Some(0_i64),
-        };
-        let number = number.ok_or("ERR value is not an integer or out of range")?;
-        let sum = number.checked_add(amount);
-        let sum = sum.ok_or("ERR increment or decrement would overflow")?;
-        let end = before.and_then(|value| value.end);
-        self.put(key, Value { bytes: sum.to_string().into_bytes().into(), end });
-        Ok(sum)
-    }
-
-    pub(super) fn put(&mut self, key: &[u8], value: Value) {
-        if let Some(end) = self.keys.get(key).and_then(|before| before.end) {
-            self.ends.remove_mut(&(end, key.into()));
-        }
-        if let Some(end) = value.end {
-            self.ends.insert_mut((end, key.into()));
-        }
-        self.keys.insert_mut(key.into(), value);
-    }
-
-    fn remove(&mut self, key: &[u8]) -> bool {
-        if let Some(end) = self.keys.get(key).and_then(|before| before.end) {
-            self.ends.remove_mut(&(end, key.into()));
-        }
-        self.keys.remove_mut(key)
     }
 }
 
-fn signed(number: u64) -> i64 {
+pub(super) fn reply_value(
+    record: Option<&KeyRecord>,
+    replies: &mut RespReplies,
+    room: ReplyRoom<'_>,
+) {
+    match record.map(KeyRecord::value) {
+        Some(value) if room(replies.bytes.len() + value.len() + FRAMING) => replies.bulk(value),
+        Some(_) => replies.error(REPLY_TOO_LONG),
+        None => replies.null(),
+    }
+}
+
+/// A moment of one clock on another one, which showed `to` when the first one showed `from`.
+fn shifted(moment: u64, from: u64, to: u64) -> u64 {
+    let moment = i128::from(moment) - i128::from(from) + i128::from(to);
+    u64::try_from(moment.max(0)).unwrap_or(u64::MAX).min(u64::MAX - 1)
+}
+
+pub(super) fn signed(number: u64) -> i64 {
     i64::try_from(number).unwrap_or(i64::MAX)
 }

@@ -4,6 +4,8 @@ use std::io::{self, BufRead, BufReader, Read, Write};
 use std::net::TcpStream;
 use std::time::Duration;
 
+use crate::cluster::eventually;
+
 /// A connection to a server.
 pub(crate) struct Client(BufReader<TcpStream>);
 
@@ -43,6 +45,13 @@ impl Client {
     pub(crate) fn call(&mut self, words: &str) -> String {
         self.send(request(words.split(' ')));
         self.reply()
+    }
+
+    /// Like [`Client::call`], until the cluster has a leader. Only for commands that may run twice.
+    pub(crate) fn insist(&mut self, words: &str) -> String {
+        eventually("the cluster answers", || {
+            Some(self.call(words)).filter(|it| !it.contains("reaches no majority"))
+        })
     }
 
     pub(crate) fn reply(&mut self) -> String {

@@ -30,6 +30,8 @@ struct Node {
     /// The arguments after `quorate serve`.
     arguments: Vec<String>,
     program: PathBuf,
+    /// What bash does before it becomes the node.
+    shell: String,
     process: Option<Process>,
 }
 
@@ -48,13 +50,13 @@ impl Node {
     fn new(program: &Path) -> Node {
         let (peers, clients, admin) = (free_port(), free_port(), free_port());
         let (arguments, program) = (Vec::new(), program.to_owned());
-        Node { peers, clients, admin, arguments, program, process: None }
+        Node { peers, clients, admin, arguments, program, shell: String::new(), process: None }
     }
 }
 
 /// A port that stays free while its node is down. The system gives such low ports to no outgoing
 /// connection. Other tests skip it, because this process keeps the port before it.
-fn free_port() -> u16 {
+pub(crate) fn free_port() -> u16 {
     let bind = |port: u16| TcpListener::bind(("127.0.0.1", port)).ok();
     let claim = |port: u16| Some((bind(port)?, bind(port + 1).map(|_| port + 1)?));
     let (kept, port) = (9_000..10_000).step_by(2).find_map(claim).expect("a port is free");
@@ -82,16 +84,114 @@ impl Cluster {
 
     /// Like [`Cluster::found`], with another program.
     pub(crate) fn found_with(program: &Path, name: &str, ids: &[u64]) -> Cluster {
+        let mut cluster = Cluster::plan_founding(name, ids);
+        ids.iter().for_each(|id| cluster.use_program(*id, program));
+        cluster.start_all();
+        cluster
+    }
+
+    /// Like [`Cluster::found`], without starting the nodes.
+    pub(crate) fn plan_founding(name: &str, ids: &[u64]) -> Cluster {
         let folder = TempDir::new().expect("the temporary folder is writable");
         let mut cluster = Cluster { name: name.to_owned(), folder, nodes: BTreeMap::new() };
         for id in ids {
-            cluster.nodes.insert(*id, Node::new(program));
+            cluster.nodes.insert(*id, Node::new(Path::new(QUORATE)));
         }
         let members = cluster.members();
         ids.iter().for_each(|id| cluster.prepare(*id, &members, false));
-        ids.iter().for_each(|id| cluster.start(*id));
-        ids.iter().for_each(|id| cluster.wait_until_ready(*id));
         cluster
+    }
+
+    /// Starts all nodes, and waits until they serve clients at their newest level.
+    pub(crate) fn start_all(&mut self) {
+        let ids: Vec<u64> = self.nodes.keys().copied().collect();
+        ids.iter().for_each(|id| self.start(*id));
+        for id in ids {
+            self.wait_until_ready(id);
+            self.wait_for_level(id);
+        }
+    }
+
+    pub(crate) fn wait_for_level(&self, id: u64) {
+        eventually("the level rises", || {
+            Some(self.status(id)).filter(|it| it["level"] == it["known_level"])
+        });
+    }
+
+    /// From its next start, the node runs after these commands of bash.
+    pub(crate) fn set_shell(&mut self, id: u64, commands: &str) {
+        self.node(id).shell = commands.to_owned();
+    }
+
+    /// From its next start, the node's time of day is so many seconds ahead. `None` without libfaketime.
+    pub(crate) fn set_clock(&mut self, id: u64, seconds: i64) -> Option<()> {
+        let folders = std::fs::read_dir("/usr/lib").ok()?.flatten().map(|it| it.path());
+        let mut libraries = folders.map(|folder| folder.join("faketime/libfaketimeMT.so.1"));
+        let Some(library) = libraries.find(|library| library.exists()) else {
+            println!("SKIPPED: there is no libfaketime. Install libfaketime");
+            return None;
+        };
+        let options = "FAKETIME_DONT_FAKE_MONOTONIC=1 FAKETIME_DISABLE_SHM=1";
+        self.set_shell(
+            id,
+            &format!("export LD_PRELOAD={} FAKETIME={seconds:+} {options}", text(&library)),
+        );
+        Some(())
+    }
+
+    pub(crate) fn add_arguments(&mut self, id: u64, arguments: &[&str]) {
+        self.node(id).arguments.extend(arguments.iter().map(|it| (*it).to_owned()));
+    }
+
+    pub(crate) fn set_argument(&mut self, id: u64, option: &str, value: &str) {
+        let mut after = self.node(id).arguments.iter_mut().skip_while(|it| *it != option);
+        *after.nth(1).expect("the node has this option") = value.to_owned();
+    }
+
+    fn node(&mut self, id: u64) -> &mut Node {
+        self.nodes.get_mut(&id).expect("the node exists")
+    }
+
+    /// What `GET /status` answers.
+    pub(crate) fn status(&self, id: u64) -> Value {
+        eventually("the node answers", || {
+            serde_json::from_str(self.http_get(id, "/status")?.split_once("\r\n\r\n")?.1).ok()
+        })
+    }
+
+    /// The leader that this node knows.
+    pub(crate) fn leader(&self, id: u64) -> u64 {
+        eventually("there is a leader", || self.status(id)["leader"].as_u64())
+    }
+
+    pub(crate) fn metric(&self, id: u64, name: &str) -> Option<f64> {
+        let metrics = self.http_get(id, "/metrics")?;
+        metrics.lines().find(|line| line.starts_with(name))?.rsplit(' ').next()?.parse().ok()
+    }
+
+    pub(crate) fn admin_port(&self, id: u64) -> u16 {
+        self.nodes[&id].admin
+    }
+
+    pub(crate) fn process_id(&self, id: u64) -> u32 {
+        self.nodes[&id].process.as_ref().expect("the node runs").0.id()
+    }
+
+    pub(crate) fn signal(&self, id: u64, name: &str) {
+        let sent =
+            Command::new("kill").args(["-s", name, &self.process_id(id).to_string()]).status();
+        assert!(sent.expect("there is `kill`").success());
+    }
+
+    /// Kills the node. Its data stays.
+    pub(crate) fn kill(&mut self, id: u64) {
+        drop(self.node(id).process.take().expect("the node runs"));
+    }
+
+    /// Waits until the node ends, and returns whether it reported success.
+    pub(crate) fn ends(&mut self, id: u64) -> bool {
+        let mut process = self.node(id).process.take().expect("the node was started");
+        eventually(&format!("node {id} stops"), || process.0.try_wait().ok()?).success()
     }
 
     /// Starts a node that waits to be added. Returns `ID=HOST:PORT`.
@@ -111,7 +211,7 @@ impl Cluster {
         format!("{id}=127.0.0.1:{peers}")
     }
 
-    fn members(&self) -> String {
+    pub(crate) fn members(&self) -> String {
         let members = self.nodes.iter().map(|(id, node)| format!("{id}=127.0.0.1:{}", node.peers));
         members.collect::<Vec<_>>().join(",")
     }
@@ -146,7 +246,8 @@ impl Cluster {
         let log = self.folder.path().join(format!("{id}.log"));
         let log = std::fs::File::options().create(true).append(true).open(log);
         let node = self.nodes.get_mut(&id).expect("the node exists");
-        let mut command = Command::new(&node.program);
+        let mut command = Command::new("bash");
+        command.args(["-c", &format!("{}\nexec \"$@\"", node.shell), "bash"]).arg(&node.program);
         command.arg("serve").args(&node.arguments).stdin(Stdio::null());
         let process = command.stderr(log.expect("the folder is writable")).spawn();
         node.process = Some(Process(process.expect("the program runs")));
@@ -185,18 +286,13 @@ impl Cluster {
 
     /// Asks the node to stop, as systemd does, and waits until it has.
     pub(crate) fn stop(&mut self, id: u64) {
-        let process = self.nodes.get_mut(&id).and_then(|node| node.process.take());
-        let mut process = process.expect("the node runs");
-        let terminated = Command::new("kill").arg(process.0.id().to_string()).status();
-        assert!(terminated.expect("there is `kill`").success());
-        let status = eventually(&format!("node {id} stops"), || process.0.try_wait().ok()?);
-        assert!(status.success(), "node {id} stopped with {status}: {}", self.log(id));
+        self.signal(id, "TERM");
+        assert!(self.ends(id), "node {id} has failed: {}", self.log(id));
     }
 
     /// Kills the node, and removes its data.
     pub(crate) fn lose(&mut self, id: u64) {
-        let process = self.nodes.get_mut(&id).and_then(|node| node.process.take());
-        drop(process.expect("the node runs"));
+        self.kill(id);
         std::fs::remove_dir_all(self.directory(id)).expect("the data can be removed");
     }
 
@@ -259,10 +355,14 @@ fn all_of(output: Option<impl Read>) -> String {
     std::io::read_to_string(output.expect("it is piped")).expect("it prints text")
 }
 
+pub(crate) fn is_installed(program: &str) -> bool {
+    let path = std::env::var_os("PATH").unwrap_or_default();
+    std::env::split_paths(&path).any(|it| it.join(program).exists())
+}
+
 /// Whether a program is installed. If not, says what is skipped.
 pub(crate) fn has(program: &str, package: &str) -> bool {
-    let found = std::env::var_os("PATH")
-        .is_some_and(|path| std::env::split_paths(&path).any(|it| it.join(program).exists()));
+    let found = is_installed(program);
     if !found {
         println!("SKIPPED: there is no {program}. Install {package}");
     }

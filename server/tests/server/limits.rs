@@ -1,30 +1,37 @@
 //! Clients and operators that ask for more than there is.
 
 use std::net::TcpStream;
-use std::os::unix::fs::PermissionsExt;
-
-use tempfile::TempDir;
 
 use crate::client::Client;
-use crate::cluster::{Cluster, QUORATE};
+use crate::cluster::{Cluster, eventually, text};
 
 /// The node needs files for its log, its snapshots and its peers, and stops without them.
 #[test]
-fn clients_cannot_take_the_files_that_the_node_needs() {
-    let folder = TempDir::new().expect("the temporary folder is writable");
-    let program = folder.path().join("quorate");
-    let script = format!("#!/bin/sh\nulimit -n 100\nexec {QUORATE} \"$@\"\n");
-    std::fs::write(&program, script).expect("the folder is writable");
-    let executable = std::fs::Permissions::from_mode(0o755);
-    std::fs::set_permissions(&program, executable).expect("the file is ours");
-
-    let cluster = Cluster::found_with(&program, "files", &[1]);
-    let connect = |_| TcpStream::connect(("127.0.0.1", cluster.port(1))).expect("the node listens");
+fn clients_and_operators_cannot_take_the_files_that_the_node_needs() {
+    let mut cluster = Cluster::plan_founding("files", &[1]);
+    cluster.set_shell(1, "ulimit -n 100");
+    cluster.start_all();
+    let connect = |port| TcpStream::connect(("127.0.0.1", port)).expect("the node listens");
     let mut first = Client::new(cluster.port(1));
     first.check(&[("SET a 1", "+OK\r\n")]);
-    let _others: Vec<TcpStream> = (0..100).map(connect).collect();
+    let others: Vec<TcpStream> = (0..100).map(|_| connect(cluster.port(1))).collect();
+    assert_eq!(Client::new(cluster.port(1)).reply(), "-ERR max number of clients reached\r\n");
+    let _silent: Vec<TcpStream> = (0..100).map(|_| connect(cluster.admin_port(1))).collect();
     first.check(&[("SET a 2", "+OK\r\n")]);
-    cluster.operate(1, &["backup", crate::cluster::text(&folder.path().join("backup"))]);
+    cluster.operate(1, &["backup", text(&cluster.folder.path().join("backup"))]);
+    assert!(!cluster.log(1).contains("cannot accept"), "the files ran out");
+    drop(others);
+    eventually("there is room again", || {
+        cluster.metric(1, "quorate_clients").filter(|it| *it == 1.0)
+    });
+    Client::new(cluster.port(1)).check(&[("PING", "+PONG")]);
+}
+
+#[test]
+fn a_long_body_is_refused_at_the_admin_port() {
+    let cluster = Cluster::found("bodies", &[1]);
+    let answer = cluster.http(1, "POST /members", "localhost", &vec![b' '; (2 << 20) + 1]);
+    assert!(answer.as_ref().is_some_and(|it| it.starts_with("HTTP/1.1 413")), "{answer:?}");
 }
 
 #[test]

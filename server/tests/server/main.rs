@@ -3,12 +3,17 @@
 
 mod client;
 mod cluster;
+mod connections;
+mod differential;
 mod interface;
 mod limits;
 mod load;
 mod members;
+mod memory;
 mod operating;
 mod operations;
 mod page;
 mod requests;
+mod time;
+mod tools;
 mod versions;

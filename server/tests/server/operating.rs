@@ -155,6 +155,11 @@ impl Machines {
                 format!("exec {command}{}{}", usual("--clients", 6379), usual("--admin", 8379))
             }
             ["quorate", "recover"] => format!("echo yes | {command}"),
+            // The node stops for this command, which works on a copy here, because the page goes on with it.
+            ["quorate", "forget"] => format!(
+                "rm -rf copy; cp -r /var/lib/quorate copy; {}",
+                command.replace("/var/lib/quorate", "copy")
+            ),
             ["quorate", _] => format!("{command}{}", usual("--admin", 8379)),
             ["cargo", _] => {
                 let dev = command.replace("cargo run --release -p quorate-server --", "quorate");

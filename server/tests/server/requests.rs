@@ -32,8 +32,23 @@ fn clients_get_the_replies_of_redis_at_every_node() {
         ("DEL a c none", ":2\r\n"),
         ("DBSIZE", ":1\r\n"),
         ("SELECT 0", "+OK\r\n"),
-        ("SELECT 1", "-ERR this server has only the database 0\r\n"),
-        ("LPUSH list 1", "-ERR unknown command 'LPUSH'. This server stores strings: "),
+        ("SELECT 1", "-ERR DB index is out of range\r\n"),
+        ("LPUSH list 1", "-ERR unknown command 'LPUSH', with args beginning with: 'list' '1' "),
+    ]);
+}
+
+#[test]
+fn options_numbers_and_quotes_are_read_as_redis_reads_them() {
+    let cluster = Cluster::found("syntax", &[1]);
+    Client::new(cluster.port(1)).check(&[
+        ("SET k \"a b\"\r\nGET k", "+OK\r\n$3\r\na b\r\n"),
+        ("EXPIRE k 60 NX\r\nEXPIRE k 60 NX", ":1\r\n:0\r\n"),
+        ("SET n 01\r\nINCR n", "+OK\r\n-ERR value is not an integer"),
+        (
+            "MULTI\r\nPEXPIRE k 1400\r\nPING\r\nTTL k\r\nEXEC",
+            "+OK\r\n+QUEUED\r\n+QUEUED\r\n+QUEUED\r\n*3\r\n:1\r\n+PONG\r\n:1\r\n",
+        ),
+        ("PING\r\nRESET", "+PONG\r\n+RESET\r\n"),
     ]);
 }
 

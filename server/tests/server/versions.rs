@@ -71,7 +71,12 @@ fn a_rolling_upgrade_under_load_loses_no_write() {
     replace(&mut cluster, 2, released);
     exercise(&cluster, &[1, 2, 4]);
     replace(&mut cluster, 2, new);
+    Client::new(cluster.port(2))
+        .check(&[("EXPIRE n 9 GT", "-TRYAGAIN nothing was changed: this command needs")]);
+    assert_eq!(cluster.status(2)["level"], 0);
     replace(&mut cluster, 4, new);
+    [1, 2, 4].into_iter().for_each(|id| cluster.wait_for_level(id));
+    Client::new(cluster.port(2)).check(&[("EXPIRE n 9 GT", ":0")]);
     exercise(&cluster, &[1, 2, 4]);
 
     let acknowledged = load.stop();
@@ -89,4 +94,19 @@ fn a_rolling_upgrade_under_load_loses_no_write() {
     }
     let writes: usize = acknowledged.iter().map(Vec::len).sum();
     println!("all {writes} acknowledged writes are at all nodes");
+
+    // Now an old program is not added, and stops if it is a member. It leaves its directory unharmed.
+    let five = cluster.plan(5);
+    cluster.use_program(5, released);
+    cluster.start(5);
+    let refused = cluster.quorate(1, &["members", "add", &five]).expect_err("node 5 is old");
+    assert!(refused.contains("node 5 runs an older version"), "{refused}");
+    cluster.stop(4);
+    cluster.use_program(4, released);
+    cluster.start(4);
+    assert!(!cluster.ends(4) && cluster.log(4).contains("upgrade this node"));
+    cluster.use_program(4, new);
+    cluster.start(4);
+    cluster.wait_until_ready(4);
+    Client::new(cluster.port(4)).check(&[("GET w0:0", "$1\r\n0")]);
 }

@@ -1,0 +1,148 @@
+//! Accepts the connections of operators, up to a limit, and keeps web pages out.
+
+use std::collections::VecDeque;
+use std::io::Write;
+use std::net::{IpAddr, SocketAddr};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+use std::time::Duration;
+
+use axum::Router;
+use axum::extract::{Request, State};
+use axum::http::uri::Authority;
+use axum::http::{StatusCode, header};
+use axum::middleware::Next;
+use axum::response::{IntoResponse, Response};
+use hyper::server::conn::http1;
+use hyper::service::{Service, service_fn};
+use hyper_util::rt::{TokioIo, TokioTimer};
+use hyper_util::service::TowerToHyperService;
+use quorate::tcp::Security;
+use tokio::net::{TcpListener, TcpStream};
+use tokio::task::{AbortHandle, JoinSet};
+use tokio::time::{sleep, timeout};
+use tracing::{debug, warn};
+
+use super::{Admin, PATIENCE, Refused, router};
+use crate::CommandError;
+use crate::serve::listen_on;
+
+/// The most connections at a time, if the system allows as many files.
+pub(crate) const MOST_OPERATORS: usize = 128;
+/// How long a connection may take to send the head of its next request, and the most bytes of a head.
+const HEAD_PATIENCE: Duration = Duration::from_secs(10);
+const LONGEST_HEAD: usize = 128 << 10;
+
+/// Listens on the address. Without TLS it must be one of this machine alone.
+pub(crate) async fn listen(
+    address: &str,
+    security: &Security,
+) -> Result<TcpListener, CommandError> {
+    let listener = listen_on(address, "--admin").await?;
+    if matches!(security, Security::Open) && !listener.local_addr()?.ip().is_loopback() {
+        let error = "without certificates, everybody who reaches the admin interface could change \
+                     the cluster: choose an address like 127.0.0.1:8379, or use --authority, \
+                     --certificate and --key";
+        return Err(error.into());
+    }
+    Ok(listener)
+}
+
+/// Serves at most so many connections at a time, until the task is aborted.
+pub(crate) async fn serve(listener: TcpListener, admin: Arc<Admin>, most: usize) {
+    let (router, mut tasks) = (router(Arc::clone(&admin)), JoinSet::new());
+    // From the oldest on, and whether each has sent a request.
+    let mut open = VecDeque::<(AbortHandle, Arc<AtomicBool>)>::new();
+    loop {
+        let Ok((stream, from)) = listener.accept().await.inspect_err(|error| {
+            warn!(%error, "cannot accept an operator, trying again");
+        }) else {
+            sleep(Duration::from_millis(100)).await;
+            continue;
+        };
+        while tasks.try_join_next().is_some() {}
+        open.retain(|(task, _)| !task.is_finished());
+        if open.len() >= most {
+            // Silent connections must not keep a health check out.
+            let silent = open.iter().position(|(_, has_asked)| !has_asked.load(Relaxed));
+            let Some((task, _)) = silent.and_then(|place| open.remove(place)) else {
+                turn_away(stream, most);
+                continue;
+            };
+            task.abort();
+            // Lets the task close its file.
+            tokio::task::yield_now().await;
+        }
+        let has_asked = Arc::new(AtomicBool::new(false));
+        let served =
+            serve_one(stream, from, Arc::clone(&admin), router.clone(), Arc::clone(&has_asked));
+        open.push_back((tasks.spawn(served), has_asked));
+    }
+}
+
+fn turn_away(stream: TcpStream, most: usize) {
+    let body =
+        format!(r#"{{"error":"the admin interface has {most} connections already: close some"}}"#);
+    let head =
+        format!("HTTP/1.1 503 Service Unavailable\r\nContent-Length: {}\r\n\r\n", body.len());
+    // The operator may have gone.
+    let _ = stream.into_std().and_then(|mut stream| stream.write_all((head + &body).as_bytes()));
+}
+
+async fn serve_one(
+    stream: TcpStream,
+    from: SocketAddr,
+    admin: Arc<Admin>,
+    router: Router,
+    has_asked: Arc<AtomicBool>,
+) {
+    let routes = TowerToHyperService::new(router);
+    let service = service_fn(move |request| {
+        has_asked.store(true, Relaxed);
+        routes.call(request)
+    });
+    let mut http = http1::Builder::new();
+    http.timer(TokioTimer::new()).header_read_timeout(HEAD_PATIENCE).max_buf_size(LONGEST_HEAD);
+    let served = match &admin.security {
+        Security::Open => http.serve_connection(TokioIo::new(stream), service).await,
+        Security::Tls(tls) => {
+            let accepted = timeout(PATIENCE, tls.accept_operator(stream, &admin.cluster)).await;
+            match accepted {
+                Ok(Ok(stream)) => http.serve_connection(TokioIo::new(stream), service).await,
+                Ok(Err(error)) => return warn!(%from, %error, "refused an operator"),
+                Err(_) => return debug!(%from, "an operator did not finish the TLS handshake"),
+            }
+        }
+    };
+    if let Err(error) = served {
+        debug!(%from, %error, "the connection of an operator has ended");
+    }
+}
+
+/// No page may operate a cluster only because its reader can reach the address. A browser sends the header
+/// `Origin` with what a page asks of another site. A page whose own name leads to this machine shows in
+/// `Host`.
+pub(super) async fn refuse_web_pages(
+    State(admin): State<Arc<Admin>>,
+    request: Request,
+    next: Next,
+) -> Response {
+    let mut hosts = request.headers().get_all(header::HOST).iter();
+    let is_foreign = hosts.any(|host| !is_loopback(host.as_bytes()));
+    let why = if request.headers().contains_key(header::ORIGIN) {
+        "web pages may not ask this"
+    } else if is_foreign && matches!(admin.security, Security::Open) {
+        "without certificates, the header Host must be localhost or a loopback address"
+    } else {
+        return next.run(request).await;
+    };
+    Refused(StatusCode::FORBIDDEN, why.to_owned()).into_response()
+}
+
+fn is_loopback(host: &[u8]) -> bool {
+    Authority::try_from(host).is_ok_and(|authority| {
+        let host = authority.host().trim_matches(['[', ']']);
+        let is_address = host.parse::<IpAddr>().is_ok_and(|it| it.to_canonical().is_loopback());
+        (is_address || host.eq_ignore_ascii_case("localhost")) && !authority.as_str().contains('@')
+    })
+}

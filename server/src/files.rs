@@ -1,0 +1,63 @@
+//! Writes files that are private to their owner, and that a crash leaves either whole or as they were.
+
+use std::fs::File;
+use std::io::{self, Seek, Write};
+use std::os::fd::AsRawFd;
+use std::os::unix::fs::PermissionsExt;
+use std::path::{Path, PathBuf};
+
+use rustix::fs::{AtFlags, CWD, linkat};
+
+/// A file that has no name yet. So it leaves nothing behind if the process is killed.
+pub(crate) struct DraftFile {
+    pub(crate) file: File,
+    path: PathBuf,
+}
+
+impl DraftFile {
+    pub(crate) fn new(path: &Path) -> io::Result<DraftFile> {
+        if path.metadata().is_ok_and(|existing| !existing.is_file()) {
+            return Err(io::Error::other("it exists, and is not a file"));
+        }
+        let file = tempfile::tempfile_in(folder(path))?;
+        // Some file systems have no permissions.
+        let _ = file.set_permissions(PermissionsExt::from_mode(0o600));
+        Ok(DraftFile { file, path: path.to_owned() })
+    }
+
+    /// Makes the file durable under its name.
+    pub(crate) fn finish(mut self) -> io::Result<()> {
+        self.file.sync_all()?;
+        let (folder, open) =
+            (folder(&self.path), format!("/proc/self/fd/{}", self.file.as_raw_fd()));
+        // A link cannot replace a file, so the file gets an unused name first.
+        let link = |name: &Path| Ok(linkat(CWD, &open, CWD, name, AtFlags::SYMLINK_FOLLOW)?);
+        let named = match tempfile::Builder::new().make_in(folder, link) {
+            Ok(linked) => linked.into_temp_path(),
+            // Not every system can give a name to an open file.
+            Err(_) => {
+                let mut copy = tempfile::NamedTempFile::new_in(folder)?;
+                self.file.rewind()?;
+                io::copy(&mut self.file, &mut copy)?;
+                copy.as_file().sync_all()?;
+                copy.into_temp_path()
+            }
+        };
+        named.persist(&self.path)?;
+        File::open(folder)?.sync_all()
+    }
+}
+
+/// Writes the file if its text changes.
+pub(crate) fn replace(path: &Path, text: &str) -> io::Result<()> {
+    if std::fs::read_to_string(path).unwrap_or_default() == text {
+        return Ok(());
+    }
+    let mut draft = DraftFile::new(path)?;
+    draft.file.write_all(text.as_bytes())?;
+    draft.finish()
+}
+
+fn folder(path: &Path) -> &Path {
+    path.parent().filter(|folder| !folder.as_os_str().is_empty()).unwrap_or(Path::new("."))
+}

@@ -1,0 +1,78 @@
+//! Writes to stderr on a thread of its own. A closed, full or slow stderr costs lines, and nothing else.
+
+use std::io::{self, Write};
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{LazyLock, mpsc};
+use std::time::{Duration, Instant};
+
+use tracing::level_filters::LevelFilter;
+
+/// The most lines that wait for stderr, and the most bytes of one.
+const MOST_LINES: usize = 1_024;
+const LONGEST_LINE: usize = 16 << 10;
+/// How long the end of the program waits for stderr.
+const FAREWELL: Duration = Duration::from_secs(2);
+
+static DROPPED: AtomicU64 = AtomicU64::new(0);
+static UNWRITTEN: AtomicU64 = AtomicU64::new(0);
+static LINES: LazyLock<mpsc::SyncSender<Vec<u8>>> = LazyLock::new(|| {
+    let (sender, lines) = mpsc::sync_channel::<Vec<u8>>(MOST_LINES);
+    std::thread::spawn(move || {
+        for line in lines {
+            DROPPED.fetch_add(io::stderr().write_all(&line).is_err().into(), Ordering::Relaxed);
+            UNWRITTEN.fetch_sub(1, Ordering::Release);
+        }
+    });
+    sender
+});
+
+/// Sends log lines and the messages of panics through the queue.
+pub(crate) fn start(level: LevelFilter) {
+    let lines = tracing_subscriber::fmt().with_writer(|| LogQueue).with_max_level(level);
+    lines.log_internal_errors(false).init();
+    std::panic::set_hook(Box::new(|panic| say(&format!("{panic}\n"))));
+}
+
+/// Writes this text to stderr soon, or drops it.
+pub(crate) fn say(text: &str) {
+    queue(text.as_bytes());
+}
+
+/// The number of lines that did not reach stderr.
+pub(crate) fn dropped() -> u64 {
+    DROPPED.load(Ordering::Relaxed)
+}
+
+/// Waits a little until all lines are written.
+pub(crate) fn finish() {
+    let began = Instant::now();
+    while UNWRITTEN.load(Ordering::Acquire) > 0 && began.elapsed() < FAREWELL {
+        std::thread::sleep(Duration::from_millis(1));
+    }
+}
+
+fn queue(line: &[u8]) {
+    let line = match line.get(..LONGEST_LINE) {
+        Some(beginning) => [beginning, b"\n"].concat(),
+        None => line.to_vec(),
+    };
+    UNWRITTEN.fetch_add(1, Ordering::Relaxed);
+    if LINES.try_send(line).is_err() {
+        UNWRITTEN.fetch_sub(1, Ordering::Relaxed);
+        DROPPED.fetch_add(1, Ordering::Relaxed);
+    }
+}
+
+/// The subscriber writes each line with one call.
+struct LogQueue;
+
+impl Write for LogQueue {
+    fn write(&mut self, line: &[u8]) -> io::Result<usize> {
+        queue(line);
+        Ok(line.len())
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        Ok(())
+    }
+}

@@ -1,0 +1,110 @@
+//! The Redis protocol, RESP: requests and replies.
+
+pub(crate) mod request;
+
+use std::io::Write;
+
+use serde::{Deserialize, Serialize};
+
+/// The version of the protocol that a client has chosen with `HELLO`.
+#[derive(Clone, Copy, Serialize, Deserialize, PartialEq, Eq, Default, Debug)]
+pub(crate) enum RespVersion {
+    #[default]
+    Resp2,
+    Resp3,
+}
+
+/// The most bytes of the replies to one command, transaction or log entry.
+pub(crate) const LONGEST_REPLY: usize = 64 << 20;
+/// Takes the place of a reply that does not fit.
+pub(crate) const REPLY_TOO_LONG: &str = "ERR the reply is too long: ask for less at a time";
+
+/// Replies to a client, one after the other.
+#[derive(Default, Debug)]
+pub(crate) struct RespReplies {
+    pub(crate) bytes: Vec<u8>,
+    pub(crate) protocol: RespVersion,
+}
+
+impl RespReplies {
+    pub(crate) fn new(protocol: RespVersion) -> RespReplies {
+        RespReplies { bytes: Vec::new(), protocol }
+    }
+
+    pub(crate) fn ok(&mut self) {
+        self.simple("OK");
+    }
+
+    pub(crate) fn simple(&mut self, text: &str) {
+        self.line('+', text);
+    }
+
+    /// An error. By convention its first word is a code in capitals.
+    pub(crate) fn error(&mut self, text: &str) {
+        // An error is one line.
+        self.line('-', text.replace(['\r', '\n'], " "));
+    }
+
+    pub(crate) fn integer(&mut self, number: i64) {
+        self.line(':', number);
+    }
+
+    pub(crate) fn bulk(&mut self, bytes: impl AsRef<[u8]>) {
+        let bytes = bytes.as_ref();
+        self.line('$', bytes.len());
+        self.bytes.reserve(bytes.len() + 2);
+        self.bytes.extend_from_slice(bytes);
+        self.bytes.extend_from_slice(b"\r\n");
+    }
+
+    /// Text for people, with several lines.
+    pub(crate) fn text(&mut self, text: &str) {
+        let start = self.bytes.len();
+        if self.protocol == RespVersion::Resp2 {
+            return self.bulk(text);
+        }
+        self.bulk(format!("txt:{text}"));
+        self.bytes[start] = b'=';
+    }
+
+    pub(crate) fn null(&mut self) {
+        self.bytes.extend_from_slice(match self.protocol {
+            RespVersion::Resp2 => b"$-1\r\n",
+            RespVersion::Resp3 => b"_\r\n",
+        });
+    }
+
+    /// Begins a list of so many replies.
+    pub(crate) fn array(&mut self, length: usize) {
+        self.line('*', length);
+    }
+
+    /// Begins a map of so many pairs of replies.
+    pub(crate) fn map(&mut self, length: usize) {
+        match self.protocol {
+            RespVersion::Resp2 => self.line('*', 2 * length),
+            RespVersion::Resp3 => self.line('%', length),
+        }
+    }
+
+    fn line(&mut self, kind: char, content: impl std::fmt::Display) {
+        write!(self.bytes, "{kind}{content}\r\n").expect("memory takes all bytes");
+    }
+}
+
+/// The number of bytes of the first reply. The store's replies are lines, strings and lists.
+pub(crate) fn reply_length(replies: &[u8]) -> usize {
+    let (mut at, mut missing) = (0, 1);
+    while missing > 0
+        && let Some(end) = replies.iter().skip(at).position(|byte| *byte == b'\r')
+    {
+        let number = replies.get(at + 1..at + end).and_then(request::integer);
+        match (replies[at], number.and_then(|number| usize::try_from(number).ok())) {
+            (b'$', Some(length)) => at += length + 2,
+            (b'*', Some(count)) => missing += count,
+            _ => {}
+        }
+        (at, missing) = (at + end + 2, missing - 1);
+    }
+    at.min(replies.len())
+}

@@ -1,0 +1,98 @@
+//! How much memory the process may use, and how much of it is for data and for clients.
+
+use std::fs::read_to_string;
+use std::path::Path;
+
+use rustix::process::{Resource, getrlimit};
+
+const GIB: u64 = 1 << 30;
+
+/// The default of `--max-memory`. A snapshot or a backup may keep a second version of the data, and the
+/// node's queues need room too.
+pub(crate) fn for_data(allowed: u64) -> u64 {
+    (allowed.saturating_sub(GIB) / 2).max(allowed / 8)
+}
+
+/// The memory for the requests and replies of all clients. It always holds one longest request or reply.
+pub(super) fn for_clients(allowed: u64) -> usize {
+    (allowed / 8).clamp(GIB / 8, 2 * GIB) as usize
+}
+
+/// The least of the machine's memory, the limits of the process, and those of its control groups.
+pub(crate) fn allowed() -> u64 {
+    let limits = [Resource::As, Resource::Data].map(|resource| getrlimit(resource).current);
+    let groups = read_to_string("/proc/self/cgroup").unwrap_or_default();
+    let group = of_groups(&groups, Path::new("/sys/fs/cgroup"));
+    limits.into_iter().chain([of_machine(), group]).flatten().min().unwrap_or(u64::MAX)
+}
+
+fn of_machine() -> Option<u64> {
+    let text = read_to_string("/proc/meminfo").ok()?;
+    let kilobytes = text.lines().find_map(|line| line.strip_prefix("MemTotal:"))?;
+    Some(kilobytes.split_whitespace().next()?.parse::<u64>().ok()? << 10)
+}
+
+/// The lowest limit of these control groups and their parents, in version 1 or 2.
+fn of_groups(groups: &str, root: &Path) -> Option<u64> {
+    let of_line = |line: &str| {
+        let (folder, name, group) = match line.split_once(':')?.1.split_once(":/")? {
+            ("", group) => ("", "memory.max", group),
+            ("memory", group) => ("memory", "memory.limit_in_bytes", group),
+            _ => return None,
+        };
+        let limit = |group| read_to_string(root.join(folder).join(group).join(name)).ok();
+        Path::new(group).ancestors().filter_map(|group| limit(group)?.trim().parse().ok()).min()
+    };
+    groups.lines().filter_map(of_line).min()
+}
+
+/// Reads a size such as `512MiB`, `2GB` or `1000000`. The units of Redis's `maxmemory` mean what they
+/// mean there: `k`, `m` and `g` count in thousands, and `kb`, `mb` and `gb` in 1,024.
+pub(super) fn size(text: &str) -> Result<u64, String> {
+    let lower = text.trim().to_ascii_lowercase();
+    let (number, unit) =
+        lower.split_at(lower.find(|it: char| !it.is_ascii_digit()).unwrap_or(lower.len()));
+    let factor: Option<u64> = match unit.trim() {
+        "" | "b" => Some(1),
+        "k" => Some(1_000),
+        "m" => Some(1_000_000),
+        "g" => Some(1_000_000_000),
+        "kb" | "kib" => Some(1 << 10),
+        "mb" | "mib" => Some(1 << 20),
+        "gb" | "gib" => Some(GIB),
+        _ => None,
+    };
+    match number
+        .parse::<u64>()
+        .ok()
+        .zip(factor)
+        .and_then(|(number, factor)| number.checked_mul(factor))
+    {
+        Some(0) => Ok(u64::MAX),
+        Some(bytes) => Ok(bytes),
+        None => Err(format!("`{text}` is no size: write for example 512MiB or 8GiB")),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_limit_of_a_parent_group_counts() -> std::io::Result<()> {
+        let root = tempfile::tempdir()?;
+        std::fs::create_dir_all(root.path().join("a/b"))?;
+        std::fs::write(root.path().join("a/b/memory.max"), "max\n")?;
+        assert_eq!(of_groups("0::/a/b\n", root.path()), None);
+        std::fs::write(root.path().join("a/memory.max"), "7000\n")?;
+        assert_eq!(of_groups("3:cpu:/x\n0::/a/b\n", root.path()), Some(7_000));
+        Ok(())
+    }
+
+    #[test]
+    fn sizes_have_units() {
+        let sizes = ["12", "2 MiB", "1gb", "3k", "0", "1.5g", "x", ""].map(|text| size(text).ok());
+        let valid = [12, 2 << 20, GIB, 3_000, u64::MAX].map(Some);
+        assert_eq!(sizes[..], [&valid[..], &[None; 3]].concat());
+    }
+}

@@ -1,0 +1,226 @@
+//! Moves the bytes of one client in both directions at once. It goes on reading while replies wait, because
+//! a client may send a whole pipeline before it reads.
+
+use std::io::{self, ErrorKind};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+use std::time::Duration;
+
+use socket2::{SockRef, TcpKeepalive};
+use tokio::io::{AsyncWriteExt, Interest};
+use tokio::net::TcpStream;
+use tokio::time::timeout;
+
+use super::budget::{ClientAccount, Holding};
+use crate::resp::request::{Malformed, RequestScanner};
+
+/// Requests are executed in batches of about this size. A longer entry would need several rounds of
+/// replication.
+const BATCH_BYTES: usize = 48 << 10;
+/// The least that a buffer grows by, and the most that an empty one keeps.
+const READ_BYTES: usize = 16 << 10;
+/// While so many bytes of replies are unsent, further requests wait.
+const UNSENT_BYTES: usize = 4 << 20;
+/// How long a closing connection waits for a client that neither reads nor writes.
+const FAREWELL: Duration = Duration::from_secs(10);
+/// How long a closed connection discards what the client still sends.
+const LINGER: Duration = Duration::from_secs(1);
+/// After a minute of silence, the system probes the client every ten seconds.
+const KEEPALIVE: TcpKeepalive =
+    TcpKeepalive::new().with_time(Duration::from_secs(60)).with_interval(Duration::from_secs(10));
+
+/// The reply with which a client loses its connection when memory for clients runs out.
+pub(super) const TOO_MUCH: &str = "ERR this client holds too much memory in requests and unread replies: \
+                                   send less at a time, and read the replies";
+
+/// The connection of a client, with its buffers.
+pub(super) struct ClientSocket {
+    stream: TcpStream,
+    account: Arc<ClientAccount>,
+    input: ByteQueue,
+    output: ByteQueue,
+    scanner: RequestScanner,
+    /// The first request in `input` is not complete.
+    needs_more: bool,
+    /// The client sends nothing more. It may still read.
+    pub(super) has_left: Arc<AtomicBool>,
+    /// Requests were dropped for lack of memory, so no later one may run.
+    pub(super) has_overflowed: bool,
+    /// What the client sends is discarded.
+    is_deaf: bool,
+    /// The client has read part of a reply, and not yet its end.
+    is_inside_reply: bool,
+}
+
+/// Bytes that come at the end, and go at the beginning.
+#[derive(Default)]
+struct ByteQueue {
+    bytes: Vec<u8>,
+    start: usize,
+}
+
+impl ByteQueue {
+    fn rest(&self) -> &[u8] {
+        &self.bytes[self.start..]
+    }
+
+    /// Drops the first bytes, and frees memory once half of it is unused.
+    fn advance(&mut self, count: usize) {
+        self.start += count;
+        if self.start >= self.rest().len() && (self.rest().is_empty() || self.start >= READ_BYTES) {
+            self.bytes.drain(..std::mem::take(&mut self.start));
+            self.bytes.shrink_to(READ_BYTES);
+        }
+    }
+}
+
+impl ClientSocket {
+    pub(super) fn new(stream: TcpStream, account: Arc<ClientAccount>) -> ClientSocket {
+        // These fail only if the client has gone, which the first read shows.
+        let _ = stream.set_nodelay(true);
+        let _ = SockRef::from(&stream).set_tcp_keepalive(&KEEPALIVE);
+        ClientSocket {
+            stream,
+            account,
+            input: ByteQueue::default(),
+            output: ByteQueue::default(),
+            scanner: RequestScanner::default(),
+            needs_more: true,
+            has_left: Arc::default(),
+            has_overflowed: false,
+            is_deaf: false,
+            is_inside_reply: false,
+        }
+    }
+
+    /// Whether the client has to read before further requests may run.
+    pub(super) fn is_congested(&self) -> bool {
+        self.output.rest().len() >= UNSENT_BYTES
+    }
+
+    /// Appends the next complete requests to `requests`. An error comes after the requests before it.
+    pub(super) fn take_requests(&mut self, requests: &mut Vec<u8>) -> Result<(), Malformed> {
+        let mut taken = 0;
+        while taken < BATCH_BYTES && !self.needs_more {
+            match self.scanner.take(&self.input.rest()[taken..], requests) {
+                Ok(Some(length)) => taken += length,
+                Ok(None) => self.needs_more = true,
+                Err(error) if requests.is_empty() => return Err(error),
+                Err(_) => break,
+            }
+        }
+        self.input.advance(taken);
+        self.count();
+        Ok(())
+    }
+
+    /// Whether all complete requests were taken.
+    pub(super) fn is_drained(&self) -> bool {
+        self.needs_more
+    }
+
+    /// Queues whole replies, and sends what the system takes at once.
+    pub(super) fn send(&mut self, replies: Vec<u8>) -> io::Result<()> {
+        match self.output.rest() {
+            [] => self.output = ByteQueue { bytes: replies, start: 0 },
+            _ => self.output.bytes.extend_from_slice(&replies),
+        }
+        self.write()?;
+        self.count();
+        Ok(())
+    }
+
+    /// Waits until the socket is ready, and reads or writes once. Safe to cancel.
+    pub(super) async fn exchange(&mut self) -> io::Result<()> {
+        // Unless the client has to go on to be served, a full buffer slows it down.
+        let has_room =
+            self.needs_more || self.input.rest().len() < 2 * BATCH_BYTES || self.is_congested();
+        let reads = has_room && !self.has_left.load(Relaxed);
+        let interest = match (reads, self.output.rest().is_empty()) {
+            (true, true) => Interest::READABLE,
+            (true, false) => Interest::READABLE | Interest::WRITABLE,
+            (false, false) => Interest::WRITABLE,
+            (false, true) => return std::future::pending().await,
+        };
+        tokio::task::coop::consume_budget().await;
+        self.stream.ready(interest).await?;
+        self.write()?;
+        if reads {
+            self.read()?;
+        }
+        self.count();
+        Ok(())
+    }
+
+    /// Takes no further requests. Those that were read stay.
+    pub(super) fn stop_reading(&mut self) {
+        self.is_deaf = true;
+    }
+
+    /// Sends the replies that wait, and ends the connection.
+    pub(super) async fn close(&mut self) -> io::Result<()> {
+        self.discard();
+        while !self.output.rest().is_empty() {
+            timeout(FAREWELL, self.exchange()).await??;
+        }
+        self.stream.shutdown().await?;
+        // To close a socket with unread bytes would discard the last replies.
+        let linger =
+            async { while !self.has_left.load(Relaxed) && self.exchange().await.is_ok() {} };
+        Ok(timeout(LINGER, linger).await?)
+    }
+
+    /// Drops all replies that wait. Returns whether the client could read another one.
+    pub(super) fn drop_replies(&mut self) -> bool {
+        self.output = ByteQueue::default();
+        !self.is_inside_reply
+    }
+
+    fn read(&mut self) -> io::Result<()> {
+        let before = self.input.bytes.len();
+        if self.input.bytes.capacity() - before < READ_BYTES / 4 {
+            self.input.bytes.reserve_exact(READ_BYTES.max(before / 4));
+        }
+        match self.stream.try_read_buf(&mut self.input.bytes) {
+            Ok(0) => self.has_left.store(true, Relaxed),
+            Ok(_) if self.is_deaf => self.input.bytes.truncate(before),
+            Ok(_) => self.needs_more = false,
+            Err(error) if error.kind() == ErrorKind::WouldBlock => {}
+            Err(error) => return Err(error),
+        }
+        Ok(())
+    }
+
+    fn write(&mut self) -> io::Result<()> {
+        if self.output.rest().is_empty() {
+            return Ok(());
+        }
+        match self.stream.try_write(self.output.rest()) {
+            Ok(written) => {
+                self.output.advance(written);
+                self.is_inside_reply = !self.output.rest().is_empty();
+            }
+            Err(error) if error.kind() == ErrorKind::WouldBlock => {}
+            Err(error) => return Err(error),
+        }
+        Ok(())
+    }
+
+    fn count(&mut self) {
+        if !self.account.hold(Holding::Buffers, self.input.bytes.len() + self.output.bytes.len()) {
+            self.has_overflowed = true;
+            self.discard();
+            self.account.hold(Holding::Buffers, self.output.bytes.len());
+        }
+    }
+
+    fn discard(&mut self) {
+        (self.input, self.needs_more, self.is_deaf) = (ByteQueue::default(), true, true);
+    }
+}
+
+impl Drop for ClientSocket {
+    fn drop(&mut self) {
+        self.account.close();
+    }
+}

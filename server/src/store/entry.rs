@@ -1,0 +1,92 @@
+//! The two forms of a log entry. The first byte tells them apart.
+//!
+//! ```text
+//!  level 0   0 or 1 (the client's protocol), the operations   [stamp]
+//!  level 1   2, the ticket, the protocol, a flag, the operations   [stamp]
+//! ```
+//! Everything but the stamp is in postcard's format. The leader appends the stamp. An entry of level 0
+//! ignores the bytes after its operations, as the release that knows no other form does.
+
+use serde::{Deserialize, Serialize};
+
+use super::operation::{Batch, StoreOperation, UnixMillis};
+use crate::resp::RespVersion;
+
+/// The newest level that this server knows.
+pub(crate) const LEVEL: u32 = 1;
+
+/// The first byte of an entry of level 1.
+const TIMED: u8 = 2;
+/// The first byte of a stamp: its version.
+const STAMP: u8 = 1;
+
+/// A moment in milliseconds on the cluster's clock. That clock starts at the time of day, never goes
+/// back, and does not follow when a node's clock is set.
+pub(crate) type ClusterMillis = u64;
+
+/// The operations of an entry of level 1. They take effect together, at the time of the stamp.
+#[derive(Serialize, Deserialize, PartialEq, Eq, Debug)]
+pub(crate) struct TimedBatch<'a> {
+    /// By this random number, the client's node recognises the entry, and keeps the replies.
+    pub(crate) ticket: u64,
+    pub(crate) protocol: RespVersion,
+    /// If memory is short, none of the operations runs.
+    pub(crate) is_transaction: bool,
+    #[serde(borrow)]
+    pub(crate) operations: Vec<StoreOperation<'a>>,
+}
+
+/// What the leader decides for an entry.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) struct LeaderStamp {
+    pub(crate) time: ClusterMillis,
+    /// The leader's time of day at the same moment. It gives `EXAT` and backups their meaning.
+    pub(crate) wall: UnixMillis,
+    /// The leader's `--max-memory`, in bytes.
+    pub(crate) max_memory: u64,
+}
+
+/// A log entry.
+#[derive(Debug)]
+pub(super) enum StoreEntry<'a> {
+    Untimed(Batch<'a>),
+    /// There is no stamp if a leader of an older version has logged the entry.
+    Timed(TimedBatch<'a>, Option<LeaderStamp>),
+}
+
+impl TimedBatch<'_> {
+    pub(crate) fn to_bytes(&self) -> Vec<u8> {
+        postcard::to_allocvec(&(TIMED, self)).expect("an operation is plain data")
+    }
+}
+
+impl LeaderStamp {
+    /// The version, and three little-endian numbers.
+    pub(crate) fn to_bytes(self) -> [u8; 25] {
+        let mut bytes = [STAMP; 25];
+        let numbers = [self.time, self.wall, self.max_memory].map(u64::to_le_bytes);
+        bytes[1..].copy_from_slice(numbers.as_flattened());
+        bytes
+    }
+
+    fn from_bytes(bytes: &[u8]) -> Option<LeaderStamp> {
+        let (&[time, wall, max_memory], []) = bytes.strip_prefix(&[STAMP])?.as_chunks() else {
+            return None;
+        };
+        let [time, wall, max_memory] = [time, wall, max_memory].map(u64::from_le_bytes);
+        Some(LeaderStamp { time, wall, max_memory })
+    }
+}
+
+impl StoreEntry<'_> {
+    /// `None` if this version cannot read the entry.
+    pub(super) fn from_bytes(bytes: &[u8]) -> Option<StoreEntry<'_>> {
+        let Some(timed) = bytes.strip_prefix(&[TIMED]) else {
+            return postcard::from_bytes(bytes).ok().map(StoreEntry::Untimed);
+        };
+        Some(match postcard::take_from_bytes(timed).ok()? {
+            (batch, []) => StoreEntry::Timed(batch, None),
+            (batch, stamp) => StoreEntry::Timed(batch, Some(LeaderStamp::from_bytes(stamp)?)),
+        })
+    }
+}

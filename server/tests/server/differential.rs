@@ -1,0 +1,194 @@
+//! Sends the same random commands, pipelines and transactions to a cluster and to a real Valkey or Redis.
+//! `QUORATE_SEED` and `QUORATE_ROUNDS` choose other and more of them.
+
+use std::process::{Command, Stdio};
+use std::time::{SystemTime, UNIX_EPOCH};
+
+use crate::client::{Client, request};
+use crate::cluster::{Cluster, Process, eventually, free_port, has, is_installed};
+
+const KEYS: [&str; 4] = ["a", "b", "c", "a b"];
+#[rustfmt::skip]
+const VALUES: [&str; 18] = [
+    "0", "1", "1", "7", "-5", "01", "+1", "-0", " 1", "1 ", "1.0", "", "text", "a\r\n\"b'",
+    "9223372036854775807", "-9223372036854775808", "9223372036854775808", "9223372036854775800",
+];
+
+/// Chooses commands.
+struct Script {
+    state: u64,
+    /// Valkey 9 has all commands and errors that the server has. Of others, only the codes of errors count.
+    is_valkey: bool,
+    durations: u64,
+}
+
+impl Script {
+    /// SplitMix64.
+    fn below(&mut self, count: usize) -> usize {
+        self.state = self.state.wrapping_add(0x9E37_79B9_7F4A_7C15);
+        let mixed = (self.state ^ self.state >> 30).wrapping_mul(0xBF58_476D_1CE4_E5B9);
+        let mixed = (mixed ^ mixed >> 27).wrapping_mul(0x94D0_49BB_1331_11EB);
+        (mixed ^ mixed >> 31) as usize % count
+    }
+
+    fn pick<'a>(&mut self, all: &[&'a str]) -> &'a str {
+        all[self.below(all.len())]
+    }
+
+    /// A time that is wrong, over, or so far from all others that the delay between two servers is nothing.
+    fn time(&mut self, factor: u64, from: u64) -> String {
+        if self.below(4) == 0 {
+            return self
+                .pick(&["0", "-1", "x", "", "010", "1.5", "-9223372036854775807"])
+                .to_owned();
+        }
+        self.durations += 1;
+        ((from + (self.durations * 37 % 997 + 1) * 1_000_000) * factor).to_string()
+    }
+
+    /// A command. In its pattern, `k` is a key, `v` a value, `s` and `m` are seconds and milliseconds, and `S`
+    /// and `M` such moments. `o` are options of `SET`, and `c` those of `EXPIRE`.
+    fn command(&mut self) -> Vec<String> {
+        #[rustfmt::skip]
+        let common = [
+            "GET k", "GET k", "MGET k k k", "EXISTS k k", "SET k v", "SET k v o", "SET k v o", "set k v o o",
+            "SET k v o o o", "SETNX k v", "GETSET k v", "SETEX k s v", "PSETEX k m v", "MSET k v k v", "DEL k k",
+            "UNLINK k", "INCR k", "incr k", "DECR k", "INCRBY k v", "DECRBY k v", "EXPIRE k s", "EXPIRE k s c",
+            "PEXPIRE k m c", "expire k s c c", "PERSIST k", "TTL k", "PTTL k", "DBSIZE", "PING", "PING v",
+            "ECHO v", "SELECT 0", "SELECT x", "NOSUCH k", "CLIENT SETNAME k", "CLIENT GETNAME", "CLIENT NOSUCH",
+            "AUTH v", "AUTH default v", "HELLO 7", "HELLO 3 k", "EXEC", "DISCARD", "SETEX k 9223372036854775 v",
+            "EXPIRE k 9223372036854775807",
+        ];
+        let valkey =
+            ["DELIFEQ k v", "SET k v IFEQ v", "SET k v o IFEQ v", "SET k v EXAT 1 o", "MULTI"];
+        let pattern = if self.is_valkey && self.below(10) == 0 {
+            self.pick(&valkey)
+        } else {
+            self.pick(&common)
+        };
+        let mut words = self.words(pattern);
+        match self.below(30) {
+            // `HELLO` alone describes the server.
+            0 if words.len() > 1 && !pattern.starts_with("HELLO") => drop(words.pop()),
+            1 if !pattern.starts_with("AUTH") => words.push("x".to_owned()),
+            _ => {}
+        }
+        words
+    }
+
+    fn words(&mut self, pattern: &str) -> Vec<String> {
+        let now = SystemTime::now().duration_since(UNIX_EPOCH).expect("it is after 1970").as_secs();
+        let options =
+            ["NX", "XX", "xx", "GET", "KEEPTTL", "EX s", "px m", "EXAT S", "PXAT M", "OTHER"];
+        let word = |word| match word {
+            "k" => vec![self.pick(&KEYS).to_owned()],
+            "v" => vec![self.pick(&VALUES).to_owned()],
+            "s" => vec![self.time(1, 0)],
+            "m" => vec![self.time(1_000, 0)],
+            "S" => vec![self.time(1, now)],
+            "M" => vec![self.time(1_000, now)],
+            "c" => vec![self.pick(&["NX", "XX", "GT", "LT", "lt", "OTHER"]).to_owned()],
+            "o" => {
+                let option = self.pick(&options);
+                self.words(option)
+            }
+            word => vec![word.to_owned()],
+        };
+        pattern.split(' ').flat_map(word).collect()
+    }
+
+    /// Requests to be sent at once: one command, a pipeline or a transaction. Some are typed inline.
+    fn batch(&mut self) -> Vec<Vec<u8>> {
+        let count = if self.below(3) == 0 { 1 } else { 1 + self.below(8) };
+        let mut commands: Vec<Vec<String>> = (0..count).map(|_| self.command()).collect();
+        if self.below(3) == 0 {
+            commands.insert(0, vec!["MULTI".to_owned()]);
+        }
+        if commands.iter().any(|words| words[0] == "MULTI") {
+            commands.push(vec![self.pick(&["EXEC", "EXEC", "EXEC", "EXEC", "DISCARD"]).to_owned()]);
+        }
+        let inline = |words: &[String]| {
+            words.iter().map(|word| format!("{word:?} ")).collect::<String>() + "\r\n"
+        };
+        commands
+            .iter()
+            .map(|words| if self.below(5) == 0 { inline(words).into() } else { request(words) })
+            .collect()
+    }
+
+    fn is_same(&self, ours: &str, theirs: &str) -> bool {
+        let time = |line: &str| {
+            line.strip_prefix(':')?.parse::<u64>().ok().filter(|it| (100_000..1 << 42).contains(it))
+        };
+        let is_same = |(ours, theirs): (&str, &str)| match (time(ours), time(theirs)) {
+            (Some(ours), Some(theirs)) => ours.abs_diff(theirs) < 200_000,
+            _ if !self.is_valkey && ours.starts_with('-') => {
+                ours.split(' ').next() == theirs.split(' ').next()
+            }
+            _ => ours == theirs,
+        };
+        ours.lines().count() == theirs.lines().count()
+            && ours.lines().zip(theirs.lines()).all(is_same)
+    }
+
+    /// Sends the requests to both servers. Returns false if the cluster had no leader for some of them.
+    fn compare(&self, requests: &[Vec<u8>], ours: &mut Client, theirs: &mut Client) -> bool {
+        let [ours, theirs] = [ours, theirs].map(|client| {
+            client.send(requests.concat());
+            requests.iter().map(|_| client.reply()).collect::<Vec<_>>()
+        });
+        if ours.iter().any(|reply| reply.contains("reaches no majority")) {
+            return false;
+        }
+        let sent = String::from_utf8_lossy(&requests.concat()).replace("\r\n", " ");
+        for (ours, theirs) in ours.iter().zip(&theirs) {
+            assert!(self.is_same(ours, theirs), "{ours:?} is not {theirs:?}, for one of: {sent}");
+        }
+        true
+    }
+}
+
+#[test]
+fn a_cluster_answers_as_valkey_does_also_after_a_restart() {
+    let program = if is_installed("valkey-server") { "valkey-server" } else { "redis-server" };
+    if !has(program, "valkey-server or redis-server") {
+        return;
+    }
+    let (mut cluster, port) = (Cluster::found("differential", &[1, 2, 3]), free_port());
+    let mut reference = Command::new(program);
+    reference.args(["--bind", "127.0.0.1", "--port", &port.to_string(), "--save", ""]);
+    let reference = reference.current_dir(cluster.folder.path()).stdout(Stdio::null()).spawn();
+    let _reference = Process(reference.expect("the program runs"));
+    let connect = || eventually("the reference listens", || Client::try_new(port).ok());
+    let is_valkey = connect().call("INFO server").contains("valkey_version:9");
+
+    let number =
+        |name, usual| std::env::var(name).map_or(usual, |it| it.parse().expect("it is a number"));
+    let (rounds, mut compared) = (number("QUORATE_ROUNDS", 60), 0);
+    let mut script = Script { state: number("QUORATE_SEED", 1), is_valkey, durations: 0 };
+    let state: Vec<_> =
+        KEYS.iter().flat_map(|key| [request(["GET", key]), request(["TTL", key])]).collect();
+    for round in 0..rounds {
+        let [mut ours, mut theirs] = [Client::new(cluster.port(round % 3 + 1)), connect()];
+        for client in [&mut ours, &mut theirs] {
+            client.call(if round % 2 == 0 { "HELLO 2" } else { "HELLO 3" });
+            eventually("the keys are gone", || {
+                client.send(request(["DEL"].into_iter().chain(KEYS)));
+                client.reply().starts_with(':').then_some(())
+            });
+        }
+        let is_whole = (0..20).all(|_| {
+            let batch = script.batch();
+            compared += batch.len();
+            script.compare(&batch, &mut ours, &mut theirs)
+        });
+        if round % 30 == 29 {
+            (1..=3).for_each(|id| cluster.kill(id));
+            cluster.start_all();
+        }
+        for id in (1..=3).filter(|_| is_whole) {
+            script.compare(&state, &mut Client::new(cluster.port(id)), &mut connect());
+        }
+    }
+    println!("{compared} replies were those of {program}");
+}
