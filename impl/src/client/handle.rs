@@ -17,6 +17,7 @@ use crate::machine::level::ClusterLevel;
 use crate::machine::pending::Proposer;
 use crate::machine::sessions::pieces::{self, Piece};
 use crate::machine::sessions::{self, SessionId};
+use crate::runtime::members::Members;
 use crate::storage::record::Payload;
 use crate::telemetry::metrics::{Metrics, Sample};
 use crate::telemetry::vitals::VitalsWatch;
@@ -37,6 +38,7 @@ pub struct Handle {
     pub(crate) reads: ReadPath,
     pub(crate) view: watch::Receiver<ReadView>,
     pub(crate) level: watch::Receiver<ClusterLevel>,
+    pub(crate) members: Arc<Members>,
     pub(crate) vitals: VitalsWatch,
     pub(crate) metrics: Arc<Metrics>,
     pub(crate) inbox: Level,
@@ -106,7 +108,7 @@ impl Handle {
     /// Proposes an entry on this node or on its leader. A node that does not lead refuses the entry
     /// and names the leader, which gets the entry next. Gives up after [`ATTEMPTS`] nodes.
     async fn submit_entry(&self, entry: Payload) -> Result<Applied, ProposeError> {
-        if self.proposer.is_closed() {
+        if self.proposer.is_closed() || self.is_removed() {
             return Err(ProposeError::Stopped);
         }
         let mut leader = self.view().leader.unwrap_or(self.id);
@@ -162,6 +164,14 @@ impl Handle {
     #[must_use]
     pub fn level(&self) -> u32 {
         self.level.borrow().machine
+    }
+
+    /// Whether this node was a member, and has learned that it no longer is. It then refuses commands and
+    /// linearizable reads at once. Stop it only after [`Handle::change_members`] has returned: until then,
+    /// the others may need its vote.
+    #[must_use]
+    pub fn is_removed(&self) -> bool {
+        self.members.is_removed()
     }
 
     /// What the node published last: term, leader, commit index and lease.

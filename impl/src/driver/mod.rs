@@ -13,6 +13,7 @@ mod operate;
 pub(crate) mod outbox;
 mod perform;
 pub(crate) mod reads;
+pub(crate) mod removal;
 pub(crate) mod snapshots;
 
 use std::collections::BTreeMap;
@@ -20,7 +21,7 @@ use std::pin::Pin;
 use std::sync::Arc;
 
 use quorate_spec::{
-    Duration, Effects, Index, Input, Instant, Node, NodeId, Protocol, ReadView, WriteId,
+    Duration, Effects, Index, Input, Instant, Node, NodeId, Protocol, ReadView, Refusal, WriteId,
 };
 use quorate_sync::Published;
 use tokio::sync::{mpsc, watch};
@@ -32,6 +33,7 @@ use crate::driver::errors::StopReason;
 use crate::driver::leadership_transfers::Transfers;
 use crate::driver::outbox::PacketOutbox;
 use crate::driver::reads::{ReadRounds, WaitingReader};
+use crate::driver::removal::RemovalWatch;
 use crate::driver::snapshots::WantedSnapshots;
 use crate::machine::apply::ApplyQueue;
 use crate::machine::errors::ProposeError;
@@ -65,6 +67,7 @@ pub(crate) struct Driver<H> {
     pub(crate) changes: Changes,
     pub(crate) transfers: Transfers,
     pub(crate) reads: ReadRounds,
+    pub(crate) removal: RemovalWatch,
     pub(crate) inputs: Inputs,
     pub(crate) published: Arc<Published>,
     pub(crate) view: watch::Sender<ReadView>,
@@ -357,6 +360,7 @@ impl<H: NodeHost> Driver<H> {
             return Ok(());
         }
         let Packet { envelope, records, state } = packet;
+        self.removal.received(&self.node, &envelope.message);
         let source = match state {
             Some(bytes) => ContentSource::Snapshot(bytes),
             None if records.is_empty() => ContentSource::Protocol,
@@ -404,6 +408,9 @@ impl<H: NodeHost> Driver<H> {
     /// Passes the waiting reads to the node, without sending anything to the peers yet.
     fn ask_for_reads(&mut self) -> Result<Option<Instant>, StopReason> {
         self.reads.queue(self.inputs.came.drain(..));
+        if self.removal.members.is_removed() {
+            self.reads.refuse_all(Refusal::NotAVoter);
+        }
         let mut asked = None;
         while let Some(token) = self.reads.ask() {
             asked = Some(self.take_step(Input::Read(token), ContentSource::Protocol)?);

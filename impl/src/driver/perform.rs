@@ -40,6 +40,7 @@ impl<H: NodeHost> Driver<H> {
         let mut effects = std::mem::take(&mut self.effects);
         self.host.step(&self.protocol, &mut self.node, moment, input, &mut effects);
         self.observer.stepped(&self.node, &effects, moment.now);
+        self.removal.stepped(&self.node);
         let performed = self.perform(&mut effects, source, moment.now);
         self.effects = effects;
         performed?;

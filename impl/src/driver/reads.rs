@@ -35,7 +35,8 @@ pub enum ReadLevel {
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Error)]
 pub enum ReadError {
     /// The node lost leadership before it could serve the read. Retry, on this node or another one.
-    #[error("the read was not served: {0}")]
+    /// With [`Refusal::NotAVoter`], the node [was removed](crate::Handle::is_removed).
+    #[error("the read was not served: {}", reason(.0))]
     Refused(Refusal),
     /// Too many reads are waiting on this node. The limit is `Limits::waiting_reads`.
     #[error("too many reads are waiting on this node: retry a little later")]
@@ -43,6 +44,13 @@ pub enum ReadError {
     /// The node has stopped.
     #[error(transparent)]
     Stopped(#[from] Stopped),
+}
+
+fn reason(refusal: &Refusal) -> String {
+    match refusal {
+        Refusal::NotAVoter => "this node was removed from the cluster. Ask a member".to_owned(),
+        other => other.to_string(),
+    }
 }
 
 /// The channel to a waiting client. The client cancels its read by dropping its end.
@@ -172,6 +180,14 @@ impl ReadRounds {
         for reader in self.asked.remove(&token).unwrap_or_default() {
             // The client may have cancelled its read.
             let _ = reader.send(outcome);
+        }
+    }
+
+    /// Refuses all waiting reads. The node's later answers to their rounds find no client.
+    pub(crate) fn refuse_all(&mut self, refusal: Refusal) {
+        let asked = self.asked.values_mut().flat_map(|readers| readers.drain(..));
+        for reader in asked.chain(self.queued.drain(..)) {
+            let _ = reader.send(Err(ReadError::Refused(refusal)));
         }
     }
 

@@ -42,8 +42,10 @@ pub enum ProposeError {
         /// The maximum length: `Limits::proposal_bytes`, but never more than 256 MiB.
         limit: usize,
     },
-    /// Nothing happened. The node has stopped.
-    #[error("the node has stopped. The command was not applied: ask another node")]
+    /// Nothing happened. The node has stopped, or [was removed](crate::Handle::is_removed).
+    #[error(
+        "the node has stopped, or was removed from the cluster. The command was not applied: ask another node"
+    )]
     Stopped,
     /// The command was not applied and never will be: another entry was committed in its place.
     #[error(

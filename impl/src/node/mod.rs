@@ -12,7 +12,7 @@ use quorate_sync::Published;
 use thiserror::Error;
 use tokio::sync::{mpsc, watch};
 use tokio::task::JoinHandle;
-use tracing::{Instrument, info_span};
+use tracing::{Instrument, Span, info_span};
 
 use crate::client::handle::Handle;
 use crate::client::raise_level;
@@ -22,8 +22,9 @@ use crate::driver::errors::StopReason;
 use crate::driver::leadership_transfers::Transfers;
 use crate::driver::outbox::PacketOutbox;
 use crate::driver::reads::{ReadPath, ReadRounds};
+use crate::driver::removal::RemovalWatch;
 use crate::driver::snapshots::WantedSnapshots;
-use crate::driver::{Drive, Driver, Inputs};
+use crate::driver::{Drive, Driver, Driving, Inputs};
 use crate::machine::StateMachine;
 use crate::machine::apply::Applier;
 use crate::machine::level::ClusterLevel;
@@ -154,19 +155,28 @@ impl Builder {
             Arc::clone(&published),
             applied.clone(),
         );
-        let (stops, stopped) = watch::channel(None);
+        let ((stops, stopped), removal) = (watch::channel(None), RemovalWatch::new(&node));
         let handle = Handle {
             id,
             forwarder: letters.map(|letters| {
                 let (transport, proposer) = (Arc::clone(&transport), proposer.clone());
-                let (view, first) = (view.clone(), host.unique());
-                Forwarder::start(transport, letters, proposer, view, &limits, first, known)
+                let cluster = (view.clone(), Arc::clone(&removal.members));
+                Forwarder::start(
+                    transport,
+                    letters,
+                    proposer,
+                    cluster,
+                    &limits,
+                    host.unique(),
+                    known,
+                )
             }),
             proposer,
             control,
             reads,
             view,
             level,
+            members: Arc::clone(&removal.members),
             vitals: VitalsWatch { owner: observer.vitals(), applied },
             metrics: Arc::clone(&metrics),
             inbox: packets.level(),
@@ -195,6 +205,7 @@ impl Builder {
             wanted: WantedSnapshots::default(),
             logged_bytes: 0,
             budget,
+            removal,
             protocol,
             node,
             limits,
@@ -208,9 +219,7 @@ impl Builder {
             host,
         };
         drop(within);
-        let run = Drive::drive(driver);
-        let run = async move { drop(stops.send_replace(Some(run.await))) };
-        Ok(RunningNode { handle, driver: tokio::spawn(run.instrument(span)), applier })
+        Ok(RunningNode { handle, driver: spawn(Drive::drive(driver), stops, span), applier })
     }
 
     fn validate(&self) -> Result<(), StartError> {
@@ -229,6 +238,11 @@ impl Builder {
         let entries = self.limits.entries_per_snapshot;
         (SnapshotSchedule::new(entries, Arc::clone(&budget), base.index), budget)
     }
+}
+
+/// Runs the driver as a task, and publishes why it has stopped.
+fn spawn(run: Driving, stops: watch::Sender<Option<StopReason>>, span: Span) -> JoinHandle<()> {
+    tokio::spawn(async move { drop(stops.send_replace(Some(run.await))) }.instrument(span))
 }
 
 /// Restores the machine from the snapshot with which the log begins.

@@ -5,6 +5,7 @@ pub mod clock;
 pub(crate) mod host;
 pub(crate) mod limits;
 pub(crate) mod lock;
+pub(crate) mod members;
 pub(crate) mod random;
 pub(crate) mod stopped;
 pub(crate) mod task;

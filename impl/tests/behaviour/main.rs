@@ -17,6 +17,7 @@ mod patience;
 mod promises;
 mod questions;
 mod reads;
+mod removal;
 mod replication;
 mod sending;
 mod sessions;

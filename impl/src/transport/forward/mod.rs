@@ -25,6 +25,7 @@ use crate::machine::level::ClusterLevel;
 use crate::machine::pending::Proposer;
 use crate::runtime::limits::Limits;
 use crate::runtime::lock::lock;
+use crate::runtime::members::Members;
 use crate::runtime::stopped::Stopped;
 use crate::storage::record::Payload;
 use crate::transport::Transport;
@@ -39,6 +40,7 @@ pub(crate) struct Forwarder {
     questions: Arc<Questions>,
     /// Shows who leads.
     view: watch::Receiver<ReadView>,
+    members: Arc<Members>,
     patience: Duration,
     /// The newest level that this program knows.
     known: ClusterLevel,
@@ -115,7 +117,7 @@ impl Forwarder {
         transport: Arc<dyn Transport>,
         letters: Inbox<(NodeId, Payload)>,
         proposer: Proposer,
-        view: watch::Receiver<ReadView>,
+        (view, members): (watch::Receiver<ReadView>, Arc<Members>),
         limits: &Limits,
         first: u64,
         known: ClusterLevel,
@@ -127,7 +129,8 @@ impl Forwarder {
         };
         let (shared, patience) = (Arc::new(shared), limits.forward_patience);
         let questions = Arc::new(Questions::new(first));
-        let forwarder = Forwarder { transport, proposer, shared, questions, view, patience, known };
+        let forwarder =
+            Forwarder { transport, proposer, shared, questions, view, members, patience, known };
         tokio::spawn(forwarder.clone().serve(letters, limits.forwarded_proposals));
         forwarder
     }
@@ -249,6 +252,10 @@ impl Forwarder {
                         let _ = client.send(outcome);
                     }
                 }
+                // A removed node may not know it yet.
+                Some(Letter::Forward { ticket, .. }) if !self.members.contains(from) => {
+                    self.answer(from, ticket, Err(ProposeError::NotLeader { leader: None }));
+                }
                 Some(Letter::Forward { ticket, entry }) => {
                     let Ok(place) = Arc::clone(&room).try_acquire_owned() else {
                         self.answer(from, ticket, Err(ProposeError::Overloaded));
@@ -361,9 +368,18 @@ mod tests {
             Proposer { proposals: proposals_in, bytes, most_bytes: 1 << 20, stamper: None };
         let limits =
             Limits { forwarded_proposals: 16, forward_patience: NEVER, ..Limits::default() };
+        let members = Arc::new(Members::default());
+        members.set([LEADER, LIAR].into());
         let (view_in, view) = watch::channel(view(1, Some(LEADER)));
-        let forwarder =
-            Forwarder::start(transport, inbox, proposer, view, &limits, 7, ClusterLevel::default());
+        let forwarder = Forwarder::start(
+            transport,
+            inbox,
+            proposer,
+            (view, members),
+            &limits,
+            7,
+            ClusterLevel::default(),
+        );
         Desk { forwarder, posted, letters, view: view_in, proposals, connection }
     }
 
@@ -405,6 +421,17 @@ mod tests {
         let outcome = desk.forwarder.send(LEADER, [1].into()).await;
         assert_eq!(outcome, Err(ProposeError::Unreachable { leader: LEADER }));
         assert!(desk.posted.try_recv().is_err(), "the answer could not arrive");
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_command_of_a_removed_node_is_refused() {
+        let (mut desk, removed) = (desk(), NodeId(9));
+        let letter = Letter::Forward { ticket: 5, entry: [0].into() }.to_bytes();
+        desk.letters.try_send((removed, letter)).expect("there is room");
+        let outcome = Err(ProposeError::NotLeader { leader: None });
+        let refusal = (removed, Letter::Forwarded { ticket: 5, outcome }.to_bytes());
+        assert_eq!(soon(desk.posted.recv()).await, Some(refusal));
+        assert!(desk.proposals.try_recv().is_err());
     }
 
     /// Another node may name the new leader before this node has heard from it.
