@@ -267,7 +267,7 @@ pub use machine::{Applied, Command, Response, StateMachine};
 pub use memory::Cluster;
 pub use node::builder::Builder;
 pub use node::open::{Begin, NodeError, Site, TcpNode};
-pub use node::salvage::{Salvage, SalvageError};
+pub use node::salvage::{Salvage, SalvageError, Salvaged};
 pub use node::{RunningNode, StartError};
 pub use runtime::clock;
 pub use runtime::limits::{Limits, LimitsError, SessionLimits};

@@ -11,7 +11,7 @@ use std::os::unix::fs::FileExt;
 use std::os::windows::fs::FileExt;
 use std::path::{Path, PathBuf};
 
-use crate::disk::directory::sync_folder_of;
+use crate::disk::directory::{private_files, private_folders, sync_folder_of};
 use crate::storage::chunks;
 
 /// A folder on a disk. Clones share the same folder.
@@ -100,9 +100,14 @@ pub(crate) struct Folder(PathBuf);
 impl Folder {
     /// Opens a folder, or creates it.
     pub(super) fn open(path: &Path) -> io::Result<Folder> {
-        fs::create_dir_all(path)?;
+        private_folders().recursive(true).create(path)?;
         sync_folder_of(path)?;
         Ok(Folder(path.to_path_buf()))
+    }
+
+    /// A folder that should exist.
+    pub(super) fn at(path: PathBuf) -> Folder {
+        Folder(path)
     }
 }
 
@@ -114,8 +119,7 @@ impl DiskFolder for Folder {
     type File = File;
 
     fn create(&self, name: &str) -> io::Result<File> {
-        let options = OpenOptions::new().read(true).write(true).create(true).truncate(true).clone();
-        options.open(self.path(name))
+        private_files().read(true).truncate(true).open(self.path(name))
     }
 
     fn open(&self, name: &str) -> io::Result<File> {

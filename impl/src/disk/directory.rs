@@ -11,7 +11,7 @@
 //! directory has an `identity` but lacks another file, that file was lost, and it may have held
 //! votes.
 
-use std::fs::{self, File, OpenOptions, TryLockError};
+use std::fs::{self, DirBuilder, File, OpenOptions, TryLockError};
 use std::hash::{BuildHasher, RandomState};
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
@@ -77,7 +77,7 @@ impl Directory {
         node: NodeId,
         id: Option<DirectoryId>,
     ) -> Result<Directory, OpenError> {
-        make(path).map_err(OpenError::io("create", path))?;
+        make(path, &private_folders()).map_err(OpenError::io("create", path))?;
         // This check comes before locking, because the lock is a file in the directory.
         if !exists(path) {
             refuse_foreign(path)?;
@@ -90,12 +90,7 @@ impl Directory {
         };
         let found = parse(path, &text)?;
         let path = path.to_path_buf();
-        if found.cluster != cluster {
-            return Err(OpenError::OtherCluster { path, expected: cluster, found: found.cluster });
-        }
-        if found.node != node {
-            return Err(OpenError::OtherNode { path, expected: node, found: found.node });
-        }
+        check_owner(&path, &found, cluster, node)?;
         // The process that created the directory may have been killed before this name was durable.
         sync_folder_of(&identity).map_err(OpenError::io("sync", &path))?;
         Ok(Directory { path, identity: found, is_new: false, _lock: lock })
@@ -110,6 +105,20 @@ impl Directory {
         let lock = lock(path)?;
         let (path, identity) = (path.to_path_buf(), parse(path, &text)?);
         Ok(Directory { path, identity, is_new: false, _lock: lock })
+    }
+
+    /// Opens the existing directory of this node, and writes nothing.
+    pub(super) fn read_only(
+        path: &Path,
+        cluster: u64,
+        node: NodeId,
+    ) -> Result<Directory, OpenError> {
+        let identity = parse(path, &text_of(&path.join(IDENTITY))?.unwrap_or_default())?;
+        check_owner(path, &identity, cluster, node)?;
+        // A copy of the directory may lack the empty file. No node has that copy open then.
+        let file = if path.join(LOCK).exists() { path.join(LOCK) } else { path.join(IDENTITY) };
+        let lock = hold(File::open(&file).map_err(OpenError::io("open", &file))?, path)?;
+        Ok(Directory { path: path.to_path_buf(), identity, is_new: false, _lock: lock })
     }
 
     /// Completes a new directory. Everything else in it must already be durable.
@@ -133,6 +142,22 @@ impl Directory {
     }
 }
 
+fn check_owner(
+    path: &Path,
+    found: &DirectoryIdentity,
+    cluster: u64,
+    node: NodeId,
+) -> Result<(), OpenError> {
+    let path = path.to_path_buf();
+    if found.cluster != cluster {
+        return Err(OpenError::OtherCluster { path, expected: cluster, found: found.cluster });
+    }
+    if found.node != node {
+        return Err(OpenError::OtherNode { path, expected: node, found: found.node });
+    }
+    Ok(())
+}
+
 /// Whether there is a node's directory at this path.
 pub(super) fn exists(path: &Path) -> bool {
     path.join(IDENTITY).exists()
@@ -144,14 +169,15 @@ pub(super) fn is_unfinished(path: &Path) -> bool {
 }
 
 /// Creates the directory and its parents. Their names are durable before anything is in them.
-fn make(path: &Path) -> io::Result<()> {
+fn make(path: &Path, builder: &DirBuilder) -> io::Result<()> {
     if path.is_dir() {
         return Ok(());
     }
     if let Some(above) = path.parent().filter(|above| !above.as_os_str().is_empty()) {
-        make(above)?;
+        // Others may keep their files in these too.
+        make(above, &DirBuilder::new())?;
     }
-    match fs::create_dir(path) {
+    match builder.create(path) {
         // Another process has created it in the meantime.
         Err(_) if path.is_dir() => {}
         made => made?,
@@ -217,13 +243,34 @@ fn refuse_foreign(path: &Path) -> Result<(), OpenError> {
 
 fn lock(path: &Path) -> Result<Lock, OpenError> {
     let file = path.join(LOCK);
-    let options = OpenOptions::new().write(true).create(true).truncate(false).open(&file);
-    let lock = options.map_err(OpenError::io("open", &file))?;
+    let lock = private_files().open(&file).map_err(OpenError::io("open", &file))?;
+    hold(lock, path)
+}
+
+fn hold(lock: File, path: &Path) -> Result<Lock, OpenError> {
     match lock.try_lock() {
         Ok(()) => Ok(Lock(lock)),
         Err(TryLockError::WouldBlock) => Err(OpenError::InUse(path.to_path_buf())),
-        Err(TryLockError::Error(error)) => Err(OpenError::io("lock", &file)(error)),
+        Err(TryLockError::Error(error)) => Err(OpenError::io("lock", &path.join(LOCK))(error)),
     }
+}
+
+/// Opens a file for writing. A new one is for its owner alone.
+pub(super) fn private_files() -> OpenOptions {
+    let mut options = OpenOptions::new();
+    options.write(true).create(true);
+    #[cfg(unix)]
+    std::os::unix::fs::OpenOptionsExt::mode(&mut options, 0o600);
+    options
+}
+
+/// Creates folders for their owner alone.
+pub(super) fn private_folders() -> DirBuilder {
+    let mut builder = DirBuilder::new();
+    builder.recursive(false);
+    #[cfg(unix)]
+    std::os::unix::fs::DirBuilderExt::mode(&mut builder, 0o700);
+    builder
 }
 
 /// The text in a file, or `None` if the file does not exist.
@@ -253,7 +300,7 @@ pub(super) fn replace(path: &Path, bytes: &[u8]) -> Result<(), OpenError> {
 }
 
 fn write_synced(path: &Path, bytes: &[u8]) -> io::Result<()> {
-    let mut file = File::create(path)?;
+    let mut file = private_files().truncate(true).open(path)?;
     file.write_all(bytes)?;
     file.sync_all()
 }

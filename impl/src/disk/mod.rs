@@ -27,6 +27,7 @@ pub(crate) mod log_writer;
 #[cfg(test)]
 mod panics;
 mod peer_directories;
+pub(crate) mod read_only;
 mod recent_entries;
 mod recovery;
 #[cfg(unix)]

@@ -31,6 +31,9 @@ pub(super) struct Recovered<D: DiskFolder> {
     pub(super) recent: usize,
 }
 
+/// Gets the damage before which the log is intact. If it returns no error, the log ends there.
+pub(super) type OnDamage<'a> = &'a mut dyn FnMut(OpenError) -> Result<(), OpenError>;
+
 /// Recovers the log. `marked` is the last group that is known to have been durable. The entries that
 /// stay in memory have at most `recent` bytes.
 pub(super) fn recover<D: DiskFolder>(
@@ -38,6 +41,7 @@ pub(super) fn recover<D: DiskFolder>(
     format: Format,
     marked: u64,
     recent: usize,
+    on_damage: OnDamage<'_>,
 ) -> Result<Recovered<D>, OpenError> {
     let numbers = segments::list(disk).map_err(OpenError::io("list", &disk.path("")))?;
     if numbers.is_empty() {
@@ -52,10 +56,9 @@ pub(super) fn recover<D: DiskFolder>(
         let path = disk.path(&segments::name(segment));
         if position > 0 && segment != end.segment + 1 {
             let missing = disk.path(&segments::name(end.segment + 1));
-            return Err(OpenError::damaged(
-                &missing,
-                format!("it is missing; {}", replay.describe_intact_part()),
-            ));
+            let what = format!("it is missing; {}", replay.describe_intact_part());
+            on_damage(OpenError::damaged(&missing, what))?;
+            break;
         }
         let io = |error| OpenError::io("read", &path)(error);
         let file = Arc::new(disk.open(&segments::name(segment)).map_err(io)?);
@@ -98,10 +101,13 @@ pub(super) fn recover<D: DiskFolder>(
         if let Some(why) = was_durable {
             let what =
                 format!("group {} at byte {offset} cannot be read, and {why}", replay.group + 1);
-            return Err(OpenError::damaged(
+            on_damage(OpenError::damaged(
                 &path,
                 format!("{what}; {}", replay.describe_intact_part()),
-            ));
+            ))?;
+            files.insert(segment, file);
+            end = here;
+            break;
         }
         if is_last && position > 0 && offset == 0 {
             // The node crashed after it had created this segment, but before it wrote a group. Otherwise

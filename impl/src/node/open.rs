@@ -275,15 +275,12 @@ impl Builder {
 }
 
 /// Opens the directory.
-pub(super) async fn open_storage(
-    options: DiskOptions,
-    directory: PathBuf,
-) -> Result<DiskStorage, OpenError> {
+async fn open_storage(options: DiskOptions, directory: PathBuf) -> Result<DiskStorage, OpenError> {
     on_a_thread(|| DiskStorage::open(directory, options)).await
 }
 
 /// Does the work on a thread that may wait for the disk.
-async fn on_a_thread<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> T {
+pub(super) async fn on_a_thread<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> T {
     let done = tokio::task::spawn_blocking(work);
     done.await.unwrap_or_else(|ended| match ended.try_into_panic() {
         Ok(panic) => std::panic::resume_unwind(panic),

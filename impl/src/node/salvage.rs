@@ -3,14 +3,15 @@
 
 use std::path::PathBuf;
 
-use quorate_spec::{Configuration, EntryId, Index, NodeId};
+use quorate_spec::{EntryId, Index, NodeId};
 use thiserror::Error;
 
-use crate::disk::{DiskOptions, DiskStorage, OpenError};
+use crate::disk::read_only::open_intact;
+use crate::disk::{DiskStorage, OpenError};
 use crate::machine::StateMachine;
 use crate::machine::sessions::Sessions;
 use crate::node::StartError;
-use crate::node::open::open_storage;
+use crate::node::open::on_a_thread;
 use crate::runtime::limits::SessionLimits;
 use crate::storage::record::Content;
 use crate::storage::{Storage, StorageError, Stretch};
@@ -27,6 +28,16 @@ pub struct Salvage {
     pub id: NodeId,
     /// The limits of sessions with which the cluster ran.
     pub sessions: SessionLimits,
+}
+
+/// What [`Salvage::read_intact`] has applied.
+#[derive(Clone, PartialEq, Eq, Debug)]
+#[non_exhaustive]
+pub struct Salvaged {
+    /// The last entry.
+    pub last: EntryId,
+    /// The damage after that entry. `None` if the whole log is intact.
+    pub damage: Option<String>,
 }
 
 /// Why the data of a directory is unusable.
@@ -61,14 +72,35 @@ impl Salvage {
     /// Give the data to a new cluster with another name. The old one must never run again.
     ///
     /// # Errors
-    /// [`SalvageError`] says what is wrong with the directory.
+    /// [`SalvageError`] says what is wrong with the directory. After damage in the log,
+    /// [`Salvage::read_intact`] may still save a part.
     pub async fn read<M: StateMachine>(self, machine: M) -> Result<EntryId, SalvageError> {
+        self.apply(machine, false).await.map(|salvaged| salvaged.last)
+    }
+
+    /// Like [`Salvage::read`], but applies a damaged log up to the damage. Writes that this node has
+    /// acknowledged are missing then.
+    ///
+    /// # Errors
+    /// [`SalvageError`] says why no part of the directory is usable.
+    pub async fn read_intact<M: StateMachine>(self, machine: M) -> Result<Salvaged, SalvageError> {
+        self.apply(machine, true).await
+    }
+
+    async fn apply<M: StateMachine>(
+        self,
+        machine: M,
+        accepts_damage: bool,
+    ) -> Result<Salvaged, SalvageError> {
         let Salvage { directory, cluster, id, sessions } = self;
         if !DiskStorage::is_at(&directory) {
             return Err(SalvageError::NothingThere(directory));
         }
-        let options = DiskOptions::new(cluster.number(), id, Configuration::default());
-        let storage = open_storage(options, directory).await?;
+        let opened = on_a_thread(move || open_intact(&directory, cluster.number(), id)).await?;
+        let (storage, damage) = match opened {
+            (_, Some(damage)) if !accepts_damage => return Err(damage.into()),
+            opened => opened,
+        };
         let log = storage.recovered().log;
         let mut machine = super::restored(Sessions::new(machine, sessions), log.base(), &storage)?;
         let (mut done, last) = (log.base(), log.last());
@@ -87,6 +119,11 @@ impl Salvage {
             applied.map_err(|error| SalvageError::NotApplied(done.index, error.to_string()))?;
         }
         storage.close().await;
-        Ok(last)
+        let damage = damage.map(|error| match error {
+            // Without the advice for a node that should start.
+            OpenError::Damaged { path, what } => format!("{} is damaged: {what}", path.display()),
+            other => other.to_string(),
+        });
+        Ok(Salvaged { last, damage })
     }
 }

@@ -14,5 +14,6 @@ mod members;
 mod patience;
 mod refusals;
 mod rig;
+mod salvage;
 mod snapshots;
 mod wiped;
