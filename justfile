@@ -50,7 +50,12 @@ simulate SCALE="10":
 
 # Test real nodes under kills, power cuts, broken links and bad disks (two minutes, as root)
 campaign *ARGUMENTS:
-    cargo run -p quorate-tests --example campaign --locked -- {{ARGUMENTS}}
+    cargo build -p quorate-server -p quorate-campaign --locked
+    target/debug/campaign {{ARGUMENTS}}
+
+# Measure the key-value server's time and memory, from 100,000 to 1,000,000 keys
+scale *ARGUMENTS:
+    cargo bench -p quorate-server --bench scale --locked -- {{ARGUMENTS}}
 
 # Run all checks, and write CLAIMS.md and model/results.json
 claims:

@@ -57,6 +57,8 @@ enum ServerCommand {
     Members(operator::MembersCommand),
     /// Hands leadership over to another node
     Transfer(operator::TransferCommand),
+    /// Has one node take a snapshot now, so that it can free the disk space of its log
+    Snapshot(operator::SnapshotCommand),
     /// Saves all keys to a file, while the cluster works
     Backup(operator::Backup),
     /// Loads a backup into a cluster without keys
@@ -111,6 +113,7 @@ async fn run(command: ServerCommand) -> Result<(), CommandError> {
         ServerCommand::Status(status) => status.run().await,
         ServerCommand::Members(members) => members.run().await,
         ServerCommand::Transfer(transfer) => transfer.run().await,
+        ServerCommand::Snapshot(snapshot) => snapshot.run().await,
         ServerCommand::Backup(backup) => backup.run().await,
         ServerCommand::Restore(restore) => restore.run().await,
         ServerCommand::Recover(recover) => recover.run().await,

@@ -12,13 +12,11 @@
 //! | `strategy` | generates random runs, and shrinks a failing one |
 //! | `search` | looks for a failing run in many random ones |
 //! | `page` | drives a browser |
-//! | `register` | checks whether the history of a register is linearizable |
 //!
 //! `QUORATE_SCALE=100 cargo test -p quorate-tests` tries a hundred times as many runs.
 
 #[cfg(all(unix, feature = "browser"))]
 mod page;
-pub mod register;
 mod search;
 mod strategy;
 

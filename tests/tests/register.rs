@@ -1,7 +1,7 @@
 //! The checker of histories finds each kind of wrong answer, and agrees with Stateright's.
 
 use proptest::prelude::*;
-use quorate_tests::register::{Action, EMPTY, Operation, Outcome, Value, check};
+use quorate_campaign::register::{Action, EMPTY, Operation, Outcome, Value, check};
 use stateright::semantics::{ConsistencyTester, LinearizabilityTester, SequentialSpec};
 
 /// An operation of client 1 that begins and ends at these moments.

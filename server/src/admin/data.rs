@@ -1,4 +1,4 @@
-//! Backups and restores over HTTP.
+//! Snapshots, backups and restores over HTTP.
 //!
 //! A restore passes the keys through the log in slices, and every node keeps them aside. One last entry makes
 //! all of them visible, once the checksum of the backup has proved right.
@@ -17,7 +17,7 @@ use tokio::sync::{OwnedSemaphorePermit, mpsc};
 use tokio::task::{JoinSet, spawn_blocking};
 use tokio::time::timeout;
 
-use super::report::Restored;
+use super::report::{Restored, SnapshotTaken};
 use super::stream::{self, PieceReader, STALL};
 use super::{Admin, Refused};
 use crate::serve::proposals::{Caller, Proposals, Unanswered};
@@ -34,6 +34,14 @@ const SLICES: usize = 8;
 const PATIENCE: Duration = Duration::from_secs(60);
 
 type KeySlice = Vec<SavedKey<Vec<u8>>>;
+
+/// Takes a snapshot at this node, so that it can compact its log.
+pub(super) async fn snapshot(
+    State(admin): State<Arc<Admin>>,
+) -> Result<Json<SnapshotTaken>, Refused> {
+    let last = admin.node.snapshot().await.map_err(Refused::unavailable)?;
+    Ok(Json(SnapshotTaken { id: admin.node.id().0, snapshot: last.0 }))
+}
 
 /// Sends a backup of all keys. It contains every write that was acknowledged before the request.
 pub(super) async fn backup(State(admin): State<Arc<Admin>>) -> Result<Body, Refused> {

@@ -86,6 +86,7 @@ fn router(admin: Arc<Admin>) -> Router {
         .route("/members", post(nodes::members))
         .route("/transfer", post(nodes::transfer))
         .route("/campaign", post(change::campaign))
+        .route("/snapshot", post(data::snapshot))
         .route("/backup", get(data::backup))
         .route("/restore", post(data::restore))
         .layer(DefaultBodyLimit::max(LONGEST_BODY))

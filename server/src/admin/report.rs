@@ -82,6 +82,14 @@ pub(crate) struct Leader {
     pub(crate) leader: Option<u64>,
 }
 
+/// The result of `POST /snapshot`.
+#[derive(Clone, Serialize, Deserialize, Debug)]
+pub(crate) struct SnapshotTaken {
+    pub(crate) id: u64,
+    /// The last entry that the node's snapshot covers.
+    pub(crate) snapshot: u64,
+}
+
 /// The result of `POST /restore`.
 #[derive(Clone, Serialize, Deserialize, Debug)]
 pub(crate) struct Restored {

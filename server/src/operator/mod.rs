@@ -19,7 +19,7 @@ pub(crate) use self::forget::Forget;
 pub(crate) use self::recover::Recover;
 pub(crate) use self::status::StatusCommand;
 use crate::CommandError;
-use crate::admin::report::{Leader, MembersRequest, Membership, TransferRequest};
+use crate::admin::report::{Leader, MembersRequest, Membership, SnapshotTaken, TransferRequest};
 use crate::serve::options::{CommaList, MemberAddress};
 
 /// Changes the members of the cluster
@@ -133,6 +133,24 @@ impl TransferCommand {
         show(&self.target, &now, || match now.leader {
             Some(leader) => format!("Node {leader} leads now."),
             None => "The leader has changed.".to_owned(),
+        })
+    }
+}
+
+/// Has one node take a snapshot now, so that it can free the disk space of its log
+#[derive(Args, Debug)]
+pub(crate) struct SnapshotCommand {
+    #[command(flatten)]
+    target: AdminTarget,
+}
+
+impl SnapshotCommand {
+    pub(crate) async fn run(self) -> Result<(), CommandError> {
+        let client = AdminClient::new(&self.target)?;
+        let taken: SnapshotTaken =
+            client.supervise("Taking a snapshot", client.post("/snapshot", "")).await?;
+        show(&self.target, &taken, || {
+            format!("Node {} has a snapshot up to entry {}.", taken.id, taken.snapshot)
         })
     }
 }

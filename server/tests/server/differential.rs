@@ -183,6 +183,8 @@ fn a_cluster_answers_as_valkey_does_also_after_a_restart() {
             script.compare(&batch, &mut ours, &mut theirs)
         });
         if round % 30 == 29 {
+            // Node 1 starts from a snapshot, and the others from their logs.
+            cluster.operate(1, &["snapshot"]);
             (1..=3).for_each(|id| cluster.kill(id));
             cluster.start_all();
         }

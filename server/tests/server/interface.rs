@@ -82,6 +82,7 @@ fn outputs(cluster: &mut Cluster, facts: &mut Facts) {
         &["backup", text(&file)][..],
         &["restore", text(&file)],
         &["transfer", "1"],
+        &["snapshot"],
         &["members", "add", "--learner", &two],
     ] {
         fields(&format!("json {} ", command[0]), &cluster.operate(1, command), facts);

@@ -7,7 +7,7 @@ use std::os::unix::fs::PermissionsExt;
 use std::process::{Command, Stdio};
 
 use crate::client::{Client, request};
-use crate::cluster::{Cluster, QUORATE, eventually, has, text};
+use crate::cluster::{Cluster, Process, QUORATE, eventually, has, text};
 
 /// What a command that must fail prints.
 fn refusal(command: &mut Command) -> String {
@@ -46,6 +46,15 @@ fn a_restore_that_breaks_off_leaves_no_key() {
     ));
     assert_eq!(client.reply(), "+OK\r\n");
     cluster.operate(1, &["backup", text(&file)]);
+    client.send(request(["DEL".to_owned()].into_iter().chain(keys())));
+    assert_eq!(client.reply(), ":3000\r\n");
+
+    // No moment of a restore shows some of the keys, so no Ctrl-C can leave some.
+    let restore = cluster.command(1, &["restore", text(&file)]).stdout(Stdio::null()).spawn();
+    let _restore = Process(restore.expect("the program runs"));
+    let first =
+        eventually("there are keys", || Some(client.insist("DBSIZE")).filter(|it| it != ":0\r\n"));
+    assert_eq!(first, ":3000\r\n");
     client.send(request(["DEL".to_owned()].into_iter().chain(keys())));
     assert_eq!(client.reply(), ":3000\r\n");
 

@@ -59,8 +59,11 @@ fn a_rolling_upgrade_under_load_loses_no_write() {
     replace(&mut cluster, 2, new);
     exercise(&cluster, &[3, 2, 1]);
 
-    // The last old node dies. The one that replaces it is old too, and reads all that the new ones wrote.
+    // The last old node dies. The one that replaces it is old too, and reads what the new ones wrote.
     cluster.lose(3);
+    for id in [1, 2] {
+        cluster.operate(id, &["snapshot"]);
+    }
     let four = cluster.plan(4);
     cluster.use_program(4, released);
     cluster.start(4);

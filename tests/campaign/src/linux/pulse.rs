@@ -9,6 +9,8 @@ pub(crate) struct Pulse {
     pub(crate) stop: AtomicBool,
     /// Tells the client of long values to write.
     pub(crate) long_values: AtomicBool,
+    /// Set if a long value came back with other bytes.
+    pub(crate) is_garbled: AtomicBool,
     done: AtomicU64,
     /// Writes that were acknowledged, by node.
     writes: Vec<AtomicU64>,
@@ -38,6 +40,7 @@ impl Pulse {
             began: Instant::now(),
             stop: AtomicBool::new(false),
             long_values: AtomicBool::new(false),
+            is_garbled: AtomicBool::new(false),
             done: AtomicU64::new(0),
             writes: (0..nodes).map(|_| AtomicU64::new(0)).collect(),
             last_write: AtomicU64::new(0),

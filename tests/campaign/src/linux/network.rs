@@ -8,8 +8,12 @@
 //! ```
 
 use std::fs::File;
+use std::os::fd::AsFd;
 use std::os::unix::process::CommandExt;
+use std::path::Path;
 use std::process::{Child, Command, Stdio};
+
+use rustix::thread::{LinkNameSpaceType, move_into_link_name_space};
 
 use super::tools::{Failure, run};
 
@@ -19,27 +23,32 @@ const STRANGERS: usize = 9;
 const NOWHERE: &str = "02:00:00:00:00:01";
 
 pub(crate) struct Network {
-    nodes: usize,
     strangers: Option<Child>,
 }
 
-/// Where a node listens for its peers.
-pub(crate) fn address(node: usize) -> String {
-    format!("10.77.0.{node}:7000")
+/// Where the node with this id listens for its peers. Its last digit is its machine.
+pub(crate) fn address(id: usize) -> String {
+    format!("10.77.0.{}:{}", id % 10, 7000 + id / 10)
 }
 
-/// A command that runs this very program in the namespace of a node.
-fn inside(namespace: &str) -> Result<Command, Failure> {
+/// Moves this thread into the namespace of a node.
+pub(crate) fn enter(node: usize) -> std::io::Result<()> {
+    let namespace = File::open(format!("/run/netns/node{node}"))?;
+    Ok(move_into_link_name_space(namespace.as_fd(), Some(LinkNameSpaceType::Network))?)
+}
+
+/// A command that runs the program in this namespace.
+fn inside(namespace: &str, program: &Path) -> Command {
     let mut command = Command::new("nsenter");
-    command.arg(format!("--net=/run/netns/{namespace}")).arg(std::env::current_exe()?);
+    command.arg(format!("--net=/run/netns/{namespace}")).arg(program);
     // Ctrl-C in a terminal reaches the whole group, and only the campaign itself is to hear it.
     command.process_group(0).stdin(Stdio::null());
-    Ok(command)
+    command
 }
 
 /// See [`inside`].
-pub(crate) fn on_node(node: usize) -> Result<Command, Failure> {
-    inside(&format!("node{node}"))
+pub(crate) fn on_node(node: usize, program: &Path) -> Command {
+    inside(&format!("node{node}"), program)
 }
 
 impl Network {
@@ -58,7 +67,7 @@ impl Network {
             run(&format!("tc -n {name} qdisc add dev eth0 root tbf {shape}"))?;
         }
         join("strangers", STRANGERS)?;
-        Ok(Network { nodes, strangers: None })
+        Ok(Network { strangers: None })
     }
 
     /// Cuts a node off from all others, or joins it again.
@@ -80,10 +89,10 @@ impl Network {
     }
 
     /// Opens silent connections to the peer port of each node, and replaces those that a node closes.
-    pub(crate) fn call_strangers(&mut self, each: usize) -> Result<(), Failure> {
+    pub(crate) fn call_strangers(&mut self, each: usize, ids: &[usize]) -> Result<(), Failure> {
         self.cut(STRANGERS, false)?;
-        let mut command = inside("strangers")?;
-        command.args(["silent", &each.to_string()]).args((1..=self.nodes).map(address));
+        let mut command = inside("strangers", &std::env::current_exe()?);
+        command.args(["silent", &each.to_string()]).args(ids.iter().copied().map(address));
         self.strangers =
             Some(command.stdout(Stdio::null()).stderr(File::open("/dev/null")?).spawn()?);
         Ok(())

@@ -8,7 +8,7 @@ use std::process::{Command, Stdio};
 pub(crate) type Failure = Box<dyn std::error::Error + Send + Sync>;
 
 /// Each tool that the campaign calls, and the Debian package that has it.
-const TOOLS: [(&str, &str); 11] = [
+const TOOLS: [(&str, &str); 12] = [
     ("ip", "iproute2"),
     ("tc", "iproute2"),
     ("unshare", "util-linux"),
@@ -20,6 +20,7 @@ const TOOLS: [(&str, &str); 11] = [
     ("mkfs.ext4", "e2fsprogs"),
     ("perl", "perl-base"),
     ("sh", "dash"),
+    ("faketime", "faketime"),
 ];
 
 /// Names the tools that are missing, and how to install them.

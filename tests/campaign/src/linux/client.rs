@@ -1,22 +1,20 @@
 //! The clients. Each one writes down what it asked, and what it learned.
 
-use std::io::{self, BufRead, BufReader, Write};
-use std::os::unix::net::UnixStream;
-use std::path::{Path, PathBuf};
+use std::io;
 use std::sync::atomic::Ordering::Relaxed;
 use std::thread;
 use std::time::Duration;
 
-use quorate_tests::register::{Action, EMPTY, Operation, Outcome, Value};
+use quorate_campaign::register::{Action, EMPTY, Operation, Outcome, Value};
 
-use super::cluster;
+use super::connection::{Connection, Reply};
 use super::pulse::Pulse;
 use super::random::Random;
 
 /// The registers that all clients share. The last one takes the long values.
 pub(crate) const KEYS: [&str; 6] = ["a", "b", "c", "d", "e", "long"];
 const LONG: usize = KEYS.len() - 1;
-/// Longer than a node takes to give a forwarded write up.
+/// Longer than a node takes to give a command up.
 const PATIENCE: Duration = Duration::from_secs(8);
 /// A long value takes seconds on a slow link.
 const LONG_PATIENCE: Duration = Duration::from_secs(30);
@@ -25,47 +23,28 @@ const MEBIBYTE: usize = 1 << 20;
 /// The operations on each key.
 pub(crate) type Histories = [Vec<Operation>; KEYS.len()];
 
-/// A connection to a node.
-pub(crate) struct Connection(BufReader<UnixStream>);
-
-impl Connection {
-    pub(crate) fn open(folder: &Path, node: usize, patience: Duration) -> io::Result<Connection> {
-        let stream = UnixStream::connect(cluster::socket(folder, node))?;
-        stream.set_read_timeout(Some(patience))?;
-        stream.set_write_timeout(Some(patience))?;
-        Ok(Connection(BufReader::new(stream)))
-    }
-
-    /// The answer to a line. After an error the outcome is unknown.
-    pub(crate) fn ask(&mut self, line: &str) -> io::Result<String> {
-        self.0.get_mut().write_all(format!("{line}\n").as_bytes())?;
-        let mut answer = String::new();
-        self.0.read_line(&mut answer)?;
-        let answer = answer.strip_suffix('\n').ok_or(io::ErrorKind::UnexpectedEof)?;
-        Ok(answer.to_owned())
-    }
-}
-
 /// Follows who leads, until the campaign ends.
-pub(crate) fn watch_leader(folder: &Path, pulse: &Pulse) {
+pub(crate) fn watch_leader(pulse: &Pulse) {
     let ask = |node| {
-        let answer = Connection::open(folder, node, Duration::from_millis(200))?.ask("leader")?;
-        let mut numbers = answer.split(' ').skip(1).map_while(|word| word.parse().ok());
-        if let (Some(leader), Some(term)) = (numbers.next(), numbers.next()) {
-            pulse.saw_leader(leader, term);
-        }
-        io::Result::Ok(())
+        let reply =
+            Connection::open(node, Duration::from_millis(200)).ok()?.ask(&["INFO replication"]);
+        let Reply::Text(info) = reply.ok()? else { return None };
+        let number =
+            |name| info.lines().find_map(|line| line.strip_prefix(name)?.parse::<u64>().ok());
+        // The last digit of an id is its machine.
+        Some((number("raft_leader:")? % 10, number("raft_term:")?))
     };
     while !pulse.stop.load(Relaxed) {
         // A node that is down is asked again soon.
-        (1..=pulse.nodes()).for_each(|node| drop(ask(node)));
+        (1..=pulse.nodes())
+            .filter_map(ask)
+            .for_each(|(leader, term)| pulse.saw_leader(leader, term));
         thread::sleep(Duration::from_millis(50));
     }
 }
 
 pub(crate) struct Client<'p> {
     number: usize,
-    folder: PathBuf,
     pulse: &'p Pulse,
     random: Random,
     written: u64,
@@ -75,10 +54,9 @@ pub(crate) struct Client<'p> {
 }
 
 impl<'p> Client<'p> {
-    pub(crate) fn new(number: usize, folder: &Path, pulse: &'p Pulse, seed: u64) -> Client<'p> {
+    pub(crate) fn new(number: usize, pulse: &'p Pulse, seed: u64) -> Client<'p> {
         Client {
             number,
-            folder: folder.to_owned(),
             pulse,
             random: Random(seed.wrapping_add(number as u64)),
             written: 0,
@@ -102,11 +80,7 @@ impl<'p> Client<'p> {
 
     /// Asks one node, until it refuses something or something remains unknown.
     fn visit(&mut self, node: usize) -> io::Result<()> {
-        let mut connection = Connection::open(&self.folder, node, PATIENCE)?;
-        // Half of the clients leave retries to a session.
-        if self.number.is_multiple_of(2) && connection.ask("session")? != "ok" {
-            return Err(io::ErrorKind::ConnectionRefused.into());
-        }
+        let mut connection = Connection::open(node, PATIENCE)?;
         for _ in 0..=self.random.below(60) {
             let key = self.random.below(KEYS.len());
             let action = match self.random.below(5) {
@@ -137,14 +111,18 @@ impl<'p> Client<'p> {
                 continue;
             }
             // A short value at the end, so that later snapshots are short again.
-            let length = if wanted { (20 + self.random.below(41)) * MEBIBYTE } else { 0 };
+            let length = if wanted { (10 + self.random.below(22)) * MEBIBYTE } else { 0 };
             let node = 1 + self.random.below(self.pulse.nodes());
-            let connection = Connection::open(&self.folder, node, LONG_PATIENCE);
-            let Ok(mut connection) = connection else { continue };
-            if connection.ask("session").is_ok_and(|answer| answer == "ok") {
-                let action = Action::Write(self.new_value());
-                let outcome = self.perform(&mut connection, node, LONG, action, length);
-                is_long = wanted || !matches!(outcome, Outcome::Found(_));
+            let Ok(mut connection) = Connection::open(node, LONG_PATIENCE) else { continue };
+            let action = Action::Write(self.new_value());
+            let outcome = self.perform(&mut connection, node, LONG, action, length);
+            is_long = wanted || !matches!(outcome, Outcome::Found(_));
+            if let Ok(Reply::List(pair)) = connection.ask(&["MGET long bytes"])
+                && let [Reply::Text(value), bytes] = &pair[..]
+            {
+                let is_whole =
+                    matches!(bytes, Reply::Text(it) if *it == value.repeat(it.len() / value.len()));
+                self.pulse.is_garbled.fetch_or(!is_whole, Relaxed);
             }
         }
         self.histories
@@ -166,7 +144,7 @@ impl<'p> Client<'p> {
     }
 
     fn read(&mut self, node: usize, key: usize) -> io::Result<Outcome> {
-        let mut connection = Connection::open(&self.folder, node, PATIENCE)?;
+        let mut connection = Connection::open(node, PATIENCE)?;
         Ok(self.perform(&mut connection, node, key, Action::Read, 0))
     }
 
@@ -185,19 +163,29 @@ impl<'p> Client<'p> {
         length: usize,
     ) -> Outcome {
         let name = KEYS[key];
-        let line = match action {
-            Action::Read => format!("get {name}"),
-            Action::Write(value) => format!("put {name} {value} {length}"),
-            Action::CompareAndSet { expected, new } => format!("cas {name} {expected} {new}"),
+        let command = match action {
+            Action::Read => format!("GET {name}"),
+            Action::Write(value) => format!("SET {name} {value} GET"),
+            Action::CompareAndSet { expected: EMPTY, new } => format!("SET {name} {new} NX GET"),
+            Action::CompareAndSet { expected, new } => {
+                format!("SET {name} {new} IFEQ {expected} GET")
+            }
+        };
+        // The long bytes have a key of their own, so that readers of the register need not fetch them.
+        let bytes = match action {
+            Action::Write(value) if key == LONG => {
+                let value = value.to_string();
+                Some(format!("SET bytes {}", value.repeat(length / value.len())))
+            }
+            _ => None,
         };
         let asked = self.pulse.now();
-        let answer = connection.ask(&line);
-        let answered = self.pulse.now();
-        let outcome = match answer.as_deref().map(|answer| answer.split_once(' ')) {
-            Ok(Some(("ok", value))) => value.parse().map_or(Outcome::Unknown, Outcome::Found),
-            Ok(Some(("refused", _))) => Outcome::Refused,
-            Ok(_) | Err(_) => Outcome::Unknown,
+        let reply = match &bytes {
+            Some(bytes) => connection.ask(&["MULTI", &command, bytes, "EXEC"]),
+            None => connection.ask(&[&command]),
         };
+        let answered = self.pulse.now();
+        let outcome = reply.as_ref().map_or(Outcome::Unknown, outcome_of);
         if length == 0 {
             self.pulse.answered(answered - asked);
         }
@@ -213,5 +201,17 @@ impl<'p> Client<'p> {
         let client = self.number;
         self.histories[key].push(Operation { client, node, action, outcome, asked, answered });
         outcome
+    }
+}
+
+fn outcome_of(reply: &Reply) -> Outcome {
+    match reply {
+        Reply::Null => Outcome::Found(EMPTY),
+        // No write has this value, so the history is wrong if the text is no number.
+        Reply::Text(value) => Outcome::Found(value.parse().unwrap_or(Value::MAX)),
+        Reply::List(replies) => replies.first().map_or(Outcome::Unknown, outcome_of),
+        // The node says that nothing was changed, and the campaign holds it to that.
+        Reply::Error(error) if error.starts_with("TRYAGAIN") => Outcome::Refused,
+        Reply::Error(_) => Outcome::Unknown,
     }
 }

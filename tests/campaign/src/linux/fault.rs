@@ -25,7 +25,7 @@ pub(crate) enum Fault {
     Isolate,
     /// What a node sends to another one is lost; the other direction works
     OneWay,
-    /// A client writes values of 20 to 60 MiB
+    /// A client writes values of 10 to 31 MiB
     LongValues,
     /// Strangers hold 70 silent connections to each node, while one node is cut off and comes back
     SilentConnections,
@@ -33,6 +33,8 @@ pub(crate) enum Fault {
     FullDisk,
     /// Disks take and sync nothing for a while
     FrozenDisk,
+    /// A node loses its disk, and an operator replaces it by a new member
+    LostDisk,
 }
 
 /// A fault that is to happen.
@@ -45,6 +47,8 @@ pub(crate) struct Plan {
     offset: usize,
     /// How long it lasts.
     pub(crate) lasts: Duration,
+    /// Whether the other nodes take a snapshot before it ends, so that the victims may need one.
+    pub(crate) compacts: bool,
 }
 
 /// Faults without end: each one once, in random order, and then all of them again.
@@ -78,7 +82,7 @@ impl Schedule {
             Fault::Pause | Fault::Isolate | Fault::FullDisk | Fault::FrozenDisk => {
                 [one, one, one, two][self.random.below(4)]
             }
-            Fault::OneWay | Fault::SilentConnections => one,
+            Fault::OneWay | Fault::SilentConnections | Fault::LostDisk => one,
             Fault::LongValues => 0,
         };
         let milliseconds = match fault {
@@ -89,7 +93,8 @@ impl Schedule {
             _ => 1_000 + self.random.below(5_000),
         };
         let offset = self.random.below(self.size);
-        Plan { fault, nodes, offset, lasts: Duration::from_millis(milliseconds as u64) }
+        let compacts = self.random.below(2) == 0;
+        Plan { fault, nodes, offset, compacts, lasts: Duration::from_millis(milliseconds as u64) }
     }
 }
 
@@ -109,11 +114,12 @@ impl Fault {
         pulse: &Pulse,
     ) -> Result<(), Failure> {
         match self {
-            Fault::Kill => on.iter().try_for_each(|node| cluster.kill(*node)),
+            Fault::Kill | Fault::LostDisk => on.iter().try_for_each(|node| cluster.kill(*node)),
             Fault::PowerCut => cluster.cut_power(on),
             Fault::FullDisk => on.iter().try_for_each(|node| cluster.disk(*node).fill()),
             Fault::SilentConnections => {
-                cluster.network.call_strangers(SILENT)?;
+                let ids = cluster.ids();
+                cluster.network.call_strangers(SILENT, &ids)?;
                 self.switch(on, cluster, pulse, true)
             }
             _ => self.switch(on, cluster, pulse, true),
@@ -147,7 +153,11 @@ impl Fault {
                 Fault::Isolate | Fault::SilentConnections => cluster.network.cut(*node, is_on)?,
                 Fault::OneWay => cluster.network.lose(*node, *node % cluster.size() + 1, is_on)?,
                 Fault::FrozenDisk => cluster.disk(*node).freeze(is_on)?,
-                Fault::Kill | Fault::PowerCut | Fault::FullDisk | Fault::LongValues => {}
+                Fault::Kill
+                | Fault::PowerCut
+                | Fault::FullDisk
+                | Fault::LongValues
+                | Fault::LostDisk => {}
             }
         }
         if self == Fault::LongValues {
@@ -161,7 +171,7 @@ impl Fault {
     pub(crate) fn patience(self) -> Duration {
         Duration::from_secs(match self {
             // The processes start again, and check their disks first.
-            Fault::Kill | Fault::PowerCut | Fault::FullDisk => 60,
+            Fault::Kill | Fault::PowerCut | Fault::FullDisk | Fault::LostDisk => 60,
             _ => 20,
         })
     }

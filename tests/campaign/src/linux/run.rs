@@ -1,19 +1,24 @@
 //! Has one fault happen after the other, and watches the cluster meanwhile.
 
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::thread;
 use std::time::{Duration, Instant};
+
+use quorate_campaign::locks::LockHold;
 
 use super::Options;
 use super::client::{Client, Histories, watch_leader};
 use super::cluster::Cluster;
 use super::fault::{Fault, Plan, Schedule};
+use super::locker;
 use super::pulse::{Pulse, Stopper};
 use super::tools::Failure;
 
 /// Clients that read and write short values.
 const CLIENTS: usize = 12;
+/// Clients that compete for the lock.
+const LOCKERS: usize = 3;
 /// The speed of each node's link, in Mbit/s.
 const LINK: u64 = 200;
 /// How long nothing is wrong between two faults.
@@ -58,6 +63,7 @@ pub(crate) struct Round {
 pub(crate) struct Seen {
     pub(crate) rounds: Vec<Round>,
     pub(crate) histories: Histories,
+    pub(crate) holds: Vec<LockHold>,
     pub(crate) took: Duration,
     pub(crate) halt: Option<Halt>,
 }
@@ -75,16 +81,18 @@ struct Campaign<'p> {
 
 /// Runs the whole campaign in this folder.
 pub(crate) fn run(options: &Options, seed: u64, folder: &Path) -> Result<Seen, Failure> {
-    let cluster = Cluster::start(folder, options.nodes, LINK)?;
+    let cluster = Cluster::start(options.program()?, folder, options.nodes, LINK)?;
     let pulse = &Pulse::new(options.nodes);
-    let folder: &PathBuf = &folder.to_owned();
     thread::scope(|scope| {
         let stopper = Stopper(pulse);
         let began = Instant::now();
         let mut campaign =
             Campaign { cluster, pulse, present: None, told: (began, 0), began, rounds: Vec::new() };
-        let client = |number| Client::new(number, folder, pulse, seed);
-        scope.spawn(move || watch_leader(folder, pulse));
+        let client = |number| Client::new(number, pulse, seed);
+        scope.spawn(move || watch_leader(pulse));
+        let lockers: Vec<_> = (0..LOCKERS)
+            .map(|number| scope.spawn(move || locker::compete(number, pulse, seed)))
+            .collect();
         let mut clients: Vec<_> =
             (0..CLIENTS).map(|number| scope.spawn(move || client(number).work())).collect();
         clients.push(scope.spawn(move || client(CLIENTS).work_on_long_values()));
@@ -94,7 +102,9 @@ pub(crate) fn run(options: &Options, seed: u64, folder: &Path) -> Result<Seen, F
         if halt.is_none() {
             println!("reading every key through every node");
             let last = pulse.now() + PATIENCE.as_nanos() as u64;
-            match client(CLIENTS + 1).read_everywhere(last) {
+            // On a thread of its own, because a client enters the namespaces of the nodes.
+            let reader = scope.spawn(move || client(CLIENTS + 1).read_everywhere(last));
+            match reader.join().map_err(|_| "a client panicked")? {
                 Some(read) => append(&mut histories, read),
                 None => {
                     halt = Some(Halt::Anomaly("some node does not answer reads at the end".into()))
@@ -109,7 +119,16 @@ pub(crate) fn run(options: &Options, seed: u64, folder: &Path) -> Result<Seen, F
         for client in clients {
             append(&mut histories, client.join().map_err(|_| "a client panicked")?);
         }
-        Ok(Seen { rounds, histories, took, halt })
+        let mut holds = Vec::new();
+        for locker in lockers {
+            holds.extend(locker.join().map_err(|_| "a client panicked")?);
+        }
+        if pulse.is_garbled.load(Relaxed) {
+            halt = Some(Halt::Anomaly("a long value came back with other bytes".into()));
+        } else if halt.is_none() && holds.len() < 2 {
+            halt = Some(Halt::Anomaly("the lock never passed to a second holder".into()));
+        }
+        Ok(Seen { rounds, histories, holds, took, halt })
     })
 }
 
@@ -138,6 +157,17 @@ impl Campaign<'_> {
         self.present = Some((fault, victims.clone()));
         fault.begin(&victims, &mut self.cluster, self.pulse)?;
         self.watch(lasts)?;
+        for node in
+            (1..=self.cluster.size()).filter(|node| plan.compacts && !victims.contains(node))
+        {
+            // A snapshot may fail or take long, like any other command.
+            let _ = self.cluster.operate(node, "snapshot --timeout 2")?;
+        }
+        if fault == Fault::LostDisk
+            && let Some(error) = self.cluster.replace(victims[0])?
+        {
+            return Err(Halt::Anomaly(format!("node {} cannot be replaced: {error}", victims[0])));
+        }
         fault.end(&victims, &mut self.cluster, self.pulse)?;
         let recovery = self.recover(&format!("after {}", name(fault)), fault.patience())?;
         self.cluster.network.dismiss_strangers()?;

@@ -7,7 +7,8 @@ use std::path::Path;
 use std::time::Duration;
 
 use comfy_table::{CellAlignment, Table, presets};
-use quorate_tests::register::{Operation, Outcome, check};
+use quorate_campaign::locks::{LockHold, overlap};
+use quorate_campaign::register::{Operation, Outcome, check};
 use serde_json::{Value, json};
 
 use super::client::KEYS;
@@ -25,6 +26,8 @@ pub(crate) struct Report {
     nodes: usize,
     /// For each key whose history is not linearizable, the operations that show it.
     wrong: Vec<(&'static str, Vec<Operation>)>,
+    /// Two clients that held the lock at the same time.
+    both: Option<[LockHold; 2]>,
 }
 
 impl Report {
@@ -43,13 +46,14 @@ impl Report {
             fs::write(folder.join(format!("history-{key}.txt")), lines(&sorted))?;
             wrong.push((key, core));
         }
-        Ok(Report { seen, seed, nodes: options.nodes, wrong })
+        let both = overlap(&seen.holds);
+        Ok(Report { seen, seed, nodes: options.nodes, wrong, both })
     }
 
     /// 0 only if the campaign came to its end and found nothing.
     pub(crate) fn exit_code(&self) -> u8 {
         match self.seen.halt {
-            _ if !self.wrong.is_empty() => FAILED,
+            _ if !self.wrong.is_empty() || self.both.is_some() => FAILED,
             Some(Halt::Anomaly(_)) => FAILED,
             Some(Halt::Failure(_)) => INCOMPLETE,
             Some(Halt::Interrupted) => INTERRUPTED,
@@ -81,6 +85,13 @@ impl Report {
         println!(
             "{done} operations done, {refused} refused, {unknown} with an unknown outcome, in {seconds:.0} s"
         );
+        println!("The lock was taken {} times", self.seen.holds.len());
+        for LockHold { client, from, until } in self.both.iter().flatten() {
+            let [from, until] = [*from, *until].map(Duration::from_nanos);
+            println!(
+                "TWO HOLDERS: client {client} held the lock from {from:.3?} until {until:.3?}"
+            );
+        }
         for (key, core) in &self.wrong {
             println!(
                 "\nThe history of key `{key}` is NOT linearizable. No order explains these operations:"
@@ -94,10 +105,10 @@ impl Report {
             Some(Halt::Anomaly(what)) => println!("\nFAILED: {what}"),
             Some(Halt::Failure(failure)) => println!("\nINCOMPLETE: {failure}"),
             Some(Halt::Interrupted) => println!("\nINCOMPLETE: interrupted"),
-            None if !self.wrong.is_empty() => println!("\nFAILED"),
+            None if self.exit_code() == FAILED => println!("\nFAILED"),
             None => println!(
                 "PASSED: the history of every key is linearizable, no acknowledged write is lost, \
-                 no node ended by itself"
+                 no two clients held the lock, no node ended by itself"
             ),
         }
     }
@@ -175,6 +186,7 @@ impl Report {
             "faults": self.seen.rounds.iter().map(round).collect::<Vec<_>>(),
             "operations": { "done": done, "refused": refused, "unknown": unknown },
             "not_linearizable": self.wrong.iter().map(|(key, _)| *key).collect::<Vec<_>>(),
+            "lock": { "taken": self.seen.holds.len(), "held_twice": self.both.is_some() },
             "halted": why,
             "passed": self.exit_code() == 0,
         })

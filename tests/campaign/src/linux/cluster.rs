@@ -4,37 +4,57 @@ use std::fs::File;
 use std::io::{Seek, SeekFrom};
 use std::path::{Path, PathBuf};
 use std::process::{Child, ExitStatus};
+use std::time::{Duration, Instant};
 
+use super::connection::CLIENTS;
 use super::disk::Disk;
 use super::network::{self, Network};
-use super::tools::Failure;
+use super::tools::{self, Failure};
 
 pub(crate) struct Cluster {
+    program: PathBuf,
+    /// The library that shifts the time of day of a process.
+    faketime: String,
     folder: PathBuf,
     pub(crate) network: Network,
     nodes: Vec<Node>,
 }
 
+/// A machine, which all other files call by its number, and the node on it.
 struct Node {
+    /// The number of the machine, and ten more for each replacement.
+    id: usize,
     process: Option<Child>,
     disk: Disk,
 }
 
-/// Where a node listens for clients. The socket is a file, so clients reach a node whatever its network does.
-pub(crate) fn socket(folder: &Path, node: usize) -> PathBuf {
-    folder.join(format!("node{node}.socket"))
-}
+/// How many seconds the clock of each machine is ahead.
+const CLOCKS: [i64; 5] = [0, 60, -60, 30, -30];
+/// How long an operator tries to replace a node.
+const REPLACING: Duration = Duration::from_secs(60);
 
 impl Cluster {
     /// Starts the nodes `1..=size`.
-    pub(crate) fn start(folder: &Path, size: usize, megabits: u64) -> Result<Cluster, Failure> {
+    pub(crate) fn start(
+        program: PathBuf,
+        folder: &Path,
+        size: usize,
+        megabits: u64,
+    ) -> Result<Cluster, Failure> {
         let network = Network::new(size, megabits)?;
         let disk = |node| Disk::new(folder, &format!("node{node}"));
-        let node = |node| Ok(Node { process: None, disk: disk(node)? });
+        let node = |id| Ok(Node { id, process: None, disk: disk(id)? });
         let nodes = (1..=size).map(node).collect::<Result<_, Failure>>()?;
-        let mut cluster = Cluster { folder: folder.to_owned(), network, nodes };
+        // `faketime` itself would stay between the campaign and the node, and take its signals.
+        let faketime = tools::run("faketime -m -f +0 printenv LD_PRELOAD")?;
+        let mut cluster = Cluster { program, faketime, folder: folder.to_owned(), network, nodes };
         (1..=size).try_for_each(|node| cluster.run(node))?;
         Ok(cluster)
+    }
+
+    /// The id of the node on each machine.
+    pub(crate) fn ids(&self) -> Vec<usize> {
+        self.nodes.iter().map(|node| node.id).collect()
     }
 
     pub(crate) fn size(&self) -> usize {
@@ -51,17 +71,69 @@ impl Cluster {
 
     /// Starts the process of a node, if it does not run.
     pub(crate) fn run(&mut self, node: usize) -> Result<(), Failure> {
-        let (size, log) = (self.size(), self.log(node));
+        let members = self.ids().into_iter().map(|id| format!("{id}={}", network::address(id)));
+        let (members, log) = (members.collect::<Vec<_>>().join(","), self.log(node));
         let it = &mut self.nodes[node - 1];
         if it.process.is_some() {
             return Ok(());
         }
         let log = File::options().create(true).append(true).open(log)?;
-        let mut command = network::on_node(node)?;
-        command.args(["node", &node.to_string()]).arg(it.disk.path().join("data"));
-        command.arg(socket(&self.folder, node)).args((1..=size).map(network::address));
+        let mut command = network::on_node(node, &self.program);
+        command.args([
+            "serve",
+            "--id",
+            &it.id.to_string(),
+            "--members",
+            &members,
+            "--clients",
+            CLIENTS,
+        ]);
+        command
+            .arg("--data")
+            .arg(it.disk.path().join("data"))
+            .args((it.id != node).then_some("--join"));
+        command
+            .env("LD_PRELOAD", &self.faketime)
+            .env("FAKETIME", format!("{:+}", CLOCKS[node - 1]));
+        command.env("FAKETIME_DONT_FAKE_MONOTONIC", "1").env("FAKETIME_DISABLE_SHM", "1");
         it.process = Some(command.stdout(log.try_clone()?).stderr(log).spawn()?);
         Ok(())
+    }
+
+    /// Gives the machine of a dead node an empty disk and a new id, and replaces the old member by the new
+    /// one. Returns the last error of the operator's command if that does not succeed in time.
+    pub(crate) fn replace(&mut self, node: usize) -> Result<Option<String>, Failure> {
+        std::fs::remove_dir_all(self.disk(node).path().join("data"))?;
+        let old = self.nodes[node - 1].id;
+        self.nodes[node - 1].id += 10;
+        self.run(node)?;
+        let (other, began) = (node % self.size() + 1, Instant::now());
+        let change = format!(
+            "members replace {old} {}={} --timeout 30",
+            old + 10,
+            network::address(old + 10)
+        );
+        loop {
+            let Err(error) = self.operate(other, &change)? else { return Ok(None) };
+            // An earlier attempt, whose outcome was unknown, has removed it.
+            if error.contains(&format!("node {old} is no member")) {
+                return Ok(None);
+            } else if began.elapsed() > REPLACING {
+                return Ok(Some(error));
+            }
+            std::thread::sleep(Duration::from_millis(200));
+        }
+    }
+
+    /// Runs an operator's command on the machine of a node. Returns what a command that fails has said.
+    pub(crate) fn operate(
+        &self,
+        node: usize,
+        arguments: &str,
+    ) -> Result<Result<(), String>, Failure> {
+        let output = network::on_node(node, &self.program).args(arguments.split(' ')).output()?;
+        let error = || String::from_utf8_lossy(&output.stderr).into_owned();
+        Ok(output.status.success().then_some(()).ok_or_else(error))
     }
 
     /// `kill -9`.

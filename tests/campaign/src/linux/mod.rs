@@ -2,10 +2,11 @@
 
 mod client;
 mod cluster;
+mod connection;
 mod disk;
 mod fault;
+mod locker;
 mod network;
-mod node;
 mod pulse;
 mod random;
 mod report;
@@ -46,8 +47,6 @@ struct Arguments {
 #[derive(Subcommand)]
 enum Role {
     #[command(hide = true)]
-    Node(node::Arguments),
-    #[command(hide = true)]
     Silent(silent::Arguments),
 }
 
@@ -68,6 +67,9 @@ struct Options {
     /// Write the figures to this file
     #[arg(long, value_name = "FILE")]
     json: Option<PathBuf>,
+    /// The server to test. By default, the `quorate` beside this program
+    #[arg(long, value_name = "FILE")]
+    program: Option<PathBuf>,
     /// Keep the logs and the disks of the nodes
     #[arg(long)]
     keep: bool,
@@ -77,6 +79,14 @@ struct Options {
 }
 
 impl Options {
+    fn program(&self) -> Result<PathBuf, Failure> {
+        let beside = std::env::current_exe()?.with_file_name("quorate");
+        let program = self.program.clone().unwrap_or(beside);
+        let missing =
+            |_| format!("there is no {}: run `cargo build -p quorate-server`", program.display());
+        Ok(program.canonicalize().map_err(missing)?)
+    }
+
     fn faults(&self) -> Vec<Fault> {
         if self.only.is_empty() { Fault::value_variants().to_vec() } else { self.only.clone() }
     }
@@ -91,7 +101,6 @@ fn nodes(text: &str) -> Result<usize, &'static str> {
 pub(crate) fn main() -> ExitCode {
     let Arguments { role, options } = Arguments::parse();
     let done = match role {
-        Some(Role::Node(arguments)) => node::run(arguments).map(|()| 0),
         Some(Role::Silent(arguments)) => {
             silent::run(arguments);
             Ok(0)

@@ -1,13 +1,15 @@
-//! The fault campaign: real processes, real disks and real links under faults, and a check of everything
+//! The fault campaign: the key-value server as it is shipped, on real disks and links under faults, and a check of everything
 //! that clients saw.
 //!
 //! ```text
-//! cargo run -p quorate-tests --example campaign -- [--seconds N] [--nodes 3|5] [--seed N]
-//!     [--only FAULT,…] [--json FILE] [--keep]
+//! cargo build -p quorate-server -p quorate-campaign
+//! target/debug/campaign [--seconds N] [--nodes 3|5] [--seed N]
+//!     [--only FAULT,…] [--json FILE] [--program FILE] [--keep]
 //! ```
 //!
 //! Each node is a process in a network namespace of its own, with an ext4 file system of its own and a link
-//! of 200 Mbit/s. Twelve clients read, write and compare-and-set five keys through all nodes. One fault
+//! of 200 Mbit/s. Twelve clients read, write and compare-and-set five keys through all nodes. Three more
+//! compete for a lock with a time to live, and the nodes' clocks differ by up to two minutes. One fault
 //! happens after the other, each followed by a wait until every node acknowledges writes again. `--help`
 //! lists the faults. A seed repeats their order, their victims and their lengths; what the processes do
 //! meanwhile is different in each run.
@@ -16,11 +18,12 @@
 //!
 //! * The history of a key is not linearizable. That includes a stale read, an acknowledged write that is
 //!   lost, a write that happens twice, and a write that happened although the node said that nothing did.
+//! * Two clients hold the lock at the same time, or nobody gets it a second time.
 //! * A node ends by itself, except on a full disk.
 //! * A node acknowledges no write in time after a fault: within a minute if processes had to start again,
 //!   and within 20 seconds otherwise.
 //!
-//! Not covered: TLS, changes of the members, leases and clocks that jump, damaged data on a disk, and
+//! Not covered: TLS, members that move, leases and clocks that jump, damaged data on a disk, and
 //! packets that are delayed, reordered or corrupted. A power cut loses what the file system had not sent to
 //! the device. It does not lose the device's own cache, so a missing flush goes unnoticed.
 //!

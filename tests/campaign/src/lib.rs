@@ -1,0 +1,4 @@
+//! The checks of the fault campaign, which is the program `campaign`.
+
+pub mod locks;
+pub mod register;
