@@ -4,9 +4,8 @@ use std::io::{self, BufRead};
 use std::path::PathBuf;
 
 use clap::Args;
-use quorate::NodeId;
-use quorate::Salvage;
 use quorate::tcp::ClusterId;
+use quorate::{NodeId, Salvage, Salvaged};
 use serde::Serialize;
 
 use super::backup::{begin, finish, unwritable};
@@ -29,6 +28,9 @@ pub(crate) struct Recover {
     /// The name of the cluster
     #[arg(long, default_value = "quorate", value_name = "NAME")]
     cluster: String,
+    /// Saves the part before the damage, if the log is damaged
+    #[arg(long)]
+    intact_part: bool,
     /// Does not ask for confirmation
     #[arg(long)]
     yes: bool,
@@ -59,7 +61,7 @@ start it, and nothing is lost.
 
 impl Recover {
     pub(crate) async fn run(self) -> Result<(), CommandError> {
-        let Recover { file, id, data, cluster, yes, json } = self;
+        let Recover { file, id, data, cluster, intact_part, yes, json } = self;
         if !yes {
             logging::say(&format!("{WARNING}\nType yes to go on: "));
             let mut answer = String::new();
@@ -72,7 +74,14 @@ impl Recover {
         let (directory, cluster) = (data.join("node"), ClusterId::new(cluster)?);
         let salvage = Salvage { directory, cluster, id: NodeId(id), sessions };
         let mut draft = begin(&file)?;
-        let last = salvage.read(store.clone()).await?;
+        let Salvaged { last, damage, .. } = salvage.read_intact(store.clone()).await?;
+        match damage {
+            Some(damage) if intact_part => logging::say(&format!("{damage}\n")),
+            Some(damage) => {
+                return Err(format!("{damage}. Add --intact-part to save that part").into());
+            }
+            None => {}
+        }
         let found = store.now();
         found.write_backup(&mut draft.file).map_err(|error| unwritable(&file, &error))?;
         finish(draft, &file)?;

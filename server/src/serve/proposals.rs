@@ -60,6 +60,7 @@ const PAUSE: Duration = Duration::from_millis(5);
 const LOOK: Duration = Duration::from_millis(100);
 
 const NO_LEADER: &str = "this node reaches no majority of the cluster";
+const REMOVED: &str = "this node was removed from the cluster. Connect to a member";
 
 /// Why there is no answer. The first word is the code that the client sees.
 #[derive(Clone, PartialEq, Eq, Debug, Error)]
@@ -123,12 +124,17 @@ impl Proposals {
     /// Waits until the store shows every write that was acknowledged before this call.
     pub(crate) async fn catch_up(&self, caller: &Caller) -> Result<(), Unanswered> {
         while !matches!(self.in_time(self.node.read(caller.level), caller).await, Some(Ok(_))) {
+            self.refuse_if_removed()?;
             if !caller.still_waits() {
                 return Err(Unanswered::Refused(NO_LEADER));
             }
             sleep(PAUSE).await;
         }
         Ok(())
+    }
+
+    fn refuse_if_removed(&self) -> Result<(), Unanswered> {
+        if self.node.is_removed() { Err(Unanswered::Refused(REMOVED)) } else { Ok(()) }
     }
 
     /// The time from which a time to live counts, as far as this node knows it.
@@ -174,6 +180,7 @@ impl Proposals {
         operations: Vec<StoreOperation<'_>>,
         caller: &Caller,
     ) -> Result<Vec<u8>, Unanswered> {
+        self.refuse_if_removed()?;
         let bytes = operations.iter().map(StoreOperation::bytes).sum();
         if self.level(caller).await? == 0 {
             return self.log_untimed(operations, caller).await;

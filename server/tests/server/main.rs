@@ -5,6 +5,7 @@ mod client;
 mod cluster;
 mod connections;
 mod differential;
+mod healing;
 mod interface;
 mod limits;
 mod load;
