@@ -38,7 +38,7 @@ pub(crate) async fn convert(
     let storage =
         DiskStorage::open_as(new, options.clone(), DirectoryId::new(identity.incarnation));
     let storage = storage.map_err(UpgradeError::not_written)?;
-    let mut writer = Writer { written: storage.recovered(), storage, last: WriteId::NONE };
+    let mut writer = NewLog { written: storage.recovered(), storage, last: WriteId::NONE };
     let copied = writer.copy(&old, state.clone(), &mut sessions).await;
     writer.storage.close().await;
     copied?;
@@ -53,14 +53,14 @@ pub(crate) async fn convert(
     is_same.then_some(()).ok_or_else(|| UpgradeError::not_written("they differ from the old ones"))
 }
 
-struct Writer {
+struct NewLog {
     storage: DiskStorage,
     /// The state after all submitted writes.
     written: Durable,
     last: WriteId,
 }
 
-impl Writer {
+impl NewLog {
     async fn copy(
         &mut self,
         old: &OldDirectory,

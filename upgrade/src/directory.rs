@@ -21,13 +21,16 @@ const PRESENT: u64 = 6;
 
 const WORK: &str = "upgrade.part";
 
-pub(crate) struct Outcome {
+pub(crate) struct Upgraded {
     pub(crate) format: u64,
     /// Whether the directory had an older format.
     pub(crate) converted: bool,
 }
 
-pub(crate) async fn upgrade(directory: &Path, open_commands: u64) -> Result<Outcome, UpgradeError> {
+pub(crate) async fn upgrade(
+    directory: &Path,
+    open_commands: u64,
+) -> Result<Upgraded, UpgradeError> {
     // Before the lock, which would leave a file in a foreign directory.
     format(directory)?;
     let _lock = lock(directory)?;
@@ -45,7 +48,7 @@ pub(crate) async fn upgrade(directory: &Path, open_commands: u64) -> Result<Outc
     // An interrupted attempt may have left the new identity's name unsynced.
     sync(directory)?;
     remove(&work)?;
-    Ok(Outcome { format: PRESENT, converted: found != PRESENT })
+    Ok(Upgraded { format: PRESENT, converted: found != PRESENT })
 }
 
 /// Step 1.

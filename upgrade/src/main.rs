@@ -15,7 +15,7 @@ use std::process::ExitCode;
 
 use clap::Parser;
 
-use crate::directory::Outcome;
+use crate::directory::Upgraded;
 
 /// Converts a data directory of an earlier release of Quorate to the present format.
 ///
@@ -44,7 +44,7 @@ async fn main() -> ExitCode {
             return ExitCode::FAILURE;
         }
     };
-    let (shown, Outcome { format, converted }) = (directory.display(), outcome);
+    let (shown, Upgraded { format, converted }) = (directory.display(), outcome);
     let line = match (json, converted) {
         (true, _) => serde_json::json!({ "format": format, "converted": converted }).to_string(),
         (false, true) => format!("{shown} now has format {format}."),

@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 
 use xxhash_rust::xxh3::{xxh3_64, xxh3_128};
 
-use super::values::{Cursor, Head};
+use super::values::{Cursor, OldHead};
 use super::{HEAD, damaged_log, read};
 use crate::error::UpgradeError;
 
@@ -77,7 +77,7 @@ struct JournalScan {
     group: Option<u64>,
 }
 
-struct Batch<'a> {
+struct JournalBatch<'a> {
     number: u64,
     /// `None` if the batch only removes obsolete entries.
     group: Option<u64>,
@@ -87,7 +87,7 @@ struct Batch<'a> {
 impl JournalScan {
     /// Returns the bytes after the last valid batch.
     fn skip_batches<'a>(&mut self, mut bytes: &'a [u8]) -> &'a [u8] {
-        while let Some(Batch { number, group, after }) = self.batch(bytes)
+        while let Some(JournalBatch { number, group, after }) = self.batch(bytes)
             && self.numbers.contains(&number)
             && (group.is_none() || group > self.group)
         {
@@ -103,19 +103,19 @@ impl JournalScan {
     }
 
     /// The whole batch at the start of these bytes.
-    fn batch<'a>(&self, bytes: &'a [u8]) -> Option<Batch<'a>> {
+    fn batch<'a>(&self, bytes: &'a [u8]) -> Option<JournalBatch<'a>> {
         let mut rest = Cursor(bytes.strip_prefix(&[START])?);
         let (count, [number]) = (u32::from_le_bytes(rest.array()?), rest.numbers()?);
         let (items, mut group) = (rest.0, None);
         for _ in 0..count {
             if let (HEAD, value) = item(&mut rest)? {
-                group = Some(Head::read(value, self.seed)?.group);
+                group = Some(OldHead::read(value, self.seed)?.group);
             }
         }
         let checksum = xxh3_64(&items[..items.len() - rest.0.len()]);
         let is_whole =
             rest.array()? == [END] && rest.numbers()? == [checksum] && rest.array()? == MAGIC;
-        is_whole.then_some(Batch { number, group, after: rest.0 })
+        is_whole.then_some(JournalBatch { number, group, after: rest.0 })
     }
 }
 

@@ -24,7 +24,7 @@ use quorate_spec::{Entries, Index, NodeId};
 use xxhash_rust::xxh3::{Xxh3, xxh3_64, xxh3_64_with_seed};
 
 pub(crate) use self::values::Cursor;
-use self::values::{Head, Manifest};
+use self::values::{Manifest, OldHead};
 use crate::error::UpgradeError;
 
 const HEAD: &[u8] = &[0];
@@ -36,7 +36,7 @@ const CHUNK: u64 = 1 << 20;
 
 pub(crate) struct OldDirectory {
     pub(crate) identity: DirectoryIdentity,
-    pub(crate) head: Head,
+    pub(crate) head: OldHead,
     states: PathBuf,
     values: Keyspace,
     _database: Database,
@@ -67,7 +67,7 @@ impl OldDirectory {
         copy_folder(&log, scratch).map_err(UpgradeError::io("copy", &log))?;
         engine_files::check(scratch, seed)?;
         let (database, values) = open_engine(scratch)?;
-        let head = values.get(HEAD).map_err(damaged_log)?.and_then(|it| Head::read(&it, seed));
+        let head = values.get(HEAD).map_err(damaged_log)?.and_then(|it| OldHead::read(&it, seed));
         let head = head.ok_or_else(|| damaged_log("its head is missing or invalid"))?;
         if head.group < marked {
             let what = format!(

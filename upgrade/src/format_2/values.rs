@@ -15,21 +15,21 @@ const HEAD: u8 = 4;
 const MANIFEST: u8 = 5;
 
 /// The state beside the entries, after a group of writes.
-pub(crate) struct Head {
+pub(crate) struct OldHead {
     pub(super) group: u64,
     pub(crate) hard_state: HardState,
     pub(crate) base: Snapshot,
     pub(crate) last: EntryId,
 }
 
-impl Head {
-    pub(super) fn read(value: &[u8], seed: u64) -> Option<Head> {
+impl OldHead {
+    pub(super) fn read(value: &[u8], seed: u64) -> Option<OldHead> {
         let (HEAD, mut body) = unseal(value, seed)? else { return None };
         let [group, term] = body.numbers()?;
         let voted_for = body.option(|body| body.numbers().map(|[id]| NodeId(id)))?;
         let hard_state = HardState { current_term: Term(term), voted_for };
         let (base, last) = (Snapshot::new(body.id()?, body.configuration()?), body.id()?);
-        body.0.is_empty().then_some(Head { group, hard_state, base, last })
+        body.0.is_empty().then_some(OldHead { group, hard_state, base, last })
     }
 }
 
