@@ -71,6 +71,7 @@ enum ServerCommand {
 
 fn main() -> ExitCode {
     let CommandLine { log, command } = CommandLine::parse();
+    serve::memory::share_arenas();
     let usual = match command {
         ServerCommand::Serve(_) => LevelFilter::INFO,
         _ => LevelFilter::WARN,

@@ -93,7 +93,8 @@ pub(crate) fn arguments(requests: &[u8]) -> Option<(Vec<&[u8]>, usize)> {
 /// A number as Redis reads it: no `+`, no space, no leading zero and no `-0`.
 pub(crate) fn integer(text: &[u8]) -> Option<i64> {
     let is_plain = matches!(text, b"0" | [b'1'..=b'9', ..] | [b'-', b'1'..=b'9', ..]);
-    std::str::from_utf8(text).ok().filter(|_| is_plain)?.parse().ok()
+    // The length comes first, so that a long value costs no time.
+    std::str::from_utf8((is_plain && text.len() <= 20).then_some(text)?).ok()?.parse().ok()
 }
 
 /// The string that begins at `at`, and the place after it.

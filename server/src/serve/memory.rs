@@ -1,7 +1,9 @@
 //! How much memory the process may use, and how much of it is for data and for clients.
 
 use std::fs::read_to_string;
+use std::os::unix::process::CommandExt;
 use std::path::Path;
+use std::process::Command;
 
 use rustix::process::{Resource, getrlimit};
 
@@ -24,6 +26,19 @@ pub(crate) fn allowed() -> u64 {
     let groups = read_to_string("/proc/self/cgroup").unwrap_or_default();
     let group = of_groups(&groups, Path::new("/sys/fs/cgroup"));
     limits.into_iter().chain([of_machine(), group]).flatten().min().unwrap_or(u64::MAX)
+}
+
+/// Under `ulimit -v`, starts the program again with few arenas. glibc reserves 64 MiB of addresses for the
+/// arena of each thread, so idle threads would use the limit up. Returns if that is needless or impossible.
+pub(crate) fn share_arenas() {
+    const SETTING: &str = "MALLOC_ARENA_MAX";
+    if cfg!(target_env = "gnu")
+        && getrlimit(Resource::As).current.is_some()
+        && std::env::var_os(SETTING).is_none()
+        && let Ok(program) = std::env::current_exe()
+    {
+        let _ = Command::new(program).args(std::env::args_os().skip(1)).env(SETTING, "2").exec();
+    }
 }
 
 fn of_machine() -> Option<u64> {

@@ -4,8 +4,9 @@ use std::sync::Arc;
 
 use super::Nodes;
 use super::entry::ClusterMillis;
-use super::keys::{KeyRecord, Keys};
+use super::keys::Keys;
 use super::operation::{StoreOperation, Text, TimeUnit, UnixMillis};
+use super::record::KeyRecord;
 use crate::resp::{REPLY_TOO_LONG, RespReplies};
 
 /// The state of the store. A clone costs nothing and does not change any more.

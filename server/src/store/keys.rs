@@ -1,17 +1,10 @@
 //! The keys with their values and ends. A key that has ended is absent at once, although it stays in
 //! memory until a sweep removes it.
 
-use std::borrow::Borrow;
-use std::cmp::Ordering;
-
 use rpds::{RedBlackTreeMapSync, RedBlackTreeSetSync};
 
 use super::entry::ClusterMillis;
-
-/// What a key and an end count beside their bytes. The numbers decide which writes are refused, so they
-/// must be the same in all versions.
-const KEY_OVERHEAD: u64 = 112;
-const END_OVERHEAD: u64 = 112;
+use super::record::KeyRecord;
 
 /// All keys. A clone costs nothing and does not change any more.
 #[derive(Clone, Default)]
@@ -28,74 +21,6 @@ pub(super) struct Keys {
     /// No value is longer. It may differ from node to node.
     longest: usize,
 }
-
-/// A key, its value and its end in one allocation: the end, the key's length, the key, the value.
-#[derive(Clone)]
-pub(super) struct KeyRecord(Box<[u8]>);
-
-/// The bytes before the key, and the end of a key that has none.
-const HEAD: usize = 8 + 4;
-const NEVER: u64 = u64::MAX;
-
-impl KeyRecord {
-    pub(super) fn new(key: &[u8], value: &[u8], end: Option<ClusterMillis>) -> KeyRecord {
-        let end = end.map_or(NEVER, |end| end.min(NEVER - 1)).to_le_bytes();
-        let length = u32::try_from(key.len()).expect("a request is shorter than 4 GiB");
-        KeyRecord([&end[..], &length.to_le_bytes(), key, value].concat().into())
-    }
-
-    fn key_end(&self) -> usize {
-        HEAD + u32::from_le_bytes([self.0[8], self.0[9], self.0[10], self.0[11]]) as usize
-    }
-
-    pub(super) fn key(&self) -> &[u8] {
-        &self.0[HEAD..self.key_end()]
-    }
-
-    pub(super) fn value(&self) -> &[u8] {
-        &self.0[self.key_end()..]
-    }
-
-    pub(super) fn end(&self) -> Option<ClusterMillis> {
-        self.0.first_chunk().map(|end| u64::from_le_bytes(*end)).filter(|end| *end != NEVER)
-    }
-
-    pub(super) fn weight(&self) -> u64 {
-        weight(self.key(), self.value().len(), self.end().is_some())
-    }
-}
-
-/// The memory that a key with a value of this length counts as.
-pub(super) fn weight(key: &[u8], value: usize, has_end: bool) -> u64 {
-    let end = if has_end { END_OVERHEAD + key.len() as u64 } else { 0 };
-    KEY_OVERHEAD + (key.len() + value) as u64 + end
-}
-
-impl Borrow<[u8]> for KeyRecord {
-    fn borrow(&self) -> &[u8] {
-        self.key()
-    }
-}
-
-impl Ord for KeyRecord {
-    fn cmp(&self, other: &KeyRecord) -> Ordering {
-        self.key().cmp(other.key())
-    }
-}
-
-impl PartialOrd for KeyRecord {
-    fn partial_cmp(&self, other: &KeyRecord) -> Option<Ordering> {
-        Some(self.cmp(other))
-    }
-}
-
-impl PartialEq for KeyRecord {
-    fn eq(&self, other: &KeyRecord) -> bool {
-        self.key() == other.key()
-    }
-}
-
-impl Eq for KeyRecord {}
 
 impl Keys {
     pub(super) fn time(&self) -> ClusterMillis {

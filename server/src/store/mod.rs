@@ -7,6 +7,7 @@ pub(crate) mod entry;
 mod fixtures;
 mod keys;
 pub(crate) mod operation;
+mod record;
 mod snapshot;
 #[cfg(test)]
 mod tests;

@@ -11,7 +11,8 @@ use std::sync::Arc;
 
 use super::backup::{self, invalid, number, read_keys, read_text, write_keys, write_text};
 use super::data::{Data, StagedRestore};
-use super::keys::{KeyRecord, Keys};
+use super::keys::Keys;
+use super::record::KeyRecord;
 
 const TIMED: [u8; 8] = *b"qrt-kv 2";
 

@@ -121,6 +121,19 @@ fn an_entry_of_level_0_with_a_huge_reply_applies_its_writes() {
     assert!(replies == ["+OK ", &format!(":1 -{REPLY_TOO_LONG} "), "$1 1 "]);
 }
 
+/// Otherwise a short entry could keep every node copying for hours.
+#[test]
+fn a_new_end_does_not_copy_a_long_value() {
+    let (mut store, big, key) = (Store::default(), "x".repeat(1 << 20), text("big"));
+    at(&mut store, 1, vec![set("big", &big, Expiry::Never)]);
+    let before = store.now();
+    let changes =
+        vec![Op::ExpireAfter { key, millis: 9, conditions: vec![] }, Op::Expire { key, at: None }];
+    assert_eq!(at(&mut store, 1, changes), ":1 :1 ");
+    let place = |data: &Data| data.keys.get(key).map(|record| record.value().as_ptr());
+    assert_eq!(place(&store.now()), place(&before));
+}
+
 #[test]
 fn over_the_limit_only_writes_that_grow_are_refused_and_a_transaction_as_a_whole() {
     let (mut store, oom) = (Store::default(), format!("-{OUT_OF_MEMORY} "));

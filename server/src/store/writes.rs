@@ -5,10 +5,11 @@ use std::sync::Arc;
 
 use super::data::{Data, ReplyRoom, StagedRestore, reply_value, signed};
 use super::entry::LeaderStamp;
-use super::keys::{KeyRecord, Keys, weight};
+use super::keys::Keys;
 use super::operation::{
     EndCondition, Expiry, RestoreStep, SetCondition, SetReply, StoreOperation, Text,
 };
+use super::record::{KeyRecord, weight};
 use crate::resp::RespReplies;
 use crate::resp::request::integer;
 
@@ -104,7 +105,7 @@ impl Data {
                 // `PERSIST` counts only a key that had an end.
                 let found = self.keys.get(key).filter(|it| at.is_some() || it.end().is_some());
                 let end = at.map(|at| self.cluster_time(at));
-                let changed = found.map(|it| KeyRecord::new(key, it.value(), end));
+                let changed = found.map(|it| it.with_end(end));
                 replies.integer(i64::from(changed.is_some()));
                 changed.into_iter().for_each(|record| self.keys.put(record));
             }
@@ -167,7 +168,7 @@ impl Data {
             EndCondition::Earlier => before.is_none_or(|before| end < before),
         });
         if holds && millis > 0 {
-            self.keys.put(KeyRecord::new(key, record.value(), Some(end)));
+            self.keys.put(record.with_end(Some(end)));
         } else if holds {
             self.keys.remove(key);
         }

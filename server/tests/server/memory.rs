@@ -55,11 +55,13 @@ fn fill(client: &mut Client, prefix: &str) -> (usize, String) {
 
 #[test]
 fn a_full_node_refuses_writes_and_still_deletes() {
-    let mut cluster = capped("full", &[1], 700);
+    // This cap also counts addresses that are only reserved.
+    let mut cluster = Cluster::plan_founding("full", &[1]);
+    cluster.set_shell(1, "ulimit -v 409600");
     cluster.start_all();
     let mut client = Client::new(cluster.port(1));
     let (keys, refusal) = fill(&mut client, "");
-    assert!(refusal.starts_with("-OOM ") && keys > 1_000, "{keys} keys: {refusal}");
+    assert!(refusal.starts_with("-OOM ") && keys > 800, "{keys} keys: {refusal}");
     client.check(&[("DEL 0 1", ":2"), ("SET a 1", "+OK")]);
 }
 

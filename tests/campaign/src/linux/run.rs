@@ -19,6 +19,8 @@ use super::tools::Failure;
 const CLIENTS: usize = 12;
 /// Clients that compete for the lock.
 const LOCKERS: usize = 3;
+/// The lock must pass on at least this often, on average. It ends after three seconds.
+const TURN: Duration = Duration::from_secs(10);
 /// The speed of each node's link, in Mbit/s.
 const LINK: u64 = 200;
 /// How long nothing is wrong between two faults.
@@ -125,8 +127,8 @@ pub(crate) fn run(options: &Options, seed: u64, folder: &Path) -> Result<Seen, F
         }
         if pulse.is_garbled.load(Relaxed) {
             halt = Some(Halt::Anomaly("a long value came back with other bytes".into()));
-        } else if halt.is_none() && holds.len() < 2 {
-            halt = Some(Halt::Anomaly("the lock never passed to a second holder".into()));
+        } else if halt.is_none() && TURN * (holds.len() as u32) < took {
+            halt = Some(Halt::Anomaly("the lock has stayed with its holders for too long".into()));
         }
         Ok(Seen { rounds, histories, holds, took, halt })
     })
