@@ -7,13 +7,16 @@
 #![allow(missing_docs)]
 
 use std::collections::{BTreeSet, HashSet};
+use std::time::Duration;
 
 use quorate_model::actors::{ActorState, Actors};
+use quorate_model::explorer::{Tour, Walk, follow};
 use quorate_model::rules::guards::Guards;
 use quorate_model::rules::mutants::Mutation;
-use quorate_model::search::actors::shortest;
-use quorate_model::search::check::{CheckOptions, check};
+use quorate_model::search::actors::{shortest, shortest_to};
+use quorate_model::search::check::{CheckOptions, Verdict, check, check_under};
 use quorate_model::search::narrate;
+use quorate_model::search::parallel::in_parallel;
 use quorate_model::search::reachable::reachable;
 use quorate_model::server::members::TargetMembers;
 use quorate_model::slices;
@@ -31,12 +34,10 @@ fn named(name: &str) -> Slice {
 /// The safety properties hold in every state, and each expected event happens in some state.
 #[test]
 fn the_actor_model_keeps_every_property_with_all_features_on() {
-    let slices = slices::all().into_iter().filter(|slice| slice.actors && !slice.deep);
+    let slices = slices::family("actors");
     let (mut found, mut pinned) = (Vec::new(), Vec::new());
     for slice in slices {
-        let watch =
-            CheckOptions { threads: 2, time_limit: None, stateright: true, progress: &|_, _| {} };
-        let checked = check(slice, &watch);
+        let checked = check(slice, &WATCH);
         let unique = checked.unique;
         println!("{}: {unique} states; {}", slice.name, slice.bounds());
         assert_eq!(checked.complaint(), None, "slice {}", slice.name);
@@ -44,6 +45,100 @@ fn the_actor_model_keeps_every_property_with_all_features_on() {
         pinned.push((slice.name, slice.pinned));
     }
     assert_eq!(found, pinned);
+}
+
+/// A double vote, a change in one step and a longer lease, each with the claim that it must break.
+const MAIN_CLAIMS: [(Mutation, Claim); 3] = [
+    (Mutation::VotesForEveryone, Claim::ElectionSafety),
+    (Mutation::ChangesInOneStep, Claim::QuorumIntersection),
+    (Mutation::LeaseOneTickLonger, Claim::LeaseExclusive),
+];
+
+const WATCH: CheckOptions<'_> =
+    CheckOptions { threads: 2, time_limit: None, stateright: true, progress: &|_, _| {} };
+
+#[test]
+fn the_main_claims_are_at_stake_in_the_actor_model() {
+    for (mutation, claim) in MAIN_CLAIMS {
+        let slice = Slice { claims: ClaimSet::of(&[claim]), ..named("actors") };
+        let checked = check_under(slice, Guards::broken(mutation), &WATCH);
+        assert_eq!(checked.verdict(), Verdict::Violated(claim), "{}", mutation.name());
+        let trace = checked.violations[0].trace.as_ref().expect("the violation has a trace");
+        let leaders = trace.end().history.leaders.values().map(|it| it.len()).max();
+        assert_eq!(leaders == Some(2), claim == Claim::ElectionSafety, "{}", mutation.name());
+    }
+}
+
+/// Under this mutant a vote is not spent when it has been counted.
+#[test]
+fn a_mutant_that_uses_what_states_forget_has_a_trace() {
+    let checked =
+        check_under(named("actors"), Guards::broken(Mutation::PreVoteForgetsVote), &WATCH);
+    assert!(matches!(checked.verdict(), Verdict::Violated(_)), "{}", checked.verdict());
+    assert!(checked.violations.iter().all(|it| it.trace.is_some() && it.route.is_some()));
+}
+
+/// A mutant that survives would need the whole search, so each search is cut short.
+#[test]
+#[ignore = "minutes: .ci/long actors"]
+fn every_mutant_has_a_verdict_in_every_actor_slice() {
+    const BRIEF: CheckOptions =
+        CheckOptions { threads: 1, time_limit: Some(Duration::from_millis(500)), ..WATCH };
+    for slice in slices::all().into_iter().filter(|slice| slice.actors && !slice.deep) {
+        let check = |mutation: &Mutation| {
+            let checked = check_under(slice, Guards::broken(*mutation), &BRIEF);
+            println!("{} {}: {}", slice.name, mutation.name(), checked.verdict());
+            assert!(checked.violations.iter().all(|it| it.trace.is_some() && it.route.is_some()));
+        };
+        in_parallel(2, Mutation::ALL, check, |()| {});
+    }
+}
+
+/// What the tours show: each thing that happens sometimes, and each main claim under its mutant.
+fn tours() -> Vec<(Option<Mutation>, &'static str)> {
+    let properties = Actors::new(named("actors"), Guards::sound()).properties().into_iter();
+    let sometimes = properties.filter(|it| it.expectation == Expectation::Sometimes);
+    let broken = MAIN_CLAIMS.map(|(mutation, claim)| (Some(mutation), claim.name()));
+    sometimes.map(|it| (None, it.name)).chain(broken).collect()
+}
+
+#[test]
+fn the_first_page_links_to_every_witness_and_to_the_main_counterexamples() {
+    let again = "`cargo test -p quorate-model --test actors -- --ignored record_the_tours`";
+    let recorded = Tour::recorded();
+    let shown: Vec<&str> = recorded.iter().map(|tour| tour.shows.as_str()).collect();
+    assert_eq!(shown, tours().iter().map(|(_, shows)| *shows).collect::<Vec<_>>(), "run {again}");
+    for (tour, position) in recorded.iter().zip(1..) {
+        let walk = tour
+            .walk(position)
+            .unwrap_or_else(|| panic!("{} is outdated: run {again}", tour.shows));
+        let link = walk.header().trace.expect("a tour has a link");
+        assert!(
+            link.starts_with(&format!("#/steps/{position}/")) && follow(&walk, &link).is_some()
+        );
+    }
+    assert!(Tour { steps: vec![0], ..recorded[0].clone() }.walk(1).is_none());
+}
+
+#[test]
+#[ignore = "writes model/tours.json"]
+fn record_the_tours() {
+    let tour = |(mutation, shows): (Option<Mutation>, &str)| {
+        let model = Actors::plain(named("actors"), Guards::of(mutation));
+        let property = model.properties().into_iter().find(|it| it.name == shows).expect(shows);
+        let ends = |it: &Actors, state: &State| {
+            (property.condition)(it, &it.state(state)) == mutation.is_none()
+        };
+        let way = shortest_to(&model, &ends, usize::MAX).expect(shows);
+        let steps = way.route(&model.init_states(), |it| model.next_steps(it)).expect(shows);
+        let mutant = mutation.map(|it| it.name().to_owned());
+        let tour = Tour { slice: "actors".to_owned(), mutant, shows: shows.to_owned(), steps };
+        serde_json::to_string(&tour).expect("a tour is JSON")
+    };
+    let lines: Vec<String> = tours().into_iter().map(tour).collect();
+    let file = concat!(env!("CARGO_MANIFEST_DIR"), "/tours.json");
+    std::fs::write(file, format!("[\n{}\n]\n", lines.join(",\n")))
+        .expect("the file can be written");
 }
 
 #[test]
@@ -153,6 +248,21 @@ fn the_actor_model_reaches_the_protocol_states_of_the_direct_model() {
         assert_eq!(beside, 0, "of {} and {}", actors.protocol.len(), direct.protocol.len());
         assert_eq!(actors.refuted, direct.refuted, "{mutation:?}");
     }
+}
+
+/// With a window, a lost request changes its sender. The direct model needs an action for that.
+#[test]
+fn with_a_nodes_settings_both_models_reach_the_same_protocol_states() {
+    let Slice { node, window, .. } = named("node-pipeline");
+    let slice = Slice { node, window, commands: 1, clocks: None, lease: None, ..small() };
+    let (actors, direct) = (by_actors(slice, Guards::sound()), directly(slice, Guards::sound()));
+    assert!(
+        actors.protocol == direct.protocol,
+        "{} and {}",
+        actors.protocol.len(),
+        direct.protocol.len()
+    );
+    assert_eq!([actors.refuted, direct.refuted], [ClaimSet::NONE; 2]);
 }
 
 /// On a network that repeats messages the direct model sends each request in the step in which it

@@ -21,7 +21,10 @@ fn a_wrong_argument_gives_one_clear_line() {
     assert!(refusal(&["check", "--time-limit", "soon"]).contains("give a whole number of seconds"));
     assert!(refusal(&["check", "--thread", "2"]).contains("'--threads'"));
     assert!(refusal(&["chekc"]).contains("'check'"));
-    assert!(refusal(&[]).contains("check, list, mutants, claims, proof, explore, lab or math"));
+    assert!(
+        refusal(&[])
+            .contains("check, list, mutants, claims, coverage, proof, explore, lab or math")
+    );
 }
 
 #[test]
@@ -139,7 +142,7 @@ fn no_output_line_is_longer_than_the_terminal() {
         }
         text
     };
-    for command in ["check", "list", "mutants", "claims", "explore", "lab", "math"] {
+    for command in ["check", "list", "mutants", "claims", "coverage", "explore", "lab", "math"] {
         printed(&[command, "--help"]);
     }
     printed(&["--help"]);

@@ -1,11 +1,11 @@
 //! Compares both searches: on the slices of the first check, and, as an ignored test, on everything in
-//! CLAIMS.md. CI runs `claims --check`, which uses the project's own search alone.
+//! CLAIMS.md. `.ci/long` runs `claims --check`, which uses the project's own search alone.
 
 use std::fs;
 use std::path::Path;
 
 use quorate_model::ledger;
-use quorate_model::ledger::results::ResultFile;
+use quorate_model::ledger::results::{Record, ResultFile};
 use quorate_model::ledger::unrefined::breaks_refines;
 use quorate_model::links::pattern::{COMBINATIONS, PATTERNS, Pattern};
 use quorate_model::links::run::check_all;
@@ -27,7 +27,7 @@ use crate::common::WATCH;
 #[test]
 #[ignore = "half an hour: cargo test --workspace --test model everything -- --ignored"]
 fn every_result_matches_the_recorded_claims() {
-    let checked = both_searches(slices::all().into_iter().filter(|slice| !slice.deep).collect());
+    let checked = both_searches(slices::regular());
     assert_eq!(not_covered(&checked), []);
     cut_links();
     let root = Path::new(env!("CARGO_MANIFEST_DIR"));
@@ -37,7 +37,9 @@ fn every_result_matches_the_recorded_claims() {
     let outdated = kept.outdated(&ResultFile::of_runs(&checked)).map(str::to_owned);
     assert_eq!(outdated, None, "model/results.json is out of date for this slice: {again}");
     let kept = fs::read_to_string(root.join("../CLAIMS.md")).expect("the file exists");
-    if let Some((line, was, is)) = ledger::first_difference(&kept, &ledger::page()) {
+    if let Some((line, was, is)) =
+        ledger::first_difference(&kept, &ledger::page(&Record::built_in()))
+    {
         panic!("CLAIMS.md is out of date at line {line}:\n  - {was}\n  + {is}\n{again}");
     }
 }

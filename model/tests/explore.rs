@@ -120,7 +120,10 @@ fn the_explorer_shows_counterexamples_of_the_actor_model() {
     let slice = slices::named("election-async").expect("the slice exists");
     let mut walk = ActorWalk::of(&slice, Some(Mutation::VotesForEveryone))
         .expect("the actor model supports the slice");
-    let actions = walk.find_counterexample().expect("the search finds a counterexample").actions();
+    let actions = walk
+        .find_counterexample(ClaimSet::of(&[Claim::VoteOncePerTerm]))
+        .expect("the search finds a counterexample")
+        .actions();
     let link = walk.header().trace.expect("a link");
     let last = follow(&walk, &link).expect("the link leads to a state");
     assert!(false_claims(&walk, &last).contains(&"VoteOncePerTerm".to_owned()));
@@ -128,7 +131,7 @@ fn the_explorer_shows_counterexamples_of_the_actor_model() {
     let with_command = slices::named("replication").expect("the slice exists");
     let walk = ActorWalk::of(&with_command, None).expect("the actor model supports commands");
     let bounds = walk.header().bounds;
-    assert!(bounds.contains("Stateright actors, ≤ 1 message under way"), "{bounds}");
+    assert!(bounds.contains("Stateright actors, a request leaves only into an empty"), "{bounds}");
     let with_crash = slices::named("election").expect("the slice exists");
     assert!(ActorWalk::of(&with_crash, None).is_none(), "the actor model supports no lost writes");
 }
@@ -178,8 +181,8 @@ fn refusal(arguments: &[&str]) -> String {
 fn a_wrong_explore_argument_gives_one_clear_line() {
     assert!(refusal(&["electoin"]).contains("did you mean election?"));
     assert!(refusal(&["--mutant", "CountOldVotes"]).contains("did you mean CountsOldVotes?"));
-    let other = refusal(&["replication", "--mutant", "CountsOldVotes"]);
-    assert!(other.contains("slice replication does not catch CountsOldVotes"), "{other}");
+    let other = refusal(&["single", "--mutant", "CountsOldVotes"]);
+    assert!(other.contains("slice single does not catch CountsOldVotes"), "{other}");
     assert!(
         refusal(&["--actors", "election"])
             .contains("the actor model lacks a feature of slice election")

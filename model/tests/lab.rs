@@ -11,8 +11,11 @@ use crate::common::connections;
 use quorate_lab::scenes::{SceneSetup, run};
 use quorate_model::explorer::{Replayed, choose};
 use quorate_model::lab::{Break, bind, recorded};
+use quorate_model::ledger::results::Record;
 use quorate_model::rules::guards::Guards;
 use quorate_model::rules::mutants::Mutation;
+use quorate_model::slices;
+use quorate_model::state_space::stakes::is_at_stake;
 use quorate_spec::property::Claim;
 
 /// The run at this address, as JSON.
@@ -30,7 +33,7 @@ fn ask_from(at: SocketAddr, site: &str, method: &str, path: &str) -> (u16, Strin
     let mut stream = TcpStream::connect(at).expect("the node listens");
     write!(
         stream,
-        "{method} {path} HTTP/1.1\r\nHost: lab\r\nSec-Fetch-Site: {site}\r\n\
+        "{method} {path} HTTP/1.1\r\nHost: {at}\r\nSec-Fetch-Site: {site}\r\n\
          Connection: close\r\n\r\n"
     )
     .expect("the node reads");
@@ -85,6 +88,9 @@ fn the_server_gives_pages_and_runs_and_refuses_the_rest() {
     let (status, _, body) = ask(at, "GET", "/check/isolated");
     assert_eq!((status, body.contains("\"expected\":true")), (200, true), "{body}");
     assert_eq!(ask(at, "GET", "/check/nowhere").0, 400);
+    let (_, _, body) = ask(at, "GET", "/check/isolated-naive/ElectionSafety");
+    assert!(body.contains("\"verdict\":\"EXHAUSTED\""), "the verdict on the claim: {body}");
+    assert_eq!(ask(at, "GET", "/check/isolated/ElectionSafety").0, 400);
     for path in ["/run?scene=storm", "/check/isolated"] {
         assert_eq!(ask_from(at, "cross-site", "GET", path).0, 403, "{path}");
     }
@@ -148,4 +154,24 @@ fn the_stage_shows_each_violation_in_one_lane_only() {
     let notes = &shown.run.lanes[0].notes;
     assert!(notes[0].text.starts_with("Step 1: ") && notes[1].text.starts_with("Step 2: "));
     assert!(notes.iter().any(|note| note.text.contains("becomes leader")), "{notes:?}");
+}
+
+#[test]
+fn a_claim_is_run_again_in_a_slice_where_it_is_at_stake_and_holds() {
+    let at = choose("127.0.0.1:0", false).expect("a port is free");
+    let bound = bind(at).expect("the port is still free");
+    thread::spawn(move || bound.serve());
+    let catalogue: serde_json::Value =
+        serde_json::from_str(&ask(at, "GET", "/catalogue.json").2).expect("the text is JSON");
+    let results = Record::built_in().results;
+    for (claim, row) in Claim::ALL.into_iter().zip(catalogue["claims"].as_array().expect("a list"))
+    {
+        let Some(name) = row["slice"].as_str() else {
+            assert_eq!(claim, Claim::StableLeader, "no slice decides only this claim");
+            continue;
+        };
+        let (slice, found) = (slices::named(name).expect(name), results.of(name).expect(name));
+        assert!(is_at_stake(claim, &slice, |it| found.reached(it)), "{claim} in {name}");
+        assert_eq!(found.verdict, "EXHAUSTED", "{claim} in {name}");
+    }
 }

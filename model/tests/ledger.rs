@@ -3,9 +3,10 @@
 #![allow(missing_docs)]
 
 use std::path::Path;
+use std::sync::LazyLock;
 
-use quorate_model::ledger::results::{RecordedResult, ResultFile, SPECIFICATION};
-use quorate_model::ledger::{self, commands, page};
+use quorate_model::ledger;
+use quorate_model::ledger::results::{Record, RecordedResult, ResultFile, SPECIFICATION};
 use quorate_model::search::check::{CheckOptions, SliceResult, check};
 use quorate_model::slices;
 use quorate_spec::property::Claim;
@@ -19,12 +20,51 @@ fn run(name: &str) -> SliceResult {
 
 /// The explanation of a claim, with a line for each title.
 fn explained(claim: Claim, results: &ResultFile, deep: &ResultFile) -> String {
-    let rows = ledger::rows(claim, results, deep);
+    let rows = ledger::rows(claim, &Record { results: results.clone(), deep: deep.clone() });
     rows.iter().map(|[title, text]| format!("{title}: {text}\n")).collect()
 }
 
 fn plain(claim: Claim) -> String {
-    explained(claim, &ResultFile::default(), &ResultFile::default())
+    explained(claim, &Record::built_in().results, &ResultFile::default())
+}
+
+fn page() -> String {
+    static PAGE: LazyLock<String> = LazyLock::new(|| ledger::page(&Record::built_in()));
+    PAGE.clone()
+}
+
+fn commands(claim: Claim) -> Vec<String> {
+    ledger::commands(claim, &Record::built_in())
+}
+
+/// `claims --check` is too slow for every change. So a change of the specification, of a slice or of its
+/// claims must come with new results.
+#[test]
+fn the_recorded_results_belong_to_this_specification_and_catalogue() {
+    let again = "`cargo run --release -p quorate-model -- claims` records the results again";
+    let (results, slices) = (Record::built_in().results, slices::regular());
+    assert_eq!(results.results.len(), slices.len(), "{again}");
+    for slice in slices {
+        let found = results.of(slice.name).filter(|found| found.is_of(&slice));
+        let found =
+            found.unwrap_or_else(|| panic!("{} has no present result: {again}", slice.name));
+        let claims: Vec<String> = slice.claims.iter().map(|claim| claim.to_string()).collect();
+        assert_eq!((Some(found.unique), &found.claims), (slice.pinned, &claims), "{again}");
+    }
+}
+
+#[test]
+fn a_claim_counts_only_the_slices_in_which_it_is_at_stake() {
+    let counts = |claim, slice| {
+        let text = plain(claim);
+        let holds = text.lines().find(|line| line.starts_with("holds in: ")).expect("a line");
+        assert!(slices::named(slice).expect("the slice exists").claims.contains(claim));
+        holds.split([' ', ',']).any(|name| name == slice)
+    };
+    // No election, and no change of members.
+    assert!(!counts(Claim::ElectionSafety, "node-pipeline"));
+    assert!(!counts(Claim::QuorumIntersection, "election-async"));
+    assert!(counts(Claim::ElectionSafety, "actors") && counts(Claim::QuorumIntersection, "actors"));
 }
 
 /// `everything` compares the results themselves. This test finds an outdated text within a second.
@@ -44,9 +84,9 @@ fn the_claims_page_is_short_and_starts_with_its_limits() {
     let expected = [
         "## What is not claimed",
         "## What is proved, and what is checked",
+        "## Features that are checked together",
         "## Assumptions",
         "## All claims",
-        "## What was once false",
     ];
     assert_eq!(headings, expected);
     let (_, table) = text.split_once("## All claims").expect("it is a heading");
@@ -93,12 +133,11 @@ fn an_explained_claim_names_its_slices_mutants_and_commands() {
     assert!(fails.contains("isolated-naive") && !fails.contains("isolated,"), "{fails}");
     assert!(disruption.contains("on purpose"), "{disruption}");
     let safety = plain(Claim::ElectionSafety);
-    for part in
-        ["spec/src/transition/request_vote.rs", "isolated-naive", "CountsOldVotes", "PULL-2"]
-    {
+    for part in ["spec/src/transition/request_vote.rs", "node-terms", "CountsOldVotes", "PULL-1"] {
         assert!(safety.contains(part), "{part}: {safety}");
     }
-    assert!(plain(Claim::LinearizableRead).contains("not with: snapshots"));
+    assert!(!safety.contains("isolated-naive"), "no rival can appear there: {safety}");
+    assert!(plain(Claim::NonDisruption).contains("not with: commands"));
     // A mutant dies in the first slice. No mutant breaks the second claim, so a small slice is named.
     let [check, explore] = &commands(Claim::VoteOncePerTerm)[..] else {
         panic!("the claim has two commands")
@@ -125,7 +164,10 @@ fn only_claims_with_a_hand_made_counterexample_mention_one() {
 
 #[test]
 fn an_explained_claim_lists_the_witnesses_that_were_reached() {
-    assert!(plain(Claim::ReadProgress).contains("reached: Not recorded yet"));
+    let nothing = ResultFile::default();
+    assert!(
+        explained(Claim::ReadProgress, &nothing, &nothing).contains("reached: Not recorded yet")
+    );
     // Any run will do for the other slices: only their names matter here.
     let found = RecordedResult::of(&run("election-two"));
     assert!(found.witnesses.contains(&"LeaderCommits".to_owned()), "{:?}", found.witnesses);

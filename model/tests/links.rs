@@ -89,7 +89,7 @@ fn naive_elections_depose_a_leader_with_a_quorum_for_ever() {
     };
     assert!(highest(states[states.len() - 1]) > highest(begins));
     let stories = story::stories(&cell, Guards::sound());
-    let text = stories.first().expect("the cell has a story");
+    let text = &stories.first().expect("the cell has a story").text;
     assert!(
         text.contains("and then for ever:") && text.contains("becomes leader of term"),
         "{text}"
@@ -101,7 +101,7 @@ fn naive_elections_depose_a_leader_with_a_quorum_for_ever() {
 fn a_stuck_state_is_reported_with_the_steps_to_it() {
     let cell = cell("constrained-election", ALL, Guards::sound());
     let stories = story::stories(&cell, Guards::sound());
-    let text = stories.first().expect("the cell has a story");
+    let text = &stories.first().expect("the cell has a story").text;
     assert!(
         text.contains("before: n1 campaigns") && text.contains("then the links are cut"),
         "{text}"

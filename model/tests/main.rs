@@ -3,6 +3,7 @@
 
 mod bounds;
 mod clocks;
+mod combinations;
 mod command_line;
 mod common;
 mod coverage;
@@ -11,6 +12,9 @@ mod enumeration;
 mod everything;
 mod explained;
 mod explore;
+mod failures;
+mod hosts;
+mod interface;
 mod lab;
 mod ledger;
 mod leeway;

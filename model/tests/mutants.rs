@@ -76,3 +76,28 @@ fn every_bug_has_either_a_mutant_or_a_reason_for_none() {
     assert_eq!(&mutants | &reasons, listed);
     assert_eq!(marked, reasons, "the README marks the bugs without a mutant");
 }
+
+/// A mutant cites a bug of the README with a source of that very bug, or else a rule or the thesis.
+#[test]
+fn every_source_of_a_mutant_belongs_to_its_bug() {
+    let readme = include_str!("../../spec/README.md");
+    let row = |code: &str| readme.lines().find(|line| line.starts_with(&format!("| {code} |")));
+    for mutant in Mutation::ALL {
+        let mut bug = None;
+        for citation in mutant.bugs().split(", ") {
+            let words: Vec<&str> = citation.split(' ').collect();
+            let holds = match words[..] {
+                ["thesis", ..] => true,
+                ["rule", code] => row(code).is_some(),
+                [first, .., last] | [first @ last] => {
+                    bug = codes(first).pop_first().or(bug);
+                    let sources =
+                        bug.as_deref().and_then(row).and_then(|it| it.rsplit(" | ").next());
+                    sources.is_some_and(|sources| sources.contains(last))
+                }
+                [] => false,
+            };
+            assert!(holds, "{} cites {citation}", mutant.name());
+        }
+    }
+}

@@ -41,6 +41,8 @@ fn small() -> Vec<Slice> {
         named("learner"),
         named("replace"),
         named("remove-leader"),
+        named("node-join-unreachable"),
+        Slice { max_term: 1, ..named("node-two-crash") },
     ]
 }
 
@@ -142,6 +144,7 @@ fn tiny() -> Vec<Slice> {
         Slice { max_term: 2, ..named("remove-leader") },
         Slice { max_term: 1, ..named("overlap") },
         Slice { max_term: 1, ..named("learner") },
+        Slice { max_term: 1, ..named("node-promote-late") },
     ]
 }
 

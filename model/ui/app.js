@@ -93,16 +93,20 @@ function misfit(asked, served) {
 async function load() {
   const mine = ++latest;
   try {
-    const {steps: [start]} = await following([]);
-    const served = start.state.served;
-    if (!location.hash) history.replaceState(null, '', served.trace || '#/steps/0');
+    const {steps: starts} = await following([]);
+    const {trace, sources} = starts[0].state.served;
+    if (!location.hash) history.replaceState(null, '', trace || '#/steps/0');
     const {known, indices, asked} = parse(location.hash);
-    let complaint = known ? misfit(asked, served) : 'This link is not valid. You see the start.';
+    const named = starts[indices[0]] || starts[0];
+    let complaint = known ? misfit(asked, named.state.served) : 'This link is not valid. You see the start.';
     const fits = complaint === null;
+    const start = fits ? named : starts[0];
+    const served = {...start.state.served, sources};
     const path = [start];
     const wanted = fits ? indices : [0];
-    if (wanted.length > 0 && wanted[0] !== 0) {
-      complaint = 'This link begins at state ' + wanted[0] + ', but there is only state 0. You see the start.';
+    if (wanted.length > 0 && wanted[0] !== start.index) {
+      complaint = 'This link begins at state ' + wanted[0] + ', but there is only state 0' +
+        (starts.length > 1 ? ' to ' + (starts.length - 1) : '') + '. You see the start.';
     } else {
       askAhead(served, wanted);
       for (let i = 1; i < wanted.length; i++) {
@@ -126,7 +130,8 @@ async function load() {
     const [here, end] = await Promise.all([path.slice(0, selected + 1), path].map((way) => following(way.map((item) => item.index))));
     if (mine !== latest) return;
     pending = null;
-    view = {served, path, at: selected, next: here.steps, refused: here.refused, svg: end.svg};
+    const tours = starts.slice(1).map(({state}) => state.served);
+    view = {served, tours, path, at: selected, next: here.steps, refused: here.refused, svg: end.svg};
     const list = ['next', 'path'].find((id) => at(id).contains(document.activeElement));
     show(complaint);
     // The lists are built again, so restore the focus to the list that had it.
@@ -167,6 +172,7 @@ function show(complaint) {
   showNext();
   showRefused(view.refused);
   showWhy(state);
+  showCluster(state, why);
   showStep(step);
   showGrid(state, step, why ? why.marks : []);
   showServers(state, step);
@@ -186,6 +192,10 @@ function showHeader() {
   document.title = served.slice + ' · step ' + view.at + ' of ' + (view.path.length - 1) + ' · Quorate Explorer';
   const about = served.about.charAt(0).toUpperCase() + served.about.slice(1);
   at('about').textContent = about + '. Bounds: ' + served.bounds + '.';
+  at('tour').hidden = !served.tour;
+  const back = make('a', '', 'Back to the start of the actor model');
+  back.href = '#/steps/0';
+  at('tour').replaceChildren(served.mutant ? '' : make('strong', '', 'Witness: ' + served.tour + '. '), back);
   at('mutant').hidden = !served.mutant;
   if (!served.mutant) return;
   const {about: what, bugs, claim, says} = served.mutant;

@@ -108,6 +108,26 @@ function showWhy(state) {
     (first.claim === shown.claim ? '' : ' The first broken claim was ' + first.claim + (first.step ? ', in step ' + first.step : ', at the start') + '.');
 }
 
+/** The servers of a state in which every claim holds. The very first state also links to the tours. */
+function showCluster(state, why) {
+  at('cluster').hidden = Boolean(why);
+  if (why) return;
+  at('cluster-picture').replaceChildren(...picture(state, {marks: []}));
+  at('cluster-facts').replaceChildren(...state.nodes.map((node) => {
+    const facts = ['members ' + node.members, node.lease && 'its lease ' + node.lease,
+      node.promise && 'its promise not to vote ' + (node.promise === 'in force' ? 'is ' : 'lasts ') + node.promise];
+    return make('li', '', make('strong', '', node.name), ': ' + facts.filter(Boolean).join('; '));
+  }));
+  at('tours').hidden = view.tours.length === 0 || view.at > 0 || Boolean(view.served.tour);
+  const item = ({tour, trace}) => {
+    const link = make('a', '', tour);
+    link.href = trace;
+    return make('li', '', link);
+  };
+  at('witnesses').replaceChildren(...view.tours.filter(({mutant}) => !mutant).map(item));
+  at('counterexamples').replaceChildren(...view.tours.filter(({mutant}) => mutant).map(item));
+}
+
 function showClaims(state, step) {
   const target = view.served.mutant && view.served.mutant.claim;
   const broke = new Set(step ? step.broke : []);

@@ -128,7 +128,7 @@ pub struct Progress {
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 pub enum Pace {
     /// One request at a time, until the follower accepts one. The leader is still looking for the
-    /// last entry that both logs have.
+    /// last entry that both logs have. With a window, only the first request carries entries.
     Probe,
     /// A pipeline of requests. Holds the last index of each request that is not acknowledged yet.
     Replicate(Vec<Index>),

@@ -112,3 +112,18 @@ fn a_pre_candidate_asks_in_its_renamed_round() {
     server.node.rename_round(Instant(7));
     assert_eq!(server.poll(2).unwrap().message.body, pre_vote(entry(0, 0), 7));
 }
+
+#[test]
+fn the_time_of_a_request_decides_whether_it_is_repeated() {
+    let mut candidate = Setup::default().start();
+    candidate.be_candidate(&[2]);
+    let mut follower = Setup::default().start();
+    follower.receive(2, 1, append(entry(0, 0), &[], 0));
+    follower.step(Input::Read(Token(1)));
+    for mut server in [leader(), candidate, follower] {
+        for (age, is_due) in [(HEARTBEAT - 1, false), (HEARTBEAT, true)] {
+            server.node.set_request_time(n(2), Instant(server.now - age));
+            assert_eq!(server.poll(2).is_some(), is_due, "{:?}", server.node.role());
+        }
+    }
+}

@@ -6,7 +6,7 @@ use std::cell::RefCell;
 
 use crate::common::*;
 use quorate_spec::role::Pace;
-use quorate_spec::{Duration, EntryId, Index, Input, Instant, Limit, Params, Room};
+use quorate_spec::{Duration, EntryId, Index, Input, Instant, Limit, Params, Room, Token};
 
 /// A leader of three with this window for each peer. n2 has acknowledged the no-op, n3 has not
 /// answered.
@@ -162,7 +162,33 @@ fn a_silent_follower_gets_one_request_per_heartbeat_interval() {
     propose(&mut server, 1);
     assert_eq!(server.poll_append(3), None);
     server.now += HEARTBEAT;
-    assert_eq!(server.poll_append(3), Some((entry(0, 0), vec![1; 5], 1)));
+    assert_eq!(server.poll_append(3), Some((entry(0, 0), vec![], 1)));
+}
+
+/// Copies of the entries would fill a slow link before the first answer arrives.
+#[test]
+fn a_probe_sends_its_entries_once() {
+    let mut server = leader(16);
+    propose(&mut server, 3);
+    assert_eq!(server.poll_append(3), Some((entry(0, 0), vec![1; 4], 1)), "this request is lost");
+    for _ in 0..3 {
+        server.now += HEARTBEAT;
+        assert_eq!(server.poll_append(3), Some((entry(0, 0), vec![], 1)));
+    }
+    server.step(Input::Read(Token(1)));
+    assert_eq!(server.poll_append(3), Some((entry(0, 0), vec![], 1)), "a read repeats no entries");
+    server.receive(3, 1, accepted(0));
+    assert_eq!(server.poll_append(3), Some((entry(0, 0), vec![1; 4], 1)), "the link is free");
+}
+
+#[test]
+fn each_new_probe_carries_entries_again() {
+    let mut server = Setup { log: vec![1, 1, 2], ..Setup::default() }.lead(&[2]);
+    assert_eq!(server.poll_append(3), Some((entry(3, 2), vec![3], 0)));
+    server.now += HEARTBEAT;
+    assert_eq!(server.poll_append(3), Some((entry(3, 2), vec![], 0)));
+    server.receive(3, 3, conflict(3, entry(2, 1)));
+    assert_eq!(server.poll_append(3), Some((entry(2, 1), vec![2, 3], 0)));
 }
 
 /// The `prev` of the next heartbeat is the last entry that was sent, so the follower notices the

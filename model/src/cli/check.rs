@@ -12,32 +12,28 @@ use quorate_model::math::majorities as enumeration;
 use quorate_model::rules::guards::Guards;
 use quorate_model::rules::mutants::Mutation;
 use quorate_model::search::check::{CheckOptions, SliceResult, Verdict, check_under, not_covered};
-use quorate_model::search::narrate;
 use quorate_model::search::parallel::in_parallel;
 use quorate_model::slices;
-use quorate_model::state_space::model::SliceModel;
 use quorate_model::state_space::slice::{Declared, Slice};
 use quorate_spec::Sound;
-use quorate_spec::property::Claim;
+use quorate_spec::property::{Claim, ClaimSet};
 
 use super::deep::DeepRecorder;
 
 use super::links;
 use super::rows::Rows;
 use super::{
-    AS_DECLARED, INCOMPLETE, Usage, VIOLATED, counted, folded, grouped, leases, mutation_named,
-    number_of_threads, threads, unknown, writable, write_report,
+    AS_DECLARED, INCOMPLETE, Usage, VIOLATED, claim_named, counted, coverage, folded, grouped,
+    leases, mutation_named, number_of_threads, threads, traces, unknown, writable, write_report,
 };
-
-/// The maximum number of steps in a printed trace.
-const SHOWN: usize = 200;
 
 /// How often a check shows its progress.
 const REDRAW: Duration = Duration::from_millis(250);
 
 #[derive(clap::Args)]
 pub(super) struct Arguments {
-    /// The slices to check. A prefix such as `lease` selects all slices whose names begin with it.
+    /// The slices to check. A prefix such as `lease` selects all slices whose names begin with it, and
+    /// `actors` selects the Stateright actor models.
     /// `links` checks the table of cut links, and `links/one-link` explains why one pattern is not
     /// live or stable. Default: slices that together check every claim, and the table for three
     /// servers
@@ -59,6 +55,9 @@ pub(super) struct Arguments {
     /// Break one safety rule first, and see which claims fail
     #[arg(long, value_name = "NAME", requires = "names", conflicts_with = "record")]
     mutant: Option<String>,
+    /// Search for a violation of this claim alone, in those of the named slices that check it
+    #[arg(long, value_name = "NAME", requires = "names", conflicts_with = "record")]
+    claim: Option<String>,
     /// Write the report to this file as JSON
     #[arg(long, value_name = "FILE")]
     json: Option<PathBuf>,
@@ -86,6 +85,7 @@ pub(super) fn run(arguments: &Arguments) -> Result<u8, Usage> {
     let patterns = if all { by_default.collect() } else { named };
     let chosen = if all || !names.is_empty() { choose(&names, arguments)? } else { vec![] };
     let mutation = arguments.mutant.as_deref().map(mutation_named).transpose()?;
+    let chosen = narrow(chosen, !patterns.is_empty() && !all, arguments)?;
     let threads = threads(arguments.threads);
     writable(&arguments.json)?;
     let limit = arguments.time_limit.map(Duration::from_secs);
@@ -102,10 +102,11 @@ pub(super) fn run(arguments: &Arguments) -> Result<u8, Usage> {
     let took = begun.elapsed();
     leases::print(&checked);
     for run in &checked {
-        print_traces(run, mutation);
+        traces::print(run, mutation);
     }
     let whole = all && recorder.is_none();
-    let covered = if whole { conclude_coverage(&checked) } else { AS_DECLARED };
+    let combined = || coverage::conclude_slices(&chosen, arguments.all || arguments.deep, threads);
+    let covered = if whole { conclude_coverage(&checked).max(combined()) } else { AS_DECLARED };
     let patterns = if recorder.is_some() { Vec::new() } else { patterns };
     let cells = links::check(&patterns, threads);
     let report = CheckReport {
@@ -116,7 +117,7 @@ pub(super) fn run(arguments: &Arguments) -> Result<u8, Usage> {
     write_report(&arguments.json, &report)?;
     let mut code = covered.max(enumerate(whole));
     if !checked.is_empty() {
-        code = code.max(conclude(&checked, took));
+        code = code.max(conclude(&checked, mutation, took));
     }
     let is_missed = |run: &SliceResult| {
         run.undeclared().next().is_none() && run.verdict() != Verdict::Incomplete
@@ -124,7 +125,11 @@ pub(super) fn run(arguments: &Arguments) -> Result<u8, Usage> {
     let is_missed = !checked.is_empty() && checked.iter().all(is_missed);
     if let Some(name) = mutation.filter(|_| is_missed).map(Mutation::name) {
         let advice = format!("`quorate-model mutants {name}` runs a slice that catches it.");
-        say_folded!("{name} breaks no claim here. {advice}");
+        let what = arguments
+            .claim
+            .as_ref()
+            .map_or("breaks no claim".to_owned(), |claim| format!("does not break {claim}"));
+        say_folded!("{name} {what} here. {advice}");
     }
     Ok(if cells.is_empty() { code } else { code.max(tell_links(&arguments.names, &cells)) })
 }
@@ -153,12 +158,14 @@ pub(super) fn enumerate(told: bool) -> u8 {
 }
 
 fn choose(names: &[String], arguments: &Arguments) -> Result<Vec<Slice>, Usage> {
-    let mut all = slices::all();
     if names.is_empty() {
-        all.retain(|slice| arguments.deep || !slice.deep);
-        return Ok(if arguments.all || arguments.deep { all } else { slices::first() });
+        return Ok(match (arguments.deep, arguments.all) {
+            (true, _) => [slices::regular(), slices::larger()].concat(),
+            (false, true) => slices::regular(),
+            (false, false) => slices::first(),
+        });
     }
-    let known: Vec<&str> = all.iter().map(|slice| slice.name).collect();
+    let known: Vec<&str> = slices::all().iter().map(|slice| slice.name).collect();
     let mut chosen = Vec::new();
     for name in names {
         let family = slices::family(name);
@@ -168,6 +175,47 @@ fn choose(names: &[String], arguments: &Arguments) -> Result<Vec<Slice>, Usage> 
         chosen.extend(family);
     }
     Ok(chosen)
+}
+
+/// Keeps what `--claim` asks for. Refuses options that would have no effect on what was named: the
+/// check would pass, and have checked something else.
+fn narrow(mut chosen: Vec<Slice>, links: bool, arguments: &Arguments) -> Result<Vec<Slice>, Usage> {
+    let options = [
+        ("--mutant", arguments.mutant.is_some()),
+        ("--claim", arguments.claim.is_some()),
+        ("--record", arguments.record.is_some()),
+    ];
+    if let Some((option, _)) = options.iter().find(|(_, given)| *given && links) {
+        return Err(Usage(format!(
+            "{option} applies to slices, not to cut links: leave one of them out"
+        )));
+    }
+    if arguments.record.is_some() && chosen.iter().all(|slice| !slice.deep) {
+        let advice =
+            "name one of those that `quorate-model list` shows under LARGER SLICES, or none";
+        return Err(Usage(format!("--record checks only larger slices: {advice}")));
+    }
+    let Some(claim) = arguments.claim.as_deref().map(claim_named).transpose()? else {
+        return Ok(chosen);
+    };
+    chosen.retain(|slice| slice.claims.contains(claim));
+    if chosen.is_empty() {
+        let (names, advice) = (
+            arguments.names.join(", "),
+            format!("`quorate-model claims {claim}` shows where it is"),
+        );
+        return Err(Usage(format!("{claim} is not checked in {names}; {advice}")));
+    }
+    let alone = |slice: Slice| {
+        let other = matches!(slice.declared, Declared::Violated(it) if it != claim);
+        let declared = if other { Declared::Exhausted } else { slice.declared };
+        // A mutant has states of its own, and a search ends when its only claim has failed.
+        let pinned = slice
+            .pinned
+            .filter(|_| arguments.mutant.is_none() && slice.declared == Declared::Exhausted);
+        Slice { claims: ClaimSet::of(&[claim]), declared, pinned, ..slice }
+    };
+    Ok(chosen.into_iter().map(alone).collect())
 }
 
 /// Checks the slices in order, and passes on each result at once. A terminal also shows the progress
@@ -216,40 +264,6 @@ pub(super) fn check_all(
     checked
 }
 
-/// Prints the shortest trace to an undeclared violation, and names the other violated claims.
-fn print_traces(run: &SliceResult, mutation: Option<Mutation>) {
-    let model = SliceModel::new(run.slice, Guards::of(mutation));
-    let name = run.slice.name;
-    let mut violations: Vec<_> = run.undeclared().collect();
-    violations.sort_by_key(|violation| (!violation.shortest, violation.steps));
-    for (at, violation) in violations.into_iter().enumerate() {
-        let (claim, steps) = (violation.claim, violation.steps);
-        if at > 0 {
-            say!("{claim} fails in {name} too, after {}", counted(steps, "step"));
-            continue;
-        }
-        say_folded!("\n{claim} fails in {name}: {}", claim.entry().sentence);
-        if !violation.shortest {
-            say!("There may be a shorter trace, because Stateright searches depth-first.");
-        }
-        match &violation.trace {
-            Some(_) if steps > SHOWN => say!("   the trace has {steps} steps, too many to print"),
-            Some(trace) => {
-                say!("{}", folded(&narrate::trace(&model, trace, claim)));
-                say!("\nSee it in a browser:");
-                let found = match mutation {
-                    Some(mutation) => format!("--mutant {}", mutation.name()),
-                    None => format!("{name} --claim {claim}"),
-                };
-                say!("cargo run --release -p quorate-model -- explore {found}\n");
-            }
-            None => {
-                say!("   the trace cannot be printed, because it exists only in the reduced model")
-            }
-        }
-    }
-}
-
 /// Prints what the slices left out. That is an unexpected result, because a check says nothing about
 /// an event that never happened.
 pub(super) fn conclude_coverage(checked: &[SliceResult]) -> u8 {
@@ -257,7 +271,7 @@ pub(super) fn conclude_coverage(checked: &[SliceResult]) -> u8 {
     if left.is_empty() {
         let claims = Claim::ALL.len();
         say_folded!(
-            "\nThe slices checked all {claims} claims. Every action, message, change of role, \
+            "\nEach of the {claims} claims was at stake in some slice. Every action, message, change of role, \
                  witness and outcome of a guard occurred."
         );
         return AS_DECLARED;
@@ -270,7 +284,7 @@ pub(super) fn conclude_coverage(checked: &[SliceResult]) -> u8 {
 }
 
 /// Prints every unexpected result, and returns the exit code.
-pub(super) fn conclude(checked: &[SliceResult], took: Duration) -> u8 {
+pub(super) fn conclude(checked: &[SliceResult], mutation: Option<Mutation>, took: Duration) -> u8 {
     let mut code = AS_DECLARED;
     for run in checked {
         if let Some(complaint) = run.complaint() {
@@ -292,6 +306,7 @@ pub(super) fn conclude(checked: &[SliceResult], took: Duration) -> u8 {
             {
                 let (name, steps) = (run.slice.name, counted(it.steps, "step"));
                 say!("  {name} leaves out a protection on purpose: {claim} fails after {steps}");
+                traces::print_command(&run.slice, mutation, it);
             }
         }
     }

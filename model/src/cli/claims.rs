@@ -3,18 +3,21 @@
 use std::path::{Path, PathBuf};
 use std::time::Instant;
 
-use quorate_model::ledger::{self, results::ResultFile};
+use quorate_model::ledger::{
+    self,
+    results::{Record, ResultFile},
+};
 use quorate_model::links::pattern::PATTERNS;
 use quorate_model::rules::mutants::Mutation;
 use quorate_model::search::check::SliceResult;
 use quorate_model::slices;
 
 use super::check::{check_all, conclude, conclude_coverage, enumerate};
-use super::links;
 use super::mutants::{self, kill_all};
 use super::rows::Rows;
 use super::text::sentences;
-use super::{AS_DECLARED, Usage, VIOLATED, claim_named, number_of_threads, threads};
+use super::{AS_DECLARED, PROGRAM, Usage, VIOLATED, claim_named, number_of_threads, threads};
+use super::{coverage, links};
 
 #[derive(clap::Args)]
 pub(super) struct Arguments {
@@ -48,7 +51,7 @@ pub(super) fn run(arguments: &Arguments) -> Result<u8, Usage> {
     if page != AS_DECLARED {
         return Ok(page);
     }
-    let (path, fresh) = (&arguments.file, ledger::page());
+    let (path, fresh) = (&arguments.file, ledger::page(&record_of(arguments)?));
     if !arguments.check {
         std::fs::write(path, fresh).map_err(|error| refused("write", path, &error))?;
         say!("{} is written", path.display());
@@ -69,7 +72,7 @@ fn run_all(arguments: &Arguments) -> Result<u8, Usage> {
     let threads = threads(arguments.threads);
     // Read the file before the long run, to report a problem at once.
     let kept = load(&arguments.results)?;
-    let default: Vec<_> = slices::all().into_iter().filter(|slice| !slice.deep).collect();
+    let default = slices::regular();
     let rows = Rows::new(&default, false);
     let begun = Instant::now();
     let checked = check_all(&default, None, (threads, false), None, |run| rows.print(run));
@@ -77,9 +80,10 @@ fn run_all(arguments: &Arguments) -> Result<u8, Usage> {
     let killed = kill_all(threads, Mutation::ALL, |_| {});
     let cells = links::check(&PATTERNS.iter().collect::<Vec<_>>(), threads);
     let codes = [
-        conclude(&checked, took),
+        conclude(&checked, None, took),
         mutants::conclude(&killed),
         conclude_coverage(&checked),
+        coverage::conclude_slices(&default, true, threads),
         enumerate(false),
         links::conclude(&cells),
     ];
@@ -106,18 +110,25 @@ fn record(checked: &[SliceResult], kept: &ResultFile, arguments: &Arguments) -> 
 fn explain(arguments: &Arguments) -> Result<u8, Usage> {
     let claims = arguments.names.iter().map(|name| claim_named(name));
     let claims = claims.collect::<Result<Vec<_>, _>>()?;
-    let (results, deep) = (load(&arguments.results)?, load(&arguments.deep)?);
+    let record = record_of(arguments)?;
     for claim in claims {
         let entry = claim.entry();
         say_folded!("{claim}: {} (thesis {})", entry.sentence, entry.thesis);
         say!("");
-        say!("{}\n", sentences(ledger::rows(claim, &results, &deep)));
-        for command in ledger::commands(claim) {
-            say!("cargo run --release -p quorate-model -- {command}");
+        say!("{}\n", sentences(ledger::rows(claim, &record)));
+        for command in ledger::commands(claim, &record) {
+            say!("{PROGRAM} {command}");
         }
         say!("");
     }
     Ok(AS_DECLARED)
+}
+
+/// The results in the files. Outside of the repository, those that the program was built with.
+fn record_of(arguments: &Arguments) -> Result<Record, Usage> {
+    let Record { results, deep } = Record::built_in();
+    let or = |path: &Path, built_in| if path.exists() { load(path) } else { Ok(built_in) };
+    Ok(Record { results: or(&arguments.results, results)?, deep: or(&arguments.deep, deep)? })
 }
 
 fn load(path: &Path) -> Result<ResultFile, Usage> {

@@ -4,37 +4,52 @@ use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 
 use quorate_model::explorer::{
-    ActorWalk, Counterexample, SliceWalk, TraceWalk, Walk, choose, clean_up_at_the_end, export,
-    link, serve,
+    Counterexample, TraceWalk, Walk, choose, clean_up_at_the_end, export, link, serve_all,
+    with_tours,
 };
+use quorate_model::links::pattern::Pattern;
+use quorate_model::links::run::check as check_pattern;
+use quorate_model::links::story::stories;
+use quorate_model::links::table::columns;
+use quorate_model::rules::guards::Guards;
 use quorate_model::rules::mutants::Mutation;
 use quorate_model::search::narrate;
 use quorate_model::simulation::{SimulationTrace, run as simulate};
 use quorate_model::slices;
+use quorate_model::state_space::model::SliceModel;
 use quorate_model::state_space::slice::Slice;
 use quorate_spec::property::Claim;
 
-use super::{AS_DECLARED, Usage, claim_named, folded, mutation_named, spinner, unknown};
+use super::question::{Answer, Question, searched};
+use super::{AS_DECLARED, Usage, claim_named, folded, links, mutation_named, unknown};
 
-/// The slice that is explored unless another one is named.
-const DEFAULT: &str = "replication";
-
-/// The same with `--actors`.
-const DEFAULT_OF_ACTORS: &str = "actors";
+const ONLY_COUNTEREXAMPLES: &str = "only a counterexample in a slice can be saved as a regression \
+    scenario: add --mutant or --claim and leave out --actors, or choose a file name that ends in .json";
 
 #[derive(clap::Args)]
 pub(super) struct Arguments {
-    /// The slice to explore; with --mutant, one of the slices that find the mutant
+    /// The slice to explore, or a pattern of cut links such as `links/one-link`
     slice: Option<String>,
     /// Break a rule on purpose, find the shortest counterexample, and open it
     #[arg(long, value_name = "NAME")]
     mutant: Option<String>,
-    /// Find the shortest trace of the slice that violates this claim, under the current rules of
-    /// the specification, and open it
-    #[arg(long, value_name = "NAME", requires = "slice", conflicts_with_all = ["mutant", "actors", "trace"])]
+    /// Find the shortest trace of the slice that violates this claim, and open it. Without --mutant,
+    /// the current rules of the specification apply
+    #[arg(long, value_name = "NAME", requires = "slice", conflicts_with = "trace")]
     claim: Option<String>,
-    /// Explore the Stateright actor model: of the slice, or with every feature at once where no slice is
-    /// named
+    /// Open the run with these steps instead of searching for one; `check` prints them
+    #[arg(
+        long,
+        value_name = "N,N,…",
+        value_delimiter = ',',
+        requires = "slice",
+        conflicts_with = "trace"
+    )]
+    steps: Option<Vec<usize>>,
+    /// With a pattern of cut links: the column of the table that `check links` prints, such as PS
+    #[arg(long, value_name = "COLUMN", requires = "slice", conflicts_with_all = ["mutant", "actors", "steps", "trace"])]
+    with: Option<String>,
+    /// Explore the Stateright actor model: of the slice, or the slice `actors` where none is named
     #[arg(long)]
     actors: bool,
     /// Explore a recorded run; a failing simulation test writes such a trace file
@@ -56,6 +71,7 @@ pub(super) struct Arguments {
 struct Destination<'a> {
     at: SocketAddr,
     export: Option<&'a Path>,
+    remote: bool,
 }
 
 pub(super) fn run(arguments: &Arguments) -> Result<u8, Usage> {
@@ -63,20 +79,35 @@ pub(super) fn run(arguments: &Arguments) -> Result<u8, Usage> {
     if let Some(file) = &arguments.trace {
         return open_trace(file, arguments);
     }
+    let claim = arguments.claim.as_deref().map(claim_named).transpose()?;
+    let (patterns, _) = links::choose(arguments.slice.as_slice())?;
+    if !patterns.is_empty() || arguments.with.is_some() {
+        return open_links(&patterns, claim, arguments);
+    }
     let slice = arguments.slice.as_deref().map(slice_named).transpose()?;
     let mutation = arguments.mutant.as_deref().map(mutation_named).transpose()?;
     let to = destination(arguments)?;
-    if arguments.actors {
-        return open_actors(slice, mutation, &to);
+    let question = Question { slice, mutation, claim, steps: arguments.steps.as_deref() };
+    // Only the direct model has scenarios.
+    let direct = to.export.is_some_and(is_scenario) && question.steps.is_none();
+    let actors = arguments.actors || slice.is_some_and(|slice| slice.actors && !direct);
+    if !actors {
+        return match question.of_slices()? {
+            Answer::Start(walk) => open(vec![walk], &to),
+            Answer::Run(walk, trace) => finish(vec![walk], &trace.actions(), "The last step", &to),
+            Answer::Violation(found) => show(found, mutation, &to),
+        };
     }
-    let slices = candidates(slice, mutation)?;
-    if let Some(name) = &arguments.claim {
-        return open_violation(slices[0], claim_named(name)?, &to);
-    }
-    match mutation {
-        None => open(SliceWalk::sound(slices[0]), &to),
-        Some(mutation) => open_counterexample(mutation, &slices, &to),
-    }
+    let (walk, way) = question.of_actors()?;
+    let Some((way, claim)) = way else {
+        return open(if mutation.is_none() { with_tours(walk) } else { vec![walk] }, &to);
+    };
+    let Some(claim) = claim else {
+        return finish(vec![walk], &way.actions(), "The last step", &to);
+    };
+    introduce(mutation);
+    say!("{}\n", folded(&narrate::trace(&walk.model().raft, &way.trace(walk.model()), claim)));
+    finish(vec![walk], &way.actions(), "The violation", &to)
 }
 
 fn destination(arguments: &Arguments) -> Result<Destination<'_>, Usage> {
@@ -85,13 +116,9 @@ fn destination(arguments: &Arguments) -> Result<Destination<'_>, Usage> {
     let found = arguments.mutant.is_some() || arguments.claim.is_some();
     let counterexample = found && !arguments.actors && arguments.trace.is_none();
     if arguments.export.as_deref().is_some_and(is_scenario) && !counterexample {
-        return Err(Usage(
-            "only a counterexample in a slice can be saved as a regression scenario: add --mutant \
-             or --claim and leave out --actors, or choose a file name that ends in .json"
-                .to_owned(),
-        ));
+        return Err(Usage(ONLY_COUNTEREXAMPLES.to_owned()));
     }
-    Ok(Destination { at, export: arguments.export.as_deref() })
+    Ok(Destination { at, export: arguments.export.as_deref(), remote: arguments.allow_remote })
 }
 
 fn slice_named(name: &str) -> Result<Slice, Usage> {
@@ -99,73 +126,44 @@ fn slice_named(name: &str) -> Result<Slice, Usage> {
     slices::named(name).ok_or_else(|| unknown("slice", name, &known))
 }
 
-/// The slices that fit what was asked for, at least one.
-fn candidates(slice: Option<Slice>, mutation: Option<Mutation>) -> Result<Vec<Slice>, Usage> {
-    let names = mutation.map_or_else(|| vec![DEFAULT], |mutation| mutation.slices().to_vec());
-    let Some(slice) = slice else {
-        return Ok(names.iter().filter_map(|name| slices::named(name)).collect());
-    };
-    if let Some(mutation) = mutation.filter(|_| !names.contains(&slice.name)) {
-        let (mutant, finds) = (mutation.name(), names.join(" or "));
-        return Err(Usage(format!(
-            "slice {} does not catch {mutant}: leave the slice out, or choose {finds}",
-            slice.name
-        )));
+fn introduce(mutation: Option<Mutation>) {
+    if let Some(mutation) = mutation {
+        say_folded!("{}: {}", mutation.name(), mutation.about());
     }
-    Ok(vec![slice])
-}
-
-/// Runs a search, and shows a progress line meanwhile.
-fn searched<T>(search: impl FnOnce() -> Option<T>) -> Option<T> {
-    let _progress = spinner().with_message("searching for the shortest trace");
-    search()
-}
-
-fn open_violation(slice: Slice, claim: Claim, to: &Destination) -> Result<u8, Usage> {
-    let name = slice.name;
-    if !slice.claims.contains(claim) {
-        return Err(Usage(format!(
-            "{claim} is not checked in slice {name}; `quorate-model claims {claim}` shows where it is"
-        )));
-    }
-    let found = searched(|| Counterexample::under_present_rules(slice, claim));
-    let Some(found) = found else {
-        return Err(Usage(format!(
-            "{claim} holds in slice {name}, so there is no trace to show. If you have broken a \
-             rule on purpose, build this program again"
-        )));
-    };
-    show(found, to)
 }
 
 /// Prints the trace, then serves it or writes it to a file.
-fn show(found: Counterexample, to: &Destination) -> Result<u8, Usage> {
+fn show(found: Counterexample, mutation: Option<Mutation>, to: &Destination) -> Result<u8, Usage> {
+    introduce(mutation);
     say!("{}\n", folded(&narrate::trace(found.walk.model(), &found.trace, found.claim)));
     if let Some(file) = to.export.filter(|file| is_scenario(file)) {
         return write(file, &found.scenario().to_string());
     }
-    finish(found.walk, &found.trace.actions(), "The violation", to)
+    finish(vec![found.walk], &found.trace.actions(), "The violation", to)
 }
 
 fn is_scenario(file: &Path) -> bool {
     file.extension().is_some_and(|extension| extension == "scenario")
 }
 
-/// Serves the walk, or writes the path through these actions to a file. `end` names the path's
-/// last state.
+/// Serves the walks, or writes the path of the first one through these actions to a file. `end` names
+/// the path's last state.
 fn finish<W: Walk>(
-    walk: W,
+    mut walks: Vec<W>,
     actions: &[W::Action],
     end: &str,
     to: &Destination,
 ) -> Result<u8, Usage> {
     let Some(file) = to.export else {
-        say!("{end} in the Explorer: {}\nPress Ctrl-C to stop.", link(&walk, to.at, actions));
+        say!("{end} in the Explorer: {}\nPress Ctrl-C to stop.", link(&walks[0], to.at, actions));
         clean_up_at_the_end();
-        serve(walk, to.at).map_err(|error| Usage(error.to_string()))?;
+        serve_all(walks, to.at, to.remote).map_err(|error| Usage(error.to_string()))?;
         return Ok(AS_DECLARED);
     };
-    let document = export(walk, actions).expect("the path belongs to the walk");
+    if is_scenario(file) {
+        return Err(Usage(ONLY_COUNTEREXAMPLES.to_owned()));
+    }
+    let document = export(walks.swap_remove(0), actions).expect("the path belongs to the walk");
     let text =
         serde_json::to_string_pretty(&document).expect("the keys of the document are strings");
     write(file, &format!("{text}\n"))
@@ -179,49 +177,37 @@ fn write(file: &Path, text: &str) -> Result<u8, Usage> {
     Ok(AS_DECLARED)
 }
 
-fn open_counterexample(
-    mutation: Mutation,
-    slices: &[Slice],
-    to: &Destination,
+/// Opens the run that makes a cell of the table of cut links not live, or not stable.
+fn open_links(
+    patterns: &[&'static Pattern],
+    claim: Option<Claim>,
+    arguments: &Arguments,
 ) -> Result<u8, Usage> {
-    let Some(found) = searched(|| Counterexample::find(mutation, slices)) else {
-        let names: Vec<_> = slices.iter().map(|slice| slice.name).collect();
-        let (mutant, names) = (mutation.name(), names.join(", "));
-        return Err(Usage(format!("{names} did not catch {mutant}, so there is no trace to show")));
-    };
-    say!("{}: {}", mutation.name(), mutation.about());
-    show(found, to)
-}
-
-fn open_actors(
-    slice: Option<Slice>,
-    mutation: Option<Mutation>,
-    to: &Destination,
-) -> Result<u8, Usage> {
-    let slice = slice.or_else(|| slices::named(DEFAULT_OF_ACTORS));
-    let slice = slice.expect("the default is in the catalogue");
-    let Some(mut walk) = ActorWalk::of(&slice, mutation) else {
+    let columns = columns();
+    let is_asked =
+        |name: &String| arguments.with.as_ref().is_some_and(|it| it.eq_ignore_ascii_case(name));
+    let (&[pattern], Some(column)) = (patterns, columns.iter().position(is_asked)) else {
+        let columns = columns.join(", ");
         return Err(Usage(format!(
-            "the actor model lacks a feature of slice {} (writes that a crash can lose, \
-             snapshots, transfers, cut links, or an established leader): leave out --actors, or \
-             choose another slice",
-            slice.name
+            "name one pattern such as links/one-link, and --with one of {columns}"
         )));
     };
-    let Some(mutation) = mutation else { return open(walk, to) };
-    let (mutant, claim) = (mutation.name(), mutation.killer());
-    say!("{mutant}: {}", mutation.about());
-    let Some(way) = searched(|| walk.find_counterexample()) else {
-        say!(
-            "A short search found no trace that breaks {claim} in the actor model of slice {}. \
-             The Explorer opens at the start.\n",
-            slice.name
-        );
-        return open(walk, to);
+    let to = destination(arguments)?;
+    let cell = searched(|| check_pattern(pattern, column, Guards::sound()));
+    let name = format!("links/{}", pattern.name);
+    let mut stories = stories(&cell, Guards::sound()).into_iter();
+    let Some(story) = stories.find(|story| claim.is_none_or(|claim| claim == story.claim)) else {
+        let what = claim.map_or("every claim", Claim::name);
+        return Err(Usage(format!(
+            "{what} holds in {name} with {}, so there is no trace to show",
+            cell.election
+        )));
     };
-    let trace = way.trace(walk.model());
-    say!("{}", folded(&narrate::trace(&walk.model().raft, &trace, claim)));
-    finish(walk, &way.actions(), "The violation", to)
+    say_folded!("{}\n", story.text);
+    let model = SliceModel::new(pattern.slice(cell.election), Guards::sound());
+    let walk = TraceWalk::of_story(&name, &model, &story);
+    let actions: Vec<usize> = (1..=walk.last()).collect();
+    finish(vec![walk], &actions, "The last step", &to)
 }
 
 fn open_trace(file: &Path, arguments: &Arguments) -> Result<u8, Usage> {
@@ -243,6 +229,11 @@ fn open_trace(file: &Path, arguments: &Arguments) -> Result<u8, Usage> {
     let refused = |error: &dyn std::error::Error| Usage(format!("{shown}: {error}"));
     let walk = TraceWalk::of_file(&name, &text).map_err(|error| refused(&error))?;
     let (setup, trace) = SimulationTrace::parse(&text).map_err(|error| refused(&error))?;
+    if text.lines().map(str::trim).all(|line| line.is_empty() || line.starts_with('#')) {
+        return Err(Usage(format!(
+            "{shown} is empty: choose a trace file, such as one in tests/traces"
+        )));
+    }
     let to = destination(arguments)?;
     say!("trace {name}: {setup}, {} steps", walk.last());
     match simulate(&setup, &trace) {
@@ -251,12 +242,12 @@ fn open_trace(file: &Path, arguments: &Arguments) -> Result<u8, Usage> {
     }
 
     let actions: Vec<usize> = (1..=walk.last()).collect();
-    finish(walk, &actions, "The last step", &to)
+    finish(vec![walk], &actions, "The last step", &to)
 }
 
-fn open<W: Walk>(walk: W, to: &Destination) -> Result<u8, Usage> {
-    let header = walk.header();
+fn open<W: Walk>(walks: Vec<W>, to: &Destination) -> Result<u8, Usage> {
+    let header = walks[0].header();
     say!("{} {}: {}", header.kind, header.slice, header.about);
     say!("{}\n", header.bounds);
-    finish(walk, &[], "The start", to)
+    finish(walks, &[], "The start", to)
 }

@@ -46,6 +46,6 @@ pub(super) fn run(arguments: &Arguments) -> Result<u8, Usage> {
     let bound = bind(at).map_err(|why| Usage(format!("cannot listen on {at}: {why}")))?;
     say!("{title}, in a browser: {}#{hash}", url(at));
     say!("Press Ctrl-C to stop.");
-    bound.serve();
+    bound.allow_remote(arguments.allow_remote).serve();
     Ok(AS_DECLARED)
 }

@@ -6,7 +6,8 @@ use quorate_model::links::{story, table as text};
 use quorate_model::rules::guards::Guards;
 
 use super::{
-    AS_DECLARED, INCOMPLETE, Usage, VIOLATED, counted, folded, grouped, spinner, table, unknown,
+    AS_DECLARED, INCOMPLETE, PROGRAM, Usage, VIOLATED, counted, folded, grouped, spinner, table,
+    unknown,
 };
 
 /// The name that selects all patterns.
@@ -53,7 +54,9 @@ pub(super) fn print(cells: &[PatternResult]) {
 pub(super) fn tell(cell: &PatternResult) {
     for story in story::stories(cell, Guards::sound()) {
         let name = cell.pattern.name;
-        say_folded!("\n{ALL}/{name} with {}:\n{story}", cell.election);
+        say_folded!("\n{ALL}/{name} with {}:\n{}", cell.election, story.text);
+        let with = text::column(cell.election);
+        say!("{PROGRAM} explore {ALL}/{name} --with {with} --claim {}", story.claim);
     }
 }
 

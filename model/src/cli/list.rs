@@ -22,7 +22,8 @@ pub(super) struct Arguments {
 pub(super) fn run(arguments: &Arguments) -> u8 {
     let more = |text: String| if arguments.verbose { text } else { String::new() };
     let first = slices::first();
-    let (deep, mut others): (Vec<_>, Vec<_>) = slices::all().into_iter().partition(|it| it.deep);
+    let (deep, mut others, mut rest) = (slices::larger(), slices::regular(), slices::all());
+    rest.retain(|slice| deep.iter().chain(&others).all(|it| it.name != slice.name));
     others.retain(|slice| first.iter().all(|it| it.name != slice.name));
     for (mut chosen, title) in [
         (
@@ -30,7 +31,8 @@ pub(super) fn run(arguments: &Arguments) -> u8 {
             "SLICES: small clusters. `quorate-model check` runs these, and `check NAME` runs one",
         ),
         (others, "MORE SLICES: `check --all` adds these"),
-        (deep, "LARGER SLICES: about 20 minutes in all. `check --deep` adds these"),
+        (deep, "LARGER SLICES: `check --deep` adds these"),
+        (rest, "OTHER SLICES: the ones above cover what these would check. They run only by name"),
     ] {
         chosen.sort_by_key(|slice| slice.name);
         let about = |it: &Slice| it.about.to_owned() + &more(format!("\n{}", it.bounds()));

@@ -12,6 +12,7 @@ macro_rules! say_folded {
 
 mod check;
 mod claims;
+mod coverage;
 mod deep;
 mod explore;
 mod lab;
@@ -21,9 +22,11 @@ mod list;
 mod math;
 mod mutants;
 mod proof;
+mod question;
 mod rows;
 mod shell;
 mod text;
+mod traces;
 
 use std::fs::OpenOptions;
 use std::path::{Path, PathBuf};
@@ -56,6 +59,9 @@ const EXIT_CODES: &str = "Exit codes:
   130  Ctrl-C stopped explore or lab
   141  the program that read the output has ended";
 
+/// How the printed commands start this program.
+const PROGRAM: &str = "cargo run --release -p quorate-model --";
+
 const SHELL: &str = "`quorate-model completions SHELL` prints completions for your shell, and \
     `quorate-model man` a man page.";
 
@@ -80,6 +86,9 @@ enum ModelCommand {
     /// Explain the named claims; without a name, run all checks and write CLAIMS.md
     #[command(after_help = EXIT_CODES)]
     Claims(claims::Arguments),
+    /// Show which features are checked together, with a node's settings
+    #[command(after_help = EXIT_CODES)]
+    Coverage(coverage::Arguments),
     /// Re-check the proof without bounds, or show what is no longer true without a guard
     #[command(after_help = EXIT_CODES)]
     Proof(proof::Arguments),
@@ -114,6 +123,7 @@ pub(crate) fn run() -> ExitCode {
         ModelCommand::List(arguments) => Ok(list::run(&arguments)),
         ModelCommand::Mutants(arguments) => mutants::run(&arguments),
         ModelCommand::Claims(arguments) => claims::run(&arguments),
+        ModelCommand::Coverage(arguments) => coverage::run(&arguments),
         ModelCommand::Proof(arguments) => proof::run(&arguments),
         ModelCommand::Explore(arguments) => explore::run(&arguments),
         ModelCommand::Lab(arguments) => lab::run(&arguments),
@@ -142,7 +152,7 @@ fn refuse(error: &clap::Error) -> ExitCode {
             ExitCode::from(AS_DECLARED)
         }
         Wrong::MissingSubcommand | Wrong::DisplayHelpOnMissingArgumentOrSubcommand => {
-            let commands = "check, list, mutants, claims, proof, explore, lab or math";
+            let commands = "check, list, mutants, claims, coverage, proof, explore, lab or math";
             Usage(format!("a command is missing. Choose {commands}; --help explains them")).exit()
         }
         _ => {

@@ -1,7 +1,7 @@
 //! Shows Stateright's actor model of a slice in the Explorer.
 
 use quorate_spec::Envelope;
-use quorate_spec::property::ClaimSet;
+use quorate_spec::property::{Claim, ClaimSet};
 use stateright::actor::ActorModelAction;
 use stateright::{Expectation, Model};
 
@@ -9,17 +9,16 @@ use super::link;
 use super::refused::Trial;
 use super::slice::{header, leases, verdicts};
 use super::story::{self, StepEvent, StepStory};
-use super::walk::{ClaimView, HeldLease, PageHeader, Walk};
+use super::walk::{ClaimView, HeldLease, MutantView, PageHeader, Walk};
 use crate::actors::{ActorAction, ActorState, Actors, can_act, node_id};
 use crate::rules::guards::Guards;
 use crate::rules::mutants::Mutation;
 use crate::search::actors::{ActorTrace, shortest};
+use crate::search::check::TRACE_LIMIT;
+use crate::search::narrate::neglected;
 use crate::server::narrate::message;
 use crate::state_space::slice::{NetworkModel, Slice};
 use crate::state_space::state::State;
-
-/// A counterexample of the actor model is looked for among so many states.
-const LIMIT: usize = 1_000_000;
 
 /// The actor model of a slice, to explore step by step.
 pub struct ActorWalk {
@@ -41,11 +40,8 @@ impl ActorWalk {
             NetworkModel::Pull { parked: 0 } => NetworkModel::Pull { parked: 1 },
             other => other,
         };
-        // Servers keep their names, and states keep all that servers know.
-        let plain = Slice { actors: true, network, symmetric: false, forgets: false, ..*slice };
-        let guards = Guards::of(mutation);
-        let model = Actors::new(plain, guards);
-        let header = header("actors", &plain, mutation);
+        let model = Actors::plain(Slice { actors: true, network, ..*slice }, Guards::of(mutation));
+        let header = header("actors", &model.raft.slice, mutation);
         let initial = model.init_states().remove(0);
         Some(ActorWalk { model, header, mutation, initial })
     }
@@ -56,13 +52,39 @@ impl ActorWalk {
         &self.model
     }
 
-    /// Looks for the shortest way to a state in which the mutant's claim is false, and keeps the link.
-    pub fn find_counterexample(&mut self) -> Option<ActorTrace> {
-        let claim = self.mutation?.killer();
-        let way = shortest(&self.model, ClaimSet::of(&[claim]), LIMIT)?;
+    /// Looks for the shortest way to a state in which one of these claims is false, and keeps the link.
+    pub fn find_counterexample(&mut self, wanted: ClaimSet) -> Option<ActorTrace> {
+        let way = shortest(&self.model, wanted, TRACE_LIMIT)?;
+        self.show(&way, wanted);
+        Some(way)
+    }
+
+    /// The run that these numbers name: see [`Trace::route`](crate::search::shortest::Trace::route).
+    ///
+    /// # Errors
+    /// How many of the numbers can be followed, if not all.
+    pub fn follow(&self, route: &[usize]) -> Result<ActorTrace, usize> {
+        ActorTrace::follow(route, &self.model.init_states(), |it| self.model.next_steps(it))
+    }
+
+    /// The first of these claims that is false at the end of the run.
+    #[must_use]
+    pub fn broken(&self, way: &ActorTrace, wanted: ClaimSet) -> Option<Claim> {
+        self.model.raft.false_claims(&self.cluster(way.end())).intersection(wanted).iter().next()
+    }
+
+    /// Begins where this run begins, and keeps the link to its end.
+    pub fn show(&mut self, way: &ActorTrace, wanted: ClaimSet) {
+        if let Some((mutation, claim)) = self.mutation.zip(self.broken(way, wanted)) {
+            self.header.mutant = Some(MutantView::of(mutation, claim));
+        }
         self.initial = way.initial.clone();
         self.header.trace = link::hash(self, &self.header, &way.actions());
-        Some(way)
+    }
+
+    /// Makes this walk the tour at a position, with this title.
+    pub(super) fn name_tour(&mut self, position: usize, title: String) {
+        (self.header.position, self.header.tour) = (position, Some(title));
     }
 }
 
@@ -99,6 +121,10 @@ impl Walk for ActorWalk {
         let properties = self.model.properties().into_iter();
         let sometimes = properties.filter(|it| it.expectation == Expectation::Sometimes);
         sometimes.map(|it| (it.name, (it.condition)(&self.model, state))).collect()
+    }
+
+    fn neglected(&self, state: &ActorState, claim: Claim) -> Vec<String> {
+        neglected(&self.model.raft, &self.cluster(state), claim)
     }
 
     fn trial(&self) -> Option<Trial> {

@@ -61,3 +61,17 @@ pub fn url(at: SocketAddr) -> String {
     };
     format!("http://{}/", SocketAddr::new(ip, at.port()))
 }
+
+/// The answer to a request that [`is_local_host`] refuses.
+pub(crate) const OTHER_HOST: &str =
+    "This page is served to localhost only. Open it there, or start it with --allow-remote.";
+
+/// Whether the `Host` of a request names this machine. A web page of another site can make its own name
+/// resolve to a loopback address, but its requests still carry that name.
+pub(crate) fn is_local_host(host: &str) -> bool {
+    let host = host.trim();
+    let name =
+        host.rsplit_once(':').filter(|_| !host.ends_with(']')).map_or(host, |(name, _)| name);
+    let ip = name.trim_start_matches('[').trim_end_matches(']').parse::<IpAddr>();
+    name.eq_ignore_ascii_case("localhost") || ip.is_ok_and(|ip| ip.is_loopback())
+}

@@ -64,6 +64,8 @@ pub(super) struct Evidence<'a, R> {
     pub events: &'a [&'a [StepEvent]],
     /// The guards that were asked in the step, if they are known.
     pub asked: Option<&'a AskedGuards>,
+    /// The duties of the claim that servers neglect after the step, in sentences.
+    pub neglected: &'a [String],
 }
 
 /// The sentences and labels of an explanation.
@@ -100,7 +102,7 @@ impl<R: Rules> Evidence<'_, R> {
             Claim::QuorumLog => self.not_held(&mut told, false),
             Claim::LinearizableRead => self.stale_read(&mut told),
             Claim::LeaseExclusive => self.two_holders(&mut told),
-            _ => None,
+            _ => self.broken_part(claim, &mut told),
         };
         if known.is_none() {
             told = self.compared(claim);
@@ -458,6 +460,9 @@ impl<R: Rules> Evidence<'_, R> {
         let changed: Set<NodeId> = changed.map(|(was, _)| was.node.id()).collect();
         let entry = claim.entry();
         told.say(format!("{} (thesis {})", entry.sentence, entry.thesis));
+        if !entry.caveat.is_empty() {
+            told.say(entry.caveat);
+        }
         let what = if changed.is_empty() { "no server".to_owned() } else { list(&changed) };
         told.say(format!("The claim became false in step {}, which changed {what}.", self.step));
         self.guards_asked(&mut told);

@@ -23,8 +23,9 @@ const KEPT: usize = 5_000;
 /// The Stateright model of a walk. Its states keep the servers' original names. Every action leads
 /// to another state, except the last action of each state; see [`Choice::Beside`].
 pub struct Explored<W: Walk> {
-    walk: Arc<W>,
-    kept: Mutex<HashMap<W::State, CachedSteps<W>>>,
+    walks: Vec<Arc<W>>,
+    /// The steps from a state, by the position of its walk.
+    kept: Mutex<HashMap<(usize, W::State), CachedSteps<W>>>,
 }
 
 /// An action, as Stateright passes it to the page.
@@ -77,28 +78,35 @@ impl<W: Walk> Explored<W> {
     /// The model of this walk.
     #[must_use]
     pub fn new(walk: W) -> Explored<W> {
-        Explored { walk: Arc::new(walk), kept: Mutex::default() }
+        Explored::of_all(vec![walk])
     }
 
-    /// The walk to explore.
+    /// The model of these walks. Each has a first state of its own, and links begin with its position.
+    #[must_use]
+    pub fn of_all(walks: Vec<W>) -> Explored<W> {
+        Explored { walks: walks.into_iter().map(Arc::new).collect(), kept: Mutex::default() }
+    }
+
+    /// The first walk.
     #[must_use]
     pub fn walk(&self) -> &W {
-        &self.walk
+        &self.walks[0]
     }
 
-    fn steps(&self, state: &W::State) -> CachedSteps<W> {
+    fn steps(&self, PathState { walk, state, .. }: &PathState<W>) -> CachedSteps<W> {
+        let position = self.walks.iter().position(|it| Arc::ptr_eq(it, walk));
+        let key = (position.expect("the state is of this model"), state.clone());
         let mut kept = self.kept.lock().expect("no thread panics here");
-        if let Some(steps) = kept.get(state) {
+        if let Some(steps) = kept.get(&key) {
             return Arc::clone(steps);
         }
         if kept.len() >= KEPT {
             kept.clear();
         }
-        let steps = self.walk.steps(state).into_iter();
-
+        let steps = walk.steps(state).into_iter();
         let step = |(action, next)| Arc::new(PathStep { action, next, told: OnceLock::new() });
         let steps = Arc::new(steps.map(step).collect());
-        kept.insert(state.clone(), Arc::clone(&steps));
+        kept.insert(key, Arc::clone(&steps));
         steps
     }
 }
@@ -108,21 +116,23 @@ impl<W: Walk> Model for Explored<W> {
     type Action = Choice<W::Action, PathState<W>>;
 
     fn init_states(&self) -> Vec<PathState<W>> {
-        vec![PathState { walk: Arc::clone(&self.walk), state: self.walk.initial(), past: None }]
+        let first =
+            |walk: &Arc<W>| PathState { walk: Arc::clone(walk), state: walk.initial(), past: None };
+        self.walks.iter().map(first).collect()
     }
 
     fn actions(&self, shown: &PathState<W>, actions: &mut Vec<Self::Action>) {
-        let steps = self.steps(&shown.state);
+        let steps = self.steps(shown);
         actions.extend(steps.iter().map(|step| Choice::Step(step.action.clone())));
         actions.push(Choice::Beside(shown.clone()));
     }
 
     fn next_state(&self, last: &PathState<W>, choice: Self::Action) -> Option<PathState<W>> {
         let Choice::Step(action) = choice else { return None };
-        let steps = self.steps(&last.state);
+        let steps = self.steps(last);
         let step = steps.iter().find(|step| step.action == action)?;
         let past = Past { before: last.clone(), step: Arc::clone(step) };
-        let walk = Arc::clone(&self.walk);
+        let walk = Arc::clone(&last.walk);
         Some(PathState { walk, state: step.next.clone(), past: Some(Arc::new(past)) })
     }
 

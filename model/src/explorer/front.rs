@@ -11,21 +11,30 @@ use std::net::{SocketAddr, TcpListener, TcpStream};
 use std::thread;
 use std::time::{Duration, Instant};
 
+use super::address::{OTHER_HOST, is_local_host};
+
 /// The maximum size of a request with its headers, in bytes, and the maximum time to receive it.
 const LONGEST: u64 = 64 << 10;
 const PATIENCE: Duration = Duration::from_secs(10);
 
-/// Relays requests to `inner` until the process ends. `inner` may start listening later.
-pub(super) fn relay(front: &TcpListener, inner: SocketAddr) {
+/// Relays requests to `inner` until the process ends. `inner` may start listening later. Unless
+/// `remote` is set, a request must name this machine as its host.
+pub(super) fn relay(front: &TcpListener, inner: SocketAddr, remote: bool) {
     // If a browser disconnects or sends an invalid request, its connection is simply closed.
     for browser in front.incoming().flatten() {
-        thread::spawn(move || pass_on(&browser, inner));
+        thread::spawn(move || pass_on(&browser, inner, remote));
     }
 }
 
-fn pass_on(mut browser: &TcpStream, inner: SocketAddr) -> io::Result<()> {
+fn pass_on(mut browser: &TcpStream, inner: SocketAddr, remote: bool) -> io::Result<()> {
     browser.set_read_timeout(Some(PATIENCE))?;
     let request = head(browser)?;
+    let headers = request.lines().filter_map(|line| line.split_once(':'));
+    let mut hosts = headers.filter(|(name, _)| name.eq_ignore_ascii_case("host"));
+    if !remote && !hosts.all(|(_, host)| is_local_host(host)) {
+        let headers = format!("Content-Type: text/plain\r\nContent-Length: {}", OTHER_HOST.len());
+        return write!(browser, "HTTP/1.1 403 Forbidden\r\n{headers}\r\n\r\n{OTHER_HOST}");
+    }
     let mut server = connect(inner)?;
     server.write_all(request.as_bytes())?;
     io::copy(&mut server, &mut browser)?;

@@ -9,7 +9,7 @@ use super::walk::{PageHeader, Walk};
 #[must_use]
 pub fn hash<W: Walk>(walk: &W, header: &PageHeader, actions: &[W::Action]) -> Option<String> {
     let mut state = walk.initial();
-    let mut path = String::from("0");
+    let mut path = header.position.to_string();
     for action in actions {
         let steps = walk.steps(&state);
         let index = steps.iter().position(|(other, _)| other == action)?;
@@ -33,7 +33,7 @@ pub fn hash<W: Walk>(walk: &W, header: &PageHeader, actions: &[W::Action]) -> Op
 pub fn follow<W: Walk>(walk: &W, hash: &str) -> Option<W::State> {
     let path = hash.strip_prefix("#/steps/")?.split('?').next()?;
     let mut indices = path.split('/').map(str::parse::<usize>);
-    let mut state = (indices.next()?.ok()? == 0).then(|| walk.initial())?;
+    let mut state = (indices.next()?.ok()? == walk.header().position).then(|| walk.initial())?;
     for index in indices {
         state = walk.steps(&state).into_iter().nth(index.ok()?)?.1;
     }

@@ -26,6 +26,7 @@ mod guards;
 mod link;
 mod page;
 mod path;
+mod reasons;
 mod recorded;
 mod refused;
 mod scenario;
@@ -34,6 +35,7 @@ mod source;
 mod story;
 mod tally;
 mod title;
+mod tours;
 mod trace;
 mod view;
 mod walk;
@@ -46,6 +48,7 @@ use stateright::Model;
 
 pub use actors::ActorWalk;
 pub use address::{ListenError, choose, url};
+pub(crate) use address::{OTHER_HOST, is_local_host};
 pub use decisions::Decisions;
 
 pub use explanation::Explanation;
@@ -65,6 +68,7 @@ pub(crate) use source::SOURCES;
 pub use source::{FunctionSource, find, instead};
 pub use story::{StepEvent, StepStory};
 pub(crate) use tally::capital;
+pub use tours::{Tour, with_tours};
 pub use trace::TraceWalk;
 pub use view::StateView;
 pub use walk::{ClaimView, HeldLease, MutantView, PageHeader, Walk};
@@ -96,10 +100,19 @@ pub enum ServeError {
 /// # Errors
 /// If the page cannot be unpacked, or the address is no longer free.
 pub fn serve<W: Walk>(walk: W, at: SocketAddr) -> Result<(), ServeError> {
+    serve_all(vec![walk], at, false)
+}
+
+/// The same for several walks, each with a first state of its own. With `remote`, requests may name any
+/// host.
+///
+/// # Errors
+/// As [`serve`].
+pub fn serve_all<W: Walk>(walks: Vec<W>, at: SocketAddr, remote: bool) -> Result<(), ServeError> {
     let front = address::listen(at)?;
     let inner = choose("127.0.0.1:0", false)?;
     page::unpack()?;
-    thread::spawn(move || front::relay(&front, inner));
-    Explored::new(walk).checker().serve(inner);
+    thread::spawn(move || front::relay(&front, inner, remote));
+    Explored::of_all(walks).checker().serve(inner);
     Ok(())
 }

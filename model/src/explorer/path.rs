@@ -12,9 +12,8 @@ use super::decisions::Decisions;
 use super::explanation::{Evidence, Explanation};
 use super::source::SOURCES;
 use super::story::{StepEvent, StepStory};
-use super::tally::ticks;
 use super::view::{self, StateView};
-use super::walk::{HeldLease, Walk};
+use super::walk::Walk;
 use crate::rules::guards::Guards;
 use crate::rules::mutants::claim_named;
 
@@ -71,10 +70,7 @@ impl<W: Walk> PathState<W> {
         let cluster = self.walk.cluster(&self.state);
         let mut view = view::state(&cluster, self.walk.verdicts(&self.state));
         for lease in self.walk.leases(&self.state) {
-            let HeldLease { holder, index, ticks: left } = lease;
-            let left = left.map_or(String::new(), |left| format!(" for {} more", ticks(left)));
-            let says = format!("serves reads at {index}{left}");
-            view.nodes[holder.0 as usize].lease = Some(says);
+            view.nodes[lease.holder.0 as usize].lease = Some(lease.says());
         }
         let sometimes = self.walk.sometimes(&self.state).into_iter();
         let told =
@@ -120,6 +116,7 @@ impl<W: Walk> PathState<W> {
                 rules: trial.map(|_| &rules),
                 events: &told[..step],
                 asked: asked.as_ref(),
+                neglected: &self.walk.neglected(&way[step].state, claim),
             };
             case.explain(claim)
         };
@@ -161,7 +158,7 @@ impl<W: Walk> fmt::Debug for PathState<W> {
         let mut view = self.view();
         if self.past.is_none() {
             let mut header = self.walk.header();
-            header.sources = Some(&*SOURCES);
+            header.sources = (header.position == 0).then_some(&*SOURCES);
             view.served = Some(header);
         }
         f.write_str(&json(&view))

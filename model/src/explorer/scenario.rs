@@ -27,6 +27,14 @@ use crate::state_space::model::SliceModel;
 use crate::state_space::slice::Slice;
 use crate::state_space::state::State;
 
+/// How release d4223df named some actions, and their names since.
+const OLD_WORDS: [(&str, &str); 4] = [
+    ("looks whether a quorum is in contact", "checks whether it has heard from a quorum"),
+    ("for the members", "to change the members to"),
+    ("to hand its leadership over to", "to transfer its leadership to"),
+    ("stops moving its snapshot", "stops sending its snapshot"),
+];
+
 /// A path through a slice, in words.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Regression {
@@ -108,7 +116,9 @@ impl Regression {
                 Some(("finds", name)) => {
                     claim = Some(claim_named(name).ok_or_else(|| unknown("claim", name))?);
                 }
-                _ => steps.push(line.to_owned()),
+                _ => steps.push(
+                    OLD_WORDS.iter().fold(line.to_owned(), |it, (old, new)| it.replace(old, new)),
+                ),
             }
         }
         let (Some(slice), Some(claim)) = (slice, claim) else {
@@ -200,7 +210,8 @@ impl fmt::Display for Regression {
 fn words(slice: &Slice, action: Action) -> String {
     let what = match action {
         Action::Exchange(_, _, RequestContent::Heartbeat, _)
-        | Action::Park(_, _, RequestContent::Heartbeat) => ", without entries",
+        | Action::Park(_, _, RequestContent::Heartbeat)
+        | Action::Lose(_, _, RequestContent::Heartbeat) => ", without entries",
         _ => "",
     };
     let fates = (0..slice.servers * 2).map(|position| match action.fates().of(position) {

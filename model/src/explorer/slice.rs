@@ -12,8 +12,8 @@ use super::walk::{ClaimView, HeldLease, MutantView, PageHeader, Walk};
 use crate::rules::guards::Guards;
 use crate::rules::mutants::Mutation;
 use crate::search::check::TRACE_LIMIT;
-use crate::search::shortest::{Trace, shortest};
-use crate::server::PRESENT;
+use crate::search::narrate::neglected;
+use crate::search::shortest::{Trace, shortest_of};
 use crate::server::intern::Interned;
 use crate::state_space::action::{Action, RequestContent};
 use crate::state_space::model::SliceModel;
@@ -54,8 +54,22 @@ impl Counterexample {
         Counterexample::on(SliceWalk::sound(slice), claim)
     }
 
-    fn on(mut walk: SliceWalk, claim: Claim) -> Option<Counterexample> {
-        let trace = shortest(&walk.model, claim, TRACE_LIMIT).1?;
+    fn on(walk: SliceWalk, claim: Claim) -> Option<Counterexample> {
+        Counterexample::of_any(walk, ClaimSet::of(&[claim]))
+    }
+
+    /// Searches the walk's slice for the shortest trace that violates one of these claims.
+    #[must_use]
+    pub fn of_any(walk: SliceWalk, wanted: ClaimSet) -> Option<Counterexample> {
+        let trace = shortest_of(&walk.model, wanted, TRACE_LIMIT).1?;
+        Counterexample::along(walk, wanted, trace)
+    }
+
+    /// The counterexample of the first of these claims that is false at the end of the trace.
+    #[must_use]
+    pub fn along(mut walk: SliceWalk, wanted: ClaimSet, trace: Trace) -> Option<Counterexample> {
+        let claim = walk.model.false_claims(trace.end()).intersection(wanted).iter().next()?;
+        walk.header.mutant = walk.mutation.map(|mutation| MutantView::of(mutation, claim));
         walk.initial = trace.initial.clone();
         walk.header.trace = link::hash(&walk, &walk.header, &trace.actions());
         let mut found = Counterexample { walk, claim, trace };
@@ -90,7 +104,9 @@ impl SliceWalk {
         SliceWalk { initial, ..SliceWalk::of(slice, mutation) }
     }
 
-    fn of(slice: Slice, mutation: Option<Mutation>) -> SliceWalk {
+    /// The slice under these rules.
+    #[must_use]
+    pub fn of(slice: Slice, mutation: Option<Mutation>) -> SliceWalk {
         let model = SliceModel::new(slice, Guards::of(mutation));
         let header = header("slice", &model.slice, mutation);
         SliceWalk { initial: model.plain_initial(), model, header, mutation }
@@ -110,7 +126,7 @@ pub(super) fn header(kind: &'static str, slice: &Slice, mutation: Option<Mutatio
         slice: slice.name.to_owned(),
         about: slice.about.to_owned(),
         bounds: slice.bounds(),
-        mutant: mutation.map(MutantView::of),
+        mutant: mutation.map(|mutation| MutantView::of(mutation, mutation.killer())),
         ..PageHeader::default()
     }
 }
@@ -125,10 +141,10 @@ pub(super) fn leases(model: &SliceModel, state: &State) -> Vec<HeldLease> {
     let until = |id: NodeId| {
         let node = &state.server(id).node;
         let until = model.silent.protocol.read_view(node).lease_until?;
-        state.clocks.has_time().then(|| until.0.saturating_sub(PRESENT.0))
+        state.clocks.has_time().then_some(until)
     };
     let readers = model.lease_readers(state).into_iter();
-    readers.map(|(holder, index)| HeldLease { holder, index, ticks: until(holder) }).collect()
+    readers.map(|(holder, index)| HeldLease { holder, index, until: until(holder) }).collect()
 }
 
 impl Walk for SliceWalk {
@@ -157,6 +173,10 @@ impl Walk for SliceWalk {
 
     fn leases(&self, state: &State) -> Vec<HeldLease> {
         leases(&self.model, state)
+    }
+
+    fn neglected(&self, state: &State, claim: Claim) -> Vec<String> {
+        neglected(&self.model, state, claim)
     }
 
     fn trial(&self) -> Option<Trial> {

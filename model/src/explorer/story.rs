@@ -112,6 +112,7 @@ pub(super) fn of_slice(
         Action::Deliver(envelope, _) => vec![StepEvent::Arrives(envelope)],
         Action::Exchange(..) => explained.request.map(StepEvent::Passes).into_iter().collect(),
         Action::Park(..) => explained.request.map(StepEvent::Leaves).into_iter().collect(),
+        Action::Lose(..) => explained.request.map(StepEvent::IsLost).into_iter().collect(),
         Action::AdvanceAll | Action::Heal | Action::Break => {
             vec![StepEvent::Everywhere(action.to_string())]
         }

@@ -9,8 +9,10 @@ impl<R: Rules> Evidence<'_, R> {
     pub(super) fn title(&self, claim: Claim) -> String {
         let term = self.elections().last().map(|election| election.term);
         let title = match (claim, term) {
+            _ if !self.neglected.is_empty() => "A server neglects a duty",
             (Claim::ElectionSafety, Some(term)) => return format!("Two leaders in term {term}"),
             (Claim::VoteOncePerTerm, _) => "A server votes twice in one term",
+            (Claim::OneConfigInFlight, _) => "A membership change skips a step",
             (Claim::JointQuorum, _) => "A decision without a majority",
             (Claim::QuorumIntersection, _) => "Two majorities share no server",
             (Claim::LeaderCompleteness, _) => "The new leader lacks a committed entry",
@@ -28,7 +30,7 @@ impl<R: Rules> Evidence<'_, R> {
             (Claim::LogMatching, _) => "Two logs contradict each other",
             (Claim::VoteDurability, _) => "A vote was sent before it was on disk",
             (Claim::AckDurability, _) => "An entry was acknowledged before it was on disk",
-            (Claim::PromiseKept, _) => "A promise not to vote is forgotten",
+            (Claim::PromiseKept, _) => "A promise not to vote is missing",
             _ => return format!("{claim} is broken"),
         };
         title.to_owned()

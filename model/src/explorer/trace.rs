@@ -9,7 +9,10 @@ use super::refused::Trial;
 use super::slice::verdicts;
 use super::story::{self, StepStory};
 use super::walk::{ClaimView, PageHeader, Walk};
+use crate::links::story::Story;
+use crate::search::narrate;
 use crate::simulation::SimulationTrace;
+use crate::state_space::model::SliceModel;
 use crate::state_space::state::State;
 
 /// A recorded run. It has no branches.
@@ -44,6 +47,20 @@ impl TraceWalk {
         let actions: Vec<usize> = (1..=steps).collect();
         walk.header.trace = link::hash(&walk, &walk.header, &actions);
         walk
+    }
+
+    /// A run under cut links. Its claim is false in the last state.
+    #[must_use]
+    pub fn of_story(name: &str, model: &SliceModel, Story { claim, trace, .. }: &Story) -> Self {
+        let mut states = vec![(String::new(), trace.initial.clone())];
+        for (action, after) in &trace.steps {
+            let sentence = narrate::step(model, &states[states.len() - 1].1, *action, after);
+            states.push((sentence, after.clone()));
+        }
+        let claims = ClaimSet::of(&[*claim]);
+        states[trace.steps.len()].1.broken = claims;
+        let about = format!("{}, with {}", model.slice.about, model.slice.election);
+        TraceWalk::new(name, &about, claims, states)
     }
 
     /// Replays a trace file; see [`replay`]. `name` is the file's name.

@@ -5,13 +5,15 @@ use std::fmt;
 use std::hash::Hash;
 
 use quorate_spec::property::Claim;
-use quorate_spec::{Envelope, Index, NodeId};
+use quorate_spec::{Envelope, Index, Instant, NodeId};
 use serde::Serialize;
 
 use super::refused::Trial;
 use super::source::FunctionSource;
 use super::story::StepStory;
+use super::tally::ticks;
 use crate::rules::mutants::Mutation;
+use crate::server::PRESENT;
 use crate::server::intern::Interned;
 use crate::state_space::state::State;
 
@@ -48,6 +50,11 @@ pub trait Walk: Send + Sync + 'static {
         Vec::new()
     }
 
+    /// The duties of this claim that servers neglect in this state, in sentences.
+    fn neglected(&self, _state: &Self::State, _claim: Claim) -> Vec<String> {
+        Vec::new()
+    }
+
     /// The rules with which refused inputs can be found. `None` if they are unknown.
     fn trial(&self) -> Option<Trial> {
         None
@@ -72,8 +79,21 @@ pub struct HeldLease {
     pub holder: NodeId,
     /// The index at which the server answers reads.
     pub index: Index,
-    /// The remaining ticks on the server's own clock. `None` if the model does not count time.
-    pub ticks: Option<u64>,
+    /// When the lease ends, on the server's own clock. `None` if the model does not count time.
+    pub until: Option<Instant>,
+}
+
+impl HeldLease {
+    /// What the holder does, and for how long.
+    pub(super) fn says(self) -> String {
+        let left = match self.until {
+            None => String::new(),
+            // A sole voter needs nobody's promise.
+            Some(Instant(u64::MAX)) => " without end".to_owned(),
+            Some(until) => format!(" for {} more", ticks(until.0.saturating_sub(PRESENT.0))),
+        };
+        format!("serves reads at {}{left}", self.index)
+    }
 }
 
 /// Describes what is being explored.
@@ -94,6 +114,12 @@ pub struct PageHeader {
     /// The counterexample as a regression scenario. Only a slice has one.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub scenario: Option<String>,
+    /// The position of this walk among those that the Explorer serves.
+    #[serde(skip)]
+    pub position: usize,
+    /// What the walk shows, if it is a tour: a witness or a counterexample that the first page links to.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub tour: Option<String>,
     /// The functions that steps and refusals refer to, by key. Only the page needs them.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub sources: Option<&'static BTreeMap<String, FunctionSource>>,
@@ -115,8 +141,8 @@ pub struct MutantView {
 }
 
 impl MutantView {
-    pub(crate) fn of(mutation: Mutation) -> MutantView {
-        let (name, about, claim) = (mutation.name(), mutation.about(), mutation.killer());
+    pub(crate) fn of(mutation: Mutation, claim: Claim) -> MutantView {
+        let (name, about) = (mutation.name(), mutation.about());
         let says = claim.entry().sentence;
         MutantView { name, about, bugs: mutation.bugs(), claim: claim.name(), says }
     }

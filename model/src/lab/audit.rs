@@ -7,13 +7,15 @@ use quorate_lab::scenes::SCENES;
 use quorate_spec::property::Claim;
 use serde::Serialize;
 
+use super::live::is_quick;
 use super::stage::recorded;
 use crate::explorer::{FunctionSource, SOURCES, json};
-use crate::ledger::results::ResultFile;
+use crate::ledger::results::Record;
 use crate::ledger::{NOT_CLAIMED, result, rows, slices_of};
 use crate::rules::guards::Guard;
 use crate::rules::mutants::Mutation;
 use crate::rules::spec_functions::SpecFunction;
+use crate::state_space::slice::Declared;
 
 /// Everything that the page needs besides the runs.
 #[derive(Serialize)]
@@ -38,7 +40,7 @@ struct AuditedClaim {
     states: u64,
     /// The details of the ledger: titles and texts.
     details: Vec<[String; 2]>,
-    /// The smallest slice that checks it, for a local server.
+    /// A small slice in which it is at stake, for a local server.
     slice: Option<&'static str>,
 }
 
@@ -65,11 +67,7 @@ struct AuditedFunction<'a> {
 
 /// The catalogue as JSON.
 pub(super) fn catalogue() -> String {
-    let results = include_str!("../../results.json");
-    let results: ResultFile = serde_json::from_str(results).expect("`claims` writes a record");
-    let deep = include_str!("../../deep.json");
-    let deep: ResultFile =
-        serde_json::from_str(deep).expect("`check --deep --record` writes a record");
+    let record = Record::built_in();
     let steps = |mutation: Mutation| {
         let found = recorded().iter().find(|scenario| scenario.mutation == Some(mutation));
         found.map(|scenario| scenario.steps.len())
@@ -85,23 +83,26 @@ pub(super) fn catalogue() -> String {
     json(&Catalogue {
         scenes: SCENES.iter().map(|scene| [scene.id, scene.title]).collect(),
         not_claimed: not_claimed(),
-        claims: Claim::ALL.into_iter().map(|claim| judged(claim, &results, &deep)).collect(),
+        claims: Claim::ALL.into_iter().map(|claim| judged(claim, &record)).collect(),
         mutants: Mutation::ALL.iter().map(mutant).collect(),
     })
 }
 
-fn judged(claim: Claim, results: &ResultFile, deep: &ResultFile) -> AuditedClaim {
-    let (entry, (holds, _)) = (claim.entry(), slices_of(claim));
+fn judged(claim: Claim, record: &Record) -> AuditedClaim {
+    let results = &record.results;
+    let (entry, (holds, _)) = (claim.entry(), slices_of(claim, results));
     let states = holds.iter().filter_map(|slice| results.of(slice.name)).map(|found| found.unique);
-    let several = holds.iter().filter(|slice| slice.servers > 1 && !slice.actors);
-    let small = several.filter(|slice| slice.pinned.is_some()).min_by_key(|slice| slice.pinned);
+    let sound =
+        holds.iter().filter(|slice| slice.declared == Declared::Exhausted && is_quick(slice));
+    // A cluster of three shows more than a smaller one.
+    let small = sound.min_by_key(|slice| (slice.servers < 3, slice.pinned));
     AuditedClaim {
         name: claim.name(),
         says: entry.sentence,
         thesis: entry.thesis,
-        result: result(claim),
+        result: result(claim, results),
         states: states.sum(),
-        details: rows(claim, results, deep),
+        details: rows(claim, record),
         slice: small.map(|slice| slice.name),
     }
 }

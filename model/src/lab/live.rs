@@ -6,8 +6,10 @@ use std::time::Duration;
 
 use serde::Serialize;
 
+use crate::rules::mutants::claim_named;
 use crate::search::check::{CheckOptions, check};
 use crate::slices;
+use crate::state_space::slice::Slice;
 
 /// Larger slices would keep the person waiting.
 const MOST_STATES: u64 = 400_000;
@@ -29,13 +31,25 @@ struct LiveResult {
     seconds: f64,
 }
 
-/// Checks the slice with this name, and returns the result as JSON.
+/// Whether a person can wait for the check of this slice.
+pub(super) fn is_quick(slice: &Slice) -> bool {
+    !slice.deep && slice.pinned.is_some_and(|states| states <= MOST_STATES)
+}
+
+/// Checks `SLICE` or `SLICE/CLAIM`, and returns the verdict on the slice or on that claim as JSON.
 ///
 /// # Errors
 /// A sentence for the person, if there is no such slice, it is too large, or another check is running.
-pub(super) fn check_again(name: &str) -> Result<String, String> {
+pub(super) fn check_again(asked: &str) -> Result<String, String> {
+    let (name, claim) =
+        asked.split_once('/').map_or((asked, None), |(name, claim)| (name, Some(claim)));
     let slice = slices::named(name).ok_or_else(|| format!("There is no slice {name}."))?;
-    if slice.deep || slice.pinned.is_none_or(|states| states > MOST_STATES) {
+    let checked = |claim| {
+        let found = claim_named(claim).filter(|it| slice.claims.contains(*it));
+        found.ok_or_else(|| format!("The slice {name} does not check {claim}."))
+    };
+    let claim = claim.map(checked).transpose()?;
+    if !is_quick(&slice) {
         return Err(format!("The slice {name} is large. Run: quorate-model check {name}"));
     }
     // Waiting here would keep a worker of the server from answering other requests.
@@ -57,7 +71,7 @@ pub(super) fn check_again(name: &str) -> Result<String, String> {
     let result = LiveResult {
         slice: slice.name,
         bounds: slice.bounds(),
-        verdict: run.verdict().to_string(),
+        verdict: claim.map_or(run.verdict(), |claim| run.verdict_on(claim)).to_string(),
         expected: run.complaint().is_none(),
         states: run.unique,
         seconds: run.seconds,

@@ -101,7 +101,7 @@ impl Break {
         let ends = actions.len().max(1) as i64 * STEP + STEP;
 
         let broken = Rule {
-            mutant: MutantView::of(mutation),
+            mutant: MutantView::of(mutation, mutation.killer()),
             rule: SpecFunction::of_guard(mutation.guard()).key(),
             instead: instead(mutation),
             slice: slice.name,

@@ -10,6 +10,7 @@ use tiny_http::{Method, Request, Server, StatusCode};
 
 use super::files::{JSON, PageFile, counterexample, files};
 use super::live::check_again;
+use crate::explorer::{OTHER_HOST, is_local_host};
 
 /// Allow only scripts and styles of this origin.
 const POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; connect-src 'self'; \
@@ -21,33 +22,49 @@ const WORKERS: usize = 3;
 static FILES: LazyLock<Vec<PageFile>> = LazyLock::new(files);
 
 /// An address on which the lab listens.
-pub struct Bound(Server);
+pub struct Bound {
+    server: Server,
+    /// Whether requests may name any host.
+    remote: bool,
+}
 
 /// Listens on the address.
 ///
 /// # Errors
 /// The operating system's message.
 pub fn bind(at: SocketAddr) -> Result<Bound, String> {
-    Server::http(at).map(Bound).map_err(|error| error.to_string())
+    let server = Server::http(at).map_err(|error| error.to_string())?;
+    Ok(Bound { server, remote: false })
 }
 
 impl Bound {
+    /// Also answers requests whose `Host` is not this machine, if `remote` is set.
+    #[must_use]
+    pub fn allow_remote(self, remote: bool) -> Bound {
+        Bound { remote, ..self }
+    }
+
     /// Answers requests until the process ends.
     pub fn serve(self) {
         // If a worker panics, the others continue.
         thread::scope(|scope| {
             for _ in 0..WORKERS {
-                scope.spawn(|| self.0.incoming_requests().for_each(answer));
+                scope.spawn(|| {
+                    self.server.incoming_requests().for_each(|it| answer(it, self.remote))
+                });
             }
         });
     }
 }
 
-fn answer(request: Request) {
+fn answer(request: Request, remote: bool) {
     let url = request.url().to_owned();
     let (path, query) = url.split_once('?').unwrap_or((&url, ""));
     let path = path.trim_start_matches('/');
-    let (status, kind, body) = if *request.method() != Method::Get {
+    let mut hosts = request.headers().iter().filter(|header| header.field.equiv("Host"));
+    let (status, kind, body) = if !remote && !hosts.all(|it| is_local_host(it.value.as_str())) {
+        (403, PLAIN, OTHER_HOST.to_owned())
+    } else if *request.method() != Method::Get {
         (405, PLAIN, "The lab accepts only GET requests.".to_owned())
     } else if (path == "run" || path.starts_with("check/")) && is_cross_site(&request) {
         (403, PLAIN, "Only the lab's own pages may start a run or a check.".to_owned())

@@ -6,26 +6,27 @@ use std::collections::BTreeMap;
 use quorate_spec::property::Claim;
 
 use super::proved::sentence;
-use super::results::{RecordedResult, ResultFile, SPECIFICATION};
+use super::results::{Record, RecordedResult, ResultFile, SPECIFICATION};
 use super::{mutants_of, slices_of};
 use crate::rules::witness::Witness;
 use crate::server::narrate::{counted, joined};
 use crate::slices;
 use crate::state_space::progress::Benign;
 use crate::state_space::slice::{NetworkModel, Slice};
+use crate::state_space::stakes;
 
-/// What there is to know about a claim, in rows of a title and a text. `results` has the results of
-/// the default slices, and `deep` those of the larger ones.
+/// What there is to know about a claim, in rows of a title and a text.
 #[must_use]
-pub fn rows(claim: Claim, results: &ResultFile, deep: &ResultFile) -> Vec<[String; 2]> {
+pub fn rows(claim: Claim, Record { results, deep }: &Record) -> Vec<[String; 2]> {
     let entry = claim.entry();
-    let (holds, fails) = slices_of(claim);
+    let (holds, fails) = slices_of(claim, results);
     let files = entry.constrains.iter().map(|file| format!("spec/src/{file}.rs"));
     let mut rows = vec![
         ("decided by", format!("{} in {}", entry.function, entry.file)),
         ("constrains", joined(files, ", ")),
         ("details", entry.caveat.to_owned()),
         ("proved", sentence(claim)),
+        ("at stake", at_stake(claim, holds.len() + fails.len())),
         ("holds in", named(&holds)),
         ("fails in", named(&fails)),
     ];
@@ -46,11 +47,11 @@ pub fn rows(claim: Claim, results: &ResultFile, deep: &ResultFile) -> Vec<[Strin
 
 /// The arguments of `quorate-model` that check the claim again, and that show how it can fail.
 #[must_use]
-pub fn commands(claim: Claim) -> Vec<String> {
+pub fn commands(claim: Claim, record: &Record) -> Vec<String> {
     if claim == Claim::StableLeader {
         return vec!["check links".to_owned()];
     }
-    let (holds, _) = slices_of(claim);
+    let (holds, _) = slices_of(claim, &record.results);
     // A slice in which mutants break the claim can show a violation. Otherwise a small one will do.
     let found = |slice: &&Slice| mutants_of(claim).any(|it| it.slices().contains(&slice.name));
     let mut names: Vec<&str> = holds.iter().filter(found).map(|slice| slice.name).collect();
@@ -61,6 +62,19 @@ pub fn commands(claim: Claim) -> Vec<String> {
     let mutant = mutants_of(claim).next();
     let shown = mutant.map(|mutant| format!("explore --mutant {}", mutant.name()));
     [format!("check {}", names.join(" "))].into_iter().chain(shown).collect()
+}
+
+/// Where the claim counts, and in how many slices it is checked without counting.
+fn at_stake(claim: Claim, counting: usize) -> String {
+    let witnesses = joined(stakes::witnesses(claim).iter().map(|it| format!("{it:?}")), " or ");
+    if witnesses.is_empty() {
+        return witnesses;
+    }
+    let text = format!("Where a mutant breaks it, or the witness {witnesses} occurs.");
+    match slices::regular().iter().filter(|it| it.claims.contains(claim)).count() - counting {
+        0 => text,
+        others => format!("{text} It holds in {others} more, which do not count."),
+    }
 }
 
 fn named(slices: &[Slice]) -> String {
@@ -93,7 +107,8 @@ fn widest(slices: &[Slice]) -> (String, String) {
     ];
     bounds.extend(counts.iter().filter(|(_, n)| *n > 0).map(|(what, n)| format!("{n} {what}")));
     bounds.push(format!("PULL-{}", slices.iter().map(parked).max().unwrap_or(0)));
-    let features: [(&str, Feature); 4] = [
+    let features: [(&str, Feature); 5] = [
+        ("a node's settings", Slice::runs_a_node),
         ("ASYNC", |slice| slice.network == NetworkModel::Async),
         ("pre-vote", |slice| slice.election.pre_vote),
         ("leases and clocks", |slice| slice.lease.is_some()),
@@ -128,7 +143,7 @@ fn reached(slices: &[Slice], results: &ResultFile) -> String {
 /// The results of the larger slices, and whether they apply to the current specification.
 fn larger(claim: Claim, deep: &ResultFile) -> String {
     let mut groups: BTreeMap<String, Vec<&str>> = BTreeMap::new();
-    for slice in slices::all().iter().filter(|slice| slice.deep && slice.claims.contains(claim)) {
+    for slice in slices::larger().iter().filter(|slice| slice.claims.contains(claim)) {
         let group = match deep.of(slice.name) {
             Some(found) if found.claims.iter().any(|name| name == claim.name()) => {
                 let fails = found.verdict == format!("VIOLATED {claim}");

@@ -1,11 +1,13 @@
 //! Writes the claims ledger, `CLAIMS.md`, and explains single claims for `quorate-model claims NAME`.
 //!
 //! The page follows from the catalogues of slices, mutants and patterns, which contain the expected
-//! results. `quorate-model claims` writes the page only if every check has its expected result, and
+//! results, and from the witnesses in the recorded results.
+//! `quorate-model claims` writes the page only if every check has its expected result, and
 //! `quorate-model claims --check` runs all checks again.
 
 mod claim;
 mod machine;
+pub mod matrix;
 pub mod proved;
 pub mod report;
 pub mod results;
@@ -19,31 +21,35 @@ use quorate_spec::property::Claim;
 
 use crate::links::pattern::{COMBINATIONS, PATTERNS};
 use crate::rules::mutants::Mutation;
+use crate::server::narrate::counted;
 use crate::slices;
 use crate::state_space::slice::{Declared, Slice};
+use crate::state_space::stakes::is_at_stake;
 pub use claim::{commands, rows};
-use results::ResultFile;
+use matrix::Matrix;
+use results::{Record, ResultFile};
 pub(crate) use text::NOT_CLAIMED;
 
 /// The text of `CLAIMS.md`.
 #[must_use]
-pub fn page() -> String {
+pub fn page(record: &Record) -> String {
     let mut text = [
         text::INTRODUCTION,
         text::NOT_CLAIMED,
         &proved::section(),
+        &Matrix::find(1).section(),
         text::ASSUMPTIONS,
         text::CLAIMS,
     ]
     .concat();
-    text.push_str(&larger_slices());
+    text.push_str(&larger_slices(&record.deep));
     text.push_str(
         "| claim | what it says | result | mutants | protocol |\n|---|---|---|--:|---|\n",
     );
     for entry in Claim::ALL.map(Claim::entry) {
         let (name, file, sentence) = (entry.claim.name(), entry.file, entry.sentence);
         let mutants = mutants_of(entry.claim).count();
-        let result = result(entry.claim);
+        let result = result(entry.claim, &record.results);
         let code = entry.constrains.iter().map(|path| {
             let module = path.rsplit('/').next().unwrap_or(path);
             format!("[{module}](spec/src/{path}.rs)")
@@ -52,15 +58,12 @@ pub fn page() -> String {
         // Writing into a String cannot fail.
         let _ = writeln!(text, "| [{name}]({file}) | {sentence} | {result} | {mutants} | {code} |");
     }
-    text.push_str(text::ONCE_FALSE);
     text
 }
 
 /// How many of the larger slices were checked with the present specification.
-fn larger_slices() -> String {
-    let record = serde_json::from_str::<ResultFile>(include_str!("../../deep.json"));
-    let record = record.expect("`check --deep --record` writes a record");
-    let deep: Vec<Slice> = slices::all().into_iter().filter(|slice| slice.deep).collect();
+fn larger_slices(record: &ResultFile) -> String {
+    let deep = slices::larger();
     let found = deep.iter().filter_map(|slice| Some((slice, record.of(slice.name)?)));
     let (fresh, old): (Vec<_>, Vec<_>) = found.partition(|(slice, found)| found.is_of(slice));
     let dates: BTreeSet<&str> = old.iter().map(|(_, found)| &*found.date).collect();
@@ -71,30 +74,34 @@ fn larger_slices() -> String {
     };
     let (fresh, all) = (fresh.len(), deep.len());
     format!(
-        "The table leaves out {all} larger slices, which take about 20 minutes more and are not part of CI.\n\
+        "The table leaves out {all} larger slices, which are not part of CI.\n\
          {fresh} of them were checked with the present specification.{older}\n\
          `quorate-model check --deep --record model/deep.json` checks those that are missing.\n\n"
     )
 }
 
 /// The expected result of all default checks of a claim, in a few words.
-pub(crate) fn result(claim: Claim) -> String {
+pub(crate) fn result(claim: Claim, results: &ResultFile) -> String {
     if claim == Claim::StableLeader {
         let all = COMBINATIONS.len() - 1;
         let stable = PATTERNS.iter().filter(|pattern| pattern.declared[all].stable).count();
         return format!("holds under {stable} patterns of cut links");
     }
-    let (holds, fails) = slices_of(claim);
-    let holds = format!("holds in {} slices", holds.len());
+    let (holds, fails) = slices_of(claim, results);
+    let holds = format!("holds in {}", counted(holds.len(), "slice"));
     if fails.is_empty() { holds } else { format!("{holds}, fails in {} on purpose", fails.len()) }
 }
 
-/// The default slices that check a claim: those in which it holds, and those in which it is expected
+/// The slices of `check --all` in which a claim is at stake and holds, and those in which it is expected
 /// to fail.
-pub(crate) fn slices_of(claim: Claim) -> (Vec<Slice>, Vec<Slice>) {
-    let default = slices::all().into_iter().filter(|slice| !slice.deep);
-    let checks = default.filter(|slice| slice.claims.contains(claim));
-    checks.partition(|slice| slice.declared != Declared::Violated(claim))
+pub(crate) fn slices_of(claim: Claim, results: &ResultFile) -> (Vec<Slice>, Vec<Slice>) {
+    let fails = |slice: &Slice| slice.declared == Declared::Violated(claim);
+    let at_stake = |slice: &Slice| {
+        is_at_stake(claim, slice, |witness| {
+            results.of(slice.name).is_some_and(|it| it.reached(witness))
+        })
+    };
+    slices::regular().into_iter().filter(|it| fails(it) || at_stake(it)).partition(|it| !fails(it))
 }
 
 /// The mutants that this claim must catch.

@@ -31,6 +31,8 @@ pub struct SliceRow {
     depth: Option<usize>,
     seconds: f64,
     peak_memory: Option<u64>,
+    /// An upper bound: the peak memory is that of the whole process.
+    bytes_per_state: Option<f64>,
     collision_estimate: f64,
     claims: Vec<ClaimRow>,
 }
@@ -99,6 +101,7 @@ impl From<&SliceResult> for SliceRow {
             depth: checked.depth,
             seconds: checked.seconds,
             peak_memory: checked.peak_memory,
+            bytes_per_state: checked.peak_memory.map(|peak| peak as f64 / checked.unique as f64),
             collision_estimate: checked.collision_estimate(),
             claims: checked.slice.claims.iter().map(row).collect(),
         }

@@ -7,6 +7,7 @@ use std::path::Path;
 use serde::{Deserialize, Serialize};
 
 use crate::ledger::machine;
+use crate::rules::witness::Witness;
 use crate::search::check::SliceResult;
 use crate::slices;
 use crate::state_space::slice::Slice;
@@ -19,6 +20,25 @@ pub const SPECIFICATION: &str = env!("QUORATE_SPEC_HASH");
 pub struct ResultFile {
     /// The results, in the order of the catalogue.
     pub results: Vec<RecordedResult>,
+}
+
+/// All recorded results.
+#[derive(Clone, Default, Debug)]
+pub struct Record {
+    /// Those of `check --all`.
+    pub results: ResultFile,
+    /// Those of the larger slices.
+    pub deep: ResultFile,
+}
+
+impl Record {
+    /// The files of the repository, as they were when this program was built.
+    #[must_use]
+    pub fn built_in() -> Record {
+        let read = |text| serde_json::from_str(text).expect("this program writes the files");
+        let (results, deep) = (include_str!("../../results.json"), include_str!("../../deep.json"));
+        Record { results: read(results), deep: read(deep) }
+    }
 }
 
 /// The recorded result of a slice.
@@ -79,6 +99,12 @@ impl RecordedResult {
             && self.specification == SPECIFICATION
     }
 
+    /// Whether the run reached this witness.
+    #[must_use]
+    pub fn reached(&self, witness: Witness) -> bool {
+        self.witnesses.contains(&format!("{witness:?}"))
+    }
+
     /// Whether another run found the same. Times, dates and the specification's hash may differ.
     #[must_use]
     pub fn agrees_with(&self, other: &RecordedResult) -> bool {
@@ -137,12 +163,13 @@ impl ResultFile {
         self.results.iter().find(|found| found.slice == slice)
     }
 
-    /// Adds a result, and replaces an older one of the same slice. Drops results of slices that no
-    /// longer exist.
+    /// Adds a result, and replaces an older one of the same slice. Drops results of slices that
+    /// `check --deep` does not run.
     pub fn take(&mut self, found: RecordedResult) {
         self.results.retain(|other| other.slice != found.slice);
         self.results.push(found);
-        let names: Vec<&str> = slices::all().iter().map(|slice| slice.name).collect();
+        let recorded = [slices::regular(), slices::larger()].concat();
+        let names: Vec<&str> = recorded.iter().map(|slice| slice.name).collect();
         let place = |found: &RecordedResult| names.iter().position(|name| *name == found.slice);
         self.results.retain(|found| place(found).is_some());
         self.results.sort_by_key(place);

@@ -1,5 +1,4 @@
-//! The fixed texts of `CLAIMS.md`: what is not claimed, the assumptions, and claims that were once
-//! wrong.
+//! The fixed texts of `CLAIMS.md`: what is not claimed, and the assumptions.
 
 /// The words that a reader needs, and the commands that show more.
 pub(super) const INTRODUCTION: &str = "\
@@ -15,7 +14,8 @@ once shipped it.
 
 | command | shows |
 |---|---|
-| `quorate-model check actors` | a good start: three Stateright actors with pre-vote, the promise, joint consensus, and lease reads on drifting clocks, all at once |
+| `quorate-model check actors` | a good start: Stateright actors with a node's elections, joint consensus, and lease reads on drifting clocks, all at once |
+| `quorate-model check actors --mutant VotesForEveryone --claim ElectionSafety` | that this check can fail: two leaders in one term |
 | `quorate-model explore --actors` | the same model in your browser |
 | `quorate-model claims NAME` | one claim: its code, slices, bounds, witnesses, mutants and larger slices |
 | `quorate-model list -v` | every slice with its bounds, every mutant, and the real bugs without a mutant |
@@ -23,12 +23,13 @@ once shipped it.
 | `quorate-model check --all` | the results of all slices except the larger slices |
 | `quorate-model check --all --stateright` | the same results, found by Stateright |
 | `quorate-model check --deep` | the larger slices too |
+| `quorate-model coverage` | which features are checked together, with a node's settings |
 | `quorate-model mutants` | how each mutant is caught |
 | `quorate-model proof` | what is proved without bounds, and under which assumptions |
 | `quorate-model check links` | which protections keep a cluster working when links are cut for good |
 
-`quorate-model claims` runs every check and writes this page. CI runs `quorate-model claims --check`, which fails if a
-result or a line differs.
+`quorate-model claims` runs every check and writes this page. `quorate-model claims --check` fails if a result or a line
+differs; `.ci/long` runs it. `cargo test` fails if the recorded results belong to another specification or other slices.
 ";
 
 /// What the checks do not show. `docs/audit.md` links to this heading.
@@ -37,9 +38,10 @@ pub(crate) const NOT_CLAIMED: &str = "
 
 - **Correctness of the code beyond the bounds.** Each result applies to small clusters, with a few terms, entries and
   crashes. Only the algorithm is proved without bounds.
-- **The exact settings of a node.** Most slices leave out pre-vote, the promise or check-quorum, and one alone has a
-  window. In all of them, a new voter must have every committed entry (`catch_up_lag` is 0). A real node does not
-  start with such settings. Random simulations use the settings of a node (`model/lab/src/simulation`, `impl/src/testing/sim`).
+- **All features at once, or a node's default limits.** The slices `node-…` have settings that a node accepts, with the
+  smallest limits. They combine every pair of features, some pairs among two servers only, or among five with cut links.
+  The other slices reach more terms and messages, with settings that a node refuses. Random simulations combine everything
+  (`model/lab/src/simulation`, `impl/src/testing/sim`).
 - **That your clocks keep their bound.** A lease is computed from the drift that you declare. If the clocks drift more,
   or do not count the time in which a machine is suspended, lease reads may be stale. The `lease-*-past` slices show
   how. Reads that ask a quorum need no clock.
@@ -80,15 +82,22 @@ pub(super) const ASSUMPTIONS: &str = "
 - **Terms**: no election timeout passes in the last term.
 - **ASYNC**: any number of messages may be under way. Each may arrive late, out of order, repeatedly or never.
 - **Stateright actors** (`model/checker/src/actors`): each server is an actor. Stateright carries the
-  messages, fires the timers and chooses what comes next. If at most N messages may be under way, each is lost or
+  messages, fires the timers and chooses what comes next. A request leaves only while the network has room, but a
+  reply, or a message that a step sends unasked, always leaves. So several messages can be under way. Each is lost or
   arrives once, at any time, and two equal messages count as one. Such a slice fails if its features never
-  occur together, for example a lease in a joint configuration.
+  occur together, for example a lease in a joint configuration, or if no candidates compete.
 - **PULL-K**: a request contains its sender's present state, and arrives at once or never. At most K messages at a time
   may arrive later. So PULL-0 misses stale messages, and PULL-1 misses two stale messages at once.
 - **Naive election** is the election of thesis §3.4 alone. **Pre-vote** is §9.6. The **promise** not to vote within an
   election timeout of hearing a leader is §4.2.3. With **check-quorum** (§6.2), a leader without a quorum steps down.
 - **A window of N**: a leader sends at most N requests with entries before it gets a reply. Without a window, it waits
   for each reply.
+- **A node's settings**: the parameters pass `Params::validate`, the window is 2, and a lease comes from `Lease::longest`.
+  The slice fails if no leader reaches its limit of uncommitted entries. A request may also leave and be lost.
+  One setting stays abstract: a state does not store when a request left, so a heartbeat or a retransmission may be due at
+  any moment. That contains every run of a node. For each server state, the checker polls with every age of the last request,
+  and demands either nothing or the request that the model sends (`model/checker/src/server/duties.rs`). Timers still count
+  in ticks, and the heartbeat interval is 1 or 2 of them. Without a node's settings, the interval and the catch-up lag are 0.
 - **No AppendEntries**: leaders send neither entries nor heartbeats.
 - **n0 leads term 1 at the beginning**: every server has its first entry and knows that the entry is committed.
 - **No vote late**: votes, pre-votes and their replies arrive at once or never.
@@ -107,13 +116,16 @@ pub(super) const ASSUMPTIONS: &str = "
   to the server as it is, after a crash, in the next term, and to a leader that has heard more since. It keeps the message
   if it changes anything there. These are samples of the server's future, not all of it
   (`model/checker/src/state_space/reduce/delivery.rs`).
+- **Late messages shortened**: a request that can only be refused loses its content, and one such request stands for all on
+  its link. With clocks, a late request or reply also loses the entries, index and timestamp that its receiver already has
+  (`model/checker/src/state_space/reduce/late_messages.rs`). The checker delivers both forms first, as above.
 - **Spent votes forgotten**: a state forgets votes and leaders that can no longer matter. This is exact under the sound
-  rules. If a mutant makes this reduction or the one before it wrong, the search for the mutant leaves that reduction out.
+  rules. Each violation is replayed on states that forget nothing. If that fails, the search runs again without forgetting.
 - **Writes at once**: if no crash is left to come, every write is durable at once. This is a restriction. The slices
   with crashes cover what happens before a write is reported.
 - **Times forgotten**: a state forgets times that can no longer matter (`model/checker/src/state_space/reduce/old_times.rs`).
 - **What is compared**: `model/tests/reductions.rs` compares the verdicts of small slices with and without the first
-  three, for each claim but Refines and each mutant. CI runs it. *Writes at once* may hide a violation, so the test
+  four, for each claim but Refines and each mutant. `.ci/long` runs it. *Writes at once* may hide a violation, so the test
   shows only that it invents none. *Times forgotten* is compared without mutants, and for LeaseExclusive and
   LinearizableRead alone (`model/tests/clocks.rs`).
 - **Hash collisions**: two states with the same 64-bit fingerprint count as one, and the second is not visited. If
@@ -126,36 +138,9 @@ pub(super) const CLAIMS: &str = "
 ## All claims
 
 Each name links to the file with the function that judges the claim, and the last column to the protocol code that is judged. *Holds*
-means that the checker visited every reachable state of these slices. *Fails on purpose* means that a slice leaves out a
+counts the slices of `check --all` that were exhausted with the claim at stake: a mutant breaks it there, or its
+[witness](model/checker/src/state_space/stakes.rs) occurs. *Fails on purpose* means that a slice leaves out a
 protection, to show what the protection is for. *Mutants* counts those that this claim must catch. A mutant often breaks
 other claims too. *In reach* means that messages pass in both directions between the leader and the server.
 
-";
-
-/// The claims that were wrong. `docs/audit.md` links to this heading.
-pub(super) const ONCE_FALSE: &str = "
-## What was once false
-
-These claims of the project turned out to be wrong.
-
-| what was claimed | what was wrong | found by | what finds it now |
-|---|---|---|---|
-| A removed server hears of its removal. | The leader forgot the server in the step that committed the removal. | a program that runs the specification | mutant `RemovedIsNotTold` |
-| A lease is safe under the declared drift, whatever the clock's granularity. | `Lease::longest` allowed for the voter's late reading of its clock, but not for the leader's. | review | `spec/tests/params.rs` |
-| A candidate counts its own vote only when the vote is durable. | The target of a transfer counted its own vote at once if it was the last voter (bug A7). | a test of this sentence | slice `transfer-remove` |
-| A leader with a stalled disk steps down. | A snapshot's write that finished first hid the stalled writes after it (bug H11). | review | slice `stalled-disk` |
-| Every read is answered in the end. | A read could be confirmed at an uncommitted index that the next leader never reached. | tests of the driver | mutant `AnswersUncommitted` |
-| A failed transfer costs the leader nothing. | The target got TimeoutNow instead of heartbeats, so the leader lost contact with it. | review | mutant `TransferStarvesTarget` |
-| A slow disk does not delay the reply to a heartbeat. | Replies waited for the write, so a quorum of slow disks deposed a healthy leader. | a measurement | `spec/tests/durability.rs` |
-| Dropping dead messages is exact. | For three mutants it was not: the dropped messages mattered. | comparing each claim | `model/tests/reductions.rs` |
-| A dropped message has no effect. | The rules decided which messages are dead. If the code forgot to ask a rule, the dropped messages hid it. | planting bugs in the code | the check delivers each message before it drops it; `model/planted` |
-| A vote request of term 0 can stand for any late request. | With pre-vote, a receiver that was still in term 0 granted the vote. Some slices had states that no real run has. | delivering dropped messages in every slice | every check delivers a message before it replaces it |
-| A message that changes nothing now can be dropped. | A late acknowledgement can change a leader that has heard more since, if a bug lets its match index fall. | comparing each claim | `model/tests/reductions.rs`, which CI runs |
-| Writes at once are exact if no crash is left. | They hide what a server sends or counts before a write is reported. | comparing each claim | listed as a restriction |
-| Forgetting spent votes is exact. | For `AcksAheadOfDisk`, the shortest trace had no counterpart without the reduction. | the program refused to print it | the mutant's slice keeps its votes |
-| Two rounds of pre-votes have different names. | An operator's campaign in the same instant got the same name. | review | mutant `CountsPreVotesOfOtherRounds` |
-| The actor model agrees with the direct model. | A cached verdict of another model was reused, so nothing was checked. | writing the actor model | a test with two models in turn |
-| The checks see everything that can happen. | They also counted the steps of hypothetical runs. | review | `model/tests/coverage.rs` |
-| While a lease is held, no later term has a leader. | LeaseExclusive looked only at present leaders, not at past ones. | review | the claim uses the history |
-| Check-quorum needs a majority of both halves. | CheckQuorumSoundness did not recompute the time window, and would have missed an error. | review | `spec/tests/refuted/check_quorum.rs` |
 ";

@@ -65,17 +65,17 @@ function row(claim, caught) {
       it.steps ? el("a", { class: "button", href: `#break=${it.name}`, "aria-label": `Break it: ${it.about}` }, "Break it") : null))) : null,
     el("dl", {}, claim.details.filter(([title]) => title !== "mutants").map(([title, text]) =>
       el("div", {}, el("dt", {}, title), el("dd", {}, marked(text))))),
-    claim.slice && live ? again(claim.slice) : null);
+    claim.slice && live ? again(claim.slice, claim.name) : null);
 }
 
 // Runs a slice again on the server.
-function again(slice) {
+function again(slice, claim) {
   const result = el("output", {}, "");
   const run = async () => {
     button.disabled = true;
     result.textContent = "The checker visits every state…";
     try {
-      const { verdict, states, seconds, expected, bounds } = await check(slice);
+      const { verdict, states, seconds, expected, bounds } = await check(`${slice}/${claim}`);
       result.textContent = `${verdict}: ${grouped(states)} states in ${seconds.toFixed(1)} s, ${expected ? "as expected" : "NOT AS EXPECTED"}. ${bounds}.`;
     } catch (error) {
       result.textContent = error.message;

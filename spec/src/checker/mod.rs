@@ -8,7 +8,7 @@ mod timers;
 use crate::message::{Body, Message};
 use crate::node::Node;
 use crate::params::Params;
-use crate::role::Role;
+use crate::role::{Pace, Role};
 use crate::types::Instant;
 
 impl Node {
@@ -45,8 +45,11 @@ impl Node {
                     transfer.deadline = deadline(transfer.deadline);
                 }
                 for peer in leadership.peers.values_mut() {
-                    peer.sent_at =
-                        peer.sent_at.and_then(|at| recent(at, params.heartbeat_interval));
+                    // A probe that has left differs from a new one, however long ago it left.
+                    let probes = peer.pace == Pace::Probe && params.max_in_flight > 0;
+                    let due = Instant(to.0.saturating_sub(params.heartbeat_interval.0));
+                    let left = |at| recent(at, params.heartbeat_interval).or(probes.then_some(due));
+                    peer.sent_at = peer.sent_at.and_then(left);
                     peer.last_contact =
                         peer.last_contact.and_then(|at| recent(at, params.election_timeout));
                     // No lease outlasts an election timeout.

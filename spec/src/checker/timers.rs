@@ -7,7 +7,7 @@
 use crate::node::Node;
 use crate::params::Params;
 use crate::role::Role;
-use crate::types::{Duration, Instant};
+use crate::types::{Duration, Instant, NodeId};
 
 impl Node {
     /// Whether a running timer of the node ends within `by`. These timers count: the promise, the
@@ -41,6 +41,24 @@ impl Node {
             for peer in leadership.peers.values_mut() {
                 let lasts = |at: &Instant| at.after(params.election_timeout) > now.after(by);
                 peer.last_contact = peer.last_contact.filter(lasts);
+            }
+        }
+    }
+
+    /// Sets when the node's latest request to this peer left. Models try each age of a request
+    /// instead of storing it.
+    pub fn set_request_time(&mut self, peer: NodeId, at: Instant) {
+        match &mut self.role {
+            Role::Follower { .. } => {
+                self.forwards.iter_mut().for_each(|forward| forward.asked = Some((peer, at)));
+            }
+            Role::PreCandidate(campaign) | Role::Candidate(campaign) => {
+                campaign.asked.insert(peer, at);
+            }
+            Role::Leader(leadership) => {
+                if let Some(progress) = leadership.peers.get_mut(&peer) {
+                    progress.sent_at = Some(at);
+                }
             }
         }
     }

@@ -144,7 +144,7 @@ claims! {
         PreVoteSound: "With pre-vote, a server raises its term on its own only after a quorum granted this round of pre-votes.",
             "§9.6", "pre_vote_sound", needs [PreVote],
             constrains ["transition/pre_vote", "transition/election"],
-            "A server that takes over from the leader of its term needs no pre-vote.";
+            "A server that takes over from the leader of its term needs no pre-vote. A server grants a pre-vote only to a log that is at least as up to date.";
         PreVoteSilent: "A request for a pre-vote changes nothing at the server that receives it.",
             "§9.6", "pre_vote_silent", needs [Peers, PreVote],
             constrains ["transition/pre_vote", "transition/election"];
@@ -152,7 +152,7 @@ claims! {
             "§4.2.2, §4.3", "leader_is_voter", needs [NonVoters],
             constrains ["transition/election", "transition/membership"],
             "While the server does not know that its latest configuration is committed, a voter of the previous one may become leader too.";
-        PromiseKept: "Neither a step nor a restart shortens a promise not to vote.",
+        PromiseKept: "A server that answers its leader promises not to vote, and neither a step nor a restart shortens a promise.",
             "§4.2.3, §6.4.1", "promise_kept", needs [Promise],
             constrains ["transition/term", "transition/append_entries", "protocol"],
             "The clock is monotonic across restarts.";
@@ -231,10 +231,10 @@ claims! {
         JointQuorum: "Elections and commits need a majority of the voters. In a joint configuration they need a majority of the old voters and one of the new voters.",
             "§4.3", "joint_quorum", needs [Peers],
             constrains ["configuration", "transition/election", "transition/replication"];
-        OneConfigInFlight: "A leader appends a configuration only after the previous one is committed.",
+        OneConfigInFlight: "A leader changes the members one committed step at a time, and the voters only through a joint configuration.",
             "§4.1, §4.3", "one_config_in_flight", needs [Changes],
             constrains ["transition/membership", "configuration"],
-            "An entry of the leader's own term must be committed too. A joint configuration is followed by exactly its new half. A simple configuration is followed by a joint one, or by one with the same voters.";
+            "An entry of the leader's own term must be committed too. A joint configuration is followed by exactly its new half. A simple configuration is followed by a joint one, or by one with the same voters. The leader appends a joint one only after its new voters have caught up.";
         ConfigFollowsLog: "A server uses the latest configuration in its log, committed or not.",
             "§4.1, §4.3", "config_follows_log", needs [Changes],
             constrains ["transition/membership", "log"],
@@ -250,7 +250,7 @@ claims! {
         ElectionProgress: "From every reachable state, some fault-free run elects a leader that every member in reach follows.",
             "§3.4, §9.6", "Benign::progress", needs [Calm],
             constrains ["transition/election", "transition/pre_vote", "transition/term", "transition/transmit"],
-            "As for NoDeadlock, but the servers may take turns in another order. A member is in reach if messages pass in both directions. NoDeadlock says whether that leader can commit.";
+            "As for NoDeadlock, but the servers may take turns in another order. A member is in reach if messages pass in both directions. NoDeadlock says whether that leader can commit. With a node's settings, a candidate also repeats its requests once in each heartbeat interval.";
         NoDeadlock: "From every reachable state, some fault-free run elects a leader that commits an entry of its term.",
             "§3.9", "Benign::progress", needs [Calm],
             constrains ["transition/election", "transition/pre_vote", "transition/term", "transition/transmit"],
@@ -258,15 +258,15 @@ claims! {
         CommitProgress: "From every reachable state, some fault-free run commits the leader's new commands on every server in reach.",
             "§3.5, §3.9", "Benign::progress", needs [Peers, Entries, Calm],
             constrains ["transition/transmit", "transition/replication", "transition/append_entries"],
-            "As for NoDeadlock, but the servers may take turns in another order.";
+            "As for NoDeadlock, but the servers may take turns in another order. With a node's settings, a leader also accepts commands exactly up to `max_uncommitted`.";
         ReplicationProgress: "From every reachable state, some fault-free run gives every server in reach the leader's log.",
             "§3.5, §3.9", "Benign::progress", needs [Peers, Entries, Calm],
             constrains ["transition/transmit", "transition/replication", "transition/append_entries"],
-            "As for NoDeadlock, but the servers may take turns in another order. The leader also learns that the servers have its log.";
+            "As for NoDeadlock, but the servers may take turns in another order. The leader also learns that the servers have its log. With a node's settings, it keeps its window, sends new entries at once and a heartbeat in each interval, and sends the entries of a probe once.";
         ReconfigCompletes: "From every reachable state, some fault-free run completes the membership change under way.",
             "§4.2.2, §4.3", "Benign::progress", needs [Changes, OpenLinks],
             constrains ["transition/membership", "configuration"],
-            "As for NoDeadlock. Some leader ends with a committed simple configuration that names it and has no target. If a removed leader steps down, the run goes on. Every named server must be in reach: by design, a joint configuration waits for its new voters. A removed server learns of its removal with pre-vote on, if it has the log up to its removal and is in no later term than the leader.";
+            "As for NoDeadlock. Some leader ends with a committed simple configuration that names it and has no target. If a removed leader steps down, the run goes on. Every named server must be in reach: by design, a joint configuration waits for its new voters. A removed server learns of its removal with pre-vote on, if it has the log up to its removal and is in no later term than the leader. With a node's settings, the leader appends each configuration as soon as it may.";
         SnapshotProgress: "From every reachable state, some fault-free run gives every server in reach what the leader's snapshot covers.",
             "§5.3", "Benign::progress", needs [Snapshots, Calm],
             constrains ["transition/snapshot", "transition/transmit", "log"],
@@ -274,11 +274,11 @@ claims! {
         ReadProgress: "From every reachable state, some fault-free run answers every waiting read.",
             "§6.4", "Benign::progress, reads::waits_for", needs [Reads, Calm],
             constrains ["transition/read", "transition/replication", "read_view"],
-            "As for NoDeadlock. This applies to reads at the leader and at its followers. Until then, the server that was asked keeps waiting for the answer. A crash loses the reads of its server.";
+            "As for NoDeadlock. This applies to reads at the leader and at its followers. Until then, the server that was asked keeps waiting for the answer. A crash loses the reads of its server. With a node's settings, a follower asks again once in each heartbeat interval.";
         TransferProgress: "From every reachable state, some fault-free run ends the transfer of leadership under way.",
             "§3.10", "Benign::progress", needs [Transfers, Calm],
             constrains ["transition/transfer", "transition/transmit"],
-            "As for NoDeadlock. If the target is a voter in reach of the leader, it becomes leader. If the network loses the TimeoutNow messages, the transfer costs the leader nothing.";
+            "As for NoDeadlock. If the target is a voter in reach of the leader, it becomes leader. If the network loses the TimeoutNow messages, the transfer costs the leader nothing. With a node's settings, every TimeoutNow is also compared with the target's match index.";
     }
     "spec/src/property/refines/mod.rs" => {
         Refines: "Every step, message and restart of a server is a sequence of steps of the machine that is proved safe without bounds.",
@@ -301,6 +301,6 @@ claims! {
         ConfirmationSound: "Only a server's own reply to a request of the leader's term confirms a read or gives a promise.",
             "§6.4", "confirmation_sound", needs [Peers, ReadsOrLeases],
             constrains ["transition/read", "transition/replication", "read_view"],
-            "The reply counts for no later round, and for no later instant, than its request carried.";
+            "The reply counts for no later round, and for no later instant, than its request carried. With a node's settings, a lease is also compared with the replies of both majorities.";
     }
 }

@@ -163,7 +163,10 @@ impl<R: Rules> Protocol<R> {
         let prev_index = progress.next_index.previous();
         let prev = EntryId { term: node.log.term_at(prev_index)?, index: prev_index };
         let open = match &progress.pace {
-            Pace::Probe => due,
+            Pace::Probe if self.params.max_in_flight == 0 => due,
+            // Only the first request of a probe carries entries: copies would fill a slow link. The
+            // heartbeats after it ask the same question, and the answer to any of them ends the probe.
+            Pace::Probe => progress.sent_at.is_none(),
             Pace::Replicate(in_flight) => in_flight.len() < self.params.max_in_flight,
             Pace::Snapshot(_) => false,
         };

@@ -85,6 +85,16 @@ impl Actors {
         Actors { stateright, raft, started }
     }
 
+    /// The actor model as traces show it: servers keep their names, and states keep all that servers
+    /// know.
+    ///
+    /// # Panics
+    /// As [`Actors::new`].
+    #[must_use]
+    pub fn plain(slice: Slice, guards: Guards) -> Actors {
+        Actors::new(Slice { symmetric: false, forgets: false, ..slice }, guards)
+    }
+
     /// The same state as the direct model has it.
     #[must_use]
     pub fn cluster(&self, state: &ActorState) -> State {

@@ -3,10 +3,11 @@
 
 use quorate_spec::property::cluster::quorum_intersection;
 use quorate_spec::property::reads::lease_exclusive;
-use quorate_spec::{Body, EntryId, Envelope, Message, Node, Term};
+use quorate_spec::{Body, EntryId, Envelope, Message, Node, RoleName, Term};
 use stateright::Property;
 
 use super::{ActorState, Actors, DELIVERY, node_id};
+use crate::rules::mutants::claim_named;
 use crate::server::intern::Interned;
 use crate::server::{Operation, PRESENT, Server};
 use crate::state_space::slice::Slice;
@@ -34,6 +35,15 @@ pub(super) fn properties(slice: &Slice) -> Vec<Property<Actors>> {
             })
         }),
     ];
+    // While the first leader stays, two of three voters cannot both get a pre-vote.
+    if slice.voters() > 2 && slice.election.check_quorum {
+        properties.push(Property::sometimes("two candidates compete in one term", |_, state| {
+            let candidates = || nodes(state).filter(|it| it.role().name() == RoleName::Candidate);
+            candidates().any(|a| {
+                candidates().any(|b| a.id() < b.id() && a.current_term() == b.current_term())
+            })
+        }));
+    }
     let (changes, leases) = (!slice.changes.is_empty(), slice.lease.is_some());
     // Of two voters only the leader itself could ask the other one, and no lease is left by then: such a
     // promise is forgotten.
@@ -68,6 +78,8 @@ pub(super) fn properties(slice: &Slice) -> Vec<Property<Actors>> {
             },
         ));
     }
+    let is_checked = |name| claim_named(name).is_none_or(|claim| slice.claims.contains(claim));
+    properties.retain(|property| is_checked(property.name));
     properties
 }
 

@@ -17,13 +17,15 @@ pub fn word(shown: Option<PatternVerdict>) -> String {
 /// promise not to vote (stickiness) and `Q` for check-quorum.
 #[must_use]
 pub fn columns() -> Vec<String> {
-    let name = |election: &Protections| {
-        let Protections { pre_vote, stickiness, check_quorum } = *election;
-        let letters = [(pre_vote, 'P'), (stickiness, 'S'), (check_quorum, 'Q')];
-        let on: String = letters.iter().filter(|(on, _)| *on).map(|(_, letter)| letter).collect();
-        if on.is_empty() { "none".to_owned() } else { on }
-    };
-    COMBINATIONS.iter().map(name).collect()
+    COMBINATIONS.into_iter().map(column).collect()
+}
+
+/// The name of the column of these protections.
+#[must_use]
+pub fn column(Protections { pre_vote, stickiness, check_quorum }: Protections) -> String {
+    let letters = [(pre_vote, 'P'), (stickiness, 'S'), (check_quorum, 'Q')];
+    let on: String = letters.iter().filter(|(on, _)| *on).map(|(_, letter)| letter).collect();
+    if on.is_empty() { "none".to_owned() } else { on }
 }
 
 /// A row for each pattern of these cells: its name, and a text for each combination.

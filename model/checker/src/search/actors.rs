@@ -37,7 +37,7 @@ pub(crate) fn exhaust(
         expected.map(|property| property.name)
     };
     let failure = names(Expectation::Always).find_map(|name| found.get(name));
-    let violations = failure.map_or_else(Vec::new, |path| violations(&raft, TRACE_LIMIT, path));
+    let violations = failure.map_or_else(Vec::new, |path| violations(&raft, path));
     let whole = !stopped && failure.is_none();
     let unseen = names(Expectation::Sometimes).filter(|name| whole && !found.contains_key(name));
     let reach = if whole { Verdict::Exhausted } else { Verdict::Incomplete };
@@ -45,71 +45,99 @@ pub(crate) fn exhaust(
     SliceResult { unseen: unseen.collect(), ..SliceResult::of(&raft, reach, violations, states) }
 }
 
-/// The claims that fail, with the shortest trace if one is found among so many states.
-fn violations(
-    raft: &SliceModel,
-    limit: usize,
-    met: &Path<ActorState, ActorAction>,
-) -> Vec<ClaimViolation> {
-    let plain = Slice { symmetric: false, forgets: false, ..raft.slice };
-    let model = Actors::new(plain, raft.silent.protocol.rules.clone());
-    let way = shortest(&model, plain.claims, limit);
-    let end = way.as_ref().map_or(met.last_state(), ActorTrace::end);
-    let steps = way.as_ref().map_or(met.clone().into_actions().len(), |way| way.steps.len());
-    let trace = || way.as_ref().map(|way| way.trace(&model));
-    let false_claims = model.raft.false_claims(&model.cluster(end));
-    let violation =
-        |claim| ClaimViolation { claim, steps, shortest: way.is_some(), trace: trace() };
-    false_claims.iter().map(violation).collect()
+/// The claims that fail, with the shortest trace if a search finds one within its limit. Otherwise the
+/// trace is the path on which Stateright has `met` the violation.
+fn violations(raft: &SliceModel, met: &Path<ActorState, ActorAction>) -> Vec<ClaimViolation> {
+    let rules = &raft.silent.protocol.rules;
+    let reduced = Actors::new(raft.slice, rules.clone());
+    let model = Actors::plain(raft.slice, rules.clone());
+    let fails = |state: &State| !raft.false_claims(state).is_empty();
+    let found = shortest_path(&reduced, &fails, TRACE_LIMIT);
+    let shortest = found.is_some();
+    let states = || met.clone().into_states().iter().map(|it| reduced.cluster(it)).collect();
+    let path = found.unwrap_or_else(states);
+    let way = in_plain_states(&model, &reduced, &path);
+    let route =
+        way.as_ref().and_then(|way| way.route(&model.init_states(), |it| model.next_steps(it)));
+    let violation = |claim| {
+        let trace = way.as_ref().map(|way| way.trace(&model));
+        let steps = trace.as_ref().map_or(path.len() - 1, |trace| trace.steps.len());
+        ClaimViolation { claim, steps, shortest, trace, route: route.clone() }
+    };
+    raft.false_claims(&path[path.len() - 1]).iter().map(violation).collect()
 }
 
 /// A run of the actor model.
 pub type ActorTrace = Trace<ActorAction, ActorState>;
 
-/// The shortest way to a state in which one of these claims is false; none among so many states. The
-/// search is of reduced states. The way is told in the states of `model`, which may be plain.
-///
-/// # Panics
-/// If a way among reduced states is none of the model: then a reduction is not exact.
+/// The shortest way to a state in which one of these claims is false; none among so many states.
 #[must_use]
 pub fn shortest(model: &Actors, wanted: ClaimSet, limit: usize) -> Option<ActorTrace> {
-    let slice = Slice { symmetric: true, reduced: true, forgets: true, ..model.raft.slice };
-    let reduced = Actors::new(slice, model.raft.silent.protocol.rules.clone());
-    let path = shortest_path(&reduced, wanted, limit)?;
+    let fails =
+        |it: &Actors, state: &State| !it.raft.false_claims(state).intersection(wanted).is_empty();
+    shortest_to(model, &fails, limit)
+}
+
+/// The shortest way to a state that `is_goal` accepts; none among so many states. The search is of
+/// reduced states. The way is told in the states of `model`, which may be plain.
+pub fn shortest_to(
+    model: &Actors,
+    is_goal: &dyn Fn(&Actors, &State) -> bool,
+    limit: usize,
+) -> Option<ActorTrace> {
+    // A broken rule can use what reduced states have forgotten. Then the first path is no real run.
+    for forgets in [true, false] {
+        let slice = Slice { symmetric: true, reduced: true, forgets, ..model.raft.slice };
+        let reduced = Actors::new(slice, model.raft.silent.protocol.rules.clone());
+        let path = shortest_path(&reduced, &|state| is_goal(&reduced, state), limit)?;
+        let way = in_plain_states(model, &reduced, &path);
+        if let Some(way) = way.filter(|way| is_goal(model, &model.cluster(way.end()))) {
+            return Some(way);
+        }
+    }
+    None
+}
+
+/// The run of `model` that passes through these states of `reduced`, if there is one.
+fn in_plain_states(model: &Actors, reduced: &Actors, path: &[State]) -> Option<ActorTrace> {
     let stored = |state: &ActorState| reduced.raft.reduced(model.cluster(state));
-    let initial = model.init_states().into_iter().find(|state| stored(state) == path[0]);
-    let mut way = ActorTrace::new(initial.expect("both models have the same first states"));
+    let mut way =
+        ActorTrace::new(model.init_states().into_iter().find(|it| stored(it) == path[0])?);
     for target in &path[1..] {
-        let steps = steps_to(way.end(), target, |it| model.next_steps(it), stored, |_| true);
-        way.steps.extend(steps.expect("the actor model has every step of the reduced model"));
+        way.steps.extend(steps_to(way.end(), target, |it| model.next_steps(it), stored, |_| true)?);
     }
     Some(way)
 }
 
 /// The shortest path of a breadth-first search, which keeps the states in the direct model's form.
-fn shortest_path(model: &Actors, wanted: ClaimSet, limit: usize) -> Option<Vec<State>> {
+fn shortest_path(
+    model: &Actors,
+    is_goal: &dyn Fn(&State) -> bool,
+    limit: usize,
+) -> Option<Vec<State>> {
     let initial = model.init_states().into_iter().map(|state| (model.cluster(&state), None));
     let mut states: Vec<(State, Option<usize>)> = initial.collect();
-    let mut seen: HashSet<State> = states.iter().map(|(state, _)| state.clone()).collect();
-    let mut at = 0;
-    while at < states.len() && states.len() <= limit {
-        let state = states[at].0.clone();
-        if !model.raft.false_claims(&state).intersection(wanted).is_empty() {
+    let mut seen: HashSet<State, foldhash::fast::FixedState> =
+        states.iter().map(|(state, _)| state.clone()).collect();
+    let (mut expanded, mut judged) = (0, 0);
+    loop {
+        if let Some(goal) = states[judged..].iter().find(|(state, _)| is_goal(state)) {
             let before = |(_, before): &&(State, Option<usize>)| before.map(|at| &states[at]);
-            let path = std::iter::successors(Some(&states[at]), before);
+            let path = std::iter::successors(Some(goal), before);
             let mut path: Vec<State> = path.map(|(state, _)| state.clone()).collect();
             path.reverse();
             return Some(path);
         }
-        for next in model.next_states(&model.state(&state)) {
+        judged = states.len();
+        let (state, _) = states.get(expanded).filter(|_| judged <= limit)?;
+        for next in model.next_states(&model.state(state)) {
             let next = model.cluster(&next);
             if seen.insert(next.clone()) {
-                states.push((next, Some(at)));
+                states.push((next, Some(expanded)));
             }
         }
-        at += 1;
+        expanded += 1;
     }
-    None
 }
 
 impl ActorTrace {

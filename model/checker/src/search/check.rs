@@ -9,7 +9,7 @@ use crate::rules::mutants::Mutation;
 use crate::search::breadth_first::{Search, SearchResult};
 use crate::search::exhaust::exhaust;
 pub use crate::search::result::{ClaimViolation, SliceResult, Verdict, not_covered};
-use crate::search::shortest::{Trace, plain_trace, shortest};
+use crate::search::shortest::{Trace, shortest};
 use crate::state_space::model::SliceModel;
 use crate::state_space::slice::{Declared, Slice};
 
@@ -45,18 +45,26 @@ pub fn check(slice: Slice, watch: &CheckOptions<'_>) -> SliceResult {
 #[must_use]
 pub fn check_under(slice: Slice, guards: Guards, watch: &CheckOptions<'_>) -> SliceResult {
     let start = Instant::now();
+    let mut checked = run(slice, guards.clone(), watch, start);
+    if slice.forgets && checked.violations.iter().any(|violation| violation.trace.is_none()) {
+        // A broken rule can use what the states have forgotten. Then the path is no real run.
+        checked = run(slice.remembering(), guards, watch, start);
+    }
+    let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
+    let peak = status.lines().find_map(|line| line.strip_prefix("VmHWM:")?.strip_suffix("kB"));
+    let peak_memory = peak.and_then(|it| it.trim().parse().ok()).map(|kib: u64| kib << 10);
+    SliceResult { seconds: start.elapsed().as_secs_f64(), peak_memory, ..checked }
+}
+
+fn run(slice: Slice, guards: Guards, watch: &CheckOptions<'_>, start: Instant) -> SliceResult {
     let bounded = matches!(slice.declared, Declared::Bounded(_));
-    let checked = if slice.actors {
+    if slice.actors {
         super::actors::exhaust(slice, guards, watch, start)
     } else if watch.stateright && !bounded {
         exhaust(SliceModel::new(slice, guards), watch, start)
     } else {
         search(&SliceModel::new(slice, guards), watch, start)
-    };
-    let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
-    let peak = status.lines().find_map(|line| line.strip_prefix("VmHWM:")?.strip_suffix("kB"));
-    let peak_memory = peak.and_then(|it| it.trim().parse().ok()).map(|kib: u64| kib << 10);
-    SliceResult { seconds: start.elapsed().as_secs_f64(), peak_memory, ..checked }
+    }
 }
 
 /// Checks every state of the slice with the project's own search.
@@ -84,10 +92,7 @@ fn search(model: &SliceModel, watch: &CheckOptions<'_>, start: Instant) -> Slice
         (false, true) => Verdict::Bounded(depth),
         (false, false) => Verdict::Exhausted,
     };
-    let violation = |(claim, path): &(_, Vec<_>)| {
-        let trace = plain_trace(model, path);
-        ClaimViolation { claim: *claim, steps: path.len() - 1, shortest: true, trace }
-    };
+    let violation = |(claim, path): &(_, Vec<_>)| ClaimViolation::at(model, *claim, path, true);
     let mut violations: Vec<ClaimViolation> = found.violations.iter().map(violation).collect();
     violations.sort_by_key(|violation| (declared.contains(violation.claim), violation.steps));
     let states = (found.unique, found.generated);

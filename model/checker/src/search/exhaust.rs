@@ -11,7 +11,6 @@ use stateright::{Checker, HasDiscoveries, Model};
 
 use crate::search::check::CheckOptions;
 use crate::search::result::{ClaimViolation, SliceResult, Verdict};
-use crate::search::shortest::plain_trace;
 
 use crate::state_space::model::SliceModel;
 use crate::state_space::slice::Declared;
@@ -32,8 +31,7 @@ pub(crate) fn exhaust(model: SliceModel, watch: &CheckOptions<'_>, start: Instan
     let reach = if whole { Verdict::Exhausted } else { Verdict::Incomplete };
     let violation = |claim: &Claim| {
         let path = discoveries[claim.name()].clone().into_states();
-        let trace = plain_trace(model, &path);
-        ClaimViolation { claim: *claim, steps: path.len() - 1, shortest: false, trace }
+        ClaimViolation::at(model, *claim, &path, false)
     };
     let mut violations: Vec<ClaimViolation> = failing.iter().map(violation).collect();
     violations.sort_by_key(|it| (Declared::Violated(it.claim) == model.slice.declared, it.steps));

@@ -25,13 +25,15 @@ impl SliceModel {
     #[must_use]
     pub fn explain(&self, state: &State, action: Action) -> ActionMessages {
         let request = match action {
-            Action::Exchange(from, to, what, _) | Action::Park(from, to, what) => {
+            Action::Exchange(from, to, what, _)
+            | Action::Park(from, to, what)
+            | Action::Lose(from, to, what) => {
                 self.request(state.server(from), to, what).map(|(_, request)| request)
             }
             _ => None,
         };
         let acts = match action {
-            Action::Wipe(id) | Action::Park(id, ..) => {
+            Action::Wipe(id) | Action::Park(id, ..) | Action::Lose(id, ..) => {
                 return ActionMessages { actor: Some(id), request, sent: Vec::new() };
             }
             Action::Exchange(_, to, ..) => request.map(|it| (to, Operation::Receive(it))),

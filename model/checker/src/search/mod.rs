@@ -4,6 +4,7 @@
 pub mod actors;
 pub mod breadth_first;
 pub mod check;
+pub mod combinations;
 mod exhaust;
 pub mod explain;
 pub mod linearizability;

@@ -6,6 +6,8 @@ use quorate_spec::property::{Claim, ClaimSet};
 use quorate_spec::{Envelope, NodeId};
 
 use crate::search::shortest::Trace;
+use crate::server::Server;
+use crate::server::intern::Interned;
 use crate::server::narrate::{changes, sending};
 use crate::state_space::action::{Action, Fate};
 use crate::state_space::model::SliceModel;
@@ -51,6 +53,7 @@ fn opening(model: &SliceModel, action: &Action, request: Option<&Envelope>) -> S
         (Action::Exchange(..), Some(request)) => sending(request),
         (Action::Park(..), Some(request)) if !model.slice.delivers_at_once() => sending(request),
         (Action::Park(..), Some(request)) => format!("{}, but that is delayed", sending(request)),
+        (Action::Lose(..), Some(request)) => format!("{}, but that is lost", sending(request)),
         _ => action.to_string(),
     }
 }
@@ -60,7 +63,8 @@ fn changes_of(before: &State, after: &State, id: NodeId) -> Vec<String> {
 }
 
 /// A line for each step of the trace, numbered from `first`.
-pub(crate) fn steps(model: &SliceModel, trace: &Trace, first: usize) -> String {
+#[must_use]
+pub fn steps(model: &SliceModel, trace: &Trace, first: usize) -> String {
     let (mut text, mut before) = (String::new(), &trace.initial);
     for ((action, after), number) in trace.steps.iter().zip(first..) {
         text += &format!("{number:>4}. {}\n", step(model, before, *action, after));
@@ -82,9 +86,24 @@ pub fn trace(model: &SliceModel, trace: &Trace, claim: Claim) -> String {
         let behind = if index < committed { behind } else { String::new() };
         let _ = writeln!(text, "   n{id} holds a lease: it serves reads at {index}{behind}");
     }
+    for sentence in neglected(model, before, claim) {
+        let _ = writeln!(text, "   {sentence}");
+    }
     let also = model.false_claims(before).without(claim);
     let _ = write!(text, "\n{}", ending(trace.steps.len(), claim, also));
     text
+}
+
+/// A sentence for each duty of this claim that a server neglects in this state.
+#[must_use]
+pub fn neglected(model: &SliceModel, state: &State, claim: Claim) -> Vec<String> {
+    let of = |server: &Interned<Server>| {
+        let (id, breaches) = (server.node.id(), model.breaches(server).into_iter());
+        breaches.filter(move |it| it.claim == claim).map(move |it| format!("n{id} {}.", it.does))
+    };
+    let mut sentences: Vec<String> = state.servers.iter().flat_map(of).collect();
+    sentences.dedup();
+    sentences
 }
 
 /// Says which claims fail after the last step.

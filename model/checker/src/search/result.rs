@@ -5,9 +5,12 @@ use std::fmt;
 use quorate_spec::property::{Claim, ClaimSet};
 
 use crate::rules::coverage::Coverage;
-use crate::search::shortest::Trace;
+use crate::rules::witness::Witness;
+use crate::search::shortest::{Trace, plain_trace};
 use crate::state_space::model::SliceModel;
 use crate::state_space::slice::{Declared, Slice};
+use crate::state_space::stakes::is_at_stake;
+use crate::state_space::state::State;
 
 /// The result for a slice or a claim.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -63,6 +66,19 @@ pub struct ClaimViolation {
     pub shortest: bool,
     /// The path in readable form.
     pub trace: Option<Trace>,
+    /// The same path as numbers, for `explore --steps`.
+    pub route: Option<Vec<usize>>,
+}
+
+impl ClaimViolation {
+    /// The violation at the end of this path of stored states.
+    pub(crate) fn at(model: &SliceModel, claim: Claim, path: &[State], shortest: bool) -> Self {
+        let trace = plain_trace(model, path);
+        let steps = trace.as_ref().map_or(path.len() - 1, |trace| trace.steps.len());
+        let route =
+            |trace: &Trace| trace.route(&model.plain_initials(), |it| model.plain_steps(it));
+        ClaimViolation { claim, steps, shortest, route: trace.as_ref().and_then(route), trace }
+    }
 }
 
 /// The result of a finished run.
@@ -75,6 +91,8 @@ pub struct SliceResult {
     pub violations: Vec<ClaimViolation>,
     /// What the actor model should show sometimes and has never shown.
     pub unseen: Vec<&'static str>,
+    /// How the initial state differs from what the slice's bounds say, if it does.
+    pub unmet_premise: Option<String>,
     /// The number of unique states.
     pub unique: u64,
     /// The number of generated states, including duplicates.
@@ -108,6 +126,7 @@ impl SliceResult {
             reach,
             violations,
             unseen: Vec::new(),
+            unmet_premise: model.unmet_premise(),
             unique: unique as u64,
             generated: generated as u64,
             depth: None,
@@ -165,6 +184,14 @@ impl SliceResult {
         ClaimSet::of(&Vec::from_iter(self.slice.claims.iter().filter(|claim| self.settles(*claim))))
     }
 
+    /// The claims that the run settles, and that were at stake in it.
+    #[must_use]
+    pub fn at_stake(&self) -> ClaimSet {
+        let risks =
+            |claim: &Claim| is_at_stake(*claim, &self.slice, |it| self.coverage.has_witness(it));
+        ClaimSet::of(&Vec::from_iter(self.settled().iter().filter(risks)))
+    }
+
     /// The expected number of 64-bit fingerprint collisions, `n²/2^65`. TLC calls this estimate
     /// optimistic.
     #[must_use]
@@ -182,6 +209,9 @@ impl SliceResult {
         if !undeclared.is_empty() {
             return Some(format!("is VIOLATED {}, expected {expected}", undeclared.join(", ")));
         }
+        if let Some(how) = &self.unmet_premise {
+            return Some(format!("starts {how}, so the check shows nothing"));
+        }
         if !self.verdict().is(self.slice.declared) {
             return Some(format!("is {}, expected {expected}", self.verdict()));
         }
@@ -193,6 +223,9 @@ impl SliceResult {
         }
         if !self.unseen.is_empty() {
             return Some(format!("never shows that {}", self.unseen.join(", or that ")));
+        }
+        if self.slice.node.is_some() && !self.coverage.has_witness(Witness::LogFull) {
+            return Some("never reaches its limit of uncommitted entries".to_owned());
         }
         // A search ends once every claim has failed. Stateright gets there by another way.
         let ends_early = self.violations.len() == self.slice.claims.iter().count();
@@ -212,14 +245,15 @@ impl From<Declared> for Verdict {
     }
 }
 
-/// What no slice of these runs has checked, by kind: claims, and events that never occurred. The table
+/// What no slice of these runs has checked, by kind: claims that were never at stake, and events that
+/// never occurred. The table
 /// of cut links checks `StableLeader`.
 #[must_use]
 pub fn not_covered(checked: &[SliceResult]) -> Vec<(&'static str, Vec<String>)> {
     let seen = Coverage::default();
     checked.iter().for_each(|run| seen.absorb(&run.coverage));
     let links = ClaimSet::of(&[Claim::StableLeader]);
-    let settled = checked.iter().fold(links, |all, run| all.union(run.settled()));
+    let settled = checked.iter().fold(links, |all, run| all.union(run.at_stake()));
     let claims = Claim::ALL.into_iter().filter(|claim| !settled.contains(*claim));
     let claims = claims.map(|claim| claim.name().to_owned()).collect();
     let kinds = [("claims", claims)].into_iter().chain(seen.missing());

@@ -90,16 +90,57 @@ pub(super) fn steps_to<A: Clone, S: Clone + PartialEq>(
 
 /// The shortest trace to a violation of `claim`, and the search that found it. The search keeps at
 /// most `limit` states.
-///
-/// # Panics
-/// If the path that was found is not possible in the model. A reduction is then not exact.
 #[must_use]
 pub fn shortest(model: &SliceModel, claim: Claim, limit: usize) -> (SearchResult, Option<Trace>) {
-    let found = Search { wanted: ClaimSet::of(&[claim]), limit, ..Search::default() }.run(model);
-    let plain = |(_, path): &(Claim, Vec<State>)| {
-        let trace = plain_trace(model, path);
-        trace.expect("a path of the reduced model exists in the plain model")
-    };
-    let trace = found.violations.first().map(plain);
+    shortest_of(model, ClaimSet::of(&[claim]), limit)
+}
+
+/// The same for the first of these claims that fails.
+#[must_use]
+pub fn shortest_of(
+    model: &SliceModel,
+    wanted: ClaimSet,
+    limit: usize,
+) -> (SearchResult, Option<Trace>) {
+    let found = Search { wanted, limit, ..Search::default() }.run(model);
+    let path = found.violations.iter().map(|(_, path)| path).min_by_key(|path| path.len());
+    let trace = path.and_then(|path| plain_trace(model, path));
+    if path.is_some() && trace.is_none() && model.slice.forgets {
+        // A broken rule can use what the states have forgotten. Then the path is no real run.
+        let rules = model.silent.protocol.rules.clone();
+        return shortest_of(&SliceModel::new(model.slice.remembering(), rules), wanted, limit);
+    }
     (found, trace)
+}
+
+impl<A: Clone + PartialEq, S: Clone + PartialEq> Trace<A, S> {
+    /// The position of the initial state among `initial`, then that of each action among the `steps`
+    /// that are possible before it. These numbers name the trace in commands.
+    pub fn route(&self, initial: &[S], steps: impl Fn(&S) -> Vec<(A, S)>) -> Option<Vec<usize>> {
+        let mut route = vec![initial.iter().position(|state| *state == self.initial)?];
+        let mut before = &self.initial;
+        for (action, after) in &self.steps {
+            route.push(steps(before).iter().position(|(other, _)| other == action)?);
+            before = after;
+        }
+        Some(route)
+    }
+
+    /// The trace that [`Trace::route`] has named.
+    ///
+    /// # Errors
+    /// How many numbers of the route can be followed, if not all.
+    pub fn follow(
+        route: &[usize],
+        initial: &[S],
+        steps: impl Fn(&S) -> Vec<(A, S)>,
+    ) -> Result<Self, usize> {
+        let first = route.first().and_then(|at| initial.get(*at)).ok_or(0_usize)?;
+        let mut trace = Trace::new(first.clone());
+        for (followed, at) in route.iter().enumerate().skip(1) {
+            let step = steps(trace.end()).into_iter().nth(*at).ok_or(followed)?;
+            trace.steps.push(step);
+        }
+        Ok(trace)
+    }
 }

@@ -2,9 +2,11 @@
 //! `operation` lists what can happen to a server.
 
 pub mod clocks;
+pub mod duties;
 pub mod intern;
 pub mod members;
 mod operation;
+mod witnessed;
 
 use std::cell::RefCell;
 use std::collections::BTreeSet;

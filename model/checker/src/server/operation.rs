@@ -3,10 +3,10 @@
 
 use quorate_spec::property::ClaimSet;
 use quorate_spec::property::history::Event;
-use quorate_spec::role::Transition;
+use quorate_spec::role::{Pace, Transition};
 use quorate_spec::{
-    Durable, Duration, Effects, Envelope, Index, Input, Instant, Limit, Moment, NodeId, Params,
-    Protocol, RoleName, Rules, Token, WriteId,
+    Durable, Duration, Effects, Envelope, Index, Input, Instant, Limit, Moment, Node, NodeId,
+    Params, Protocol, RoleName, Rules, Token, WriteId,
 };
 
 use crate::rules::coverage::Coverage;
@@ -15,7 +15,7 @@ use crate::server::clocks::{Clocks, ROUND, TimeShift, renews};
 use crate::server::intern::Interned;
 use crate::server::intern::internable;
 use crate::server::members::TargetMembers;
-use crate::server::{E, PRESENT, SentMessages, Server};
+use crate::server::{E, PRESENT, SentMessages, Server, duties, witnessed};
 
 /// What can happen to one server.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
@@ -220,13 +220,14 @@ impl<R: Rules> OperationRun<'_, R> {
     /// Takes one step of the protocol, and performs its effects in order.
     fn step(&mut self, input: Input) {
         let moment = Moment { now: self.now, draw: 0 };
-        let step = self.server.step(&self.machine.protocol, moment, input, &mut self.effects);
-        let coverage = &self.machine.coverage;
+        let ServerModel { protocol, coverage, .. } = self.machine;
+        let step = self.server.step(protocol, moment, input.clone(), &mut self.effects);
+        let change = (&step.before, &input, &self.server.node);
         coverage.saw_step(&self.effects);
-        Witness::of_change(step.before.log(), self.server.node.log())
-            .for_each(|witness| coverage.saw_witness(witness));
+        witnessed::in_step(coverage, self.now, change, &self.effects);
+        let neglected = duties::in_step(&protocol.params, self.now, change, &self.effects);
         self.note_round();
-        self.broken = self.broken.union(step.broken);
+        self.broken = self.broken.union(step.broken).union(neglected);
         self.events.extend(step.events);
         self.server.perform(&mut self.effects, &mut self.outbox);
     }
@@ -265,14 +266,19 @@ impl<R: Rules> OperationRun<'_, R> {
 
     fn crash(&mut self, kept: usize) {
         let moment = Moment { now: self.now, draw: 0 };
+        witnessed::in_crash(&self.machine.coverage, &self.server, kept);
         let broken = self.server.crash(&self.machine.protocol, kept, moment);
         self.broken = self.broken.union(broken);
         self.events.push(Event::Restarted(self.server.node.id()));
     }
 
     fn transmit(&mut self, peer: NodeId, limit: Limit) {
-        let protocol = &self.machine.protocol;
-        self.server.transmit(protocol, peer, self.now, limit, &mut self.outbox);
+        let ServerModel { protocol, coverage, .. } = self.machine;
+        let before = self.server.node.is_leader().then(|| self.server.node.clone());
+        let sent = self.server.transmit(protocol, peer, self.now, limit, &mut self.outbox);
+        if let Some(before) = before.filter(|_| sent) {
+            witnessed::in_request(coverage, &protocol.params, (&before, &self.server.node), peer);
+        }
     }
 
     fn transmit_everything(&mut self) {
@@ -290,7 +296,7 @@ impl<R: Rules> OperationRun<'_, R> {
         let params = self.machine.protocol.params;
         self.broken = self.broken.union(self.server.broken_on_disk(params));
         let Server { node, gate, .. } = &mut self.server;
-        node.rebase(&params, self.now, PRESENT);
+        rebase(node, &params, self.now);
         if self.machine.clocks.is_none_or(|clocks| clocks.any_timer) {
             node.forget_election_timer(PRESENT);
         }
@@ -302,6 +308,8 @@ impl<R: Rules> OperationRun<'_, R> {
         // Requests contain timestamps of their sender's clock, whose origin has just moved.
         let elapsed = TimeShift { by: self.now.0 - PRESENT.0, new_round: false };
         self.move_held(elapsed);
+        let lease = self.machine.protocol.read_view(&self.server.node).lease_until;
+        witnessed::at_rest(&self.machine.coverage, &params, &self.server, lease);
         let SentMessages { mut messages, broken, .. } = self.outbox;
         for Envelope { message, .. } in &mut messages {
             if message.body.kind().is_request() && !elapsed.is_nothing() {
@@ -315,5 +323,17 @@ impl<R: Rules> OperationRun<'_, R> {
             broken: self.broken.union(broken),
             moved: TimeShift { new_round: self.new_round, ..elapsed },
         }
+    }
+}
+
+/// Moves the node's clock from `now` back to the present, and makes every request due again: a
+/// heartbeat interval may pass at any moment. `duties` checks what the node sends before it has passed.
+fn rebase(node: &mut Node, params: &Params, now: Instant) {
+    node.rebase(&Params { heartbeat_interval: Duration(0), ..*params }, now, PRESENT);
+    let Some(leadership) = node.leadership() else { return };
+    let probed = leadership.peers.iter().filter(|(_, peer)| peer.pace == Pace::Probe);
+    let probed = probed.filter(|(_, peer)| peer.sent_at == Some(PRESENT)).map(|(id, _)| *id);
+    for peer in probed.collect::<Vec<_>>() {
+        node.set_request_time(peer, Instant(PRESENT.0 - params.heartbeat_interval.0));
     }
 }

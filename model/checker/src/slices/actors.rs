@@ -1,9 +1,10 @@
-//! Slices that Stateright's actors run: pre-vote, the promise not to vote, joint consensus, leases on
-//! clocks that drift, and reads, all switched on at once (`actors`).
+//! Slices that Stateright's actors run. `actors` has a node's elections, joint consensus and leases on
+//! clocks that drift, all at once. The others add a node's remaining settings, reads, restarts and
+//! repeated messages.
 //!
 //! A lease read needs no step of its own: in every state each server that could answer one is checked.
 
-use super::BASE;
+use super::{BASE, node};
 use crate::server::clocks::{Assumption, Clocks, Encoding};
 use crate::server::members::{TargetMembers, to};
 use crate::state_space::slice::{NetworkModel, Protections, Slice};
@@ -30,40 +31,47 @@ const HALVE: &[TargetMembers] = &[to(&[1])];
 pub(super) fn slices() -> Vec<Slice> {
     let shrink = Slice {
         name: "actors",
-        about: "the Stateright actor model: every feature at once, while three voters become one",
-        pinned: Some(133_661),
+        about: "the Stateright actor model: a node's elections and a lease, while three voters become one",
+        pinned: Some(626_776),
         actors: true,
         led: true,
         clocks: Some(CLOCKS),
         lease: Some(CLOCKS.longest_lease()),
         changes: SHRINK,
         network: NetworkModel::Pull { parked: 1 },
-        election: Protections::PRE_VOTE,
+        election: Protections::FULL,
         ..BASE
     };
-    let grow = Slice {
-        name: "actors-grow",
-        about: "the same while two voters become three",
-        pinned: Some(254_033),
-        joiners: 1,
-        changes: GROW,
-        ..shrink
+    let node = Slice {
+        name: "actors-node",
+        about: "three actors with all of a node's settings and its longest lease",
+        pinned: Some(220_765),
+        actors: true,
+        clocks: Some(Clocks { encoding: Encoding::PerServer, any_timer: true, ..node::CLOCKS }),
+        network: shrink.network,
+        pending: 0,
+        ..node::LEASE
     };
-    let halve = Slice { servers: 2, changes: HALVE, election: Protections::FULL, ..shrink };
-    let deep = Slice { pinned: None, deep: true, ..shrink };
+    let halve = Slice { servers: 2, changes: HALVE, ..shrink };
+    // With check-quorum these slices would have several times as many states.
+    let deep = Slice { pinned: None, deep: true, election: Protections::PRE_VOTE, ..shrink };
     vec![
         shrink,
-        grow,
+        Slice { name: "actors-check-quorum", about: "another name of the slice actors", ..shrink },
+        node,
         Slice {
-            name: "actors-check-quorum",
-            about: "actors with production's elections: a leader without a quorum steps down",
-            pinned: Some(626_776),
-            election: Protections::FULL,
-            ..shrink
+            name: "actors-grow",
+            about: "the same settings with a command, while one voter becomes two",
+            pinned: Some(39_964),
+            servers: 2,
+            joiners: 1,
+            commands: 1,
+            changes: const { &[to(&[0, 1])] },
+            ..node
         },
         Slice {
             name: "actors-reads",
-            about: "the same while two voters become one, with a restart and a read that may need a round of messages",
+            about: "actors while two voters become one, with a restart and a read that may need a round of messages",
             pinned: Some(101_896),
             reads: 1,
             crashes: 1,
@@ -72,14 +80,14 @@ pub(super) fn slices() -> Vec<Slice> {
         },
         Slice {
             name: "actors-duplicates",
-            about: "the same while two voters become one; any message may arrive more than once",
+            about: "actors while two voters become one; any message may arrive more than once",
             pinned: Some(108_865),
             network: NetworkModel::Async,
             ..halve
         },
         Slice {
             name: "deep-actors-grow",
-            about: "actors-grow with two messages under way",
+            about: "two voters become three, without check-quorum; a request may leave beside one message",
             pinned: Some(4_869_779),
             joiners: 1,
             changes: GROW,
@@ -88,14 +96,14 @@ pub(super) fn slices() -> Vec<Slice> {
         },
         Slice {
             name: "deep-actors-terms",
-            about: "actors over three terms",
+            about: "actors over three terms, without check-quorum",
             pinned: Some(2_942_647),
             max_term: 3,
             ..deep
         },
         Slice {
             name: "deep-actors-restart",
-            about: "actors with a server that restarts",
+            about: "actors with a server that restarts, without check-quorum",
             pinned: Some(635_924),
             crashes: 1,
             pending: 0,

@@ -6,6 +6,7 @@ mod disruption;
 mod elections;
 mod leases;
 mod membership;
+mod node;
 mod reads;
 mod replication;
 mod snapshots;
@@ -49,7 +50,8 @@ fn has(slice: &Slice, need: Need) -> bool {
         Need::PreVote => slice.election.pre_vote,
         Need::Promise => slice.election.stickiness,
         Need::CheckQuorum => slice.election.check_quorum,
-        Need::Calm => !established && slice.clocks.is_none(),
+        // Fault-free runs are costly with clocks, so only slices with a node's settings have both.
+        Need::Calm => !established && (slice.clocks.is_none() || slice.node.is_some()),
         Need::OpenLinks => !established && slice.cuts.is_empty(),
         Need::SettledLeader => established,
         // `links` searches for them.
@@ -88,6 +90,7 @@ pub(crate) const BASE: Slice = Slice {
     established: None,
     led: false,
     election: Protections::PRE_VOTE,
+    node: None,
     claims: ClaimSet::NONE,
     declared: Declared::Exhausted,
     pinned: None,
@@ -102,6 +105,7 @@ pub(crate) const BASE: Slice = Slice {
 #[must_use]
 pub fn all() -> Vec<Slice> {
     let mut slices = actors::slices();
+    slices.extend(node::slices());
     slices.extend(elections::slices());
     slices.extend(disruption::slices());
     slices.extend(disruption::liveness());
@@ -117,9 +121,36 @@ pub fn all() -> Vec<Slice> {
     slices
 }
 
-/// The slices of a first check. Together they check every claim and reach every witness. `check` fails
-/// if they leave something out, and `model/tests/everything.rs` compares both searches on them.
-const FIRST: [&str; 50] = [
+/// The slices of a first check. Together they put every claim at stake, reach every witness, and combine
+/// the features in pairs. `check` fails if they leave something out, and `model/tests/everything.rs` compares both searches on them.
+const FIRST: &[&str] = &[
+    "node-first-election",
+    "node-terms",
+    "node-late",
+    "node-pipeline",
+    "node-crash",
+    "node-snapshot",
+    "node-read",
+    "node-transfer",
+    "node-snapshot-transfer",
+    "node-shrink",
+    "node-grow",
+    "node-grow-command",
+    "node-join-unreachable",
+    "node-two-crash",
+    "node-two-transfer",
+    "node-two-shrink",
+    "node-promote-crash",
+    "node-promote-late",
+    "node-promote-read",
+    "node-promote-transfer",
+    "node-lease",
+    "node-lease-snapshot",
+    "node-lease-transfer",
+    "node-five",
+    "node-five-crash",
+    "node-five-read",
+    "node-five-lease",
     "single",
     "election-two",
     "election",
@@ -144,7 +175,6 @@ const FIRST: [&str; 50] = [
     "replication-overwritten",
     "stalled-disk",
     "figure-8",
-    "pipeline",
     "grow",
     "replace",
     "remove-leader",
@@ -172,6 +202,33 @@ const FIRST: [&str; 50] = [
     "lease-drift-e3-d1-global",
 ];
 
+/// The slices that add nothing to the others. They run only by name.
+const COVERED: &[&str] = &[
+    // The same model as `actors`.
+    "actors-check-quorum",
+    // With one global tick, these are the models of their `lease-drift-…` twins.
+    "lease-skew-e3-d1-global",
+    "lease-skew-e3-d1-global-past",
+    "lease-skew-e5-d1-global",
+    "lease-skew-e5-d1-global-past",
+    // `election-five-parked`, `replication-async` and `snapshots-async` have a less kind network.
+    "election-five",
+    "replication-late",
+    "snapshots-crash-late",
+];
+
+/// The slices of `check --all`.
+#[must_use]
+pub fn regular() -> Vec<Slice> {
+    all().into_iter().filter(|slice| !slice.deep && !COVERED.contains(&slice.name)).collect()
+}
+
+/// The larger slices, which `check --deep` adds.
+#[must_use]
+pub fn larger() -> Vec<Slice> {
+    all().into_iter().filter(|slice| slice.deep && !COVERED.contains(&slice.name)).collect()
+}
+
 /// The slices of a first check. The small ones come first.
 #[must_use]
 pub fn first() -> Vec<Slice> {
@@ -187,13 +244,18 @@ pub fn first() -> Vec<Slice> {
 /// The slice with this name.
 #[must_use]
 pub fn named(name: &str) -> Option<Slice> {
+    // Commands and scenarios of release d4223df use the other name.
+    let name = if name == "lease-actors" { "lease-smallest" } else { name };
     all().into_iter().find(|slice| slice.name == name)
 }
 
 /// The slice with this name, or all slices whose names begin with it: `lease` selects every
-/// `lease-…`.
+/// `lease-…`. `actors` selects the actor models of `check --all`, and the one of that name first.
 #[must_use]
 pub fn family(name: &str) -> Vec<Slice> {
+    if name == "actors" {
+        return regular().into_iter().filter(|slice| slice.actors).collect();
+    }
     if let Some(slice) = named(name) {
         return vec![slice];
     }

@@ -124,11 +124,12 @@ pub(super) fn slices() -> Vec<Slice> {
         },
         Slice {
             name: "pipeline",
-            pinned: Some(1_152_190),
-            about: "production's elections and sender: requests follow each other in a window of two",
+            pinned: Some(3_880_162),
+            about: "a new cluster with a node's elections, a command in a window of two, and a late message",
             commands: 1,
             entries: 1,
             window: 2,
+            deep: true,
             network: NetworkModel::Pull { parked: 1 },
             election: Protections::FULL,
             ..base

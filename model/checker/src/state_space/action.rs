@@ -100,6 +100,8 @@ pub enum Action {
     Exchange(NodeId, NodeId, RequestContent, Fates),
     /// The first server generates a request to the second, which is parked.
     Park(NodeId, NodeId, RequestContent),
+    /// The first server generates a request to the second, which is lost.
+    Lose(NodeId, NodeId, RequestContent),
     /// Every cut link heals.
     Heal,
     /// The network cuts the slice's links.
@@ -131,6 +133,7 @@ impl Action {
             Action::Transfer(..) => 17,
             Action::Advance(_) => 18,
             Action::AdvanceAll => 19,
+            Action::Lose(..) => 20,
         }
     }
 
@@ -176,6 +179,7 @@ impl Action {
             | Action::TakeSnapshot(..)
             | Action::StopMoving(..)
             | Action::Park(..)
+            | Action::Lose(..)
             | Action::Heal
             | Action::Break => None,
         }
@@ -222,6 +226,7 @@ impl fmt::Display for Action {
             }
             Action::Exchange(from, to, ..) => write!(f, "n{from} sends its request to n{to}"),
             Action::Park(from, to, _) => write!(f, "n{from}'s request to n{to} is delayed"),
+            Action::Lose(from, to, _) => write!(f, "n{from}'s request to n{to} is lost"),
             Action::Heal => f.write_str("the network heals"),
             Action::Break => f.write_str("links are cut for good"),
         }

@@ -178,10 +178,17 @@ impl SliceModel {
         let delivery = self.delivery(&budget, server);
         let step = |(action, operation)| {
             let outcome = self.perform(server, operation, delivery);
-            let left = budget.after(action, outcome.server != server)?;
+            let changes = outcome.server != server;
+            let counts = changes || !self.is_free_if_refused(action);
+            let left = budget.after(action, changes).filter(|_| counts)?;
             Some((action, outcome, left))
         };
         self.own_actions(server, &budget).into_iter().filter_map(step).collect()
+    }
+
+    /// Whether a refusal of this request leaves the budget as it is. A node's limits refuse many.
+    pub(crate) fn is_free_if_refused(&self, action: Action) -> bool {
+        self.slice.node.is_some() && matches!(action, Action::Propose(..) | Action::Transfer(..))
     }
 
     /// Adds everything that this server can do by itself.
@@ -215,7 +222,8 @@ impl SliceModel {
                     let (parks, arrives) =
                         (state.net.len() < parked, at_once && self.has_room(&state.server(to)));
                     let off = what == RequestContent::Heartbeat && !self.slice.heartbeats;
-                    if off || !(parks || arrives) {
+                    let loses = self.slice.loses_requests() && (parks || at_once);
+                    if off || !(parks || arrives || loses) {
                         continue;
                     }
                     let Some((_, request)) = self.request(state.server(from), to, what) else {
@@ -228,6 +236,9 @@ impl SliceModel {
                         let receive = Operation::Receive(request);
                         let exchange = |f| Action::Exchange(from, to, what, f);
                         self.with_fates(state, to, receive, actions, exchange);
+                    }
+                    if loses {
+                        actions.push(Action::Lose(from, to, what));
                     }
                 }
             }

@@ -14,30 +14,14 @@ const LEADER: NodeId = NodeId(0);
 impl SliceModel {
     /// Elects server 0 in term 1. Every member then has the leader's first entry and knows that it
     /// is committed. All of this happens at one instant, before the explored graph begins.
-    ///
-    /// # Panics
-    /// If the run does not end in that state.
     pub(crate) fn elect(&self, mut state: State) -> State {
         // Enough rounds for a pre-vote (if switched on), a vote, the first entry, and its commit.
         self.campaign(&mut state, 6);
-        let name = self.slice.name;
-        let leads = leader_undisturbed(&state.server(LEADER).node, Term(1));
-        assert!(leads, "{name} starts without a leader of term 1");
-        let committed = |server: &Interned<Server>| server.node.commit_index() == Index(1);
-        let mut members = state.servers.iter().take(self.slice.servers - self.slice.joiners);
-        assert!(
-            members.all(committed),
-            "{name} starts before all members have committed the leader's first entry"
-        );
         state
     }
 
     /// Elects server 0 in term 1, and lets the other servers hear from it. This happens before the
     /// explored graph begins.
-    ///
-    /// # Panics
-    /// If the run does not end in that state. The slice would then prove nothing about an
-    /// established leader.
     pub(crate) fn establish(&self, mut state: State, premise: Established) -> State {
         // Pre-votes (if switched on), votes, then the first entries and heartbeats.
         self.campaign(&mut state, 5);
@@ -48,7 +32,6 @@ impl SliceModel {
                 self.exchange(&mut state, to);
             }
         }
-        self.assert_premise(&state, premise);
         state
     }
 
@@ -81,30 +64,46 @@ impl SliceModel {
         }
     }
 
-    fn assert_premise(&self, state: &State, premise: Established) {
-        let name = self.slice.name;
+    /// How the initial state differs from what the slice's bounds say. A broken rule can spoil the run
+    /// that leads to it. The search then starts where that run has ended, and the slice does not pass.
+    #[must_use]
+    pub fn unmet_premise(&self) -> Option<String> {
+        if !self.slice.led && self.slice.established.is_none() {
+            return None;
+        }
+        let state = self.plain_initial();
+        if !leader_undisturbed(&state.server(LEADER).node, Term(1)) {
+            return Some("without a leader of term 1".to_owned());
+        }
+        let committed = |server: &Interned<Server>| server.node.commit_index() == Index(1);
+        let mut members = state.servers.iter().take(self.slice.servers - self.slice.joiners);
+        if self.slice.led && !members.all(committed) {
+            return Some("before all members have committed the leader's first entry".to_owned());
+        }
+        self.unmet(&state, self.slice.established?)
+    }
+
+    fn unmet(&self, state: &State, premise: Established) -> Option<String> {
+        if premise.flaky.contains(&LEADER.0) {
+            return Some("with a leader that times out itself".to_owned());
+        }
         let leader = &state.server(LEADER).node;
-        assert!(leader_undisturbed(leader, Term(1)), "{name} starts without a leader of term 1");
-        assert!(!premise.flaky.contains(&LEADER.0), "in {name} the leader itself times out");
-        let rules = &self.silent.protocol.rules;
-        // A mutant may make no promises.
-        let contact = rules.promise_on_contact(Instant(0), PRESENT, Duration(E));
-        let promises = self.slice.election.stickiness && contact > PRESENT;
         let (at, configuration) = leader.log().latest_configuration();
-        if let Some(members) = premise.members {
-            let changed = configuration.destination() == members.target();
-            let done = changed && !configuration.is_joint() && at <= leader.commit_index();
-            assert!(done, "{name} starts with the members {configuration:?}");
+        let done = !configuration.is_joint() && at <= leader.commit_index();
+        if premise.members.is_some_and(|to| !done || configuration.destination() != to.target()) {
+            return Some(format!("with the members {configuration:?}"));
         }
-        for voter in configuration.voters.iter().copied().filter(|voter| *voter != LEADER) {
-            let node = &state.server(voter).node;
-            let follows = node.leader() == Some(LEADER) && node.current_term() == Term(1);
-            assert!(follows, "{name} starts before n{voter} follows the leader");
-            let promised = node.promised_until() > PRESENT;
-            assert!(
-                promised || !promises,
-                "{name} starts before n{voter} has promised the leader its vote"
-            );
-        }
+        // A mutant may make no promises.
+        let contact =
+            self.silent.protocol.rules.promise_on_contact(Instant(0), PRESENT, Duration(E));
+        let promises = self.slice.election.stickiness && contact > PRESENT;
+        configuration.voters.iter().filter(|voter| **voter != LEADER).find_map(|voter| {
+            let node = &state.server(*voter).node;
+            if node.leader() != Some(LEADER) || node.current_term() != Term(1) {
+                return Some(format!("before n{voter} follows the leader"));
+            }
+            let free = promises && node.promised_until() <= PRESENT;
+            free.then(|| format!("before n{voter} has promised the leader its vote"))
+        })
     }
 }

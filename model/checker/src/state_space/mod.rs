@@ -4,6 +4,7 @@
 pub mod action;
 mod cache;
 mod enabled;
+pub mod feature;
 pub(crate) mod flat_map;
 mod initial;
 pub mod model;
@@ -13,6 +14,7 @@ pub(crate) mod properties;
 pub(crate) mod reduce;
 pub mod render;
 pub mod slice;
+pub mod stakes;
 pub mod state;
 pub mod stepper;
 mod table;

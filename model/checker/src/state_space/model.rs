@@ -96,12 +96,25 @@ impl SliceModel {
     /// If another thread panicked while it recorded events.
     #[must_use]
     pub fn next_with_events(&self, last: &State, action: Action) -> Option<(State, Vec<Event>)> {
+        self.with_events(|| self.next_state(last, action))
+    }
+
+    /// The same under the servers' original names.
+    pub(crate) fn plain_with_events(
+        &self,
+        last: &State,
+        action: Action,
+    ) -> Option<(State, Vec<Event>)> {
+        self.with_events(|| self.after(last, action).map(|state| self.without_the_dead(state)))
+    }
+
+    fn with_events(&self, step: impl FnOnce() -> Option<State>) -> Option<(State, Vec<Event>)> {
         let taken = || {
             let recorded = self.recorded.as_ref()?.lock();
             Some(std::mem::take(&mut *recorded.expect("no thread panics here")))
         };
         taken();
-        let next = self.next_state(last, action)?;
+        let next = step()?;
         Some((next, taken().unwrap_or_default()))
     }
 
@@ -252,8 +265,8 @@ impl SliceModel {
             Action::TakeSnapshot(id, index) => (id, Operation::TakeSnapshot(index)),
             Action::StopMoving(id, peer) => (id, Operation::StopMoving(peer)),
             Action::Deliver(envelope, _) => (envelope.to, Operation::Receive(envelope)),
-            Action::Exchange(..) | Action::Park(..) | Action::AdvanceAll => return None,
-            Action::Wipe(_) | Action::Heal | Action::Break => return None,
+            Action::Exchange(..) | Action::Park(..) | Action::Lose(..) => return None,
+            Action::AdvanceAll | Action::Wipe(_) | Action::Heal | Action::Break => return None,
         })
     }
 
@@ -270,12 +283,15 @@ impl SliceModel {
             Action::Deliver(envelope, _) if self.slice.network != NetworkModel::Async => {
                 state.net.retain(|other| *other != envelope);
             }
-            Action::Exchange(from, to, what, _) | Action::Park(from, to, what) => {
+            Action::Exchange(from, to, what, _)
+            | Action::Park(from, to, what)
+            | Action::Lose(from, to, what) => {
                 let (sender, request) = self.request(state.server(from), to, what)?;
                 state.servers[from.0 as usize] = sender.server;
                 state.broken = state.broken.union(sender.broken);
                 match action {
                     Action::Park(..) => state.add(request),
+                    Action::Lose(..) => {}
                     _ => self.own(&mut state, to, Operation::Receive(request), fates),
                 }
             }
@@ -288,6 +304,7 @@ impl SliceModel {
         }
         // Not `Budget::after`, which the other search uses: the two searches check each other.
         match action {
+            _ if self.is_free_if_refused(action) && state.servers == last.servers => return None,
             Action::Propose(..) => state.budget.commands -= 1,
             Action::Read(..) => state.budget.reads -= 1,
             Action::Transfer(..) => state.budget.transfers -= 1,

@@ -61,6 +61,17 @@ pub struct Established {
     pub members: Option<TargetMembers>,
 }
 
+/// The settings by which a slice runs as a node does. With all protections and a window, its
+/// parameters pass [`Params::validate`]. The network may then also lose requests: a leader with a
+/// window remembers what it has sent.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct NodeSettings {
+    /// How many committed entries a server may lack and still become a voter.
+    pub catch_up_lag: u64,
+    /// How many uncommitted entries a leader accepts. The slice must reach this number.
+    pub max_uncommitted: u64,
+}
+
 /// A bounded model of a cluster.
 #[derive(Clone, Copy, Debug)]
 pub struct Slice {
@@ -126,6 +137,9 @@ pub struct Slice {
     pub led: bool,
     /// Which election protections are on: pre-vote, stickiness, check-quorum.
     pub election: Protections,
+    /// The settings of a node. `None` for settings that no node accepts: no heartbeat interval, no
+    /// catch-up lag, and no limit of uncommitted entries.
+    pub node: Option<NodeSettings>,
     /// The claims to check. For the slices of the catalogue, they follow from the slice's features.
     pub claims: ClaimSet,
     /// The expected result.
@@ -170,26 +184,55 @@ impl Protections {
 }
 
 impl Slice {
-    /// The protocol's parameters. No time passes between operations. A heartbeat interval of 0
-    /// therefore makes every request due at any time, including retransmissions.
+    /// The protocol's parameters.
     #[must_use]
     pub fn params(&self) -> Params {
+        // A lease must outlast a heartbeat interval, so timed slices take the shortest one.
+        let interval = if self.clocks.is_some() { 1 } else { 2 };
         Params {
             election_timeout: self.clocks.map_or(Duration(E), |clocks| clocks.timeout()),
             election_jitter: Duration(1),
-            heartbeat_interval: Duration(0),
+            heartbeat_interval: Duration(self.node.map_or(0, |_| interval)),
             pre_vote: self.election.pre_vote,
             stickiness: self.election.stickiness,
             check_quorum: self.election.check_quorum,
-            lease: self.lease.map(|ticks| Lease {
-                duration: Duration(ticks + self.clocks.map_or(0, |clocks| clocks.late_lease())),
-                drift_ppm: 0,
-                granularity: Duration(0),
-            }),
+            lease: self.lease.map(|ticks| self.lease_of(ticks)),
             max_in_flight: self.window,
-            max_uncommitted: u64::MAX,
-            catch_up_lag: 0,
+            max_uncommitted: self.node.map_or(u64::MAX, |node| node.max_uncommitted),
+            catch_up_lag: self.node.map_or(0, |node| node.catch_up_lag),
         }
+    }
+
+    /// A lease of so many ticks. With a node's settings, [`Lease::longest`] computes it from the drift
+    /// at which a slow clock counts these ticks while a fast one counts an election timeout.
+    fn lease_of(&self, ticks: u64) -> Lease {
+        let granularity = Duration(0);
+        let late = self.clocks.map_or(0, |clocks| clocks.late_lease());
+        let Some(Clocks { election_timeout: e, .. }) = self.clocks.filter(|_| self.node.is_some())
+        else {
+            return Lease { duration: Duration(ticks + late), drift_ppm: 0, granularity };
+        };
+        let drift_ppm = (1_000_000 * e.saturating_sub(ticks) / (e + ticks)) as u32;
+        let lease = Lease::longest(Duration(e), drift_ppm, granularity);
+        Lease { duration: Duration(lease.duration.0 + late), ..lease }
+    }
+
+    /// The same slice without the reductions that forget votes and times.
+    #[must_use]
+    pub fn remembering(self) -> Slice {
+        Slice { forgets: false, pinned: None, ..self }
+    }
+
+    /// Whether a node would start with the slice's parameters.
+    #[must_use]
+    pub fn runs_a_node(&self) -> bool {
+        self.params().validate().is_ok()
+    }
+
+    /// Whether a request may leave and never arrive. Without a window, such a request hardly differs
+    /// from one that was never sent.
+    pub(crate) fn loses_requests(&self) -> bool {
+        self.node.is_some()
     }
 
     /// Whether a message can arrive in the step in which it is sent. With actors it cannot.
@@ -254,8 +297,11 @@ impl Slice {
         let network = match (self.network, self.actors) {
             (NetworkModel::Async, _) => "ASYNC".to_owned(),
             (NetworkModel::Pull { parked }, false) => format!("PULL-{parked}"),
+            (NetworkModel::Pull { parked: 0 | 1 }, true) => {
+                "a request leaves only into an empty network".to_owned()
+            }
             (NetworkModel::Pull { parked }, true) => {
-                format!("≤ {} under way", counted(parked, "message"))
+                format!("a request leaves beside ≤ {}", counted(parked - 1, "message"))
             }
         };
         let actors = self.actors.then(|| "Stateright actors".to_owned());
@@ -292,6 +338,11 @@ impl Slice {
         if self.window > 0 {
             parts.push(format!("a window of {}", self.window));
         }
+        parts.extend(self.node.map(|NodeSettings { catch_up_lag, max_uncommitted }| {
+            format!(
+                "a node's settings with a lag of {catch_up_lag} and ≤ {max_uncommitted} uncommitted"
+            )
+        }));
         if self.heartbeats {
             parts.push("heartbeats beside entries".to_owned());
         }

@@ -13,8 +13,9 @@ use quorate_spec::{Index, NodeId, Term};
 
 use crate::rules::witness::Witness;
 use crate::server::cluster::ClusterView;
+use crate::server::duties::{self, Breach};
 use crate::server::intern::{Interned, content_hash};
-use crate::server::{PRESENT, Server};
+use crate::server::{PRESENT, Server, ServerModel};
 use crate::state_space::model::SliceModel;
 use crate::state_space::progress::Benign;
 use crate::state_space::state::State;
@@ -48,6 +49,7 @@ pub(crate) struct Verdicts {
     known: VerdictCache,
     of_logs: VerdictCache,
     logs: MemoTable<(), Interned<Server>, u64>,
+    duties: MemoTable<SliceModel, Interned<Server>, ClaimSet>,
 }
 
 static OWNERS: AtomicU64 = AtomicU64::new(1);
@@ -58,7 +60,11 @@ impl Default for Verdicts {
         let logs = MemoTable::new(|(), it: Interned<Server>| {
             content_hash(&(it.node.log(), it.node.commit_index(), &it.disk.reported.log))
         });
-        Verdicts { owner, known: VerdictCache::default(), of_logs: VerdictCache::default(), logs }
+        let duties = MemoTable::new(|model: &SliceModel, server: Interned<Server>| {
+            ClaimSet::of(&Vec::from_iter(model.breaches(&server).iter().map(|it| it.claim)))
+        });
+        let (known, of_logs) = Default::default();
+        Verdicts { owner, known, of_logs, logs, duties }
     }
 }
 
@@ -72,6 +78,7 @@ impl Verdicts {
     pub(crate) const DECIDES: ClaimSet = Benign::CLAIMS
         .union(ABOUT_LOGS)
         .union(ABOUT_ROLES)
+        .union(duties::CLAIMS)
         .union(ClaimSet::of(&[Claim::NonDisruption]));
 
     /// The claims of the model's slice that are false in this state.
@@ -110,6 +117,10 @@ fn decide(model: &SliceModel, state: &State) -> ClaimSet {
         }
     }
     let mut broken = ClaimSet::NONE;
+    if model.slice.node.is_some() {
+        let neglected = state.servers.iter().map(|it| model.verdicts.duties.of(model, *it));
+        broken = neglected.fold(broken, ClaimSet::union);
+    }
     if !model.slice.claims.intersection(Benign::CLAIMS).is_empty() {
         broken = broken.union(model.progress(state));
     }
@@ -131,6 +142,14 @@ fn decide(model: &SliceModel, state: &State) -> ClaimSet {
 }
 
 impl SliceModel {
+    /// The duties that this server neglects. Only slices with a node's settings have duties.
+    #[must_use]
+    pub fn breaches(&self, server: &Server) -> Vec<Breach> {
+        let ServerModel { protocol, limit, .. } = &self.silent;
+        let neglected = |_| duties::at_rest(protocol, *limit, &server.node, self.ids());
+        self.slice.node.map_or_else(Vec::new, neglected)
+    }
+
     /// The servers that would answer lease reads in this state, each with its read index. This uses
     /// the read view that each server has published.
     #[must_use]

@@ -1,4 +1,4 @@
-//! Finds the witnesses that a state shows.
+//! Finds the witnesses that the state of a whole cluster shows.
 
 use quorate_spec::durable::LogWrite;
 use quorate_spec::role::{Leadership, Pace, PendingRead};
@@ -51,7 +51,6 @@ pub(super) fn occurs_in(witness: Witness, model: &SliceModel, state: &State) -> 
             let full = |pace: &Pace| matches!(pace, Pace::Replicate(sent) if sent.len() > 1);
             leadership.peers.values().any(|peer| full(&peer.pace))
         }),
-        Witness::JointTruncated | Witness::SnapshotOverConflict | Witness::LateSnapshot => false,
         Witness::ReadsOfTwoRounds => of(RoleName::Leader).any(|leader| {
             let Role::Leader(Leadership { reads, .. }) = leader.role() else { return false };
             let late = |envelope: &Interned<Envelope>| {
@@ -84,7 +83,9 @@ pub(super) fn occurs_in(witness: Witness, model: &SliceModel, state: &State) -> 
             let later = |other: &Node| other.current_term() > leader.current_term();
             waits && of(RoleName::Leader).any(later)
         }),
-        Witness::LeaseBesideEarlierLeader | Witness::LeaseOver => {
+        Witness::LeaseBesideEarlierLeader
+        | Witness::LeaseOver
+        | Witness::ExpiredLeaseBesideLaterLeader => {
             model.slice.lease.is_some() && is_of_lease(witness, model, state)
         }
         Witness::JointCommitted
@@ -99,6 +100,8 @@ pub(super) fn occurs_in(witness: Witness, model: &SliceModel, state: &State) -> 
             of(RoleName::PreCandidate).next().is_some()
                 && nodes().any(|node| node.promised_until() > PRESENT)
         }
+        // A single server shows the others: see `server::witnessed`.
+        _ => false,
     }
 }
 
@@ -110,6 +113,9 @@ fn is_of_lease(witness: Witness, model: &SliceModel, state: &State) -> bool {
         let held = view.lease_read(PRESENT).is_ok();
         match witness {
             Witness::LeaseOver => view.lease_until.is_some() && !held,
+            Witness::ExpiredLeaseBesideLaterLeader => {
+                !held && leaders().any(|it| it.current_term() > leader.current_term())
+            }
             _ => held && leaders().any(|it| it.current_term() < leader.current_term()),
         }
     })

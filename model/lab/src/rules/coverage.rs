@@ -12,7 +12,7 @@ use crate::rules::guards::Guard;
 use crate::rules::witness::Witness;
 
 /// The names of all kinds of actions, for coverage.
-pub const ACTION_KINDS: [&str; 20] = [
+pub const ACTION_KINDS: [&str; 21] = [
     "Timeout",
     "Lapse",
     "Campaign",
@@ -33,6 +33,7 @@ pub const ACTION_KINDS: [&str; 20] = [
     "Transfer",
     "Advance",
     "AdvanceAll",
+    "Lose",
 ];
 
 /// A coverage record that all checker threads share.
@@ -54,8 +55,8 @@ struct Covered {
 #[derive(Default)]
 struct Bits([AtomicU64; 2]);
 
-/// Every guard needs its own bit.
-const _: () = assert!(Guard::ALL.len() <= 2 * u64::BITS as usize);
+/// Every guard and every witness needs its own bit.
+const _: () = assert!(Guard::ALL.len() <= 128 && Witness::ALL.len() <= 128);
 
 impl Bits {
     #[inline]

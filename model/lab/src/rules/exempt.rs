@@ -4,6 +4,7 @@
 
 /// The codes of the bugs, and the reason.
 pub const EXEMPT: &[(&[&str], &str)] = &[
+    (&["A11"], "a reply says itself whether it grants the vote (`spec/tests/elections.rs`)"),
     (
         &["A14"],
         "a step is a single function call, so no other thread can change the role, the term or \
@@ -40,9 +41,10 @@ pub const EXEMPT: &[(&[&str], &str)] = &[
          so no claim could catch a mutant of this rule alone",
     ),
     (
-        &["C15", "G17"],
+        &["A6", "C15", "G17"],
         "a failed write stops the node: the driver does this, and tests of `impl` check it",
     ),
+    (&["D3"], "the commit index is the match index of a quorum, so no search can stop too early"),
     (
         &["E3", "E24"],
         "these specifications and operators lacked the guards of E2 and E7, which have mutants",

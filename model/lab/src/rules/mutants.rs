@@ -67,33 +67,33 @@ pub fn claim_named(name: &str) -> Option<Claim> {
 
 mutations! {
     NonVoterCampaigns: LeaderIsVoter, ["learner"],
-        "E17 hashicorp/raft#398, etcd db54973", "A server that is not a voter campaigns.";
+        "E17 hashicorp/raft#398", "A server that is not a voter campaigns.";
     RemovedNeverCampaigns: NoDeadlock, ["remove-leader"],
-        "thesis figure 4.6, etcd promotable", "A removed server stops campaigning before its removal is committed.";
+        "thesis figure 4.6", "A removed server stops campaigning before its removal is committed.";
     DemotedNeverCampaigns: NoDeadlock, ["remove-leader"],
         "E19 CCF#5973, E11 scylladb#10618", "A server that is a voter only in the old half of a joint configuration does not campaign.";
     UpToDateByLength: LeaderCompleteness, ["replication"],
         "A2 hashicorp/raft#94", "A vote goes to the longer log, whatever the terms of its entries.";
     IgnoresLogs: LeaderCompleteness, ["replication"],
-        "A11 openraft 94c820c3", "A vote does not depend on logs.";
+        "thesis §3.6.1", "A vote does not depend on logs.";
     UpToDateByTerm: LeaderCompleteness, ["replication"],
         "thesis §3.6.1", "A vote goes to the log with the later last term, whatever its length.";
     VotesForPastTerms: VoteSound, ["election-async"],
-        "A1 xraft#33", "A candidate of an earlier term gets the voter's vote of the current term.";
+        "thesis §3.4", "A candidate of an earlier term gets the voter's vote of the current term.";
     VotesForEveryone: VoteOncePerTerm, ["election-async"],
         "A12 camunda#5356", "A server votes for every candidate of a term.";
     CountsOldVotes: ElectionSafety, ["election-async"],
         "A1 xraft#33", "A vote from an earlier term counts in the current term.";
     CountsOwnVoteAtOnce: EntryIdentity, ["single"],
-        "A7 sofa-jraft#1245, D8 etcd#14370", "A candidate counts its own vote before it is durable.";
+        "thesis §3.8", "A candidate counts its own vote before it is durable.";
     HalfIsAQuorum: ElectionSafety, ["election-two"],
         "D4 hashicorp/raft 163a55f", "Half of the voters count as a majority.";
     CountsBothAsOne: JointQuorum, ["overlap"],
         "thesis §4.3", "A joint configuration needs only one majority, of all its servers.";
     NewMajorityDecides: ElectionSafety, ["grow-to-five"],
-        "D7 braft BallotBox, thesis §4.3", "The majority of the new voters decides alone.";
+        "D7 braft BallotBox", "The majority of the new voters decides alone.";
     OldMajorityDecides: JointQuorum, ["shrink"],
-        "E2 etcd#7280", "The majority of the old voters decides alone.";
+        "thesis §4.3", "The majority of the old voters decides alone.";
     LearnersCount: JointQuorum, ["demote"],
         "F13 hashicorp/raft#308", "Learners count as voters.";
     ForgetsVoteOnStepDown: VoteStable, ["step-down"],
@@ -103,23 +103,23 @@ mutations! {
     PersistsTermWithoutVote: VoteDurability, ["election"],
         "A8 sofa-jraft#1241", "Term and vote are written one after the other: the term first.";
     GrantsBeforeDurable: VoteDurability, ["election"],
-        "A6 sofa-jraft#1241, H1 openraft ee460f37", "A server sends its vote before the vote is on disk.";
+        "H1 openraft ee460f37", "A server sends its vote before the vote is on disk.";
     AsksBeforeDurable: VoteDurability, ["election"],
         "A7 sofa-jraft#1245, braft elect_self", "A candidate asks for votes before its own vote is on disk.";
     AnswersBeforeDurable: MessageTermPersisted, ["election"],
-        "sofa-jraft#1245", "A server replies in a new term before that term is on disk.";
+        "thesis §3.8", "A server replies in a new term before that term is on disk.";
     AcksBeforeDurable: AckDurability, ["replication-crash"],
-        "H1 RaftFsync FollowerFsyncBeforeReply", "Entries are acknowledged before they are on disk.";
+        "H1 Vanlightly RaftFsync", "Entries are acknowledged before they are on disk.";
     LeadsAfterRestart: RestartIsFollower, ["election"],
         "A16 KAFKA-10527, H9 openraft ff9a9335", "A server that voted for itself restarts as leader.";
     NoNoOp: NoDeadlock, ["pre-vote"],
-        "F1 etcd#7331", "A new leader appends no entry of its own, and waits for a client's command.";
+        "thesis §6.4", "A new leader appends no entry of its own, and waits for a client's command.";
     PreVoteForgetsVote: VoteOncePerTerm, ["pre-vote"],
         "A5 canonical/raft 98d8f51", "A pre-candidate forgets whom it has voted for.";
     CountsPreVotesOfOtherRounds: PreVoteSound, ["pre-vote"],
-        "CRDB#123189", "A server counts pre-votes from an earlier round of the same term.";
+        "B7 rabbitmq/ra 8bcc62c9", "A server counts pre-votes from an earlier round of the same term.";
     CountsPreVotesOfOtherTerms: PreVoteSound, ["pre-vote"],
-        "B7 canonical/raft 0ed4553", "A server counts pre-votes from another term.";
+        "B7 canonical/raft 0ed4553, CRDB#123189", "A server counts pre-votes from another term.";
     PreVoteRaisesTerm: PreVoteSilent, ["pre-vote"],
         "B10 rabbitmq/ra bbd00102", "A request for a pre-vote raises the voter's term.";
     VoteRequestRaisesTerm: NonDisruption, ["deaf-sticky"],
@@ -127,15 +127,15 @@ mutations! {
     IgnoresTermOfRejection: NoDeadlock, ["partition"],
         "B5 openraft#1796", "The higher term in a rejected pre-vote is ignored.";
     IgnoresTermOfAnswer: NoDeadlock, ["partition"],
-        "G15 canonical/raft 2a38d3d, braft", "The higher term in the answer to entries or a snapshot is ignored.";
+        "G15 canonical/raft 2a38d3d", "The higher term in the answer to entries or a snapshot is ignored.";
     IgnoresStaleRequests: NoDeadlock, ["partition"],
-        "B3 etcd#8501, raft-rs 3012d3c", "A request of a past term is not answered.";
+        "B3 etcd#8501", "A request of a past term is not answered.";
     VotesInsidePromise: NonDisruption, ["deaf-sticky"],
-        "F12 consul#54, raft-rs and etcd at equal terms", "A server votes although it has just heard a leader.";
+        "thesis §4.2.3", "A server votes although it has just heard a leader.";
     PreVotesInsidePromise: NonDisruption, ["isolated"],
-        "B1 thesis §9.6", "A server grants a pre-vote although it has just heard a leader.";
+        "B1 Cloudflare", "A server grants a pre-vote although it has just heard a leader.";
     CampaignsInsidePromise: NonDisruption, ["operator"],
-        "L11 operator campaign", "An operator's request overrides the promise.";
+        "rule L11", "An operator's request overrides the promise.";
     LeaderVotes: NonDisruption, ["isolated"],
         "A13 daos-stack/raft#70, B11 braft#365", "A leader votes for another candidate.";
     NoPromise: NonDisruption, ["isolated"],
@@ -145,25 +145,25 @@ mutations! {
     PreVoteIsContact: PreVoteSilent, ["pre-vote"],
         "B8 hashicorp/raft#609", "Granting a pre-vote counts as hearing a leader.";
     PromiseLostAtRestart: NonDisruption, ["isolated-restart"],
-        "F8 tikv#15035, openraft", "A restarted server has forgotten its promise not to vote.";
+        "F8 tikv#15035", "A restarted server has forgotten its promise not to vote.";
     HandoverIsNoReason: TransferProgress, ["transfer"],
         "B14 braft 3cfb1f1, dragonboat 1c7ebd3", "The promise not to vote also blocks the target of a leadership transfer.";
     EveryVoteOverridesPromise: NonDisruption, ["deaf-sticky"],
-        "L11 thesis §4.2.3", "The promise not to vote blocks only the target of a leadership transfer.";
+        "thesis §4.2.3", "The promise not to vote blocks only the target of a leadership transfer.";
     EveryCampaignClaimsHandover: NonDisruption, ["deaf-sticky"],
-        "L11 thesis §4.2.3", "Every candidate claims to be the target of a leadership transfer.";
+        "thesis §4.2.3", "Every candidate claims to be the target of a leadership transfer.";
     StalledDiskLeads: CheckQuorumSoundness, ["stalled-disk"],
         "H11 hashicorp/raft#503", "A leader whose disk has stalled keeps leading.";
     ReadsBeforeOwnCommit: LinearizableRead, ["reads"],
         "F1 etcd#7331, F18 redisraft#326", "A new leader serves reads before it has committed an entry of its term.";
     AnswersUncommitted: LinearizableRead, ["reads"],
-        "R4, thesis §6.4", "A read is answered at an index that is not committed yet.";
+        "thesis §6.4", "A read is answered at an index that is not committed yet.";
     ReadsUnconfirmed: LinearizableRead, ["reads"],
         "F17 xraft#40", "A leader serves reads without asking a quorum whether it still leads.";
     ConfirmsByEarlierRound: LinearizableRead, ["reads"],
-        "F5 openraft#1747, etcd#20418", "A reply to an earlier round confirms a read.";
+        "F5 openraft#1747", "A reply to an earlier round confirms a read.";
     JoinsRoundUnderWay: LinearizableRead, ["reads-rounds"],
-        "R7, etcd-io/etcd#20418", "A read joins a round whose requests have already been sent.";
+        "rule R7", "A read joins a round whose requests have already been sent.";
     StaleAnswersConfirm: ConfirmationSound, ["reads-restart"],
         "rule L2", "A reply to a request of an earlier term confirms reads of the current term.";
     ReadsAreForgotten: ReadProgress, ["reads"],
@@ -173,7 +173,7 @@ mutations! {
     LeaseOneTickLonger: LinearizableRead, ["lease-smallest"],
         "rule L12", "A lease is still valid at the instant at which it ends.";
     LeaseBeforeOwnCommit: LinearizableRead, ["lease-drift-e3-d1-global"],
-        "F1 etcd#7331, L4", "A new leader serves lease reads before it has committed an entry of its term.";
+        "rule L4", "A new leader serves lease reads before it has committed an entry of its term.";
     LeaseWhileTransferring: LeaseExclusive, ["lease-transfer"],
         "F5 tikv#4680, openraft#1747", "A leader keeps its lease while it transfers its leadership.";
     LeaseAfterAbort: LeaseExclusive, ["lease-transfer"],
@@ -185,17 +185,17 @@ mutations! {
     TransferStarvesTarget: TransferProgress, ["transfer-unreachable"],
         "thesis §3.10", "The target of a transfer gets TimeoutNow instead of heartbeats, and the leader loses contact with it.";
     ObeysPastLeaders: LeaseExclusive, ["lease-transfer"],
-        "F6 raft-rs#234", "A server campaigns because a leader of an earlier term told it to.";
+        "thesis §3.10", "A server campaigns because a leader of an earlier term told it to.";
     NeverGivesUpTransfer: TransferProgress, ["transfer-unreachable"],
         "thesis §3.10", "A failed transfer never ends.";
     NeverStepsDown: NoDeadlock, ["deaf-leader"],
-        "B1 Cloudflare 2020-11-02", "A leader without a quorum stays leader.";
+        "thesis §6.2", "A leader without a quorum stays leader.";
     FollowsPastLeaders: QuorumLog, ["replication"],
         "thesis §3.3", "A server follows a leader of an earlier term.";
     BaseIsAConflict: ReplicationProgress, ["replication"],
         "C12 openraft 71a290cd", "A follower treats entries that it has compacted as a conflict.";
     AppendsWithoutMatch: LogMatching, ["replication"],
-        "C1 thesis §3.5", "A follower accepts entries without checking that its log matches before them.";
+        "thesis §3.5", "A follower accepts entries without checking that its log matches before them.";
     TruncatesAlways: TruncateOnlyOnConflict, ["replication"],
         "C1 raftos#26, CCF#6016", "A follower replaces the end of its log even if the new entries are the same.";
     NeverTruncates: LogMatching, ["replication"],
@@ -205,9 +205,9 @@ mutations! {
     CommitGoesBack: CommitMonotonic, ["replication"],
         "C4 PySyncObj#166", "An old message lowers a follower's commit index.";
     NeverLearnsCommit: CommitProgress, ["replication"],
-        "D3 raftos#30", "A follower never adopts the leader's commit index.";
+        "thesis §3.5", "A follower never adopts the leader's commit index.";
     AcksAheadOfDisk: AckDurability, ["replication-crash-two"],
-        "H1 openraft ee460f37", "A follower whose disk is busy acknowledges a whole request at once.";
+        "rule P2", "A follower whose disk is busy acknowledges a whole request at once.";
     AcksOwnLength: MatchIndexSound, ["replication-stepwise"],
         "C7 CCF#6016", "A follower acknowledges its whole log instead of what the request confirmed.";
     CommitsOldTerms: LeaderCompleteness, ["figure-8"],
@@ -217,15 +217,15 @@ mutations! {
     MatchGoesBack: MatchIndexMonotonic, ["replication"],
         "C5 PySyncObj#167", "A late acknowledgement lowers the match index.";
     CountsOldAnswers: CheckQuorumSoundness, ["step-down"],
-        "C5 raftos#25", "A leader counts a reply of an earlier term.";
+        "thesis §3.3", "A leader counts a reply of an earlier term.";
     ReportsTellOfLaterWrites: DurableIndexSound, ["replication-crash"],
-        "H4 openraft 2af491fb", "The report of one write also counts later writes as durable.";
+        "rule P5", "The report of one write also counts later writes as durable.";
     ReportsTellOfOneWrite: NoDeadlock, ["single"],
-        "H4 openraft 2af491fb", "A report that overtakes an earlier one counts only its own write as durable.";
+        "H4 openraft#1960", "A report that overtakes an earlier one counts only its own write as durable.";
     DurableAfterTruncation: AckDurability, ["replication-crash"],
         "C10 rabbitmq/ra 39490978", "A truncation does not lower the durable index.";
     AnswersForTheLost: LeaderCompleteness, ["wiped"],
-        "E22 RaftWithReconfigJointConsensus ResetWithSameIdentity", "A server that lost its disk keeps replying under its old id.";
+        "E22 Vanlightly ResetWithSameIdentity", "A server that lost its disk keeps replying under its old id.";
     CommittedConfigurationCounts: JointQuorum, ["shrink"],
         "E2 etcd#7280, E9 NuRaft#67, E21 etcd#12359", "A configuration is in force only once it is committed.";
     TruncationKeepsConfiguration: ConfigFollowsLog, ["rivals"],
@@ -239,7 +239,7 @@ mutations! {
     ChangesInOneStep: ElectionSafety, ["grow-to-five"],
         "thesis figure 4.3", "The new configuration follows the old one directly, without a joint configuration.";
     LeavesToOldVoters: OneConfigInFlight, ["grow"],
-        "J5, thesis §4.3", "The old configuration follows the joint one, instead of the new one.";
+        "thesis §4.3", "The old configuration follows the joint one, instead of the new one.";
     OthersLeaveJointBehind: ReconfigCompletes, ["grow"],
         "E4 etcd#12136", "Only the leader that began a membership change continues it.";
     RemovedLeaderLeaves: NoDeadlock, ["remove-leader"],
@@ -247,7 +247,7 @@ mutations! {
     RemovedLeaderStays: ReconfigCompletes, ["remove-leader"],
         "E20 KAFKA-16530", "A removed leader never steps down.";
     KeepsRemovedPeers: NonDisruption, ["removed"],
-        "E18 thesis §4.2.3", "A leader keeps sending to the servers that it has removed.";
+        "thesis §4.2.3", "A leader keeps sending to the servers that it has removed.";
     RemovedIsNotTold: ReconfigCompletes, ["change-protected"],
         "thesis §4.2.3", "A leader forgets a removed server without telling it about the removal.";
     CompactsUnknownMembers: SnapshotCommitted, ["join-snapshot"],
@@ -265,11 +265,11 @@ mutations! {
     KeepsConflictingLog: StateMachineSafety, ["snapshots"],
         "G8 openraft 674e78aa", "A follower keeps a log that contradicts the snapshot.";
     DropsMatchingLog: TruncateOnlyOnConflict, ["snapshots"],
-        "G7 openraft 5c83e167", "A follower whose log contains the snapshot's last entry also deletes the entries after it.";
+        "rule S3", "A follower whose log contains the snapshot's last entry also deletes the entries after it.";
     TakesTermOfSnapshot: TermMonotonic, ["snapshots"],
         "G6 willemt/raft#118", "A server that installs a snapshot takes over the term of the snapshot's last entry.";
     DurableAfterInstall: DurableIndexSound, ["snapshots-crash"],
-        "G11 raft-rs#417", "Installing a snapshot does not adjust the durable index.";
+        "rule P5", "Installing a snapshot does not adjust the durable index.";
     ArrivesExactly: SnapshotProgress, ["snapshots"],
         "G19 etcd-io/raft#124", "Only an acknowledgement of exactly the snapshot's index ends its transfer.";
 }

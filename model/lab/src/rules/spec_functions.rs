@@ -75,7 +75,7 @@ impl SpecFunction {
             "Propose" => place(REPLICATION, "propose"),
             "Report" => place(DURABILITY, "persisted"),
             "Crash" => place("spec/src/protocol.rs", "start"),
-            "Exchange" | "Park" => place(TRANSMIT, "poll_transmit"),
+            "Exchange" | "Park" | "Lose" => place(TRANSMIT, "poll_transmit"),
             "TakeSnapshot" => place(SNAPSHOT, "snapshot_taken"),
             "StopMoving" => place(SNAPSHOT, "snapshot_failed"),
             "ChangeMembers" => place(MEMBERSHIP, "change_members"),

@@ -1,10 +1,19 @@
 //! Witnesses: situations that the checks must reach. Without them, a passing check proves little.
 
-use quorate_spec::{Configuration, EntryId, Index, Log};
+macro_rules! witnesses {
+    ($($(#[$about:meta])* $name:ident,)*) => {
+        /// A situation that must occur in some slice.
+        #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
+        pub enum Witness { $($(#[$about])* $name),* }
 
-/// A situation that must occur in some slice.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
-pub enum Witness {
+        impl Witness {
+            /// All witnesses.
+            pub const ALL: [Witness; [$(Witness::$name),*].len()] = [$(Witness::$name),*];
+        }
+    };
+}
+
+witnesses! {
     /// Two servers lead in different terms. This is legal, and the reason for most of the rules.
     TwoLeaders,
     /// Two candidates compete in one term.
@@ -58,49 +67,62 @@ pub enum Witness {
     LeaseBesideEarlierLeader,
     /// A leader's lease has expired while it still leads.
     LeaseOver,
-}
-
-impl Witness {
-    /// All witnesses.
-    pub const ALL: [Witness; 26] = [
-        Witness::TwoLeaders,
-        Witness::RivalCandidates,
-        Witness::LeaderCommits,
-        Witness::LogsDiverge,
-        Witness::LeaderLostVoters,
-        Witness::CommitsOfTwoTerms,
-        Witness::HeldBack,
-        Witness::PromiseAgainstPreCandidate,
-        Witness::OldEntryOnMajority,
-        Witness::TwoInFlight,
-        Witness::JointCommitted,
-        Witness::JointInherited,
-        Witness::JointOverruled,
-        Witness::LeaderOutside,
-        Witness::VotersReplaced,
-        Witness::JointTruncated,
-        Witness::JointInSnapshot,
-        Witness::SnapshotOverConflict,
-        Witness::TransferGivenUp,
-        Witness::ReadBesideLaterLeader,
-        Witness::ReadsOfTwoRounds,
-        Witness::LateSnapshot,
-        Witness::OverwrittenTwice,
-        Witness::LeaderUnheardForAWhile,
-        Witness::LeaseBesideEarlierLeader,
-        Witness::LeaseOver,
-    ];
-
-    /// The witnesses that this change of a server's log shows. A single state cannot show them.
-    pub fn of_change(before: &Log, after: &Log) -> impl Iterator<Item = Witness> {
-        let gone = |(at, joint): &(Index, Configuration)| {
-            let entry = before.term_at(*at).map(|term| EntryId { term, index: *at });
-            joint.is_joint() && entry.is_some_and(|entry| !after.covers(entry))
-        };
-        let base = after.base();
-        let here = before.term_at(base.index);
-        let contradicted = base != before.base() && here.is_some_and(|term| term != base.term);
-        let truncated = before.configurations().any(gone).then_some(Witness::JointTruncated);
-        truncated.into_iter().chain(contradicted.then_some(Witness::SnapshotOverConflict))
-    }
+    /// A leader's lease has expired while it still leads, and another server leads a later term.
+    ExpiredLeaseBesideLaterLeader,
+    /// A server begins to ask for votes or pre-votes.
+    Campaigns,
+    /// A server wins an election.
+    Elected,
+    /// A message of an earlier term arrives.
+    OldTermArrives,
+    /// A voter refuses its vote because its own log is more up to date.
+    OutdatedCandidate,
+    /// A server that lacks a committed entry asks for a vote or a pre-vote.
+    CandidateLacksCommit,
+    /// A server grants a pre-vote.
+    PreVoteGranted,
+    /// A server refuses a pre-vote.
+    PreVoteRefused,
+    /// The election timeout of a server passes that may not campaign.
+    NonVoterTimesOut,
+    /// A server's term rises while its promise is in force.
+    PromiseOutlivesTerm,
+    /// A leader steps down because it hears no quorum.
+    QuorumLost,
+    /// A request carries a commit index beyond its last entry.
+    CommitAheadOfRequest,
+    /// A request carries a lower commit index than its receiver has.
+    OldCommitArrives,
+    /// An acknowledgement is lower than an earlier one.
+    OldAcknowledgement,
+    /// A vote or a request for votes waits for the disk.
+    VoteHeldBack,
+    /// An acknowledgement waits for the disk.
+    AckHeldBack,
+    /// A server has entries that its disk has not reported.
+    UnwrittenEntries,
+    /// A leader crashes and restarts.
+    LeaderRestarts,
+    /// A crash loses a write.
+    WriteLost,
+    /// A leader has entries that a peer has not acknowledged.
+    FollowerLags,
+    /// A server compacts its log.
+    SnapshotTaken,
+    /// A leader sends a snapshot.
+    SnapshotSent,
+    /// A leader sends a snapshot to a follower to which it was streaming entries.
+    SnapshotAfterPipeline,
+    /// A read waits for a quorum's replies.
+    ReadWaits,
+    /// A leader holds a lease.
+    LeaseHeld,
+    /// A leader is transferring its leadership.
+    TransferUnderWay,
+    /// A leader has `max_uncommitted` entries that are not committed.
+    LogFull,
+    /// A leader retransmits an unanswered probe after a heartbeat interval above 0.
+    ProbeRepeated,
+    /// A server that lacks a committed entry becomes a voter, as `catch_up_lag` allows.
+    LaggingVoterJoins,
 }

@@ -20,6 +20,7 @@ use quorate_spec::{Body, Envelope, Instant, Kind, Node, Params, Role, Rules, Ter
 use crate::server::clocks::{Leeway, renews};
 use crate::server::intern::Interned;
 use crate::server::{PRESENT, Server};
+use crate::state_space::reduce::unused::votes_are_final;
 use crate::state_space::slice::Slice;
 use crate::state_space::state::State;
 use crate::state_space::table::MemoTable;
@@ -32,6 +33,8 @@ pub(crate) struct Timeless {
     settled: bool,
     /// Whether a mutant lets rejections renew a lease.
     rejections_confirm: bool,
+    /// Whether a vote keeps a server from voting again, which a mutant may break.
+    votes_are_final: bool,
     /// The clocks of every state in which no time matters.
     pub(crate) clocks: Leeway,
     servers: MemoTable<Timeless, (Interned<Server>, bool), Interned<Server>>,
@@ -48,6 +51,7 @@ impl Timeless {
             params: slice.params(),
             settled: slice.changes.is_empty() && slice.established.is_none(),
             rejections_confirm: rules.confirms(Kind::AppendStale),
+            votes_are_final: votes_are_final(rules),
             clocks: slice.clocks?.initial(slice.servers).first().copied()?,
             servers: MemoTable::new(|timeless: &Timeless, (server, over)| {
                 timeless.server(server, over)
@@ -76,7 +80,7 @@ impl Timeless {
         if over || last {
             copy.node.forget_election_timer(PRESENT);
         }
-        if over || (last && on_disk.voted_for.is_some()) {
+        if over || (last && on_disk.voted_for.is_some() && self.votes_are_final) {
             copy.node.forget_promise(PRESENT);
         }
         if let Some(start) = self.settled.then(|| lease_start(&copy.node)).flatten() {

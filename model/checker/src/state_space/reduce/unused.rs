@@ -75,6 +75,14 @@ fn lets_terms_fall(rules: &Guards) -> bool {
     rules.term_after_install(Term(2), Term(1)) < Term(2)
 }
 
+/// Whether a server that has voted refuses every other candidate for the rest of the term.
+pub(crate) fn votes_are_final(rules: &impl Rules) -> bool {
+    let vote = Some(NodeId(0));
+    rules.vote_is_free(vote, NodeId(1)).is_err()
+        && rules.vote_while_pre_candidate(vote) == vote
+        && rules.vote_in_term(Term(1), Term(1), vote) == vote
+}
+
 impl SliceModel {
     /// Whether terms can fall, so that nothing may be forgotten.
     pub(crate) fn lets_terms_fall(&self) -> bool {
@@ -169,7 +177,8 @@ pub(crate) fn vote_is_counted(
     let term = node.current_term();
     let own = HardState { current_term: term, voted_for: Some(id) };
     let settled = server.disk.pending.is_empty() && server.gate.held().next().is_none();
-    if !settled || node.hard_state() != on_disk(&server) || rules.leads_after_restart(id, own) {
+    let stays = votes_are_final(rules) && !rules.leads_after_restart(id, own);
+    if !settled || node.hard_state() != on_disk(&server) || !stays {
         return false;
     }
     match candidate.node.role() {

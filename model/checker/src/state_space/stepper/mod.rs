@@ -225,10 +225,12 @@ impl<'a> Stepper<'a> {
     fn exchange_all(&mut self, now: &Present, parks: bool) {
         let (slice, servers) = (&self.model.slice, &now.numbers.servers);
         let arrives = servers.map(|it| slice.delivers_at_once() && self.parts.servers[it].has_room);
+        let loses = slice.loses_requests() && (parks || slice.delivers_at_once());
         let mut due = [&[][..]; MAX_SERVERS];
         for from in 0..slice.servers {
             let is_open = |to| now.state.budget.is_open(NodeId(from as u64), NodeId(to as u64));
-            let receivers = (0..slice.servers).filter(|to| is_open(*to) && (parks || arrives[*to]));
+            let receivers =
+                (0..slice.servers).filter(|to| is_open(*to) && (parks || loses || arrives[*to]));
             let key = (servers[from], receivers.fold(0, |bits, to| bits | 1 << to));
             due[from] = self.steps.requests.of(&mut self.parts, key, requests);
         }
@@ -254,6 +256,10 @@ impl<'a> Stepper<'a> {
                 let action = Action::Exchange(sender, receiver, what, Fates::ON_THEIR_WAY);
                 let step = self.arrival(&now.numbers, message);
                 self.with_each_fate(now, action, (to, step), send);
+            }
+            if loses {
+                self.saw(Action::Lose(sender, receiver, what));
+                self.successor(now, |_, next| send(next));
             }
         }
     }

@@ -1,0 +1,68 @@
+//! Says when a claim is at stake in a slice. A claim that holds where nothing could break it says
+//! little, so the ledger counts only these slices.
+
+use quorate_spec::property::Claim;
+
+use crate::rules::mutants::Mutation;
+use crate::rules::witness::Witness;
+use crate::state_space::slice::Slice;
+
+/// Whether a mutant breaks the claim in this slice, or a search of the slice has `reached` one of the
+/// claim's witnesses.
+pub fn is_at_stake(claim: Claim, slice: &Slice, reached: impl Fn(Witness) -> bool) -> bool {
+    let breaks = |it: &Mutation| it.killer() == claim && it.slices().contains(&slice.name);
+    slice.claims.contains(claim)
+        && (witnesses(claim).iter().copied().any(reached) || Mutation::ALL.iter().any(breaks))
+}
+
+/// The situations in which a mistake would break the claim.
+#[must_use]
+pub fn witnesses(claim: Claim) -> &'static [Witness] {
+    use Claim::*;
+    use Witness::*;
+    match claim {
+        ElectionSafety | VoteOncePerTerm | VoteStable => &[RivalCandidates],
+        VoteDurability | MessageTermPersisted => &[VoteHeldBack],
+        TermMonotonic => &[OldTermArrives],
+        VoteSound => &[OutdatedCandidate],
+        RestartIsFollower => &[LeaderRestarts],
+        StateTransitions | NoDeadlock | ElectionProgress => &[Elected],
+        PreVoteSound => &[PreVoteRefused],
+        PreVoteSilent => &[PreVoteGranted],
+        LeaderIsVoter => &[NonVoterTimesOut, LeaderOutside],
+        PromiseKept => &[PromiseOutlivesTerm],
+        EntryIdentity => &[RivalCandidates, LeaderRestarts],
+        LeaderAppendOnly => &[TwoLeaders],
+        LogMatching
+        | TruncateOnlyOnConflict
+        | CommittedPrefixStable
+        | StateMachineSafety
+        | LogContiguous
+        | MatchIndexSound => &[LogsDiverge],
+        LeaderCompleteness | QuorumLog => &[CandidateLacksCommit],
+        CommitBound => &[CommitAheadOfRequest],
+        CommitMonotonic => &[OldCommitArrives],
+        CommitRule => &[OldEntryOnMajority],
+        MatchIndexMonotonic => &[OldAcknowledgement],
+        CheckQuorumSoundness => &[QuorumLost],
+        AckDurability => &[AckHeldBack],
+        CommittedIsDurable | DurableIndexSound => &[UnwrittenEntries],
+        RestartRecovers => &[WriteLost],
+        SnapshotCommitted => &[SnapshotTaken],
+        SnapshotMonotonic => &[LateSnapshot],
+        SnapshotProgress => &[SnapshotSent],
+        JointQuorum | OneConfigInFlight | ConfigFollowsLog | QuorumIntersection
+        | ReconfigCompletes => &[JointCommitted],
+        NonDisruption => &[Campaigns],
+        CommitProgress | ReplicationProgress => &[FollowerLags],
+        LinearizableRead => &[ReadBesideLaterLeader, ExpiredLeaseBesideLaterLeader],
+        LeaseExclusive => &[ExpiredLeaseBesideLaterLeader],
+        PublishedInTime => &[LeaderCommits],
+        ConfirmationSound => &[ReadWaits, LeaseHeld],
+        ReadProgress => &[ReadWaits],
+        TransferProgress => &[TransferUnderWay],
+        Refines => &[Elected, FollowerLags],
+        // `links` decides it.
+        StableLeader => &[],
+    }
+}

@@ -1,0 +1,167 @@
+//! Finds the run that the arguments of `quorate-model explore` ask for. It is the run that `check`
+//! prints for the same arguments.
+
+use quorate_model::explorer::{ActorWalk, Counterexample, SliceWalk};
+use quorate_model::rules::mutants::Mutation;
+use quorate_model::search::actors::ActorTrace;
+use quorate_model::search::shortest::Trace;
+use quorate_model::slices;
+use quorate_model::state_space::slice::{Declared, Slice};
+use quorate_spec::property::{Claim, ClaimSet};
+
+use super::{Usage, spinner};
+
+/// The slice that is explored unless another one is named.
+const DEFAULT: &str = "replication";
+
+/// The same with `--actors`.
+const DEFAULT_OF_ACTORS: &str = "actors";
+
+/// What the arguments name.
+pub(super) struct Question<'a> {
+    pub(super) slice: Option<Slice>,
+    pub(super) mutation: Option<Mutation>,
+    pub(super) claim: Option<Claim>,
+    pub(super) steps: Option<&'a [usize]>,
+}
+
+/// What the direct model has to show.
+pub(super) enum Answer {
+    Start(SliceWalk),
+    Run(SliceWalk, Trace),
+    Violation(Counterexample),
+}
+
+/// A run of the actor model, and the claim that is false at its end.
+type ActorRun = (ActorTrace, Option<Claim>);
+
+/// Runs a search, and shows a progress line meanwhile.
+pub(super) fn searched<T>(search: impl FnOnce() -> T) -> T {
+    let _progress = spinner().with_message("searching for the shortest trace");
+    search()
+}
+
+impl Question<'_> {
+    /// The answer of the direct model.
+    pub(super) fn of_slices(&self) -> Result<Answer, Usage> {
+        let names = self.mutation.map_or(&[DEFAULT][..], Mutation::slices);
+        let named = || names.iter().filter_map(|name| slices::named(name)).collect();
+        let slices: Vec<Slice> = self.slice.map_or_else(named, |slice| vec![slice]);
+        let (first, wanted) = (SliceWalk::of(slices[0], self.mutation), self.wanted(&slices[0])?);
+        if let Some(route) = self.steps {
+            let model = first.model();
+            let trace = Trace::follow(route, &model.plain_initials(), |it| model.plain_steps(it));
+            let trace = trace.map_err(no_such_step)?;
+            if model.false_claims(trace.end()).intersection(wanted).is_empty() {
+                self.expects_no_violation()?;
+                let walk = SliceWalk::from(slices[0], self.mutation, trace.initial.clone());
+                return Ok(Answer::Run(walk, trace));
+            }
+            let found = Counterexample::along(first, wanted, trace);
+            return Ok(Answer::Violation(found.expect("a wanted claim is false")));
+        }
+        if !self.is_search() {
+            return Ok(Answer::Start(first));
+        }
+        let search =
+            |slice: &Slice| Counterexample::of_any(SliceWalk::of(*slice, self.mutation), wanted);
+        let found = searched(|| slices.iter().find_map(search));
+        found.map(Answer::Violation).ok_or_else(|| self.nothing_fails(&slices))
+    }
+
+    /// The answer of the actor model: the walk, and the run if there is one to show.
+    pub(super) fn of_actors(&self) -> Result<(ActorWalk, Option<ActorRun>), Usage> {
+        let name = self.slice.map_or(DEFAULT_OF_ACTORS, |slice| slice.name);
+        let family = slices::family(name);
+        let walk =
+            |slice: &Slice| ActorWalk::of(slice, self.mutation).ok_or_else(|| no_actors(slice));
+        if let Some(route) = self.steps {
+            let (mut walk, wanted) = (walk(&family[0])?, self.wanted(&family[0])?);
+            let way = walk.follow(route).map_err(no_such_step)?;
+            walk.show(&way, wanted);
+            let claim = walk.broken(&way, wanted);
+            claim.map_or_else(|| self.expects_no_violation(), |_| Ok(()))?;
+            return Ok((walk, Some((way, claim))));
+        }
+        if !self.is_search() {
+            return Ok((walk(&family[0])?, None));
+        }
+        let checks = |slice: &&Slice| self.claim.is_none_or(|claim| slice.claims.contains(claim));
+        if !family.iter().any(|slice| checks(&slice)) {
+            self.wanted(&family[0])?;
+        }
+        for slice in family.iter().filter(checks) {
+            let (mut walk, wanted) = (walk(slice)?, self.wanted(slice)?);
+            if let Some(way) = searched(|| walk.find_counterexample(wanted)) {
+                let claim = walk.broken(&way, wanted);
+                return Ok((walk, Some((way, claim))));
+            }
+        }
+        if self.claim.is_some() {
+            return Err(self.nothing_fails(&family));
+        }
+        say_folded!(
+            "No claim fails in the actor model of {name}. The Explorer opens at the start.\n"
+        );
+        Ok((walk(&family[0])?, None))
+    }
+
+    fn is_search(&self) -> bool {
+        self.mutation.is_some() || self.claim.is_some()
+    }
+
+    /// The claims to look for in this slice. In a mutant's own slices, that is the claim which must catch it.
+    fn wanted(&self, slice: &Slice) -> Result<ClaimSet, Usage> {
+        let own =
+            self.mutation.filter(|it| it.slices().contains(&slice.name) && self.steps.is_none());
+        let Some(claim) = self.claim.or(own.map(Mutation::killer)) else {
+            return Ok(match slice.declared {
+                Declared::Violated(claim) if self.steps.is_none() => slice.claims.without(claim),
+                _ => slice.claims,
+            });
+        };
+        if !slice.claims.contains(claim) {
+            let advice = format!("`quorate-model claims {claim}` shows where it is");
+            return Err(Usage(format!("{claim} is not checked in slice {}; {advice}", slice.name)));
+        }
+        Ok(ClaimSet::of(&[claim]))
+    }
+
+    /// Steps that break no claim are fine, unless the arguments say which claim they break.
+    fn expects_no_violation(&self) -> Result<(), Usage> {
+        let outdated = |claim| Usage(format!("{claim} holds after these steps: {OUTDATED}"));
+        self.claim.map(outdated).map_or(Ok(()), Err)
+    }
+
+    fn nothing_fails(&self, slices: &[Slice]) -> Usage {
+        let names = slices.iter().map(|slice| slice.name).collect::<Vec<_>>().join(", ");
+        Usage(match (self.mutation, self.claim) {
+            (Some(mutation), claim) => format!(
+                "slice {names} does not catch {}{}: leave the slice out, or choose {}",
+                mutation.name(),
+                claim.map_or(String::new(), |claim| format!(" by {claim}")),
+                mutation.slices().join(" or ")
+            ),
+            (None, claim) => format!(
+                "{} holds in slice {names}, so there is no trace to show. If you have broken a rule on \
+                 purpose, build this program again",
+                claim.map_or("every claim", Claim::name)
+            ),
+        })
+    }
+}
+
+const OUTDATED: &str =
+    "they may belong to other rules or bounds; run `check` again, or leave out --steps";
+
+fn no_such_step(followed: usize) -> Usage {
+    Usage(format!("number {} of --steps is no possible step: {OUTDATED}", followed + 1))
+}
+
+fn no_actors(slice: &Slice) -> Usage {
+    Usage(format!(
+        "the actor model lacks a feature of slice {} (writes that a crash can lose, snapshots, \
+         transfers, cut links, or an established leader): leave out --actors, or choose another slice",
+        slice.name
+    ))
+}

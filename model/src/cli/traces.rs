@@ -1,0 +1,56 @@
+//! Prints the violations that a check has found, each with the command that opens its trace.
+
+use quorate_model::rules::guards::Guards;
+use quorate_model::rules::mutants::Mutation;
+use quorate_model::search::check::{ClaimViolation, SliceResult};
+use quorate_model::search::narrate;
+use quorate_model::state_space::model::SliceModel;
+use quorate_model::state_space::slice::Slice;
+
+use super::{PROGRAM, counted, folded};
+
+/// The maximum number of steps in a printed trace.
+const SHOWN: usize = 200;
+
+/// The command that opens this route through a slice.
+pub(super) fn command(slice_and_options: &str, route: &[usize]) -> String {
+    let route: Vec<String> = route.iter().map(usize::to_string).collect();
+    format!("{PROGRAM} explore {slice_and_options} --steps {}", route.join(","))
+}
+
+/// Prints the command that opens the trace of a violation.
+pub(super) fn print_command(slice: &Slice, mutation: Option<Mutation>, violation: &ClaimViolation) {
+    let mutant = mutation.map_or(String::new(), |it| format!(" --mutant {}", it.name()));
+    let options = format!("{}{mutant} --claim {}", slice.name, violation.claim);
+    if let Some(route) = &violation.route {
+        say!("{}", command(&options, route));
+    }
+}
+
+/// Prints the shortest trace to an undeclared violation, and names the other violated claims.
+pub(super) fn print(run: &SliceResult, mutation: Option<Mutation>) {
+    let name = run.slice.name;
+    let mut violations: Vec<_> = run.undeclared().collect();
+    violations.sort_by_key(|violation| (!violation.shortest, violation.steps));
+    let Some(first) = violations.first() else { return };
+    let ClaimViolation { claim, steps, .. } = **first;
+    say_folded!("\n{claim} fails in {name}: {}", claim.entry().sentence);
+    if !first.shortest {
+        say!("There may be a shorter trace, because Stateright searches depth-first.");
+    }
+    let model = SliceModel::new(run.slice, Guards::of(mutation));
+    match &first.trace {
+        Some(_) if steps > SHOWN => say!("   the trace has {steps} steps, too many to print"),
+        Some(trace) => say!("{}", folded(&narrate::trace(&model, trace, claim))),
+        None => say!("   the trace cannot be printed, because it exists only in the reduced model"),
+    }
+    say!("\nSee it in a browser:");
+    print_command(&run.slice, mutation, first);
+    say!("");
+    for (at, violation) in violations.iter().enumerate().skip(1) {
+        say!("{} fails in {name} too, after {}", violation.claim, counted(violation.steps, "step"));
+        if violations[..at].iter().all(|earlier| earlier.route != violation.route) {
+            print_command(&run.slice, mutation, violation);
+        }
+    }
+}

@@ -1,0 +1,65 @@
+//! The runs that the first page of the actor model links to: a witness of each thing that happens
+//! sometimes, and a counterexample for each of the main claims.
+//!
+//! Finding them takes a minute, so `model/tours.json` records them. A test replays them, and says how
+//! to record them again.
+
+use quorate_spec::property::ClaimSet;
+use serde::{Deserialize, Serialize};
+
+use super::actors::ActorWalk;
+use super::tally::capital;
+use super::walk::Walk;
+use crate::rules::mutants::{Mutation, claim_named};
+use crate::slices;
+
+/// A recorded run of the actor model.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct Tour {
+    /// The slice's name.
+    pub slice: String,
+    /// The mutant's name, if the run is a counterexample.
+    pub mutant: Option<String>,
+    /// The claim that is false at the end, or what happens there.
+    pub shows: String,
+    /// The run, as for `explore --steps`.
+    pub steps: Vec<usize>,
+}
+
+impl Tour {
+    /// The recorded tours.
+    #[must_use]
+    pub fn recorded() -> Vec<Tour> {
+        serde_json::from_str(include_str!("../../tours.json")).expect("a test writes the file")
+    }
+
+    /// The walk of this tour at a position. `None` if its steps no longer show what it says, for example
+    /// because someone has broken a rule on purpose.
+    #[must_use]
+    pub fn walk(&self, position: usize) -> Option<ActorWalk> {
+        let mutation = self.mutant.as_deref().and_then(Mutation::named);
+        let mut walk = ActorWalk::of(&slices::named(&self.slice)?, mutation)?;
+        let way = walk.follow(&self.steps).ok()?;
+        let wanted = ClaimSet::of(claim_named(&self.shows).as_slice());
+        let title = match mutation {
+            Some(mutation) => format!("{} fails. {}", walk.broken(&way, wanted)?, mutation.about()),
+            None => {
+                let happens = walk.sometimes(way.end()).contains(&(&self.shows, true));
+                happens.then(|| capital(&self.shows))?
+            }
+        };
+        walk.name_tour(position, title);
+        walk.show(&way, wanted);
+        Some(walk)
+    }
+}
+
+/// This walk, and then the walks of the tours.
+#[must_use]
+pub fn with_tours(walk: ActorWalk) -> Vec<ActorWalk> {
+    let mut walks = vec![walk];
+    for tour in Tour::recorded() {
+        walks.extend(tour.walk(walks.len()));
+    }
+    walks
+}

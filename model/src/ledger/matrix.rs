@@ -1,0 +1,96 @@
+//! The matrix of features that are checked together, for `CLAIMS.md` and `quorate-model coverage`.
+
+use serde_json::{Value, json};
+
+use crate::search::combinations::{Combination, combinations};
+use crate::slices;
+use crate::state_space::feature::Feature;
+
+/// How to read the matrix.
+pub const LEGEND: &str = "\
+Each cell counts the slices of `check` in which one run has both features at work, under a node's settings.
+A number in brackets counts slices of `check --all`, where `check` has none.";
+
+/// The slices of `check --all` that show each required combination.
+pub struct Matrix {
+    combinations: Vec<Combination>,
+    /// The slices of `check`.
+    first: Vec<&'static str>,
+}
+
+impl Matrix {
+    /// Looks for the runs.
+    #[must_use]
+    pub fn find(threads: usize) -> Matrix {
+        let first = slices::first().iter().map(|slice| slice.name).collect();
+        Matrix { combinations: combinations(&slices::regular(), threads), first }
+    }
+
+    /// The combinations that no slice shows, and those that `check` must show and does not.
+    #[must_use]
+    pub fn gaps(&self) -> Vec<String> {
+        let is_gap = |it: &&Combination| {
+            it.slices.is_empty() || it.is_for_first_check() && self.in_first(it).is_empty()
+        };
+        self.combinations.iter().filter(is_gap).map(Combination::name).collect()
+    }
+
+    /// The header and the rows of the matrix. A column has the number of its feature's row.
+    #[must_use]
+    pub fn table(&self) -> (Vec<String>, Vec<Vec<String>>) {
+        let columns = &Feature::ALL[..Feature::ALL.len() - 1];
+        let cell = |pair: [Feature; 2]| {
+            let Some(it) = self.combinations.iter().find(|it| it.features == pair) else {
+                return String::new();
+            };
+            match (self.in_first(it).len(), it.slices.len()) {
+                (_, 0) => "GAP".to_owned(),
+                (0, all) => format!("({all})"),
+                (first, _) => first.to_string(),
+            }
+        };
+        let row = |(number, feature): (usize, Feature)| {
+            let cells = columns.iter().map(|column| cell([*column, feature]));
+            [format!("{number} {}", feature.name())].into_iter().chain(cells).collect()
+        };
+        let numbers = (1..=columns.len()).map(|number| number.to_string());
+        let header = ["feature".to_owned()].into_iter().chain(numbers).collect();
+        (header, (1..).zip(Feature::ALL).map(row).collect())
+    }
+
+    /// The combinations of three features.
+    pub fn triples(&self) -> impl Iterator<Item = &Combination> {
+        self.combinations.iter().filter(|it| it.features.len() == 3)
+    }
+
+    /// What `--json` writes.
+    #[must_use]
+    pub fn report(&self) -> Value {
+        let of = |size: usize| -> Vec<Value> {
+            let row = |it: &Combination| {
+                let features: Vec<&str> = it.features.iter().map(|it| it.name()).collect();
+                json!({ "features": features, "slices": it.slices, "in_check": self.in_first(it) })
+            };
+            self.combinations.iter().filter(|it| it.features.len() == size).map(row).collect()
+        };
+        json!({ "pairs": of(2), "triples": of(3) })
+    }
+
+    /// The section of `CLAIMS.md`.
+    pub(super) fn section(&self) -> String {
+        let (header, rows) = self.table();
+        let line = |cells: &Vec<String>| format!("| {} |\n", cells.join(" | "));
+        let rule = format!("|---|{}\n", "--:|".repeat(header.len() - 1));
+        let (header, rows) = (line(&header), rows.iter().map(line).collect::<String>());
+        let triples: Vec<String> = self.triples().map(Combination::name).collect();
+        format!(
+            "\n## Features that are checked together\n\n{LEGEND} `coverage window snapshots` prints such a run.\n\n\
+             {header}{rule}{rows}\n`check --all` also has these triples: {}.\n",
+            triples.join("; ")
+        )
+    }
+
+    fn in_first(&self, combination: &Combination) -> Vec<&'static str> {
+        combination.slices.iter().copied().filter(|name| self.first.contains(name)).collect()
+    }
+}
