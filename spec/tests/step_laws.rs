@@ -262,8 +262,10 @@ fn shifting_the_clock_forgets_expired_times() {
         server
     };
     let answered = |server: &Server| server.progress(2).last_contact.is_some();
-    let (fresh, due) = (later(HEARTBEAT - 1), later(HEARTBEAT));
-    assert!(fresh.progress(2).sent_at.is_some() && due.progress(2).sent_at.is_none());
+    // A probe that is due again keeps one fixed age, because it differs from a probe that never left.
+    let sent = |by: u64| later(by).progress(2).sent_at;
+    assert_eq!(sent(HEARTBEAT - 1), Some(Instant(10 * E - HEARTBEAT + 1)));
+    assert_eq!([sent(HEARTBEAT), sent(HEARTBEAT + 1)], [Some(Instant(10 * E - HEARTBEAT)); 2]);
     assert!(answered(&later(E - 1)) && !answered(&later(E)));
     assert_eq!(later(E).node, later(5 * E).node);
 }
