@@ -17,6 +17,9 @@ use super::walk::Walk;
 /// The cached steps of a state. Stateright replays every path from its beginning many times.
 type CachedSteps<W> = Arc<Vec<Arc<PathStep<W>>>>;
 
+/// The position of a walk, and a state of that walk.
+type Place<W> = (usize, <W as Walk>::State);
+
 /// The cache is cleared when it has this many states.
 const KEPT: usize = 5_000;
 
@@ -24,8 +27,7 @@ const KEPT: usize = 5_000;
 /// to another state, except the last action of each state; see [`Choice::Beside`].
 pub struct Explored<W: Walk> {
     walks: Vec<Arc<W>>,
-    /// The steps from a state, by the position of its walk.
-    kept: Mutex<HashMap<(usize, W::State), CachedSteps<W>>>,
+    kept: Mutex<HashMap<Place<W>, CachedSteps<W>>>,
 }
 
 /// An action, as Stateright passes it to the page.
