@@ -71,6 +71,13 @@ fn each_printed_command_opens_the_trace_of_its_violation() {
 }
 
 #[test]
+fn the_search_for_one_claim_ends_at_the_first_slice_that_breaks_it() {
+    let text = printed("check election-async single --mutant VotesForEveryone --claim VoteStable");
+    assert!(text.contains("VoteStable fails in election-async"), "{text}");
+    assert!(!text.contains("single"), "{text}");
+}
+
+#[test]
 fn explore_finds_the_trace_that_check_finds_for_the_same_arguments() {
     let checked = printed("check actors --mutant ChangesInOneStep");
     for command in ["explore actors --mutant ChangesInOneStep", hints(&checked)[0]] {

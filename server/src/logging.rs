@@ -29,7 +29,7 @@ static LINES: LazyLock<mpsc::SyncSender<Vec<u8>>> = LazyLock::new(|| {
 /// Sends log lines and the messages of panics through the queue.
 pub(crate) fn start(level: LevelFilter) {
     let lines = tracing_subscriber::fmt().with_writer(|| LogQueue).with_max_level(level);
-    lines.log_internal_errors(false).init();
+    lines.with_ansi(false).log_internal_errors(false).init();
     std::panic::set_hook(Box::new(|panic| say(&format!("{panic}\n"))));
 }
 

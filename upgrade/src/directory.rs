@@ -31,6 +31,10 @@ pub(crate) async fn upgrade(
     directory: &Path,
     open_commands: u64,
 ) -> Result<Upgraded, UpgradeError> {
+    // The key-value server keeps its node's directory inside the one of `--data`.
+    let inner = directory.join("node");
+    let is_of_server = !directory.join("identity").exists() && inner.join("identity").exists();
+    let directory = if is_of_server { &inner } else { directory };
     // Before the lock, which would leave a file in a foreign directory.
     format(directory)?;
     let _lock = lock(directory)?;

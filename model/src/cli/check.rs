@@ -55,7 +55,7 @@ pub(super) struct Arguments {
     /// Break one safety rule first, and see which claims fail
     #[arg(long, value_name = "NAME", requires = "names", conflicts_with = "record")]
     mutant: Option<String>,
-    /// Search for a violation of this claim alone, in those of the named slices that check it
+    /// Search for a violation of this claim alone, in the named slices that check it, until one fails
     #[arg(long, value_name = "NAME", requires = "names", conflicts_with = "record")]
     claim: Option<String>,
     /// Write the report to this file as JSON
@@ -93,12 +93,19 @@ pub(super) fn run(arguments: &Arguments) -> Result<u8, Usage> {
     let chosen = recorder.as_ref().map_or(chosen.clone(), |record| record.missing(&chosen));
     let rows = Rows::new(&chosen, arguments.verbose);
     let begun = Instant::now();
-    let checked = check_all(&chosen, mutation, (threads, arguments.stateright), limit, |run| {
-        rows.print(run);
-        if let Some(record) = &mut recorder {
-            record.take(run);
+    let mut checked = Vec::new();
+    // One violation answers the question for one claim, so its slices take turns.
+    for turn in chosen.chunks(if arguments.claim.is_some() { 1 } else { usize::MAX }) {
+        checked.extend(check_all(turn, mutation, (threads, arguments.stateright), limit, |run| {
+            rows.print(run);
+            if let Some(record) = &mut recorder {
+                record.take(run);
+            }
+        }));
+        if checked.iter().any(|run| run.undeclared().next().is_some()) {
+            break;
         }
-    });
+    }
     let took = begun.elapsed();
     leases::print(&checked);
     for run in &checked {

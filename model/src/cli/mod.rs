@@ -163,7 +163,7 @@ fn refuse(error: &clap::Error) -> ExitCode {
             let helps = |line: &&str| !line.is_empty() && !line.starts_with("tip: to pass");
             let lines = text.lines().map(str::trim).take_while(told).filter(helps);
             let lines: Vec<&str> = lines.collect();
-            let line = lines.join("; ");
+            let line = lines.join("; ").replace(":; ", ": ");
             let line = line.strip_prefix("error: ").unwrap_or(&line);
             Usage(format!("{line}; --help says more")).exit()
         }

@@ -208,8 +208,8 @@ impl<R: Rules> Evidence<'_, R> {
             let configuration = node.log().configuration();
             let voters = configuration.all_voters().filter(|id| set.contains(id)).collect();
             told.say(format!(
-                "n{} could win an election now: its configuration is {}, and the votes of {} are \
-                 enough.",
+                "n{} could win an election now. In its configuration {}, the votes of {} count as a \
+                 quorum.",
                 node.id(),
                 signs(configuration),
                 list(&voters)
@@ -217,8 +217,8 @@ impl<R: Rules> Evidence<'_, R> {
             told.mark(voters, &format!("enough for n{}", node.id()));
         }
         told.say(
-            "The two sets share no server, so both elections could succeed. Two configurations \
-             that can be in force at once must have quorums that share a server.",
+            "The two sets share no server. The claim fails whether or not these servers would vote \
+             so: in two configurations that can be in force at once, all quorums must overlap.",
         );
         Some(())
     }

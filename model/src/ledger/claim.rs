@@ -168,7 +168,7 @@ fn mutants(claim: Claim) -> String {
     let names: Vec<&str> = mutants_of(claim).map(|mutant| mutant.name()).collect();
     let none = "None is assigned to this claim.";
     match names.is_empty() {
-        false => format!("The claim catches {}.", names.join(", ")),
+        false => format!("The claim must catch {}.", names.join(", ")),
         true if claim == Claim::StableLeader => {
             "model/tests/links.rs breaks rules under cut links, and the claim fails.".to_owned()
         }

@@ -39,7 +39,7 @@ pub(crate) const NOT_CLAIMED: &str = "
 - **Correctness of the code beyond the bounds.** Each result applies to small clusters, with a few terms, entries and
   crashes. Only the algorithm is proved without bounds.
 - **All features at once, or a node's default limits.** The slices `node-…` have settings that a node accepts, with the
-  smallest limits. They combine every pair of features, some pairs among two servers only, or among five with cut links.
+  smallest limits. They combine every pair of features, some pairs among two servers only, or among five with cut links and without an election.
   The other slices reach more terms and messages, with settings that a node refuses. Random simulations combine everything
   (`model/lab/src/simulation`, `impl/src/testing/sim`).
 - **That your clocks keep their bound.** A lease is computed from the drift that you declare. If the clocks drift more,
@@ -85,7 +85,8 @@ pub(super) const ASSUMPTIONS: &str = "
   messages, fires the timers and chooses what comes next. A request leaves only while the network has room, but a
   reply, or a message that a step sends unasked, always leaves. So several messages can be under way. Each is lost or
   arrives once, at any time, and two equal messages count as one. Such a slice fails if its features never
-  occur together, for example a lease in a joint configuration, or if no candidates compete.
+  occur together, for example a lease in a joint configuration. With three voters and check-quorum, it also fails if no
+  candidates compete.
 - **PULL-K**: a request contains its sender's present state, and arrives at once or never. At most K messages at a time
   may arrive later. So PULL-0 misses stale messages, and PULL-1 misses two stale messages at once.
 - **Naive election** is the election of thesis §3.4 alone. **Pre-vote** is §9.6. The **promise** not to vote within an

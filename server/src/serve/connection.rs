@@ -12,7 +12,7 @@ use tracing::debug;
 
 use super::budget::{ClientAccount, Holding};
 use super::commands::{self, ParsedCommand};
-use super::proposals::{Caller, Proposals, aside};
+use super::proposals::{Caller, NO_LEADER, Proposals, Unanswered, aside};
 use super::socket::{ClientSocket, TOO_MUCH};
 use super::transaction::Transaction;
 use crate::resp::RespReplies;
@@ -39,6 +39,10 @@ pub(super) struct Connection {
     has_left: Arc<AtomicBool>,
     /// The longest request of the last batch. This node may not have applied that batch yet.
     written: usize,
+    /// A request has waited in vain for a majority, since the connection last took requests.
+    has_given_up: bool,
+    /// The requests at hand have waited behind such a request, so they get their error at once.
+    is_overdue: bool,
 }
 
 /// Serves the client until it leaves, or until the server stops. A stopping server still answers the
@@ -62,6 +66,8 @@ pub(super) async fn serve(
         room: Arc::new(move |bytes| for_replies.hold(Holding::Replies, bytes)),
         has_left: Arc::clone(&socket.has_left),
         written: 0,
+        has_given_up: false,
+        is_overdue: false,
     };
     let served = async {
         connection.converse(&mut socket, &account, stopping).await?;
@@ -94,6 +100,7 @@ impl Connection {
         while !self.is_over {
             if done == requests.len() {
                 (requests, done) = (Vec::new(), 0);
+                self.is_overdue = std::mem::take(&mut self.has_given_up);
                 match socket.take_requests(&mut requests) {
                     Ok(()) => {}
                     Err(Malformed::Http) => {
@@ -217,7 +224,7 @@ impl Connection {
     /// Executes the first operations or all, and replies to them. Returns their number.
     async fn execute(&mut self, operations: Vec<StoreOperation<'_>>) -> usize {
         let count = operations.len();
-        match self.proposals.execute(operations, &self.caller(false)).await {
+        match self.submit(operations, false).await {
             Ok((replies, count)) => {
                 self.add_replies(replies);
                 count
@@ -232,6 +239,24 @@ impl Connection {
         }
     }
 
+    /// Executes operations on the cluster. A pipeline waits for a majority once, not once for each batch.
+    pub(super) async fn submit(
+        &mut self,
+        operations: Vec<StoreOperation<'_>>,
+        is_transaction: bool,
+    ) -> Result<(Vec<u8>, usize), Unanswered> {
+        let is_local =
+            || self.level == ReadLevel::Stale && operations.iter().all(StoreOperation::is_read);
+        if self.is_overdue && !is_local() {
+            return Err(Unanswered::Refused(NO_LEADER));
+        }
+        let outcome = self.proposals.execute(operations, &self.caller(is_transaction)).await;
+        if let Err(Unanswered::Refused(NO_LEADER) | Unanswered::Unknown(NO_LEADER)) = outcome {
+            (self.has_given_up, self.is_overdue) = (true, true);
+        }
+        outcome
+    }
+
     pub(super) fn add_replies(&mut self, replies: Vec<u8>) {
         match self.replies.bytes.is_empty() {
             true => self.replies.bytes = replies,
@@ -239,7 +264,7 @@ impl Connection {
         }
     }
 
-    pub(super) fn caller(&self, is_transaction: bool) -> Caller {
+    fn caller(&self, is_transaction: bool) -> Caller {
         Caller {
             protocol: self.replies.protocol,
             level: self.level,

@@ -59,7 +59,7 @@ const FIRST_RISE: Duration = Duration::from_secs(2);
 const PAUSE: Duration = Duration::from_millis(5);
 const LOOK: Duration = Duration::from_millis(100);
 
-const NO_LEADER: &str = "this node reaches no majority of the cluster";
+pub(super) const NO_LEADER: &str = "this node reaches no majority of the cluster";
 const REMOVED: &str = "this node was removed from the cluster. Connect to a member";
 
 /// Why there is no answer. The first word is the code that the client sees.

@@ -86,7 +86,7 @@ impl Connection {
             return aside(transaction.bytes(), || self.interleave(&transaction, count, &[]));
         }
         let is_all = operations.len() == count;
-        match self.proposals.execute(operations, &self.caller(true)).await {
+        match self.submit(operations, true).await {
             Err(error) => self.replies.error(&error.to_string()),
             Ok((replies, _)) if is_all || replies.starts_with(b"-") => self.add_replies(replies),
             Ok((replies, _)) => {

@@ -98,6 +98,25 @@ fn without_a_majority_a_client_is_told_and_the_request_of_one_that_left_is_dropp
 }
 
 #[test]
+fn a_pipeline_waits_for_a_majority_only_once() {
+    let mut cluster = Cluster::found("once", &[1, 2, 3]);
+    let mut client = Client::new(cluster.port(1));
+    client.check(&[("SET n 0", "+OK")]);
+    [2, 3].into_iter().for_each(|id| cluster.kill(id));
+    eventually("node 1 has no leader", || cluster.status(1)["leader"].is_null().then_some(()));
+    client
+        .send("INCR n\r\nMULTI\r\nINCR n\r\nEXEC\r\nINCR n\r\nREADONLY\r\nGET n\r\nREADWRITE\r\n");
+    assert!(client.reply().starts_with("-TRYAGAIN"));
+    // If the other requests waited in their turn, this majority would apply them.
+    [2, 3].into_iter().for_each(|id| cluster.start(id));
+    for expected in ["+OK", "+QUEUED", "-TRYAGAIN", "-TRYAGAIN", "+OK", "$1\r\n0", "+OK"] {
+        let reply = client.reply();
+        assert!(reply.starts_with(expected), "{reply} is not {expected}");
+    }
+    assert_eq!(client.insist("GET n"), "$1\r\n0\r\n");
+}
+
+#[test]
 fn a_client_that_closes_its_side_at_once_gets_its_replies() {
     let cluster = Cluster::found("half", &[1]);
     let mut client = Client::new(cluster.port(1));

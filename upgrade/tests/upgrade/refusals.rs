@@ -78,6 +78,9 @@ fn a_running_node_a_foreign_folder_and_an_unknown_format_are_refused() -> Outcom
     assert_refused(&folder.path().join("1"), "stop that node first");
     fs::write(folder.path().join("2/identity"), "quorate format 99\n")?;
     assert_refused(&folder.path().join("2"), "has format 99");
+    // The same directory where the key-value server keeps it.
+    fs::rename(folder.path().join("2"), folder.path().join("node"))?;
+    assert_refused(folder.path(), "has format 99");
     Ok(())
 }
 
