@@ -5,7 +5,7 @@
 //! fault-free run would fail. Each duty is therefore part of a claim, and is checked by itself. The
 //! functions count and compare on their own, and do not ask the code that they judge.
 //!
-//! States do not store how long ago a request left. [`requests`] tries each age instead, and demands
+//! States do not store how long ago a request left. `requests` tries each age instead, and demands
 //! that a poll sends either nothing or the one request that the model sends. So the model contains
 //! every run of a node, whenever its heartbeats fall due.
 
