@@ -14,6 +14,7 @@ use tokio::task::JoinHandle;
 
 use crate::lab::{Lab, Recorder, commands, eventually, params, soon};
 use crate::solo::{Solo, heartbeat, id};
+use crate::watching::metric;
 
 const PEER: NodeId = NodeId(2);
 const OTHER: NodeId = NodeId(3);
@@ -69,6 +70,19 @@ async fn a_leader_serves_reads_locally_until_its_lease_ends() {
     .await;
     let read = soon("the new lease serves the read", solo.handle().read(ReadLevel::Lease)).await;
     assert_eq!(read, Ok(Index(1)));
+}
+
+/// The clock stands still and the term stays, so only the end of the leadership can end the lease.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_removed_leader_withdraws_its_lease_from_readers() {
+    let (mut solo, _) = holder().await;
+    let node = solo.handle().clone();
+    let left = || metric(&node.metrics(), "quorate_lease_left_seconds", "");
+    assert!(left() > Some(0.0));
+    let changed = solo.accepting(&[PEER, OTHER], node.change_members([PEER, OTHER], []));
+    assert_eq!(soon("the change ends", changed).await, Ok(()));
+    eventually("the node steps down", async || node.view().leader.is_none().then_some(())).await;
+    assert_eq!((node.view().term.0, left()), (1, Some(0.0)));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

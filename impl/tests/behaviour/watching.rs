@@ -9,7 +9,7 @@ use crate::solo::{ME, Solo, append, heartbeat, id, record};
 const PEER: NodeId = NodeId(2);
 
 /// The value of a metric, by its name and one of its labels.
-fn metric(text: &str, name: &str, label: &str) -> Option<f64> {
+pub(crate) fn metric(text: &str, name: &str, label: &str) -> Option<f64> {
     let is_it = |line: &&str| line.split_once('{').is_some_and(|(is, _)| is == name);
     let line = text.lines().filter(is_it).find(|line| line.contains(label))?;
     line.rsplit(' ').next()?.parse().ok()
