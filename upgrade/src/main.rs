@@ -46,7 +46,7 @@ async fn main() -> ExitCode {
     };
     let (shown, Upgraded { format, converted }) = (directory.display(), outcome);
     let line = match (json, converted) {
-        (true, _) => serde_json::json!({ "format": format, "converted": converted }).to_string(),
+        (true, _) => serde_json::json!({ "converted": converted, "format": format }).to_string(),
         (false, true) => format!("{shown} now has format {format}."),
         (false, false) => format!("{shown} already has format {format}."),
     };
