@@ -79,7 +79,7 @@ async fn a_removed_leader_withdraws_its_lease_from_readers() {
     let node = solo.handle().clone();
     let left = || metric(&node.metrics(), "quorate_lease_left_seconds", "");
     assert!(left() > Some(0.0));
-    let changed = solo.accepting(&[PEER, OTHER], node.change_members([PEER, OTHER], []));
+    let changed = solo.accepting(&[PEER], node.change_members([PEER], []));
     assert_eq!(soon("the change ends", changed).await, Ok(()));
     eventually("the node steps down", async || node.view().leader.is_none().then_some(())).await;
     assert_eq!((node.view().term.0, left()), (1, Some(0.0)));

@@ -88,7 +88,9 @@ async fn metrics_are_rendered_in_the_prometheus_text_format() {
     }
     let text = eventually("a snapshot is counted", async || {
         let text = solo.handle().metrics();
-        (metric(&text, "quorate_snapshots_total", "")? >= 1.0).then_some(text)
+        // The count and the size are not set in one step.
+        let has_size = metric(&text, "quorate_snapshot_bytes", "")? > 0.0;
+        (has_size && metric(&text, "quorate_snapshots_total", "")? >= 1.0).then_some(text)
     })
     .await;
     for (name, label, value) in [
@@ -106,7 +108,6 @@ async fn metrics_are_rendered_in_the_prometheus_text_format() {
     assert!(metric(&text, "quorate_write_seconds_count", "") >= Some(4.0), "{text}");
     // The only voter has a lease without any answers.
     assert!(metric(&text, "quorate_lease_left_seconds", "") > Some(0.0), "{text}");
-    assert!(metric(&text, "quorate_snapshot_bytes", "") > Some(0.0), "{text}");
     assert!(text.ends_with("# EOF\n"));
 }
 
