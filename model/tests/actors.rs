@@ -121,7 +121,7 @@ fn the_first_page_links_to_every_witness_and_to_the_main_counterexamples() {
 }
 
 #[test]
-#[ignore = "writes model/tours.json"]
+#[ignore = "writes model/tours.json: cargo test -p quorate-model --test actors -- --ignored record_the_tours"]
 fn record_the_tours() {
     let tour = |(mutation, shows): (Option<Mutation>, &str)| {
         let model = Actors::plain(named("actors"), Guards::of(mutation));

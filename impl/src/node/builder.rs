@@ -115,8 +115,8 @@ impl Builder {
     /// a stamp logs commands as they are, so your state machine must tell both forms apart.
     ///
     /// `stamp` must not wait. While it returns `None`, this node refuses commands as
-    /// [`Overloaded`](crate::ProposeError::Overloaded). Stamps may reach the log in another order
-    /// than that of the calls.
+    /// [`Overloaded`](crate::ProposeError::Overloaded). A later stamp may reach the log before an
+    /// earlier one.
     #[must_use]
     pub fn stamp<const N: usize>(
         self,

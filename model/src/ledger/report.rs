@@ -31,7 +31,7 @@ pub struct SliceRow {
     depth: Option<usize>,
     seconds: f64,
     peak_memory: Option<u64>,
-    /// An upper bound: the peak memory is that of the whole process.
+    /// An upper bound, because it counts the whole process's peak memory.
     bytes_per_state: Option<f64>,
     collision_estimate: f64,
     claims: Vec<ClaimRow>,

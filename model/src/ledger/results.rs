@@ -25,9 +25,9 @@ pub struct ResultFile {
 /// All recorded results.
 #[derive(Clone, Default, Debug)]
 pub struct Record {
-    /// Those of `check --all`.
+    /// The results of `check --all`.
     pub results: ResultFile,
-    /// Those of the larger slices.
+    /// The results of the larger slices.
     pub deep: ResultFile,
 }
 

@@ -169,8 +169,8 @@ impl SessionTable {
         if stored != limits {
             tracing::warn!(
                 ?stored, configured = ?limits,
-                "the snapshot has other session limits than this node, which keeps those of the \
-                 snapshot: set the same limits on every node"
+                "this node's session limits differ from the snapshot's, so it uses the snapshot's \
+                 limits: set the same limits on every node"
             );
         }
         let mut table = SessionTable::new(stored);

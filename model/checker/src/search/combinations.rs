@@ -69,7 +69,7 @@ fn required() -> Vec<Vec<Feature>> {
     Feature::ALL.into_iter().flat_map(later).chain(TRIPLES.map(Vec::from)).collect()
 }
 
-/// Every required combination, with those of these slices that show it under a node's settings.
+/// Every required combination, and which of these slices show it under a node's settings.
 #[must_use]
 pub fn combinations(slices: &[Slice], threads: usize) -> Vec<Combination> {
     let required = required();

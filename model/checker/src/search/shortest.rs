@@ -114,8 +114,8 @@ pub fn shortest_of(
 }
 
 impl<A: Clone + PartialEq, S: Clone + PartialEq> Trace<A, S> {
-    /// The position of the initial state among `initial`, then that of each action among the `steps`
-    /// that are possible before it. These numbers name the trace in commands.
+    /// The position of the initial state among `initial`, then each action's position among the
+    /// `steps` that are possible before it. These numbers name the trace in commands.
     pub fn route(&self, initial: &[S], steps: impl Fn(&S) -> Vec<(A, S)>) -> Option<Vec<usize>> {
         let mut route = vec![initial.iter().position(|state| *state == self.initial)?];
         let mut before = &self.initial;

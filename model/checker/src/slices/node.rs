@@ -52,7 +52,7 @@ const fn cut<const PAIRS: usize, const LINKS: usize>(
     links
 }
 
-/// All slices with a node's settings, but for those of the actor model.
+/// All slices with a node's settings, except the actor slices.
 pub(super) fn slices() -> Vec<Slice> {
     [three_servers(), two_servers(), leases(), five_voters()].concat()
 }
