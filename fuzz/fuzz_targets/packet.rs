@@ -34,7 +34,7 @@ fuzz_target!(|body: &[u8]| {
         for peer in protocol.recipients(&node) {
             protocol.poll_transmit(&mut node, peer, Instant(900), Limit { entries: 9 });
         }
-        protocol.next_deadline(&node);
+        let _ = protocol.next_deadline(&node);
     }
 });
 
