@@ -79,6 +79,8 @@ pub(crate) struct Driver<H> {
     pub(crate) agreement: PeerAgreement,
     pub(crate) next_stuck_handover: Instant,
     pub(crate) inputs: Inputs,
+    /// Whether the last batch of proposals had only one.
+    pub(crate) was_lone_proposal: bool,
     pub(crate) published: Arc<Published>,
     pub(crate) view: watch::Sender<ReadView>,
     pub(crate) effects: Effects,
@@ -396,15 +398,18 @@ impl<H: NodeHost> Driver<H> {
     }
 
     /// Lets other clients propose first. Those that were answered together ask again together, and
-    /// one write for all of them costs less than one for each.
+    /// one write for all of them costs less than one for each. A lone client has nobody to wait for.
     async fn gather_proposals(&mut self) {
-        tokio::task::yield_now().await;
         let Inputs { proposals, taken, .. } = &mut self.inputs;
+        if !(self.was_lone_proposal && taken.len() == 1 && self.pending.len() == 0) {
+            tokio::task::yield_now().await;
+        }
         while taken.len() < self.limits.proposals_per_write
             && let Ok(proposal) = proposals.try_recv()
         {
             taken.push(proposal);
         }
+        self.was_lone_proposal = taken.len() == 1;
     }
 
     /// The same for reads: each round costs two packets for each peer, however many reads it serves.

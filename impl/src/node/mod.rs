@@ -186,6 +186,7 @@ impl Builder {
         );
         let driver = Driver {
             inputs,
+            was_lone_proposal: false,
             snapshot_durable: base.index,
             snapshot_compacted: base.index,
             snapshot_submitted: Index::ZERO,
