@@ -4,9 +4,9 @@
 //! just far [FOLDER] [--state MIB] [--rate MIB] [--round-trip MILLISECONDS] [--json]
 //! ```
 //!
-//! A proxy on loopback delays all bytes. The receiver stores the chunks on the disk, in a new folder inside
-//! FOLDER. The time runs from the offer until the whole snapshot has arrived. The same transfer without the
-//! delay shows what the disk and the processors allow.
+//! A proxy on loopback delays all bytes. The sender reads the chunks from the disk, and the receiver stores
+//! them there, in new folders inside FOLDER. The time runs from the offer until the whole snapshot has arrived.
+//! The same transfer without the delay shows what the disk and the processors allow.
 
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
@@ -17,10 +17,11 @@ use quorate::disk::{DiskOptions, DiskStorage, Register};
 use quorate::spec::{
     Body, Configuration, EntryId, Envelope, Index, Message, NodeId, Snapshot, Term,
 };
-use quorate::storage::{ChunkStore, StateBytes, Storage};
+use quorate::storage::{ChunkStore, MachineState, StateBytes, Storage};
 use quorate::tcp::{Addresses, ClusterId, NetLimits, Security, TcpOptions, TcpTransport};
 use quorate::transport::{Packet, Transport};
 use quorate_bench::{Failure, machine, store};
+use tempfile::TempDir;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
 use tokio::net::{TcpListener, TcpStream};
@@ -29,11 +30,12 @@ use tokio::time::{Instant, sleep, sleep_until};
 
 const SENDER: NodeId = NodeId(1);
 const RECEIVER: NodeId = NodeId(2);
+const LAST: EntryId = EntryId { term: Term(1), index: Index(1) };
 
 /// Measures a snapshot transfer over a long link.
 #[derive(Parser)]
 struct Options {
-    /// The receiver keeps its data in a new folder inside this one.
+    /// The nodes keep their data in new folders inside this one.
     #[arg(default_value = ".")]
     folder: PathBuf,
     /// The size of the snapshot in MiB.
@@ -54,7 +56,17 @@ struct Options {
 async fn main() -> Result<(), Failure> {
     let Options { folder, state, rate, round_trip, json } = Options::parse();
     let values = (0..(state << 20) / store::VALUE as u64).map(store::value);
-    let state = StateBytes::from(values.collect::<Vec<_>>().concat());
+    let bytes = StateBytes::from(values.collect::<Vec<_>>().concat());
+    let (_directory, mut storage) = open(&folder, SENDER)?;
+    storage.keep(MachineState { last: LAST, bytes });
+    let mut progress = storage.progress();
+    progress.wait_for(|it| it.kept.max(it.abandoned) == LAST.index || it.failed.is_some()).await?;
+    let is_kept = progress.borrow().kept == LAST.index;
+    let state = storage
+        .state(LAST)
+        .filter(|_| is_kept)
+        .ok_or("the sender cannot store its snapshot")?
+        .bytes;
     for round_trip in [0, round_trip] {
         let took =
             transfer(&folder, &state, rate << 20, Duration::from_millis(round_trip) / 2).await?;
@@ -71,7 +83,16 @@ async fn main() -> Result<(), Failure> {
             );
         }
     }
+    storage.close().await;
     Ok(())
+}
+
+/// Opens a node's storage in a new folder inside this one.
+fn open(folder: &Path, id: NodeId) -> Result<(TempDir, DiskStorage), Failure> {
+    let directory = tempfile::Builder::new().prefix("far-").tempdir_in(folder)?;
+    let storage =
+        DiskStorage::open(directory.path(), DiskOptions::new(1, id, Configuration::default()))?;
+    Ok((directory, storage))
 }
 
 async fn transfer(
@@ -80,10 +101,7 @@ async fn transfer(
     rate: u64,
     delay: Duration,
 ) -> Result<Duration, Failure> {
-    let (folder, cluster) =
-        (tempfile::Builder::new().prefix("far-").tempdir_in(folder)?, ClusterId::new("far")?);
-    let storage =
-        DiskStorage::open(folder.path(), DiskOptions::new(1, RECEIVER, Configuration::default()))?;
+    let ((_directory, storage), cluster) = (open(folder, RECEIVER)?, ClusterId::new("far")?);
     let start = |id, chunks| {
         TcpTransport::start(TcpOptions {
             cluster: cluster.clone(),
@@ -104,8 +122,7 @@ async fn transfer(
     while !receiver.status().heard.contains_key(&SENDER) {
         sleep(Duration::from_millis(10)).await;
     }
-    let snapshot =
-        Snapshot::new(EntryId { term: Term(1), index: Index(1) }, Configuration::of([SENDER]));
+    let snapshot = Snapshot::new(LAST, Configuration::of([SENDER]));
     let message = Message::new(Term(1), Body::InstallSnapshot { snapshot });
     let (envelope, began) = (Envelope { from: SENDER, to: RECEIVER, message }, Instant::now());
     sender.send(Packet { envelope, records: Vec::new(), state: Some(state.clone()) });

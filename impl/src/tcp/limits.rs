@@ -51,7 +51,8 @@ pub struct NetLimits {
     pub first_backoff: Duration,
     /// The longest pause between two attempts to connect.
     pub longest_backoff: Duration,
-    /// The maximum rate at which a snapshot is sent to one peer, in bytes per second.
+    /// The maximum rate at which a snapshot is sent to one peer, in bytes per second. Sender and
+    /// receiver shorten their pauses to reach their own value, so give all nodes the same one.
     pub snapshot_rate: u64,
     /// The maximum size of a received snapshot, in bytes. It protects the disk. Lower it for a
     /// storage that keeps snapshots in memory.

@@ -14,7 +14,7 @@ use tracing::warn;
 use super::send::TransferConnection;
 use super::window::Window;
 use super::{ATTEMPTS, NAMED_AT_ONCE};
-use crate::runtime::background::slowly;
+use crate::runtime::background::TransferPauses;
 use crate::storage::chunks::{ChunkName, SnapshotChunk};
 use crate::storage::state::StateBytes;
 use crate::tcp::codec;
@@ -30,6 +30,7 @@ pub(super) struct ChunkSender<'a> {
     pub(super) state: &'a StateBytes,
     pub(super) wire: TransferConnection,
     pub(super) pace: RateLimiter,
+    pub(super) pauses: TransferPauses,
     pub(super) window: Window,
     /// The most bytes that the peer has had in any attempt.
     pub(super) furthest: &'a mut u64,
@@ -85,10 +86,10 @@ impl ChunkSender<'_> {
         while let Some(chunk) = first(unsent) {
             let bytes = match ahead.take().filter(|(name, _)| *name == chunk.name) {
                 Some((_, bytes)) => bytes,
-                None => read(self.shared, chunk).await?,
+                None => read(self.shared, &self.pauses, chunk).await?,
             };
-            let reading =
-                first(unsent & (unsent - 1)).map(|next| (next.name, read(self.shared, next)));
+            let reading = first(unsent & (unsent - 1))
+                .map(|next| (next.name, read(self.shared, &self.pauses, next)));
             if !self.send(&bytes).await? {
                 return Ok(false);
             }
@@ -143,10 +144,13 @@ impl ChunkSender<'_> {
 /// Begins to read a chunk, on a thread that may wait for the disk.
 fn read(
     shared: &TransportState,
+    pauses: &TransferPauses,
     chunk: &Arc<SnapshotChunk>,
 ) -> impl Future<Output = Result<Vec<u8>, Fault>> + use<> {
-    let (node, chunk) = (shared.me.id, Arc::clone(chunk));
-    let read = tokio::task::spawn_blocking(move || slowly(|| chunk.read().map(Cow::into_owned)));
+    let (node, pauses, chunk) = (shared.me.id, pauses.clone(), Arc::clone(chunk));
+    let read = tokio::task::spawn_blocking(move || {
+        pauses.slowly(chunk.name.length as usize, || chunk.read().map(Cow::into_owned))
+    });
     async move {
         // Fails only if the runtime is shutting down.
         read.await.map_err(|_| Fault::Closed)?.map_err(|error| {

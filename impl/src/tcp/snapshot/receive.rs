@@ -10,7 +10,7 @@ use tokio::task::{JoinError, JoinHandle};
 use tracing::{Instrument, info, info_span, warn};
 
 use super::{ATTEMPTS, NAMED_AT_ONCE, Offer, missing};
-use crate::runtime::background::slowly;
+use crate::runtime::background::TransferPauses;
 use crate::runtime::lock::lock;
 use crate::storage::chunks::{ChunkName, ChunkStore, SnapshotChunk};
 use crate::storage::state::StateBytes;
@@ -117,8 +117,9 @@ async fn take(
     let permit = shared.transfers.take(is_known)?;
     let shown = shared.receiving.begin(from, Moved { bytes: 0, of: offer.length });
     info!("receiving a snapshot");
+    let pauses = TransferPauses::new(shared.limits.snapshot_rate);
     let mut arriving =
-        IncomingSnapshot { shared, frames, from, is_known, permit, shown, stored: 0 };
+        IncomingSnapshot { shared, frames, from, is_known, permit, shown, pauses, stored: 0 };
     let make_room = move |store: &ChunkStore| {
         if is_known {
             store.offer(offer.last);
@@ -168,6 +169,7 @@ struct IncomingSnapshot<'a> {
     is_known: bool,
     permit: TransferPermit,
     shown: ReceivingGuard<'a>,
+    pauses: TransferPauses,
     /// The bytes of the chunks that were stored.
     stored: u64,
 }
@@ -220,10 +222,10 @@ impl IncomingSnapshot<'_> {
             self.shared.visits.came(self.from, 0, part.len());
             self.shown.came(part.len());
         }
-        let (is_known, before) = (self.is_known, self.stored);
+        let (is_known, before, pauses) = (self.is_known, self.stored, self.pauses.clone());
         self.stored += u64::from(name.length);
         let stored = self.in_background(move |store| {
-            let (chunk, _) = slowly(|| store.put(&bytes, before))?;
+            let (chunk, _) = pauses.slowly(bytes.len(), || store.put(&bytes, before))?;
             if chunk.name != name {
                 return Ok(None);
             }

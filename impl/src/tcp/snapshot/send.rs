@@ -13,6 +13,7 @@ use tracing::{Instrument, info, info_span};
 use super::Offer;
 use super::chunks::{ChunkSender, RateLimiter};
 use super::window::Window;
+use crate::runtime::background::TransferPauses;
 use crate::runtime::lock::lock;
 use crate::storage::state::StateBytes;
 use crate::tcp::backoff::Backoff;
@@ -226,9 +227,11 @@ async fn attempt(
         }
     });
     let pace = RateLimiter::new(limits.snapshot_rate, Instant::now());
+    let pauses = TransferPauses::new(limits.snapshot_rate);
     let mut window = Window::new(if *is_careful { 0 } else { limits.snapshot_rate });
     window.answered(handshake);
-    let mut sender = ChunkSender { shared, peer, state, wire, pace, window, furthest, is_careful };
+    let mut sender =
+        ChunkSender { shared, peer, state, wire, pace, pauses, window, furthest, is_careful };
     if !sender.send_all().await? {
         return Ok(None);
     }
