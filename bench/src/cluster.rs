@@ -20,7 +20,13 @@ pub const RING: usize = 128;
 const ALL: [NodeId; 3] = [NodeId(1), NodeId(2), NodeId(3)];
 
 /// Keeps the last commands, so that snapshots stay small.
-struct Ring(Vec<Vec<u8>>, usize);
+pub struct Ring(Vec<Vec<u8>>, usize);
+
+impl Default for Ring {
+    fn default() -> Ring {
+        Ring(vec![Vec::new(); RING], 0)
+    }
+}
 
 impl StateMachine for Ring {
     fn apply(&mut self, commands: &[Command<'_>]) -> Vec<Response> {
@@ -41,7 +47,7 @@ impl StateMachine for Ring {
     }
 
     fn restore(&mut self, state: &mut dyn Read) -> io::Result<()> {
-        // Never needed: no node of this benchmark restarts.
+        // No benchmark reads the state.
         io::copy(state, &mut io::sink()).map(drop)
     }
 }
@@ -88,8 +94,7 @@ impl Cluster {
                 packets: arrivals.packets,
                 letters: Some(arrivals.letters),
             };
-            let ring = Ring(vec![Vec::new(); RING], 0);
-            let running = build(id).start(storage, wire, ring)?;
+            let running = build(id).start(storage, wire, Ring::default())?;
             nodes.push(Member { running, network, syncs });
         }
         Ok(Cluster { nodes })

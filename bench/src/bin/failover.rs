@@ -12,15 +12,15 @@ use std::error::Error;
 use std::time::{Duration, Instant};
 
 use quorate::clock::span;
-use quorate::testing::NoState;
 use quorate::{Cluster, NodeId, Params};
+use quorate_bench::cluster::Ring;
 
 const ROUNDS: usize = 50;
 
 #[tokio::main]
 async fn main() -> Result<(), Box<dyn Error>> {
     let params = Params::new(span(Duration::from_secs(1)), span(Duration::from_millis(100)));
-    let mut cluster = Cluster::new(3, params, 1, |_| NoState);
+    let mut cluster = Cluster::new(3, params, 1, |_| Ring::default());
     cluster.start_all()?;
     let mut waits = Vec::new();
     for round in 1..=ROUNDS {
