@@ -9,6 +9,7 @@ use quorate_testbed::rules::mutants::Mutation;
 use crate::search::breadth_first::{Search, SearchResult};
 use crate::search::exhaust::exhaust;
 use crate::search::progress::{SearchProgress, peak_memory};
+use crate::search::resources::Resources;
 pub use crate::search::result::{ClaimViolation, SliceResult, Verdict, not_covered};
 use crate::search::shortest::{Trace, shortest};
 use crate::state_space::model::SliceModel;
@@ -44,28 +45,58 @@ pub fn check(slice: Slice, watch: &CheckOptions<'_>) -> SliceResult {
 /// If a checker thread panics. The model is then wrong, and there is no verdict.
 #[must_use]
 pub fn check_under(slice: Slice, guards: Guards, watch: &CheckOptions<'_>) -> SliceResult {
-    let start = Instant::now();
-    let mut checked = run(slice, guards.clone(), watch, start);
-    if slice.forgets && checked.violations.iter().any(|violation| violation.trace.is_none()) {
-        // A broken rule can use what the states have forgotten. Then the path is no real run.
-        checked = run(slice.remembering(), guards, watch, start);
-    }
-    SliceResult { seconds: start.elapsed().as_secs_f64(), peak_memory: peak_memory(), ..checked }
+    check_with(slice, guards, watch, &Resources::default())
 }
 
-fn run(slice: Slice, guards: Guards, watch: &CheckOptions<'_>, start: Instant) -> SliceResult {
+/// The same with a limit of memory, a checkpoint or several processes. Stateright's search uses none of
+/// them.
+///
+/// # Panics
+/// If a checker thread panics. The model is then wrong, and there is no verdict.
+#[must_use]
+pub fn check_with(
+    slice: Slice,
+    guards: Guards,
+    watch: &CheckOptions<'_>,
+    resources: &Resources,
+) -> SliceResult {
+    let start = Instant::now();
+    let mut checked = run(slice, guards.clone(), (watch, resources), start);
+    if slice.forgets && checked.violations.iter().any(|violation| violation.trace.is_none()) {
+        // A broken rule can use what the states have forgotten. Then the path is no real run.
+        checked = run(slice.remembering(), guards, (watch, &resources.without_checkpoint()), start);
+    }
+    let earlier = checked.continued.map_or(0.0, |(_, seconds)| seconds);
+    SliceResult {
+        seconds: earlier + start.elapsed().as_secs_f64(),
+        peak_memory: peak_memory(),
+        ..checked
+    }
+}
+
+fn run(
+    slice: Slice,
+    guards: Guards,
+    (watch, resources): (&CheckOptions<'_>, &Resources),
+    start: Instant,
+) -> SliceResult {
     let bounded = matches!(slice.declared, Declared::Bounded(_));
     if slice.actors {
         super::actors::exhaust(slice, guards, watch, start)
     } else if watch.stateright && !bounded {
         exhaust(SliceModel::new(slice, guards), watch, start)
     } else {
-        search(&SliceModel::new(slice, guards), watch, start)
+        search(&SliceModel::new(slice, guards), watch, resources, start)
     }
 }
 
 /// Checks every state of the slice with the project's own search.
-fn search(model: &SliceModel, watch: &CheckOptions<'_>, start: Instant) -> SliceResult {
+fn search(
+    model: &SliceModel,
+    watch: &CheckOptions<'_>,
+    resources: &Resources,
+    start: Instant,
+) -> SliceResult {
     let (depth, declared) = match model.slice.declared {
         Declared::Exhausted => (usize::MAX, ClaimSet::NONE),
         Declared::Bounded(depth) => (depth, ClaimSet::NONE),
@@ -83,7 +114,7 @@ fn search(model: &SliceModel, watch: &CheckOptions<'_>, start: Instant) -> Slice
         hook: Some(&goes_on),
         ..Search::default()
     };
-    let found = search.run(model);
+    let found = search.run_with(model, resources);
     let reach = match (found.stopped, found.cut_short) {
         (true, _) => Verdict::Incomplete,
         (false, true) => Verdict::Bounded(depth),
@@ -96,6 +127,10 @@ fn search(model: &SliceModel, watch: &CheckOptions<'_>, start: Instant) -> Slice
     SliceResult {
         depth: Some(found.depth),
         checked: found.checked,
+        error: found.error,
+        shares: found.shares,
+        spilled: found.spilled,
+        continued: found.continued,
         ..SliceResult::of(model, reach, violations, states)
     }
 }

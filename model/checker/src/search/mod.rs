@@ -12,5 +12,6 @@ pub mod narrate;
 pub mod parallel;
 pub mod progress;
 pub mod reachable;
+pub mod resources;
 pub mod result;
 pub mod shortest;

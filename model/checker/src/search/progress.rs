@@ -66,12 +66,14 @@ pub(crate) fn resident_memory() -> Option<u64> {
 }
 
 /// The most that the process has had in memory.
-pub(crate) fn peak_memory() -> Option<u64> {
+#[must_use]
+pub fn peak_memory() -> Option<u64> {
     bytes("/proc/self/status", "VmHWM:")
 }
 
 /// The most that the process could have in memory, on this machine and in its container.
-pub(crate) fn usable_memory() -> Option<u64> {
+#[must_use]
+pub fn usable_memory() -> Option<u64> {
     let machine = bytes("/proc/meminfo", "MemAvailable:")? + resident_memory()?;
     let files = ["/sys/fs/cgroup/memory.max", "/sys/fs/cgroup/memory/memory.limit_in_bytes"];
     let limit = |file| std::fs::read_to_string(file).ok()?.trim().parse().ok();

@@ -6,7 +6,9 @@ use quorate_spec::property::{Claim, ClaimSet};
 use quorate_testbed::rules::coverage::Coverage;
 use quorate_testbed::rules::witness::Witness;
 
+use crate::search::resources::SearchError;
 use crate::search::shortest::{Trace, plain_trace};
+use crate::server::fingerprint::Fingerprint;
 use crate::state_space::model::SliceModel;
 use crate::state_space::slice::{Declared, Slice};
 use crate::state_space::stakes::is_at_stake;
@@ -101,7 +103,15 @@ pub struct SliceResult {
     pub depth: Option<usize>,
     /// Every state within this many steps was checked. Only a breadth-first search knows this.
     pub checked: Option<usize>,
-    /// The duration in seconds.
+    /// Why the search could not go on.
+    pub error: Option<SearchError>,
+    /// The number of each worker's states. Stateright's search has no workers.
+    pub shares: Vec<u64>,
+    /// How many of this worker's fingerprints were on the disk at the end.
+    pub spilled: u64,
+    /// The depth from which the search has continued, and the seconds that it had taken until then.
+    pub continued: Option<(usize, f64)>,
+    /// The duration in seconds, including the runs that a checkpoint comes from.
     pub seconds: f64,
     /// The peak memory of the whole process so far, in bytes. Only Linux reports it.
     pub peak_memory: Option<u64>,
@@ -133,6 +143,10 @@ impl SliceResult {
             generated: generated as u64,
             depth: None,
             checked: None,
+            error: None,
+            shares: Vec::new(),
+            spilled: 0,
+            continued: None,
             seconds: 0.0,
             peak_memory: None,
             coverage: model.coverage().clone(),
@@ -195,12 +209,13 @@ impl SliceResult {
         ClaimSet::of(&Vec::from_iter(self.settled().iter().filter(risks)))
     }
 
-    /// The expected number of 64-bit fingerprint collisions, `n²/2^65`. TLC calls this estimate
-    /// optimistic.
+    /// The expected number of fingerprint collisions: half of n² over the number of fingerprints.
+    /// Stateright's have 64 bits. TLC calls this estimate optimistic.
     #[must_use]
     pub fn collision_estimate(&self) -> f64 {
         let n = self.unique as f64;
-        n * n / 2f64.powi(65)
+        let bits = if self.is_by_stateright() { 64 } else { Fingerprint::BITS };
+        n * n / 2f64.powi(bits + 1)
     }
 
     /// A sentence about how the run differs from what the slice declares. `None` if it does not
@@ -234,9 +249,10 @@ impl SliceResult {
         if self.slice.node.is_some() && !self.coverage.has_witness(Witness::LogFull) {
             return Some("never reaches its limit of uncommitted entries".to_owned());
         }
-        // A search ends once every claim has failed. Stateright gets there by another way.
+        // A search ends once every claim has failed. Stateright and several workers get there by
+        // another way.
         let ends_early = self.violations.len() == self.slice.claims.iter().count();
-        let whole = self.reach == Verdict::Exhausted && !(ends_early && self.is_by_stateright());
+        let whole = self.reach == Verdict::Exhausted && !(ends_early && self.shares.len() != 1);
         let pinned = self.slice.pinned.filter(|pinned| whole && *pinned != self.unique)?;
         Some(format!("has {} unique states, but {pinned} are expected", self.unique))
     }

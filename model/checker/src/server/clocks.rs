@@ -212,6 +212,10 @@ impl Leeway {
         self.0
     }
 
+    pub(crate) fn from_packed(packed: u64) -> Leeway {
+        Leeway(packed)
+    }
+
     fn width(self) -> u64 {
         self.0 >> WIDTH
     }

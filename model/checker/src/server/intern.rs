@@ -13,6 +13,8 @@ use std::sync::{OnceLock, RwLock};
 use foldhash::quality::FixedState;
 use hashbrown::HashTable;
 
+use crate::server::fingerprint::Fingerprint;
+
 const SHARDS: usize = 64;
 const SEED: u64 = 0x0051_756f_7261_7465;
 
@@ -23,6 +25,7 @@ struct InternedValue<T> {
     hash: u64,
     /// Only the symmetry reduction needs it, and for seven servers it takes milliseconds.
     signature: OnceLock<u64>,
+    fingerprint: OnceLock<Fingerprint>,
     value: T,
 }
 
@@ -83,9 +86,9 @@ impl<T: Internable> Interned<T> {
         if let Some(entry) = table.find(hash, same) {
             return Interned(entry);
         }
-        let signature = OnceLock::new();
+        let (signature, fingerprint) = Default::default();
         let entry: &'static InternedValue<T> =
-            Box::leak(Box::new(InternedValue { hash, signature, value }));
+            Box::leak(Box::new(InternedValue { hash, signature, fingerprint, value }));
         table.insert_unique(hash, entry, |entry| entry.hash);
         Interned(entry)
     }
@@ -98,6 +101,15 @@ impl<T> Interned<T> {
         self.0.hash
     }
 
+    /// The wide hash of the content.
+    pub(crate) fn fingerprint(self) -> Fingerprint
+    where
+        T: Hash,
+    {
+        let compute = || Fingerprint::of(std::any::type_name::<T>(), &self.0.value);
+        *self.0.fingerprint.get_or_init(compute)
+    }
+
     /// The content's [`Internable::signature`].
     #[must_use]
     pub fn signature(self) -> u64
@@ -106,6 +118,14 @@ impl<T> Interned<T> {
     {
         *self.0.signature.get_or_init(|| self.0.value.signature())
     }
+}
+
+/// The list, stored once. A cache that forgets the list and computes it again needs no more memory.
+pub(crate) fn interned_list<T>(list: Vec<T>) -> &'static [T]
+where
+    Box<[T]>: Internable,
+{
+    &Interned::new(list.into_boxed_slice()).0.value
 }
 
 impl<T> Clone for Interned<T> {

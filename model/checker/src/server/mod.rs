@@ -3,6 +3,7 @@
 
 pub mod clocks;
 pub mod duties;
+pub mod fingerprint;
 pub mod intern;
 pub mod members;
 mod operation;

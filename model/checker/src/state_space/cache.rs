@@ -1,6 +1,8 @@
 //! Tabulates what each operation does to a server. Steps of the explored graph, which count for
 //! coverage, and hypothetical steps have separate tables.
 
+use std::sync::Arc;
+
 use quorate_spec::Protocol;
 use quorate_testbed::rules::coverage::Coverage;
 use quorate_testbed::rules::guards::Guards;
@@ -9,6 +11,7 @@ use quorate_testbed::server::Server;
 use crate::server::intern::Interned;
 use crate::server::{Operation, Pacing, Reaction, ServerModel};
 use crate::state_space::model::SliceModel;
+use crate::state_space::slots::CacheMemory;
 use crate::state_space::table::MemoTable;
 
 type OperationKey = (Interned<Server>, Operation, Pacing);
@@ -22,9 +25,12 @@ pub(crate) struct OperationCache {
     imagined: MemoTable<ServerModel<Guards>, OperationKey, Interned<Reaction>>,
 }
 
-impl Default for OperationCache {
-    fn default() -> Self {
-        OperationCache { explored: MemoTable::new(compute), imagined: MemoTable::new(compute) }
+impl OperationCache {
+    pub(crate) fn new(memory: &Arc<CacheMemory>) -> Self {
+        OperationCache {
+            explored: MemoTable::new(memory, compute),
+            imagined: MemoTable::new(memory, compute),
+        }
     }
 }
 

@@ -1,8 +1,8 @@
 //! The Stateright model of a slice: its initial states, its actions, and their results.
 
 use std::collections::HashSet;
-use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex};
 
 use quorate_spec::property::history::{Event, History};
 use quorate_spec::property::refines::restarts;
@@ -26,6 +26,7 @@ use crate::state_space::reduce::old_times::Timeless;
 use crate::state_space::reduce::symmetry::Canonical;
 use crate::state_space::reduce::unused::Oblivion;
 use crate::state_space::slice::{Cutting, NetworkModel, Slice};
+use crate::state_space::slots::CacheMemory;
 use crate::state_space::state::{Budget, Net, Servers, State, link};
 use crate::state_space::verdicts::Verdicts;
 
@@ -44,6 +45,7 @@ pub struct SliceModel {
     pub(crate) memory: Option<OperationCache>,
     pub(crate) deliveries: Deliveries,
     pub(super) verdicts: Verdicts,
+    pub(crate) cache_memory: Arc<CacheMemory>,
     /// The events of the last step. `None` unless the model records them.
     pub(crate) recorded: Option<Mutex<Vec<Event>>>,
 
@@ -62,17 +64,19 @@ impl SliceModel {
             clocks: slice.clocks,
             coverage,
         };
+        let memory = &Arc::new(CacheMemory::default());
         SliceModel {
-            benign: Benign::new(slice.servers),
-            canonical: slice.symmetric.then(|| Canonical::new(&slice)),
-            oblivion: Oblivion::default(),
-            timeless: Timeless::of_slice(&slice, &machine.protocol.rules.silent()),
-            verdicts: Verdicts::default(),
+            benign: Benign::new(slice.servers, memory),
+            canonical: slice.symmetric.then(|| Canonical::new(&slice, memory)),
+            oblivion: Oblivion::new(memory),
+            timeless: Timeless::of_slice(&slice, &machine.protocol.rules.silent(), memory),
+            verdicts: Verdicts::new(memory),
+            cache_memory: memory.clone(),
             recorded: None,
 
             stopped: AtomicBool::new(false),
-            memory: Some(OperationCache::default()),
-            deliveries: Deliveries::new(ServerModel { clocks: None, ..silent(&machine) }),
+            memory: Some(OperationCache::new(memory)),
+            deliveries: Deliveries::new(ServerModel { clocks: None, ..silent(&machine) }, memory),
             slice,
             silent: silent(&machine),
             machine,

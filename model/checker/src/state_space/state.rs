@@ -7,6 +7,7 @@ use quorate_spec::property::ClaimSet;
 use quorate_spec::property::history::History;
 use quorate_spec::{Envelope, NodeId};
 use quorate_testbed::server::Server;
+use serde::{Deserialize, Serialize};
 use smallvec::SmallVec;
 
 use crate::server::clocks::Leeway;
@@ -45,7 +46,9 @@ pub struct State {
 }
 
 /// How many events of each kind may still happen, and which links are cut.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Default)]
+#[derive(
+    Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Default, Serialize, Deserialize,
+)]
 pub struct Budget {
     /// Crashes.
     pub crashes: u8,

@@ -4,9 +4,9 @@
 //! therefore share a verdict, which is cached.
 
 use std::cell::Cell;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use dashmap::DashMap;
 use quorate_spec::property::cluster::leader_undisturbed;
 use quorate_spec::property::{Claim, ClaimSet};
 use quorate_spec::{Index, NodeId, Term};
@@ -16,11 +16,13 @@ use quorate_testbed::server::{PRESENT, Server};
 
 use crate::server::ServerModel;
 use crate::server::duties::{self, Breach};
-use crate::server::intern::{Interned, content_hash};
+use crate::server::fingerprint::Fingerprint;
+use crate::server::intern::Interned;
 use crate::state_space::model::SliceModel;
 use crate::state_space::progress::Benign;
+use crate::state_space::slots::CacheMemory;
 use crate::state_space::state::State;
-use crate::state_space::table::MemoTable;
+use crate::state_space::table::{Cache, MemoTable};
 use crate::state_space::witnessed::occurs_in;
 
 /// The claims that read only what `logs_key` covers. They cost the most, and few keys exist.
@@ -40,38 +42,22 @@ const ABOUT_ROLES: ClaimSet = ClaimSet::of(&[
     Claim::ReadProgress,
 ]);
 
-type VerdictCache = DashMap<u64, ClaimSet, foldhash::fast::FixedState>;
-
-/// The cached verdicts. Each key is a 64-bit hash, like the checker's own fingerprints.
+/// The cached verdicts. Each key is a fingerprint, as wide as a state's.
 pub(crate) struct Verdicts {
     /// A unique number for this model. Its address would not be unique, because another model can
     /// reuse it.
     owner: u64,
-    known: VerdictCache,
-    of_logs: VerdictCache,
-    logs: MemoTable<(), Interned<Server>, u64>,
+    known: Cache<Fingerprint, ClaimSet>,
+    of_logs: Cache<Fingerprint, ClaimSet>,
+    logs: MemoTable<(), Interned<Server>, Fingerprint>,
     duties: MemoTable<SliceModel, Interned<Server>, ClaimSet>,
 }
 
 static OWNERS: AtomicU64 = AtomicU64::new(1);
 
-impl Default for Verdicts {
-    fn default() -> Self {
-        let owner = OWNERS.fetch_add(1, Ordering::Relaxed);
-        let logs = MemoTable::new(|(), it: Interned<Server>| {
-            content_hash(&(it.node.log(), it.node.commit_index(), &it.disk.reported.log))
-        });
-        let duties = MemoTable::new(|model: &SliceModel, server: Interned<Server>| {
-            ClaimSet::of(&Vec::from_iter(model.breaches(&server).iter().map(|it| it.claim)))
-        });
-        let (known, of_logs) = Default::default();
-        Verdicts { owner, known, of_logs, logs, duties }
-    }
-}
-
 thread_local! {
     /// This thread's last model, key and verdict. A checker asks for each claim of a state in turn.
-    static LAST: Cell<(u64, u64, ClaimSet)> = const { Cell::new((0, 0, ClaimSet::NONE)) };
+    static LAST: Cell<(u64, Fingerprint, ClaimSet)> = Cell::default();
 }
 
 impl Verdicts {
@@ -82,32 +68,51 @@ impl Verdicts {
         .union(duties::CLAIMS)
         .union(ClaimSet::of(&[Claim::NonDisruption]));
 
+    pub(crate) fn new(memory: &Arc<CacheMemory>) -> Verdicts {
+        let owner = OWNERS.fetch_add(1, Ordering::Relaxed);
+        let logs = MemoTable::new(memory, |(), it: Interned<Server>| {
+            let (node, on_disk) = (&it.node, &it.disk.reported.log);
+            Fingerprint::of("logs", &(node.id(), node.log(), node.commit_index(), on_disk))
+        });
+        let duties = MemoTable::new(memory, |model: &SliceModel, server: Interned<Server>| {
+            ClaimSet::of(&Vec::from_iter(model.breaches(&server).iter().map(|it| it.claim)))
+        });
+        Verdicts { owner, known: Cache::new(memory), of_logs: Cache::new(memory), logs, duties }
+    }
+
     /// The claims of the model's slice that are false in this state.
     pub(crate) fn of(&self, model: &SliceModel, state: &State) -> ClaimSet {
-        let key = content_hash(&(&state.servers, state.history, state.budget.cut));
+        let rest = state.history.fingerprint() + cut_fingerprint(state.budget.cut);
+        let key = state.servers.iter().fold(rest, |sum, server| sum + server.fingerprint());
         let last = LAST.get();
         if (last.0, last.1) == (self.owner, key) {
             return last.2;
         }
-        let verdict = cached(&self.known, key, || decide(model, state));
+        let verdict = self.known.get_or(key, |_| decide(model, state));
         LAST.set((self.owner, key, verdict));
         verdict
     }
+
+    /// The same by the sum of the fingerprints of servers, history and cut links. The state itself is
+    /// needed only if the verdict is not cached.
+    pub(super) fn by_key(
+        &self,
+        model: &SliceModel,
+        key: Fingerprint,
+        state: impl FnOnce() -> State,
+    ) -> ClaimSet {
+        self.known.get_or(key, |_| decide(model, &state()))
+    }
 }
 
-fn cached(known: &VerdictCache, key: u64, decide: impl FnOnce() -> ClaimSet) -> ClaimSet {
-    let found = known.get(&key).map(|known| *known);
-    found.unwrap_or_else(|| {
-        let verdict = decide();
-        known.insert(key, verdict);
-        verdict
-    })
+pub(super) fn cut_fingerprint(cut: u64) -> Fingerprint {
+    if cut == 0 { Fingerprint::default() } else { Fingerprint::of("cut", &cut) }
 }
 
 /// A hash of the history, and of each server's commit index and log, in memory and on disk.
-fn logs_key(model: &SliceModel, state: &State) -> u64 {
+fn logs_key(model: &SliceModel, state: &State) -> Fingerprint {
     let logs = state.servers.iter().map(|server| model.verdicts.logs.of(&(), *server));
-    logs.fold(state.history.content(), |key, log| content_hash(&(key, log)))
+    logs.fold(state.history.fingerprint(), |sum, log| sum + log)
 }
 
 fn decide(model: &SliceModel, state: &State) -> ClaimSet {
@@ -133,7 +138,7 @@ fn decide(model: &SliceModel, state: &State) -> ClaimSet {
         }
         broken
     };
-    let of_logs = cached(&model.verdicts.of_logs, logs_key(model, state), || failing(ABOUT_LOGS));
+    let of_logs = model.verdicts.of_logs.get_or(logs_key(model, state), |_| failing(ABOUT_LOGS));
     broken = broken.union(of_logs).union(failing(ABOUT_ROLES));
     if model.slice.claims.contains(Claim::NonDisruption) {
         let undisturbed = leader_undisturbed(&state.servers[0].node, Term(1));

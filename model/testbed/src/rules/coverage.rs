@@ -72,10 +72,6 @@ impl Bits {
         }
     }
 
-    fn absorb(&self, other: &Bits) {
-        (0..128).filter(|at| other.contains(*at)).for_each(|at| self.insert(at));
-    }
-
     /// The items whose positions are in the set.
     fn select<T>(&self, all: impl IntoIterator<Item = T>) -> Vec<T> {
         all.into_iter().enumerate().filter(|(at, _)| self.contains(*at)).map(|(_, it)| it).collect()
@@ -192,20 +188,42 @@ impl Coverage {
         ]
     }
 
+    fn sets(&self) -> [&Bits; 6] {
+        let Covered { actions, kinds, transitions, witnesses, granted, refused, .. } = &*self.0;
+        [actions, kinds, transitions, witnesses, granted, refused]
+    }
+
+    /// The record as plain data.
+    #[must_use]
+    pub fn saved(&self) -> SavedCoverage {
+        SavedCoverage {
+            sets: self.sets().map(|bits| bits.select(0..128)),
+            refusals: self.refusals(),
+        }
+    }
+
     /// Merges the coverage of another run into this one.
+    pub fn absorb(&self, other: &Coverage) {
+        self.absorb_saved(other.saved());
+    }
+
+    /// Merges a saved record into this one.
     ///
     /// # Panics
     /// If a checker thread panicked while it recorded a refusal.
-    pub fn absorb(&self, other: &Coverage) {
-        self.0.actions.absorb(&other.0.actions);
-        self.0.kinds.absorb(&other.0.kinds);
-        self.0.transitions.absorb(&other.0.transitions);
-        self.0.witnesses.absorb(&other.0.witnesses);
-        self.0.granted.absorb(&other.0.granted);
-        self.0.refused.absorb(&other.0.refused);
-        let theirs = other.refusals();
-        self.0.refusals.lock().expect("no thread panics here").extend(theirs);
+    pub fn absorb_saved(&self, other: SavedCoverage) {
+        for (bits, positions) in self.sets().into_iter().zip(other.sets) {
+            positions.into_iter().for_each(|at| bits.insert(at));
+        }
+        self.0.refusals.lock().expect("no thread panics here").extend(other.refusals);
     }
+}
+
+/// A coverage record for a checkpoint, or for another process of the same build.
+#[derive(Clone, Default, serde::Serialize, serde::Deserialize)]
+pub struct SavedCoverage {
+    sets: [Vec<usize>; 6],
+    refusals: Vec<String>,
 }
 
 /// The name of the refusal in the specification, without its details.

@@ -36,6 +36,12 @@ impl Guards {
         Guards::of(Some(mutation))
     }
 
+    /// The mutant that these rules are of, if any.
+    #[must_use]
+    pub fn mutation(&self) -> Option<Mutation> {
+        self.mutation
+    }
+
     /// The rules of this mutant, or the sound ones.
     #[must_use]
     pub fn of(mutation: Option<Mutation>) -> Guards {

@@ -16,6 +16,7 @@
 mod exchange;
 
 use std::collections::{BTreeMap, VecDeque};
+use std::sync::Arc;
 
 use quorate_spec::property::cluster::log_matching;
 use quorate_spec::property::history::Event;
@@ -30,6 +31,7 @@ use crate::server::{Operation, Pacing, Reaction};
 use crate::state_space::model::SliceModel;
 use crate::state_space::progress::exchange::{ExchangeResult, ServerPair, exchange_between};
 use crate::state_space::slice::Cutting;
+use crate::state_space::slots::CacheMemory;
 use crate::state_space::state::{Budget, MAX_SERVERS, Servers, State};
 use crate::state_space::table::MemoTable;
 
@@ -62,13 +64,13 @@ impl Benign {
 
     /// A scheduler for this many servers.
     #[must_use]
-    pub(crate) fn new(servers: usize) -> Benign {
+    pub(crate) fn new(servers: usize, memory: &Arc<CacheMemory>) -> Benign {
         let names: Vec<usize> = (0..servers).collect();
         let order = |names: Vec<usize>| names.into_iter().map(|name| NodeId(name as u64)).collect();
         Benign {
             orders: permutations(&names).into_iter().map(order).collect(),
-            after: MemoTable::new(broken_after),
-            exchanges: MemoTable::new(exchange_between),
+            after: MemoTable::new(memory, broken_after),
+            exchanges: MemoTable::new(memory, exchange_between),
         }
     }
 }

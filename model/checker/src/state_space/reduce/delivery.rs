@@ -9,15 +9,18 @@
 //! receiver is after a crash, as a follower, candidate or leader of the next term, and as a leader that
 //! has heard more from its followers. The reply meets the sender in its lives.
 
+use std::sync::Arc;
+
 use quorate_spec::{
     AppendOutcome, Body, Entries, Envelope, Kind, Message, NodeId, Role, Term, Token,
 };
 use quorate_testbed::rules::guards::Guards;
 use quorate_testbed::server::Server;
 
-use crate::server::intern::Interned;
+use crate::server::intern::{Interned, internable, interned_list};
 use crate::server::{Operation, Pacing, Reaction, ServerModel};
 use crate::state_space::model::SliceModel;
+use crate::state_space::slots::CacheMemory;
 use crate::state_space::table::MemoTable;
 
 type Lives = smallvec::SmallVec<[Interned<Server>; 6]>;
@@ -25,6 +28,8 @@ type Sent = Vec<Interned<Envelope>>;
 
 /// The replies to the whole message, and the replies to its reduced form.
 type ComparedReplies = (Sent, Sent);
+
+internable!(Box<[ComparedReplies]>);
 
 /// Replies that differ if only what is left of a message arrives. `None` if the receiver itself
 /// would differ.
@@ -50,12 +55,13 @@ pub(crate) struct Deliveries {
 }
 
 impl Deliveries {
-    pub(crate) fn new(untimed: ServerModel<Guards>) -> Deliveries {
+    pub(crate) fn new(untimed: ServerModel<Guards>, memory: &Arc<CacheMemory>) -> Deliveries {
         Deliveries {
             untimed,
-            replies: MemoTable::new(SliceModel::differing_replies),
-            lives: MemoTable::new(SliceModel::lives),
+            replies: MemoTable::new(memory, SliceModel::differing_replies),
+            lives: MemoTable::new(memory, SliceModel::lives),
             same_news: MemoTable::new(
+                memory,
                 |model: &SliceModel, ((a, b), sender): (&ComparedReplies, _)| {
                     let lives = model.deliveries.lives.of(model, sender);
                     lives.iter().all(|life| model.told(*life, a) == model.told(*life, b))
@@ -102,7 +108,7 @@ impl SliceModel {
                 differing.push(replies);
             }
         }
-        Some(differing.leak())
+        Some(interned_list(differing))
     }
 
     /// Whether the AppendEntries changes nothing either after another entry of its leader, and gets

@@ -14,6 +14,8 @@
 //! at once what they could otherwise do some ticks later. Time can always advance, so this reaches
 //! no new behaviour. A trace shows the skipped ticks (`search::plain_trace`).
 
+use std::sync::Arc;
+
 use quorate_spec::property::history::History;
 use quorate_spec::{Body, Envelope, Instant, Kind, Node, Params, Role, Rules, Term};
 use quorate_testbed::server::{PRESENT, Server};
@@ -22,6 +24,7 @@ use crate::server::clocks::{Leeway, renews};
 use crate::server::intern::Interned;
 use crate::state_space::reduce::unused::votes_are_final;
 use crate::state_space::slice::Slice;
+use crate::state_space::slots::CacheMemory;
 use crate::state_space::state::State;
 use crate::state_space::table::MemoTable;
 
@@ -45,7 +48,11 @@ type UnderWay<'a> = &'a dyn Fn(&dyn Fn(&Envelope) -> bool) -> bool;
 
 impl Timeless {
     /// The reduction for this slice. `None` if the slice is not timed.
-    pub(crate) fn of_slice(slice: &Slice, rules: &impl Rules) -> Option<Timeless> {
+    pub(crate) fn of_slice(
+        slice: &Slice,
+        rules: &impl Rules,
+        memory: &Arc<CacheMemory>,
+    ) -> Option<Timeless> {
         Some(Timeless {
             max_term: Term(slice.max_term),
             params: slice.params(),
@@ -53,7 +60,7 @@ impl Timeless {
             rejections_confirm: rules.confirms(Kind::AppendStale),
             votes_are_final: votes_are_final(rules),
             clocks: slice.clocks?.initial(slice.servers).first().copied()?,
-            servers: MemoTable::new(|timeless: &Timeless, (server, over)| {
+            servers: MemoTable::new(memory, |timeless: &Timeless, (server, over)| {
                 timeless.server(server, over)
             }),
         })

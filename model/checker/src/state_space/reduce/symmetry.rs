@@ -5,6 +5,8 @@
 //! among equivalent states is sound; a better choice merges more states. Only servers that a slice
 //! treats alike are renamed. This is sound because the claims treat these servers alike too.
 
+use std::sync::Arc;
+
 use quorate_spec::property::history::History;
 use quorate_spec::{Envelope, NodeId, Rename};
 use quorate_testbed::server::Server;
@@ -14,6 +16,7 @@ use crate::server::in_order;
 use crate::server::intern::{Internable, Interned, content_hash};
 use crate::server::permutations;
 use crate::state_space::slice::{NetworkModel, Slice};
+use crate::state_space::slots::CacheMemory;
 use crate::state_space::state::{Net, Servers, State};
 use crate::state_space::table::MemoTable;
 
@@ -56,13 +59,13 @@ pub(crate) struct Canonical {
 impl Canonical {
     /// The renamings among servers that the slice treats alike.
     #[must_use]
-    pub(crate) fn new(slice: &Slice) -> Canonical {
+    pub(crate) fn new(slice: &Slice, memory: &Arc<CacheMemory>) -> Canonical {
         Canonical {
             classes: slice.alike(),
             sorts: slice.network == NetworkModel::Async,
-            servers: MemoTable::new(renamed),
-            envelopes: MemoTable::new(renamed),
-            histories: MemoTable::new(renamed),
+            servers: MemoTable::new(memory, renamed),
+            envelopes: MemoTable::new(memory, renamed),
+            histories: MemoTable::new(memory, renamed),
         }
     }
 

@@ -5,6 +5,8 @@
 //! matters, the code asks that rule, so it also holds for mutants. `model/tests/reductions.rs` compares
 //! the verdicts with and without this reduction.
 
+use std::sync::Arc;
+
 use quorate_spec::durable::HardState;
 use quorate_spec::property::history::History;
 use quorate_spec::{Envelope, Kind, Message, NodeId, Role, Rules, Term};
@@ -13,6 +15,7 @@ use quorate_testbed::server::Server;
 
 use crate::server::intern::Interned;
 use crate::state_space::model::SliceModel;
+use crate::state_space::slots::CacheMemory;
 use crate::state_space::state::State;
 use crate::state_space::table::MemoTable;
 
@@ -23,17 +26,15 @@ pub(crate) struct Oblivion {
     counted: MemoTable<Guards, (Interned<Server>, Interned<Server>), bool>,
 }
 
-impl Default for Oblivion {
-    fn default() -> Self {
+impl Oblivion {
+    pub(crate) fn new(memory: &Arc<CacheMemory>) -> Self {
         Oblivion {
-            servers: MemoTable::new(without_votes),
-            histories: MemoTable::new(without_past),
-            counted: MemoTable::new(vote_is_counted),
+            servers: MemoTable::new(memory, without_votes),
+            histories: MemoTable::new(memory, without_past),
+            counted: MemoTable::new(memory, vote_is_counted),
         }
     }
-}
 
-impl Oblivion {
     /// The state without information that no server can use any more.
     pub(crate) fn of(&self, rules: &Guards, mut state: State) -> State {
         for at in 0..state.servers.len() {

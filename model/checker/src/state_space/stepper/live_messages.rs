@@ -1,14 +1,18 @@
 //! Looks up whether a message stays, is shortened or is dropped. `reduce::dead_messages` decides.
 //!
-//! The answer depends on the message and on both of its servers, so this is the largest table of a
-//! search. It has one byte for each answer, and keeps the answers of a pair of servers together.
+//! The answer depends on the message and on both of its servers, so most answers are soon
+//! useless. Each thread caches its latest ones. The table has one byte for each answer, and keeps the answers of a pair of servers together.
 
-use super::parts::{Id, NumberedState, Parts};
-use crate::state_space::flat_map::FlatMap;
+use super::numbering::Id;
+use super::parts::{NumberedState, Parts};
 use crate::state_space::reduce::dead_messages::{Left, Remains, fate};
+use crate::state_space::slots::{Slots, hash_of};
 
 /// With its key, a row fills half of a cache line.
 const ROW: usize = 20;
+
+/// The size of a thread's table.
+const BYTES: usize = 4 << 20;
 
 /// A row's answers. From `OTHER` on, they are positions in `others`.
 const UNKNOWN: u8 = 0;
@@ -26,9 +30,9 @@ struct MessageKey {
 }
 
 /// One thread's table.
-#[derive(Default)]
+#[derive(Clone, Default)]
 pub(super) struct LiveMessages {
-    rows: FlatMap<MessageKey, [u8; ROW]>,
+    rows: Slots<MessageKey, [u8; ROW], 2>,
     /// For each message, the few fates in which it changes, or depends on other messages.
     others: Vec<Vec<NumberedFate>>,
     /// The messages of the present state, each with its answer.
@@ -36,7 +40,7 @@ pub(super) struct LiveMessages {
 }
 
 /// A [`Remains`] whose messages are numbers. Each has one of the three plain answers.
-#[derive(PartialEq)]
+#[derive(Clone, PartialEq)]
 struct NumberedFate {
     idle_beside: Option<Vec<Id>>,
     idle: (Id, u8),
@@ -47,7 +51,7 @@ impl LiveMessages {
     /// Starts to load the answer for the state's latest message.
     pub(super) fn prefetch(&self, parts: &Parts, state: &NumberedState) {
         if let Some(message) = state.net.last() {
-            self.rows.prefetch(&place(parts, state, *message).0);
+            self.rows.prefetch(hash_of(&place(parts, state, *message).0));
         }
     }
 
@@ -101,7 +105,7 @@ impl LiveMessages {
     #[inline(always)]
     fn look_up(&self, parts: &Parts, state: &NumberedState, message: Id) -> u8 {
         let (key, column) = place(parts, state, message);
-        self.rows.get(&key).map_or(UNKNOWN, |row| row[column])
+        self.rows.get(hash_of(&key), &key).map_or(UNKNOWN, |row| row[column])
     }
 
     /// The reduced message, with `DEAD`, `STAYS` or `STAYS_IF_ALONE`.
@@ -115,7 +119,8 @@ impl LiveMessages {
         if answer == UNKNOWN {
             let (key, column) = place(parts, state, message);
             answer = self.compute(parts, message, key);
-            self.rows.get_or_insert(key, [UNKNOWN; ROW])[column] = answer;
+            let room = (BYTES, &*parts.model.cache_memory);
+            self.rows.get_or_insert(hash_of(&key), (key, [UNKNOWN; ROW]), room)[column] = answer;
         }
         let Some(position) = answer.checked_sub(OTHER) else { return (message, answer) };
         let fate = &self.others[message as usize][usize::from(position)];

@@ -4,16 +4,22 @@
 //! a part of the state.
 
 use std::hash::Hash;
+use std::sync::Arc;
 
-use super::parts::{Id, Parts};
-use crate::state_space::flat_map::FlatMap;
+use super::parts::Parts;
+use crate::state_space::slots::hash_of;
+use crate::state_space::table::{NEAR_BYTES, NearTable, SharedTable};
 
-/// The known results of a function of several parts.
-pub(super) struct Memo<K, V>(pub(super) FlatMap<K, V>);
+/// One thread's cache of a function of parts. Its clones share the second tier.
+#[derive(Clone)]
+pub(super) struct Memo<K, V> {
+    pub(super) near: NearTable<K, V>,
+    shared: Arc<SharedTable<K, V>>,
+}
 
 impl<K, V> Default for Memo<K, V> {
     fn default() -> Self {
-        Memo(FlatMap::default())
+        Memo { near: NearTable::default(), shared: Arc::default() }
     }
 }
 
@@ -21,56 +27,23 @@ impl<K: Copy + Eq + Hash, V: Copy> Memo<K, V> {
     /// The function's result for this key.
     #[inline(always)]
     pub(super) fn of(&mut self, parts: &mut Parts, key: K, compute: fn(&mut Parts, K) -> V) -> V {
-        match self.0.get(&key) {
+        match self.near.get(hash_of(&key), &key) {
             Some(known) => *known,
-            None => self.add(parts, key, compute),
+            None => self.fetch(parts, key, compute),
         }
     }
 
-    #[cold]
-    fn add(&mut self, parts: &mut Parts, key: K, compute: fn(&mut Parts, K) -> V) -> V {
-        *self.0.get_or_insert(key, compute(parts, key))
-    }
-}
-
-/// The known results of a function of one part and a small number. Each number has a column, indexed by
-/// part. Parts that were found at the same time are close in memory.
-pub(super) struct ColumnMemo<V>(Vec<Vec<Option<V>>>);
-
-type ColumnKey = (Id, u32);
-
-impl<V> Default for ColumnMemo<V> {
-    fn default() -> Self {
-        ColumnMemo(Vec::new())
-    }
-}
-
-impl<V: Copy> ColumnMemo<V> {
-    /// The function's result for this part and number.
     #[inline(always)]
-    pub(super) fn of(
-        &mut self,
-        parts: &mut Parts,
-        key: ColumnKey,
-        compute: fn(&mut Parts, ColumnKey) -> V,
-    ) -> V {
-        match self.0.get(key.1 as usize).and_then(|column| column.get(key.0 as usize)) {
-            Some(Some(known)) => *known,
-            Some(None) | None => self.add(parts, key, compute),
-        }
+    pub(super) fn prefetch(&self, key: &K) {
+        self.near.prefetch(hash_of(key));
     }
 
     #[cold]
-    fn add(
-        &mut self,
-        parts: &mut Parts,
-        key: ColumnKey,
-        compute: fn(&mut Parts, ColumnKey) -> V,
-    ) -> V {
-        let (row, column) = (key.0 as usize, key.1 as usize);
-        self.0.resize_with(self.0.len().max(column + 1), Vec::new);
-        let column = &mut self.0[column];
-        column.resize(column.len().max(row + 1), None);
-        *column[row].insert(compute(parts, key))
+    fn fetch(&mut self, parts: &mut Parts, key: K, compute: fn(&mut Parts, K) -> V) -> V {
+        let (hash, memory) = (hash_of(&key), &*parts.model.cache_memory);
+        let value = self.shared.get_or((hash, &key), memory, || compute(parts, key));
+        // Another thread may have numbered the parts of this value.
+        parts.catch_up();
+        *self.near.get_or_insert(hash, (key, value), (NEAR_BYTES, memory))
     }
 }

@@ -6,48 +6,58 @@
 
 mod live_messages;
 mod memo;
+mod numbering;
+mod packed;
 mod parts;
+pub(crate) mod portable;
 mod reducer;
+
+use std::collections::HashMap;
 
 use quorate_spec::NodeId;
 use quorate_spec::property::ClaimSet;
 
-use self::memo::{ColumnMemo, Memo};
-use self::parts::{Effect, Id, MessagePart, NumberedResult, NumberedState, Parts};
+use self::memo::Memo;
+use self::numbering::Id;
+use self::parts::{Effect, MessagePart, NumberedResult};
+pub(crate) use self::parts::{NumberedState, Parts};
 use self::reducer::Reducer;
 use crate::server::clocks::TimeShift;
+use crate::server::fingerprint::Fingerprint;
+use crate::server::intern::{internable, interned_list};
 use crate::server::{Operation, Pacing};
 use crate::state_space::action::{Action, Fate, Fates, RequestContent};
-use crate::state_space::flat_map::FlatMap;
 use crate::state_space::model::SliceModel;
 use crate::state_space::slice::{Cutting, NetworkModel};
 use crate::state_space::state::{MAX_SERVERS, State};
 
-/// One thread's tables of steps.
+/// One thread's tables of steps. Its clones share the numbers of parts, and what is known about them.
+#[derive(Clone)]
 pub struct Stepper<'a> {
     pub(crate) model: &'a SliceModel,
     pub(crate) parts: Parts<'a>,
     reducer: Reducer,
     steps: StepTables,
     /// The successors of the present state, each with its fingerprint.
-    pub(crate) found: Vec<(u64, NumberedState)>,
+    pub(crate) found: Vec<(Fingerprint, NumberedState)>,
     /// Message buffers of earlier successors, for reuse.
     spare: Vec<Vec<Id>>,
 }
 
-#[derive(Default)]
+#[derive(Clone, Default)]
 struct StepTables {
-    own: ColumnMemo<&'static [OwnStep]>,
-    requests: ColumnMemo<&'static [DueRequest]>,
+    own: Memo<(Id, u32), &'static [OwnStep]>,
+    requests: Memo<(Id, u32), &'static [DueRequest]>,
     arrivals: Memo<(Id, Id, bool), NumberedResult>,
-    ticks: ColumnMemo<NumberedResult>,
-    fates: ColumnMemo<&'static [Fates]>,
+    ticks: Memo<(Id, u32), NumberedResult>,
+    fates: Memo<(Id, u32), &'static [Fates]>,
     histories: Memo<(Id, Id), (Id, ClaimSet)>,
     moved_messages: Memo<(Id, u8, TimeShift), Id>,
     moved_gates: Memo<(Id, u8, TimeShift), Id>,
 }
 
 /// Something that a server can do by itself.
+#[derive(PartialEq, Eq, Hash)]
 struct OwnStep {
     action: Action,
     step: NumberedResult,
@@ -55,17 +65,16 @@ struct OwnStep {
 }
 
 /// A request that is due, and the step in which its sender sends it.
+#[derive(PartialEq, Eq, Hash)]
 struct DueRequest {
     what: RequestContent,
     message: Id,
     step: NumberedResult,
 }
 
-/// The state whose successors are wanted.
-struct Present<'a> {
-    state: &'a State,
-    numbers: NumberedState,
-}
+internable!(Box<[OwnStep]>);
+internable!(Box<[DueRequest]>);
+internable!(Box<[Fates]>);
 
 impl<'a> Stepper<'a> {
     /// Empty tables for this model.
@@ -78,42 +87,43 @@ impl<'a> Stepper<'a> {
 
     /// The successors of this state, in the order of its actions. An action that changes nothing has none.
     pub fn successors(&mut self, state: &State) -> Vec<State> {
-        self.step_from(state);
+        let now = self.parts.numbers(state);
+        self.step_from(&now);
         self.found.iter().map(|(_, next)| self.parts.state(next)).collect()
     }
 
     /// For tests: breaks the table of arriving messages, as if its key omitted the receiver.
     #[doc(hidden)]
     pub fn confuse_receivers(&mut self) {
-        let mut first = FlatMap::default();
-        for ((_, message, _), step) in self.steps.arrivals.0.iter_mut() {
-            *step = *first.get_or_insert(*message, *step);
+        let mut first = HashMap::new();
+        for ((_, message, _), step) in self.steps.arrivals.near.iter_mut() {
+            *step = *first.entry(*message).or_insert(*step);
         }
     }
 
-    /// Puts the successors of this state into `found`.
-    pub(crate) fn step_from(&mut self, state: &State) {
+    /// Puts the successors of this state into `found`. Its messages must be sorted.
+    pub(crate) fn step_from(&mut self, now: &NumberedState) {
         self.spare.extend(self.found.drain(..).map(|(_, old)| old.net));
         let slice = &self.model.slice;
-        let now = &Present { state, numbers: self.parts.numbers(state) };
-        for message in &now.numbers.net {
-            self.steps.arrivals.0.prefetch(&self.arrival_key(&now.numbers, *message));
+        let cut = self.parts.budgets.value(now.budget).cut;
+        for message in &now.net {
+            self.steps.arrivals.prefetch(&self.arrival_key(now, *message));
         }
         (0..slice.servers).for_each(|id| self.own_steps(now, id));
         if slice.clocks.is_some_and(|clocks| !clocks.are_own()) {
             self.advance_all(now);
         }
         let may_skip = slice.network == NetworkModel::Async && !self.has_dead_messages(now);
-        (0..state.net.len()).for_each(|at| self.deliver(now, at, may_skip));
+        (0..now.net.len()).for_each(|at| self.deliver(now, at, may_skip));
         if let NetworkModel::Pull { parked } = slice.network {
-            self.exchange_all(now, state.net.len() < parked);
+            self.exchange_all(now, now.net.len() < parked);
         }
         match slice.cutting {
-            Cutting::Heals if state.budget.cut != 0 => self.plain_step(now, Action::Heal),
-            Cutting::Breaks if state.budget.cut == 0 => self.plain_step(now, Action::Break),
+            Cutting::Heals if cut != 0 => self.plain_step(now, Action::Heal),
+            Cutting::Breaks if cut == 0 => self.plain_step(now, Action::Break),
             Cutting::Always | Cutting::Heals | Cutting::Breaks => {}
         }
-        self.reduce(&now.numbers);
+        self.reduce(now);
     }
 
     /// Reduces the successors, and drops those that then equal the present state.
@@ -131,11 +141,19 @@ impl<'a> Stepper<'a> {
 
     /// Changes a copy of the present state, and keeps the copy if it differs.
     #[inline(always)]
-    fn successor(&mut self, now: &Present, change: impl FnOnce(&mut Self, &mut NumberedState)) {
-        let mut next = NumberedState { net: self.spare.pop().unwrap_or_default(), ..now.numbers };
-        next.net.clone_from(&now.numbers.net);
+    fn successor(
+        &mut self,
+        now: &NumberedState,
+        change: impl FnOnce(&mut Self, &mut NumberedState),
+    ) {
+        let mut next = NumberedState { net: self.spare.pop().unwrap_or_default(), ..*now };
+        next.net.clone_from(&now.net);
         change(self, &mut next);
-        if next == now.numbers { self.spare.push(next.net) } else { self.found.push((0, next)) }
+        if next == *now {
+            self.spare.push(next.net)
+        } else {
+            self.found.push((Fingerprint::default(), next))
+        }
     }
 
     fn saw(&self, action: Action) {
@@ -143,24 +161,24 @@ impl<'a> Stepper<'a> {
     }
 
     /// Takes a step that is too rare for a table.
-    fn plain_step(&mut self, now: &Present, action: Action) {
+    fn plain_step(&mut self, now: &NumberedState, action: Action) {
         self.saw(action);
-        if let Some(after) = self.model.after(now.state, action) {
+        if let Some(after) = self.model.after(&self.parts.state(now), action) {
             self.successor(now, |it, next| *next = it.parts.numbers(&after));
         }
     }
 
     /// Takes the steps that this server can take by itself.
-    fn own_steps(&mut self, now: &Present, id: usize) {
-        let key = (now.numbers.servers[id], now.numbers.budget);
+    fn own_steps(&mut self, now: &NumberedState, id: usize) {
+        let key = (now.servers[id], now.budget);
         for OwnStep { action, step, budget } in self.steps.own.of(&mut self.parts, key, own_steps) {
             let clocks = match action {
                 Action::Wipe(_) => {
                     self.plain_step(now, *action);
                     continue;
                 }
-                Action::Advance(id) => now.state.clocks.advance(*id, self.model.slice.servers),
-                _ => Some(now.state.clocks),
+                Action::Advance(id) => now.clocks.advance(*id, self.model.slice.servers),
+                _ => Some(now.clocks),
             };
             let Some(clocks) = clocks else { continue };
             self.with_each_fate(now, *action, (id, *step), |next| {
@@ -169,7 +187,7 @@ impl<'a> Stepper<'a> {
         }
     }
 
-    fn advance_all(&mut self, now: &Present) {
+    fn advance_all(&mut self, now: &NumberedState) {
         self.saw(Action::AdvanceAll);
         self.successor(now, |it, next| {
             for id in 0..it.model.slice.servers {
@@ -180,24 +198,24 @@ impl<'a> Stepper<'a> {
     }
 
     /// Whether a later reduction has left dead messages behind. Even a redundant delivery drops them.
-    fn has_dead_messages(&mut self, now: &Present) -> bool {
-        let mut reduced = now.numbers.clone();
+    fn has_dead_messages(&mut self, now: &NumberedState) -> bool {
+        let mut reduced = now.clone();
         self.reducer.live.drop_the_dead(&mut self.parts, &mut reduced);
-        reduced != now.numbers
+        reduced != *now
     }
 
     /// Delivers the message at this position. With `may_skip`, a redundant delivery has no successor.
-    fn deliver(&mut self, now: &Present, at: usize, may_skip: bool) {
-        let message = now.numbers.net[at];
+    fn deliver(&mut self, now: &NumberedState, at: usize, may_skip: bool) {
+        let message = now.net[at];
         let MessagePart { it, to, .. } = self.parts.messages[message];
-        let receiver = now.numbers.servers[to];
-        if !self.can_pass(&now.numbers, message) || !self.parts.servers[receiver].has_room {
+        let receiver = now.servers[to];
+        if !self.can_pass(now, message) || !self.parts.servers[receiver].has_room {
             return;
         }
-        let step = self.arrival(&now.numbers, message);
+        let step = self.arrival(now, message);
         let action = Action::Deliver(it, Fates::ON_THEIR_WAY);
         let stays = self.model.slice.network == NetworkModel::Async;
-        if may_skip && step.server == receiver && self.is_redundant(&now.numbers, step.effect) {
+        if may_skip && step.server == receiver && self.is_redundant(now, step.effect) {
             return self.saw(action);
         }
         self.with_each_fate(now, action, (to, step), |next| {
@@ -222,13 +240,14 @@ impl<'a> Stepper<'a> {
     }
 
     /// Sends each request that is due. It arrives at once, or is parked.
-    fn exchange_all(&mut self, now: &Present, parks: bool) {
-        let (slice, servers) = (&self.model.slice, &now.numbers.servers);
+    fn exchange_all(&mut self, now: &NumberedState, parks: bool) {
+        let (slice, servers) = (&self.model.slice, &now.servers);
         let arrives = servers.map(|it| slice.delivers_at_once() && self.parts.servers[it].has_room);
         let loses = slice.loses_requests() && (parks || slice.delivers_at_once());
+        let budget = *self.parts.budgets.value(now.budget);
         let mut due = [&[][..]; MAX_SERVERS];
         for from in 0..slice.servers {
-            let is_open = |to| now.state.budget.is_open(NodeId(from as u64), NodeId(to as u64));
+            let is_open = |to| budget.is_open(NodeId(from as u64), NodeId(to as u64));
             let receivers =
                 (0..slice.servers).filter(|to| is_open(*to) && (parks || loses || arrives[*to]));
             let key = (servers[from], receivers.fold(0, |bits, to| bits | 1 << to));
@@ -236,12 +255,12 @@ impl<'a> Stepper<'a> {
         }
         let due = due[..slice.servers].iter().copied().flatten();
         for request in due.clone() {
-            self.steps.arrivals.0.prefetch(&self.arrival_key(&now.numbers, request.message));
+            self.steps.arrivals.prefetch(&self.arrival_key(now, request.message));
         }
         for &DueRequest { what, message, step } in due {
             let MessagePart { from, to, may_be_late, .. } = self.parts.messages[message];
             let (sender, receiver) = (NodeId(from as u64), NodeId(to as u64));
-            let broken = now.state.broken.union(self.parts.effects.value(step.effect).broken);
+            let broken = now.broken.union(self.parts.effects.value(step.effect).broken);
             let send = |next: &mut NumberedState| {
                 (next.servers[from], next.broken) = (step.server, broken)
             };
@@ -254,7 +273,7 @@ impl<'a> Stepper<'a> {
             }
             if arrives[to] {
                 let action = Action::Exchange(sender, receiver, what, Fates::ON_THEIR_WAY);
-                let step = self.arrival(&now.numbers, message);
+                let step = self.arrival(now, message);
                 self.with_each_fate(now, action, (to, step), send);
             }
             if loses {
@@ -285,7 +304,7 @@ impl<'a> Stepper<'a> {
     /// Takes the step once for each combination of fates of the messages that it sends.
     fn with_each_fate(
         &mut self,
-        now: &Present,
+        now: &NumberedState,
         action: Action,
         (id, step): (usize, NumberedResult),
         prepare: impl Fn(&mut NumberedState),
@@ -294,8 +313,7 @@ impl<'a> Stepper<'a> {
         let all = match self.model.slice.network {
             NetworkModel::Async => &[Fates::ON_THEIR_WAY],
             NetworkModel::Pull { parked } => {
-                let under_way =
-                    now.state.net.len() - usize::from(matches!(action, Action::Deliver(..)));
+                let under_way = now.net.len() - usize::from(matches!(action, Action::Deliver(..)));
                 let room = parked.saturating_sub(under_way) as u32;
                 self.steps.fates.of(&mut self.parts, (step.effect, room), possible_fates)
             }
@@ -362,7 +380,7 @@ fn own_steps(parts: &mut Parts, (server, budget): (Id, Id)) -> &'static [OwnStep
         step: parts.step(&outcome),
         budget: parts.budget(budget),
     });
-    numbered.collect::<Vec<_>>().leak()
+    interned_list(numbered.collect())
 }
 
 fn tick(parts: &mut Parts, (server, budget): (Id, Id)) -> NumberedResult {
@@ -383,12 +401,12 @@ fn requests(parts: &mut Parts, (server, receivers): (Id, u32)) -> &'static [DueR
             }
         }
     }
-    due.leak()
+    interned_list(due)
 }
 
 fn possible_fates(parts: &mut Parts, (effect, room): (Id, u32)) -> &'static [Fates] {
     let sent: Vec<_> = parts.effects[effect].iter().map(|id| parts.messages[*id].it).collect();
-    parts.model.possible_fates(&sent, room as usize).collect::<Vec<_>>().leak()
+    interned_list(parts.model.possible_fates(&sent, room as usize).collect())
 }
 
 /// The history with these events, and the claims that they violate.

@@ -1,9 +1,10 @@
 //! Numbers the parts of states: servers, messages, histories and budgets.
 //!
-//! Some thousand distinct parts make up millions of states. Each thread of a search gives them small
+//! Some thousand distinct parts make up millions of states. A search gives them small
 //! numbers, and keeps what the search asks about a part beside its number.
 
-use std::hash::Hash;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU32, Ordering};
 
 use quorate_spec::property::ClaimSet;
 use quorate_spec::property::history::{Event, History};
@@ -11,19 +12,18 @@ use quorate_spec::{Envelope, Kind};
 use quorate_testbed::server::Server;
 use smallvec::SmallVec;
 
+use super::numbering::{Id, Numbering};
 use crate::server::clocks::{Leeway, TimeShift};
-use crate::server::intern::{Interned, content_hash};
+use crate::server::fingerprint::Fingerprint;
+use crate::server::intern::Interned;
 use crate::server::{Reaction, in_order};
-use crate::state_space::flat_map::FlatMap;
 use crate::state_space::model::SliceModel;
 use crate::state_space::reduce::symmetry::{Code, keys_of_message};
 use crate::state_space::state::{Budget, MAX_SERVERS, Net, State, link};
-
-/// The number of a part.
-pub(super) type Id = u32;
+use crate::state_space::verdicts::cut_fingerprint;
 
 /// A state whose parts are numbers.
-#[derive(Clone, PartialEq, Eq)]
+#[derive(Clone, PartialEq, Eq, Default)]
 pub(crate) struct NumberedState {
     pub(super) servers: [Id; MAX_SERVERS],
     pub(super) history: Id,
@@ -60,7 +60,7 @@ impl NumberedState {
 /// What the search asks about a server.
 #[derive(Clone, Copy)]
 pub(super) struct ServerPart {
-    fingerprint: u64,
+    pub(super) fingerprint: Fingerprint,
     pub(super) signature: u64,
     /// The server that it voted for, if that is another one.
     pub(super) candidate: Option<u8>,
@@ -84,21 +84,23 @@ pub(super) struct ServerPart {
 #[derive(Clone, Copy)]
 pub(super) struct MessagePart {
     pub(super) it: Interned<Envelope>,
-    fingerprint: u64,
+    pub(super) fingerprint: Fingerprint,
+    /// The hash by which messages are sorted first.
+    pub(super) order: u64,
     /// What the message adds to the keys by which its sender and its receiver are sorted.
     pub(super) keys: [u64; 2],
     pub(super) from: usize,
     pub(super) to: usize,
     /// The link of a request, as a bit. No bit for a reply.
     pub(super) link: u64,
-    /// How many messages from this sender to this receiver have a lower number.
+    /// A small number that no other message from this sender to this receiver has.
     pub(super) rank: u32,
     pub(super) asks_for_vote: bool,
     pub(super) may_be_late: bool,
 }
 
 /// An outcome whose parts are numbers.
-#[derive(Clone, Copy)]
+#[derive(Clone, Copy, PartialEq, Eq, Hash)]
 pub(super) struct NumberedResult {
     pub(super) server: Id,
     pub(super) effect: Id,
@@ -115,56 +117,27 @@ pub(super) struct Effect {
     pub(super) moved: TimeShift,
 }
 
-/// Distinct values, each with a number and what the search asks about it.
-pub(super) struct Numbering<T, P> {
-    numbers: FlatMap<T, Id>,
-    values: Vec<T>,
-    parts: Vec<P>,
+/// The fingerprints of a budget, and of its cut links alone.
+#[derive(Clone, Copy)]
+pub(super) struct BudgetPart {
+    pub(super) whole: Fingerprint,
+    cut: Fingerprint,
 }
 
-impl<T, P> Default for Numbering<T, P> {
-    fn default() -> Self {
-        Numbering { numbers: FlatMap::default(), values: Vec::new(), parts: Vec::new() }
-    }
-}
-
-impl<T: Clone + Eq + Hash, P> Numbering<T, P> {
-    pub(super) fn number(&mut self, value: &T, part: impl FnOnce() -> P) -> Id {
-        if let Some(id) = self.numbers.get(value) {
-            return *id;
-        }
-        let id = self.parts.len() as Id;
-        self.parts.push(part());
-        self.values.push(value.clone());
-        *self.numbers.get_or_insert(value.clone(), id)
-    }
-
-    /// The value that has this number.
-    pub(super) fn value(&self, id: Id) -> &T {
-        &self.values[id as usize]
-    }
-}
-
-impl<T, P> std::ops::Index<Id> for Numbering<T, P> {
-    type Output = P;
-    fn index(&self, id: Id) -> &P {
-        &self.parts[id as usize]
-    }
-}
-
-/// All parts that one thread has met.
+/// One thread's view of the parts. Its clones share their numbers.
+#[derive(Clone)]
 pub(crate) struct Parts<'a> {
-    pub(super) model: &'a SliceModel,
+    pub(crate) model: &'a SliceModel,
     pub(super) servers: Numbering<Interned<Server>, ServerPart>,
     pub(super) messages: Numbering<Interned<Envelope>, MessagePart>,
-    pub(super) histories: Numbering<Interned<History>, u64>,
-    pub(super) budgets: Numbering<Budget, u64>,
+    pub(super) histories: Numbering<Interned<History>, Fingerprint>,
+    pub(super) budgets: Numbering<Budget, BudgetPart>,
     /// Each effect, with the messages that it sends.
     pub(super) effects: Numbering<Effect, &'static [Id]>,
     sent: Numbering<Vec<Id>, &'static [Id]>,
     pub(super) events: Numbering<Vec<Event>, ()>,
     pub(super) renamings: Numbering<Code, ()>,
-    ranks: [[u32; MAX_SERVERS]; MAX_SERVERS],
+    ranks: Arc<[[AtomicU32; MAX_SERVERS]; MAX_SERVERS]>,
 }
 
 impl<'a> Parts<'a> {
@@ -183,15 +156,26 @@ impl<'a> Parts<'a> {
         }
     }
 
+    /// Learns the numbers that other threads have given. Call it before using one of them.
+    #[inline]
+    pub(crate) fn catch_up(&mut self) {
+        self.servers.catch_up();
+        self.messages.catch_up();
+        self.histories.catch_up();
+        self.budgets.catch_up();
+        self.effects.catch_up();
+        self.events.catch_up();
+    }
+
     pub(super) fn server(&mut self, it: Interned<Server>) -> Id {
         let model = self.model;
-        self.servers.number(&it, || {
+        self.servers.number(&it, &self.model.cache_memory, || {
             let (node, id) = (&it.node, it.node.id());
             let term = it.disk.reported.hard_state.current_term;
             let candidate = node.voted_for().filter(|candidate| *candidate != id);
             let sync = |crashes| model.delivery(&Budget { crashes, ..Budget::default() }, it).sync;
             ServerPart {
-                fingerprint: mixed(0, it.content()),
+                fingerprint: it.fingerprint(),
                 signature: if model.slice.symmetric { it.signature() } else { 0 },
                 is_unsorted: in_order(it) != it,
                 candidate: candidate.map(|id| id.0 as u8),
@@ -206,17 +190,17 @@ impl<'a> Parts<'a> {
     }
 
     pub(super) fn message(&mut self, it: Interned<Envelope>) -> Id {
-        self.messages.number(&it, || {
+        self.messages.number(&it, &self.model.cache_memory, || {
             let (from, to, kind) = (it.from.0 as usize, it.to.0 as usize, it.message.body.kind());
-            self.ranks[from][to] += 1;
             MessagePart {
                 it,
-                fingerprint: mixed(1, it.content()),
+                fingerprint: it.fingerprint(),
+                order: it.content(),
                 keys: keys_of_message(it),
                 from,
                 to,
                 link: if kind.is_request() { link(it.from, it.to) } else { 0 },
-                rank: self.ranks[from][to] - 1,
+                rank: self.ranks[from][to].fetch_add(1, Ordering::Relaxed),
                 asks_for_vote: kind == Kind::RequestVote,
                 may_be_late: self.model.may_be_late(it),
             }
@@ -224,19 +208,23 @@ impl<'a> Parts<'a> {
     }
 
     pub(super) fn history(&mut self, it: Interned<History>) -> Id {
-        self.histories.number(&it, || mixed(2, it.content()))
+        self.histories.number(&it, &self.model.cache_memory, || it.fingerprint())
     }
 
     pub(super) fn budget(&mut self, it: Budget) -> Id {
-        self.budgets.number(&it, || mixed(3, content_hash(&it)))
+        self.budgets.number(&it, &self.model.cache_memory, || BudgetPart {
+            whole: Fingerprint::of("budget", &it),
+            cut: cut_fingerprint(it.cut),
+        })
     }
 
     pub(super) fn step(&mut self, it: &Reaction) -> NumberedResult {
         let messages: Vec<Id> = it.sent.iter().map(|envelope| self.message(*envelope)).collect();
-        let sent = self.sent.number(&messages, || messages.clone().leak());
-        let events = (!it.events.is_empty()).then(|| self.events.number(&it.events, || ()));
+        let memory = &self.model.cache_memory;
+        let sent = self.sent.number(&messages, memory, || messages.clone().leak());
+        let events = (!it.events.is_empty()).then(|| self.events.number(&it.events, memory, || ()));
         let effect = Effect { sent, events, broken: it.broken, moved: it.moved };
-        let effect = self.effects.number(&effect, || self.sent[sent]);
+        let effect = self.effects.number(&effect, memory, || self.sent[sent]);
         NumberedResult { server: self.server(it.server), effect }
     }
 
@@ -266,31 +254,33 @@ impl<'a> Parts<'a> {
         }
     }
 
-    /// A 64-bit hash of the state, the same in every thread and in every run.
-    pub(crate) fn fingerprint(&self, state: &NumberedState) -> u64 {
-        let count = self.model.slice.servers;
-        let mut sum = self.histories[state.history].wrapping_add(self.budgets[state.budget]);
-        // Servers and messages contain their ids, so the sum depends on their positions.
-        for id in &state.servers[..count] {
-            sum = sum.wrapping_add(self.servers[*id].fingerprint);
-        }
+    /// The fingerprint of the servers and the history. Steps that only move messages keep it.
+    #[inline]
+    pub(crate) fn core_fingerprint(&self, state: &NumberedState) -> Fingerprint {
+        // Servers and messages contain their ids, so a sum depends on their positions.
+        let servers = state.servers[..self.model.slice.servers].iter();
+        servers.fold(self.histories[state.history], |sum, id| sum + self.servers[*id].fingerprint)
+    }
+
+    /// The fingerprint of the whole state.
+    pub(crate) fn fingerprint(&self, state: &NumberedState) -> Fingerprint {
+        let mut sum = self.core_fingerprint(state) + self.budgets[state.budget].whole;
         for id in &state.net {
-            sum = sum.wrapping_add(self.messages[*id].fingerprint);
+            sum = sum + self.messages[*id].fingerprint;
         }
         if !state.broken.is_empty() {
-            sum = sum.wrapping_add(mixed(4, content_hash(&state.broken)));
+            sum = sum + Fingerprint::of("broken", &state.broken);
         }
-        sum.wrapping_add(mixed(5, state.clocks.packed()))
+        if state.clocks.has_time() {
+            sum = sum + Fingerprint::of_bytes(&state.clocks.packed().to_le_bytes(), 1);
+        }
+        sum
     }
-}
 
-/// Mixes the hash of a part with its kind, so that a sum of such hashes is a good hash too.
-fn mixed(kind: u64, hash: u64) -> u64 {
-    let folded = |value: u64, by: u64| {
-        let wide = u128::from(value) * u128::from(by);
-        wide as u64 ^ (wide >> 64) as u64
-    };
-    let kind = (kind + 1).wrapping_mul(0x9E37_79B9_7F4A_7C15);
-    let once = folded(hash ^ kind, 0xD6E8_FEB8_6659_FD93).wrapping_add(kind);
-    folded(once.rotate_left(29), 0xA076_1D64_78BD_642F)
+    /// Does what [`SliceModel::false_claims`] does.
+    pub(crate) fn false_claims(&self, state: &NumberedState) -> ClaimSet {
+        let key = self.core_fingerprint(state) + self.budgets[state.budget].cut;
+        let verdict = self.model.verdicts.by_key(self.model, key, || self.state(state));
+        state.broken.union(verdict).intersection(self.model.slice.claims)
+    }
 }

@@ -3,8 +3,9 @@
 use quorate_spec::{Envelope, Term};
 
 use super::live_messages::LiveMessages;
-use super::memo::{ColumnMemo, Memo};
-use super::parts::{Id, NumberedState, Parts};
+use super::memo::Memo;
+use super::numbering::Id;
+use super::parts::{NumberedState, Parts};
 use crate::server::in_order;
 use crate::state_space::model::SliceModel;
 use crate::state_space::reduce::old_times::Timeless;
@@ -19,18 +20,18 @@ type NameArray = [u8; MAX_SERVERS];
 const UNCHANGED: NameArray = [0, 1, 2, 3, 4, 5, 6];
 
 /// One thread's tables of reductions.
-#[derive(Default)]
+#[derive(Clone, Default)]
 pub(super) struct Reducer {
     pub(super) live: LiveMessages,
     counted_votes: Memo<(Id, Id), bool>,
-    without_votes: ColumnMemo<Id>,
-    without_past: ColumnMemo<Id>,
-    timeless_servers: ColumnMemo<Id>,
-    timeless_messages: ColumnMemo<Id>,
+    without_votes: Memo<(Id, u32), Id>,
+    without_past: Memo<(Id, u32), Id>,
+    timeless_servers: Memo<(Id, u32), Id>,
+    timeless_messages: Memo<(Id, u32), Id>,
     sorted_gates: Memo<Id, Id>,
-    renamed_servers: ColumnMemo<Id>,
-    renamed_messages: ColumnMemo<Id>,
-    renamed_histories: ColumnMemo<Id>,
+    renamed_servers: Memo<(Id, u32), Id>,
+    renamed_messages: Memo<(Id, u32), Id>,
+    renamed_histories: Memo<(Id, u32), Id>,
     terms_fall: bool,
 }
 
@@ -153,7 +154,7 @@ impl Reducer {
 
     fn rename(&mut self, parts: &mut Parts, state: &mut NumberedState, names: NameArray) {
         let names = &names[..parts.model.slice.servers];
-        let code = parts.renamings.number(&Code::of(names), || ());
+        let code = parts.renamings.number(&Code::of(names), &parts.model.cache_memory, || ());
         for (server, new) in state.servers.into_iter().zip(names) {
             state.servers[usize::from(*new)] =
                 self.renamed_servers.of(parts, (server, code), |parts, (server, code)| {

@@ -1,0 +1,142 @@
+//! The first phase of a round: threads check states, and compute their successors.
+
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering::Relaxed};
+
+use quorate_spec::property::{Claim, ClaimSet};
+
+use super::Rejects;
+use super::batch::{Batch, StateId, Way};
+use super::store::CHUNK;
+use super::threads::on_each;
+use crate::server::fingerprint::Fingerprint;
+use crate::state_space::stepper::{NumberedState, Parts, Stepper};
+
+/// How many of its latest successors a thread remembers. Most duplicates are among them.
+const RECENT: usize = 1 << 15;
+
+/// What a thread keeps from round to round.
+#[derive(Clone)]
+pub(super) struct Expander<'a> {
+    pub(super) stepper: Stepper<'a>,
+    recent: Vec<Fingerprint>,
+}
+
+/// What to do with each state of a level.
+#[derive(Clone, Copy)]
+pub(super) struct Task<'a> {
+    /// The claims that have not failed yet.
+    pub(super) open: ClaimSet,
+    pub(super) fatal: ClaimSet,
+    pub(super) rejects: Option<Rejects<'a>>,
+    /// Whether the search needs the successors.
+    pub(super) goes_on: bool,
+    /// This worker, and the number of all workers.
+    pub(super) position: (usize, usize),
+}
+
+/// What a thread found in one chunk of states.
+pub(super) struct Expanded {
+    /// The number of the chunk's first state.
+    pub(super) first: u64,
+    /// The successors that may be new, for each worker.
+    pub(super) batches: Vec<Batch>,
+    /// The number of successors of each state.
+    pub(super) successors: Vec<u32>,
+    /// Each false claim with its state, in the order of the states.
+    pub(super) violations: Vec<(Claim, StateId)>,
+    /// The first rejected state. The chunk ends there.
+    pub(super) rejected: Option<StateId>,
+}
+
+/// The worker that owns a state. States with the same servers and history share their verdict, so they
+/// have one owner, and only that worker computes the verdict.
+pub(super) fn owner(parts: &Parts, state: &NumberedState, workers: usize) -> usize {
+    if workers == 1 { 0 } else { parts.core_fingerprint(state).place(1, workers) }
+}
+
+/// Expands the chunks, which begin at state `first`. Returns the results in order, and whether `hook`
+/// has asked to stop. After that or a rejected state, later chunks may be missing.
+pub(super) fn expand_all(
+    expanders: &mut [Expander<'_>],
+    (chunks, first): (&[Vec<u8>], u64),
+    task: Task<'_>,
+    hook: &dyn Fn() -> bool,
+) -> (Vec<Expanded>, bool) {
+    let (next, stopped) = (AtomicUsize::new(0), AtomicBool::new(false));
+    let work = |expander: &mut Expander<'_>, hook: &dyn Fn() -> bool| {
+        let mut done = Vec::new();
+        expander.stepper.parts.catch_up();
+        loop {
+            let at = next.fetch_add(1, Relaxed);
+            let expand =
+                |chunk: &Vec<u8>| expander.expand(chunk, first + (at * CHUNK) as u64, task);
+            done.extend(chunks.get(at).map(expand));
+            if !hook() {
+                stopped.store(true, Relaxed);
+            }
+            let rejected = done.last().is_some_and(|it: &Expanded| it.rejected.is_some());
+            if rejected || stopped.load(Relaxed) || at >= chunks.len() {
+                // Other threads have taken all earlier chunks, and finish them.
+                next.store(chunks.len(), Relaxed);
+                return done;
+            }
+        }
+    };
+    let busy = expanders.iter_mut().take(chunks.len().max(1));
+    let done = on_each(busy, |it| work(it, hook), |it| work(it, &|| true));
+    let mut done: Vec<Expanded> = done.into_iter().flatten().collect();
+    done.sort_unstable_by_key(|it| it.first);
+    (done, stopped.into_inner())
+}
+
+impl<'a> Expander<'a> {
+    pub(super) fn new(stepper: Stepper<'a>) -> Expander<'a> {
+        Expander { stepper, recent: vec![Fingerprint::default(); RECENT] }
+    }
+
+    fn expand(&mut self, mut chunk: &[u8], first: u64, task: Task<'_>) -> Expanded {
+        let (worker, workers) = task.position;
+        let batches = (0..workers).map(|_| Batch(Vec::with_capacity(8 * chunk.len() / workers)));
+        let (successors, violations) = (Vec::with_capacity(CHUNK), Vec::new());
+        let mut found =
+            Expanded { first, batches: batches.collect(), successors, violations, rejected: None };
+        let mut state = NumberedState::default();
+        while !chunk.is_empty() {
+            let parts = &self.stepper.parts;
+            parts.unpack(&mut chunk, &mut state);
+            let id = StateId { number: first + found.successors.len() as u64, worker };
+            if task.rejects.is_some_and(|rejects| rejects(&parts.state(&state))) {
+                found.rejected = Some(id);
+                break;
+            }
+            let failing = if task.open.is_empty() { task.open } else { parts.false_claims(&state) };
+            let broken = failing.intersection(task.open);
+            if !broken.is_empty() {
+                found.violations.extend(broken.iter().map(|claim| (claim, id)));
+            }
+            let goes_on = task.goes_on && failing.intersection(task.fatal).is_empty();
+            let count = if goes_on { self.step(&state, id, &mut found.batches) } else { 0 };
+            found.successors.push(count as u32);
+        }
+        found
+    }
+
+    /// Adds the state's successors to their owners' batches, and returns their number. A thread takes
+    /// chunks in order, so a successor that it leaves out has an earlier way.
+    fn step(&mut self, state: &NumberedState, id: StateId, batches: &mut [Batch]) -> usize {
+        self.stepper.step_from(state);
+        let Stepper { parts, found, .. } = &mut self.stepper;
+        for (fingerprint, _) in &*found {
+            std::hint::black_box(self.recent[fingerprint.place(0, RECENT)].0[0]);
+        }
+        for (at, (fingerprint, next)) in found.iter_mut().enumerate() {
+            let recent = &mut self.recent[fingerprint.place(0, RECENT)];
+            if std::mem::replace(recent, *fingerprint) != *fingerprint {
+                parts.sort_net(next);
+                let batch = &mut batches[owner(parts, next, batches.len())];
+                batch.push(parts, (*fingerprint, Way::new(Some(id), at)), next);
+            }
+        }
+        found.len()
+    }
+}

@@ -1,0 +1,69 @@
+//! Divides the memory between fingerprints and caches, so that the process stays below its limit.
+//!
+//! The distinct servers and messages cannot be counted in bytes, and an allocator keeps some freed
+//! memory. So the plan follows what the system reports for the whole process.
+
+use super::seen::Seen;
+use crate::search::progress::{resident_memory, usable_memory};
+use crate::search::resources::{Resources, SearchError};
+use crate::state_space::slots::CacheMemory;
+
+/// Caches may have this many bytes, and [`CACHE_BYTES_A_STATE`] for each state.
+const CACHE_BYTES: u64 = 128 << 20;
+const CACHE_BYTES_A_STATE: u64 = 6;
+
+/// For each byte by which the process grows in the last fifth of its limit, the tables give up this
+/// many. So they are gone when the process reaches the limit.
+const GIVEN_UP: u64 = 4;
+
+pub(super) struct MemoryPlan {
+    limit: Option<u64>,
+    table_bytes: Option<usize>,
+    /// The bytes for fingerprints and caches together.
+    share: u64,
+    /// The most that the process has had in the last fifth of its limit.
+    highest: u64,
+}
+
+impl MemoryPlan {
+    pub(super) fn new(resources: &Resources) -> MemoryPlan {
+        let available = || Some(usable_memory()? / 4 * 3);
+        let limit = resources.memory.or_else(available);
+        // Where the system reports no memory, the share stays at half of the limit.
+        let share = limit.map_or(u64::MAX, |limit| limit / 2);
+        MemoryPlan { limit, table_bytes: resources.table_bytes, share, highest: 0 }
+    }
+
+    /// Sets the limits of the tables for the next round, in a worker with this many states.
+    pub(super) fn apply(
+        &mut self,
+        states: u64,
+        seen: &mut Seen,
+        caches: &CacheMemory,
+    ) -> Result<(), SearchError> {
+        if let Some(bytes) = self.table_bytes {
+            caches.set_limit(bytes);
+            return seen.set_limit(bytes);
+        }
+        if let Some((limit, resident)) = self.limit.zip(resident_memory()) {
+            if resident > limit {
+                return Err(SearchError::Memory(limit));
+            }
+            self.follow(resident, limit / 5 * 4, (seen.bytes() + caches.used()) as u64);
+        }
+        let for_caches = (CACHE_BYTES + CACHE_BYTES_A_STATE * states).min(self.share / 2);
+        let bytes = |bytes: u64| usize::try_from(bytes).unwrap_or(usize::MAX);
+        caches.set_limit(bytes(for_caches));
+        seen.set_limit(bytes(self.share - for_caches))
+    }
+
+    fn follow(&mut self, resident: u64, target: u64, tables: u64) {
+        if resident < target {
+            (self.share, self.highest) = (tables + (target - resident), target);
+        } else if resident > self.highest {
+            let growth = resident - self.highest.max(target);
+            self.share = self.share.min(tables).saturating_sub(GIVEN_UP * growth);
+            self.highest = resident;
+        }
+    }
+}

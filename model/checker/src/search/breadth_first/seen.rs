@@ -1,0 +1,172 @@
+//! The fingerprints of all states that a worker has found.
+//!
+//! They are split into shards. Each shard grows by itself, so growing needs little extra memory, and
+//! threads insert into different shards without locks. A shard that may not grow moves to the disk.
+
+use std::path::{Path, PathBuf};
+
+use super::spilled::Spilled;
+use super::threads::on_each;
+use crate::search::resources::SearchError;
+use crate::server::fingerprint::Fingerprint;
+
+const SHARDS: usize = 64;
+
+/// The word of a fingerprint that chooses its shard. Word 0 chooses the slot.
+const SHARD_WORD: usize = 2;
+
+/// Each inserting thread reads all fingerprints of a round, so more threads would gain nothing.
+const MOST_THREADS: usize = 16;
+
+/// Fewer fingerprints than this are not worth another thread.
+const FOR_A_THREAD: usize = 2048;
+
+/// So many slots are loaded at the same time.
+const AHEAD: usize = 32;
+
+const FREE: Fingerprint = Fingerprint([0; 3]);
+
+pub(super) struct Seen {
+    shards: Vec<Shard>,
+    /// The bytes that each shard may have in memory.
+    most: usize,
+    directory: PathBuf,
+}
+
+/// Open addressing with linear probing, between 60 and 80 % full.
+struct Shard {
+    slots: Vec<Fingerprint>,
+    len: usize,
+    spilled: Option<Spilled>,
+}
+
+impl Seen {
+    /// An empty set, which spills into this directory.
+    pub(super) fn new(directory: &Path) -> Seen {
+        // The sizes differ, so that the shards do not all grow at the same time.
+        let shard = |at| Shard { slots: vec![FREE; 24 + at / 8], len: 0, spilled: None };
+        Seen {
+            shards: (0..SHARDS).map(shard).collect(),
+            most: usize::MAX,
+            directory: directory.into(),
+        }
+    }
+
+    /// The bytes in memory.
+    pub(super) fn bytes(&self) -> usize {
+        self.shards.iter().map(Shard::bytes).sum()
+    }
+
+    /// How many fingerprints are on the disk.
+    pub(super) fn spilled(&self) -> u64 {
+        self.shards.iter().filter_map(|shard| shard.spilled.as_ref()).map(Spilled::len).sum()
+    }
+
+    /// Limits the memory, and spills the shards that have more.
+    pub(super) fn set_limit(&mut self, bytes: usize) -> Result<(), SearchError> {
+        self.most = bytes / SHARDS;
+        let mut large =
+            self.shards.iter_mut().filter(|shard| shard.bytes() > self.most.max(1 << 16));
+        large.try_for_each(|shard| shard.spill(self.most, &self.directory))
+    }
+
+    /// Inserts the fingerprints in their order. Returns for each one whether it was new.
+    pub(super) fn insert_all(
+        &mut self,
+        fingerprints: &[Fingerprint],
+        threads: usize,
+    ) -> Result<Vec<bool>, SearchError> {
+        let threads = threads.min(MOST_THREADS).min(fingerprints.len() / FOR_A_THREAD).max(1);
+        let each = SHARDS.div_ceil(threads);
+        let (most, directory) = (self.most, self.directory.as_path());
+        let insert = |(nth, shards): (usize, &mut [Shard])| {
+            let shard_of =
+                |at: usize| fingerprints[at].place(SHARD_WORD, SHARDS).wrapping_sub(nth * each);
+            let (mut mine, mut count) = (vec![0; fingerprints.len() + 1], 0);
+            for at in 0..fingerprints.len() {
+                mine[count] = at as u32;
+                count += usize::from(shard_of(at) < shards.len());
+            }
+            let mut new = Vec::new();
+            for group in mine[..count].chunks(AHEAD) {
+                let group = || group.iter().map(|at| *at as usize);
+                group().for_each(|at| shards[shard_of(at)].prefetch(fingerprints[at]));
+                for at in group() {
+                    if shards[shard_of(at)].insert(fingerprints[at], most, directory)? {
+                        new.push(at as u32);
+                    }
+                }
+            }
+            Ok(new)
+        };
+        let mut is_new = vec![false; fingerprints.len()];
+        for new in on_each(self.shards.chunks_mut(each).enumerate(), insert, insert) {
+            new?.into_iter().for_each(|at| is_new[at as usize] = true);
+        }
+        Ok(is_new)
+    }
+}
+
+impl Shard {
+    fn bytes(&self) -> usize {
+        size_of_val(self.slots.as_slice()) + self.spilled.as_ref().map_or(0, Spilled::bytes)
+    }
+
+    #[inline]
+    fn prefetch(&self, fingerprint: Fingerprint) {
+        std::hint::black_box(self.slots[fingerprint.place(0, self.slots.len())].0[0]);
+    }
+
+    /// The slot that holds the fingerprint, or the free slot in which it belongs.
+    #[inline]
+    fn slot(&mut self, fingerprint: Fingerprint) -> &mut Fingerprint {
+        let mut at = fingerprint.place(0, self.slots.len());
+        while self.slots[at] != FREE && self.slots[at] != fingerprint {
+            at = if at + 1 == self.slots.len() { 0 } else { at + 1 };
+        }
+        &mut self.slots[at]
+    }
+
+    #[inline]
+    fn insert(
+        &mut self,
+        new: Fingerprint,
+        most: usize,
+        directory: &Path,
+    ) -> Result<bool, SearchError> {
+        if 5 * self.len >= 4 * self.slots.len() {
+            self.make_room(most, directory)?;
+        }
+        let new = if new == FREE { Fingerprint([1, 0, 0]) } else { new };
+        if std::mem::replace(self.slot(new), new) == new {
+            return Ok(false);
+        }
+        // A fingerprint from the disk also stays in memory, because it is likely to come again.
+        self.len += 1;
+        self.spilled.as_mut().map_or(Ok(true), |spilled| Ok(!spilled.contains(new)?))
+    }
+
+    #[cold]
+    fn make_room(&mut self, most: usize, directory: &Path) -> Result<(), SearchError> {
+        let more = self.slots.len() / 3;
+        if self.bytes() + more * Fingerprint::BYTES > most {
+            return self.spill(most, directory);
+        }
+        let slots = vec![FREE; self.slots.len() + more];
+        for old in std::mem::replace(&mut self.slots, slots).into_iter().filter(|it| *it != FREE) {
+            *self.slot(old) = old;
+        }
+        Ok(())
+    }
+
+    /// Merges the table into the shard's file. The filter may use half of the memory, and the new
+    /// table starts with a quarter.
+    fn spill(&mut self, most: usize, directory: &Path) -> Result<(), SearchError> {
+        let mut sorted = std::mem::take(&mut self.slots);
+        sorted.retain(|it| *it != FREE);
+        sorted.sort_unstable();
+        self.spilled = Some(Spilled::merged(self.spilled.take(), sorted, most / 2, directory)?);
+        (self.slots, self.len) = (vec![FREE; (most / 4 / Fingerprint::BYTES).max(64)], 0);
+        Ok(())
+    }
+}

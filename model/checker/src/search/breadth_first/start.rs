@@ -1,0 +1,92 @@
+//! Starts a worker at the initial states, or where its checkpoint ends.
+
+use stateright::Model;
+
+use super::batch::{Batch, Way};
+use super::checkpoint::CheckpointDirectory;
+use super::expand::owner;
+use super::identity::Identity;
+use super::run::{Position, Run};
+use super::store::Store;
+use crate::search::resources::{Resources, SearchError};
+use crate::server::fingerprint::Fingerprint;
+
+/// So many fingerprints of a checkpoint are inserted at a time.
+const RESTORED: usize = 1 << 17;
+
+impl Run<'_> {
+    /// Fills the store with the first level to check.
+    pub(super) fn start(&mut self, resources: &Resources) -> Result<Position, SearchError> {
+        let (me, workers) = self.team.position;
+        if workers == 1 && resources.checkpoint.is_none() {
+            return self.admit_initial_states();
+        }
+        let identity = Identity::of(self.search, self.model, workers)?;
+        self.meet(&identity, resources.checkpoint.is_some())?;
+        let Some(root) = &resources.checkpoint else { return self.admit_initial_states() };
+        let directory = CheckpointDirectory::lock(root, me, identity)?;
+        let latest = self.team.gather(directory.latest()?)?;
+        let depth = latest.iter().copied().min().flatten();
+        // A worker is at most one level ahead. Otherwise, another one has lost its files.
+        let next = depth.map_or(0, |depth| depth + 1);
+        if latest.iter().any(|it| *it > Some(next)) {
+            let behind = latest.iter().position(|it| *it == depth).unwrap_or(me);
+            return Err(SearchError::Refused(format!(
+                "the checkpoint of worker {behind} is missing or older than the others: restore it, or \
+                 remove them all to start again"
+            )));
+        }
+        self.store = Store::temporary(&directory.path);
+        let parts = &mut self.expanders[0].stepper.parts;
+        let (checkpoint, position) = directory.open(depth, &mut self.store, parts)?;
+        self.checkpoint = Some(checkpoint);
+        let Some(position) = position else { return self.admit_initial_states() };
+        self.restore_fingerprints()?;
+        self.model.coverage().absorb_saved(position.coverage.clone());
+        self.found.continued = Some((position.depth, position.seconds));
+        Ok(position)
+    }
+
+    /// Refuses workers that would search something else.
+    fn meet(&mut self, identity: &Identity, saves: bool) -> Result<(), SearchError> {
+        let own = (identity.clone(), (self.search.limit, self.search.depth, saves));
+        for (worker, (theirs, options)) in self.team.gather(own.clone())?.iter().enumerate() {
+            let options = || (*options != own.1).then(|| "other limits or --checkpoint".to_owned());
+            if let Some(other) = identity.difference(theirs).or_else(options) {
+                let advice = "give every worker the same program and arguments";
+                return Err(SearchError::Refused(format!("worker {worker} has {other}: {advice}")));
+            }
+        }
+        Ok(())
+    }
+
+    fn admit_initial_states(&mut self) -> Result<Position, SearchError> {
+        let (me, workers) = self.team.position;
+        let (parts, mut mine) = (&mut self.expanders[0].stepper.parts, Batch::default());
+        let initial = self.model.init_states();
+        for (at, state) in initial.iter().enumerate() {
+            let state = parts.numbers(state);
+            if owner(parts, &state, workers) == me {
+                mine.push(parts, (parts.fingerprint(&state), Way::new(None, at)), &state);
+            }
+        }
+        self.store.admit(&[mine], 1)?;
+        let shares = self.team.gather(self.store.len())?;
+        let count = initial.len();
+        Ok(Position { shares, generated: count, widths: (0, count), ..Position::default() })
+    }
+
+    fn restore_fingerprints(&mut self) -> Result<(), SearchError> {
+        let states = self.store.len();
+        let Store { seen, journal: Some(journal), .. } = &mut self.store else { return Ok(()) };
+        let mut journal = journal.reader();
+        while !journal.is_at_end() {
+            self.memory.apply(states, seen, &self.model.cache_memory)?;
+            let bytes = journal.bytes(RESTORED * Fingerprint::BYTES)?;
+            let some: Vec<_> =
+                bytes.chunks(Fingerprint::BYTES).map(Fingerprint::from_bytes).collect();
+            seen.insert_all(&some, self.search.threads)?;
+        }
+        Ok(())
+    }
+}

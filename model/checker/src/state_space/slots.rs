@@ -1,0 +1,139 @@
+//! A hash table that may forget, and the memory that all such tables of a model may use.
+//!
+//! A search mostly waits for memory. A look-up here reads one place, and can load it ahead of time. The
+//! tables hold results of pure functions, so forgetting costs time and changes no result.
+
+use std::hash::{BuildHasher, Hash};
+use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
+
+use foldhash::fast::FixedState;
+
+/// A table of this size never shrinks, and always gets its memory.
+const SMALL: usize = 2 << 10;
+
+/// The limit while no search of ours sets one, as under Stateright.
+const DEFAULT_LIMIT: usize = 1 << 30;
+
+/// The bytes that the caches of a model have, and may have.
+pub(crate) struct CacheMemory {
+    used: AtomicUsize,
+    limit: AtomicUsize,
+}
+
+impl Default for CacheMemory {
+    fn default() -> Self {
+        CacheMemory { used: AtomicUsize::new(0), limit: AtomicUsize::new(DEFAULT_LIMIT) }
+    }
+}
+
+impl CacheMemory {
+    pub(crate) fn used(&self) -> usize {
+        self.used.load(Relaxed)
+    }
+
+    /// Above the limit, tables shrink as they are written to.
+    pub(crate) fn set_limit(&self, bytes: usize) {
+        self.limit.store(bytes, Relaxed);
+    }
+
+    fn has_room_for(&self, bytes: usize) -> bool {
+        self.used() + bytes <= self.limit.load(Relaxed)
+    }
+}
+
+#[inline(always)]
+pub(crate) fn hash_of(key: &impl Hash) -> u64 {
+    FixedState::default().hash_one(key)
+}
+
+/// A key may be in one of `WAYS` adjacent slots. If they are all taken, a new key replaces an old one.
+#[derive(Clone)]
+pub(crate) struct Slots<K, V, const WAYS: usize> {
+    slots: Vec<Option<(K, V)>>,
+    /// Counts insertions. At half of the slots, the table reconsiders its size.
+    added: usize,
+}
+
+impl<K, V, const WAYS: usize> Default for Slots<K, V, WAYS> {
+    fn default() -> Self {
+        Slots { slots: Vec::new(), added: 0 }
+    }
+}
+
+impl<K: Eq + Hash, V, const WAYS: usize> Slots<K, V, WAYS> {
+    #[inline(always)]
+    fn place(&self, hash: u64, way: usize) -> usize {
+        (hash as usize).wrapping_add(way) & self.slots.len().wrapping_sub(1)
+    }
+
+    #[inline(always)]
+    pub(crate) fn get(&self, hash: u64, key: &K) -> Option<&V> {
+        for way in 0..WAYS {
+            let (other, value) = self.slots.get(self.place(hash, way))?.as_ref()?;
+            if other == key {
+                return Some(value);
+            }
+        }
+        None
+    }
+
+    /// Starts to load the key's slot. The processor waits for several such loads at the same time.
+    #[inline(always)]
+    pub(crate) fn prefetch(&self, hash: u64) {
+        std::hint::black_box(self.slots.get(self.place(hash, 0)).is_some_and(Option::is_some));
+    }
+
+    /// The key's value. A new key gets the given value. The table grows up to `most` bytes.
+    pub(crate) fn get_or_insert(
+        &mut self,
+        hash: u64,
+        (key, value): (K, V),
+        (most, memory): (usize, &CacheMemory),
+    ) -> &mut V {
+        if self.added >= self.slots.len() / 2 {
+            self.fit(most, memory);
+        }
+        let at = self.slot_for(hash, &key);
+        if self.slots[at].as_ref().is_none_or(|(other, _)| *other != key) {
+            (self.slots[at], self.added) = (None, self.added + 1);
+        }
+        &mut self.slots[at].get_or_insert((key, value)).1
+    }
+
+    pub(crate) fn iter_mut(&mut self) -> impl Iterator<Item = (&K, &mut V)> {
+        self.slots.iter_mut().flatten().map(|(key, value)| (&*key, value))
+    }
+
+    #[inline]
+    fn slot_for(&self, hash: u64, key: &K) -> usize {
+        let fits = |at: &usize| self.slots[*at].as_ref().is_none_or(|(other, _)| other == key);
+        let free = (0..WAYS).map(|way| self.place(hash, way)).find(fits);
+        free.unwrap_or_else(|| self.place(hash, self.added % WAYS))
+    }
+
+    #[cold]
+    fn fit(&mut self, most: usize, memory: &CacheMemory) {
+        let (len, bytes) = (self.slots.len(), size_of_val(self.slots.as_slice()));
+        let wanted = if bytes <= SMALL / 2 || 2 * bytes <= most && memory.has_room_for(bytes) {
+            (2 * len).max(WAYS).max(2)
+        } else if bytes > SMALL && !memory.has_room_for(0) {
+            len / 2
+        } else {
+            len
+        };
+        if wanted <= len {
+            self.added = wanted / 2 - wanted / 16 - 1;
+        }
+        if wanted == len {
+            return;
+        }
+        let old = std::mem::take(&mut self.slots);
+        self.slots.resize_with(wanted, || None);
+        memory.used.fetch_add(size_of_val(self.slots.as_slice()), Relaxed);
+        memory.used.fetch_sub(bytes, Relaxed);
+        for (key, value) in old.into_iter().flatten() {
+            let at = self.slot_for(hash_of(&key), &key);
+            self.slots[at] = Some((key, value));
+        }
+    }
+}
