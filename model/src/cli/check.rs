@@ -1,37 +1,30 @@
 //! The command `quorate-model check`.
 
-use std::cell::Cell;
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
-use indicatif::{ProgressBar, ProgressStyle};
 use quorate_checker::links::pattern::PATTERNS;
 use quorate_checker::links::run::PatternResult;
-use quorate_checker::search::check::{
-    CheckOptions, SliceResult, Verdict, check_under, not_covered,
-};
-use quorate_checker::search::parallel::in_parallel;
+use quorate_checker::search::check::{SliceResult, Verdict, not_covered};
+use quorate_checker::slices;
 use quorate_checker::state_space::slice::{Declared, Slice};
-use quorate_checker::{SearchProgress, slices};
 use quorate_lab::math::majorities as enumeration;
 use quorate_model::ledger::report::CheckReport;
 use quorate_spec::Sound;
 use quorate_spec::property::{Claim, ClaimSet};
-use quorate_testbed::rules::guards::Guards;
 use quorate_testbed::rules::mutants::Mutation;
 
 use super::cluster::ClusterArguments;
 use super::deep::DeepRecorder;
 use super::explore::export_route;
+use super::resources::{self, ResourceArguments};
 use super::rows::Rows;
+use super::slice_runs::SliceRuns;
 use super::{
     AS_DECLARED, INCOMPLETE, Usage, VIOLATED, claim_named, counted, coverage, folded, grouped,
     leases, mutation_named, threads, traces, unknown, writable, write_report,
 };
 use super::{check_cluster, links};
-
-/// How often a check shows its progress.
-const REDRAW: Duration = Duration::from_millis(250);
 
 #[derive(clap::Args)]
 pub(super) struct Arguments {
@@ -71,10 +64,17 @@ pub(super) struct Arguments {
     #[arg(long, value_name = "FILE")]
     pub(super) export: Option<PathBuf>,
     #[command(flatten)]
+    pub(super) resources: ResourceArguments,
+    #[command(flatten)]
     pub(super) cluster: ClusterArguments,
 }
 
-pub(super) fn run(arguments: &Arguments) -> Result<u8, Usage> {
+pub(super) fn run(mut arguments: Arguments) -> Result<u8, Usage> {
+    if arguments.resources.child.is_some() {
+        // Its parent writes the files.
+        (arguments.json, arguments.export) = (None, None);
+    }
+    let arguments = &arguments;
     writable(&arguments.json)?;
     writable(&arguments.export)?;
     let cluster = &arguments.cluster;
@@ -98,25 +98,34 @@ fn run_slices(arguments: &Arguments) -> Result<u8, Usage> {
     let chosen = if all || !names.is_empty() { choose(&names, arguments)? } else { vec![] };
     let mutation = arguments.mutant.as_deref().map(mutation_named).transpose()?;
     let chosen = narrow(chosen, !patterns.is_empty() && !all, arguments)?;
-    let threads = threads(arguments.cluster.threads);
-    let limit = arguments.cluster.time_limit.map(Duration::from_secs);
-    let mut recorder = arguments.record.as_deref().map(DeepRecorder::open).transpose()?;
-    let chosen = recorder.as_ref().map_or(chosen.clone(), |record| record.missing(&chosen));
-    let rows = Rows::new(&chosen, arguments.verbose);
-    let begun = Instant::now();
-    let mut checked = Vec::new();
-    // One violation answers the question for one claim, so its slices take turns.
-    for turn in chosen.chunks(if arguments.claim.is_some() { 1 } else { usize::MAX }) {
-        checked.extend(check_all(turn, mutation, (threads, arguments.stateright), limit, |run| {
-            rows.print(run);
-            if let Some(record) = &mut recorder {
-                record.take(run);
-            }
-        }));
-        if checked.iter().any(|run| run.undeclared().next().is_some()) {
-            break;
-        }
+    if arguments.resources.is_shared() && !patterns.is_empty() {
+        let advice = "name slices, or describe a cluster as in --voters 3";
+        return Err(Usage(format!("--processes and --hosts need something to share: {advice}")));
     }
+    if !all {
+        arguments.resources.fit(&chosen)?;
+    }
+    let threads = threads(arguments.cluster.threads);
+    let mut recorder = arguments.record.as_deref().map(DeepRecorder::open).transpose()?;
+    let (begun, several) = (Instant::now(), chosen.len() > 1);
+    let chosen = recorder.as_ref().map_or(chosen.clone(), |record| record.missing(&chosen));
+    let check = |resources| {
+        let runs = SliceRuns {
+            mutation,
+            stateright: arguments.stateright,
+            time_limit: arguments.cluster.time_limit.map(Duration::from_secs),
+            resources,
+            has_subdirectories: several,
+            ..SliceRuns::on(arguments.resources.threads(arguments.cluster.threads))
+        };
+        check_in_turns(&chosen, &runs, arguments, &mut recorder)
+    };
+    let checked = match arguments.resources.with(check) {
+        Ok(checked) => checked,
+        Err(error) => return resources::not_started(error),
+    };
+    checked.iter().try_for_each(|run| resources::refuse(run.error.as_ref()))?;
+    checked.iter().for_each(|run| resources::tell_continued(run.slice.name, run.continued));
     let took = begun.elapsed();
     leases::print(&checked);
     for run in &checked {
@@ -151,6 +160,32 @@ fn run_slices(arguments: &Arguments) -> Result<u8, Usage> {
         say_folded!("{name} {what} here. {advice}");
     }
     Ok(if cells.is_empty() { code } else { code.max(tell_links(&arguments.names, &cells)) })
+}
+
+/// Checks the slices, and prints and records each result at once.
+fn check_in_turns(
+    chosen: &[Slice],
+    runs: &SliceRuns,
+    arguments: &Arguments,
+    recorder: &mut Option<DeepRecorder>,
+) -> Vec<SliceResult> {
+    let (rows, mut checked) = (Rows::new(chosen, arguments.verbose), Vec::new());
+    let is_refused = |run: &SliceResult| resources::refuse(run.error.as_ref()).is_err();
+    // One violation answers the question for one claim, so its slices take turns.
+    for turn in chosen.chunks(if arguments.claim.is_some() { 1 } else { usize::MAX }) {
+        checked.extend(runs.check(turn, |run| {
+            if !is_refused(run) {
+                rows.print(run);
+            }
+            if let Some(record) = recorder {
+                record.take(run);
+            }
+        }));
+        if checked.iter().any(|run| run.undeclared().next().is_some()) {
+            break;
+        }
+    }
+    checked
 }
 
 /// Prints the table of cut links, and explains the patterns that were named.
@@ -237,51 +272,6 @@ fn narrow(mut chosen: Vec<Slice>, links: bool, arguments: &Arguments) -> Result<
     Ok(chosen.into_iter().map(alone).collect())
 }
 
-/// Checks the slices in order, and passes on each result at once. A terminal also shows the progress
-/// and the time left.
-pub(super) fn check_all(
-    slices: &[Slice],
-    mutation: Option<Mutation>,
-    (threads, stateright): (usize, bool),
-    time_limit: Option<Duration>,
-    mut finished: impl FnMut(&SliceResult),
-) -> Vec<SliceResult> {
-    // The pinned numbers of states say how much is left.
-    let expected = |slice: &Slice| slice.pinned.unwrap_or(0);
-    let bar = ProgressBar::new(slices.iter().map(expected).sum());
-    let known = slices.iter().all(|slice| slice.pinned.is_some());
-    let left = if known { "{percent:>3} %, {eta} left  " } else { "{spinner} " };
-    let style = ProgressStyle::with_template(&format!("{left}{{wide_msg}}"));
-    bar.set_style(style.expect("the template is well formed"));
-    // Threads that share a slice each build its tables. So a long list gives each thread slices of its
-    // own. Deep slices run one at a time, because each needs much memory.
-    let apart = slices.len() >= 4 * threads && slices.iter().all(|slice| !slice.deep);
-    let (at_once, threads) = if apart { (threads, 1) } else { (1, threads) };
-    let run = |(i, slice): &(usize, &Slice)| {
-        let (counted, shown) = (Cell::new(0), Cell::new(Instant::now()));
-        let count = |states: u64| {
-            bar.inc(states.saturating_sub(counted.replace(states.max(counted.get()))))
-        };
-        let progress = |progress: &SearchProgress| {
-            if shown.get().elapsed() < REDRAW {
-                return;
-            }
-            shown.set(Instant::now());
-            count(expected(slice).min(progress.states()));
-            let (number, all, name) = (i + 1, slices.len(), slice.name);
-            bar.set_message(format!("{number}/{all} {name}: {progress}"));
-        };
-        let watch = CheckOptions { threads, time_limit, stateright, progress: &progress };
-        let run = check_under(**slice, Guards::of(mutation), &watch);
-        count(expected(slice));
-        run
-    };
-    let numbered: Vec<_> = slices.iter().enumerate().collect();
-    let checked = in_parallel(at_once, &numbered, run, |run| bar.suspend(|| finished(run)));
-    bar.finish_and_clear();
-    checked
-}
-
 /// Prints what the slices left out. That is an unexpected result, because a check says nothing about
 /// an event that never happened.
 pub(super) fn conclude_coverage(checked: &[SliceResult]) -> u8 {
@@ -311,11 +301,15 @@ pub(super) fn conclude(checked: &[SliceResult], mutation: Option<Mutation>, took
             if let Some(steps) = run.checked.filter(|_| incomplete && run.violations.is_empty()) {
                 say!("  no violation within {}", counted(steps, "step"));
             }
+            if let Some(error) = &run.error {
+                say_folded!("  {error}");
+            }
             code = code.max(if incomplete { INCOMPLETE } else { VIOLATED });
         }
     }
     if code == AS_DECLARED {
-        let seconds = took.as_secs_f64();
+        let earlier = checked.iter().filter_map(|run| run.continued).map(|(_, seconds)| seconds);
+        let seconds = took.as_secs_f64() + earlier.sum::<f64>();
         let unique: u64 = checked.iter().map(|run| run.unique).sum();
         let (slices, unique) = (counted(checked.len(), "slice"), grouped(unique));
         let by_stateright = checked.iter().all(SliceResult::is_by_stateright);

@@ -3,14 +3,17 @@
 use std::time::Instant;
 
 use quorate_checker::cluster::Ending;
+use quorate_checker::search::resources::Resources;
 use quorate_checker::state_space::progress::Benign;
 use quorate_checker::state_space::slice::Slice;
 use quorate_model::ledger::report::CheckReport;
 use quorate_testbed::rules::mutants::Mutation;
 
-use super::check::{Arguments, check_all, conclude};
+use super::check::{Arguments, conclude};
 use super::explore::export_route;
+use super::resources;
 use super::rows::Rows;
+use super::slice_runs::SliceRuns;
 use super::traces::{self, ClaimRoute};
 use super::{
     AS_DECLARED, INCOMPLETE, Usage, VIOLATED, claim_named, mutation_named, threads, write_report,
@@ -30,7 +33,15 @@ pub(super) fn run(arguments: &Arguments) -> Result<u8, Usage> {
     if slice.actors || arguments.stateright {
         return by_stateright(slice, mutation, arguments);
     }
-    let outcome = arguments.cluster.search(&cluster, mutation)?;
+    let threads = arguments.resources.threads(arguments.cluster.threads);
+    let search =
+        |resources| arguments.cluster.search_with(&cluster, mutation, (threads, resources));
+    let outcome = match arguments.resources.with(search) {
+        Ok(outcome) => outcome?,
+        Err(error) => return resources::not_started(error),
+    };
+    resources::refuse(outcome.error())?;
+    resources::tell_continued("The check", outcome.continued());
     if let Some(mutation) = mutation {
         say_folded!("{}: {}", mutation.name(), mutation.about());
     }
@@ -60,9 +71,16 @@ fn by_stateright(
     arguments: &Arguments,
 ) -> Result<u8, Usage> {
     arguments.cluster.fit_stateright()?;
+    arguments.resources.fit(&[slice])?;
     let (rows, begun) = (Rows::new(&[slice], true), Instant::now());
-    let (search, limit) = ((threads(arguments.cluster.threads), true), arguments.cluster.time());
-    let checked = check_all(&[slice], mutation, search, Some(limit), |run| rows.print(run));
+    let runs = SliceRuns {
+        mutation,
+        stateright: true,
+        time_limit: Some(arguments.cluster.time()),
+        resources: Resources { memory: arguments.resources.memory, ..Resources::default() },
+        ..SliceRuns::on(threads(arguments.cluster.threads))
+    };
+    let checked = runs.check(&[slice], |run| rows.print(run));
     let took = begun.elapsed();
     traces::print(&checked[0], mutation);
     let report = CheckReport { slices: vec![(&checked[0]).into()], ..CheckReport::default() };

@@ -12,9 +12,10 @@ use quorate_model::ledger::{
 };
 use quorate_testbed::rules::mutants::Mutation;
 
-use super::check::{check_all, conclude, conclude_coverage, enumerate};
+use super::check::{conclude, conclude_coverage, enumerate};
 use super::mutants::{self, kill_all};
 use super::rows::Rows;
+use super::slice_runs::SliceRuns;
 use super::text::sentences;
 use super::{AS_DECLARED, PROGRAM, Usage, VIOLATED, claim_named, number_of_threads, threads};
 use super::{coverage, links};
@@ -83,7 +84,7 @@ fn run_all(arguments: &Arguments) -> Result<u8, Usage> {
     let default = slices::regular();
     let rows = Rows::new(&default, false);
     let begun = Instant::now();
-    let checked = check_all(&default, None, (threads, false), None, |run| rows.print(run));
+    let checked = SliceRuns::on(threads).check(&default, |run| rows.print(run));
     let took = begun.elapsed();
     let killed = kill_all(threads, Mutation::ALL, |_| {});
     let cells = links::check(&PATTERNS.iter().collect::<Vec<_>>(), threads);

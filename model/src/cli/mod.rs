@@ -26,11 +26,15 @@ mod math;
 mod mutants;
 mod proof;
 mod question;
+mod resources;
 mod rows;
 mod shell;
+mod slice_runs;
 mod text;
 mod traces;
 mod violation;
+#[cfg(feature = "distributed")]
+mod workers;
 
 use std::fmt;
 use std::fs::OpenOptions;
@@ -142,7 +146,7 @@ pub(crate) fn run() -> ExitCode {
         Err(error) => return refuse(&error),
     };
     let result = match command {
-        ModelCommand::Check(arguments) => check::run(&arguments),
+        ModelCommand::Check(arguments) => check::run(arguments),
         ModelCommand::List(arguments) => list::run(&arguments),
         ModelCommand::Mutants(arguments) => mutants::run(&arguments),
         ModelCommand::Claims(arguments) => claims::run(&arguments),

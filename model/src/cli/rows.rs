@@ -4,6 +4,7 @@ use std::cell::Cell;
 
 use quorate_checker::search::check::{SliceResult, Verdict};
 use quorate_checker::state_space::slice::Slice;
+use quorate_testbed::server::narrate::joined;
 
 use super::text::Align::{Number, Text};
 use super::text::{Columns, grouped, longest};
@@ -54,6 +55,15 @@ fn details(run: &SliceResult) -> String {
     ];
     parts.extend(run.depth.map(|depth| format!("depth {depth}")));
     parts.extend(run.peak_memory.map(|bytes| format!("peak memory so far {} MiB", bytes >> 20)));
+    if run.shares.len() > 1 {
+        parts.push(format!(
+            "states by worker {}",
+            joined(run.shares.iter().map(|it| grouped(*it)), " + ")
+        ));
+    }
+    if run.spilled > 0 {
+        parts.push(format!("{} fingerprints on disk", grouped(run.spilled)));
+    }
     parts.push(format!("{:.0e} hash collisions expected", run.collision_estimate()));
     parts.join(", ")
 }

@@ -31,6 +31,8 @@ pub struct ClusterRow {
     reductions: Vec<&'static str>,
     verdict: &'static str,
     limit: Option<&'static str>,
+    error: Option<String>,
+    continued_from_depth: Option<usize>,
     checked_steps: Option<usize>,
     violated: Option<String>,
     steps: Option<usize>,
@@ -62,6 +64,8 @@ impl From<&CheckOutcome> for ClusterRow {
             reductions: outcome.reductions(),
             verdict,
             limit,
+            error: outcome.error().map(ToString::to_string),
+            continued_from_depth: outcome.continued().map(|(depth, _)| depth),
             checked_steps: outcome.checked_steps(),
             violated: outcome.violation().map(|it| it.name().to_owned()),
             steps: outcome.violation().map(FoundViolation::steps),
@@ -91,6 +95,13 @@ pub struct SliceRow {
     /// An upper bound, because it counts the whole process's peak memory.
     bytes_per_state: Option<f64>,
     collision_estimate: f64,
+    /// Why the search could not go on.
+    error: Option<String>,
+    states_by_worker: Vec<u64>,
+    fingerprints_on_disk: u64,
+    continued_from_depth: Option<usize>,
+    /// Before each level of this run: the states so far, and the peak memory so far.
+    levels: Vec<(u64, Option<u64>)>,
     claims: Vec<ClaimRow>,
 }
 
@@ -160,6 +171,11 @@ impl From<&SliceResult> for SliceRow {
             peak_memory: checked.peak_memory,
             bytes_per_state: checked.peak_memory.map(|peak| peak as f64 / checked.unique as f64),
             collision_estimate: checked.collision_estimate(),
+            error: checked.error.as_ref().map(ToString::to_string),
+            states_by_worker: checked.shares.clone(),
+            fingerprints_on_disk: checked.spilled,
+            continued_from_depth: checked.continued.map(|(depth, _)| depth),
+            levels: checked.levels.clone(),
             claims: checked.slice.claims.iter().map(row).collect(),
         }
     }

@@ -6,16 +6,22 @@ use super::outcome::{CheckOutcome, Ending, FoundViolation};
 use super::prepared::Prepared;
 use crate::search::breadth_first::{Search, SearchResult};
 use crate::search::progress::SearchProgress;
+use crate::search::resources::{Resources, SearchError};
 use crate::search::shortest::plain_trace;
 use crate::state_space::model::SliceModel;
 use crate::state_space::slice::Slice;
 use crate::state_space::state::State;
 
 pub(super) fn search(check: &Prepared, watch: &LimitWatch<'_>) -> CheckOutcome {
-    search_in(check, check.slice, watch)
+    search_in(check, check.slice, watch, &watch.limits.resources)
 }
 
-fn search_in(check: &Prepared, slice: Slice, watch: &LimitWatch<'_>) -> CheckOutcome {
+fn search_in(
+    check: &Prepared,
+    slice: Slice,
+    watch: &LimitWatch<'_>,
+    resources: &Resources,
+) -> CheckOutcome {
     let model = SliceModel::new(slice, check.guards.clone());
     let rejects = |state: &State| check.broken(&model, state).is_some();
     let goes_on = |now: &SearchResult| watch.goes_on(&SearchProgress::of_search(now, watch.start));
@@ -27,7 +33,7 @@ fn search_in(check: &Prepared, slice: Slice, watch: &LimitWatch<'_>) -> CheckOut
         hook: Some(&goes_on),
         ..Search::default()
     };
-    let found = search.run(&model);
+    let found = search.run_with(&model, resources);
     let mut violation = None;
     if let Some(path) = &found.rejected {
         let trace = plain_trace(&model, path);
@@ -37,20 +43,31 @@ fn search_in(check: &Prepared, slice: Slice, watch: &LimitWatch<'_>) -> CheckOut
             assert!(slice.forgets || slice.reduced || slice.symmetric, "a plain path is a run");
             let (reduced, symmetric) =
                 (slice.reduced && slice.forgets, slice.symmetric && slice.forgets);
-            return search_in(check, Slice { forgets: false, reduced, symmetric, ..slice }, watch);
+            let slice = Slice { forgets: false, reduced, symmetric, ..slice };
+            return search_in(check, slice, watch, &resources.without_checkpoint());
         };
         violation = Some(FoundViolation::new(check, &model, broken, trace));
     }
     drop(model);
+    let limit = match found.error {
+        Some(SearchError::Memory(_)) => "memory",
+        Some(SearchError::Disk(_)) => "disk",
+        Some(SearchError::Worker(_) | SearchError::Refused(_)) => "workers",
+        // The time of another worker may be over.
+        None if watch.limits.states.is_none_or(|most| found.unique <= most) => "time",
+        None => "states",
+    };
     let ending = match (&violation, found.stopped, found.cut_short) {
         (Some(_), ..) => Ending::Violated,
-        (None, true, _) => Ending::Limit(watch.reached.get().unwrap_or("states")),
+        (None, true, _) => Ending::Limit(limit),
         (None, false, true) => Ending::Bounded,
         (None, false, false) => Ending::Exhausted,
     };
     let mut outcome = CheckOutcome::new(check, slice, ending, violation, (found.unique, watch));
     outcome.checked_steps = found.checked.filter(|_| ending != Ending::Violated);
-    if let Ending::Limit(_) = ending {
+    outcome.continue_from(found.continued);
+    outcome.error = found.error.clone();
+    if let Ending::Limit("memory" | "time" | "states") = ending {
         outcome.growth = found.growth();
         outcome.advice = advice::smaller_bounds(check, watch);
     }

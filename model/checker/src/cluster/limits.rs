@@ -5,7 +5,8 @@ use std::io::{Write, stderr};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use crate::search::progress::{SearchProgress, resident_memory, usable_memory};
+use crate::search::progress::{SearchProgress, resident_memory};
+use crate::search::resources::Resources;
 
 /// How often a check reports its progress.
 const REPORT: Duration = Duration::from_millis(250);
@@ -19,7 +20,7 @@ type Report = Arc<dyn Fn(&SearchProgress) + Send + Sync>;
 #[derive(Clone, Default)]
 pub(super) struct SearchLimits {
     pub(super) time: Option<Duration>,
-    pub(super) memory: Option<u64>,
+    pub(super) resources: Resources,
     pub(super) states: Option<usize>,
     pub(super) steps: Option<usize>,
     pub(super) threads: Option<usize>,
@@ -45,8 +46,7 @@ impl SearchLimits {
             start,
             threads: self.threads.unwrap_or_else(cores),
             reached: Cell::new(None),
-            // A table that grows briefly needs three times its size.
-            memory: self.memory.or_else(|| Some(usable_memory()? / 2)),
+            memory: self.resources.memory_limit(),
             reported: Cell::new(start),
         }
     }
@@ -66,7 +66,13 @@ impl LimitWatch<'_> {
         }
         if self.limits.time.is_some_and(|limit| self.start.elapsed() > limit) {
             self.reached.set(Some("time"));
-        } else if self.memory.is_some_and(|limit| resident_memory() > Some(limit)) {
+        }
+        self.reached.get().is_none()
+    }
+
+    /// Whether a simulation may go on. A search watches its memory itself.
+    pub(super) fn has_memory(&self) -> bool {
+        if self.memory.is_some_and(|limit| resident_memory() > Some(limit)) {
             self.reached.set(Some("memory"));
         }
         self.reached.get().is_none()

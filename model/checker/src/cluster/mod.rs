@@ -28,6 +28,7 @@ use self::invariant::OwnInvariant;
 use self::limits::SearchLimits;
 pub use self::outcome::{CheckOutcome, Ending, FoundViolation};
 use crate::search::progress::SearchProgress;
+use crate::search::resources::Resources;
 use crate::slices::custom::{ClusterSettings, SettingError};
 use crate::state_space::slice::Slice;
 
@@ -143,10 +144,11 @@ impl ClusterCheck {
         self
     }
 
-    /// Stops once the process has this many bytes in memory. The default is half of the available
-    /// memory. Only Linux reports memory, so the limit has no effect on other systems.
+    /// Keeps the process below this many bytes. The search moves fingerprints to the temporary
+    /// directory, and stops if the rest does not fit. The default is three quarters of the available
+    /// memory. Only Linux reports memory; on other systems, the limit bounds only the tables.
     pub fn memory_limit(mut self, bytes: u64) -> ClusterCheck {
-        self.limits.memory = Some(bytes);
+        self.limits.resources.memory = Some(bytes);
         self
     }
 
@@ -221,6 +223,14 @@ impl ClusterCheck {
             }
         }
         Ok(ClusterActors::new(check.prepare()?))
+    }
+
+    /// Sets the memory, the checkpoint and the workers. A checkpoint cannot tell one closure from
+    /// another, so this is not for checks with a user's invariants or rules.
+    #[doc(hidden)]
+    pub fn resources(mut self, resources: Resources) -> ClusterCheck {
+        self.limits.resources = resources;
+        self
     }
 
     /// The slice that a check would search.

@@ -12,6 +12,7 @@ use super::limits::LimitWatch;
 use super::prepared::{Broken, Prepared};
 use super::saved::SavedRun;
 use crate::search::narrate;
+use crate::search::resources::SearchError;
 use crate::search::shortest::Trace;
 use crate::slices::custom::quorums;
 use crate::state_space::model::SliceModel;
@@ -26,7 +27,8 @@ pub enum Ending {
     Bounded,
     /// Every requested random run was made.
     Simulated,
-    /// The check has reached its limit of `time`, `memory` or `states`.
+    /// The check has reached its limit of `time`, `memory` or `states`. Or its `disk` or one of its
+    /// `workers` has failed.
     Limit(&'static str),
     /// A claim or an invariant is false.
     Violated,
@@ -45,6 +47,8 @@ pub struct CheckOutcome {
     changed_rules: Option<Vec<&'static str>>,
     about_majorities: ClaimSet,
     disjoint: Option<String>,
+    continued: Option<(usize, f64)>,
+    pub(super) error: Option<SearchError>,
     pub(super) checked_steps: Option<usize>,
     pub(super) growth: Option<f64>,
     pub(super) advice: Vec<SmallerBound>,
@@ -80,6 +84,8 @@ impl CheckOutcome {
             changed_rules: check.rules.as_ref().map(|_| changed.iter().copied().collect()),
             about_majorities: check.claims_about_majorities(),
             disjoint: quorums::disjoint(&slice, &check.guards.silent()),
+            continued: None,
+            error: None,
             checked_steps: None,
             growth: None,
             advice: Vec::new(),
@@ -168,6 +174,25 @@ impl CheckOutcome {
         (&self.slice, self.ending, self.seconds, &self.advice)
     }
 
+    /// Why the search could not go on.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn error(&self) -> Option<&SearchError> {
+        self.error.as_ref()
+    }
+
+    /// The depth from which the search has continued, and the seconds that it had taken until then.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn continued(&self) -> Option<(usize, f64)> {
+        self.continued
+    }
+
+    pub(super) fn continue_from(&mut self, continued: Option<(usize, f64)>) {
+        self.seconds += continued.map_or(0.0, |(_, seconds)| seconds);
+        self.continued = continued;
+    }
+
     /// The number of runs and the seed of a simulation.
     #[doc(hidden)]
     #[must_use]
@@ -207,8 +232,9 @@ impl CheckOutcome {
             Some(steps) => format!("no violation within {}", counted(steps, "step")),
             None => "no depth was checked completely".to_owned(),
         };
-        let stop = match self.ending {
-            Ending::Limit(limit) => format!(", stopped at the limit of {limit}"),
+        let stop = match (self.ending, &self.error) {
+            (Ending::Limit("disk" | "workers"), Some(error)) => format!(", then {error}"),
+            (Ending::Limit(limit), _) => format!(", stopped at the limit of {limit}"),
             _ => String::new(),
         };
         match (&self.violation, self.simulation) {
@@ -267,7 +293,7 @@ impl fmt::Display for CheckOutcome {
             write!(f, "\n\nWarning: {disjoint}. A larger check may show the harm.")?;
         }
         match (self.ending, self.simulation) {
-            (Ending::Limit(_), None) => self.advise(f),
+            (Ending::Limit("memory" | "time" | "states"), None) => self.advise(f),
             _ => Ok(()),
         }
     }

@@ -100,7 +100,9 @@ impl RandomRuns<'_> {
             if watch.limits.states.is_some_and(|limit| states > limit) {
                 watch.reached.set(Some("states"));
             }
-            if !watch.goes_on(&SearchProgress::of_runs(runs, states, watch.start)) {
+            if !watch.goes_on(&SearchProgress::of_runs(runs, states, watch.start))
+                || !watch.has_memory()
+            {
                 self.stopped.store(true, Relaxed);
             }
         };

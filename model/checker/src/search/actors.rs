@@ -13,6 +13,7 @@ use stateright::{Checker, Expectation, Model, Path};
 use crate::actors::{ActorAction, ActorState, Actors, Timer, node_id};
 use crate::search::check::{CheckOptions, TRACE_LIMIT};
 use crate::search::exhaust::search;
+use crate::search::resources::Resources;
 use crate::search::result::{ClaimViolation, SliceResult, Verdict};
 use crate::search::shortest::{Trace, steps_to};
 use crate::server::intern::Interned;
@@ -25,12 +26,12 @@ use crate::state_space::state::State;
 pub(crate) fn exhaust(
     slice: Slice,
     guards: Guards,
-    watch: &CheckOptions<'_>,
+    watch: (&CheckOptions<'_>, &Resources),
     start: Instant,
 ) -> SliceResult {
     let model = Actors::new(slice, guards);
     let (raft, properties) = (model.raft.clone(), model.properties());
-    let (checker, stopped) = search(model, |model| &model.raft, watch, start);
+    let (checker, stopped, error) = search(model, |model| &model.raft, watch, start);
     let found = checker.discoveries();
     let names = |expected: Expectation| {
         let expected = properties.iter().filter(move |it| it.expectation == expected);
@@ -42,7 +43,11 @@ pub(crate) fn exhaust(
     let unseen = names(Expectation::Sometimes).filter(|name| whole && !found.contains_key(name));
     let reach = if whole { Verdict::Exhausted } else { Verdict::Incomplete };
     let states = (checker.unique_state_count(), checker.state_count());
-    SliceResult { unseen: unseen.collect(), ..SliceResult::of(&raft, reach, violations, states) }
+    SliceResult {
+        unseen: unseen.collect(),
+        error,
+        ..SliceResult::of(&raft, reach, violations, states)
+    }
 }
 
 /// The claims that fail, with the shortest trace if a search finds one within its limit. Otherwise the

@@ -48,8 +48,8 @@ pub fn check_under(slice: Slice, guards: Guards, watch: &CheckOptions<'_>) -> Sl
     check_with(slice, guards, watch, &Resources::default())
 }
 
-/// The same with a limit of memory, a checkpoint or several processes. Stateright's search uses none of
-/// them.
+/// The same with a limit of memory, a checkpoint or several processes. Stateright's search has only the
+/// limit, and stops there.
 ///
 /// # Panics
 /// If a checker thread panics. The model is then wrong, and there is no verdict.
@@ -82,9 +82,9 @@ fn run(
 ) -> SliceResult {
     let bounded = matches!(slice.declared, Declared::Bounded(_));
     if slice.actors {
-        super::actors::exhaust(slice, guards, watch, start)
+        super::actors::exhaust(slice, guards, (watch, resources), start)
     } else if watch.stateright && !bounded {
-        exhaust(SliceModel::new(slice, guards), watch, start)
+        exhaust(SliceModel::new(slice, guards), (watch, resources), start)
     } else {
         search(&SliceModel::new(slice, guards), watch, resources, start)
     }
@@ -130,6 +130,7 @@ fn search(
         error: found.error,
         shares: found.shares,
         spilled: found.spilled,
+        levels: found.levels,
         continued: found.continued,
         ..SliceResult::of(model, reach, violations, states)
     }

@@ -6,6 +6,8 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
+use crate::search::progress::usable_memory;
+
 /// The resources of a search. None of them changes its counts or the length of its traces.
 #[derive(Clone, Default)]
 pub struct Resources {
@@ -21,6 +23,11 @@ pub struct Resources {
 }
 
 impl Resources {
+    /// The limit of memory, if there is one.
+    pub(crate) fn memory_limit(&self) -> Option<u64> {
+        self.memory.or_else(|| Some(usable_memory()? / 4 * 3))
+    }
+
     /// The resources for a second search of another model, which must not use the first one's files.
     pub(crate) fn without_checkpoint(&self) -> Resources {
         Resources { checkpoint: None, ..self.clone() }
@@ -60,8 +67,8 @@ impl fmt::Display for SearchError {
         match self {
             SearchError::Memory(limit) => write!(
                 f,
-                "the distinct servers and messages cannot move to the disk, and do not fit into {} MiB: \
-                 allow more memory, or choose smaller bounds",
+                "the data that cannot move to the disk needs more than {} MiB: allow more memory, or \
+                 choose smaller bounds",
                 limit >> 20
             ),
             SearchError::Disk(text) | SearchError::Worker(text) | SearchError::Refused(text) => {

@@ -109,6 +109,8 @@ pub struct SliceResult {
     pub shares: Vec<u64>,
     /// How many of this worker's fingerprints were on the disk at the end.
     pub spilled: u64,
+    /// Before each level: the number of states, and the peak memory of the process so far.
+    pub levels: Vec<(u64, Option<u64>)>,
     /// The depth from which the search has continued, and the seconds that it had taken until then.
     pub continued: Option<(usize, f64)>,
     /// The duration in seconds, including the runs that a checkpoint comes from.
@@ -146,6 +148,7 @@ impl SliceResult {
             error: None,
             shares: Vec::new(),
             spilled: 0,
+            levels: Vec::new(),
             continued: None,
             seconds: 0.0,
             peak_memory: None,

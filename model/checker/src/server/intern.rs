@@ -120,6 +120,30 @@ impl<T> Interned<T> {
     }
 }
 
+/// A reference that is hashed by its address, so that a look-up need not load the value. Its hash differs
+/// from run to run.
+pub(crate) struct ByAddress<T: 'static>(pub(crate) Interned<T>);
+
+impl<T> Clone for ByAddress<T> {
+    fn clone(&self) -> Self {
+        ByAddress(self.0)
+    }
+}
+
+impl<T> PartialEq for ByAddress<T> {
+    fn eq(&self, other: &Self) -> bool {
+        self.0 == other.0
+    }
+}
+
+impl<T> Eq for ByAddress<T> {}
+
+impl<T> Hash for ByAddress<T> {
+    fn hash<H: Hasher>(&self, state: &mut H) {
+        std::ptr::hash(self.0.0, state);
+    }
+}
+
 /// The list, stored once. A cache that forgets the list and computes it again needs no more memory.
 pub(crate) fn interned_list<T>(list: Vec<T>) -> &'static [T]
 where

@@ -4,9 +4,11 @@
 //! tables hold results of pure functions, so forgetting costs time and changes no result.
 
 use std::hash::{BuildHasher, Hash};
+use std::marker::PhantomData;
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 
 use foldhash::fast::FixedState;
+use prefetch_index::prefetch_index;
 
 /// A table of this size never shrinks, and always gets its memory.
 const SMALL: usize = 2 << 10;
@@ -48,19 +50,25 @@ pub(crate) fn hash_of(key: &impl Hash) -> u64 {
 
 /// A key may be in one of `WAYS` adjacent slots. If they are all taken, a new key replaces an old one.
 #[derive(Clone)]
-pub(crate) struct Slots<K, V, const WAYS: usize> {
+pub(crate) struct Slots<K, V, const WAYS: usize, H = FixedState> {
     slots: Vec<Option<(K, V)>>,
+    hasher: PhantomData<H>,
     /// Counts insertions. At half of the slots, the table reconsiders its size.
     added: usize,
 }
 
-impl<K, V, const WAYS: usize> Default for Slots<K, V, WAYS> {
+impl<K, V, const WAYS: usize, H> Default for Slots<K, V, WAYS, H> {
     fn default() -> Self {
-        Slots { slots: Vec::new(), added: 0 }
+        Slots { slots: Vec::new(), hasher: PhantomData, added: 0 }
     }
 }
 
-impl<K: Eq + Hash, V, const WAYS: usize> Slots<K, V, WAYS> {
+impl<K: Eq + Hash, V, const WAYS: usize, H: BuildHasher + Default> Slots<K, V, WAYS, H> {
+    #[inline(always)]
+    pub(crate) fn hash(&self, key: &K) -> u64 {
+        H::default().hash_one(key)
+    }
+
     #[inline(always)]
     fn place(&self, hash: u64, way: usize) -> usize {
         (hash as usize).wrapping_add(way) & self.slots.len().wrapping_sub(1)
@@ -80,7 +88,7 @@ impl<K: Eq + Hash, V, const WAYS: usize> Slots<K, V, WAYS> {
     /// Starts to load the key's slot. The processor waits for several such loads at the same time.
     #[inline(always)]
     pub(crate) fn prefetch(&self, hash: u64) {
-        std::hint::black_box(self.slots.get(self.place(hash, 0)).is_some_and(Option::is_some));
+        prefetch_index(&self.slots, self.place(hash, 0));
     }
 
     /// The key's value. A new key gets the given value. The table grows up to `most` bytes.
@@ -132,7 +140,7 @@ impl<K: Eq + Hash, V, const WAYS: usize> Slots<K, V, WAYS> {
         memory.used.fetch_add(size_of_val(self.slots.as_slice()), Relaxed);
         memory.used.fetch_sub(bytes, Relaxed);
         for (key, value) in old.into_iter().flatten() {
-            let at = self.slot_for(hash_of(&key), &key);
+            let at = self.slot_for(self.hash(&key), &key);
             self.slots[at] = Some((key, value));
         }
     }

@@ -14,7 +14,7 @@ use crate::state_space::slots::{CacheMemory, Slots, hash_of};
 const SHARDS: usize = 64;
 
 /// The size of a thread's own table.
-pub(crate) const NEAR_BYTES: usize = 256 << 10;
+pub(crate) const NEAR_BYTES: usize = 512 << 10;
 
 /// A thread's own table.
 pub(crate) type NearTable<K, V> = Slots<K, V, 2>;
@@ -62,6 +62,12 @@ pub(crate) struct Cache<K: Send, V: Send> {
 impl<K: Clone + Eq + Hash + Send, V: Clone + Send> Cache<K, V> {
     pub(crate) fn new(memory: &Arc<CacheMemory>) -> Cache<K, V> {
         Cache { near: ThreadLocal::new(), shared: SharedTable::default(), memory: memory.clone() }
+    }
+
+    /// Starts to load the key's slot in this thread's own table.
+    #[inline]
+    pub(crate) fn prefetch(&self, key: &K) {
+        self.near.get_or_default().borrow().prefetch(hash_of(key));
     }
 
     #[inline]

@@ -93,6 +93,10 @@ impl Verdicts {
         verdict
     }
 
+    pub(super) fn prefetch(&self, key: Fingerprint) {
+        self.known.prefetch(&key);
+    }
+
     /// The same by the sum of the fingerprints of servers, history and cut links. The state itself is
     /// needed only if the verdict is not cached.
     pub(super) fn by_key(

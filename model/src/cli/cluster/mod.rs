@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::time::Duration;
 
+use quorate_checker::search::resources::Resources;
 use quorate_checker::slices::{self, custom::ClusterSettings};
 use quorate_checker::state_space::slice::Slice;
 use quorate_checker::{CheckOutcome, ClusterCheck, SettingError};
@@ -31,11 +32,12 @@ pub(super) struct ClusterArguments {
     /// The number of checker threads (default: one for each core)
     #[arg(long, value_name = "N", value_parser = number_of_threads)]
     pub(super) threads: Option<usize>,
-    /// Stop after this many seconds; the result is then INCOMPLETE (default for your own cluster: 60)
+    /// Stop after this many seconds; the result is then INCOMPLETE (default: 60 for your own cluster,
+    /// unless it has a checkpoint or several processes)
     #[arg(long, value_name = "SECONDS", value_parser = seconds)]
     pub(super) time_limit: Option<u64>,
-    /// Stop at this much memory, on Linux (default: half of the available memory)
-    #[arg(long, value_name = "MIB", value_parser = positive)]
+    /// Like --memory, in MiB
+    #[arg(long, hide = true, value_name = "MIB", value_parser = positive)]
     memory_limit: Option<u64>,
     /// Stop at the first depth with more states than this
     #[arg(long, value_name = "N", value_parser = positive)]
@@ -140,10 +142,24 @@ impl ClusterArguments {
         cluster: &DescribedCluster,
         mutation: Option<Mutation>,
     ) -> Result<CheckOutcome, Usage> {
+        self.search_with(cluster, mutation, (super::threads(self.threads), Resources::default()))
+    }
+
+    /// The same on so many threads, and with these resources.
+    pub(super) fn search_with(
+        &self,
+        cluster: &DescribedCluster,
+        mutation: Option<Mutation>,
+        (threads, resources): (usize, Resources),
+    ) -> Result<CheckOutcome, Usage> {
+        let is_long = resources.checkpoint.is_some() || resources.workers.is_some();
         let count = |limit: u64| usize::try_from(limit).unwrap_or(usize::MAX);
         let mut check = ClusterCheck::of(cluster.settings.clone(), mutation)
-            .threads(super::threads(self.threads))
-            .time_limit(self.time());
+            .threads(threads)
+            .resources(resources);
+        if self.time_limit.is_some() || !is_long {
+            check = check.time_limit(self.time());
+        }
         let bar = spinner();
         if !bar.is_hidden() {
             let bar = bar.clone();

@@ -2,6 +2,7 @@
 
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering::Relaxed};
 
+use prefetch_index::prefetch_index;
 use quorate_spec::property::{Claim, ClaimSet};
 
 use super::Rejects;
@@ -19,6 +20,8 @@ const RECENT: usize = 1 << 15;
 pub(super) struct Expander<'a> {
     pub(super) stepper: Stepper<'a>,
     recent: Vec<Fingerprint>,
+    /// The present chunk, unpacked. Kept for its memory.
+    states: Vec<NumberedState>,
 }
 
 /// What to do with each state of a level.
@@ -91,7 +94,7 @@ pub(super) fn expand_all(
 
 impl<'a> Expander<'a> {
     pub(super) fn new(stepper: Stepper<'a>) -> Expander<'a> {
-        Expander { stepper, recent: vec![Fingerprint::default(); RECENT] }
+        Expander { stepper, recent: vec![Fingerprint::default(); RECENT], states: Vec::new() }
     }
 
     fn expand(&mut self, mut chunk: &[u8], first: u64, task: Task<'_>) -> Expanded {
@@ -100,24 +103,31 @@ impl<'a> Expander<'a> {
         let (successors, violations) = (Vec::with_capacity(CHUNK), Vec::new());
         let mut found =
             Expanded { first, batches: batches.collect(), successors, violations, rejected: None };
-        let mut state = NumberedState::default();
+        let (mut states, mut count) = (std::mem::take(&mut self.states), 0);
+        states.resize_with(CHUNK, NumberedState::default);
         while !chunk.is_empty() {
+            self.stepper.parts.unpack(&mut chunk, &mut states[count]);
+            count += 1;
+        }
+        let mut upcoming = &states[..count];
+        while let Some(state) = upcoming.split_off_first() {
+            self.stepper.look_ahead(upcoming);
             let parts = &self.stepper.parts;
-            parts.unpack(&mut chunk, &mut state);
             let id = StateId { number: first + found.successors.len() as u64, worker };
-            if task.rejects.is_some_and(|rejects| rejects(&parts.state(&state))) {
+            if task.rejects.is_some_and(|rejects| rejects(&parts.state(state))) {
                 found.rejected = Some(id);
                 break;
             }
-            let failing = if task.open.is_empty() { task.open } else { parts.false_claims(&state) };
+            let failing = if task.open.is_empty() { task.open } else { parts.false_claims(state) };
             let broken = failing.intersection(task.open);
             if !broken.is_empty() {
                 found.violations.extend(broken.iter().map(|claim| (claim, id)));
             }
             let goes_on = task.goes_on && failing.intersection(task.fatal).is_empty();
-            let count = if goes_on { self.step(&state, id, &mut found.batches) } else { 0 };
+            let count = if goes_on { self.step(state, id, &mut found.batches) } else { 0 };
             found.successors.push(count as u32);
         }
+        self.states = states;
         found
     }
 
@@ -127,7 +137,7 @@ impl<'a> Expander<'a> {
         self.stepper.step_from(state);
         let Stepper { parts, found, .. } = &mut self.stepper;
         for (fingerprint, _) in &*found {
-            std::hint::black_box(self.recent[fingerprint.place(0, RECENT)].0[0]);
+            prefetch_index(&self.recent, fingerprint.place(0, RECENT));
         }
         for (at, (fingerprint, next)) in found.iter_mut().enumerate() {
             let recent = &mut self.recent[fingerprint.place(0, RECENT)];

@@ -4,7 +4,7 @@
 //! memory. So the plan follows what the system reports for the whole process.
 
 use super::seen::Seen;
-use crate::search::progress::{resident_memory, usable_memory};
+use crate::search::progress::resident_memory;
 use crate::search::resources::{Resources, SearchError};
 use crate::state_space::slots::CacheMemory;
 
@@ -27,8 +27,7 @@ pub(super) struct MemoryPlan {
 
 impl MemoryPlan {
     pub(super) fn new(resources: &Resources) -> MemoryPlan {
-        let available = || Some(usable_memory()? / 4 * 3);
-        let limit = resources.memory.or_else(available);
+        let limit = resources.memory_limit();
         // Where the system reports no memory, the share stays at half of the limit.
         let share = limit.map_or(u64::MAX, |limit| limit / 2);
         MemoryPlan { limit, table_bytes: resources.table_bytes, share, highest: 0 }

@@ -88,6 +88,8 @@ pub struct SearchResult {
     pub shares: Vec<u64>,
     /// How many of this worker's fingerprints are on the disk.
     pub spilled: u64,
+    /// Before each level: the number of states, and the peak memory of the process so far.
+    pub levels: Vec<(u64, Option<u64>)>,
     /// The depth from which the search has continued, and the seconds that it had taken until then.
     pub continued: Option<(usize, f64)>,
 }

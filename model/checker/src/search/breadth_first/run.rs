@@ -16,6 +16,7 @@ use super::spool::Spool;
 use super::store::{CHUNK, Store};
 use super::team::Team;
 use super::{Search, SearchResult};
+use crate::search::progress::peak_memory;
 use crate::search::resources::{Resources, SearchError};
 use crate::state_space::model::SliceModel;
 use crate::state_space::state::State;
@@ -142,6 +143,7 @@ impl<'a> Run<'a> {
         (found.unique, found.generated) = (at.shares.iter().sum::<u64>() as usize, at.generated);
         (found.shares, found.false_claims) = (at.shares.clone(), claims(&at.violations));
         found.spilled = self.store.seen.spilled();
+        found.levels.push((found.unique as u64, peak_memory()));
     }
 
     /// Takes the store's next level, and saves the search if it has a checkpoint.

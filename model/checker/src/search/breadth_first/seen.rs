@@ -5,6 +5,8 @@
 
 use std::path::{Path, PathBuf};
 
+use prefetch_index::prefetch_index;
+
 use super::spilled::Spilled;
 use super::threads::on_each;
 use crate::search::resources::SearchError;
@@ -114,7 +116,9 @@ impl Shard {
 
     #[inline]
     fn prefetch(&self, fingerprint: Fingerprint) {
-        std::hint::black_box(self.slots[fingerprint.place(0, self.slots.len())].0[0]);
+        let home = fingerprint.place(0, self.slots.len());
+        // A probe often reaches the next cache line.
+        [home, home + 5].into_iter().for_each(|at| prefetch_index(&self.slots, at));
     }
 
     /// The slot that holds the fingerprint, or the free slot in which it belongs.

@@ -8,7 +8,7 @@ use super::spool::Spool;
 use crate::search::resources::SearchError;
 
 /// How many states a thread takes at a time. A level consists of blocks of this many.
-pub(super) const CHUNK: usize = 128;
+pub(super) const CHUNK: usize = 256;
 
 /// What a worker knows about its states.
 pub(super) struct Store {

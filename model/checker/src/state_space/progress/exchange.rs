@@ -4,13 +4,13 @@ use quorate_spec::property::history::Event;
 use quorate_spec::{Envelope, Kind};
 use quorate_testbed::server::Server;
 
-use crate::server::intern::Interned;
+use crate::server::intern::{ByAddress, Interned};
 use crate::server::{Operation, Pacing};
 use crate::state_space::model::SliceModel;
 
 /// Two servers that exchange messages: the sender of the request, its receiver, whether the links to
 /// the receiver and back are open, and the kind of message that is lost.
-pub(super) type ServerPair = (Interned<Server>, Interned<Server>, [bool; 2], Option<Kind>);
+pub(super) type ServerPair = (ByAddress<Server>, ByAddress<Server>, [bool; 2], Option<Kind>);
 
 /// Both servers after an exchange, and whether the receiver then heard the sender as its leader.
 pub(super) type ExchangeResult = (Interned<Server>, Interned<Server>, bool);
@@ -19,7 +19,7 @@ pub(super) type ExchangeResult = (Interned<Server>, Interned<Server>, bool);
 /// server, or a read.
 pub(super) fn exchange_between(
     model: &SliceModel,
-    (from, to, open, loses): ServerPair,
+    (ByAddress(from), ByAddress(to), open, loses): ServerPair,
 ) -> Option<ExchangeResult> {
     let act = |server, operation| model.imagine(server, operation, Pacing::SYNC);
     let (id, node) = (to.node.id(), &from.node);

@@ -25,7 +25,7 @@ use quorate_spec::role::{Pace, Progress};
 use quorate_spec::{Index, Kind, Log, Node, NodeId, Role, Token};
 use quorate_testbed::server::PRESENT;
 
-use crate::server::intern::Interned;
+use crate::server::intern::{ByAddress, Interned};
 use crate::server::permutations;
 use crate::server::{Operation, Pacing, Reaction};
 use crate::state_space::model::SliceModel;
@@ -249,7 +249,7 @@ impl<'a> BenignRun<'a> {
             return;
         }
         let open = [self.links.is_open(from, to), self.links.is_open(to, from)];
-        let pair = (self.servers[i], self.servers[j], open, self.loses);
+        let pair = (ByAddress(self.servers[i]), ByAddress(self.servers[j]), open, self.loses);
         match self.model.benign.exchanges.of(self.model, pair) {
             Some((sender, receiver, heard)) => {
                 (self.servers[i], self.servers[j]) = (sender, receiver);

@@ -48,9 +48,9 @@ struct NumberedFate {
 }
 
 impl LiveMessages {
-    /// Starts to load the answer for the state's latest message.
+    /// Starts to load the answers for the state's messages.
     pub(super) fn prefetch(&self, parts: &Parts, state: &NumberedState) {
-        if let Some(message) = state.net.last() {
+        for message in &state.net {
             self.rows.prefetch(hash_of(&place(parts, state, *message).0));
         }
     }

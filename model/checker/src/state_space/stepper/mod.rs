@@ -5,6 +5,7 @@
 //! the same steps without these tables, and must find the same states.
 
 mod live_messages;
+mod lookahead;
 mod memo;
 mod numbering;
 mod packed;
@@ -17,7 +18,7 @@ use std::collections::HashMap;
 use quorate_spec::NodeId;
 use quorate_spec::property::ClaimSet;
 
-use self::memo::Memo;
+use self::memo::{ColumnMemo, Memo};
 use self::numbering::Id;
 use self::parts::{Effect, MessagePart, NumberedResult};
 pub(crate) use self::parts::{NumberedState, Parts};
@@ -46,11 +47,11 @@ pub struct Stepper<'a> {
 
 #[derive(Clone, Default)]
 struct StepTables {
-    own: Memo<(Id, u32), &'static [OwnStep]>,
-    requests: Memo<(Id, u32), &'static [DueRequest]>,
+    own: ColumnMemo<&'static [OwnStep]>,
+    requests: ColumnMemo<&'static [DueRequest]>,
     arrivals: Memo<(Id, Id, bool), NumberedResult>,
-    ticks: Memo<(Id, u32), NumberedResult>,
-    fates: Memo<(Id, u32), &'static [Fates]>,
+    ticks: ColumnMemo<NumberedResult>,
+    fates: ColumnMemo<&'static [Fates]>,
     histories: Memo<(Id, Id), (Id, ClaimSet)>,
     moved_messages: Memo<(Id, u8, TimeShift), Id>,
     moved_gates: Memo<(Id, u8, TimeShift), Id>,
@@ -70,6 +71,15 @@ struct DueRequest {
     what: RequestContent,
     message: Id,
     step: NumberedResult,
+}
+
+/// What decides the requests of a state.
+struct RequestKeys {
+    /// Each server, with a bit for each receiver to which its request can make a difference.
+    keys: [(Id, u32); MAX_SERVERS],
+    /// Whether a request to this server can arrive at once.
+    arrives: [bool; MAX_SERVERS],
+    loses: bool,
 }
 
 internable!(Box<[OwnStep]>);
@@ -106,9 +116,6 @@ impl<'a> Stepper<'a> {
         self.spare.extend(self.found.drain(..).map(|(_, old)| old.net));
         let slice = &self.model.slice;
         let cut = self.parts.budgets.value(now.budget).cut;
-        for message in &now.net {
-            self.steps.arrivals.prefetch(&self.arrival_key(now, *message));
-        }
         (0..slice.servers).for_each(|id| self.own_steps(now, id));
         if slice.clocks.is_some_and(|clocks| !clocks.are_own()) {
             self.advance_all(now);
@@ -129,12 +136,7 @@ impl<'a> Stepper<'a> {
     /// Reduces the successors, and drops those that then equal the present state.
     fn reduce(&mut self, now: &NumberedState) {
         let Stepper { parts, reducer, found, .. } = self;
-        found.iter().for_each(|(_, next)| reducer.live.prefetch(parts, next));
-        for (fingerprint, next) in found.iter_mut() {
-            reducer.live.drop_the_dead(parts, next);
-            reducer.store(parts, next);
-            *fingerprint = parts.fingerprint(next);
-        }
+        reducer.reduce(parts, found);
         let present = parts.fingerprint(now);
         found.retain(|(fingerprint, _)| *fingerprint != present);
     }
@@ -152,6 +154,7 @@ impl<'a> Stepper<'a> {
         if next == *now {
             self.spare.push(next.net)
         } else {
+            self.reducer.live.prefetch(&self.parts, &next);
             self.found.push((Fingerprint::default(), next))
         }
     }
@@ -239,24 +242,31 @@ impl<'a> Stepper<'a> {
             && sent.iter().all(|it| self.reducer.live.is_redundant(&mut self.parts, state, *it))
     }
 
-    /// Sends each request that is due. It arrives at once, or is parked.
-    fn exchange_all(&mut self, now: &NumberedState, parks: bool) {
-        let (slice, servers) = (&self.model.slice, &now.servers);
-        let arrives = servers.map(|it| slice.delivers_at_once() && self.parts.servers[it].has_room);
+    #[inline(always)]
+    fn request_keys(&self, now: &NumberedState, parks: bool) -> RequestKeys {
+        let (slice, budget) = (&self.model.slice, self.parts.budgets.value(now.budget));
+        let arrives =
+            now.servers.map(|it| slice.delivers_at_once() && self.parts.servers[it].has_room);
         let loses = slice.loses_requests() && (parks || slice.delivers_at_once());
-        let budget = *self.parts.budgets.value(now.budget);
-        let mut due = [&[][..]; MAX_SERVERS];
-        for from in 0..slice.servers {
+        let mut keys = [(0, 0); MAX_SERVERS];
+        for (from, key) in keys[..slice.servers].iter_mut().enumerate() {
             let is_open = |to| budget.is_open(NodeId(from as u64), NodeId(to as u64));
             let receivers =
                 (0..slice.servers).filter(|to| is_open(*to) && (parks || loses || arrives[*to]));
-            let key = (servers[from], receivers.fold(0, |bits, to| bits | 1 << to));
-            due[from] = self.steps.requests.of(&mut self.parts, key, requests);
+            *key = (now.servers[from], receivers.fold(0, |bits, to| bits | 1 << to));
+        }
+        RequestKeys { keys, arrives, loses }
+    }
+
+    /// Sends each request that is due. It arrives at once, or is parked.
+    fn exchange_all(&mut self, now: &NumberedState, parks: bool) {
+        let slice = &self.model.slice;
+        let RequestKeys { keys, arrives, loses } = self.request_keys(now, parks);
+        let mut due = [&[][..]; MAX_SERVERS];
+        for from in 0..slice.servers {
+            due[from] = self.steps.requests.of(&mut self.parts, keys[from], requests);
         }
         let due = due[..slice.servers].iter().copied().flatten();
-        for request in due.clone() {
-            self.steps.arrivals.prefetch(&self.arrival_key(now, request.message));
-        }
         for &DueRequest { what, message, step } in due {
             let MessagePart { from, to, may_be_late, .. } = self.parts.messages[message];
             let (sender, receiver) = (NodeId(from as u64), NodeId(to as u64));
@@ -330,6 +340,7 @@ impl<'a> Stepper<'a> {
     fn put(&mut self, state: &mut NumberedState, id: usize, step: NumberedResult, fates: Fates) {
         let Effect { events, broken, moved, .. } = *self.parts.effects.value(step.effect);
         (state.servers[id], state.broken) = (step.server, state.broken.union(broken));
+        self.parts.servers.prefetch(step.server);
         if let Some(events) = events {
             let key = (state.history, events);
             let (history, broken) = self.steps.histories.of(&mut self.parts, key, observed);

@@ -6,6 +6,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};
 
 use foldhash::fast::FixedState;
+use prefetch_index::prefetch_index;
 
 use crate::state_space::slots::{CacheMemory, hash_of};
 use crate::state_space::table::{NEAR_BYTES, NearTable};
@@ -84,6 +85,12 @@ impl<T: Clone + Eq + Hash, P: Clone> Numbering<T, P> {
             self.values.push(value.clone());
             self.parts.push(part.clone());
         }
+    }
+
+    /// Starts to load what the search asks about this value.
+    #[inline(always)]
+    pub(super) fn prefetch(&self, id: Id) {
+        prefetch_index(&self.parts, id as usize);
     }
 
     /// The value that has this number.

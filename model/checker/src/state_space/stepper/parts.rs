@@ -59,6 +59,7 @@ impl NumberedState {
 
 /// What the search asks about a server.
 #[derive(Clone, Copy)]
+#[repr(align(32))]
 pub(super) struct ServerPart {
     pub(super) fingerprint: Fingerprint,
     pub(super) signature: u64,
@@ -277,9 +278,13 @@ impl<'a> Parts<'a> {
         sum
     }
 
+    pub(super) fn verdict_key(&self, state: &NumberedState) -> Fingerprint {
+        self.core_fingerprint(state) + self.budgets[state.budget].cut
+    }
+
     /// Does what [`SliceModel::false_claims`] does.
     pub(crate) fn false_claims(&self, state: &NumberedState) -> ClaimSet {
-        let key = self.core_fingerprint(state) + self.budgets[state.budget].cut;
+        let key = self.verdict_key(state);
         let verdict = self.model.verdicts.by_key(self.model, key, || self.state(state));
         state.broken.union(verdict).intersection(self.model.slice.claims)
     }

@@ -3,9 +3,10 @@
 use quorate_spec::{Envelope, Term};
 
 use super::live_messages::LiveMessages;
-use super::memo::Memo;
+use super::memo::{ColumnMemo, Memo};
 use super::numbering::Id;
 use super::parts::{NumberedState, Parts};
+use crate::server::fingerprint::Fingerprint;
 use crate::server::in_order;
 use crate::state_space::model::SliceModel;
 use crate::state_space::reduce::old_times::Timeless;
@@ -24,15 +25,17 @@ const UNCHANGED: NameArray = [0, 1, 2, 3, 4, 5, 6];
 pub(super) struct Reducer {
     pub(super) live: LiveMessages,
     counted_votes: Memo<(Id, Id), bool>,
-    without_votes: Memo<(Id, u32), Id>,
-    without_past: Memo<(Id, u32), Id>,
-    timeless_servers: Memo<(Id, u32), Id>,
-    timeless_messages: Memo<(Id, u32), Id>,
+    without_votes: ColumnMemo<Id>,
+    without_past: ColumnMemo<Id>,
+    timeless_servers: ColumnMemo<Id>,
+    timeless_messages: ColumnMemo<Id>,
     sorted_gates: Memo<Id, Id>,
-    renamed_servers: Memo<(Id, u32), Id>,
-    renamed_messages: Memo<(Id, u32), Id>,
-    renamed_histories: Memo<(Id, u32), Id>,
+    renamed_servers: ColumnMemo<Id>,
+    renamed_messages: ColumnMemo<Id>,
+    renamed_histories: ColumnMemo<Id>,
     terms_fall: bool,
+    /// The states that still need their names, by position. Kept for its memory.
+    renamings: Vec<(usize, NameArray, Id)>,
 }
 
 impl Reducer {
@@ -40,14 +43,39 @@ impl Reducer {
         Reducer { terms_fall: model.lets_terms_fall(), ..Reducer::default() }
     }
 
-    /// Does what [`SliceModel::stored`] does.
-    pub(super) fn store(&mut self, parts: &mut Parts, state: &mut NumberedState) {
+    /// Does to each state what [`SliceModel::reduced`] does. Each stage handles all states, and starts
+    /// to load what the next stage reads.
+    pub(super) fn reduce(
+        &mut self,
+        parts: &mut Parts,
+        states: &mut [(Fingerprint, NumberedState)],
+    ) {
+        let mut renamings = std::mem::take(&mut self.renamings);
+        for (at, (_, state)) in states.iter_mut().enumerate() {
+            self.live.drop_the_dead(parts, state);
+            if let Some(names) = self.store(parts, state).filter(|names| *names != UNCHANGED) {
+                let code = code_of(parts, &names);
+                let servers = &state.servers[..parts.model.slice.servers];
+                servers.iter().for_each(|id| self.renamed_servers.prefetch(&(*id, code)));
+                self.renamed_histories.prefetch(&(state.history, code));
+                renamings.push((at, names, code));
+            }
+        }
+        for (at, names, code) in renamings.drain(..) {
+            self.rename(parts, &mut states[at].1, (&names, code));
+        }
+        self.renamings = renamings;
+        states.iter_mut().for_each(|(fingerprint, state)| *fingerprint = parts.fingerprint(state));
+    }
+
+    /// Does what [`SliceModel::stored`] does, except that it may return the names still to be given.
+    fn store(&mut self, parts: &mut Parts, state: &mut NumberedState) -> Option<NameArray> {
         let model = parts.model;
         let forgets = model.slice.forgets && parts.budgets.value(state.budget).wipes == 0;
         let servers = &state.servers[..model.slice.servers];
         if forgets && servers.iter().any(|id| parts.servers[*id].renumbers) {
             *state = parts.numbers(&model.stored(parts.state(state)));
-            return;
+            return None;
         }
         if forgets && !self.terms_fall {
             self.forget_votes(parts, state);
@@ -56,9 +84,7 @@ impl Reducer {
             self.forget_times(parts, state);
             self.live.drop_the_dead(parts, state);
         }
-        if let Some(canonical) = &model.canonical {
-            self.name(parts, &canonical.classes, state);
-        }
+        self.canonical_names(parts, &model.canonical.as_ref()?.classes, state)
     }
 
     /// Drops spent votes, and the history of terms that every disk has passed.
@@ -112,8 +138,13 @@ impl Reducer {
         });
     }
 
-    /// Gives the servers their canonical names.
-    fn name(&mut self, parts: &mut Parts, classes: &[Vec<usize>], state: &mut NumberedState) {
+    /// The canonical names of the servers. `None` if the model had to give them.
+    fn canonical_names(
+        &mut self,
+        parts: &mut Parts,
+        classes: &[Vec<usize>],
+        state: &mut NumberedState,
+    ) -> Option<NameArray> {
         let count = parts.model.slice.servers;
         let mut keys = [0u64; MAX_SERVERS];
         for (key, id) in keys.iter_mut().zip(&mut state.servers[..count]) {
@@ -139,22 +170,25 @@ impl Reducer {
                 let mut swapped = UNCHANGED;
                 swapped.swap(*a, *tied);
                 let mut other = state.clone();
-                self.rename(parts, &mut other, swapped);
+                let code = code_of(parts, &swapped);
+                self.rename(parts, &mut other, (&swapped, code));
                 if parts.fingerprint(&other) != parts.fingerprint(state) {
                     // The keys do not decide, so the model compares all orders.
                     *state = parts.numbers(&parts.model.named(parts.state(state)));
-                    return;
+                    return None;
                 }
             }
         }
-        if names != UNCHANGED {
-            self.rename(parts, state, names);
-        }
+        Some(names)
     }
 
-    fn rename(&mut self, parts: &mut Parts, state: &mut NumberedState, names: NameArray) {
+    fn rename(
+        &mut self,
+        parts: &mut Parts,
+        state: &mut NumberedState,
+        (names, code): (&NameArray, Id),
+    ) {
         let names = &names[..parts.model.slice.servers];
-        let code = parts.renamings.number(&Code::of(names), &parts.model.cache_memory, || ());
         for (server, new) in state.servers.into_iter().zip(names) {
             state.servers[usize::from(*new)] =
                 self.renamed_servers.of(parts, (server, code), |parts, (server, code)| {
@@ -162,6 +196,7 @@ impl Reducer {
                         .server(parts.renamings.value(code).renamed(*parts.servers.value(server)));
                     with_sorted_gate(parts, renamed)
                 });
+            parts.servers.prefetch(state.servers[usize::from(*new)]);
         }
         for message in &mut state.net {
             *message = self.renamed_messages.of(parts, (*message, code), |parts, (id, code)| {
@@ -173,6 +208,11 @@ impl Reducer {
         });
         state.clocks = state.clocks.renamed(names);
     }
+}
+
+fn code_of(parts: &mut Parts, names: &NameArray) -> Id {
+    let code = Code::of(&names[..parts.model.slice.servers]);
+    parts.renamings.number(&code, &parts.model.cache_memory, || ())
 }
 
 fn is_counted(parts: &mut Parts, (voter, candidate): (Id, Id)) -> bool {

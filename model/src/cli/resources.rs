@@ -1,0 +1,136 @@
+//! The options of `check` for large checks: memory, a checkpoint, and several processes.
+
+use std::path::PathBuf;
+use std::time::Duration;
+
+use quorate_checker::search::resources::{MOST_WORKERS, Resources, SearchError};
+use quorate_checker::state_space::slice::Slice;
+
+use super::Usage;
+
+/// The checker cannot start with less.
+const LEAST_MEMORY: u64 = 64 << 20;
+
+#[derive(clap::Args)]
+#[group(skip)]
+#[command(next_help_heading = "Large checks")]
+pub(super) struct ResourceArguments {
+    /// Keep each process below this much memory, such as 512MiB or 8GiB, and use the disk for the
+    /// rest (default: three quarters of the available memory)
+    #[arg(long, value_name = "SIZE", value_parser = size, conflicts_with = "memory_limit")]
+    pub(super) memory: Option<u64>,
+    /// Save the search in this directory before each depth. The same command continues from there
+    #[arg(long, value_name = "DIRECTORY", conflicts_with_all = ["simulate", "stateright"])]
+    pub(super) checkpoint: Option<PathBuf>,
+    /// Share the search between this many processes on this machine
+    #[arg(long, value_name = "N", value_parser = number_of_processes, conflicts_with_all = ALONE)]
+    pub(super) processes: Option<usize>,
+    /// Share the search between the machines in this file, with one HOST:PORT on each line. Their
+    /// network must be trusted: nothing is encrypted or authenticated
+    #[arg(long, value_name = "FILE", requires = "index", conflicts_with = "processes", conflicts_with_all = ALONE)]
+    pub(super) hosts: Option<PathBuf>,
+    /// With --hosts: the position of this machine in the file, from 0
+    #[arg(long, value_name = "I", requires = "hosts")]
+    pub(super) index: Option<usize>,
+    /// End as INCOMPLETE if another process is unreachable or silent for this long
+    #[arg(long, value_name = "SECONDS", default_value = "60", value_parser = timeout)]
+    pub(super) worker_timeout: Duration,
+    /// The number of a process that --processes has started
+    #[arg(long, hide = true, requires = "processes")]
+    pub(super) child: Option<usize>,
+}
+
+/// The options that only a single process has.
+const ALONE: [&str; 5] = ["simulate", "stateright", "record", "all", "deep"];
+
+fn size(text: &str) -> Result<u64, String> {
+    let (number, unit) = text.split_at(text.find(char::is_alphabetic).unwrap_or(text.len()));
+    let factor: Option<f64> = match unit.to_lowercase().as_str() {
+        "m" | "mib" => Some(2f64.powi(20)),
+        "g" | "gib" => Some(2f64.powi(30)),
+        "t" | "tib" => Some(2f64.powi(40)),
+        "mb" => Some(1e6),
+        "gb" => Some(1e9),
+        "tb" => Some(1e12),
+        _ => None,
+    };
+    let bytes =
+        number.trim().parse().ok().zip(factor).map(|(it, factor): (f64, f64)| (it * factor) as u64);
+    bytes.filter(|bytes| *bytes >= LEAST_MEMORY).ok_or_else(|| {
+        format!(
+            "give a size with its unit, such as 512MiB or 8GiB, of at least {}MiB",
+            LEAST_MEMORY >> 20
+        )
+    })
+}
+
+fn number_of_processes(text: &str) -> Result<usize, String> {
+    let number = text.parse().ok().filter(|number| (1..=MOST_WORKERS).contains(number));
+    number.ok_or_else(|| format!("give a whole number from 1 to {MOST_WORKERS}"))
+}
+
+fn timeout(text: &str) -> Result<Duration, String> {
+    let seconds = text.parse().ok().filter(|seconds| (1..=86_400).contains(seconds));
+    seconds.map(Duration::from_secs).ok_or_else(|| "give a whole number from 1 to 86400".to_owned())
+}
+
+impl ResourceArguments {
+    pub(super) fn is_shared(&self) -> bool {
+        self.processes.is_some_and(|count| count > 1) || self.hosts.is_some()
+    }
+
+    /// Refuses what Stateright's search of an actor model would ignore.
+    pub(super) fn fit(&self, slices: &[Slice]) -> Result<(), Usage> {
+        let needs_own_search = self.is_shared() || self.checkpoint.is_some();
+        match slices.iter().find(|slice| slice.actors && needs_own_search) {
+            None => Ok(()),
+            Some(Slice { name, .. }) => Err(Usage(format!(
+                "Stateright searches {name}, in one process and without a checkpoint: leave out \
+                 --checkpoint, --processes and --hosts"
+            ))),
+        }
+    }
+
+    /// The requested number of threads, or this process's share of the cores.
+    pub(super) fn threads(&self, asked: Option<usize>) -> usize {
+        asked.unwrap_or_else(|| (super::threads(None) / self.processes.unwrap_or(1)).max(1))
+    }
+
+    /// Runs `search` with these resources. The other processes run meanwhile.
+    pub(super) fn with<T>(&self, search: impl FnOnce(Resources) -> T) -> Result<T, SearchError> {
+        let (memory, checkpoint) = (self.memory, self.checkpoint.clone());
+        let resources = Resources { memory, checkpoint, ..Resources::default() };
+        if !self.is_shared() {
+            return Ok(search(resources));
+        }
+        #[cfg(feature = "distributed")]
+        return super::workers::with(self, resources, search);
+        #[cfg(not(feature = "distributed"))]
+        Err(SearchError::Refused(
+            "this program was built without --processes and --hosts: build it with `--features distributed`"
+                .to_owned(),
+        ))
+    }
+}
+
+/// The exit code for a search that could not start.
+pub(super) fn not_started(error: SearchError) -> Result<u8, Usage> {
+    refuse(Some(&error))?;
+    say_folded!("INCOMPLETE: {error}");
+    Ok(super::INCOMPLETE)
+}
+
+/// A checkpoint or a worker of another check is a mistake in the arguments.
+pub(super) fn refuse(error: Option<&SearchError>) -> Result<(), Usage> {
+    match error {
+        Some(SearchError::Refused(why)) => Err(Usage(why.clone())),
+        _ => Ok(()),
+    }
+}
+
+/// Says where a search has continued.
+pub(super) fn tell_continued(name: &str, continued: Option<(usize, f64)>) {
+    if let Some((depth, seconds)) = continued {
+        say_folded!("{name} continued from its checkpoint at depth {depth}, after {seconds:.1} s.");
+    }
+}

@@ -1,0 +1,151 @@
+//! Exchanges the messages of a search through timely dataflow.
+//!
+//! One exchange is one epoch. timely routes each message to its worker, and its progress tracking says
+//! when an epoch is complete. Its worker has a thread of its own, which also sends heartbeats. So a
+//! process that computes for long is not silent.
+
+use std::cell::RefCell;
+use std::collections::BTreeMap;
+use std::net::TcpStream;
+use std::rc::Rc;
+use std::sync::mpsc::{self, Receiver, Sender, TryRecvError};
+use std::thread::{self, Thread};
+use std::time::{Duration, Instant};
+
+use quorate_checker::search::resources::{Exchange, SearchError};
+use serde_bytes::ByteBuf;
+use timely::communication::allocator::ProcessBuilder;
+use timely::communication::allocator::zero_copy::initialize::initialize_networking_from_sockets;
+use timely::communication::{AllocatorBuilder, Hooks};
+use timely::dataflow::operators::{Exchange as _, Input, Inspect, Probe};
+use timely::dataflow::{InputHandle, ProbeHandle};
+use timely::worker::Worker;
+
+use super::link::{Failure, Link};
+
+const HEARTBEAT: Duration = Duration::from_millis(200);
+
+/// The receiver, the sender, the epoch and the bytes.
+type Message = (u64, usize, u64, ByteBuf);
+
+/// A message for each worker, and where to send the messages from each worker.
+type Request = (Vec<Vec<u8>>, Sender<Vec<Vec<u8>>>);
+
+pub(super) struct TimelyExchange {
+    position: (usize, usize),
+    requests: Sender<Request>,
+    worker: Thread,
+    failure: Failure,
+}
+
+impl TimelyExchange {
+    pub(super) fn start(
+        sockets: Vec<Option<TcpStream>>,
+        addresses: &[String],
+        index: usize,
+        patience: Duration,
+    ) -> Result<TimelyExchange, SearchError> {
+        let failed = |error| SearchError::Worker(format!("cannot start the exchange: {error}"));
+        sockets
+            .iter()
+            .flatten()
+            .try_for_each(|it| it.set_read_timeout(Some(patience)))
+            .map_err(failed)?;
+        let failure = Failure::default();
+        let link = |(at, socket): (usize, Option<TcpStream>)| {
+            let peer = format!("worker {at} at {}", addresses[at]);
+            Some(Link { socket: socket?, peer, failure: failure.clone() })
+        };
+        let (links, hooks) =
+            (sockets.into_iter().enumerate().map(link).collect(), Hooks::default());
+        let local = ProcessBuilder::new_typed_vector(1, hooks.refill.clone(), None);
+        let (mut builders, threads) =
+            initialize_networking_from_sockets(local, links, index, 1, hooks).map_err(failed)?;
+        // Dropping them would wait for the threads of failed links.
+        std::mem::forget(threads);
+        let builder = AllocatorBuilder::Tcp(builders.remove(0));
+        let ((requests, queue), seen) = (mpsc::channel(), failure.clone());
+        let worker = thread::spawn(move || {
+            let mut worker =
+                Worker::new(timely::WorkerConfig::default(), builder.build(), Some(Instant::now()));
+            serve(&mut worker, &queue, &seen);
+            // Its links stay open until the process ends.
+            std::mem::forget(worker);
+        });
+        let (position, worker) = ((index, addresses.len()), worker.thread().clone());
+        Ok(TimelyExchange { position, requests, worker, failure })
+    }
+
+    /// Waits until every worker has all messages of the search, or has failed. After that, ending
+    /// this process disturbs no other one.
+    pub(super) fn close(&self) {
+        drop(self.swap(vec![Vec::new(); self.position.1]));
+    }
+}
+
+impl Exchange for TimelyExchange {
+    fn position(&self) -> (usize, usize) {
+        self.position
+    }
+
+    fn swap(&self, outgoing: Vec<Vec<u8>>) -> Result<Vec<Vec<u8>>, String> {
+        let (reply, incoming) = mpsc::channel();
+        drop(self.requests.send((outgoing, reply)));
+        self.worker.unpark();
+        let why = || self.failure.get().cloned().unwrap_or_else(|| "timely has failed".to_owned());
+        incoming.recv().map_err(|_| why())
+    }
+}
+
+/// Answers requests until the queue or a link ends.
+fn serve(worker: &mut Worker, queue: &Receiver<Request>, failure: &Failure) {
+    let (index, count) = (worker.index(), worker.peers());
+    let (mut messages, mut heartbeats, probe) =
+        (InputHandle::new(), InputHandle::new(), ProbeHandle::new());
+    // A faster worker may already send its next epoch.
+    let arrived = Rc::new(RefCell::new(BTreeMap::<u64, Vec<Vec<u8>>>::new()));
+    worker.dataflow::<u64, _, _>(|scope| {
+        let arrived = arrived.clone();
+        let keep = move |(_, from, epoch, bytes): &Message| {
+            let mut arrived = arrived.borrow_mut();
+            arrived.entry(*epoch).or_insert_with(|| vec![Vec::new(); count])[*from] =
+                bytes.to_vec();
+        };
+        let routed = scope
+            .input_from(&mut messages)
+            .container::<Vec<Message>>()
+            .exchange(|it: &Message| it.0);
+        routed.inspect(keep).probe_with(&probe);
+        scope.input_from(&mut heartbeats).container::<Vec<u64>>().exchange(|to: &u64| *to);
+    });
+    let (mut waiting, mut beat) = (None::<Sender<_>>, Instant::now());
+    loop {
+        worker.step_or_park(Some(HEARTBEAT));
+        let next = *messages.time();
+        if let Some(reply) = waiting.take_if(|_| !probe.less_than(&next)) {
+            drop(
+                reply.send(
+                    arrived.borrow_mut().remove(&(next - 1)).expect("a worker sends to itself"),
+                ),
+            );
+        } else if failure.get().is_some() {
+            return;
+        }
+        match queue.try_recv() {
+            Ok((outgoing, reply)) => {
+                (0..)
+                    .zip(outgoing)
+                    .for_each(|(to, bytes)| messages.send((to, index, next, ByteBuf::from(bytes))));
+                messages.advance_to(next + 1);
+                waiting = Some(reply);
+            }
+            Err(TryRecvError::Empty) => {}
+            Err(TryRecvError::Disconnected) => return,
+        }
+        if beat.elapsed() >= HEARTBEAT {
+            (0..count as u64).for_each(|to| heartbeats.send(to));
+            heartbeats.flush();
+            beat = Instant::now();
+        }
+    }
+}
