@@ -1,7 +1,8 @@
 //! Larger slices, which run only with `--deep`. Each one raises the bounds of a default slice, most
-//! of them two or more bounds. Its description says which. Each slice takes minutes.
+//! of them two or more bounds. Its description says which. Each slice takes minutes, and `record` takes the most.
 
 use super::BASE;
+use crate::server::members::to;
 use crate::state_space::slice::{NetworkModel, Protections, Slice};
 
 /// The deep slices, built from the default slices in `catalogue`.
@@ -126,6 +127,13 @@ pub(super) fn slices(catalogue: &[Slice]) -> Vec<Slice> {
             network: NetworkModel::Pull { parked: 1 },
             commands: 1,
             ..wider("lease-smallest")
+        },
+        Slice {
+            name: "record",
+            about: "node-crash with a late message, while three voters become two",
+            network: NetworkModel::Pull { parked: 1 },
+            changes: const { &[to(&[0, 1])] },
+            ..wider("node-crash")
         },
     ]
 }

@@ -47,7 +47,9 @@ pub(crate) struct Verdicts {
     /// A unique number for this model. Its address would not be unique, because another model can
     /// reuse it.
     owner: u64,
-    known: Cache<Fingerprint, ClaimSet>,
+    /// Whether every claim holds. This is the largest cache of a search, so its entries are small.
+    is_sound: Cache<Fingerprint, bool>,
+    failing: Cache<Fingerprint, ClaimSet>,
     of_logs: Cache<Fingerprint, ClaimSet>,
     logs: MemoTable<(), Interned<Server>, Fingerprint>,
     duties: MemoTable<SliceModel, Interned<Server>, ClaimSet>,
@@ -77,7 +79,9 @@ impl Verdicts {
         let duties = MemoTable::new(memory, |model: &SliceModel, server: Interned<Server>| {
             ClaimSet::of(&Vec::from_iter(model.breaches(&server).iter().map(|it| it.claim)))
         });
-        Verdicts { owner, known: Cache::new(memory), of_logs: Cache::new(memory), logs, duties }
+        let (is_sound, failing, of_logs) =
+            (Cache::new(memory), Cache::new(memory), Cache::new(memory));
+        Verdicts { owner, is_sound, failing, of_logs, logs, duties }
     }
 
     /// The claims of the model's slice that are false in this state.
@@ -88,13 +92,13 @@ impl Verdicts {
         if (last.0, last.1) == (self.owner, key) {
             return last.2;
         }
-        let verdict = self.known.get_or(key, |_| decide(model, state));
+        let verdict = self.by_key(model, key, || state.clone());
         LAST.set((self.owner, key, verdict));
         verdict
     }
 
     pub(super) fn prefetch(&self, key: Fingerprint) {
-        self.known.prefetch(&key);
+        self.is_sound.prefetch(&key);
     }
 
     /// The same by the sum of the fingerprints of servers, history and cut links. The state itself is
@@ -103,9 +107,12 @@ impl Verdicts {
         &self,
         model: &SliceModel,
         key: Fingerprint,
-        state: impl FnOnce() -> State,
+        state: impl Fn() -> State,
     ) -> ClaimSet {
-        self.known.get_or(key, |_| decide(model, &state()))
+        if self.is_sound.get_or(key, |_| decide(model, &state()).is_empty()) {
+            return ClaimSet::NONE;
+        }
+        self.failing.get_or(key, |_| decide(model, &state()))
     }
 }
 

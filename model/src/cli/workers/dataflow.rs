@@ -8,15 +8,16 @@ use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::net::TcpStream;
 use std::rc::Rc;
+use std::sync::Mutex;
 use std::sync::mpsc::{self, Receiver, Sender, TryRecvError};
-use std::thread::{self, Thread};
+use std::thread::Thread;
 use std::time::{Duration, Instant};
 
 use quorate_checker::search::resources::{Exchange, SearchError};
 use serde_bytes::ByteBuf;
 use timely::communication::allocator::ProcessBuilder;
 use timely::communication::allocator::zero_copy::initialize::initialize_networking_from_sockets;
-use timely::communication::{AllocatorBuilder, Hooks};
+use timely::communication::{AllocatorBuilder, Hooks, initialize_from};
 use timely::dataflow::operators::{Exchange as _, Input, Inspect, Probe};
 use timely::dataflow::{InputHandle, ProbeHandle};
 use timely::worker::Worker;
@@ -59,20 +60,24 @@ impl TimelyExchange {
         let (links, hooks) =
             (sockets.into_iter().enumerate().map(link).collect(), Hooks::default());
         let local = ProcessBuilder::new_typed_vector(1, hooks.refill.clone(), None);
-        let (mut builders, threads) =
+        let (builders, threads) =
             initialize_networking_from_sockets(local, links, index, 1, hooks).map_err(failed)?;
-        // Dropping them would wait for the threads of failed links.
-        std::mem::forget(threads);
-        let builder = AllocatorBuilder::Tcp(builders.remove(0));
         let ((requests, queue), seen) = (mpsc::channel(), failure.clone());
-        let worker = thread::spawn(move || {
-            let mut worker =
-                Worker::new(timely::WorkerConfig::default(), builder.build(), Some(Instant::now()));
+        let queue = Mutex::new(Some(queue));
+        let work = move |allocator| {
+            let queue =
+                queue.lock().ok().and_then(|mut it| it.take()).expect("there is one worker");
+            let mut worker = Worker::new(Default::default(), allocator, Some(Instant::now()));
             serve(&mut worker, &queue, &seen);
             // Its links stay open until the process ends.
             std::mem::forget(worker);
-        });
-        let (position, worker) = ((index, addresses.len()), worker.thread().clone());
+        };
+        let builders = builders.into_iter().map(AllocatorBuilder::Tcp).collect();
+        let guards =
+            initialize_from(builders, Box::new(threads), work).map_err(SearchError::Worker)?;
+        let (position, worker) = ((index, addresses.len()), guards.guards()[0].thread().clone());
+        // Dropping the guards would wait for the threads of failed links.
+        std::mem::forget(guards);
         Ok(TimelyExchange { position, requests, worker, failure })
     }
 
