@@ -17,6 +17,7 @@ mod hosts;
 mod imports;
 mod interface;
 mod lab;
+mod large;
 mod ledger;
 mod leeway;
 mod library;

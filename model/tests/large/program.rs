@@ -1,0 +1,135 @@
+//! `check --checkpoint` and `--memory` as people run them.
+
+use std::path::{Path, PathBuf};
+use std::process::{Child, Command, Output, Stdio};
+use std::time::Duration;
+
+use serde_json::Value;
+use tempfile::tempdir;
+
+use crate::common::refusal;
+
+pub(super) const PROGRAM: &str = env!("CARGO_BIN_EXE_quorate-model");
+
+/// A slice that takes some seconds, with its pinned count.
+pub(super) const LONG: (&str, u64) = ("node-snapshot", 353_679);
+
+/// Starts `check` in this folder.
+pub(super) fn start(program: impl AsRef<Path>, folder: &Path, line: &str) -> Child {
+    let mut command = Command::new(program.as_ref());
+    command.arg("check").args(line.split(' ')).current_dir(folder);
+    command.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap()
+}
+
+/// The exit code, and all output with single spaces.
+pub(super) fn ending(child: Child) -> (Option<i32>, String) {
+    said(&child.wait_with_output().unwrap())
+}
+
+fn said(output: &Output) -> (Option<i32>, String) {
+    let text = String::from_utf8([&output.stdout[..], &output.stderr].concat()).unwrap();
+    (output.status.code(), text.split_whitespace().collect::<Vec<_>>().join(" "))
+}
+
+/// The report on the only slice of a check that must pass.
+pub(super) fn report(folder: &Path, line: &str) -> Value {
+    let output = start(PROGRAM, folder, &format!("{line} --json -")).wait_with_output().unwrap();
+    assert!(output.status.success(), "{line}: {:?}", said(&output));
+    serde_json::from_slice::<Value>(&output.stdout).unwrap()["slices"][0].take()
+}
+
+/// Starts a check with the checkpoint `saved`, and waits until every worker has saved some levels.
+pub(super) fn under_way(folder: &Path, line: &str) -> Child {
+    let mut child = start(PROGRAM, folder, line);
+    let has_level = |depth| folder.join(format!("saved/worker-0/manifest-{depth}")).exists();
+    while !(4..100).any(has_level) {
+        assert_eq!(child.try_wait().unwrap(), None, "{line}");
+        std::thread::sleep(Duration::from_millis(2));
+    }
+    child
+}
+
+/// A copy of the program that differs in one byte at its end.
+#[cfg(target_os = "linux")]
+pub(super) fn another_build(folder: &Path) -> PathBuf {
+    // A shell writes it, because a file that this process has open for writing cannot be executed.
+    let script = r#"cp "$0" other && printf x >> other"#;
+    assert!(Command::new("sh").args(["-c", script, PROGRAM]).current_dir(folder).status().unwrap().success());
+    folder.join("other")
+}
+
+#[test]
+fn a_killed_check_continues_and_keeps_others_out_meanwhile() {
+    let (folder, line) = (tempdir().unwrap(), format!("{} --checkpoint saved", LONG.0));
+    let mut first = under_way(folder.path(), &line);
+    first.kill().unwrap();
+    assert_eq!(ending(first).0, None);
+    let lock = std::fs::File::open(folder.path().join("saved/worker-0/lock")).unwrap();
+    lock.lock().unwrap();
+    let (code, text) = ending(start(PROGRAM, folder.path(), &line));
+    assert!(code == Some(2) && text.contains("in use by another check"), "{text}");
+    lock.unlock().unwrap();
+    let rest = report(folder.path(), &line);
+    assert_eq!(rest["unique_states"], LONG.1);
+    assert!(rest["continued_from_depth"].as_u64() >= Some(4), "{rest}");
+}
+
+#[test]
+#[cfg(target_os = "linux")]
+fn a_checkpoint_of_another_check_is_refused_and_kept() {
+    let folder = tempdir().unwrap();
+    let run = |program: &Path, line| ending(start(program, folder.path(), &format!("{line} --checkpoint saved")));
+    let (this, other) = (Path::new(PROGRAM), another_build(folder.path()));
+    assert_eq!(run(this, "--voters 2 --crashes 1 --max-states 100").0, Some(3));
+    for (program, line, why) in [
+        (this, "--voters 2 --crashes 2", "other bounds (2 voters"),
+        (this, "--voters 2 --crashes 1 --mutant VotesForEveryone", "is of no mutant"),
+        (this, "--voters 2 --crashes 1 --claim ElectionSafety", "other claims"),
+        (this, "node-late", "other bounds"),
+        (&other, "--voters 2 --crashes 1", "another build"),
+    ] {
+        let (code, text) = run(program, line);
+        assert!(code == Some(2) && text.contains(why), "{line}: {text}");
+    }
+    let (code, text) = run(this, "--crashes 1 --voters 2");
+    assert!(code == Some(0) && text.contains("continued from its checkpoint"), "{text}");
+}
+
+/// A limit on the size of files stands for the full disk.
+#[test]
+#[cfg(target_os = "linux")]
+fn a_full_disk_ends_a_check_as_incomplete_and_keeps_its_checkpoint() {
+    let (folder, line) = (tempdir().unwrap(), "node-late --checkpoint saved");
+    let script = format!(r#"trap '' XFSZ; ulimit -f 400; exec "$0" check {line}"#);
+    let output = Command::new("sh").args(["-c", &script, PROGRAM]).current_dir(&folder).output();
+    let (code, text) = said(&output.unwrap());
+    assert!(code == Some(3) && text.contains("INCOMPLETE") && text.contains("make room"), "{text}");
+    assert!(report(folder.path(), line)["continued_from_depth"].as_u64() > Some(2));
+}
+
+#[test]
+#[cfg(target_os = "linux")]
+fn the_peak_of_memory_stays_below_the_limit() {
+    let folder = tempdir().unwrap();
+    let peak = |line: &str| report(folder.path(), line)["peak_memory"].as_u64().unwrap() >> 20;
+    let (free, limited) = (peak("election --threads 2"), peak("election --threads 2 --memory 128MiB"));
+    assert!(limited <= 128 && free > 128, "{limited} MiB with the limit, {free} MiB without");
+}
+
+#[test]
+fn options_that_would_have_no_effect_are_refused() {
+    for (line, why) in [
+        ("single --memory 512", "with its unit"),
+        ("single --memory 1MiB", "at least 64MiB"),
+        ("actors --checkpoint saved", "Stateright searches actors"),
+        ("--voters 2 --actors --processes 2", "Stateright searches"),
+        ("single --stateright --checkpoint saved", "cannot be used with"),
+        ("--voters 2 --simulate --processes 2", "cannot be used with"),
+        ("--processes 2", "need something to share"),
+        ("single --processes 257", "from 1 to 256"),
+        ("single --hosts hosts", "--index"),
+    ] {
+        let text = refusal(&Vec::from_iter(["check"].into_iter().chain(line.split(' '))));
+        assert!(text.contains(why), "{line}: {text}");
+    }
+}
