@@ -7,6 +7,10 @@ default:
 check *SLICES:
     cargo run --release -p quorate-model -- check {{SLICES}}
 
+# How the search uses threads, memory and processes (a quarter of an hour; `just search replication` takes five minutes)
+search *ARGUMENTS:
+    cargo bench -p quorate-model --features distributed --bench search --locked -- {{ARGUMENTS}}
+
 # Break the guards one by one and see the claims fail
 mutants *NAMES:
     cargo run --release -p quorate-model -- mutants {{NAMES}}
@@ -34,7 +38,7 @@ pictures:
 
 # All tests, also those in a browser (`just claims` checks all slices but the larger ones)
 test:
-    cargo test --features browser
+    cargo test --features browser,distributed
 
 # The tests of nodes, random runs and pages, many times in a row: none may depend on the machine's speed
 repeat TIMES="50":

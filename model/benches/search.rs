@@ -92,7 +92,8 @@ fn measure(slice: &str, rounds: u8, is_first: bool) -> Figures {
     let of = |figure: fn(&Run, &Run, &Run) -> f64| {
         median(all.iter().map(|(one, two, _, four)| figure(one, two, four))).expect("a round ran")
     };
-    let ratios = all.iter().filter_map(|(_, two, theirs, _)| Some(theirs.as_ref()?.seconds / two.seconds));
+    let ratios =
+        all.iter().filter_map(|(_, two, theirs, _)| Some(theirs.as_ref()?.seconds / two.seconds));
     Figures {
         slice: slice.to_owned(),
         states: all[0].0.unique_states,
@@ -131,6 +132,8 @@ fn main() {
     row("peak memory, MiB", |it| format!("{:.0}", it.peak_mib));
     row("bytes for each further state", |it| format!("{:.0}", it.bytes_for_a_further_state));
     row("largest of four workers against even", |it| format!("{:.3}", it.largest_of_four_workers));
-    row("time of four workers against two threads", |it| format!("{:.2}", it.four_workers_against_two_threads));
+    row("time of four workers against two threads", |it| {
+        format!("{:.2}", it.four_workers_against_two_threads)
+    });
     row("peak memory of one of the four, MiB", |it| format!("{:.0}", it.peak_mib_of_one_of_four));
 }

@@ -129,9 +129,10 @@ pub(super) const ASSUMPTIONS: &str = "
   four, for each claim but Refines and each mutant. `.ci/long` runs it. *Writes at once* may hide a violation, so the test
   shows only that it invents none. *Times forgotten* is compared without mutants, and for LeaseExclusive and
   LinearizableRead alone (`model/tests/clocks.rs`).
-- **Hash collisions**: two states with the same 64-bit fingerprint count as one, and the second is not visited. If
-  fingerprints are like random numbers, n states have about n²/2⁶⁵ collisions: less than 0.000001 in the largest default
-  slice. Stateright searches the same slices with other fingerprints, and must find the same number of states.
+- **Hash collisions**: two states with the same 96-bit fingerprint count as one, and the second is not visited. If
+  fingerprints are like random numbers, n states have about n²/2⁹⁷ collisions: less than 10⁻¹¹ for a billion states.
+  Stateright's fingerprints have 64 bits. It searches the same slices, and must find the same number of states. Each
+  recorded result has its own estimate.
 ";
 
 /// The introduction to the table of claims.

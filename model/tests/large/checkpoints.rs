@@ -24,7 +24,8 @@ fn interrupted(name: &str, depth: usize, resources: &Resources) -> SearchResult 
     let calls = Cell::new(0);
     let hook = |now: &SearchResult| now.depth < depth || calls.replace(1) == 0;
     let wanted = model.slice.claims;
-    Search { wanted, declared: wanted, hook: Some(&hook), ..Search::default() }.run_with(&model, resources)
+    Search { wanted, declared: wanted, hook: Some(&hook), ..Search::default() }
+        .run_with(&model, resources)
 }
 
 #[test]
@@ -53,7 +54,9 @@ fn workers_continue_from_the_last_level_that_all_have_saved() {
     }
     fs::remove_dir_all(folder.path().join("worker-1")).unwrap();
     for worker in run() {
-        assert!(matches!(worker.error, Some(SearchError::Refused(why)) if why.contains("worker 1 is missing")));
+        assert!(
+            matches!(worker.error, Some(SearchError::Refused(why)) if why.contains("worker 1 is missing"))
+        );
     }
 }
 
@@ -71,7 +74,10 @@ fn damage_to_any_file_is_refused_and_an_unfinished_write_is_not() {
             fs::write(path(file), bad).unwrap();
             let error = checked(name, 1, &resources).error;
             let is_named = |why: &str| why.contains(&format!("{file} is damaged"));
-            assert!(matches!(&error, Some(SearchError::Refused(why)) if is_named(why)), "{error:?}");
+            assert!(
+                matches!(&error, Some(SearchError::Refused(why)) if is_named(why)),
+                "{error:?}"
+            );
         }
         fs::write(path(file), good).unwrap();
     }

@@ -54,7 +54,14 @@ pub(super) fn under_way(folder: &Path, line: &str) -> Child {
 pub(super) fn another_build(folder: &Path) -> PathBuf {
     // A shell writes it, because a file that this process has open for writing cannot be executed.
     let script = r#"cp "$0" other && printf x >> other"#;
-    assert!(Command::new("sh").args(["-c", script, PROGRAM]).current_dir(folder).status().unwrap().success());
+    assert!(
+        Command::new("sh")
+            .args(["-c", script, PROGRAM])
+            .current_dir(folder)
+            .status()
+            .unwrap()
+            .success()
+    );
     folder.join("other")
 }
 
@@ -78,7 +85,9 @@ fn a_killed_check_continues_and_keeps_others_out_meanwhile() {
 #[cfg(target_os = "linux")]
 fn a_checkpoint_of_another_check_is_refused_and_kept() {
     let folder = tempdir().unwrap();
-    let run = |program: &Path, line| ending(start(program, folder.path(), &format!("{line} --checkpoint saved")));
+    let run = |program: &Path, line| {
+        ending(start(program, folder.path(), &format!("{line} --checkpoint saved")))
+    };
     let (this, other) = (Path::new(PROGRAM), another_build(folder.path()));
     assert_eq!(run(this, "--voters 2 --crashes 1 --max-states 100").0, Some(3));
     for (program, line, why) in [
@@ -112,8 +121,18 @@ fn a_full_disk_ends_a_check_as_incomplete_and_keeps_its_checkpoint() {
 fn the_peak_of_memory_stays_below_the_limit() {
     let folder = tempdir().unwrap();
     let peak = |line: &str| report(folder.path(), line)["peak_memory"].as_u64().unwrap() >> 20;
-    let (free, limited) = (peak("election --threads 2"), peak("election --threads 2 --memory 128MiB"));
+    let (free, limited) =
+        (peak("election --threads 2"), peak("election --threads 2 --memory 128MiB"));
     assert!(limited <= 128 && free > 128, "{limited} MiB with the limit, {free} MiB without");
+}
+
+#[test]
+#[cfg(target_os = "linux")]
+#[ignore = "minutes: .ci/long memory"]
+fn nine_million_states_fit_into_512_mib() {
+    let run = report(tempdir().unwrap().path(), "grow-to-five --memory 512MiB");
+    assert_eq!(run["unique_states"], 9_028_741);
+    assert!(run["peak_memory"].as_u64().unwrap() <= 512 << 20, "{}", run["peak_memory"]);
 }
 
 #[test]

@@ -84,11 +84,14 @@ fn workers_find_the_shortest_trace_of_a_mutant() {
 #[test]
 fn workers_refuse_another_slice_and_all_learn_of_a_failure() {
     for run in team(2, |index, it| checked(["node-late", "node-read"][index], 1, &it)) {
-        assert!(matches!(run.error, Some(SearchError::Refused(why)) if why.contains("other bounds")));
+        assert!(
+            matches!(run.error, Some(SearchError::Refused(why)) if why.contains("other bounds"))
+        );
     }
     if cfg!(target_os = "linux") {
         let memory = |index| (index == 2).then_some(1);
-        let runs = team(3, |at, it| checked("node-late", 1, &Resources { memory: memory(at), ..it }));
+        let runs =
+            team(3, |at, it| checked("node-late", 1, &Resources { memory: memory(at), ..it }));
         let expected = SearchError::Worker(format!("worker 2: {}", SearchError::Memory(1)));
         assert_eq!([&runs[0].error, &runs[1].error], [&Some(expected); 2]);
     }

@@ -22,9 +22,14 @@ fn after_a_kill(slice: &str, processes: usize) -> Value {
     let folder = tempdir().unwrap();
     let line = format!("{slice} --processes {processes} --checkpoint saved");
     let mut first = under_way(folder.path(), &line);
-    if processes == 1 { first.kill().unwrap() } else { signal_last_child(&first, "KILL") }
+    if processes == 1 {
+        first.kill().unwrap()
+    } else {
+        signal_last_child(&first, "KILL")
+    }
     let (code, text) = ending(first);
-    let is_incomplete = code == Some(3) && text.contains("INCOMPLETE") && text.contains("has ended");
+    let is_incomplete =
+        code == Some(3) && text.contains("INCOMPLETE") && text.contains("has ended");
     assert!(is_incomplete || processes == 1, "{text}");
     let rest = report(folder.path(), &line);
     assert!(rest["continued_from_depth"].as_u64() >= Some(3), "{rest}");
@@ -54,7 +59,10 @@ fn a_silent_worker_ends_the_check_as_incomplete() {
     let first = under_way(folder.path(), &line);
     signal_last_child(&first, "STOP");
     let (code, text) = ending(first);
-    assert!(code == Some(3) && text.contains("worker 1 at") && text.contains("was silent"), "{text}");
+    assert!(
+        code == Some(3) && text.contains("worker 1 at") && text.contains("was silent"),
+        "{text}"
+    );
 }
 
 #[test]
@@ -68,7 +76,11 @@ fn processes_share_a_users_cluster() {
 fn two_hosts(folder: &Path, address: &str) {
     let listeners = [(); 2].map(|()| TcpListener::bind((address, 0)).unwrap());
     let [a, b] = listeners.each_ref().map(|it| it.local_addr().unwrap());
-    fs::write(folder.join("hosts"), format!("\u{feff}# Two machines\r\n{a}\r\n\r\n {b} # second\r\n")).unwrap();
+    fs::write(
+        folder.join("hosts"),
+        format!("\u{feff}# Two machines\r\n{a}\r\n\r\n {b} # second\r\n"),
+    )
+    .unwrap();
 }
 
 #[test]
@@ -97,7 +109,9 @@ fn a_missing_host_and_a_wrong_file_are_named() {
         ending(start(PROGRAM, folder.path(), &line))
     };
     two_hosts(folder.path(), "127.42.0.2");
-    for (index, expected, why) in [(0, 3, "worker 1 at"), (1, 3, "worker 0 at"), (2, 2, "no position 2")] {
+    for (index, expected, why) in
+        [(0, 3, "worker 1 at"), (1, 3, "worker 0 at"), (2, 2, "no position 2")]
+    {
         let (code, text) = run(index);
         assert!(code == Some(expected) && text.contains(why), "{text}");
     }
