@@ -96,13 +96,15 @@
 //!
 //! The protocol is the function [`quorate_spec::Protocol::step`]. The model checker explores this
 //! function, and the driver calls it. So this crate decides nothing about terms, votes, quorums or
-//! commits: it moves bytes, reads the clock and performs the effects of each step. Two decisions
+//! commits: it moves bytes, reads the clock and performs the effects of each step. These decisions
 //! about safety remain:
 //!
 //! * With whom a node talks. It refuses a node that lost its disk, and waits for all founders of a
 //!   new cluster (`src/peers/founding.rs`). To the protocol, this looks like a cut link.
 //! * Whether a node may start with its log. The node cuts off an incomplete last write, and
 //!   refuses any other damage.
+//! * Which reads share a round, and that their tokens differ across restarts. The driver also withholds
+//!   the lease while a member has another election timeout.
 //!
 //! The driver also chooses when the protocol hears that a snapshot is durable. Any moment is safe
 //! (rule S12).

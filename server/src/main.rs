@@ -6,8 +6,7 @@
 //!   (`store/effects.rs`).
 //! - The leader stamps its time and its limit of memory on every entry. So all nodes agree on which keys
 //!   exist, and on which writes are refused (`time.rs`, `store/entry.rs`).
-//! - An operator needs to reach one node. It writes the addresses of new members to the log, and passes
-//!   other requests on to the leader.
+//! - An operator needs to reach one node. It passes requests on to the leader.
 //! - A node that stops hands leadership over first, to the follower that lacks least of the log.
 //! - Recovery makes a backup, never a node. A new cluster starts from it, and no rule about votes is bent.
 

@@ -78,6 +78,7 @@ pub(super) fn run(mut arguments: Arguments) -> Result<u8, Usage> {
     writable(&arguments.json)?;
     writable(&arguments.export)?;
     let cluster = &arguments.cluster;
+    arguments.resources.can_share(cluster.file.as_deref())?;
     if cluster.describes() || cluster.wants_actors() || cluster.has_limits() {
         return check_cluster::run(arguments);
     }
@@ -107,7 +108,8 @@ fn run_slices(arguments: &Arguments) -> Result<u8, Usage> {
     }
     let threads = threads(arguments.cluster.threads);
     let mut recorder = arguments.record.as_deref().map(DeepRecorder::open).transpose()?;
-    let (begun, several) = (Instant::now(), chosen.len() > 1);
+    let (begun, has_subdirectories) =
+        (Instant::now(), arguments.resources.has_subdirectories(&chosen)?);
     let chosen = recorder.as_ref().map_or(chosen.clone(), |record| record.missing(&chosen));
     let check = |resources| {
         let runs = SliceRuns {
@@ -115,7 +117,7 @@ fn run_slices(arguments: &Arguments) -> Result<u8, Usage> {
             stateright: arguments.stateright,
             time_limit: arguments.cluster.time_limit.map(Duration::from_secs),
             resources,
-            has_subdirectories: several,
+            has_subdirectories,
             ..SliceRuns::on(arguments.resources.threads(arguments.cluster.threads))
         };
         check_in_turns(&chosen, &runs, arguments, &mut recorder)
@@ -171,8 +173,10 @@ fn check_in_turns(
 ) -> Vec<SliceResult> {
     let (rows, mut checked) = (Rows::new(chosen, arguments.verbose), Vec::new());
     let is_refused = |run: &SliceResult| resources::refuse(run.error.as_ref()).is_err();
-    // One violation answers the question for one claim, so its slices take turns.
-    for turn in chosen.chunks(if arguments.claim.is_some() { 1 } else { usize::MAX }) {
+    // One violation answers the question for one claim, and a failed disk or worker would fail again. So
+    // these slices take turns.
+    let takes_turns = arguments.claim.is_some() || arguments.resources.need_own_search();
+    for turn in chosen.chunks(if takes_turns { 1 } else { usize::MAX }) {
         checked.extend(runs.check(turn, |run| {
             if !is_refused(run) {
                 rows.print(run);
@@ -181,7 +185,9 @@ fn check_in_turns(
                 record.take(run);
             }
         }));
-        if checked.iter().any(|run| run.undeclared().next().is_some()) {
+        let answers =
+            |run: &SliceResult| arguments.claim.is_some() && run.undeclared().next().is_some();
+        if checked.iter().any(|run| answers(run) || run.error.is_some()) {
             break;
         }
     }

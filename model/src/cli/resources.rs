@@ -1,6 +1,6 @@
 //! The options of `check` for large checks: memory, a checkpoint, and several processes.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use quorate_checker::search::resources::{MOST_WORKERS, Resources, SearchError};
@@ -30,7 +30,7 @@ pub(super) struct ResourceArguments {
     #[arg(long, value_name = "FILE", requires = "index", conflicts_with = "processes", conflicts_with_all = ALONE)]
     pub(super) hosts: Option<PathBuf>,
     /// With --hosts: the position of this machine in the file, from 0
-    #[arg(long, value_name = "I", requires = "hosts")]
+    #[arg(long, value_name = "I", requires = "hosts", conflicts_with = "processes")]
     pub(super) index: Option<usize>,
     /// End as INCOMPLETE if another process is unreachable or silent for this long
     #[arg(long, value_name = "SECONDS", default_value = "60", value_parser = timeout)]
@@ -79,9 +79,49 @@ impl ResourceArguments {
         self.processes.is_some_and(|count| count > 1) || self.hosts.is_some()
     }
 
+    pub(super) fn need_own_search(&self) -> bool {
+        self.is_shared() || self.checkpoint.is_some()
+    }
+
+    /// Whether each of these slices has a directory of its own in the checkpoint. A single slice has
+    /// none, unless a check of several slices has made it.
+    pub(super) fn has_subdirectories(&self, slices: &[Slice]) -> Result<bool, Usage> {
+        let Some(root) = &self.checkpoint else { return Ok(false) };
+        if let [slice] = slices {
+            return Ok(root.join(slice.name).is_dir());
+        }
+        if root.join(format!("worker-{}", self.index.unwrap_or(0))).exists() {
+            let advice = "name that slice alone, or choose another directory";
+            return Err(Usage(format!(
+                "{} is the checkpoint of a single check: {advice}",
+                root.display()
+            )));
+        }
+        Ok(true)
+    }
+
+    /// Refuses a file that the children of `--processes` could not read again.
+    pub(super) fn can_share(&self, file: Option<&Path>) -> Result<(), Usage> {
+        let is_stream = |file: &&Path| {
+            file.starts_with("/dev/fd")
+                || file.starts_with("/dev/stdin")
+                || file.exists() && !file.is_file()
+        };
+        match file.filter(is_stream).filter(|_| self.processes > Some(1)) {
+            Some(file) => Err(Usage(format!(
+                "each process reads {}: save it as a plain file",
+                file.display()
+            ))),
+            None => Ok(()),
+        }
+    }
+
     /// Refuses what Stateright's search of an actor model would ignore.
     pub(super) fn fit(&self, slices: &[Slice]) -> Result<(), Usage> {
-        let needs_own_search = self.is_shared() || self.checkpoint.is_some();
+        let needs_own_search = self.need_own_search();
+        if needs_own_search && slices.is_empty() {
+            return Err(Usage("the table of cut links has no checkpoint: name a slice".to_owned()));
+        }
         match slices.iter().find(|slice| slice.actors && needs_own_search) {
             None => Ok(()),
             Some(Slice { name, .. }) => Err(Usage(format!(

@@ -6,8 +6,8 @@ pub(super) const INTRODUCTION: &str = "\
 
 A *claim* is a property that must always hold, for example \"a term has at most one leader\". A *slice* is a small
 cluster with fixed limits. The checker visits every reachable state of a slice, and checks there each claim that the
-slice's features can break. A *mutant* is the specification with one safety rule broken, usually the way a real system
-once shipped it.
+slice's features can break. Only the slices `lease-…-past` end early, at their violation. A *mutant* is the
+specification with one safety rule broken, usually the way a real system once shipped it.
 
 [docs/audit.md](docs/audit.md) leads you through one claim in ten minutes. `quorate-model` stands for
 `cargo run --release -p quorate-model --`:

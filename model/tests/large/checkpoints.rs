@@ -88,3 +88,34 @@ fn damage_to_any_file_is_refused_and_an_unfinished_write_is_not() {
     assert_eq!(facts(&rest), facts(&checked(name, 1, &Resources::default())));
     assert_eq!(rest.continued.unwrap().0, 6);
 }
+
+#[test]
+fn the_share_of_another_worker_or_run_is_refused() {
+    let (folder, name) = (tempdir().unwrap(), "node-join-unreachable");
+    let [a, b] = ["a", "b"].map(|it| folder.path().join(it));
+    let is_refused = |root: &Path, why: &str| {
+        for run in team(2, |_, resources| checked(name, 1, &saving(root, resources))) {
+            assert!(
+                matches!(&run.error, Some(SearchError::Refused(it)) if it.contains(why)),
+                "{:?}",
+                run.error
+            );
+        }
+    };
+    let exchange = |one: &Path, other: &Path| {
+        let aside = folder.path().join("aside");
+        [(one, &*aside), (other, one), (&aside, other)]
+            .iter()
+            .for_each(|(from, to)| fs::rename(from, to).unwrap());
+    };
+    for root in [&a, &b] {
+        team(2, |_, resources| interrupted(name, 5, &saving(root, resources)));
+    }
+    exchange(&a.join("worker-1"), &b.join("worker-1"));
+    is_refused(&a, "of different runs");
+    exchange(&b.join("worker-0"), &b.join("worker-1"));
+    is_refused(&b, "has the files of worker");
+    fs::remove_dir_all(a.join("worker-1")).unwrap();
+    fs::rename(a.join("worker-0"), a.join("worker-2")).unwrap();
+    is_refused(&a, "only the shares of other workers");
+}

@@ -94,7 +94,9 @@ fn a_checkpoint_of_another_check_is_refused_and_kept() {
         (this, "--voters 2 --crashes 2", "other bounds (2 voters"),
         (this, "--voters 2 --crashes 1 --mutant VotesForEveryone", "is of no mutant"),
         (this, "--voters 2 --crashes 1 --claim ElectionSafety", "other claims"),
+        (this, "--voters 2 --crashes 1 --max-steps 2", "allow so many steps"),
         (this, "node-late", "other bounds"),
+        (this, "node-late single", "checkpoint of a single check"),
         (&other, "--voters 2 --crashes 1", "another build"),
     ] {
         let (code, text) = run(program, line);
@@ -102,6 +104,21 @@ fn a_checkpoint_of_another_check_is_refused_and_kept() {
     }
     let (code, text) = run(this, "--crashes 1 --voters 2");
     assert!(code == Some(0) && text.contains("continued from its checkpoint"), "{text}");
+}
+
+#[test]
+fn a_slice_continues_with_other_limits_and_neighbours_but_never_forgets_a_violation() {
+    let folder = tempdir().unwrap();
+    let run = |line: &str| ending(start(PROGRAM, folder.path(), line));
+    assert_eq!(run("node-lease --max-states 500 --checkpoint one").0, Some(3));
+    assert_eq!(run("node-lease single --checkpoint two").0, Some(0));
+    for line in ["node-lease --checkpoint one", "node-lease --checkpoint two"] {
+        assert!(report(folder.path(), line)["continued_from_depth"].as_u64() > Some(0), "{line}");
+    }
+    let broken = "node-first-election --mutant VotesForEveryone --checkpoint three";
+    assert_eq!([run(broken).0, run(broken).0], [Some(12); 2]);
+    let (code, text) = run(&format!("{broken} --max-steps 99"));
+    assert!(code == Some(2) && text.contains("past a violation"), "{text}");
 }
 
 /// A limit on the size of files stands for the full disk.
@@ -122,7 +139,7 @@ fn the_peak_of_memory_stays_below_the_limit() {
     let folder = tempdir().unwrap();
     let peak = |line: &str| report(folder.path(), line)["peak_memory"].as_u64().unwrap() >> 20;
     let (free, limited) =
-        (peak("election --threads 2"), peak("election --threads 2 --memory 128MiB"));
+        (peak("node-crash --threads 2"), peak("node-crash --threads 64 --memory 128MiB"));
     assert!(limited <= 128 && free > 128, "{limited} MiB with the limit, {free} MiB without");
 }
 
@@ -147,6 +164,9 @@ fn options_that_would_have_no_effect_are_refused() {
         ("--processes 2", "need something to share"),
         ("single --processes 257", "from 1 to 256"),
         ("single --hosts hosts", "--index"),
+        ("single --index 0 --processes 2", "cannot be used with"),
+        ("links/one-link --checkpoint saved", "has no checkpoint"),
+        ("--file /dev/stdin --processes 2", "plain file"),
     ] {
         let text = refusal(&Vec::from_iter(["check"].into_iter().chain(line.split(' '))));
         assert!(text.contains(why), "{line}: {text}");

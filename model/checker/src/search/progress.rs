@@ -25,7 +25,8 @@ impl SearchProgress {
 
     pub(crate) fn of_search(now: &SearchResult, start: Instant) -> SearchProgress {
         let progress = SearchProgress::of_states(now.unique, start);
-        SearchProgress { depth: Some(now.depth), growth: now.growth(), ..progress }
+        let seconds = progress.seconds + now.continued.map_or(0.0, |(_, earlier)| earlier);
+        SearchProgress { seconds, depth: Some(now.depth), growth: now.growth(), ..progress }
     }
 
     pub(crate) fn of_runs(runs: u64, states: usize, start: Instant) -> SearchProgress {

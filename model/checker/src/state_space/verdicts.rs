@@ -17,7 +17,7 @@ use quorate_testbed::server::{PRESENT, Server};
 use crate::server::ServerModel;
 use crate::server::duties::{self, Breach};
 use crate::server::fingerprint::Fingerprint;
-use crate::server::intern::Interned;
+use crate::server::intern::ByAddress;
 use crate::state_space::model::SliceModel;
 use crate::state_space::progress::Benign;
 use crate::state_space::slots::CacheMemory;
@@ -51,8 +51,8 @@ pub(crate) struct Verdicts {
     is_sound: Cache<Fingerprint, bool>,
     failing: Cache<Fingerprint, ClaimSet>,
     of_logs: Cache<Fingerprint, ClaimSet>,
-    logs: MemoTable<(), Interned<Server>, Fingerprint>,
-    duties: MemoTable<SliceModel, Interned<Server>, ClaimSet>,
+    logs: MemoTable<(), ByAddress<Server>, Fingerprint>,
+    duties: MemoTable<SliceModel, ByAddress<Server>, ClaimSet>,
 }
 
 static OWNERS: AtomicU64 = AtomicU64::new(1);
@@ -72,13 +72,14 @@ impl Verdicts {
 
     pub(crate) fn new(memory: &Arc<CacheMemory>) -> Verdicts {
         let owner = OWNERS.fetch_add(1, Ordering::Relaxed);
-        let logs = MemoTable::new(memory, |(), it: Interned<Server>| {
+        let logs = MemoTable::new(memory, |(), ByAddress(it): ByAddress<Server>| {
             let (node, on_disk) = (&it.node, &it.disk.reported.log);
             Fingerprint::of("logs", &(node.id(), node.log(), node.commit_index(), on_disk))
         });
-        let duties = MemoTable::new(memory, |model: &SliceModel, server: Interned<Server>| {
-            ClaimSet::of(&Vec::from_iter(model.breaches(&server).iter().map(|it| it.claim)))
-        });
+        let duties =
+            MemoTable::new(memory, |model: &SliceModel, ByAddress(server): ByAddress<Server>| {
+                ClaimSet::of(&Vec::from_iter(model.breaches(&server).iter().map(|it| it.claim)))
+            });
         let (is_sound, failing, of_logs) =
             (Cache::new(memory), Cache::new(memory), Cache::new(memory));
         Verdicts { owner, is_sound, failing, of_logs, logs, duties }
@@ -122,7 +123,7 @@ pub(super) fn cut_fingerprint(cut: u64) -> Fingerprint {
 
 /// A hash of the history, and of each server's commit index and log, in memory and on disk.
 fn logs_key(model: &SliceModel, state: &State) -> Fingerprint {
-    let logs = state.servers.iter().map(|server| model.verdicts.logs.of(&(), *server));
+    let logs = state.servers.iter().map(|server| model.verdicts.logs.of(&(), ByAddress(*server)));
     logs.fold(state.history.fingerprint(), |sum, log| sum + log)
 }
 
@@ -135,7 +136,8 @@ fn decide(model: &SliceModel, state: &State) -> ClaimSet {
     }
     let mut broken = ClaimSet::NONE;
     if model.slice.node.is_some() {
-        let neglected = state.servers.iter().map(|it| model.verdicts.duties.of(model, *it));
+        let neglected =
+            state.servers.iter().map(|it| model.verdicts.duties.of(model, ByAddress(*it)));
         broken = neglected.fold(broken, ClaimSet::union);
     }
     if !model.slice.claims.intersection(Benign::CLAIMS).is_empty() {

@@ -28,7 +28,7 @@ const RUNS: u64 = 10_000;
 pub(super) struct ClusterArguments {
     /// Read the cluster from this TOML file; flags override it. `list NAME --toml` prints a start
     #[arg(long, value_name = "FILE", help_heading = None::<&str>)]
-    file: Option<PathBuf>,
+    pub(super) file: Option<PathBuf>,
     /// The number of checker threads (default: one for each core)
     #[arg(long, value_name = "N", value_parser = number_of_threads)]
     pub(super) threads: Option<usize>,

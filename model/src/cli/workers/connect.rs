@@ -47,7 +47,10 @@ pub(super) fn all(
                 let is_due = |at: usize| if missing < index { at == missing } else { at > index };
                 own.accepts(
                     &theirs,
-                    is_due(theirs.index) && sockets.get(theirs.index).is_some_and(Option::is_none),
+                    is_due(theirs.index)
+                        && sockets
+                            .get(theirs.index)
+                            .is_some_and(|it| it.as_ref().is_none_or(has_ended)),
                 )?;
                 sockets[theirs.index] = Some(socket);
             }
@@ -63,6 +66,12 @@ pub(super) fn all(
         }
     }
     Ok(sockets)
+}
+
+/// Whether the worker has closed this connection. It may then join again.
+fn has_ended(socket: &TcpStream) -> bool {
+    let peeked = socket.set_nonblocking(true).and_then(|()| socket.peek(&mut [0]));
+    peeked.map_or_else(|error| error.kind() != io::ErrorKind::WouldBlock, |bytes| bytes == 0)
 }
 
 fn dial(address: &str) -> io::Result<TcpStream> {

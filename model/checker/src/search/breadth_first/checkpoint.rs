@@ -30,6 +30,7 @@ const LEVEL: &str = "level-";
 #[derive(Serialize, Deserialize)]
 struct Manifest {
     identity: Identity,
+    worker: usize,
     position: Position,
     /// The files `parts`, `fingerprints`, `ways` and `level-D`.
     extents: [Extent; 4],
@@ -39,6 +40,7 @@ struct Manifest {
 pub(super) struct CheckpointDirectory {
     pub(super) path: PathBuf,
     identity: Identity,
+    worker: usize,
     _lock: File,
 }
 
@@ -62,7 +64,7 @@ impl CheckpointDirectory {
         fs::create_dir_all(&path).map_err(unusable)?;
         let lock = File::create(path.join("lock")).map_err(unusable)?;
         match lock.try_lock() {
-            Ok(()) => Ok(CheckpointDirectory { path, identity, _lock: lock }),
+            Ok(()) => Ok(CheckpointDirectory { path, identity, worker, _lock: lock }),
             Err(TryLockError::Error(error)) => Err(unusable(error)),
             Err(TryLockError::WouldBlock) => Err(refuse(
                 "is in use by another check: stop it, or choose another directory".into(),
@@ -112,7 +114,29 @@ impl CheckpointDirectory {
                 "the checkpoint in {root} is of {other}: {advice}"
             )));
         }
-        serde_json::from_str(json).map_err(|_| damaged(&path))
+        let manifest: Manifest = serde_json::from_str(json).map_err(|_| damaged(&path))?;
+        if manifest.worker != self.worker {
+            let (path, worker) = (self.path.display(), manifest.worker);
+            let why = format!("{path} has the files of worker {worker}: give each worker its own");
+            return Err(SearchError::Refused(why));
+        }
+        Ok(manifest)
+    }
+
+    /// What the search was like before this depth.
+    pub(super) fn position(&self, depth: usize) -> Result<Position, SearchError> {
+        self.manifest(depth).map(|manifest| manifest.position)
+    }
+
+    /// Whether another worker has saved something beside this directory.
+    pub(super) fn has_other_workers(&self) -> bool {
+        let names = |path: &Path| fs::read_dir(path).into_iter().flatten().flatten();
+        let has =
+            |entry: &fs::DirEntry, prefix| entry.file_name().to_string_lossy().starts_with(prefix);
+        let workers = self.path.parent().into_iter().flat_map(names);
+        workers
+            .filter(|it| has(it, "worker-") && it.path() != self.path)
+            .any(|it| names(&it.path()).any(|file| has(&file, MANIFEST)))
     }
 
     /// Removes the manifests, and then the levels, of the depths that `is_unused` accepts.
@@ -133,10 +157,9 @@ impl CheckpointDirectory {
         depth: Option<usize>,
         store: &mut Store,
         parts: &mut Parts,
-    ) -> Result<(Checkpoint, Option<Position>), SearchError> {
+    ) -> Result<Checkpoint, SearchError> {
         let manifest = depth.map(|depth| self.manifest(depth)).transpose()?;
-        let [of_parts, journal, ways, level] =
-            manifest.as_ref().map(|it| it.extents).unwrap_or_default();
+        let [of_parts, journal, ways, level] = manifest.map(|it| it.extents).unwrap_or_default();
         self.remove(|other| Some(other) > depth)?;
         sync_directory(&self.path).map_err(|error| disk_error(&self.path, &error))?;
         let parts_path = self.path.join("parts");
@@ -149,9 +172,7 @@ impl CheckpointDirectory {
         while let Some(block) = blocks.block()? {
             reader.read(parts, &block).ok_or_else(|| damaged(&parts_path))?;
         }
-        let checkpoint =
-            Checkpoint { directory: self, parts: described, saved: SavedParts::all(parts) };
-        Ok((checkpoint, manifest.map(|it| it.position)))
+        Ok(Checkpoint { directory: self, parts: described, saved: SavedParts::all(parts) })
     }
 }
 
@@ -174,8 +195,12 @@ impl Checkpoint {
         let journal = store.journal.as_mut().expect("a checkpoint has a journal");
         let extents = [self.parts.sync()?, journal.sync()?, store.ways.sync()?, store.next.sync()?];
         let (directory, depth) = (&self.directory, position.depth);
-        let manifest =
-            Manifest { identity: directory.identity.clone(), position: position.clone(), extents };
+        let manifest = Manifest {
+            identity: directory.identity.clone(),
+            worker: directory.worker,
+            position: position.clone(),
+            extents,
+        };
         let json = serde_json::to_string(&manifest).expect("every key is a string");
         let draft = directory.path.join("draft");
         let write = || {

@@ -3,6 +3,7 @@
 use std::io::Read;
 use std::sync::OnceLock;
 
+use quorate_spec::property::ClaimSet;
 use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::Xxh3;
 
@@ -10,7 +11,7 @@ use super::Search;
 use super::spool::disk_error;
 use crate::search::resources::SearchError;
 use crate::state_space::model::SliceModel;
-use crate::state_space::slice::Slice;
+use crate::state_space::slice::{Declared, Slice};
 
 /// Everything on which the states and verdicts of a search depend.
 #[derive(Clone, PartialEq, Serialize, Deserialize)]
@@ -50,8 +51,10 @@ impl Identity {
     ) -> Result<Identity, SearchError> {
         let slice = Slice { name: "", about: "", pinned: None, deep: false, ..model.slice };
         let mutation = model.machine.protocol.rules.mutation();
-        let claims = (slice.claims, slice.declared, search.wanted, search.fatal);
-        let nameless = Slice { claims: Default::default(), ..slice };
+        // A search that rejects states checks every claim of its slice.
+        let claims =
+            (if search.rejects.is_some() { slice.claims } else { search.wanted }, search.fatal);
+        let nameless = Slice { claims: ClaimSet::NONE, declared: Declared::Exhausted, ..slice };
         Ok(Identity {
             build: build_hash()?,
             workers,
@@ -72,7 +75,7 @@ impl Identity {
         } else if other.rules != self.rules {
             other.rules.clone()
         } else if other.claims != self.claims {
-            "other claims, or another way to check them".to_owned()
+            "other claims".to_owned()
         } else if other.workers != self.workers {
             format!("another number of processes ({})", other.workers)
         } else {

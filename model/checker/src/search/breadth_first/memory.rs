@@ -16,6 +16,9 @@ const CACHE_BYTES_A_STATE: u64 = 6;
 /// many. So they are gone when the process reaches the limit.
 const GIVEN_UP: u64 = 4;
 
+/// A search has at most one thread for so many bytes of its limit. Each thread has buffers of its own.
+const BYTES_A_THREAD: u64 = 64 << 20;
+
 pub(super) struct MemoryPlan {
     limit: Option<u64>,
     table_bytes: Option<usize>,
@@ -31,6 +34,12 @@ impl MemoryPlan {
         // Where the system reports no memory, the share stays at half of the limit.
         let share = limit.map_or(u64::MAX, |limit| limit / 2);
         MemoryPlan { limit, table_bytes: resources.table_bytes, share, highest: 0 }
+    }
+
+    /// How many of the wanted threads the limit affords.
+    pub(super) fn threads(&self, wanted: usize) -> usize {
+        self.limit
+            .map_or(wanted, |limit| (wanted as u64).min(limit / BYTES_A_THREAD).max(1) as usize)
     }
 
     /// Sets the limits of the tables for the next round, in a worker with this many states.

@@ -43,6 +43,8 @@ pub(super) struct Position {
     pub(super) violations: Vec<(Claim, StateId)>,
     pub(super) coverage: SavedCoverage,
     pub(super) seconds: f64,
+    /// A random number that the workers of one run share. Two runs may number the same states differently.
+    pub(super) run: u64,
 }
 
 /// What a worker found in a level.
@@ -75,14 +77,14 @@ impl<'a> Run<'a> {
         model: &'a SliceModel,
         resources: &Resources,
     ) -> Run<'a> {
-        let temporary = std::env::temp_dir();
+        let (temporary, memory) = (std::env::temp_dir(), MemoryPlan::new(resources));
         Run {
             search,
             model,
-            expanders: vec![Expander::new(Stepper::new(model)); search.threads],
+            expanders: vec![Expander::new(Stepper::new(model)); memory.threads(search.threads)],
             team: Team::new(resources.workers.clone()),
             store: Store::temporary(&temporary),
-            memory: MemoryPlan::new(resources),
+            memory,
             checkpoint: None,
             found: SearchResult::default(),
             temporary,
@@ -155,7 +157,10 @@ impl<'a> Run<'a> {
                 at.coverage = self.model.coverage().saved();
                 let earlier = self.found.continued.map_or(0.0, |(_, seconds)| seconds);
                 at.seconds = earlier + self.begun.elapsed().as_secs_f64();
-                checkpoint.save(at, &mut self.store, &mut self.expanders[0].stepper.parts)?;
+                // A restored level keeps its manifest, whose run is the same for all workers.
+                if self.found.continued.is_none_or(|(depth, _)| depth < at.depth) {
+                    checkpoint.save(at, &mut self.store, &mut self.expanders[0].stepper.parts)?;
+                }
                 checkpoint.level(at.depth + 1)?
             }
         };
@@ -176,7 +181,8 @@ impl<'a> Run<'a> {
             self.memory.apply(self.store.len(), &mut self.store.seen, &self.model.cache_memory)?;
             progress.unique = self.found.unique + (self.store.len() - before) as usize * workers;
             let chunks = std::iter::from_fn(|| blocks.block().transpose());
-            let chunks = chunks.take(ROUND * self.search.threads).collect::<Result<Vec<_>, _>>()?;
+            let chunks =
+                chunks.take(ROUND * self.expanders.len()).collect::<Result<Vec<_>, _>>()?;
             let hook = || self.search.hook.is_none_or(|hook| hook(&progress));
             let (mut expanded, stopped) =
                 expand_all(&mut self.expanders, (&chunks, first), task, &hook);
@@ -195,7 +201,7 @@ impl<'a> Run<'a> {
             let own = (!blocks.is_at_end(), stopped || tally.rejected.or(end).is_some());
             let (all, mine) =
                 self.team.deliver(own, batches, &mut self.expanders[0].stepper.parts)?;
-            self.store.admit(&mine, self.search.threads)?;
+            self.store.admit(&mine, self.expanders.len())?;
             if all.iter().any(|(_, ends)| *ends) || all.iter().all(|(has_more, _)| !has_more) {
                 return Ok(Tally {
                     states: self.store.len(),

@@ -1,5 +1,7 @@
 //! Starts a worker at the initial states, or where its checkpoint ends.
 
+use std::hash::{BuildHasher, RandomState};
+
 use stateright::Model;
 
 use super::batch::{Batch, Way};
@@ -25,31 +27,78 @@ impl Run<'_> {
         self.meet(&identity, resources.checkpoint.is_some())?;
         let Some(root) = &resources.checkpoint else { return self.admit_initial_states() };
         let directory = CheckpointDirectory::lock(root, me, identity)?;
-        let latest = self.team.gather(directory.latest()?)?;
+        let saved = self.agreed_position(&directory)?;
+        let run = self.team.gather(RandomState::new().hash_one(me))?[0];
+        self.store = Store::temporary(&directory.path);
+        let (depth, parts) =
+            (saved.as_ref().map(|it| it.depth), &mut self.expanders[0].stepper.parts);
+        self.checkpoint = Some(directory.open(depth, &mut self.store, parts)?);
+        let Some(position) = saved else {
+            return Ok(Position { run, ..self.admit_initial_states()? });
+        };
+        self.found.continued = Some((position.depth, position.seconds));
+        self.restore_fingerprints()?;
+        self.model.coverage().absorb_saved(position.coverage.clone());
+        Ok(Position { run, ..position })
+    }
+
+    /// The latest position that all workers have saved in one run, if this search can continue from it.
+    fn agreed_position(
+        &mut self,
+        directory: &CheckpointDirectory,
+    ) -> Result<Option<Position>, SearchError> {
+        let refuse = |why: &str| {
+            Err(SearchError::Refused(format!("{why}, or remove the checkpoint to start again")))
+        };
+        let (latest, others): (Vec<_>, Vec<_>) = self
+            .team
+            .gather((directory.latest()?, directory.has_other_workers()))?
+            .into_iter()
+            .unzip();
         let depth = latest.iter().copied().min().flatten();
         // A worker is at most one level ahead. Otherwise, another one has lost its files.
         let next = depth.map_or(0, |depth| depth + 1);
         if latest.iter().any(|it| *it > Some(next)) {
-            let behind = latest.iter().position(|it| *it == depth).unwrap_or(me);
-            return Err(SearchError::Refused(format!(
-                "the checkpoint of worker {behind} is missing or older than the others: restore it, or \
-                 remove them all to start again"
-            )));
+            let behind = latest.iter().position(|it| *it == depth).unwrap_or_default();
+            return refuse(&format!(
+                "the share of worker {behind} is missing or outdated: restore it"
+            ));
         }
-        self.store = Store::temporary(&directory.path);
-        let parts = &mut self.expanders[0].stepper.parts;
-        let (checkpoint, position) = directory.open(depth, &mut self.store, parts)?;
-        self.checkpoint = Some(checkpoint);
-        let Some(position) = position else { return self.admit_initial_states() };
-        self.restore_fingerprints()?;
-        self.model.coverage().absorb_saved(position.coverage.clone());
-        self.found.continued = Some((position.depth, position.seconds));
-        Ok(position)
+        if latest.iter().all(Option::is_none) && others.contains(&true) {
+            return refuse(
+                "the checkpoint has only the shares of other workers: use the earlier --index",
+            );
+        }
+        let Some(position) = depth.map(|depth| directory.position(depth)).transpose()? else {
+            return Ok(None);
+        };
+        if self.team.gather(position.run)?.iter().any(|run| *run != position.run) {
+            return refuse("the workers' shares are of different runs: restore those of one run");
+        }
+        if position.depth > self.search.depth {
+            return refuse(&format!(
+                "the checkpoint is at depth {}: allow so many steps",
+                position.depth
+            ));
+        }
+        if self.search.rejects.is_some() && !position.violations.is_empty() {
+            return refuse("the checkpoint is past a violation: run the command that wrote it");
+        }
+        Ok(Some(position))
     }
 
     /// Refuses workers that would search something else.
     fn meet(&mut self, identity: &Identity, saves: bool) -> Result<(), SearchError> {
-        let own = (identity.clone(), (self.search.limit, self.search.depth, saves));
+        let own = (
+            identity.clone(),
+            (
+                self.search.limit,
+                self.search.depth,
+                self.search.declared.iter().count(),
+                self.search.rejects.is_some(),
+                saves,
+            ),
+        );
         for (worker, (theirs, options)) in self.team.gather(own.clone())?.iter().enumerate() {
             let options = || (*options != own.1).then(|| "other limits or --checkpoint".to_owned());
             if let Some(other) = identity.difference(theirs).or_else(options) {
@@ -85,7 +134,7 @@ impl Run<'_> {
             let bytes = journal.bytes(RESTORED * Fingerprint::BYTES)?;
             let some: Vec<_> =
                 bytes.chunks(Fingerprint::BYTES).map(Fingerprint::from_bytes).collect();
-            seen.insert_all(&some, self.search.threads)?;
+            seen.insert_all(&some, self.expanders.len())?;
         }
         Ok(())
     }

@@ -26,7 +26,9 @@ fn encoded(value: &impl Serialize) -> Vec<u8> {
 }
 
 fn garbled(worker: usize) -> SearchError {
-    SearchError::Worker(format!("worker {worker} sent a message that this build cannot read"))
+    SearchError::Worker(format!(
+        "worker {worker} has other slices to check: give all the same arguments"
+    ))
 }
 
 impl Team {

@@ -23,7 +23,7 @@ use quorate_spec::property::history::Event;
 use quorate_spec::property::{Claim, ClaimSet};
 use quorate_spec::role::{Pace, Progress};
 use quorate_spec::{Index, Kind, Log, Node, NodeId, Role, Token};
-use quorate_testbed::server::PRESENT;
+use quorate_testbed::server::{PRESENT, Server};
 
 use crate::server::intern::{ByAddress, Interned};
 use crate::server::permutations;
@@ -43,6 +43,7 @@ pub struct Benign {
     /// Every order in which the servers can take turns.
     orders: Vec<Vec<NodeId>>,
     after: MemoTable<SliceModel, Exchanged, ClaimSet>,
+    settled: MemoTable<SliceModel, (ByAddress<Server>, usize), Interned<Server>>,
     exchanges: MemoTable<SliceModel, ServerPair, Option<ExchangeResult>>,
 }
 
@@ -70,6 +71,7 @@ impl Benign {
         Benign {
             orders: permutations(&names).into_iter().map(order).collect(),
             after: MemoTable::new(memory, broken_after),
+            settled: MemoTable::new(memory, settled),
             exchanges: MemoTable::new(memory, exchange_between),
         }
     }
@@ -95,13 +97,24 @@ impl SliceModel {
 fn broken_in_turn(model: &SliceModel, state: &State, order: usize) -> ClaimSet {
     let heals = model.slice.cutting == Cutting::Heals;
     let cut = if heals { 0 } else { state.budget.cut };
-    let mut run = BenignRun::new(model, state.servers.clone(), cut, order);
-    run.write_everything();
-    run.stop_moving_snapshots();
     if model.slice.claims.contains(Claim::ReadProgress) && !state.history.reads.is_empty() {
+        let mut run = BenignRun::new(model, state.servers.clone(), cut, order);
+        run.ids().for_each(|id| run.settle(id));
         return broken_from(&run, &state.history.reads);
     }
-    broken_after(model, (run.servers, cut, order, ROUNDS))
+    let settled = |it: &Interned<Server>| model.benign.settled.of(model, (ByAddress(*it), order));
+    broken_after(model, (state.servers.iter().map(settled).collect(), cut, order, ROUNDS))
+}
+
+/// The server at the start of a benign run with this order.
+fn settled(
+    model: &SliceModel,
+    (ByAddress(server), order): (ByAddress<Server>, usize),
+) -> Interned<Server> {
+    let (id, copies) = (server.node.id(), Servers::from_elem(server, model.slice.servers));
+    let mut run = BenignRun::new(model, copies, 0, order);
+    run.settle(id);
+    run.servers[id.0 as usize]
 }
 
 /// Exchanges one round of messages. Many runs meet after it, so the rest is looked up.
@@ -208,20 +221,13 @@ impl<'a> BenignRun<'a> {
         leader(self).filter(|leader| holds(self, *leader))
     }
 
-    fn write_everything(&mut self) {
-        for id in self.ids() {
-            let pending = self.servers[id.0 as usize].disk.pending.len() as u8;
-            self.act(id, Operation::Report(pending));
-        }
-    }
-
-    /// Tells each leader that its snapshot transfers are lost, like all messages.
-    fn stop_moving_snapshots(&mut self) {
-        for leader in self.ids() {
-            for peer in self.ids() {
-                if self.servers[leader.0 as usize].moves_snapshot_to(peer).is_some() {
-                    self.act(leader, Operation::StopMoving(peer));
-                }
+    /// Makes the server's writes durable, and tells it that its snapshot transfers are lost, like all messages.
+    fn settle(&mut self, id: NodeId) {
+        let at = id.0 as usize;
+        self.act(id, Operation::Report(self.servers[at].disk.pending.len() as u8));
+        for peer in self.ids() {
+            if self.servers[at].moves_snapshot_to(peer).is_some() {
+                self.act(id, Operation::StopMoving(peer));
             }
         }
     }

@@ -4,6 +4,9 @@
 //! change. If two signatures are equal, the smallest of the remaining orders is chosen. Any choice
 //! among equivalent states is sound; a better choice merges more states. Only servers that a slice
 //! treats alike are renamed. This is sound because the claims treat these servers alike too.
+//!
+//! A signature must tell the other servers apart. One that treats them all alike merges fewer states, and
+//! its traces cannot be translated back to the original names.
 
 use std::sync::Arc;
 

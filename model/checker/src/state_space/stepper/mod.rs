@@ -149,9 +149,11 @@ impl<'a> Stepper<'a> {
         change: impl FnOnce(&mut Self, &mut NumberedState),
     ) {
         let mut next = NumberedState { net: self.spare.pop().unwrap_or_default(), ..*now };
-        next.net.clone_from(&now.net);
+        // Few messages are under way, so a loop is faster than a call that copies them.
+        next.net.clear();
+        now.net.iter().for_each(|message| next.net.push(*message));
         change(self, &mut next);
-        if next == *now {
+        if next.is_same(now) {
             self.spare.push(next.net)
         } else {
             self.reducer.live.prefetch(&self.parts, &next);
@@ -322,6 +324,9 @@ impl<'a> Stepper<'a> {
         self.saw(action);
         let all = match self.model.slice.network {
             NetworkModel::Async => &[Fates::ON_THEIR_WAY],
+            NetworkModel::Pull { .. } if self.parts.effects[step.effect].is_empty() => {
+                &[Fates::ON_THEIR_WAY]
+            }
             NetworkModel::Pull { parked } => {
                 let under_way = now.net.len() - usize::from(matches!(action, Action::Deliver(..)));
                 let room = parked.saturating_sub(under_way) as u32;

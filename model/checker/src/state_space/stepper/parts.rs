@@ -18,7 +18,7 @@ use crate::server::fingerprint::Fingerprint;
 use crate::server::intern::Interned;
 use crate::server::{Reaction, in_order};
 use crate::state_space::model::SliceModel;
-use crate::state_space::reduce::symmetry::{Code, keys_of_message};
+use crate::state_space::reduce::symmetry::keys_of_message;
 use crate::state_space::state::{Budget, MAX_SERVERS, Net, State, link};
 use crate::state_space::verdicts::cut_fingerprint;
 
@@ -35,6 +35,13 @@ pub(crate) struct NumberedState {
 }
 
 impl NumberedState {
+    /// The same as `==`. Most successors differ in a server, and this finds that without a call.
+    #[inline(always)]
+    pub(super) fn is_same(&self, other: &NumberedState) -> bool {
+        let servers = self.servers.iter().zip(&other.servers);
+        servers.fold(0, |bits, (a, b)| bits | a ^ b) == 0 && self == other
+    }
+
     /// Adds a message to those under way. A duplicate changes nothing.
     pub(super) fn send(&mut self, message: Id) {
         if !self.net.contains(&message) {
@@ -137,7 +144,6 @@ pub(crate) struct Parts<'a> {
     pub(super) effects: Numbering<Effect, &'static [Id]>,
     sent: Numbering<Vec<Id>, &'static [Id]>,
     pub(super) events: Numbering<Vec<Event>, ()>,
-    pub(super) renamings: Numbering<Code, ()>,
     ranks: Arc<[[AtomicU32; MAX_SERVERS]; MAX_SERVERS]>,
 }
 
@@ -152,7 +158,6 @@ impl<'a> Parts<'a> {
             effects: Numbering::default(),
             sent: Numbering::default(),
             events: Numbering::default(),
-            renamings: Numbering::default(),
             ranks: Default::default(),
         }
     }

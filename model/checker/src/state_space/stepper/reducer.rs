@@ -35,7 +35,7 @@ pub(super) struct Reducer {
     renamed_histories: ColumnMemo<Id>,
     terms_fall: bool,
     /// The states that still need their names, by position. Kept for its memory.
-    renamings: Vec<(usize, NameArray, Id)>,
+    renamings: Vec<(usize, NameArray, u32)>,
 }
 
 impl Reducer {
@@ -186,33 +186,31 @@ impl Reducer {
         &mut self,
         parts: &mut Parts,
         state: &mut NumberedState,
-        (names, code): (&NameArray, Id),
+        (names, code): (&NameArray, u32),
     ) {
         let names = &names[..parts.model.slice.servers];
         for (server, new) in state.servers.into_iter().zip(names) {
             state.servers[usize::from(*new)] =
                 self.renamed_servers.of(parts, (server, code), |parts, (server, code)| {
-                    let renamed = parts
-                        .server(parts.renamings.value(code).renamed(*parts.servers.value(server)));
+                    let renamed = parts.server(Code(code).renamed(*parts.servers.value(server)));
                     with_sorted_gate(parts, renamed)
                 });
             parts.servers.prefetch(state.servers[usize::from(*new)]);
         }
         for message in &mut state.net {
             *message = self.renamed_messages.of(parts, (*message, code), |parts, (id, code)| {
-                parts.message(parts.renamings.value(code).renamed(parts.messages[id].it))
+                parts.message(Code(code).renamed(parts.messages[id].it))
             });
         }
         state.history = self.renamed_histories.of(parts, (state.history, code), |parts, key| {
-            parts.history(parts.renamings.value(key.1).renamed(*parts.histories.value(key.0)))
+            parts.history(Code(key.1).renamed(*parts.histories.value(key.0)))
         });
         state.clocks = state.clocks.renamed(names);
     }
 }
 
-fn code_of(parts: &mut Parts, names: &NameArray) -> Id {
-    let code = Code::of(&names[..parts.model.slice.servers]);
-    parts.renamings.number(&code, &parts.model.cache_memory, || ())
+fn code_of(parts: &Parts, names: &NameArray) -> u32 {
+    Code::of(&names[..parts.model.slice.servers]).0
 }
 
 fn is_counted(parts: &mut Parts, (voter, candidate): (Id, Id)) -> bool {
