@@ -74,11 +74,17 @@ fn median(values: impl Iterator<Item = f64>) -> Option<f64> {
     values.get(values.len() / 2).copied()
 }
 
-/// The growth of the peak memory for each state, from the last level with at most half of the states.
+/// The growth of the peak memory for each state of the second half. The memory at the half is interpolated
+/// between two levels.
 fn further_bytes(run: &Run) -> f64 {
-    let half = run.levels.iter().rfind(|(states, _)| 2 * states <= run.unique_states);
-    let (states, memory) = half.copied().unwrap_or_default();
-    (run.peak_memory - memory) as f64 / (run.unique_states - states) as f64
+    let half = run.unique_states as f64 / 2.0;
+    let levels: Vec<_> =
+        run.levels.iter().map(|(states, bytes)| (*states as f64, *bytes as f64)).collect();
+    let around =
+        levels.windows(2).find(|pair| pair[1].0 >= half).expect("the slice has some levels");
+    let ((before, low), (after, high)) = (around[0], around[1]);
+    let at_half = low + (high - low) * (half - before) / (after - before);
+    (run.peak_memory as f64 - at_half) / half
 }
 
 fn measure(slice: &str, rounds: u8, is_first: bool) -> Figures {

@@ -8,7 +8,7 @@ use quorate_spec::property::ClaimSet;
 use quorate_testbed::rules::guards::Guards;
 use quorate_testbed::rules::mutants::Mutation;
 
-use super::{checked, facts};
+use super::{checked, facts, short_rounds};
 
 #[test]
 fn tiny_tables_and_fingerprints_on_disk_change_no_result() {
@@ -21,14 +21,15 @@ fn tiny_tables_and_fingerprints_on_disk_change_no_result() {
     }
 }
 
-/// The search ends within a level that has several rounds on one thread, and a single one on five.
+/// The search ends within a level, in rounds whose length depends on the threads.
 #[test]
 fn any_number_of_threads_finds_the_same_trace_and_counts() {
     let mutation = Mutation::CountsOwnUnwritten;
     let found = [1, 2, 5].map(|threads| {
         let model = SliceModel::new(slices::named("node-crash").unwrap(), Guards::broken(mutation));
         let wanted = ClaimSet::of(&[quorate_spec::property::Claim::LeaderCompleteness]);
-        let found = Search { threads, wanted, ..Search::default() }.run(&model);
+        let found =
+            Search { threads, wanted, ..Search::default() }.run_with(&model, &short_rounds());
         assert!(found.violations.len() == 1 && !found.stopped);
         (found.unique, found.generated, found.violations)
     });

@@ -27,6 +27,10 @@ const VARIED: [&str; 8] = [
     "isolated-naive",
 ];
 
+fn short_rounds() -> Resources {
+    Resources { table_bytes: Some(64 << 20), ..Resources::default() }
+}
+
 fn checked(name: &str, threads: usize, resources: &Resources) -> SliceResult {
     let watch = CheckOptions { threads, ..WATCH };
     check_with(slices::named(name).unwrap(), Guards::sound(), &watch, resources)

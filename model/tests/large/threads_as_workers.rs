@@ -12,7 +12,7 @@ use quorate_spec::property::ClaimSet;
 use quorate_testbed::rules::guards::Guards;
 use quorate_testbed::rules::mutants::Mutation;
 
-use super::{VARIED, checked, facts};
+use super::{VARIED, checked, facts, short_rounds};
 use crate::common::WATCH;
 
 struct Channels {
@@ -48,7 +48,7 @@ pub(super) fn team<T: Send>(count: usize, work: impl Fn(usize, Resources) -> T +
     thread::scope(|scope| {
         let start = |(index, (to, from))| {
             let (work, channels) = (&work, Channels { index, to, from: Mutex::new(from) });
-            let resources = Resources { workers: Some(Arc::new(channels)), ..Resources::default() };
+            let resources = Resources { workers: Some(Arc::new(channels)), ..short_rounds() };
             scope.spawn(move || work(index, resources))
         };
         let threads: Vec<_> = senders.into_iter().zip(receivers).enumerate().map(start).collect();

@@ -65,6 +65,21 @@ fn a_silent_worker_ends_the_check_as_incomplete() {
     );
 }
 
+/// Worker 1 waits to open its lock file, which is a pipe, until the test opens it too.
+#[test]
+fn a_slow_worker_is_not_silent() {
+    let folder = tempdir().unwrap();
+    let lock = folder.path().join("saved/worker-1/lock");
+    fs::create_dir_all(lock.parent().unwrap()).unwrap();
+    assert!(Command::new("mkfifo").arg(&lock).status().unwrap().success());
+    let check =
+        start(PROGRAM, folder.path(), "single --processes 2 --checkpoint saved --worker-timeout 5");
+    std::thread::sleep(std::time::Duration::from_secs(8));
+    let _open = fs::File::options().read(true).write(true).open(lock).unwrap();
+    let (code, text) = ending(check);
+    assert_eq!(code, Some(0), "{text}");
+}
+
 #[test]
 fn processes_share_a_users_cluster() {
     let line = "--voters 4 --quorum 2 --processes 2";

@@ -18,7 +18,8 @@ pub struct Resources {
     pub checkpoint: Option<PathBuf>,
     /// The other processes that share the search.
     pub workers: Option<Arc<dyn Exchange>>,
-    /// For tests, which share their process: the bytes for fingerprints, and again for caches.
+    /// For tests, which share their process: the bytes for fingerprints, and again for caches. Rounds are
+    /// then short, so that a small slice has several in a level.
     pub table_bytes: Option<usize>,
 }
 

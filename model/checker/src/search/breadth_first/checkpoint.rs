@@ -41,7 +41,14 @@ pub(super) struct CheckpointDirectory {
     pub(super) path: PathBuf,
     identity: Identity,
     worker: usize,
-    _lock: File,
+    lock: File,
+}
+
+/// Closing does not suffice: a child process that another thread is starting may have a copy of the file.
+impl Drop for CheckpointDirectory {
+    fn drop(&mut self) {
+        drop(self.lock.unlock());
+    }
 }
 
 /// A directory whose files are open.
@@ -64,7 +71,7 @@ impl CheckpointDirectory {
         fs::create_dir_all(&path).map_err(unusable)?;
         let lock = File::create(path.join("lock")).map_err(unusable)?;
         match lock.try_lock() {
-            Ok(()) => Ok(CheckpointDirectory { path, identity, worker, _lock: lock }),
+            Ok(()) => Ok(CheckpointDirectory { path, identity, worker, lock }),
             Err(TryLockError::Error(error)) => Err(unusable(error)),
             Err(TryLockError::WouldBlock) => Err(refuse(
                 "is in use by another check: stop it, or choose another directory".into(),

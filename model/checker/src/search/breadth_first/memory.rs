@@ -19,6 +19,9 @@ const GIVEN_UP: u64 = 4;
 /// A search has at most one thread for so many bytes of its limit. Each thread has buffers of its own.
 const BYTES_A_THREAD: u64 = 64 << 20;
 
+/// How many chunks a round has for each thread. Longer rounds wait less, and need more memory.
+const ROUND: usize = 64;
+
 pub(super) struct MemoryPlan {
     limit: Option<u64>,
     table_bytes: Option<usize>,
@@ -40,6 +43,11 @@ impl MemoryPlan {
     pub(super) fn threads(&self, wanted: usize) -> usize {
         self.limit
             .map_or(wanted, |limit| (wanted as u64).min(limit / BYTES_A_THREAD).max(1) as usize)
+    }
+
+    /// How many chunks a round has for each thread.
+    pub(super) fn round(&self) -> usize {
+        if self.table_bytes.is_some() { 1 } else { ROUND }
     }
 
     /// Sets the limits of the tables for the next round, in a worker with this many states.

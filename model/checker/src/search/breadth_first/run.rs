@@ -22,9 +22,6 @@ use crate::state_space::model::SliceModel;
 use crate::state_space::state::State;
 use crate::state_space::stepper::Stepper;
 
-/// How many chunks a round has for each thread. Longer rounds wait less, and need more memory.
-const ROUND: usize = 64;
-
 /// A search that found an undeclared violation goes on until it has this many states. So it also
 /// names other claims that fail, and still ends soon.
 const ENOUGH: usize = 20_000;
@@ -181,8 +178,9 @@ impl<'a> Run<'a> {
             self.memory.apply(self.store.len(), &mut self.store.seen, &self.model.cache_memory)?;
             progress.unique = self.found.unique + (self.store.len() - before) as usize * workers;
             let chunks = std::iter::from_fn(|| blocks.block().transpose());
-            let chunks =
-                chunks.take(ROUND * self.expanders.len()).collect::<Result<Vec<_>, _>>()?;
+            let chunks = chunks
+                .take(self.memory.round() * self.expanders.len())
+                .collect::<Result<Vec<_>, _>>()?;
             let hook = || self.search.hook.is_none_or(|hook| hook(&progress));
             let (mut expanded, stopped) =
                 expand_all(&mut self.expanders, (&chunks, first), task, &hook);
