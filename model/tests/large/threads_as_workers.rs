@@ -90,8 +90,9 @@ fn workers_refuse_another_slice_and_all_learn_of_a_failure() {
     }
     if cfg!(target_os = "linux") {
         let memory = |index| (index == 2).then_some(1);
-        let runs =
-            team(3, |at, it| checked("node-late", 1, &Resources { memory: memory(at), ..it }));
+        let runs = team(3, |at, it| {
+            checked("node-late", 1, &Resources { memory: memory(at), table_bytes: None, ..it })
+        });
         let expected = SearchError::Worker(format!("worker 2: {}", SearchError::Memory(1)));
         assert_eq!([&runs[0].error, &runs[1].error], [&Some(expected); 2]);
     }

@@ -149,7 +149,8 @@ fn serve(worker: &mut Worker, queue: &Receiver<Request>, failure: &Failure) {
         }
         if beat.elapsed() >= HEARTBEAT {
             (0..count as u64).for_each(|to| heartbeats.send(to));
-            heartbeats.flush();
+            // timely holds messages back until their epoch ends.
+            heartbeats.advance_to(heartbeats.time() + 1);
             beat = Instant::now();
         }
     }
