@@ -7,7 +7,7 @@ default:
 check *SLICES:
     cargo run --release -p quorate-model -- check {{SLICES}}
 
-# How the search uses threads, memory and processes (a quarter of an hour; `just search replication` takes five minutes)
+# How the search uses threads, memory and processes (25 minutes; `just search replication` takes six)
 search *ARGUMENTS:
     cargo bench -p quorate-model --features distributed --bench search --locked -- {{ARGUMENTS}}
 
@@ -93,8 +93,8 @@ compare *ARGUMENTS:
 peers *ARGUMENTS:
     cargo run --release --locked --manifest-path peers/Cargo.toml -- {{ARGUMENTS}}
 
-# All figures of docs/measurements.md that need no root and no state of 8 GiB, one after the other
-measure: (bench "--seconds" "1") failover far (scale "100000" "1000000") compare peers
+# The benchmarks of docs/measurements.md, except `restart` and `search`, one after the other
+measure: (bench "--seconds" "1") failover catch-up far (scale "100000" "1000000") compare peers
     cargo bench -p quorate-spec --bench round
     cargo run --release -p quorate-bench --bin append
     cargo run --release -p quorate-bench --bin transport

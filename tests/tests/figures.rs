@@ -56,6 +56,10 @@ fn the_readme_counts_the_recorded_checks() {
     for figure in [format!(" {clusters} small clusters"), format!(" {millions} million states")] {
         assert!(read("README.md").contains(&figure), "README lacks{figure}");
     }
+    let deep: serde_json::Value = serde_json::from_str(&read("model/deep.json")).unwrap();
+    let counts = deep["results"].as_array().unwrap().iter().map(|slice| slice["unique"].as_u64());
+    let largest = format!("[{} states]", counts.max().flatten().unwrap());
+    assert!(read("README.md").replace(',', "").contains(&largest), "README lacks {largest}");
 }
 
 #[test]
