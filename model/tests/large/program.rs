@@ -139,8 +139,8 @@ fn the_peak_of_memory_stays_below_the_limit() {
     let folder = tempdir().unwrap();
     let peak = |line: &str| report(folder.path(), line)["peak_memory"].as_u64().unwrap() >> 20;
     let (free, limited) =
-        (peak("node-crash --threads 2"), peak("node-crash --threads 64 --memory 128MiB"));
-    assert!(limited <= 128 && free > 128, "{limited} MiB with the limit, {free} MiB without");
+        (peak("node-crash --threads 2"), peak("node-crash --threads 64 --memory 160MiB"));
+    assert!(limited <= 160 && free > 160, "{limited} MiB with the limit, {free} MiB without");
 }
 
 #[test]
