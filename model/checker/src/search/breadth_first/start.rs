@@ -73,7 +73,7 @@ impl Run<'_> {
             return Ok(None);
         };
         if self.team.gather(position.run)?.iter().any(|run| *run != position.run) {
-            return refuse("the workers' shares are of different runs: restore those of one run");
+            return refuse("the workers' shares are of different runs: restore one run's files");
         }
         if position.depth > self.search.depth {
             return refuse(&format!(

@@ -1,7 +1,7 @@
 //! Writes parts as bytes, for a checkpoint or another process.
 //!
 //! The numbers of parts belong to one process. A [`PartWriter`] describes each part once, and a
-//! [`PartReader`] translates the writer's numbers into those of its own process.
+//! [`PartReader`] translates the writer's numbers into the reading process's numbers.
 
 use std::collections::BTreeMap;
 
