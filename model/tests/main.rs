@@ -2,6 +2,7 @@
 #![allow(clippy::unwrap_used, missing_docs)]
 
 mod bounds;
+mod caches;
 mod clocks;
 mod combinations;
 mod command_line;

@@ -6,7 +6,7 @@ use quorate_checker::state_space::model::SliceModel;
 use quorate_checker::state_space::slice::Slice;
 use quorate_checker::state_space::state::State;
 use quorate_checker::state_space::stepper::Stepper;
-use quorate_checker::state_space::verdicts::ABOUT_LOGS;
+use quorate_checker::state_space::verdicts::{ABOUT_LOGS, ABOUT_MATCHES, ABOUT_READS};
 use quorate_spec::property::ClaimSet;
 use quorate_testbed::rules::guards::Guards;
 use quorate_testbed::rules::mutants::Mutation;
@@ -58,7 +58,8 @@ fn an_incomplete_table_key_is_caught() {
 
 /// A key that omits something would give a violation the verdict of an earlier, sound state.
 #[test]
-fn cached_verdicts_about_logs_equal_fresh_ones() {
+fn cached_verdicts_equal_fresh_ones() {
+    let claims = ABOUT_LOGS.union(ABOUT_MATCHES).union(ABOUT_READS);
     let mut violated = ClaimSet::NONE;
     for (mutation, slice) in [
         (Mutation::CountsOwnUnwritten, "replication-crash-two"),
@@ -66,17 +67,26 @@ fn cached_verdicts_about_logs_equal_fresh_ones() {
         (Mutation::OldMajorityDecides, "replace"),
         (Mutation::ChangesInOneStep, "actors"),
         (Mutation::CompactsUncommitted, "snapshots-two"),
+        (Mutation::AcksOwnLength, "replication-stepwise"),
+        (Mutation::ReadsAreForgotten, "reads"),
+        (Mutation::LeaseOneTickLonger, "lease-smallest"),
     ] {
         let slice = slices::named(slice).expect("the slice exists");
         let model = SliceModel::new(slice, Guards::broken(mutation));
         for state in nearest(&model, 10_000) {
-            for claim in ABOUT_LOGS.intersection(slice.claims).iter() {
+            // Steps and benign runs also judge reads.
+            let elsewhere = state.broken.union(model.progress(&state));
+            for claim in claims.intersection(slice.claims).iter() {
                 let holds = model.cluster(&state).holds(claim);
-                let cached = model.holds(&state, claim);
-                assert_eq!(cached, holds, "{claim} under {mutation:?}: {state:?}");
+                let fresh = holds && !elsewhere.contains(claim);
+                assert_eq!(
+                    model.holds(&state, claim),
+                    fresh,
+                    "{claim} under {mutation:?}: {state:?}"
+                );
                 violated.require(claim, holds);
             }
         }
     }
-    assert_eq!(violated, ABOUT_LOGS);
+    assert_eq!(violated, claims);
 }

@@ -1,4 +1,4 @@
-//! A hash table that may forget, and the memory that all such tables of a model may use.
+//! One thread's hash table that may forget, and the memory that all caches of a model may use.
 //!
 //! A search mostly waits for memory. A look-up here reads one place, and can load it ahead of time. The
 //! tables hold results of pure functions, so forgetting costs time and changes no result.
@@ -11,13 +11,16 @@ use foldhash::fast::FixedState;
 use prefetch_index::prefetch_index;
 
 /// A table of this size never shrinks, and always gets its memory.
-const SMALL: usize = 2 << 10;
+pub(super) const SMALL: usize = 2 << 10;
+
+/// A key may be in one of so many adjacent slots.
+const WAYS: usize = 2;
 
 /// The limit while no search of ours sets one, as under Stateright.
 const DEFAULT_LIMIT: usize = 1 << 30;
 
 /// The bytes that the caches of a model have, and may have.
-pub(crate) struct CacheMemory {
+pub struct CacheMemory {
     used: AtomicUsize,
     limit: AtomicUsize,
 }
@@ -29,17 +32,30 @@ impl Default for CacheMemory {
 }
 
 impl CacheMemory {
-    pub(crate) fn used(&self) -> usize {
+    /// The bytes that the tables have.
+    pub fn used(&self) -> usize {
         self.used.load(Relaxed)
     }
 
+    pub(super) fn limit(&self) -> usize {
+        self.limit.load(Relaxed)
+    }
+
     /// Above the limit, tables shrink as they are written to.
-    pub(crate) fn set_limit(&self, bytes: usize) {
+    pub fn set_limit(&self, bytes: usize) {
         self.limit.store(bytes, Relaxed);
     }
 
-    fn has_room_for(&self, bytes: usize) -> bool {
-        self.used() + bytes <= self.limit.load(Relaxed)
+    pub(super) fn take(&self, bytes: usize) {
+        self.used.fetch_add(bytes, Relaxed);
+    }
+
+    pub(super) fn give_back(&self, bytes: usize) {
+        self.used.fetch_sub(bytes, Relaxed);
+    }
+
+    pub(super) fn has_room_for(&self, bytes: usize) -> bool {
+        self.used() + bytes <= self.limit()
     }
 }
 
@@ -48,22 +64,22 @@ pub(crate) fn hash_of(key: &impl Hash) -> u64 {
     FixedState::default().hash_one(key)
 }
 
-/// A key may be in one of `WAYS` adjacent slots. If they are all taken, a new key replaces an old one.
+/// If a key's slots are all taken, a new key replaces an old one.
 #[derive(Clone)]
-pub(crate) struct Slots<K, V, const WAYS: usize, H = FixedState> {
+pub(crate) struct Slots<K, V, H = FixedState> {
     slots: Vec<Option<(K, V)>>,
     hasher: PhantomData<H>,
     /// Counts insertions. At half of the slots, the table reconsiders its size.
     added: usize,
 }
 
-impl<K, V, const WAYS: usize, H> Default for Slots<K, V, WAYS, H> {
+impl<K, V, H> Default for Slots<K, V, H> {
     fn default() -> Self {
         Slots { slots: Vec::new(), hasher: PhantomData, added: 0 }
     }
 }
 
-impl<K: Eq + Hash, V, const WAYS: usize, H: BuildHasher + Default> Slots<K, V, WAYS, H> {
+impl<K: Eq + Hash, V, H: BuildHasher + Default> Slots<K, V, H> {
     #[inline(always)]
     pub(crate) fn hash(&self, key: &K) -> u64 {
         H::default().hash_one(key)
@@ -123,7 +139,7 @@ impl<K: Eq + Hash, V, const WAYS: usize, H: BuildHasher + Default> Slots<K, V, W
     fn fit(&mut self, most: usize, memory: &CacheMemory) {
         let (len, bytes) = (self.slots.len(), size_of_val(self.slots.as_slice()));
         let wanted = if bytes <= SMALL / 2 || 2 * bytes <= most && memory.has_room_for(bytes) {
-            (2 * len).max(WAYS).max(2)
+            (2 * len).max(WAYS)
         } else if bytes > SMALL && !memory.has_room_for(0) {
             len / 2
         } else {
@@ -137,8 +153,8 @@ impl<K: Eq + Hash, V, const WAYS: usize, H: BuildHasher + Default> Slots<K, V, W
         }
         let old = std::mem::take(&mut self.slots);
         self.slots.resize_with(wanted, || None);
-        memory.used.fetch_add(size_of_val(self.slots.as_slice()), Relaxed);
-        memory.used.fetch_sub(bytes, Relaxed);
+        memory.take(size_of_val(self.slots.as_slice()));
+        memory.give_back(bytes);
         for (key, value) in old.into_iter().flatten() {
             let at = self.slot_for(self.hash(&key), &key);
             self.slots[at] = Some((key, value));

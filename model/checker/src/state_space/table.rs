@@ -1,83 +1,229 @@
 //! Caches of pure functions, which all threads of a search share.
 //!
-//! A cache has two tiers. A thread first reads a small table of its own, without a lock. Then it reads
-//! the shared table, and only then computes the result.
+//! Each slot is written once, so reading needs no lock. A full shard is replaced as a whole: by a larger
+//! copy if there is memory, and otherwise by an empty one. A thread reads the old shard until a key is
+//! missing in it.
 
 use std::cell::RefCell;
 use std::hash::Hash;
-use std::sync::{Arc, Mutex, MutexGuard};
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering::Relaxed};
+use std::sync::{Arc, Mutex, OnceLock};
 
+use prefetch_index::prefetch_index;
 use thread_local::ThreadLocal;
 
-use crate::state_space::slots::{CacheMemory, Slots, hash_of};
+use crate::state_space::slots::{CacheMemory, SMALL, hash_of};
 
-const SHARDS: usize = 64;
+/// Replacing a shard needs this fraction of the table's memory for a moment.
+const SHARDS: usize = 16;
 
-/// The size of a thread's own table.
-pub(crate) const NEAR_BYTES: usize = 512 << 10;
+/// The slots of a shard at first.
+const FEWEST: usize = 8;
 
-/// A thread's own table.
-pub(crate) type NearTable<K, V> = Slots<K, V, 2>;
+/// The part of the caches' memory up to which a table grows.
+#[derive(Clone, Copy)]
+pub struct Share(usize);
 
-/// Each lock has a cache line of its own.
-#[repr(align(64))]
-struct Shard<K, V>(Mutex<Slots<K, V, 8>>);
+impl Share {
+    /// All of it.
+    pub const ANY: Share = Share(1);
 
-/// The table that all threads read and write.
-pub(crate) struct SharedTable<K, V>(Box<[Shard<K, V>]>);
-
-impl<K, V> Default for SharedTable<K, V> {
-    fn default() -> Self {
-        SharedTable((0..SHARDS).map(|_| Shard(Mutex::default())).collect())
+    /// One of so many equal parts.
+    pub const fn one_in(parts: usize) -> Share {
+        Share(parts)
     }
 }
 
-impl<K: Clone + Eq + Hash, V: Clone> SharedTable<K, V> {
-    fn shard(&self, hash: u64) -> MutexGuard<'_, Slots<K, V, 8>> {
-        self.0[(hash >> 48) as usize % SHARDS].0.lock().expect("no thread panics here")
-    }
-
-    /// The key's value. No lock is held while `compute` runs, so it may use this table too.
-    pub(crate) fn get_or(
-        &self,
-        (hash, key): (u64, &K),
-        memory: &CacheMemory,
-        compute: impl FnOnce() -> V,
-    ) -> V {
-        if let Some(known) = self.shard(hash).get(hash, key) {
-            return known.clone();
-        }
-        let entry = (key.clone(), compute());
-        self.shard(hash).get_or_insert(hash, entry, (usize::MAX, memory)).clone()
-    }
-}
-
-/// Both tiers, for code that does not know which thread runs it.
-pub(crate) struct Cache<K: Send, V: Send> {
-    near: ThreadLocal<RefCell<NearTable<K, V>>>,
-    shared: SharedTable<K, V>,
+/// Open addressing with linear probing, up to three quarters full.
+struct Shard<K, V> {
+    slots: Box<[OnceLock<(K, V)>]>,
+    writes: Writes,
     memory: Arc<CacheMemory>,
 }
 
-impl<K: Clone + Eq + Hash + Send, V: Clone + Send> Cache<K, V> {
-    pub(crate) fn new(memory: &Arc<CacheMemory>) -> Cache<K, V> {
-        Cache { near: ThreadLocal::new(), shared: SharedTable::default(), memory: memory.clone() }
+/// What changes in a shard. Readers do not load this cache line.
+#[derive(Default)]
+#[repr(align(64))]
+struct Writes {
+    count: AtomicUsize,
+    is_replaced: AtomicBool,
+}
+
+impl<K: Clone + Eq + Hash, V: Clone> Shard<K, V> {
+    fn new(len: usize, memory: &Arc<CacheMemory>) -> Shard<K, V> {
+        let slots: Box<[_]> = (0..len).map(|_| OnceLock::new()).collect();
+        memory.take(size_of_val(&*slots));
+        Shard { slots, writes: Writes::default(), memory: memory.clone() }
     }
 
-    /// Starts to load the key's slot in this thread's own table.
+    #[inline(always)]
+    fn home(&self, hash: u64) -> usize {
+        ((u64::from(hash as u32) * self.slots.len() as u64) >> u32::BITS) as usize
+    }
+
+    #[inline(always)]
+    fn get(&self, hash: u64, key: &K) -> Option<&V> {
+        let mut at = self.home(hash);
+        loop {
+            let (other, value) = self.slots[at].get()?;
+            if other == key {
+                return Some(value);
+            }
+            at = if at + 1 == self.slots.len() { 0 } else { at + 1 };
+        }
+    }
+
+    /// Adds the entry, unless the shard is nearly full: a probe must find a free slot. Returns the
+    /// number of earlier entries.
+    fn insert(&self, hash: u64, mut entry: (K, V)) -> usize {
+        let (count, mut at) = (self.writes.count.fetch_add(1, Relaxed), self.home(hash));
+        while count < self.slots.len() * 7 / 8
+            && let Err(refused) = self.slots[at].set(entry)
+        {
+            (entry, at) = (refused, (at + 1) % self.slots.len());
+        }
+        count
+    }
+
+    /// The slots of the shard that should replace this one now, if any.
+    fn next_len(&self, count: usize, share: Share) -> Option<usize> {
+        let (len, bytes) = (self.slots.len(), size_of_val(&*self.slots));
+        let is_small = bytes <= SMALL / 2 || len < 2 * FEWEST;
+        if !is_small && (count + 1).is_multiple_of(len / 16) && !self.memory.has_room_for(0) {
+            return Some(len / 2);
+        }
+        let most = self.memory.limit() / share.0 / SHARDS;
+        let grows = is_small || bytes / 2 * 3 <= most && self.memory.has_room_for(bytes / 2);
+        (count >= len * 3 / 4).then_some(if grows { len / 2 * 3 } else { len })
+    }
+
+    fn replacement(&self, len: usize) -> Shard<K, V> {
+        // Other threads soon let go of this shard. Counting it until then would make other tables shrink.
+        self.memory.give_back(size_of_val(&*self.slots));
+        let next = Shard::new(len, &self.memory);
+        if len > self.slots.len() {
+            for entry in self.slots.iter().filter_map(OnceLock::get) {
+                next.insert(hash_of(&entry.0), entry.clone());
+            }
+        }
+        next
+    }
+}
+
+impl<K, V> Drop for Shard<K, V> {
+    fn drop(&mut self) {
+        if !self.writes.is_replaced.load(Relaxed) {
+            self.memory.give_back(size_of_val(&*self.slots));
+        }
+    }
+}
+
+type Shards<K, V> = [Arc<Shard<K, V>>; SHARDS];
+type LatestShards<K, V> = Arc<[Mutex<Arc<Shard<K, V>>>; SHARDS]>;
+
+/// One thread's view of a table. Its clones share the entries.
+#[derive(Clone)]
+pub(crate) struct SharedTable<K, V> {
+    shards: Shards<K, V>,
+    latest: LatestShards<K, V>,
+    share: Share,
+}
+
+impl<K: Clone + Eq + Hash, V: Clone> SharedTable<K, V> {
+    /// An empty table, which grows up to its share while the caches have memory left.
+    pub(crate) fn new(share: Share, memory: &Arc<CacheMemory>) -> SharedTable<K, V> {
+        let shards: Shards<K, V> = std::array::from_fn(|_| Arc::new(Shard::new(FEWEST, memory)));
+        SharedTable { latest: Arc::new(shards.clone().map(Mutex::new)), shards, share }
+    }
+
+    #[inline(always)]
+    fn shard_of(hash: u64) -> usize {
+        (hash >> 48) as usize % SHARDS
+    }
+
+    /// Starts to load the key's slot.
+    #[inline(always)]
+    pub(crate) fn prefetch(&self, hash: u64) {
+        let shard = &self.shards[Self::shard_of(hash)];
+        let home = shard.home(hash);
+        // A probe often reaches the next cache line.
+        let next = home + 64usize.div_ceil(size_of::<OnceLock<(K, V)>>());
+        [home, next].into_iter().for_each(|at| prefetch_index(&shard.slots, at));
+    }
+
+    #[inline(always)]
+    pub(crate) fn get(&mut self, hash: u64, key: &K) -> Option<V> {
+        let known = self.shards[Self::shard_of(hash)].get(hash, key).cloned();
+        known.or_else(|| self.get_from_latest(hash, key))
+    }
+
+    #[cold]
+    fn get_from_latest(&mut self, hash: u64, key: &K) -> Option<V> {
+        let at = Self::shard_of(hash);
+        if !self.shards[at].writes.is_replaced.load(Relaxed) {
+            return None;
+        }
+        self.shards[at] = self.latest[at].lock().expect("no thread panics here").clone();
+        self.shards[at].get(hash, key).cloned()
+    }
+
+    /// Offers an entry. It is lost if another thread replaces its shard at the same time.
+    pub(crate) fn insert(&mut self, hash: u64, entry: (K, V)) {
+        let at = Self::shard_of(hash);
+        let shard = &mut self.shards[at];
+        let Some(len) = shard.next_len(shard.insert(hash, entry), self.share) else { return };
+        let Ok(mut latest) = self.latest[at].try_lock() else { return };
+        if Arc::ptr_eq(&latest, shard) {
+            *latest = Arc::new(shard.replacement(len));
+            shard.writes.is_replaced.store(true, Relaxed);
+        }
+        *shard = latest.clone();
+    }
+}
+
+/// A table for code that does not know which thread runs it.
+pub struct Cache<K: Send + Sync, V: Send + Sync> {
+    views: ThreadLocal<RefCell<SharedTable<K, V>>>,
+    latest: LatestShards<K, V>,
+    share: Share,
+}
+
+impl<K: Clone + Eq + Hash + Send + Sync, V: Clone + Send + Sync> Cache<K, V> {
+    /// An empty cache, which grows up to its share while the caches have memory left.
+    pub fn new(share: Share, memory: &Arc<CacheMemory>) -> Cache<K, V> {
+        let SharedTable { latest, share, .. } = SharedTable::new(share, memory);
+        Cache { views: ThreadLocal::new(), latest, share }
+    }
+
+    #[inline(always)]
+    fn view(&self) -> &RefCell<SharedTable<K, V>> {
+        self.views.get().unwrap_or_else(|| self.first_view())
+    }
+
+    #[cold]
+    fn first_view(&self) -> &RefCell<SharedTable<K, V>> {
+        let shards =
+            self.latest.each_ref().map(|it| it.lock().expect("no thread panics here").clone());
+        let view = SharedTable { shards, latest: self.latest.clone(), share: self.share };
+        self.views.get_or(|| RefCell::new(view))
+    }
+
+    /// Starts to load the key's slot.
     #[inline]
     pub(crate) fn prefetch(&self, key: &K) {
-        self.near.get_or_default().borrow().prefetch(hash_of(key));
+        self.view().borrow().prefetch(hash_of(key));
     }
 
+    /// The key's value. `compute` may use this cache too.
     #[inline]
-    pub(crate) fn get_or(&self, key: K, compute: impl FnOnce(&K) -> V) -> V {
-        let (near, hash) = (self.near.get_or_default(), hash_of(&key));
-        if let Some(known) = near.borrow().get(hash, &key) {
-            return known.clone();
+    pub fn get_or(&self, key: K, compute: impl FnOnce(&K) -> V) -> V {
+        let (view, hash) = (self.view(), hash_of(&key));
+        if let Some(known) = view.borrow_mut().get(hash, &key) {
+            return known;
         }
-        let value = self.shared.get_or((hash, &key), &self.memory, || compute(&key));
-        near.borrow_mut().get_or_insert(hash, (key, value), (NEAR_BYTES, &self.memory)).clone()
+        let value = compute(&key);
+        view.borrow_mut().insert(hash, (key, value.clone()));
+        value
     }
 }
 
@@ -90,18 +236,19 @@ impl<K: Clone + Eq + Hash + Send, V: Clone + Send> Cache<K, V> {
 /// let crashes = 1;
 /// let is_over: fn(&(), u8) -> bool = |_, term| term > crashes;
 /// ```
-pub(crate) struct MemoTable<C, K: Send, V: Send> {
+pub(crate) struct MemoTable<C, K: Send + Sync, V: Send + Sync> {
     compute: fn(&C, K) -> V,
     known: Cache<K, V>,
 }
 
-impl<C, K: Clone + Eq + Hash + Send, V: Clone + Send> MemoTable<C, K, V> {
+impl<C, K: Clone + Eq + Hash + Send + Sync, V: Clone + Send + Sync> MemoTable<C, K, V> {
     /// An empty table of this function.
     pub(crate) fn new(memory: &Arc<CacheMemory>, compute: fn(&C, K) -> V) -> MemoTable<C, K, V> {
-        MemoTable { compute, known: Cache::new(memory) }
+        MemoTable { compute, known: Cache::new(Share::ANY, memory) }
     }
 
     /// The function's result for this key.
+    #[inline]
     pub(crate) fn of(&self, context: &C, key: K) -> V {
         self.known.get_or(key, |key| (self.compute)(context, key.clone()))
     }

@@ -10,7 +10,6 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use quorate_spec::property::cluster::leader_undisturbed;
 use quorate_spec::property::{Claim, ClaimSet};
 use quorate_spec::{Index, NodeId, Term};
-use quorate_testbed::rules::witness::Witness;
 use quorate_testbed::server::cluster::ClusterView;
 use quorate_testbed::server::{PRESENT, Server};
 
@@ -22,10 +21,10 @@ use crate::state_space::model::SliceModel;
 use crate::state_space::progress::Benign;
 use crate::state_space::slots::CacheMemory;
 use crate::state_space::state::State;
-use crate::state_space::table::{Cache, MemoTable};
-use crate::state_space::witnessed::occurs_in;
+use crate::state_space::table::{Cache, MemoTable, Share};
+use crate::state_space::witnessed::{occurs_at, occurs_in};
 
-/// The claims that read only what `logs_key` covers. They cost the most, and few keys exist.
+/// The claims that read only the history and what `Summary::logs` covers. They cost the most, and few keys exist.
 pub const ABOUT_LOGS: ClaimSet = ClaimSet::of(&[
     Claim::QuorumIntersection,
     Claim::LogMatching,
@@ -34,25 +33,36 @@ pub const ABOUT_LOGS: ClaimSet = ClaimSet::of(&[
     Claim::SnapshotCommitted,
 ]);
 
-/// The other claims about several servers.
-const ABOUT_ROLES: ClaimSet = ClaimSet::of(&[
-    Claim::MatchIndexSound,
-    Claim::LinearizableRead,
-    Claim::LeaseExclusive,
-    Claim::ReadProgress,
-]);
+/// The claims that read only what `Summary::matches` covers.
+pub const ABOUT_MATCHES: ClaimSet = ClaimSet::of(&[Claim::MatchIndexSound]);
+
+/// The claims that hold while no server has a lease, and no read waits.
+pub const ABOUT_READS: ClaimSet =
+    ClaimSet::of(&[Claim::LinearizableRead, Claim::LeaseExclusive, Claim::ReadProgress]);
 
 /// The cached verdicts. Each key is a fingerprint, as wide as a state's.
 pub(crate) struct Verdicts {
     /// A unique number for this model. Its address would not be unique, because another model can
     /// reuse it.
     owner: u64,
-    /// Whether every claim holds. This is the largest cache of a search, so its entries are small.
+    /// Whether every claim holds. This cache would grow with the states, but an old key rarely comes again.
     is_sound: Cache<Fingerprint, bool>,
     failing: Cache<Fingerprint, ClaimSet>,
     of_logs: Cache<Fingerprint, ClaimSet>,
-    logs: MemoTable<(), ByAddress<Server>, Fingerprint>,
-    duties: MemoTable<SliceModel, ByAddress<Server>, ClaimSet>,
+    of_matches: Cache<Fingerprint, ClaimSet>,
+    summaries: MemoTable<SliceModel, ByAddress<Server>, Summary>,
+}
+
+/// What a verdict needs to know about a server. The server itself is large, and rarely in the
+/// processor's cache.
+#[derive(Clone, Copy)]
+struct Summary {
+    /// A hash of the commit index and the log, in memory and on disk.
+    logs: Fingerprint,
+    /// A hash of the term and the log on disk. A leader adds its log and its match indexes.
+    matches: Fingerprint,
+    neglected: ClaimSet,
+    has_lease: bool,
 }
 
 static OWNERS: AtomicU64 = AtomicU64::new(1);
@@ -66,23 +76,17 @@ impl Verdicts {
     /// The claims that are decided here.
     pub(crate) const DECIDES: ClaimSet = Benign::CLAIMS
         .union(ABOUT_LOGS)
-        .union(ABOUT_ROLES)
+        .union(ABOUT_MATCHES)
+        .union(ABOUT_READS)
         .union(duties::CLAIMS)
         .union(ClaimSet::of(&[Claim::NonDisruption]));
 
     pub(crate) fn new(memory: &Arc<CacheMemory>) -> Verdicts {
         let owner = OWNERS.fetch_add(1, Ordering::Relaxed);
-        let logs = MemoTable::new(memory, |(), ByAddress(it): ByAddress<Server>| {
-            let (node, on_disk) = (&it.node, &it.disk.reported.log);
-            Fingerprint::of("logs", &(node.id(), node.log(), node.commit_index(), on_disk))
-        });
-        let duties =
-            MemoTable::new(memory, |model: &SliceModel, ByAddress(server): ByAddress<Server>| {
-                ClaimSet::of(&Vec::from_iter(model.breaches(&server).iter().map(|it| it.claim)))
-            });
-        let (is_sound, failing, of_logs) =
-            (Cache::new(memory), Cache::new(memory), Cache::new(memory));
-        Verdicts { owner, is_sound, failing, of_logs, logs, duties }
+        let is_sound = Cache::new(Share::one_in(10), memory);
+        let [failing, of_logs, of_matches] = [(); _].map(|()| Cache::new(Share::ANY, memory));
+        let summaries = MemoTable::new(memory, summary);
+        Verdicts { owner, is_sound, failing, of_logs, of_matches, summaries }
     }
 
     /// The claims of the model's slice that are false in this state.
@@ -121,38 +125,49 @@ pub(super) fn cut_fingerprint(cut: u64) -> Fingerprint {
     if cut == 0 { Fingerprint::default() } else { Fingerprint::of("cut", &cut) }
 }
 
-/// A hash of the history, and of each server's commit index and log, in memory and on disk.
-fn logs_key(model: &SliceModel, state: &State) -> Fingerprint {
-    let logs = state.servers.iter().map(|server| model.verdicts.logs.of(&(), ByAddress(*server)));
-    logs.fold(state.history.fingerprint(), |sum, log| sum + log)
+/// Finds what the verdicts need to know about a server, and records its witnesses.
+fn summary(model: &SliceModel, ByAddress(server): ByAddress<Server>) -> Summary {
+    let shown = model.coverage().missing_witnesses().filter(|it| occurs_at(*it, &server));
+    shown.for_each(|witness| model.coverage().saw_witness(witness));
+    let (node, on_disk) = (&server.node, &server.disk.reported.log);
+    let believed = node.leadership().map(|it| {
+        (node.log(), Vec::from_iter(it.peers.iter().map(|(id, peer)| (*id, peer.match_index))))
+    });
+    Summary {
+        logs: Fingerprint::of("logs", &(node.id(), node.log(), node.commit_index(), on_disk)),
+        matches: Fingerprint::of("matches", &(node.id(), node.current_term(), believed, on_disk)),
+        neglected: ClaimSet::of(&Vec::from_iter(model.breaches(&server).iter().map(|it| it.claim))),
+        has_lease: model.silent.protocol.read_view(node).lease_read(PRESENT).is_ok(),
+    }
 }
 
 fn decide(model: &SliceModel, state: &State) -> ClaimSet {
-    let unseen = |witness: &Witness| !model.coverage().has_witness(*witness);
-    for witness in Witness::ALL.into_iter().filter(unseen) {
-        if occurs_in(witness, model, state) {
-            model.coverage().saw_witness(witness);
-        }
+    let Verdicts { summaries, of_logs, of_matches, .. } = &model.verdicts;
+    let (mut logs, mut matches) = (state.history.fingerprint(), Fingerprint::default());
+    let (mut broken, mut has_lease) = (ClaimSet::NONE, false);
+    for it in state.servers.iter().map(|server| summaries.of(model, ByAddress(*server))) {
+        (logs, matches) = (logs + it.logs, matches + it.matches);
+        (broken, has_lease) = (broken.union(it.neglected), has_lease | it.has_lease);
     }
-    let mut broken = ClaimSet::NONE;
-    if model.slice.node.is_some() {
-        let neglected =
-            state.servers.iter().map(|it| model.verdicts.duties.of(model, ByAddress(*it)));
-        broken = neglected.fold(broken, ClaimSet::union);
-    }
+    of_logs.prefetch(&logs);
+    of_matches.prefetch(&matches);
+    let shown = model.coverage().missing_witnesses().filter(|it| occurs_in(*it, model, state));
+    shown.for_each(|witness| model.coverage().saw_witness(witness));
     if !model.slice.claims.intersection(Benign::CLAIMS).is_empty() {
         broken = broken.union(model.progress(state));
     }
-    let cluster = model.cluster(state);
     let failing = |claims: ClaimSet| {
-        let mut broken = ClaimSet::NONE;
+        let (cluster, mut broken) = (model.cluster(state), ClaimSet::NONE);
         for claim in model.slice.claims.intersection(claims).iter() {
             broken.require(claim, cluster.holds(claim));
         }
         broken
     };
-    let of_logs = model.verdicts.of_logs.get_or(logs_key(model, state), |_| failing(ABOUT_LOGS));
-    broken = broken.union(of_logs).union(failing(ABOUT_ROLES));
+    broken = broken.union(of_logs.get_or(logs, |_| failing(ABOUT_LOGS)));
+    broken = broken.union(of_matches.get_or(matches, |_| failing(ABOUT_MATCHES)));
+    if has_lease || !state.history.reads.is_empty() {
+        broken = broken.union(failing(ABOUT_READS));
+    }
     if model.slice.claims.contains(Claim::NonDisruption) {
         let undisturbed = leader_undisturbed(&state.servers[0].node, Term(1));
         broken.require(Claim::NonDisruption, undisturbed);

@@ -4,7 +4,7 @@ use quorate_spec::durable::LogWrite;
 use quorate_spec::role::{Leadership, Pace, PendingRead};
 use quorate_spec::{EntryId, Envelope, Node, NodeId, Role, RoleName};
 use quorate_testbed::rules::witness::Witness;
-use quorate_testbed::server::PRESENT;
+use quorate_testbed::server::{PRESENT, Server};
 
 use super::model::SliceModel;
 use super::state::State;
@@ -34,7 +34,6 @@ pub(super) fn occurs_in(witness: Witness, model: &SliceModel, state: &State) -> 
             let mut terms = state.history.committed.values().map(|(term, _)| *term);
             terms.next().is_some_and(|first| terms.any(|term| term != first))
         }
-        Witness::HeldBack => state.servers.iter().any(|server| server.gate.held().next().is_some()),
         Witness::OldEntryOnMajority => of(RoleName::Leader).any(|leader| {
             let old = |id: &EntryId| {
                 id.term < leader.current_term()
@@ -46,12 +45,7 @@ pub(super) fn occurs_in(witness: Witness, model: &SliceModel, state: &State) -> 
             };
             leader.log().ids().any(|id| old(&id))
         }),
-        Witness::TwoInFlight => of(RoleName::Leader).any(|leader| {
-            let Role::Leader(leadership) = leader.role() else { return false };
-            let full = |pace: &Pace| matches!(pace, Pace::Replicate(sent) if sent.len() > 1);
-            leadership.peers.values().any(|peer| full(&peer.pace))
-        }),
-        Witness::ReadsOfTwoRounds => of(RoleName::Leader).any(|leader| {
+        Witness::ReadsOfTwoRounds if model.slice.reads > 0 => of(RoleName::Leader).any(|leader| {
             let Role::Leader(Leadership { reads, .. }) = leader.role() else { return false };
             let late = |envelope: &Interned<Envelope>| {
                 let (round, answers) = (envelope.message.stamp.round, envelope.to == leader.id());
@@ -61,28 +55,13 @@ pub(super) fn occurs_in(witness: Witness, model: &SliceModel, state: &State) -> 
             };
             state.net.iter().any(late)
         }),
-        Witness::OverwrittenTwice => state.servers.iter().any(|server| {
-            let mut last = server.disk.reported.log.last().index;
-            let logs = server.disk.pending.iter().filter_map(|write| write.log.as_ref());
-            let overwrites = |write: &&LogWrite| {
-                let before = std::mem::replace(&mut last, write.entries.last_index(write.keep));
-                write.keep < before
-            };
-            logs.filter(overwrites).count() > 1
-        }),
-        Witness::LeaderUnheardForAWhile => of(RoleName::Leader).any(|leader| {
-            let Role::Leader(Leadership { peers, .. }) = leader.role() else { return false };
-            let latest = peers.values().filter_map(|peer| peer.last_contact).max();
-            latest.is_some_and(|at| at < PRESENT)
-        }),
-        Witness::TransferGivenUp => nodes()
-            .filter_map(Node::leadership)
-            .any(|leadership| leadership.handed_over && leadership.transfer.is_none()),
-        Witness::ReadBesideLaterLeader => of(RoleName::Leader).any(|leader| {
-            let waits = leader.leadership().is_some_and(|it| !it.reads.is_empty());
-            let later = |other: &Node| other.current_term() > leader.current_term();
-            waits && of(RoleName::Leader).any(later)
-        }),
+        Witness::ReadBesideLaterLeader if model.slice.reads > 0 => {
+            of(RoleName::Leader).any(|leader| {
+                let waits = leader.leadership().is_some_and(|it| !it.reads.is_empty());
+                let later = |other: &Node| other.current_term() > leader.current_term();
+                waits && of(RoleName::Leader).any(later)
+            })
+        }
         Witness::LeaseBesideEarlierLeader
         | Witness::LeaseOver
         | Witness::ExpiredLeaseBesideLaterLeader => {
@@ -96,11 +75,39 @@ pub(super) fn occurs_in(witness: Witness, model: &SliceModel, state: &State) -> 
         | Witness::JointInSnapshot => {
             !model.slice.changes.is_empty() && nodes().any(|node| is_at(witness, node, state))
         }
-        Witness::PromiseAgainstPreCandidate => {
+        Witness::PromiseAgainstPreCandidate if model.slice.election.pre_vote => {
             of(RoleName::PreCandidate).next().is_some()
                 && nodes().any(|node| node.promised_until() > PRESENT)
         }
-        // A single server shows the others: see `server::witnessed`.
+        // A single server shows the others: see `occurs_at` and `server::witnessed`.
+        _ => false,
+    }
+}
+
+/// Whether this server of a state shows the witness by itself.
+pub(super) fn occurs_at(witness: Witness, server: &Server) -> bool {
+    let leadership = server.node.leadership();
+    let peers = || leadership.into_iter().flat_map(|it| it.peers.values());
+    match witness {
+        Witness::HeldBack => server.gate.held().next().is_some(),
+        Witness::TwoInFlight => {
+            peers().any(|peer| matches!(&peer.pace, Pace::Replicate(sent) if sent.len() > 1))
+        }
+        Witness::OverwrittenTwice => {
+            let mut last = server.disk.reported.log.last().index;
+            let logs = server.disk.pending.iter().filter_map(|write| write.log.as_ref());
+            let overwrites = |write: &&LogWrite| {
+                let before = std::mem::replace(&mut last, write.entries.last_index(write.keep));
+                write.keep < before
+            };
+            logs.filter(overwrites).count() > 1
+        }
+        Witness::LeaderUnheardForAWhile => {
+            peers().filter_map(|peer| peer.last_contact).max().is_some_and(|at| at < PRESENT)
+        }
+        Witness::TransferGivenUp => {
+            leadership.is_some_and(|it| it.handed_over && it.transfer.is_none())
+        }
         _ => false,
     }
 }

@@ -138,6 +138,12 @@ impl Coverage {
         self.0.witnesses.contains(witness as usize)
     }
 
+    /// The witnesses that the run has not reached.
+    #[inline]
+    pub fn missing_witnesses(&self) -> impl Iterator<Item = Witness> {
+        Witness::ALL.into_iter().filter(|it| !self.0.witnesses.contains(*it as usize))
+    }
+
     /// The witnesses that the run reached.
     #[must_use]
     pub fn witnesses(&self) -> Vec<Witness> {

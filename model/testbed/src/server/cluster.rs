@@ -46,8 +46,8 @@ impl ClusterView<'_> {
             Claim::LogMatching => {
                 nodes().all(|a| nodes().all(|b| a.id() >= b.id() || log_matching(a.log(), b.log())))
             }
-            Claim::MatchIndexSound => nodes().all(|leader| {
-                servers().all(|it| match_index_sound(leader, &it.node, &it.disk.reported))
+            Claim::MatchIndexSound => servers().all(|leader| {
+                servers().all(|it| match_index_sound(&leader.node, &it.node, &it.disk.reported))
             }),
             Claim::CommittedIsDurable => {
                 committed_is_durable(rules, history, nodes, |id| &server(id).disk.reported)

@@ -58,7 +58,7 @@ pub(super) fn owner(parts: &Parts, state: &NumberedState, workers: usize) -> usi
 }
 
 /// Expands the chunks, which begin at state `first`. Returns the results in order, and whether `hook`
-/// has asked to stop. After that or a rejected state, later chunks may be missing.
+/// has asked to stop. Any chunk may then be missing. After a rejected state, later chunks may be.
 pub(super) fn expand_all(
     expanders: &mut [Expander<'_>],
     (chunks, first): (&[Vec<u8>], u64),
@@ -66,19 +66,28 @@ pub(super) fn expand_all(
     hook: &dyn Fn() -> bool,
 ) -> (Vec<Expanded>, bool) {
     let (next, stopped) = (AtomicUsize::new(0), AtomicBool::new(false));
+    // Neighbouring states share parts and successors, so a thread takes many chunks in a row. The runs
+    // get shorter, so that all threads end together.
+    let threads = expanders.len();
+    let end_of_run = |from: usize| from + ((chunks.len() - from) * 2 / (3 * threads)).max(1);
+    let take_run = || {
+        let taken = |from| (from < chunks.len()).then(|| end_of_run(from));
+        next.fetch_update(Relaxed, Relaxed, taken).map(|from| from..end_of_run(from)).ok()
+    };
     let work = |expander: &mut Expander<'_>, hook: &dyn Fn() -> bool| {
         let mut done = Vec::new();
         expander.stepper.parts.catch_up();
+        let mut mine = std::iter::from_fn(take_run).flatten();
         loop {
-            let at = next.fetch_add(1, Relaxed);
+            let at = mine.next();
             let expand =
-                |chunk: &Vec<u8>| expander.expand(chunk, first + (at * CHUNK) as u64, task);
-            done.extend(chunks.get(at).map(expand));
+                |at: usize| expander.expand(&chunks[at], first + (at * CHUNK) as u64, task);
+            done.extend(at.map(expand));
             if !hook() {
                 stopped.store(true, Relaxed);
             }
             let rejected = done.last().is_some_and(|it: &Expanded| it.rejected.is_some());
-            if rejected || stopped.load(Relaxed) || at >= chunks.len() {
+            if rejected || stopped.load(Relaxed) || at.is_none() {
                 // Other threads have taken all earlier chunks, and finish them.
                 next.store(chunks.len(), Relaxed);
                 return done;
@@ -110,21 +119,26 @@ impl<'a> Expander<'a> {
             count += 1;
         }
         let mut upcoming = &states[..count];
-        while let Some(state) = upcoming.split_off_first() {
-            self.stepper.look_ahead(upcoming);
+        // Judging and stepping use other code and other tables, so each takes the whole chunk in turn.
+        let verdicts = match task.open.is_empty() {
+            true => vec![ClaimSet::NONE; count],
+            false => self.stepper.parts.false_claims(upcoming),
+        };
+        for (state, failing) in states.iter().zip(verdicts) {
+            upcoming = &upcoming[1..];
             let parts = &self.stepper.parts;
             let id = StateId { number: first + found.successors.len() as u64, worker };
             if task.rejects.is_some_and(|rejects| rejects(&parts.state(state))) {
                 found.rejected = Some(id);
                 break;
             }
-            let failing = if task.open.is_empty() { task.open } else { parts.false_claims(state) };
             let broken = failing.intersection(task.open);
             if !broken.is_empty() {
                 found.violations.extend(broken.iter().map(|claim| (claim, id)));
             }
             let goes_on = task.goes_on && failing.intersection(task.fatal).is_empty();
-            let count = if goes_on { self.step(state, id, &mut found.batches) } else { 0 };
+            let count =
+                if goes_on { self.step((state, upcoming), id, &mut found.batches) } else { 0 };
             found.successors.push(count as u32);
         }
         self.states = states;
@@ -133,12 +147,19 @@ impl<'a> Expander<'a> {
 
     /// Adds the state's successors to their owners' batches, and returns their number. A thread takes
     /// chunks in order, so a successor that it leaves out has an earlier way.
-    fn step(&mut self, state: &NumberedState, id: StateId, batches: &mut [Batch]) -> usize {
+    fn step(
+        &mut self,
+        (state, upcoming): (&NumberedState, &[NumberedState]),
+        id: StateId,
+        batches: &mut [Batch],
+    ) -> usize {
         self.stepper.step_from(state);
-        let Stepper { parts, found, .. } = &mut self.stepper;
-        for (fingerprint, _) in &*found {
+        for (fingerprint, _) in &self.stepper.found {
             prefetch_index(&self.recent, fingerprint.place(0, RECENT));
         }
+        // This hides the wait for `recent`.
+        self.stepper.look_ahead(upcoming.get(1..).unwrap_or_default());
+        let Stepper { parts, found, .. } = &mut self.stepper;
         for (at, (fingerprint, next)) in found.iter_mut().enumerate() {
             let recent = &mut self.recent[fingerprint.place(0, RECENT)];
             if std::mem::replace(recent, *fingerprint) != *fingerprint {

@@ -19,6 +19,7 @@ use crate::server::{Operation, Pacing};
 use crate::state_space::model::SliceModel;
 use crate::state_space::reduce::delivery::Guess;
 use crate::state_space::reduce::late_messages::still_told;
+use crate::state_space::reduce::watched::Watched;
 use crate::state_space::slice::{NetworkModel, Slice};
 use crate::state_space::state::{Net, State, link};
 
@@ -41,23 +42,23 @@ pub(crate) struct Left {
 }
 
 /// The message, its sender and its receiver, and whether a server can still crash.
-pub(crate) type MessageCase = (Interned<Envelope>, Interned<Server>, Interned<Server>, bool);
+pub(crate) type MessageCase<'a> = (Interned<Envelope>, &'a Watched, &'a Watched, bool);
 
 /// What is left of the message in this case.
-pub(crate) fn fate(model: &SliceModel, (envelope, from, to, crashes): MessageCase) -> Remains {
+pub(crate) fn fate(model: &SliceModel, (envelope, from, to, crashes): MessageCase<'_>) -> Remains {
     let max_term = Term(model.slice.max_term);
     let tested = |left: Option<Interned<Envelope>>, idle| {
         let left = left.map(|left| Left::new(left, &model.slice));
         let guess = Guess { whole: envelope, left: left.map(|left| left.envelope), idle };
-        let same = guess.left == Some(envelope) || model.is_confirmed(guess, from, to);
+        let same = guess.left == Some(envelope) || model.is_confirmed(guess, from, to.get());
         if same { left } else { Some(Left::whole(envelope)) }
     };
-    let told = what_matters(envelope, &from, &to, max_term).map(|told| {
+    let told = what_matters(envelope, from, to, max_term).map(|told| {
         let timed = model.slice.clocks.is_some();
-        if timed { still_told(told, &from, &to) } else { told }
+        if timed { still_told(told, from, to) } else { told }
     });
     let idle_beside = model.idle_beside((envelope, from, to, crashes));
-    let idle = idle_beside.as_ref().and_then(|_| tested(spent(envelope, &from, max_term), true));
+    let idle = idle_beside.as_ref().and_then(|_| tested(spent(envelope, from, max_term), true));
     Remains { idle_beside, idle, otherwise: tested(told, false) }
 }
 
@@ -66,21 +67,21 @@ impl SliceModel {
     /// can be dropped while they are under way. `None` if it can still have an effect.
     fn idle_beside(
         &self,
-        (envelope, from, to, crashes): MessageCase,
+        (envelope, from, to, crashes): MessageCase<'_>,
     ) -> Option<Vec<Interned<Envelope>>> {
         let election = self.slice.election;
         let timeless = !(election.pre_vote || election.stickiness || election.check_quorum);
-        if !timeless || crashes || !stays_without_effect(&envelope, &to) {
+        if !timeless || crashes || !stays_without_effect(&envelope, to) {
             return None;
         }
-        let outcome = self.imagine(to, Operation::Receive(envelope), Pacing::SYNC);
+        let outcome = self.imagine(to.get(), Operation::Receive(envelope), Pacing::SYNC);
         let silent = outcome.events.is_empty() && outcome.broken.is_empty();
         let max_term = Term(self.slice.max_term);
         let matters =
-            |reply: &Interned<Envelope>| what_matters(*reply, &to, &from, max_term).is_some();
+            |reply: &Interned<Envelope>| what_matters(*reply, to, from, max_term).is_some();
         let replies: Vec<_> = outcome.sent.iter().copied().filter(matters).collect();
         let known = replies.is_empty() || self.slice.network == NetworkModel::Async;
-        (outcome.server == to && silent && known).then_some(replies)
+        (outcome.server == to.get() && silent && known).then_some(replies)
     }
 
     /// Drops the messages that can no longer have an effect.
@@ -91,8 +92,8 @@ impl SliceModel {
         let crashes = state.budget.crashes > 0;
         let (mut left, mut whole) = (SmallVec::<[Left; 12]>::new(), 0);
         for envelope in &state.net {
-            let (from, to) = (state.server(envelope.from), state.server(envelope.to));
-            let fate = fate(self, (*envelope, from, to, crashes));
+            let (from, to) = (state.server(envelope.from).into(), state.server(envelope.to).into());
+            let fate = fate(self, (*envelope, &from, &to, crashes));
             let is_idle = |it: Vec<_>| it.iter().all(|reply| state.net.contains(reply));
             let kept =
                 if fate.idle_beside.is_some_and(is_idle) { fate.idle } else { fate.otherwise };
@@ -135,8 +136,8 @@ impl Left {
 /// The part of a message that still matters to its receiver. `None` if nothing does.
 fn what_matters(
     envelope: Interned<Envelope>,
-    sender: &Server,
-    receiver: &Server,
+    sender: &Watched,
+    receiver: &Watched,
     max_term: Term,
 ) -> Option<Interned<Envelope>> {
     let term = envelope.message.term;
@@ -207,7 +208,7 @@ pub(crate) fn stays_settled(envelope: &Envelope, receiver: &Server) -> bool {
 /// reached the slice's last term, because the rejection can no longer tell it a higher one.
 fn spent(
     envelope: Interned<Envelope>,
-    sender: &Server,
+    sender: &Watched,
     max_term: Term,
 ) -> Option<Interned<Envelope>> {
     let known = sender.disk.reported.hard_state.current_term;
@@ -274,7 +275,7 @@ fn is_bare(message: &Message) -> bool {
 /// Whether the receiver has decided about this RequestVote forever. Either its durable term is
 /// higher, or its durable vote in this term went to another server, or to a sender that no longer
 /// needs it.
-fn vote_is_settled(envelope: &Envelope, sender: &Server, receiver: &Server) -> bool {
+fn vote_is_settled(envelope: &Envelope, sender: &Watched, receiver: &Server) -> bool {
     let (term, on_disk) = (envelope.message.term, receiver.disk.reported.hard_state);
     if term != on_disk.current_term {
         return term < on_disk.current_term;

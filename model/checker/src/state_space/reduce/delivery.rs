@@ -20,6 +20,7 @@ use quorate_testbed::server::Server;
 use crate::server::intern::{Interned, internable, interned_list};
 use crate::server::{Operation, Pacing, Reaction, ServerModel};
 use crate::state_space::model::SliceModel;
+use crate::state_space::reduce::watched::Watched;
 use crate::state_space::slots::CacheMemory;
 use crate::state_space::table::MemoTable;
 
@@ -76,12 +77,12 @@ impl SliceModel {
     pub(crate) fn is_confirmed(
         &self,
         guess: Guess,
-        sender: Interned<Server>,
+        sender: &Watched,
         receiver: Interned<Server>,
     ) -> bool {
         let replies = self.deliveries.replies.of(self, (guess, receiver));
         replies.is_some_and(|all| {
-            all.iter().all(|it| self.deliveries.same_news.of(self, (it, sender)))
+            all.iter().all(|it| self.deliveries.same_news.of(self, (it, sender.get())))
         })
     }
 

@@ -8,11 +8,12 @@ use quorate_testbed::server::Server;
 
 use crate::server::intern::Interned;
 use crate::state_space::reduce::dead_messages::stays_settled;
+use crate::state_space::reduce::watched::Watched;
 
 /// The message without information that its receiver already has.
 pub(crate) fn still_told(
     envelope: Interned<Envelope>,
-    sender: &Server,
+    sender: &Watched,
     receiver: &Server,
 ) -> Interned<Envelope> {
     match envelope.message.body {

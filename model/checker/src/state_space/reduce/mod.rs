@@ -6,3 +6,4 @@ pub(crate) mod late_messages;
 pub(crate) mod old_times;
 pub(crate) mod symmetry;
 pub(crate) mod unused;
+pub(crate) mod watched;

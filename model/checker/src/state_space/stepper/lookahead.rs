@@ -1,7 +1,7 @@
 //! Starts to load what the next states will look up, while the present state is expanded.
 //!
-//! One look-up gives the address of the next one. So each state passes four stages, one for each state
-//! before it. Nothing here changes a result.
+//! One look-up gives the address of the next one. So each state passes four stages, while earlier states
+//! are expanded. Nothing here changes a result.
 
 use prefetch_index::prefetch_index;
 
@@ -9,7 +9,7 @@ use super::{NumberedState, Stepper};
 use crate::state_space::slice::NetworkModel;
 
 impl Stepper<'_> {
-    /// Advances the stages. `upcoming` are the states after the present one.
+    /// Advances the stages. `upcoming` are the states after the next one.
     pub(crate) fn look_ahead(&self, upcoming: &[NumberedState]) {
         let servers = self.model.slice.servers;
         if let Some(state) = upcoming.get(3) {
@@ -19,7 +19,6 @@ impl Stepper<'_> {
             }
         }
         if let Some(state) = upcoming.get(2) {
-            self.model.verdicts.prefetch(self.parts.verdict_key(state));
             self.each_request_key(state, |key| self.steps.requests.prefetch(key));
             for message in &state.net {
                 self.steps.arrivals.prefetch(&self.arrival_key(state, *message));

@@ -4,14 +4,14 @@
 //! a part of the state.
 
 use std::hash::{BuildHasher, BuildHasherDefault, Hash, Hasher};
-use std::sync::Arc;
 
 use foldhash::fast::FixedState;
 
-use super::numbering::Id;
+use super::numbering::{Id, UNKNOWN};
 use super::parts::Parts;
+use crate::state_space::model::SliceModel;
 use crate::state_space::slots::{Slots, hash_of};
-use crate::state_space::table::SharedTable;
+use crate::state_space::table::{Share, SharedTable};
 
 /// The size of a thread's own table.
 const NEAR_BYTES: usize = 2 << 20;
@@ -19,17 +19,15 @@ const NEAR_BYTES: usize = 2 << 20;
 /// One thread's cache of a function of parts. Its clones share the second tier.
 #[derive(Clone)]
 pub(super) struct Memo<K, V, H = FixedState> {
-    pub(super) near: Slots<K, V, 2, H>,
-    shared: Arc<SharedTable<K, V>>,
-}
-
-impl<K, V, H> Default for Memo<K, V, H> {
-    fn default() -> Self {
-        Memo { near: Slots::default(), shared: Arc::default() }
-    }
+    pub(super) near: Slots<K, V, H>,
+    shared: SharedTable<K, V>,
 }
 
 impl<K: Copy + Eq + Hash, V: Copy, H: BuildHasher + Default> Memo<K, V, H> {
+    pub(super) fn new(model: &SliceModel) -> Self {
+        Memo { near: Slots::default(), shared: SharedTable::new(Share::ANY, &model.cache_memory) }
+    }
+
     /// The function's result for this key.
     #[inline(always)]
     pub(super) fn of(&mut self, parts: &mut Parts, key: K, compute: fn(&mut Parts, K) -> V) -> V {
@@ -52,16 +50,50 @@ impl<K: Copy + Eq + Hash, V: Copy, H: BuildHasher + Default> Memo<K, V, H> {
 
     #[cold]
     fn fetch(&mut self, parts: &mut Parts, key: K, compute: fn(&mut Parts, K) -> V) -> V {
-        let (hash, memory) = (hash_of(&key), &*parts.model.cache_memory);
-        let value = self.shared.get_or((hash, &key), memory, || compute(parts, key));
+        let value = self.fetch_shared(parts, key, compute);
+        let room = (NEAR_BYTES, &*parts.model.cache_memory);
+        *self.near.get_or_insert(self.near.hash(&key), (key, value), room)
+    }
+
+    #[cold]
+    fn fetch_shared(&mut self, parts: &mut Parts, key: K, compute: fn(&mut Parts, K) -> V) -> V {
+        let hash = hash_of(&key);
+        let value = self.shared.get(hash, &key).unwrap_or_else(|| {
+            let value = compute(parts, key);
+            self.shared.insert(hash, (key, value));
+            value
+        });
         // Another thread may have numbered the parts of this value.
         parts.catch_up();
-        *self.near.get_or_insert(self.near.hash(&key), (key, value), (NEAR_BYTES, memory))
+        value
     }
 }
 
 /// The cache of a function of one part and a small number.
 pub(super) type ColumnMemo<V> = Memo<(Id, u32), V, BuildHasherDefault<ColumnHasher>>;
+
+impl ColumnMemo<Id> {
+    /// Like [`Memo::of`], but keeps the result beside the key's part if `place` finds room there. That
+    /// cache line is loaded anyway.
+    #[inline(always)]
+    pub(super) fn beside(
+        &mut self,
+        parts: &mut Parts,
+        key: (Id, u32),
+        place: impl for<'p> Fn(&'p mut Parts, Id) -> Option<&'p mut Id>,
+        compute: fn(&mut Parts, (Id, u32)) -> Id,
+    ) -> Id {
+        match place(parts, key.0).copied() {
+            None => self.of(parts, key, compute),
+            Some(UNKNOWN) => {
+                let value = self.fetch_shared(parts, key, compute);
+                place(parts, key.0).into_iter().for_each(|it| *it = value);
+                value
+            }
+            Some(known) => known,
+        }
+    }
+}
 
 /// Gives parts with adjacent numbers adjacent slots. Parts that were found at the same time are also
 /// used at the same time.

@@ -7,6 +7,7 @@
 mod live_messages;
 mod lookahead;
 mod memo;
+mod namer;
 mod numbering;
 mod packed;
 mod parts;
@@ -20,7 +21,7 @@ use quorate_spec::property::ClaimSet;
 
 use self::memo::{ColumnMemo, Memo};
 use self::numbering::Id;
-use self::parts::{Effect, MessagePart, NumberedResult};
+use self::parts::{Effect, NumberedResult, with_count};
 pub(crate) use self::parts::{NumberedState, Parts};
 use self::reducer::Reducer;
 use crate::server::clocks::TimeShift;
@@ -45,7 +46,7 @@ pub struct Stepper<'a> {
     spare: Vec<Vec<Id>>,
 }
 
-#[derive(Clone, Default)]
+#[derive(Clone)]
 struct StepTables {
     own: ColumnMemo<&'static [OwnStep]>,
     requests: ColumnMemo<&'static [DueRequest]>,
@@ -55,6 +56,21 @@ struct StepTables {
     histories: Memo<(Id, Id), (Id, ClaimSet)>,
     moved_messages: Memo<(Id, u8, TimeShift), Id>,
     moved_gates: Memo<(Id, u8, TimeShift), Id>,
+}
+
+impl StepTables {
+    fn new(model: &SliceModel) -> StepTables {
+        StepTables {
+            own: Memo::new(model),
+            requests: Memo::new(model),
+            arrivals: Memo::new(model),
+            ticks: Memo::new(model),
+            fates: Memo::new(model),
+            histories: Memo::new(model),
+            moved_messages: Memo::new(model),
+            moved_gates: Memo::new(model),
+        }
+    }
 }
 
 /// Something that a server can do by itself.
@@ -77,8 +93,8 @@ struct DueRequest {
 struct RequestKeys {
     /// Each server, with a bit for each receiver to which its request can make a difference.
     keys: [(Id, u32); MAX_SERVERS],
-    /// Whether a request to this server can arrive at once.
-    arrives: [bool; MAX_SERVERS],
+    /// A bit for each server to which a request can arrive at once.
+    arrives: u8,
     loses: bool,
 }
 
@@ -91,7 +107,7 @@ impl<'a> Stepper<'a> {
     #[must_use]
     pub fn new(model: &'a SliceModel) -> Stepper<'a> {
         let (parts, reducer, steps) =
-            (Parts::new(model), Reducer::new(model), StepTables::default());
+            (Parts::new(model), Reducer::new(model), StepTables::new(model));
         Stepper { model, parts, reducer, steps, found: Vec::new(), spare: Vec::new() }
     }
 
@@ -161,6 +177,7 @@ impl<'a> Stepper<'a> {
         }
     }
 
+    #[inline(always)]
     fn saw(&self, action: Action) {
         self.model.coverage().saw_action(action.kind());
     }
@@ -212,13 +229,13 @@ impl<'a> Stepper<'a> {
     /// Delivers the message at this position. With `may_skip`, a redundant delivery has no successor.
     fn deliver(&mut self, now: &NumberedState, at: usize, may_skip: bool) {
         let message = now.net[at];
-        let MessagePart { it, to, .. } = self.parts.messages[message];
+        let [_, to] = self.parts.messages[message].ends();
         let receiver = now.servers[to];
         if !self.can_pass(now, message) || !self.parts.servers[receiver].has_room {
             return;
         }
         let step = self.arrival(now, message);
-        let action = Action::Deliver(it, Fates::ON_THEIR_WAY);
+        let action = Action::Deliver(*self.parts.messages.value(message), Fates::ON_THEIR_WAY);
         let stays = self.model.slice.network == NetworkModel::Async;
         if may_skip && step.server == receiver && self.is_redundant(now, step.effect) {
             return self.saw(action);
@@ -232,8 +249,8 @@ impl<'a> Stepper<'a> {
 
     /// Whether the message's link is open.
     fn can_pass(&self, state: &NumberedState, message: Id) -> bool {
-        let MessagePart { from, to, .. } = self.parts.messages[message];
-        self.parts.budgets.value(state.budget).is_open(NodeId(from as u64), NodeId(to as u64))
+        let [from, to] = self.parts.messages[message].ends();
+        self.parts.budgets[state.budget].open[from] >> to & 1 == 1
     }
 
     /// Whether the effect only sends redundant messages, as most repeated deliveries do.
@@ -246,17 +263,21 @@ impl<'a> Stepper<'a> {
 
     #[inline(always)]
     fn request_keys(&self, now: &NumberedState, parks: bool) -> RequestKeys {
-        let (slice, budget) = (&self.model.slice, self.parts.budgets.value(now.budget));
-        let arrives =
-            now.servers.map(|it| slice.delivers_at_once() && self.parts.servers[it].has_room);
+        let (slice, open) = (&self.model.slice, &self.parts.budgets[now.budget].open);
         let loses = slice.loses_requests() && (parks || slice.delivers_at_once());
-        let mut keys = [(0, 0); MAX_SERVERS];
-        for (from, key) in keys[..slice.servers].iter_mut().enumerate() {
-            let is_open = |to| budget.is_open(NodeId(from as u64), NodeId(to as u64));
-            let receivers =
-                (0..slice.servers).filter(|to| is_open(*to) && (parks || loses || arrives[*to]));
-            *key = (now.servers[from], receivers.fold(0, |bits, to| bits | 1 << to));
-        }
+        let (mut keys, mut arrives) = ([(0, 0); MAX_SERVERS], 0);
+        with_count(
+            self.model,
+            #[inline(always)]
+            |count| {
+                for (to, server) in now.servers[..count].iter().enumerate() {
+                    let has_room = self.parts.servers[*server].has_room;
+                    arrives |= u8::from(slice.delivers_at_once() & has_room) << to;
+                }
+                let matters = if parks || loses { u8::MAX } else { arrives };
+                (0..count).for_each(|at| keys[at] = (now.servers[at], (open[at] & matters).into()));
+            },
+        );
         RequestKeys { keys, arrives, loses }
     }
 
@@ -270,7 +291,8 @@ impl<'a> Stepper<'a> {
         }
         let due = due[..slice.servers].iter().copied().flatten();
         for &DueRequest { what, message, step } in due {
-            let MessagePart { from, to, may_be_late, .. } = self.parts.messages[message];
+            let part = &self.parts.messages[message];
+            let ([from, to], may_be_late) = (part.ends(), part.may_be_late);
             let (sender, receiver) = (NodeId(from as u64), NodeId(to as u64));
             let broken = now.broken.union(self.parts.effects.value(step.effect).broken);
             let send = |next: &mut NumberedState| {
@@ -283,7 +305,7 @@ impl<'a> Stepper<'a> {
                     next.send(message);
                 });
             }
-            if arrives[to] {
+            if arrives >> to & 1 == 1 {
                 let action = Action::Exchange(sender, receiver, what, Fates::ON_THEIR_WAY);
                 let step = self.arrival(now, message);
                 self.with_each_fate(now, action, (to, step), send);
@@ -298,22 +320,24 @@ impl<'a> Stepper<'a> {
     /// The message's receiver, the message, and whether the receiver's writes are durable at once.
     #[inline(always)]
     fn arrival_key(&self, state: &NumberedState, message: Id) -> (Id, Id, bool) {
-        let server = state.servers[self.parts.messages[message].to];
+        let server = state.servers[self.parts.messages[message].ends()[1]];
         let crashes = self.parts.budgets.value(state.budget).crashes;
         (server, message, self.parts.servers[server].sync[usize::from(crashes > 0)])
     }
 
     /// The step that this message causes at its receiver.
+    #[inline(always)]
     fn arrival(&mut self, state: &NumberedState, message: Id) -> NumberedResult {
         let key = self.arrival_key(state, message);
         self.steps.arrivals.of(&mut self.parts, key, |parts, (server, message, sync)| {
             let delivery = Pacing { sync, eager: parts.model.slice.network == NetworkModel::Async };
-            let receive = Operation::Receive(parts.messages[message].it);
+            let receive = Operation::Receive(*parts.messages.value(message));
             parts.step(&parts.model.machine.perform(parts.servers.value(server), receive, delivery))
         })
     }
 
     /// Takes the step once for each combination of fates of the messages that it sends.
+    #[inline(always)]
     fn with_each_fate(
         &mut self,
         now: &NumberedState,
@@ -360,7 +384,12 @@ impl<'a> Stepper<'a> {
                 Fate::Parked => state.send(message),
                 Fate::Arrives if self.can_pass(state, message) => {
                     let step = self.arrival(state, message);
-                    self.put(state, self.parts.messages[message].to, step, Fates::ON_THEIR_WAY);
+                    self.put(
+                        state,
+                        self.parts.messages[message].ends()[1],
+                        step,
+                        Fates::ON_THEIR_WAY,
+                    );
                 }
                 Fate::Arrives | Fate::Lost => {}
             }
@@ -373,7 +402,7 @@ impl<'a> Stepper<'a> {
         let Stepper { model, parts, steps, .. } = self;
         state.change_messages(|message| {
             Some(steps.moved_messages.of(parts, (message, id as u8, by), |parts, (it, id, by)| {
-                parts.message(parts.model.moved(parts.messages[it].it, NodeId(id.into()), by))
+                parts.message(parts.model.moved(*parts.messages.value(it), NodeId(id.into()), by))
             }))
         });
         for other in (0..model.slice.servers).filter(|other| *other != id) {
@@ -421,7 +450,7 @@ fn requests(parts: &mut Parts, (server, receivers): (Id, u32)) -> &'static [DueR
 }
 
 fn possible_fates(parts: &mut Parts, (effect, room): (Id, u32)) -> &'static [Fates] {
-    let sent: Vec<_> = parts.effects[effect].iter().map(|id| parts.messages[*id].it).collect();
+    let sent: Vec<_> = parts.effects[effect].iter().map(|id| *parts.messages.value(*id)).collect();
     interned_list(parts.model.possible_fates(&sent, room as usize).collect())
 }
 

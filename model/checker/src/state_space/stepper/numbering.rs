@@ -8,17 +8,22 @@ use std::sync::{Arc, Mutex};
 use foldhash::fast::FixedState;
 use prefetch_index::prefetch_index;
 
-use crate::state_space::slots::{CacheMemory, hash_of};
-use crate::state_space::table::{NEAR_BYTES, NearTable};
+use crate::state_space::slots::{CacheMemory, Slots, hash_of};
+
+/// The size of a thread's own table of numbers.
+const NEAR_BYTES: usize = 512 << 10;
 
 /// The number of a part.
 pub(super) type Id = u32;
+
+/// Stands for a number that is not known yet.
+pub(super) const UNKNOWN: Id = Id::MAX;
 
 /// One thread's view of the numbered values, each with what the search asks about it. Its clones
 /// share the numbers. Each view copies the list, so that reading it needs no lock.
 #[derive(Clone)]
 pub(super) struct Numbering<T, P> {
-    near: NearTable<T, Id>,
+    near: Slots<T, Id>,
     values: Vec<T>,
     parts: Vec<P>,
     shared: Arc<SharedNumbers<T, P>>,
@@ -38,7 +43,7 @@ impl<T, P> Default for Numbering<T, P> {
     fn default() -> Self {
         let numbered = Mutex::new(Numbered { ids: HashMap::default(), list: Vec::new() });
         let shared = Arc::new(SharedNumbers { count: AtomicUsize::new(0), numbered });
-        Numbering { near: NearTable::default(), values: Vec::new(), parts: Vec::new(), shared }
+        Numbering { near: Slots::default(), values: Vec::new(), parts: Vec::new(), shared }
     }
 }
 
@@ -108,5 +113,12 @@ impl<T, P> std::ops::Index<Id> for Numbering<T, P> {
     type Output = P;
     fn index(&self, id: Id) -> &P {
         &self.parts[id as usize]
+    }
+}
+
+/// Changes only this view's copy.
+impl<T, P> std::ops::IndexMut<Id> for Numbering<T, P> {
+    fn index_mut(&mut self, id: Id) -> &mut P {
+        &mut self.parts[id as usize]
     }
 }

@@ -13,8 +13,7 @@ impl Parts<'_> {
     /// Puts the messages into the order of their contents, as [`Parts::state`] does. The order of
     /// successors follows from it, so every worker finds the same order.
     pub(crate) fn sort_net(&self, state: &mut NumberedState) {
-        let key = |id: &Id| (self.messages[*id].order, self.messages[*id].it);
-        state.net.sort_unstable_by_key(key);
+        state.net.sort_unstable_by_key(|id| *self.messages.value(*id));
     }
 
     /// Appends the state to `out`.

@@ -8,11 +8,11 @@ use std::sync::atomic::{AtomicU32, Ordering};
 
 use quorate_spec::property::ClaimSet;
 use quorate_spec::property::history::{Event, History};
-use quorate_spec::{Envelope, Kind};
+use quorate_spec::{Envelope, Kind, NodeId};
 use quorate_testbed::server::Server;
 use smallvec::SmallVec;
 
-use super::numbering::{Id, Numbering};
+use super::numbering::{Id, Numbering, UNKNOWN};
 use crate::server::clocks::{Leeway, TimeShift};
 use crate::server::fingerprint::Fingerprint;
 use crate::server::intern::Interned;
@@ -64,9 +64,19 @@ impl NumberedState {
     }
 }
 
+/// A part under each other order of the first three names, as far as this thread has asked for it.
+pub(super) type Renamed = [Id; 5];
+
+/// A part fills one cache line.
+const _: () = assert!(
+    size_of::<ServerPart>() == 64
+        && size_of::<MessagePart>() == 64
+        && size_of::<HistoryPart>() == 64
+);
+
 /// What the search asks about a server.
 #[derive(Clone, Copy)]
-#[repr(align(32))]
+#[repr(align(64))]
 pub(super) struct ServerPart {
     pub(super) fingerprint: Fingerprint,
     pub(super) signature: u64,
@@ -86,25 +96,44 @@ pub(super) struct ServerPart {
     pub(super) sync: [bool; 2],
     /// The term on its disk.
     pub(super) term: u8,
+    pub(super) renamed: Renamed,
+    /// The server without its old vote, and also without its present one.
+    pub(super) without_votes: [Id; 2],
+}
+
+/// What the search asks about a history.
+#[derive(Clone, Copy)]
+#[repr(align(64))]
+pub(super) struct HistoryPart {
+    pub(super) fingerprint: Fingerprint,
+    pub(super) renamed: Renamed,
+    /// The history once every disk has reached a term, by that term.
+    pub(super) without_past: [Id; 8],
 }
 
 /// What the search asks about a message.
 #[derive(Clone, Copy)]
+#[repr(align(64))]
 pub(super) struct MessagePart {
-    pub(super) it: Interned<Envelope>,
     pub(super) fingerprint: Fingerprint,
-    /// The hash by which messages are sorted first.
-    pub(super) order: u64,
     /// What the message adds to the keys by which its sender and its receiver are sorted.
     pub(super) keys: [u64; 2],
-    pub(super) from: usize,
-    pub(super) to: usize,
+    ends: [u8; 2],
     /// The link of a request, as a bit. No bit for a reply.
     pub(super) link: u64,
     /// A small number that no other message from this sender to this receiver has.
     pub(super) rank: u32,
     pub(super) asks_for_vote: bool,
     pub(super) may_be_late: bool,
+    pub(super) renamed: Renamed,
+}
+
+impl MessagePart {
+    /// The positions of the sender and the receiver.
+    #[inline(always)]
+    pub(super) fn ends(&self) -> [usize; 2] {
+        self.ends.map(usize::from)
+    }
 }
 
 /// An outcome whose parts are numbers.
@@ -125,11 +154,23 @@ pub(super) struct Effect {
     pub(super) moved: TimeShift,
 }
 
-/// The fingerprints of a budget, and of its cut links alone.
+/// The fingerprints of a budget and of its cut links alone, and its open links.
 #[derive(Clone, Copy)]
 pub(super) struct BudgetPart {
     pub(super) whole: Fingerprint,
     cut: Fingerprint,
+    /// For each server, a bit for each server that its messages can reach.
+    pub(super) open: [u8; MAX_SERVERS],
+}
+
+/// Calls `work` with the number of servers. Most slices have three, and the compiler makes a copy for
+/// them, without loops over servers.
+#[inline(always)]
+pub(super) fn with_count<T>(model: &SliceModel, mut work: impl FnMut(usize) -> T) -> T {
+    match model.slice.servers {
+        3 => work(3),
+        count => work(count),
+    }
 }
 
 /// One thread's view of the parts. Its clones share their numbers.
@@ -138,7 +179,7 @@ pub(crate) struct Parts<'a> {
     pub(crate) model: &'a SliceModel,
     pub(super) servers: Numbering<Interned<Server>, ServerPart>,
     pub(super) messages: Numbering<Interned<Envelope>, MessagePart>,
-    pub(super) histories: Numbering<Interned<History>, Fingerprint>,
+    pub(super) histories: Numbering<Interned<History>, HistoryPart>,
     pub(super) budgets: Numbering<Budget, BudgetPart>,
     /// Each effect, with the messages that it sends.
     pub(super) effects: Numbering<Effect, &'static [Id]>,
@@ -191,6 +232,8 @@ impl<'a> Parts<'a> {
                 has_room: model.has_room(&it),
                 sync: [sync(0), sync(1)],
                 term: u8::try_from(term.0).expect("a slice has few terms"),
+                renamed: [UNKNOWN; _],
+                without_votes: [UNKNOWN; _],
             }
         })
     }
@@ -199,28 +242,34 @@ impl<'a> Parts<'a> {
         self.messages.number(&it, &self.model.cache_memory, || {
             let (from, to, kind) = (it.from.0 as usize, it.to.0 as usize, it.message.body.kind());
             MessagePart {
-                it,
                 fingerprint: it.fingerprint(),
-                order: it.content(),
                 keys: keys_of_message(it),
-                from,
-                to,
+                ends: [from as u8, to as u8],
                 link: if kind.is_request() { link(it.from, it.to) } else { 0 },
                 rank: self.ranks[from][to].fetch_add(1, Ordering::Relaxed),
                 asks_for_vote: kind == Kind::RequestVote,
                 may_be_late: self.model.may_be_late(it),
+                renamed: [UNKNOWN; _],
             }
         })
     }
 
     pub(super) fn history(&mut self, it: Interned<History>) -> Id {
-        self.histories.number(&it, &self.model.cache_memory, || it.fingerprint())
+        self.histories.number(&it, &self.model.cache_memory, || HistoryPart {
+            fingerprint: it.fingerprint(),
+            renamed: [UNKNOWN; _],
+            without_past: [UNKNOWN; _],
+        })
     }
 
     pub(super) fn budget(&mut self, it: Budget) -> Id {
         self.budgets.number(&it, &self.model.cache_memory, || BudgetPart {
             whole: Fingerprint::of("budget", &it),
             cut: cut_fingerprint(it.cut),
+            open: std::array::from_fn(|from| {
+                let open = self.model.ids().filter(|to| it.is_open(NodeId(from as u64), *to));
+                open.fold(0, |bits, to| bits | 1 << to.0)
+            }),
         })
     }
 
@@ -248,7 +297,7 @@ impl<'a> Parts<'a> {
     /// The state that these numbers stand for.
     pub(crate) fn state(&self, numbers: &NumberedState) -> State {
         let count = self.model.slice.servers;
-        let mut net: Net = numbers.net.iter().map(|id| self.messages[*id].it).collect();
+        let mut net: Net = numbers.net.iter().map(|id| *self.messages.value(*id)).collect();
         net.sort_unstable();
         State {
             servers: numbers.servers[..count].iter().map(|id| *self.servers.value(*id)).collect(),
@@ -264,11 +313,20 @@ impl<'a> Parts<'a> {
     #[inline]
     pub(crate) fn core_fingerprint(&self, state: &NumberedState) -> Fingerprint {
         // Servers and messages contain their ids, so a sum depends on their positions.
-        let servers = state.servers[..self.model.slice.servers].iter();
-        servers.fold(self.histories[state.history], |sum, id| sum + self.servers[*id].fingerprint)
+        let history = self.histories[state.history].fingerprint;
+        with_count(
+            self.model,
+            #[inline(always)]
+            |count| {
+                state.servers[..count]
+                    .iter()
+                    .fold(history, |sum, id| sum + self.servers[*id].fingerprint)
+            },
+        )
     }
 
     /// The fingerprint of the whole state.
+    #[inline]
     pub(crate) fn fingerprint(&self, state: &NumberedState) -> Fingerprint {
         let mut sum = self.core_fingerprint(state) + self.budgets[state.budget].whole;
         for id in &state.net {
@@ -283,14 +341,16 @@ impl<'a> Parts<'a> {
         sum
     }
 
-    pub(super) fn verdict_key(&self, state: &NumberedState) -> Fingerprint {
-        self.core_fingerprint(state) + self.budgets[state.budget].cut
-    }
-
-    /// Does what [`SliceModel::false_claims`] does.
-    pub(crate) fn false_claims(&self, state: &NumberedState) -> ClaimSet {
-        let key = self.verdict_key(state);
-        let verdict = self.model.verdicts.by_key(self.model, key, || self.state(state));
-        state.broken.union(verdict).intersection(self.model.slice.claims)
+    /// Does for each state what [`SliceModel::false_claims`] does.
+    pub(crate) fn false_claims(&self, states: &[NumberedState]) -> Vec<ClaimSet> {
+        let (model, verdicts) = (self.model, &self.model.verdicts);
+        let key = |it: &NumberedState| self.core_fingerprint(it) + self.budgets[it.budget].cut;
+        let keys: Vec<Fingerprint> = states.iter().map(key).collect();
+        keys.iter().for_each(|key| verdicts.prefetch(*key));
+        let false_claims = |(state, key): (&NumberedState, Fingerprint)| {
+            let verdict = verdicts.by_key(model, key, || self.state(state));
+            state.broken.union(verdict).intersection(model.slice.claims)
+        };
+        states.iter().zip(keys).map(false_claims).collect()
     }
 }

@@ -106,7 +106,7 @@ fn fingerprint(parts: &Parts, kind: usize, id: Id) -> Fingerprint {
     match kind {
         SERVER => parts.servers[id].fingerprint,
         MESSAGE => parts.messages[id].fingerprint,
-        HISTORY => parts.histories[id],
+        HISTORY => parts.histories[id].fingerprint,
         _ => parts.budgets[id].whole,
     }
 }
