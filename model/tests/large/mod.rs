@@ -3,6 +3,7 @@
 mod checkpoints;
 mod memory;
 mod program;
+mod stops;
 mod threads_as_workers;
 #[cfg(feature = "distributed")]
 mod workers;

@@ -10,7 +10,7 @@ use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 use foldhash::fast::FixedState;
 use prefetch_index::prefetch_index;
 
-/// A table of this size never shrinks, and always gets its memory.
+/// A table or shard of half this size never shrinks, and always gets its memory.
 pub(super) const SMALL: usize = 2 << 10;
 
 /// A key may be in one of so many adjacent slots.

@@ -1,8 +1,8 @@
 //! Caches of pure functions, which all threads of a search share.
 //!
 //! Each slot is written once, so reading needs no lock. A full shard is replaced as a whole: by a larger
-//! copy if there is memory, and otherwise by an empty one. A thread reads the old shard until a key is
-//! missing in it.
+//! copy if there is memory, and otherwise by an empty one. Above the limit of memory, shards are halved
+//! and emptied. A thread reads the old shard until a key is missing in it.
 
 use std::cell::RefCell;
 use std::hash::Hash;
@@ -14,7 +14,7 @@ use thread_local::ThreadLocal;
 
 use crate::state_space::slots::{CacheMemory, SMALL, hash_of};
 
-/// Replacing a shard needs this fraction of the table's memory for a moment.
+/// A table has shards, so that replacing one needs little extra memory.
 const SHARDS: usize = 16;
 
 /// The slots of a shard at first.
@@ -98,7 +98,7 @@ impl<K: Clone + Eq + Hash, V: Clone> Shard<K, V> {
     }
 
     fn replacement(&self, len: usize) -> Shard<K, V> {
-        // Other threads soon let go of this shard. Counting it until then would make other tables shrink.
+        // Another thread keeps this shard until it misses a key. Counting it would make other tables shrink.
         self.memory.give_back(size_of_val(&*self.slots));
         let next = Shard::new(len, &self.memory);
         if len > self.slots.len() {

@@ -58,7 +58,7 @@ pub(super) fn owner(parts: &Parts, state: &NumberedState, workers: usize) -> usi
 }
 
 /// Expands the chunks, which begin at state `first`. Returns the results in order, and whether `hook`
-/// has asked to stop. Any chunk may then be missing. After a rejected state, later chunks may be.
+/// has asked to stop. After that or a rejected state, later chunks may be missing.
 pub(super) fn expand_all(
     expanders: &mut [Expander<'_>],
     (chunks, first): (&[Vec<u8>], u64),
@@ -88,7 +88,7 @@ pub(super) fn expand_all(
             }
             let rejected = done.last().is_some_and(|it: &Expanded| it.rejected.is_some());
             if rejected || stopped.load(Relaxed) || at.is_none() {
-                // Other threads have taken all earlier chunks, and finish them.
+                // After a rejected state, other threads have taken all earlier chunks, and finish them.
                 next.store(chunks.len(), Relaxed);
                 return done;
             }
@@ -98,6 +98,9 @@ pub(super) fn expand_all(
     let done = on_each(busy, |it| work(it, hook), |it| work(it, &|| true));
     let mut done: Vec<Expanded> = done.into_iter().flatten().collect();
     done.sort_unstable_by_key(|it| it.first);
+    // A stop leaves gaps. A violation behind a gap may not be the first one.
+    let is_in_turn = |(at, it): &(usize, &Expanded)| it.first == first + (at * CHUNK) as u64;
+    done.truncate(done.iter().enumerate().take_while(is_in_turn).count());
     (done, stopped.into_inner())
 }
 

@@ -166,7 +166,7 @@ impl Namer {
 }
 
 /// The position of a renaming in a part's [`Renamed`](super::parts::Renamed). It lies beyond the end if the
-/// renaming moves a later server.
+/// renaming moves a server after the third. The renaming must move some server.
 #[inline(always)]
 fn place_of(names: &NameArray) -> usize {
     if names[3..] != UNCHANGED[3..] {

@@ -39,8 +39,8 @@ impl Reducer {
         }
     }
 
-    /// Does to each state what [`SliceModel::reduced`] does. Each stage handles all states, and starts
-    /// to load what the next stage reads.
+    /// Does to each state what [`SliceModel::reduced`] does. The fingerprints come last, when the
+    /// renamed parts have been loaded.
     pub(super) fn reduce(
         &mut self,
         parts: &mut Parts,
