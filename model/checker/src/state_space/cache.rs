@@ -3,18 +3,19 @@
 
 use std::sync::Arc;
 
-use quorate_spec::Protocol;
+use quorate_spec::{Envelope, Protocol};
 use quorate_testbed::rules::coverage::Coverage;
 use quorate_testbed::rules::guards::Guards;
 use quorate_testbed::server::Server;
 
-use crate::server::intern::Interned;
+use crate::server::intern::{ByAddress, Interned};
 use crate::server::{Operation, Pacing, Reaction, ServerModel};
 use crate::state_space::model::SliceModel;
 use crate::state_space::slots::CacheMemory;
 use crate::state_space::table::MemoTable;
 
 type OperationKey = (Interned<Server>, Operation, Pacing);
+type ArrivalKey = (ByAddress<Server>, ByAddress<Envelope>);
 
 /// The known outcomes. The search never takes a hypothetical outcome for an explored one.
 /// Otherwise coverage would miss the step.
@@ -23,6 +24,8 @@ pub(crate) struct OperationCache {
     explored: MemoTable<ServerModel<Guards>, OperationKey, Interned<Reaction>>,
     /// Hypothetical steps.
     imagined: MemoTable<ServerModel<Guards>, OperationKey, Interned<Reaction>>,
+    /// Most hypothetical steps receive a message, which needs only half of the key.
+    imagined_arrivals: MemoTable<ServerModel<Guards>, ArrivalKey, Interned<Reaction>>,
 }
 
 impl OperationCache {
@@ -30,6 +33,9 @@ impl OperationCache {
         OperationCache {
             explored: MemoTable::new(memory, compute),
             imagined: MemoTable::new(memory, compute),
+            imagined_arrivals: MemoTable::new(memory, |machine, (server, message)| {
+                compute(machine, (server.0, Operation::Receive(message.0), Pacing::SYNC))
+            }),
         }
     }
 }
@@ -75,9 +81,12 @@ impl SliceModel {
         delivery: Pacing,
     ) -> Interned<Reaction> {
         let key = (server, operation, delivery);
-        match &self.memory {
-            Some(memory) => memory.imagined.of(&self.silent, key),
-            None => compute(&self.silent, key),
+        match (&self.memory, operation) {
+            (Some(memory), Operation::Receive(message)) if delivery == Pacing::SYNC => {
+                memory.imagined_arrivals.of(&self.silent, (ByAddress(server), ByAddress(message)))
+            }
+            (Some(memory), _) => memory.imagined.of(&self.silent, key),
+            (None, _) => compute(&self.silent, key),
         }
     }
 }

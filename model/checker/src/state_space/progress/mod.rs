@@ -14,6 +14,7 @@
 //! run is hypothetical and does not count for coverage.
 
 mod exchange;
+mod first_rounds;
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
@@ -25,15 +26,16 @@ use quorate_spec::role::{Pace, Progress};
 use quorate_spec::{Index, Kind, Log, Node, NodeId, Role, Token};
 use quorate_testbed::server::{PRESENT, Server};
 
+use crate::server::fingerprint::Fingerprint;
 use crate::server::intern::{ByAddress, Interned};
 use crate::server::permutations;
 use crate::server::{Operation, Pacing, Reaction};
 use crate::state_space::model::SliceModel;
 use crate::state_space::progress::exchange::{ExchangeResult, ServerPair, exchange_between};
-use crate::state_space::slice::Cutting;
+use crate::state_space::progress::first_rounds::{broken_in_turn, settled};
 use crate::state_space::slots::CacheMemory;
 use crate::state_space::state::{Budget, MAX_SERVERS, Servers, State};
-use crate::state_space::table::MemoTable;
+use crate::state_space::table::{Cache, MemoTable, Share};
 
 /// The maximum number of message rounds after each timeout: enough for an election or a repair.
 const ROUNDS: usize = 12;
@@ -42,13 +44,11 @@ const ROUNDS: usize = 12;
 pub struct Benign {
     /// Every order in which the servers can take turns.
     orders: Vec<Vec<NodeId>>,
-    after: MemoTable<SliceModel, Exchanged, ClaimSet>,
+    /// The rest of a run after a round. A fingerprint is a much smaller key than the servers.
+    after: Cache<Fingerprint, ClaimSet>,
     settled: MemoTable<SliceModel, (ByAddress<Server>, usize), Interned<Server>>,
     exchanges: MemoTable<SliceModel, ServerPair, Option<ExchangeResult>>,
 }
-
-/// The servers, the cut links, the number of an order, and the rounds left in the first exchange.
-type Exchanged = (Servers, u64, usize, usize);
 
 impl Benign {
     /// The claims that a benign run decides.
@@ -70,7 +70,7 @@ impl Benign {
         let order = |names: Vec<usize>| names.into_iter().map(|name| NodeId(name as u64)).collect();
         Benign {
             orders: permutations(&names).into_iter().map(order).collect(),
-            after: MemoTable::new(memory, broken_after),
+            after: Cache::new(Share::ANY, memory),
             settled: MemoTable::new(memory, settled),
             exchanges: MemoTable::new(memory, exchange_between),
         }
@@ -90,41 +90,6 @@ impl SliceModel {
         }
         broken
     }
-}
-
-/// The claims that fail in the benign run with this order. Links that can heal have healed; the
-/// others stay cut.
-fn broken_in_turn(model: &SliceModel, state: &State, order: usize) -> ClaimSet {
-    let heals = model.slice.cutting == Cutting::Heals;
-    let cut = if heals { 0 } else { state.budget.cut };
-    if model.slice.claims.contains(Claim::ReadProgress) && !state.history.reads.is_empty() {
-        let mut run = BenignRun::new(model, state.servers.clone(), cut, order);
-        run.ids().for_each(|id| run.settle(id));
-        return broken_from(&run, &state.history.reads);
-    }
-    let settled = |it: &Interned<Server>| model.benign.settled.of(model, (ByAddress(*it), order));
-    broken_after(model, (state.servers.iter().map(settled).collect(), cut, order, ROUNDS))
-}
-
-/// The server at the start of a benign run with this order.
-fn settled(
-    model: &SliceModel,
-    (ByAddress(server), order): (ByAddress<Server>, usize),
-) -> Interned<Server> {
-    let (id, copies) = (server.node.id(), Servers::from_elem(server, model.slice.servers));
-    let mut run = BenignRun::new(model, copies, 0, order);
-    run.settle(id);
-    run.servers[id.0 as usize]
-}
-
-/// Exchanges one round of messages. Many runs meet after it, so the rest is looked up.
-fn broken_after(model: &SliceModel, (servers, cut, order, rounds): Exchanged) -> ClaimSet {
-    let mut run = BenignRun::new(model, servers, cut, order);
-    if rounds == 0 {
-        return broken_from(&run, &BTreeMap::new());
-    }
-    let rounds = if run.round() { rounds - 1 } else { 0 };
-    model.benign.after.of(model, (run.servers, cut, order, rounds))
 }
 
 /// The claims that fail in the run that begins here, with these waiting reads.

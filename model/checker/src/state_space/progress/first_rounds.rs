@@ -1,0 +1,56 @@
+//! Takes the first rounds of a benign run, until it meets a run whose end is known.
+
+use std::collections::BTreeMap;
+
+use quorate_spec::property::{Claim, ClaimSet};
+use quorate_testbed::server::Server;
+
+use super::{BenignRun, ROUNDS, broken_from};
+use crate::server::fingerprint::Fingerprint;
+use crate::server::intern::{ByAddress, Interned};
+use crate::state_space::model::SliceModel;
+use crate::state_space::slice::Cutting;
+use crate::state_space::state::{Servers, State};
+
+/// The servers, the cut links, the number of an order, and the rounds left in the first exchange.
+type Exchanged = (Servers, u64, usize, usize);
+
+/// The claims that fail in the benign run with this order. Links that can heal have healed; the
+/// others stay cut.
+pub(super) fn broken_in_turn(model: &SliceModel, state: &State, order: usize) -> ClaimSet {
+    let heals = model.slice.cutting == Cutting::Heals;
+    let cut = if heals { 0 } else { state.budget.cut };
+    if model.slice.claims.contains(Claim::ReadProgress) && !state.history.reads.is_empty() {
+        let mut run = BenignRun::new(model, state.servers.clone(), cut, order);
+        run.ids().for_each(|id| run.settle(id));
+        return broken_from(&run, &state.history.reads);
+    }
+    let settled = |it: &Interned<Server>| model.benign.settled.of(model, (ByAddress(*it), order));
+    broken_after(model, (state.servers.iter().map(settled).collect(), cut, order, ROUNDS))
+}
+
+/// The server at the start of a benign run with this order.
+pub(super) fn settled(
+    model: &SliceModel,
+    (ByAddress(server), order): (ByAddress<Server>, usize),
+) -> Interned<Server> {
+    let (id, copies) = (server.node.id(), Servers::from_elem(server, model.slice.servers));
+    let mut run = BenignRun::new(model, copies, 0, order);
+    run.settle(id);
+    run.servers[id.0 as usize]
+}
+
+/// Exchanges one round of messages. Many runs meet after it, so the rest is looked up.
+fn broken_after(model: &SliceModel, (servers, cut, order, rounds): Exchanged) -> ClaimSet {
+    let mut run = BenignRun::new(model, servers, cut, order);
+    if rounds == 0 {
+        return broken_from(&run, &BTreeMap::new());
+    }
+    let rounds = if run.round() { rounds - 1 } else { 0 };
+    let rest = Fingerprint::of_bytes(
+        [cut, order as u64, rounds as u64].map(u64::to_le_bytes).as_flattened(),
+        2,
+    );
+    let key = run.servers.iter().fold(rest, |sum, server| sum + server.fingerprint());
+    model.benign.after.get_or(key, |_| broken_after(model, (run.servers, cut, order, rounds)))
+}
