@@ -10,6 +10,7 @@ use quorate_checker::state_space::verdicts::{ABOUT_LOGS, ABOUT_MATCHES, ABOUT_RE
 use quorate_spec::property::ClaimSet;
 use quorate_testbed::rules::guards::Guards;
 use quorate_testbed::rules::mutants::Mutation;
+use quorate_testbed::rules::witness::Witness;
 use stateright::Model;
 
 /// Whether the tables give the same successors as the model itself, in the same order.
@@ -89,4 +90,17 @@ fn cached_verdicts_equal_fresh_ones() {
         }
     }
     assert_eq!(violated, claims);
+}
+
+#[test]
+fn a_cached_verdict_does_not_hide_a_witness_in_the_messages() {
+    let slice = slices::named("reads-restart").expect("it is in the catalogue");
+    let model = SliceModel::new(slice, Guards::sound());
+    let states = nearest(&model, usize::MAX);
+    for state in &states {
+        assert!(model.false_claims(&State { net: Default::default(), ..state.clone() }).is_empty());
+    }
+    assert!(!model.coverage().has_witness(Witness::ReadsOfTwoRounds));
+    assert!(states.iter().all(|state| model.false_claims(state).is_empty()));
+    assert!(model.coverage().has_witness(Witness::ReadsOfTwoRounds));
 }

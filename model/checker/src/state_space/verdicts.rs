@@ -22,7 +22,7 @@ use crate::state_space::progress::Benign;
 use crate::state_space::slots::CacheMemory;
 use crate::state_space::state::State;
 use crate::state_space::table::{Cache, MemoTable, Share};
-use crate::state_space::witnessed::{occurs_at, occurs_in};
+use crate::state_space::witnessed::{note_witness_in_messages, occurs_at, occurs_in};
 
 /// The claims that read only the history and what `Summary::logs` covers. They cost the most, and few keys exist.
 pub const ABOUT_LOGS: ClaimSet = ClaimSet::of(&[
@@ -91,6 +91,7 @@ impl Verdicts {
 
     /// The claims of the model's slice that are false in this state.
     pub(crate) fn of(&self, model: &SliceModel, state: &State) -> ClaimSet {
+        note_witness_in_messages(model, || state.clone());
         let rest = state.history.fingerprint() + cut_fingerprint(state.budget.cut);
         let key = state.servers.iter().fold(rest, |sum, server| sum + server.fingerprint());
         let last = LAST.get();

@@ -1,7 +1,7 @@
 //! Finds the witnesses that the state of a whole cluster shows.
 
 use quorate_spec::durable::LogWrite;
-use quorate_spec::role::{Leadership, Pace, PendingRead};
+use quorate_spec::role::{Leadership, Pace};
 use quorate_spec::{EntryId, Envelope, Node, NodeId, Role, RoleName};
 use quorate_testbed::rules::witness::Witness;
 use quorate_testbed::server::{PRESENT, Server};
@@ -10,7 +10,8 @@ use super::model::SliceModel;
 use super::state::State;
 use crate::server::intern::Interned;
 
-/// Whether this state shows the witness.
+/// Whether the servers and the history show the witness. This may not read the messages, because states that
+/// differ only in those are asked once.
 pub(super) fn occurs_in(witness: Witness, model: &SliceModel, state: &State) -> bool {
     let nodes = || state.servers.iter().map(|server| &server.node);
     let of = |role| nodes().filter(move |node| node.role().name() == role);
@@ -45,16 +46,6 @@ pub(super) fn occurs_in(witness: Witness, model: &SliceModel, state: &State) -> 
             };
             leader.log().ids().any(|id| old(&id))
         }),
-        Witness::ReadsOfTwoRounds if model.slice.reads > 0 => of(RoleName::Leader).any(|leader| {
-            let Role::Leader(Leadership { reads, .. }) = leader.role() else { return false };
-            let late = |envelope: &Interned<Envelope>| {
-                let (round, answers) = (envelope.message.stamp.round, envelope.to == leader.id());
-                let here = answers && envelope.message.term == leader.current_term();
-                let of = |read: &PendingRead| read.round == round;
-                here && reads.iter().any(of) && reads.iter().any(|read| read.round > round)
-            };
-            state.net.iter().any(late)
-        }),
         Witness::ReadBesideLaterLeader if model.slice.reads > 0 => {
             of(RoleName::Leader).any(|leader| {
                 let waits = leader.leadership().is_some_and(|it| !it.reads.is_empty());
@@ -79,8 +70,27 @@ pub(super) fn occurs_in(witness: Witness, model: &SliceModel, state: &State) -> 
             of(RoleName::PreCandidate).next().is_some()
                 && nodes().any(|node| node.promised_until() > PRESENT)
         }
-        // A single server shows the others: see `occurs_at` and `server::witnessed`.
+        // For the others, see `note_witness_in_messages`, `occurs_at` and `server::witnessed`.
         _ => false,
+    }
+}
+
+/// Records the one witness that reads the messages under way.
+pub(super) fn note_witness_in_messages(model: &SliceModel, state: impl FnOnce() -> State) {
+    if model.slice.reads == 0 || model.coverage().has_witness(Witness::ReadsOfTwoRounds) {
+        return;
+    }
+    let state = state();
+    let is_late = |envelope: &Interned<Envelope>| {
+        let (leader, round) = (&state.server(envelope.to).node, envelope.message.stamp.round);
+        let Role::Leader(Leadership { reads, .. }) = leader.role() else { return false };
+        let rounds = || reads.iter().map(|read| read.round);
+        envelope.message.term == leader.current_term()
+            && rounds().any(|it| it == round)
+            && rounds().any(|it| it > round)
+    };
+    if state.net.iter().any(is_late) {
+        model.coverage().saw_witness(Witness::ReadsOfTwoRounds);
     }
 }
 

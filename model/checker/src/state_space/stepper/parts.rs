@@ -21,6 +21,7 @@ use crate::state_space::model::SliceModel;
 use crate::state_space::reduce::symmetry::keys_of_message;
 use crate::state_space::state::{Budget, MAX_SERVERS, Net, State, link};
 use crate::state_space::verdicts::cut_fingerprint;
+use crate::state_space::witnessed::note_witness_in_messages;
 
 /// A state whose parts are numbers.
 #[derive(Clone, PartialEq, Eq, Default)]
@@ -348,6 +349,7 @@ impl<'a> Parts<'a> {
         let keys: Vec<Fingerprint> = states.iter().map(key).collect();
         keys.iter().for_each(|key| verdicts.prefetch(*key));
         let false_claims = |(state, key): (&NumberedState, Fingerprint)| {
+            note_witness_in_messages(model, || self.state(state));
             let verdict = verdicts.by_key(model, key, || self.state(state));
             state.broken.union(verdict).intersection(model.slice.claims)
         };
