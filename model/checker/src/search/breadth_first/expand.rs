@@ -58,12 +58,13 @@ pub(super) fn owner(parts: &Parts, state: &NumberedState, workers: usize) -> usi
 }
 
 /// Expands the chunks, which begin at state `first`. Returns the results in order, and whether `hook`
-/// has asked to stop. After that or a rejected state, later chunks may be missing.
+/// has asked to stop. After that or a rejected state, later chunks may be missing. This thread calls
+/// `before` while the others begin.
 pub(super) fn expand_all(
     expanders: &mut [Expander<'_>],
     (chunks, first): (&[Vec<u8>], u64),
     task: Task<'_>,
-    hook: &dyn Fn() -> bool,
+    (before, hook): (impl FnOnce(), &dyn Fn() -> bool),
 ) -> (Vec<Expanded>, bool) {
     let (next, stopped) = (AtomicUsize::new(0), AtomicBool::new(false));
     // Neighbouring states share parts and successors, so a thread takes many chunks in a row. The runs
@@ -75,27 +76,37 @@ pub(super) fn expand_all(
         next.fetch_update(Relaxed, Relaxed, taken).map(|from| from..end_of_run(from)).ok()
     };
     let work = |expander: &mut Expander<'_>, hook: &dyn Fn() -> bool| {
-        let mut done = Vec::new();
-        expander.stepper.parts.catch_up();
-        let mut mine = std::iter::from_fn(take_run).flatten();
-        loop {
-            let at = mine.next();
-            let expand =
-                |at: usize| expander.expand(&chunks[at], first + (at * CHUNK) as u64, task);
-            done.extend(at.map(expand));
+        let goes_on = || {
             if !hook() {
                 stopped.store(true, Relaxed);
             }
-            let rejected = done.last().is_some_and(|it: &Expanded| it.rejected.is_some());
-            if rejected || stopped.load(Relaxed) || at.is_none() {
-                // After a rejected state, other threads have taken all earlier chunks, and finish them.
-                next.store(chunks.len(), Relaxed);
-                return done;
+            !stopped.load(Relaxed)
+        };
+        let mut done: Vec<Expanded> = Vec::new();
+        expander.stepper.parts.catch_up();
+        'runs: while let Some(run) = take_run() {
+            // Judging and stepping use other code and other tables, so each takes the whole run in turn.
+            let judged =
+                run.take_while(|_| goes_on()).map(|at| (at, expander.judge(&chunks[at], task)));
+            for (at, verdicts) in judged.collect::<Vec<_>>() {
+                let first = first + (at * CHUNK) as u64;
+                done.push(expander.expand((&chunks[at], verdicts), first, task));
+                if !goes_on() || done.last().is_some_and(|it| it.rejected.is_some()) {
+                    break 'runs;
+                }
             }
         }
+        // After a rejected state, other threads have taken all earlier chunks, and finish them.
+        next.store(chunks.len(), Relaxed);
+        goes_on();
+        done
     };
     let busy = expanders.iter_mut().take(chunks.len().max(1));
-    let done = on_each(busy, |it| work(it, hook), |it| work(it, &|| true));
+    let own = |expander| {
+        before();
+        work(expander, hook)
+    };
+    let done = on_each(busy, own, |it| work(it, &|| true));
     let mut done: Vec<Expanded> = done.into_iter().flatten().collect();
     done.sort_unstable_by_key(|it| it.first);
     // A stop leaves gaps. A violation behind a gap may not be the first one.
@@ -109,24 +120,39 @@ impl<'a> Expander<'a> {
         Expander { stepper, recent: vec![Fingerprint::default(); RECENT], states: Vec::new() }
     }
 
-    fn expand(&mut self, mut chunk: &[u8], first: u64, task: Task<'_>) -> Expanded {
+    /// Unpacks the chunk into `states`, and returns the number of its states.
+    fn unpack(&mut self, mut chunk: &[u8]) -> usize {
+        self.states.resize_with(CHUNK, NumberedState::default);
+        let mut count = 0;
+        while !chunk.is_empty() {
+            self.stepper.parts.unpack(&mut chunk, &mut self.states[count]);
+            count += 1;
+        }
+        count
+    }
+
+    /// The false claims of each state.
+    fn judge(&mut self, chunk: &[u8], task: Task<'_>) -> Vec<ClaimSet> {
+        let count = self.unpack(chunk);
+        match task.open.is_empty() {
+            true => vec![ClaimSet::NONE; count],
+            false => self.stepper.parts.false_claims(&self.states[..count]),
+        }
+    }
+
+    fn expand(
+        &mut self,
+        (chunk, verdicts): (&[u8], Vec<ClaimSet>),
+        first: u64,
+        task: Task<'_>,
+    ) -> Expanded {
         let (worker, workers) = task.position;
         let batches = (0..workers).map(|_| Batch(Vec::with_capacity(8 * chunk.len() / workers)));
         let (successors, violations) = (Vec::with_capacity(CHUNK), Vec::new());
         let mut found =
             Expanded { first, batches: batches.collect(), successors, violations, rejected: None };
-        let (mut states, mut count) = (std::mem::take(&mut self.states), 0);
-        states.resize_with(CHUNK, NumberedState::default);
-        while !chunk.is_empty() {
-            self.stepper.parts.unpack(&mut chunk, &mut states[count]);
-            count += 1;
-        }
+        let (count, states) = (self.unpack(chunk), std::mem::take(&mut self.states));
         let mut upcoming = &states[..count];
-        // Judging and stepping use other code and other tables, so each takes the whole chunk in turn.
-        let verdicts = match task.open.is_empty() {
-            true => vec![ClaimSet::NONE; count],
-            false => self.stepper.parts.false_claims(upcoming),
-        };
         for (state, failing) in states.iter().zip(verdicts) {
             upcoming = &upcoming[1..];
             let parts = &self.stepper.parts;

@@ -10,7 +10,7 @@ use crate::state_space::slots::CacheMemory;
 
 /// Caches may have this many bytes, and [`CACHE_BYTES_A_STATE`] for each state.
 const CACHE_BYTES: u64 = 96 << 20;
-const CACHE_BYTES_A_STATE: u64 = 6;
+const CACHE_BYTES_A_STATE: u64 = 4;
 
 /// For each byte by which the process grows in the last fifth of its limit, the tables give up this
 /// many. So they are gone when the process reaches the limit.

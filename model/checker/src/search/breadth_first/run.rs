@@ -26,6 +26,9 @@ use crate::state_space::stepper::Stepper;
 /// names other claims that fail, and still ends soon.
 const ENOUGH: usize = 20_000;
 
+/// One thread admits the states that so many threads find.
+const EXPANDERS_A_HELPER: usize = 8;
+
 /// How far a search is before a level.
 #[derive(Clone, Default, Serialize, Deserialize)]
 pub(super) struct Position {
@@ -173,7 +176,7 @@ impl<'a> Run<'a> {
     ) -> Result<Tally, SearchError> {
         let (mut blocks, mut tally) = (level.reader(), Tally::default());
         let (before, workers) = (self.store.len(), task.position.1);
-        let mut progress = self.found.clone();
+        let (mut progress, mut candidates) = (self.found.clone(), Vec::new());
         loop {
             self.memory.apply(self.store.len(), &mut self.store.seen, &self.model.cache_memory)?;
             progress.unique = self.found.unique + (self.store.len() - before) as usize * workers;
@@ -182,8 +185,13 @@ impl<'a> Run<'a> {
                 .take(self.memory.round() * self.expanders.len())
                 .collect::<Result<Vec<_>, _>>()?;
             let hook = || self.search.hook.is_none_or(|hook| hook(&progress));
+            // Other threads begin this round, while the first one admits the states of the last round.
+            let (mut admitted, helpers) =
+                (Ok(()), self.expanders.len().div_ceil(EXPANDERS_A_HELPER));
+            let admit = || admitted = self.store.admit(&std::mem::take(&mut candidates), helpers);
             let (mut expanded, stopped) =
-                expand_all(&mut self.expanders, (&chunks, first), task, &hook);
+                expand_all(&mut self.expanders, (&chunks, first), task, (admit, &hook));
+            admitted?;
             first += (chunks.len() * CHUNK) as u64;
             expanded.iter().for_each(|it| note(&mut tally.violations, &it.violations));
             (tally.stopped, tally.rejected) = (stopped, expanded.iter().find_map(|it| it.rejected));
@@ -199,8 +207,9 @@ impl<'a> Run<'a> {
             let own = (!blocks.is_at_end(), stopped || tally.rejected.or(end).is_some());
             let (all, mine) =
                 self.team.deliver(own, batches, &mut self.expanders[0].stepper.parts)?;
-            self.store.admit(&mine, self.expanders.len())?;
+            candidates = mine;
             if all.iter().any(|(_, ends)| *ends) || all.iter().all(|(has_more, _)| !has_more) {
+                self.store.admit(&candidates, self.expanders.len())?;
                 return Ok(Tally {
                     states: self.store.len(),
                     coverage: self.model.coverage().saved(),

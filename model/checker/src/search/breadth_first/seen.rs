@@ -24,7 +24,7 @@ const MOST_THREADS: usize = 16;
 const FOR_A_THREAD: usize = 2048;
 
 /// So many slots are loaded at the same time.
-const AHEAD: usize = 32;
+const AHEAD: usize = 16;
 
 const FREE: Fingerprint = Fingerprint([0; 3]);
 
@@ -90,13 +90,14 @@ impl Seen {
                 count += usize::from(shard_of(at) < shards.len());
             }
             let mut new = Vec::new();
-            for group in mine[..count].chunks(AHEAD) {
-                let group = || group.iter().map(|at| *at as usize);
-                group().for_each(|at| shards[shard_of(at)].prefetch(fingerprints[at]));
-                for at in group() {
-                    if shards[shard_of(at)].insert(fingerprints[at], most, directory)? {
-                        new.push(at as u32);
-                    }
+            let mine = mine[..count].iter().map(|at| *at as usize);
+            let mut later = mine.clone().skip(AHEAD);
+            for at in mine {
+                if let Some(later) = later.next() {
+                    shards[shard_of(later)].prefetch(fingerprints[later]);
+                }
+                if shards[shard_of(at)].insert(fingerprints[at], most, directory)? {
+                    new.push(at as u32);
                 }
             }
             Ok(new)
