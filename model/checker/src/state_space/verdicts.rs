@@ -91,7 +91,7 @@ impl Verdicts {
 
     /// The claims of the model's slice that are false in this state.
     pub(crate) fn of(&self, model: &SliceModel, state: &State) -> ClaimSet {
-        note_witness_in_messages(model, || state.clone());
+        note_witness_in_messages(model, || state);
         let rest = state.history.fingerprint() + cut_fingerprint(state.budget.cut);
         let key = state.servers.iter().fold(rest, |sum, server| sum + server.fingerprint());
         let last = LAST.get();

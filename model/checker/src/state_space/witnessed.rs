@@ -1,5 +1,7 @@
 //! Finds the witnesses that the state of a whole cluster shows.
 
+use std::borrow::Borrow;
+
 use quorate_spec::durable::LogWrite;
 use quorate_spec::role::{Leadership, Pace};
 use quorate_spec::{EntryId, Envelope, Node, NodeId, Role, RoleName};
@@ -76,11 +78,15 @@ pub(super) fn occurs_in(witness: Witness, model: &SliceModel, state: &State) -> 
 }
 
 /// Records the one witness that reads the messages under way.
-pub(super) fn note_witness_in_messages(model: &SliceModel, state: impl FnOnce() -> State) {
+pub(super) fn note_witness_in_messages<S: Borrow<State>>(
+    model: &SliceModel,
+    state: impl FnOnce() -> S,
+) {
     if model.slice.reads == 0 || model.coverage().has_witness(Witness::ReadsOfTwoRounds) {
         return;
     }
     let state = state();
+    let state: &State = state.borrow();
     let is_late = |envelope: &Interned<Envelope>| {
         let (leader, round) = (&state.server(envelope.to).node, envelope.message.stamp.round);
         let Role::Leader(Leadership { reads, .. }) = leader.role() else { return false };

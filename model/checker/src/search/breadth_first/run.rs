@@ -26,9 +26,6 @@ use crate::state_space::stepper::Stepper;
 /// names other claims that fail, and still ends soon.
 const ENOUGH: usize = 20_000;
 
-/// One thread admits the states that so many threads find.
-const EXPANDERS_A_HELPER: usize = 8;
-
 /// How far a search is before a level.
 #[derive(Clone, Default, Serialize, Deserialize)]
 pub(super) struct Position {
@@ -186,8 +183,7 @@ impl<'a> Run<'a> {
                 .collect::<Result<Vec<_>, _>>()?;
             let hook = || self.search.hook.is_none_or(|hook| hook(&progress));
             // Other threads begin this round, while the first one admits the states of the last round.
-            let (mut admitted, helpers) =
-                (Ok(()), self.expanders.len().div_ceil(EXPANDERS_A_HELPER));
+            let (mut admitted, helpers) = (Ok(()), self.admitting_threads());
             let admit = || admitted = self.store.admit(&std::mem::take(&mut candidates), helpers);
             let (mut expanded, stopped) =
                 expand_all(&mut self.expanders, (&chunks, first), task, (admit, &hook));
@@ -217,6 +213,11 @@ impl<'a> Run<'a> {
                 });
             }
         }
+    }
+
+    /// How many threads admit states beside a round. One keeps up with eight, unless it waits for the disk.
+    fn admitting_threads(&self) -> usize {
+        self.expanders.len().div_ceil(if self.store.seen.spilled() > 0 { 1 } else { 8 })
     }
 
     /// The states on the first way to this one. They are generated again, because the search does not

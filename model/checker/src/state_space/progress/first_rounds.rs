@@ -47,10 +47,13 @@ fn broken_after(model: &SliceModel, (servers, cut, order, rounds): Exchanged) ->
         return broken_from(&run, &BTreeMap::new());
     }
     let rounds = if run.round() { rounds - 1 } else { 0 };
-    let rest = Fingerprint::of_bytes(
-        [cut, order as u64, rounds as u64].map(u64::to_le_bytes).as_flattened(),
-        2,
-    );
-    let key = run.servers.iter().fold(rest, |sum, server| sum + server.fingerprint());
-    model.benign.after.get_or(key, |_| broken_after(model, (run.servers, cut, order, rounds)))
+    let next = (run.servers, cut, order, rounds);
+    model.benign.after.get_or(fingerprint(&next), |_| broken_after(model, next))
+}
+
+/// Names every field, so that the compiler reports an unused one.
+fn fingerprint((servers, cut, order, rounds): &Exchanged) -> Fingerprint {
+    let rest = [*cut, *order as u64, *rounds as u64].map(u64::to_le_bytes);
+    let rest = Fingerprint::of_bytes(rest.as_flattened(), 2);
+    servers.iter().fold(rest, |sum, server| sum + server.fingerprint())
 }
