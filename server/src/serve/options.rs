@@ -154,7 +154,21 @@ impl ServeOptions {
     pub(crate) fn check(&self) -> Result<(), String> {
         match self.heartbeat.is_some_and(|heartbeat| 2 * heartbeat > self.election_timeout) {
             true => Err("--heartbeat may be at most half of --election-timeout".to_owned()),
-            false => Ok(()),
+            false => self.members().map(drop),
+        }
+    }
+
+    /// The address of each member. This node is one of them.
+    fn members(&self) -> Result<BTreeMap<NodeId, String>, String> {
+        let mut members = BTreeMap::new();
+        for MemberAddress { id, address } in self.members.iter().flat_map(|list| &list.0) {
+            if members.insert(*id, address.clone()).is_some() {
+                return Err(format!("node {id} is listed twice in --members"));
+            }
+        }
+        match members.contains_key(&NodeId(self.id)) {
+            true => Ok(members),
+            false => Err(format!("node {0} is not in --members: add {0}=HOST:PORT", self.id)),
         }
     }
 
@@ -179,16 +193,8 @@ impl ServeOptions {
 
     /// Where the node runs.
     pub(crate) fn site(&self, security: Security) -> Result<Site, CommandError> {
-        let mut members: BTreeMap<NodeId, String> = BTreeMap::new();
-        for MemberAddress { id, address } in self.members.iter().flat_map(|list| &list.0) {
-            if members.insert(*id, address.clone()).is_some() {
-                return Err(format!("node {id} is listed twice in --members").into());
-            }
-        }
-        let own = members
-            .get(&NodeId(self.id))
-            .ok_or_else(|| format!("node {0} is not in --members: add {0}=HOST:PORT", self.id))?;
-        let listen = self.listen.clone().unwrap_or_else(|| own.clone());
+        let members = self.members()?;
+        let listen = self.listen.clone().unwrap_or_else(|| members[&NodeId(self.id)].clone());
         let begin = if self.join { Begin::Join } else { Begin::found(members.keys().copied()) };
         Ok(Site {
             cluster: ClusterId::new(&self.cluster)?,
