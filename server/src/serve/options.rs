@@ -150,8 +150,9 @@ pub(crate) const SESSIONS: SessionLimits =
     SessionLimits { sessions: 4_096, open_commands: 64, answer_bytes: SHORT_REPLIES };
 
 impl ServeOptions {
-    /// What is wrong with several flags together.
+    /// What is wrong with the flags, beyond what their parsers see.
     pub(crate) fn check(&self) -> Result<(), String> {
+        ClusterId::new(&self.cluster).map_err(|error| error.to_string())?;
         match self.heartbeat.is_some_and(|heartbeat| 2 * heartbeat > self.election_timeout) {
             true => Err("--heartbeat may be at most half of --election-timeout".to_owned()),
             false => self.members().map(drop),

@@ -57,6 +57,7 @@ fn a_wrong_setting_is_named_with_its_line_and_exits_with_2() {
         ("id = 1\ndata = 'd'\nmembers = { 1 = '127.0.0.1:0' }", "900ms", "at most half"),
         ("id = 2\ndata = 'd'\nmembers = { 1 = '127.0.0.1:0' }", "", "2 is not in --members"),
         ("id = 1\ndata = 'd'\nmembers = '1=127.0.0.1:0,1=127.0.0.2:0'", "", "1 is listed twice"),
+        ("id = 1\ndata = 'd'\nmembers = '1=127.0.0.1:0'\ncluster = 'Shop'", "", "Shop"),
     ] {
         std::fs::write(folder.path().join("q.toml"), settings).expect("the folder is writable");
         let mut command = Command::new(QUORATE);
