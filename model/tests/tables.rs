@@ -3,6 +3,7 @@
 use quorate_checker::search::reachable::reachable;
 use quorate_checker::slices;
 use quorate_checker::state_space::model::SliceModel;
+use quorate_checker::state_space::progress::Benign;
 use quorate_checker::state_space::slice::Slice;
 use quorate_checker::state_space::state::State;
 use quorate_checker::state_space::stepper::Stepper;
@@ -103,4 +104,24 @@ fn a_cached_verdict_does_not_hide_a_witness_in_the_messages() {
     assert!(!model.coverage().has_witness(Witness::ReadsOfTwoRounds));
     assert!(states.iter().all(|state| model.false_claims(state).is_empty()));
     assert!(model.coverage().has_witness(Witness::ReadsOfTwoRounds));
+}
+
+/// With a key that omits something, the first of two states would decide for both.
+#[test]
+fn benign_runs_give_the_same_verdicts_in_any_order_of_states() {
+    let mut with_both_verdicts = 0;
+    for mutation in Mutation::ALL {
+        let slice = slices::named(mutation.slices()[0]).expect("the slice exists");
+        if slice.claims.intersection(Benign::CLAIMS).is_empty() {
+            continue;
+        }
+        let [one, other] = [(); 2].map(|()| SliceModel::new(slice, Guards::broken(*mutation)));
+        let states = nearest(&one, 300);
+        let verdicts: Vec<_> = states.iter().map(|state| one.progress(state)).collect();
+        for (state, verdict) in states.iter().zip(&verdicts).rev() {
+            assert_eq!(other.progress(state), *verdict, "under {mutation:?}: {state:?}");
+        }
+        with_both_verdicts += usize::from(verdicts.iter().any(|it| *it != verdicts[0]));
+    }
+    assert!(with_both_verdicts >= 3, "only {with_both_verdicts} mutants can show a wrong key");
 }
