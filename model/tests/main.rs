@@ -26,6 +26,7 @@ mod linearizability;
 mod links;
 mod math;
 mod mutants;
+mod one_server;
 mod own_cluster;
 mod progress;
 mod proof;

@@ -29,7 +29,10 @@ const CRATES: [(&str, &[&str]); 5] = [
         ],
     ),
     ("model", &["lab", "explorer", "ledger", "plot"]),
-    ("model/checker", &["cluster", "links", "search", "actors", "slices", "state_space", "server"]),
+    (
+        "model/checker",
+        &["cluster", "links", "one_server", "search", "actors", "slices", "state_space", "server"],
+    ),
     ("model/lab", &["math", "scenes", "simulation", "event_loop"]),
     ("model/testbed", &["server", "rules", "draws"]),
 ];

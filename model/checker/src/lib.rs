@@ -45,6 +45,8 @@ pub mod cluster;
 #[doc(hidden)]
 pub mod links;
 #[doc(hidden)]
+pub mod one_server;
+#[doc(hidden)]
 pub mod search;
 #[doc(hidden)]
 pub mod server;

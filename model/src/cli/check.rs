@@ -5,6 +5,7 @@ use std::time::{Duration, Instant};
 
 use quorate_checker::links::pattern::PATTERNS;
 use quorate_checker::links::run::PatternResult;
+use quorate_checker::one_server::OneServerCheck;
 use quorate_checker::search::check::{SliceResult, Verdict, not_covered};
 use quorate_checker::slices;
 use quorate_checker::state_space::slice::{Declared, Slice};
@@ -16,7 +17,8 @@ use quorate_testbed::rules::mutants::Mutation;
 
 use super::cluster::ClusterArguments;
 use super::deep::DeepRecorder;
-use super::explore::export_route;
+use super::explore::{export_route, export_run};
+use super::one_server::{self, OneServerQuestion};
 use super::resources::{self, ResourceArguments};
 use super::rows::Rows;
 use super::slice_runs::SliceRuns;
@@ -30,11 +32,12 @@ use super::{check_cluster, links};
 pub(super) struct Arguments {
     /// The slices to check. A prefix such as `lease` selects all slices whose names begin with it, and
     /// `actors` selects the Stateright actor models.
+    /// `one-server` checks one server against every input, in clusters of up to seven.
     /// `links` checks the table of cut links, and `links/one-link` explains why one pattern is not
-    /// live or stable. Default: slices that together check every claim, and the table for three
-    /// servers. With the flags below, one slice is the start of your own cluster
+    /// live or stable. Default: slices that together check every claim, `one-server`, and the table
+    /// for three servers. With the flags below, one slice is the start of your own cluster
     pub(super) names: Vec<String>,
-    /// Check all slices except the larger ones, and the whole table of cut links
+    /// Check all slices except the larger ones, all one-server checks, and the whole table of cut links
     #[arg(long, conflicts_with_all = ["names", "deep"])]
     pub(super) all: bool,
     /// Check all slices, also those with larger bounds
@@ -79,6 +82,19 @@ pub(super) fn run(mut arguments: Arguments) -> Result<u8, Usage> {
     writable(&arguments.export)?;
     let cluster = &arguments.cluster;
     arguments.resources.can_share(cluster.file.as_deref())?;
+    if arguments.names.iter().any(|name| one_server::is_named(name)) {
+        let resources = &arguments.resources;
+        one_server::refuse(&[
+            ("the settings of a cluster", cluster.describes()),
+            ("--actors", cluster.wants_actors()),
+            ("--simulate and the limits on states, steps and memory", cluster.has_limits()),
+            ("--stateright", arguments.stateright),
+            ("--deep", arguments.deep),
+            ("--memory", resources.memory.is_some()),
+            ("--checkpoint", resources.checkpoint.is_some()),
+            ("--processes and --hosts", resources.processes.is_some() || resources.is_shared()),
+        ])?;
+    }
     if cluster.describes() || cluster.wants_actors() || cluster.has_limits() {
         return check_cluster::run(arguments);
     }
@@ -91,14 +107,20 @@ pub(super) fn run(mut arguments: Arguments) -> Result<u8, Usage> {
 
 fn run_slices(arguments: &Arguments) -> Result<u8, Usage> {
     let all = arguments.names.is_empty();
-    let (named, names) = links::choose(&arguments.names)?;
+    let (named, mut names) = links::choose(&arguments.names)?;
+    let mutation = arguments.mutant.as_deref().map(mutation_named).transpose()?;
+    let (question, servers) = choose_servers(&mut names, mutation, arguments)?;
     // The patterns with five servers would take a third of a first check.
     let by_default =
         PATTERNS.iter().filter(|it| arguments.all || arguments.deep || it.servers == 3);
     let patterns = if all { by_default.collect() } else { named };
     let chosen = if all || !names.is_empty() { choose(&names, arguments)? } else { vec![] };
-    let mutation = arguments.mutant.as_deref().map(mutation_named).transpose()?;
-    let chosen = narrow(chosen, !patterns.is_empty() && !all, arguments)?;
+    let only_servers = !all && names.is_empty() && patterns.is_empty();
+    let chosen = if only_servers {
+        chosen
+    } else {
+        narrow(chosen, !patterns.is_empty() && !all, arguments)?
+    };
     if arguments.resources.is_shared() && !patterns.is_empty() {
         let advice = "name slices, or describe a cluster as in --voters 3";
         return Err(Usage(format!("--processes and --hosts need something to share: {advice}")));
@@ -137,18 +159,67 @@ fn run_slices(arguments: &Arguments) -> Result<u8, Usage> {
     let combined = || coverage::conclude_slices(&chosen, arguments.all || arguments.deep, threads);
     let covered = if whole { conclude_coverage(&checked).max(combined()) } else { AS_DECLARED };
     let patterns = if recorder.is_some() { Vec::new() } else { patterns };
+    if !checked.is_empty() && !servers.is_empty() {
+        say!("");
+    }
+    let servers = question.check(&servers, threads, arguments.verbose);
     let cells = links::check(&patterns, threads);
     let report = CheckReport {
         slices: checked.iter().map(Into::into).collect(),
         links: cells.iter().map(Into::into).collect(),
         ..CheckReport::default()
     };
-    write_report(&arguments.json, &report)?;
-    export_route(arguments.export.as_deref(), traces::ClaimRoute::first(&checked, mutation))?;
-    let mut code = covered.max(enumerate(whole));
+    write_report(&arguments.json, &WholeReport { report, one_server: question.rows(&servers) })?;
+    let export = arguments.export.as_deref();
+    match export.zip(one_server::shortest(&servers)) {
+        Some((file, (check, run))) => export_run(file, question.walk(check, run))?,
+        None => export_route(export, traces::ClaimRoute::first(&checked, mutation))?,
+    }
+    let mut code = if servers.is_empty() { AS_DECLARED } else { question.conclude(&servers) };
+    if whole {
+        say!("");
+    }
+    code = code.max(covered).max(enumerate(whole));
     if !checked.is_empty() {
         code = code.max(conclude(&checked, mutation, took));
     }
+    tell_missed(&checked, mutation, arguments);
+    Ok(if cells.is_empty() { code } else { code.max(tell_links(&arguments.names, &cells)) })
+}
+
+/// What `--json` writes.
+#[derive(serde::Serialize)]
+struct WholeReport {
+    #[serde(flatten)]
+    report: CheckReport,
+    one_server: Vec<serde_json::Value>,
+}
+
+/// Takes the one-server checks out of the names, or chooses them if there are no names.
+fn choose_servers(
+    names: &mut Vec<String>,
+    mutation: Option<Mutation>,
+    arguments: &Arguments,
+) -> Result<(OneServerQuestion, Vec<OneServerCheck>), Usage> {
+    // Stateright has no second opinion on them, and a record has only larger slices.
+    let by_default =
+        arguments.names.is_empty() && !arguments.stateright && arguments.record.is_none();
+    let mut checks = match (by_default, arguments.all || arguments.deep) {
+        (true, true) => quorate_checker::one_server::all(),
+        (true, false) => quorate_checker::one_server::first(),
+        (false, _) => Vec::new(),
+    };
+    for name in names.extract_if(.., |name| one_server::is_named(name)) {
+        checks.extend(one_server::named(&name)?);
+    }
+    let claim =
+        arguments.claim.as_deref().filter(|_| !checks.is_empty()).map(claim_named).transpose()?;
+    let question = OneServerQuestion { mutation, claim, time_limit: arguments.cluster.time_limit };
+    Ok((question.validated()?, checks))
+}
+
+/// Says so if the mutant has passed every slice.
+fn tell_missed(checked: &[SliceResult], mutation: Option<Mutation>, arguments: &Arguments) {
     let is_missed = |run: &SliceResult| {
         run.undeclared().next().is_none() && run.verdict() != Verdict::Incomplete
     };
@@ -161,7 +232,6 @@ fn run_slices(arguments: &Arguments) -> Result<u8, Usage> {
             .map_or("breaks no claim".to_owned(), |claim| format!("does not break {claim}"));
         say_folded!("{name} {what} here. {advice}");
     }
-    Ok(if cells.is_empty() { code } else { code.max(tell_links(&arguments.names, &cells)) })
 }
 
 /// Checks the slices, and prints and records each result at once.

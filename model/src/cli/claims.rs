@@ -14,6 +14,7 @@ use quorate_testbed::rules::mutants::Mutation;
 
 use super::check::{conclude, conclude_coverage, enumerate};
 use super::mutants::{self, kill_all};
+use super::one_server::OneServerQuestion;
 use super::rows::Rows;
 use super::slice_runs::SliceRuns;
 use super::text::sentences;
@@ -86,10 +87,13 @@ fn run_all(arguments: &Arguments) -> Result<u8, Usage> {
     let begun = Instant::now();
     let checked = SliceRuns::on(threads).check(&default, |run| rows.print(run));
     let took = begun.elapsed();
+    let question = OneServerQuestion::default();
+    let servers = question.check(&quorate_checker::one_server::all(), threads, false);
     let killed = kill_all(threads, Mutation::ALL, |_| {});
     let cells = links::check(&PATTERNS.iter().collect::<Vec<_>>(), threads);
     let codes = [
         conclude(&checked, None, took),
+        question.conclude(&servers),
         mutants::conclude(&killed),
         conclude_coverage(&checked),
         coverage::conclude_slices(&default, true, threads),

@@ -11,8 +11,9 @@ use quorate_checker::search::narrate;
 use quorate_checker::state_space::model::SliceModel;
 use quorate_lab::simulation::{SimulationTrace, run as simulate};
 use quorate_model::explorer::{
-    Counterexample, Imported, ImportedRoute, SliceWalk, TraceWalk, ViolationStory, Walk,
-    actions_of, choose, clean_up_at_the_end, export, import, itf, link, serve_all, with_tours,
+    Counterexample, Imported, ImportedRoute, OneServerWalk, SliceWalk, TraceWalk, ViolationStory,
+    Walk, actions_of, choose, clean_up_at_the_end, export, import, itf, link, serve_all,
+    with_tours,
 };
 use quorate_spec::property::Claim;
 use quorate_testbed::rules::guards::Guards;
@@ -20,6 +21,7 @@ use quorate_testbed::rules::mutants::Mutation;
 use quorate_testbed::rules::quorums::QuorumSizes;
 
 use super::cluster::ClusterArguments;
+use super::one_server::{self, OneServerQuestion};
 use super::question::{Answer, Question, searched};
 use super::traces::ClaimRoute;
 use super::{
@@ -32,8 +34,8 @@ const ONLY_COUNTEREXAMPLES: &str = "only a counterexample in a slice can be save
 
 #[derive(clap::Args)]
 pub(super) struct Arguments {
-    /// The slice to explore, or a pattern of cut links such as `links/one-link`. With --actors
-    /// and no slice, the slice `actors`
+    /// The slice to explore, a one-server check, or a pattern of cut links such as `links/one-link`.
+    /// With --actors and no slice, the slice `actors`
     slice: Option<String>,
     /// Break a rule on purpose, find the shortest counterexample, and open it
     #[arg(long, value_name = "NAME")]
@@ -86,6 +88,16 @@ pub(super) fn run(arguments: &Arguments) -> Result<u8, Usage> {
     let mutation = arguments.mutant.as_deref().map(mutation_named).transpose()?;
     let (cluster, steps) = (&arguments.cluster, arguments.steps.as_deref());
     let limited = cluster.has_limits() || cluster.time_limit.is_some();
+    if let Some(name) = arguments.slice.as_deref().filter(|name| one_server::is_named(name)) {
+        one_server::refuse(&[
+            ("the settings and limits", cluster.describes() || cluster.has_limits()),
+            ("--actors", cluster.wants_actors()),
+            ("--with", arguments.with.is_some()),
+        ])?;
+        let question = OneServerQuestion { mutation, claim, time_limit: cluster.time_limit };
+        let steps = steps.map(|steps| steps.iter().map(|step| *step as u64).collect::<Vec<_>>());
+        return open_run(question, name, steps.as_deref(), &destination(arguments)?);
+    }
     if (cluster.describes() || limited) && arguments.with.is_none() {
         return open_cluster(Question { slice: None, mutation, claim, steps }, arguments);
     }
@@ -160,11 +172,28 @@ pub(super) fn export_route(
     };
     // `check --claim` drops the other claims, but an import has all claims of the slice.
     let slice = slice_named(slice.name)?;
-    let at = SocketAddr::from(([127, 0, 0, 1], 0));
-    let to = Destination { at, export: file, remote: false, link: None, told: true };
     let question =
         Question { slice: Some(slice), mutation, claim: Some(claim), steps: Some(route) };
-    answer(&question, slice.actors, &to).map(|_| ())
+    answer(&question, slice.actors, &Destination::file(path)).map(|_| ())
+}
+
+/// Writes a run of a one-server check.
+pub(super) fn export_run(file: &Path, walk: OneServerWalk) -> Result<(), Usage> {
+    let actions = walk.actions();
+    finish(vec![walk], &actions, "The violation", &Destination::file(file)).map(|_| ())
+}
+
+/// Opens a run of a one-server check.
+fn open_run(
+    question: OneServerQuestion,
+    name: &str,
+    steps: Option<&[u64]>,
+    to: &Destination,
+) -> Result<u8, Usage> {
+    let walk = question.validated()?.find(name, steps)?;
+    to.tell(question.mutation, &walk.narration());
+    let actions = walk.actions();
+    finish(vec![walk], &actions, "The last step", to)
 }
 
 fn answer(question: &Question<'_>, actors: bool, to: &Destination) -> Result<u8, Usage> {
@@ -196,6 +225,12 @@ fn destination(arguments: &Arguments) -> Result<Destination<'_>, Usage> {
 }
 
 impl Destination<'_> {
+    /// The file for a run that has been printed already.
+    fn file(file: &Path) -> Destination<'_> {
+        let at = SocketAddr::from(([127, 0, 0, 1], 0));
+        Destination { at, export: Some(file), remote: false, link: None, told: true }
+    }
+
     fn tell(&self, mutation: Option<Mutation>, trace: &str) {
         if !self.told {
             introduce(mutation);
@@ -343,6 +378,14 @@ fn open_text(shown: &str, name: &str, text: &str, to: &Destination) -> Result<u8
                 [pattern, with, claim] if pattern.starts_with("links/") => {
                     let (patterns, _) = links::choose(&[pattern.to_owned()])?;
                     open_links(&patterns, Some(claim_named(claim)?), Some(with), &to)
+                }
+                [check, mutant, claim, steps] if one_server::is_named(check) => {
+                    let mutation = (mutant != "-").then(|| mutation_named(mutant)).transpose()?;
+                    let claim = (claim != "-").then(|| claim_named(claim)).transpose()?;
+                    let steps: Vec<u64> =
+                        steps.split(',').map_while(|it| it.parse().ok()).collect();
+                    let question = OneServerQuestion { mutation, claim, time_limit: None };
+                    open_run(question, check, Some(&steps), &to)
                 }
                 _ => open_text(shown, &name, &source, &to),
             }

@@ -1,6 +1,7 @@
 //! The command `quorate-model list`.
 
 use quorate_checker::links::pattern::PATTERNS;
+use quorate_checker::one_server::OneServerCheck;
 use quorate_checker::slices::{self, custom::ClusterSettings};
 use quorate_checker::state_space::slice::Slice;
 use quorate_model::ledger::results::SPECIFICATION;
@@ -10,7 +11,7 @@ use quorate_testbed::rules::mutants::Mutation;
 
 use super::cluster::file;
 use super::text::sentences;
-use super::{PROGRAM, Usage, slice_named};
+use super::{PROGRAM, Usage, one_server, slice_named};
 
 #[derive(clap::Args)]
 pub(super) struct Arguments {
@@ -27,6 +28,13 @@ pub(super) struct Arguments {
 
 pub(super) fn run(arguments: &Arguments) -> Result<u8, Usage> {
     match arguments.name.as_deref() {
+        Some(name) if one_server::is_named(name) => {
+            one_server::refuse(&[("--toml", arguments.toml)])?;
+            for check in one_server::named(name)? {
+                say_folded!("{}: {}\n{}\n", check.name, check.about, check.bounds());
+            }
+            say!("{PROGRAM} check {name}");
+        }
         name if arguments.toml => {
             say!("{}", file::text(&slice_named(name.unwrap_or("--voters 3"))?))
         }
@@ -60,6 +68,11 @@ fn print_all(arguments: &Arguments) {
         let about = |it: &Slice| it.about.to_owned() + &more(format!("\n{}", it.bounds()));
         print(title, chosen.iter().map(|it| [it.name.to_owned(), about(it)]));
     }
+    let about = |it: &OneServerCheck| it.about.to_owned() + &more(format!("\n{}", it.bounds()));
+    print(
+        "ONE SERVER against every input: `quorate-model check one-server` runs all but the `-more`",
+        quorate_checker::one_server::all().iter().map(|it| [it.name.to_owned(), about(it)]),
+    );
     let patterns = PATTERNS.iter();
     print(
         "CUT LINKS: `quorate-model check NAME` shows which protections keep a cluster working",

@@ -24,6 +24,7 @@ mod links;
 mod list;
 mod math;
 mod mutants;
+mod one_server;
 mod proof;
 mod question;
 mod resources;
@@ -105,7 +106,7 @@ enum ModelCommand {
     /// Check your own cluster, the named slices, or a selection of slices that covers every claim
     #[command(after_help = EXIT_CODES)]
     Check(check::Arguments),
-    /// List all slices, patterns of cut links, claims and mutants
+    /// List all slices, one-server checks, patterns of cut links, claims and mutants
     List(list::Arguments),
     /// Break one rule after the other, and show which claim catches it
     #[command(after_help = EXIT_CODES)]

@@ -103,6 +103,9 @@ impl<W: Walk> PathState<W> {
             .collect();
         let told: Vec<&[StepEvent]> = (1..way.len()).map(events).collect();
         let explain = |(step, claim): (usize, Claim)| {
+            if let Some(sentences) = self.walk.reasons(&way[step].state, claim) {
+                return of_one_server(claim, step, sentences);
+            }
             let before = step.saturating_sub(1);
             let arrived = events(step).first().and_then(StepEvent::arriving);
             let asked = trial.zip(arrived).map(|(trial, it)| trial.asked(&clusters[before], it));
@@ -130,6 +133,17 @@ impl<W: Walk> PathState<W> {
     fn false_claims(&self) -> ClaimSet {
         let verdicts = self.walk.verdicts(&self.state).into_iter().filter(|it| !it.holds);
         ClaimSet::of(&Vec::from_iter(verdicts.filter_map(|it| claim_named(&it.claim))))
+    }
+}
+
+fn of_one_server(claim: Claim, step: usize, sentences: Vec<String>) -> Explanation {
+    Explanation {
+        claim: claim.name().to_owned(),
+        title: "The server takes a wrong step".to_owned(),
+        step,
+        sentences,
+        marks: Vec::new(),
+        decided_by: "model/checker/src/one_server/judge.rs".to_owned(),
     }
 }
 

@@ -9,7 +9,7 @@ use quorate_spec::property::step::commit_bound;
 use quorate_spec::{
     Body, Effects, Envelope, Input, Instant, Limit, Moment, Node, Outgoing, Protocol, Sound,
 };
-use quorate_testbed::server::narrate::{configuration, message};
+use quorate_testbed::server::narrate::{self, configuration, message};
 
 use super::proof_guards::meaning;
 
@@ -121,7 +121,7 @@ fn replay(step: &BrokenStep) -> (Instant, String, Outcome, Outcome) {
     let (now, what, taken) = match step.observed() {
         Observation::Step { moment, input, after, effects } => {
             protocol.step(&mut node, *moment, input.clone(), &mut correct);
-            (moment.now, happens(input), (after.clone(), (**effects).clone()))
+            (moment.now, narrate::input(input), (after.clone(), (**effects).clone()))
         }
         Observation::Poll { now, after, request } => {
             let room = |it: &Outgoing| match &it.message.body {
@@ -157,7 +157,7 @@ fn tell(step: BrokenStep) -> ViolationStory {
          election timeout of {} and {lease}.",
         millis(params.election_timeout.0),
     );
-    let earlier = step.recent().map(|(at, input)| [relative(*at, now), happens(input)]);
+    let earlier = step.recent().map(|(at, input)| [relative(*at, now), narrate::input(input)]);
     let inputs = earlier.chain([["this step".to_owned(), what]]).collect();
     let columns = [step.before(), &taken.0, &correct.0].map(|node| fields(node, now));
     let [before, after, should] = columns;
@@ -176,21 +176,6 @@ fn tell(step: BrokenStep) -> ViolationStory {
     let broken = claims.chain(guard).map(|row| row.map(str::to_owned)).collect();
     let in_proof = finding.guard.map(lines_of_guard).unwrap_or_default();
     ViolationStory { step, summary, inputs, states, effects, broken, in_proof }
-}
-
-fn happens(input: &Input) -> String {
-    match input {
-        Input::Tick => "a timer is due".to_owned(),
-        Input::Receive(envelope) => format!("n{} sends {}", envelope.from, message(envelope)),
-        Input::Persisted(id) => format!("the disk reports write {id}"),
-        Input::Propose { count } => format!("clients propose commands: {count}"),
-        Input::ChangeMembers(target) => format!("an operator asks for the members {target:?}"),
-        Input::SnapshotTaken { index } => format!("a snapshot up to {index} is complete"),
-        Input::SnapshotFailed { peer, .. } => format!("the snapshot for n{peer} has not arrived"),
-        Input::Campaign => "an operator asks for an election".to_owned(),
-        Input::TransferLeadership(to) => format!("an operator asks for a transfer to n{to}"),
-        Input::Read(_) => "a client reads".to_owned(),
-    }
 }
 
 fn fields(node: &Node, now: Instant) -> [(&'static str, String); 9] {

@@ -55,6 +55,11 @@ pub trait Walk: Send + Sync + 'static {
         Vec::new()
     }
 
+    /// Why this claim is false in this state, if the walk knows it without the other servers.
+    fn reasons(&self, _state: &Self::State, _claim: Claim) -> Option<Vec<String>> {
+        None
+    }
+
     /// The rules with which refused inputs can be found. `None` if they are unknown.
     fn trial(&self) -> Option<Trial> {
         None

@@ -26,6 +26,7 @@ pub fn rows(claim: Claim, Record { results, deep }: &Record) -> Vec<[String; 2]>
         ("constrains", joined(files, ", ")),
         ("details", entry.caveat.to_owned()),
         ("proved", sentence(claim)),
+        ("one server", super::one_server::sentence(claim)),
         ("at stake", at_stake(claim, holds.len() + fails.len())),
         ("holds in", named(&holds)),
         ("fails in", named(&fails)),

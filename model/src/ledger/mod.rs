@@ -8,6 +8,7 @@
 mod claim;
 mod machine;
 pub mod matrix;
+mod one_server;
 pub mod proved;
 pub mod report;
 pub mod results;
@@ -37,6 +38,7 @@ pub fn page(record: &Record) -> String {
         text::INTRODUCTION,
         text::NOT_CLAIMED,
         &proved::section(),
+        &one_server::section(),
         &Matrix::find(1).section(),
         text::ASSUMPTIONS,
         text::CLAIMS,

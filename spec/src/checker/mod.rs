@@ -102,6 +102,21 @@ impl Node {
         }
         by
     }
+
+    /// Raises the numbers of the writes, and of a leader's rounds of reads. Round 0 stands for no
+    /// round, and stays 0.
+    pub fn raise_counters(&mut self, writes: u64, rounds: u64) {
+        self.last_write.0 += writes;
+        self.unwritten.iter_mut().for_each(|write| write.id.0 += writes);
+        let Role::Leader(leadership) = &mut self.role else { return };
+        let raise = |round: &mut u64| *round += if *round > 0 { rounds } else { 0 };
+        raise(&mut leadership.round);
+        leadership.reads.iter_mut().for_each(|read| raise(&mut read.round));
+        for peer in leadership.peers.values_mut() {
+            raise(&mut peer.asked);
+            raise(&mut peer.heard.round);
+        }
+    }
 }
 
 impl Message {

@@ -73,6 +73,21 @@ impl Monitor {
         Ok(monitor)
     }
 
+    /// A monitor for a server that is already running, for models that keep the states themselves.
+    /// `pending` has the disk after each unreported write, oldest first. This checks nothing.
+    #[cfg(feature = "checker")]
+    #[must_use]
+    pub fn resume(
+        params: Params,
+        node: Node,
+        view: ReadView,
+        reported: Durable,
+        pending: impl IntoIterator<Item = (WriteId, Durable)>,
+    ) -> Monitor {
+        let pending = pending.into_iter().collect();
+        Monitor { params, node, view, reported, pending, last_vote: None, recent: VecDeque::new() }
+    }
+
     /// Checks a step. `after` and `effects` are what [`Protocol::step`](crate::Protocol::step) has made
     /// of the input.
     ///

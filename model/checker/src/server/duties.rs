@@ -61,7 +61,7 @@ pub fn at_rest(
 }
 
 /// The claims that a step at the instant `now` breaks by a neglected duty.
-pub(super) fn in_step(
+pub(crate) fn in_step(
     params: &Params,
     now: Instant,
     (before, input, after): (&Node, &Input, &Node),

@@ -16,6 +16,7 @@ use quorate_spec::{Envelope, NodeId, Rename};
 use quorate_testbed::server::Server;
 
 use crate::server::intern::{Interned, content_hash, internable};
+pub(crate) use crate::server::operation::make_requests_due;
 pub use crate::server::operation::{Operation, Pacing, Reaction, ServerModel};
 
 internable!(Server, signature);

@@ -297,7 +297,7 @@ impl<R: Rules> OperationRun<'_, R> {
         let params = self.machine.protocol.params;
         self.broken = self.broken.union(self.server.broken_on_disk(params));
         let Server { node, gate, .. } = &mut self.server;
-        rebase(node, &params, self.now);
+        make_requests_due(node, &params, self.now);
         if self.machine.clocks.is_none_or(|clocks| clocks.any_timer) {
             node.forget_election_timer(PRESENT);
         }
@@ -329,7 +329,7 @@ impl<R: Rules> OperationRun<'_, R> {
 
 /// Moves the node's clock from `now` back to the present, and makes every request due again: a
 /// heartbeat interval may pass at any moment. `duties` checks what the node sends before it has passed.
-fn rebase(node: &mut Node, params: &Params, now: Instant) {
+pub(crate) fn make_requests_due(node: &mut Node, params: &Params, now: Instant) {
     node.rebase(&Params { heartbeat_interval: Duration(0), ..*params }, now, PRESENT);
     let Some(leadership) = node.leadership() else { return };
     let probed = leadership.peers.iter().filter(|(_, peer)| peer.pace == Pace::Probe);

@@ -5,7 +5,8 @@ use std::fmt::Display;
 
 use quorate_spec::small::Set;
 use quorate_spec::{
-    AppendOutcome, Body, Configuration, EntryId, Envelope, Index, Log, Node, NodeId, Role, Snapshot,
+    AppendOutcome, Body, Configuration, EntryId, Envelope, Index, Input, Log, Node, NodeId, Role,
+    Snapshot,
 };
 
 /// The content of a message in a clause, without its sender and receiver.
@@ -68,6 +69,23 @@ pub fn message(envelope: &Envelope) -> String {
         Body::ReadIndexReply { token, index } => {
             format!("\"your read {token} is served at {index}\"")
         }
+    }
+}
+
+/// What happens to a server with this input, in a clause.
+#[must_use]
+pub fn input(input: &Input) -> String {
+    match input {
+        Input::Tick => "a timer is due".to_owned(),
+        Input::Receive(envelope) => format!("n{} sends {}", envelope.from, message(envelope)),
+        Input::Persisted(id) => format!("the disk reports write {id}"),
+        Input::Propose { count } => format!("clients propose commands: {count}"),
+        Input::ChangeMembers(target) => format!("an operator asks for the members {target:?}"),
+        Input::SnapshotTaken { index } => format!("a snapshot up to {index} is complete"),
+        Input::SnapshotFailed { peer, .. } => format!("the snapshot for n{peer} has not arrived"),
+        Input::Campaign => "an operator asks for an election".to_owned(),
+        Input::TransferLeadership(to) => format!("an operator asks for a transfer to n{to}"),
+        Input::Read(_) => "a client reads".to_owned(),
     }
 }
 

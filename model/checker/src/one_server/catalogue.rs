@@ -1,0 +1,379 @@
+//! The one-server checks.
+//!
+//! All inputs at once would make too many states. So each check takes the inputs of one job of the
+//! server, and follows it in one role. The step that leaves the role is judged, and another check
+//! goes on from there. The random runs combine all inputs.
+
+use quorate_spec::RoleName::{self, Candidate, Follower, Leader, PreCandidate};
+
+use super::bounds::Inputs::{self, *};
+use super::bounds::{OneServerCheck, TIMEOUT};
+use super::members::Clusters::{AnyChange, Joining, Joint, Random, Voters, WithOthers};
+
+/// The name that selects the checks of [`first`].
+pub const FAMILY: &str = "one-server";
+
+const ANY_ROLE: &[RoleName] = &[Follower, PreCandidate, Candidate, Leader];
+const CAMPAIGNS: &[RoleName] = &[Follower, PreCandidate, Candidate];
+
+const LEADER: OneServerCheck = OneServerCheck {
+    name: "",
+    about: "",
+    pinned: 0,
+    runs: 0,
+    clusters: Voters(3, 3),
+    inputs: Inputs::set(&[]),
+    last_inputs: Inputs::set(&[]),
+    is_new: false,
+    inherited: 0,
+    roles: &[Leader],
+    terms: 2,
+    entries: 2,
+    writes: 0,
+    reads: 0,
+    lease: false,
+    window: 1,
+    wait: TIMEOUT,
+    keeps_times: false,
+};
+
+const FOLLOWER: OneServerCheck =
+    OneServerCheck { clusters: Voters(2, 2), roles: &[Follower], ..LEADER };
+
+const RANDOM: OneServerCheck = OneServerCheck {
+    clusters: Random,
+    inputs: Inputs::set(&Inputs::GROUPS),
+    inherited: 2,
+    roles: ANY_ROLE,
+    terms: 5,
+    entries: 9,
+    writes: 4,
+    reads: 3,
+    lease: true,
+    window: 3,
+    wait: 1,
+    ..LEADER
+};
+
+/// The checks of `check` and of `check one-server`.
+const FIRST: &[OneServerCheck] = &[
+    OneServerCheck {
+        name: "one-server-random",
+        about: "Makes random runs with all inputs, in random clusters.",
+        pinned: 0,
+        runs: 1_200,
+        ..RANDOM
+    },
+    OneServerCheck {
+        name: "one-server-disk",
+        about: "Takes entries and snapshots as a follower while three writes are pending, and crashes.",
+        pinned: 0,
+        inputs: Inputs::set(&[Entries, Snapshots, Compactions, Reports]),
+        last_inputs: Inputs::set(&[Crashes]),
+        entries: 3,
+        writes: 3,
+        ..FOLLOWER
+    },
+    OneServerCheck {
+        name: "one-server-log",
+        about: "Takes the entries and snapshots of three terms, from an empty log on.",
+        pinned: 0,
+        inputs: Inputs::set(&[Entries, Snapshots, Compactions, Crashes, Strays]),
+        is_new: true,
+        terms: 3,
+        entries: 3,
+        ..FOLLOWER
+    },
+    OneServerCheck {
+        name: "one-server-join",
+        about: "Joins a cluster, learns of its promotion or removal, and may campaign.",
+        pinned: 0,
+        clusters: Joining,
+        inputs: Inputs::set(&[Entries, Snapshots, Compactions, Time, Crashes]),
+        last_inputs: Inputs::set(&[Timers, Transfers]),
+        terms: 1,
+        entries: 3,
+        ..FOLLOWER
+    },
+    OneServerCheck {
+        name: "one-server-members",
+        about: "Gets configurations from two leaders, loses some, and may campaign.",
+        pinned: 0,
+        clusters: AnyChange { voters: 2, servers: 2 },
+        inputs: Inputs::set(&[Entries, Snapshots, Compactions, Time]),
+        last_inputs: Inputs::set(&[Timers, Transfers, Crashes]),
+        entries: 3,
+        ..FOLLOWER
+    },
+    OneServerCheck {
+        name: "one-server-voter",
+        about: "Votes and campaigns while its writes are pending, and crashes.",
+        pinned: 0,
+        inputs: Inputs::set(&[
+            Timers,
+            Time,
+            VoteRequests,
+            VoteReplies,
+            Heartbeats,
+            Transfers,
+            Reports,
+            Crashes,
+        ]),
+        last_inputs: Inputs::set(&[Polls]),
+        inherited: 1,
+        roles: CAMPAIGNS,
+        terms: 3,
+        writes: 2,
+        ..LEADER
+    },
+    OneServerCheck {
+        name: "one-server-roles",
+        about: "Passes through all roles in a new cluster, with a read and a lease.",
+        pinned: 0,
+        clusters: Voters(1, 2),
+        inputs: Inputs::set(&[
+            Timers,
+            Time,
+            VoteRequests,
+            Grants,
+            Heartbeats,
+            Acks,
+            Reads,
+            ForwardedReads,
+            Transfers,
+            Polls,
+            Reports,
+            Crashes,
+        ]),
+        is_new: true,
+        roles: ANY_ROLE,
+        writes: 1,
+        reads: 1,
+        lease: true,
+        ..LEADER
+    },
+    OneServerCheck {
+        name: "one-server-forward",
+        about: "Forwards two reads to changing leaders, or answers them as leader.",
+        pinned: 0,
+        inputs: Inputs::set(&[
+            Timers,
+            Time,
+            Grants,
+            Heartbeats,
+            Acks,
+            Reads,
+            ForwardedReads,
+            Broadcasts,
+        ]),
+        roles: ANY_ROLE,
+        reads: 2,
+        ..LEADER
+    },
+    OneServerCheck {
+        name: "one-server-election",
+        about: "Counts votes and pre-votes among up to seven voters.",
+        pinned: 0,
+        clusters: WithOthers(1, 7),
+        inputs: Inputs::set(&[Timers, VoteReplies, Reports]),
+        last_inputs: Inputs::set(&[Polls, Heartbeats]),
+        roles: CAMPAIGNS,
+        writes: 1,
+        ..LEADER
+    },
+    OneServerCheck {
+        name: "one-server-commit",
+        about: "Commits its own entries and those of an earlier term, among up to seven voters.",
+        pinned: 0,
+        clusters: WithOthers(1, 7),
+        inputs: Inputs::set(&[Acks, Commands, Reports]),
+        last_inputs: Inputs::set(&[Broadcasts]),
+        inherited: 1,
+        entries: 4,
+        writes: 2,
+        ..LEADER
+    },
+    OneServerCheck {
+        name: "one-server-quorum",
+        about: "Keeps or loses its quorum and its lease, among up to seven voters.",
+        pinned: 0,
+        clusters: WithOthers(1, 7),
+        inputs: Inputs::set(&[Acks, Time]),
+        last_inputs: Inputs::set(&[Timers]),
+        lease: true,
+        ..LEADER
+    },
+    OneServerCheck {
+        name: "one-server-read",
+        about: "Confirms a read, among up to seven voters.",
+        pinned: 0,
+        clusters: WithOthers(1, 7),
+        inputs: Inputs::set(&[Acks, Reads, Broadcasts]),
+        reads: 1,
+        ..LEADER
+    },
+    OneServerCheck {
+        name: "one-server-reads",
+        about: "Has two reads beside a command.",
+        pinned: 0,
+        clusters: Voters(1, 3),
+        inputs: Inputs::set(&[Acks, Commands, Reads, ForwardedReads, Broadcasts]),
+        entries: 3,
+        reads: 2,
+        ..LEADER
+    },
+    OneServerCheck {
+        name: "one-server-joint-election",
+        about: "Counts votes in every joint configuration of up to seven servers.",
+        pinned: 0,
+        clusters: Joint(7),
+        inputs: Inputs::set(&[Timers, Grants]),
+        roles: CAMPAIGNS,
+        ..LEADER
+    },
+    OneServerCheck {
+        name: "one-server-joint",
+        about: "Leads every such configuration to its end, with a quorum and a lease.",
+        pinned: 0,
+        clusters: Joint(7),
+        inputs: Inputs::set(&[Acks]),
+        last_inputs: Inputs::set(&[Timers]),
+        entries: 3,
+        lease: true,
+        ..LEADER
+    },
+    OneServerCheck {
+        name: "one-server-joint-read",
+        about: "Confirms a read in every joint configuration of up to five servers.",
+        pinned: 0,
+        clusters: Joint(5),
+        inputs: Inputs::set(&[Acks, Reads, Broadcasts]),
+        inherited: 1,
+        entries: 3,
+        reads: 1,
+        ..LEADER
+    },
+    OneServerCheck {
+        name: "one-server-change",
+        about: "Gets any request for members: it changes, redirects, cancels, hands over and leaves.",
+        pinned: 0,
+        clusters: AnyChange { voters: 2, servers: 3 },
+        inputs: Inputs::set(&[Acks, Changes, Transfers]),
+        last_inputs: Inputs::set(&[Commands, Broadcasts, Timers]),
+        inherited: 1,
+        entries: 4,
+        ..LEADER
+    },
+    OneServerCheck {
+        name: "one-server-catch-up",
+        about: "Waits for a new voter while commands go on.",
+        pinned: 0,
+        clusters: AnyChange { voters: 1, servers: 2 },
+        inputs: Inputs::set(&[Replies, Changes, Commands]),
+        entries: 6,
+        ..LEADER
+    },
+    OneServerCheck {
+        name: "one-server-pace",
+        about: "Probes, streams and sends snapshots, whatever its follower answers.",
+        pinned: 0,
+        clusters: Voters(2, 2),
+        inputs: Inputs::set(&[Replies, Commands, Compactions, Polls]),
+        last_inputs: Inputs::set(&[VoteRequests, Heartbeats]),
+        inherited: 1,
+        entries: 6,
+        window: 2,
+        ..LEADER
+    },
+    OneServerCheck {
+        name: "one-server-transfer",
+        about: "Hands over with a lease, while its own disk or its successor stalls.",
+        pinned: 0,
+        clusters: Voters(2, 2),
+        inputs: Inputs::set(&[Replies, Commands, Transfers, Polls, Timers, Time, Reports]),
+        entries: 3,
+        writes: 1,
+        lease: true,
+        ..LEADER
+    },
+    OneServerCheck {
+        name: "one-server-successor",
+        about: "Hands over to one of two followers, gives up, and tries the other.",
+        pinned: 0,
+        inputs: Inputs::set(&[Acks, Commands, Transfers, Polls, Timers, Time]),
+        last_inputs: Inputs::set(&[Reads]),
+        entries: 3,
+        reads: 1,
+        lease: true,
+        ..LEADER
+    },
+    OneServerCheck {
+        name: "one-server-time",
+        about: "Runs every timer tick by tick.",
+        pinned: 0,
+        clusters: Voters(2, 2),
+        inputs: Inputs::set(&[Timers, Time, Grants, Heartbeats, Acks, Transfers, Polls]),
+        roles: ANY_ROLE,
+        lease: true,
+        wait: 1,
+        keeps_times: true,
+        ..LEADER
+    },
+];
+
+/// The checks that `check --all` adds.
+const MORE: &[OneServerCheck] = &[
+    OneServerCheck {
+        name: "one-server-random-more",
+        about: "Makes ten times as many random runs.",
+        pinned: 0,
+        runs: 12_000,
+        ..RANDOM
+    },
+    OneServerCheck {
+        name: "one-server-joint-more",
+        about: "Confirms a read in every joint configuration of up to seven servers.",
+        pinned: 0,
+        clusters: Joint(7),
+        inputs: Inputs::set(&[Acks, Reads, Broadcasts]),
+        reads: 1,
+        ..LEADER
+    },
+    OneServerCheck {
+        name: "one-server-change-more",
+        about: "Gets two changes in a row.",
+        pinned: 0,
+        clusters: AnyChange { voters: 2, servers: 3 },
+        inputs: Inputs::set(&[Acks, Changes]),
+        entries: 5,
+        ..LEADER
+    },
+    OneServerCheck {
+        name: "one-server-pace-more",
+        about: "Probes, streams and sends snapshots to two followers.",
+        pinned: 0,
+        inputs: Inputs::set(&[Replies, Commands, Compactions, Broadcasts]),
+        inherited: 1,
+        entries: 4,
+        window: 2,
+        ..LEADER
+    },
+];
+
+/// The checks of a first `check`.
+#[must_use]
+pub fn first() -> Vec<OneServerCheck> {
+    FIRST.to_vec()
+}
+
+/// The checks of `check --all`.
+#[must_use]
+pub fn all() -> Vec<OneServerCheck> {
+    [FIRST, MORE].concat()
+}
+
+/// The check with this name, or those of [`first`] for [`FAMILY`].
+#[must_use]
+pub fn named(name: &str) -> Vec<OneServerCheck> {
+    if name == FAMILY { first() } else { all().into_iter().filter(|it| it.name == name).collect() }
+}

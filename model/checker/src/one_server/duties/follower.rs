@@ -1,0 +1,99 @@
+//! How a server must answer a leader's entries and snapshots, and what it must learn from them.
+
+use quorate_spec::property::Claim;
+use quorate_spec::{AppendOutcome, Body, EntryId, Index, Message, Node};
+
+use super::{Breaches, ObservedStep};
+
+/// A server stops exactly if its leader contradicts an entry that the server knows to be committed.
+pub(super) fn stops(step: &ObservedStep, breaches: &mut Breaches) {
+    let (log, commit) = (step.before.log(), step.before.commit_index());
+    let differs =
+        |id: EntryId| id.index <= commit && log.term_at(id.index).is_some_and(|it| it != id.term);
+    let contradicts = step.leader_request().is_some_and(|(_, message)| match &message.body {
+        Body::AppendEntries { prev, entries, .. } => {
+            differs(*prev) || entries.ids(prev.index).any(differs)
+        }
+        Body::InstallSnapshot { snapshot } => differs(snapshot.last),
+        _ => false,
+    });
+    let does = match contradicts {
+        true => "goes on although its leader contradicts a committed entry",
+        false => "stops although nothing contradicts its committed entries",
+    };
+    breaches.require(
+        step.effects.fatal.is_some() == contradicts,
+        Claim::CommittedPrefixStable,
+        does,
+    );
+}
+
+pub(super) fn in_step(step: &ObservedStep, breaches: &mut Breaches) {
+    let ObservedStep { before, after, effects, .. } = *step;
+    let request = step.leader_request();
+    let is_stale = |(_, it): &(_, &Message)| {
+        let is_request =
+            matches!(it.body, Body::AppendEntries { .. } | Body::InstallSnapshot { .. });
+        is_request && it.term < before.current_term()
+    };
+    let (expected, commit) = match (request, step.message().filter(is_stale)) {
+        (Some((from, message)), _) => {
+            let (outcome, commit) = outcome(before, &message.body);
+            (Some((from, message.stamp, outcome)), commit)
+        }
+        (None, stale) => {
+            (stale.map(|(from, it)| (from, it.stamp, AppendOutcome::Stale)), before.commit_index())
+        }
+    };
+    // An early acknowledgement may precede the answer.
+    let answer = effects.send.iter().rev().find_map(|sent| match sent.message.body {
+        Body::AppendEntriesReply(outcome) => Some((sent.to, sent.message.stamp, outcome)),
+        _ => None,
+    });
+    let does = "does not tell a leader exactly how far their logs agree";
+    breaches.require(answer == expected, Claim::ReplicationProgress, does);
+
+    let learns = after.commit_index() == commit || (request.is_none() && before.is_leader());
+    breaches.require(
+        learns,
+        Claim::CommitProgress,
+        "does not learn exactly what its leader has committed",
+    );
+    let commits = (after.commit_index() > before.commit_index()).then(|| after.commit_index());
+    breaches.require(
+        effects.commit == commits,
+        Claim::CommitProgress,
+        "does not tell its driver of a commit",
+    );
+
+    let snapshot = request.and_then(|(_, message)| match &message.body {
+        Body::InstallSnapshot { snapshot } => Some(snapshot),
+        _ => None,
+    });
+    let lacks = snapshot
+        .filter(|it| it.last.index > before.commit_index() && !before.log().contains(it.last));
+    let does = "does not restore its state machine from exactly the snapshots that it lacks";
+    breaches.require(effects.install.as_ref() == lacks, Claim::SnapshotProgress, does);
+}
+
+/// The answer to a request of the server's leader, and the commit index after it.
+fn outcome(node: &Node, request: &Body) -> (AppendOutcome, Index) {
+    let (log, commit) = (node.log(), node.commit_index());
+    match request {
+        Body::AppendEntries { prev, entries, leader_commit } => {
+            if prev.index < log.base().index || log.term_at(prev.index) == Some(prev.term) {
+                let match_index = entries.last_index(prev.index);
+                let commit = commit.max(match_index.min(*leader_commit));
+                return (AppendOutcome::Accepted { match_index }, commit);
+            }
+            let possible = log.ids().filter(|id| id.index <= prev.index && id.term <= prev.term);
+            let hint = possible.last().unwrap_or(log.base());
+            (AppendOutcome::Conflict { prev_index: prev.index, hint }, commit)
+        }
+        Body::InstallSnapshot { snapshot } => {
+            let match_index = commit.max(snapshot.last.index);
+            (AppendOutcome::Accepted { match_index }, match_index)
+        }
+        _ => (AppendOutcome::Stale, commit),
+    }
+}

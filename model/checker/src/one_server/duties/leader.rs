@@ -1,0 +1,137 @@
+//! What a leader must make of its peers' answers: their progress, commits, reads, and its own removal.
+
+use quorate_spec::property::Claim;
+use quorate_spec::role::{Pace, Progress};
+use quorate_spec::{AppendOutcome, Body, Index, Input, Node, NodeId};
+
+use super::{Breaches, ObservedStep, reached};
+
+pub(super) fn in_step(step: &ObservedStep, breaches: &mut Breaches) {
+    let ObservedStep { before, after, .. } = *step;
+    for (id, is) in after.leadership().iter().flat_map(|it| &it.peers) {
+        let holds = match before.leadership().and_then(|was| was.peers.get(id)) {
+            Some(was) => progresses(step, *id, was, is),
+            None => {
+                (is.next_index, &is.pace, is.asked)
+                    == (before.log().last().index.next(), &Pace::Probe, 0)
+            }
+        };
+        let does = "does not update a peer's progress as its answers say";
+        breaches.require(holds, Claim::ReplicationProgress, does);
+    }
+    if let Some((was, is)) = step.leadership() {
+        let asks = is.reads.iter().all(|read| read.round <= is.round) && is.round >= was.round;
+        breaches.require(
+            asks,
+            Claim::ReadProgress,
+            "lets a read wait for a round that it does not ask for",
+        );
+    }
+    if before.is_leader() && before.current_term() == after.current_term() {
+        commits(step, breaches);
+    }
+    leaves(step, breaches);
+}
+
+/// Whether this answer is a conflict that the leader has to act on. A late one changes nothing.
+pub(super) fn moves_probe(peer: &Progress, outcome: AppendOutcome) -> bool {
+    let AppendOutcome::Conflict { prev_index, .. } = outcome else { return false };
+    match peer.pace {
+        Pace::Probe => prev_index.next() == peer.next_index,
+        Pace::Replicate(_) => prev_index > peer.match_index,
+        Pace::Snapshot(_) => false,
+    }
+}
+
+fn progresses(step: &ObservedStep, id: NodeId, was: &Progress, is: &Progress) -> bool {
+    let same_place = is.next_index == was.next_index;
+    let paced = match step.answer_of(id).map(|(_, outcome)| outcome) {
+        Some(AppendOutcome::Accepted { .. }) => match (&was.pace, &is.pace) {
+            (Pace::Snapshot(index), _) if is.match_index < *index => is.pace == was.pace,
+            (Pace::Replicate(sent), Pace::Replicate(open)) => {
+                sent.iter().filter(|last| **last > is.match_index).eq(open)
+            }
+            _ => is.pace == Pace::Replicate(Vec::new()),
+        },
+        Some(outcome @ AppendOutcome::Conflict { hint, .. }) if moves_probe(was, outcome) => {
+            let log = step.before.log();
+            let agrees = log.contains(hint);
+            let is_later = log.term_at(hint.index) > Some(hint.term);
+            let possible = if is_later { hint.index.previous() } else { hint.index };
+            let next = possible.max(was.match_index).next().min(was.next_index);
+            is.pace == Pace::Probe
+                && if agrees { is.next_index == next } else { is.next_index <= next }
+        }
+        _ => match *step.input {
+            Input::SnapshotFailed { peer, index }
+                if peer == id && was.pace == Pace::Snapshot(index) =>
+            {
+                is.pace == Pace::Probe && same_place
+            }
+            _ => is.pace == was.pace && same_place,
+        },
+    };
+    paced && is.match_index == matched(step, id) && is.asked == was.asked
+}
+
+/// What the peer has acknowledged, this step included.
+fn matched(step: &ObservedStep, id: NodeId) -> Index {
+    let Some(peer) = step.before.leadership().and_then(|it| it.peers.get(&id)) else {
+        return Index::ZERO;
+    };
+    match step.answer_of(id) {
+        Some((_, AppendOutcome::Accepted { match_index })) => peer.match_index.max(match_index),
+        _ => peer.match_index,
+    }
+}
+
+/// After each acknowledgement and each report, a leader commits what a quorum has.
+fn commits(step: &ObservedStep, breaches: &mut Breaches) {
+    let ObservedStep { before, input, after, .. } = *step;
+    let accepts =
+        |id: &NodeId| matches!(step.answer_of(*id), Some((_, AppendOutcome::Accepted { .. })));
+    let counts = match input {
+        Input::Persisted(id) => before.unwritten().iter().any(|write| write.id <= *id),
+        _ => before.leadership().is_some_and(|it| it.peers.keys().any(accepts)),
+    };
+    let held = counts.then(|| reached(before, after.durable_index(), |id| matched(step, id)));
+    let own = held.flatten().filter(|at| before.log().term_at(*at) == Some(before.current_term()));
+    let holds = own.is_none_or(|at| after.commit_index() >= at);
+    breaches.require(holds, Claim::CommitProgress, "does not commit what a quorum has");
+}
+
+/// Within its term, a leader steps down only at a tick or after its removal. After its removal, it hands
+/// over to a voter with its whole log: to the target of its transfer, if it can.
+fn leaves(step: &ObservedStep, breaches: &mut Breaches) {
+    let ObservedStep { before, input, after, effects, .. } = *step;
+    let (at, members) = before.log().latest_configuration();
+    let is_removed = !members.is_voter(before.id()) && at <= after.commit_index();
+    let leadership = before.leadership().filter(|_| before.current_term() == after.current_term());
+    if leadership.is_some() && *input != Input::Tick {
+        let does = "does not lead exactly until its removal is committed";
+        breaches.require(after.is_leader() != is_removed, Claim::ReconfigCompletes, does);
+    }
+    let has_all =
+        |id: &NodeId| members.is_voter(*id) && matched(step, *id) == before.log().last().index;
+    let heir = leadership.filter(|_| is_removed).and_then(|leadership| {
+        let target = leadership.transfer.map(|transfer| transfer.to).filter(has_all);
+        target.or(step.message().map(|(from, _)| from).filter(has_all))
+    });
+    let told = effects.send.iter().filter(|sent| sent.message.body == Body::TimeoutNow);
+    let does = "does not hand over to the right voter as it leaves";
+    breaches.require(told.map(|sent| sent.to).eq(heir), Claim::TransferProgress, does);
+}
+
+/// A read that a quorum has confirmed waits no longer than for its entry.
+pub(super) fn at_rest(node: &Node, breaches: &mut Breaches) {
+    let Some(leadership) = node.leadership() else { return };
+    let heard = |id: NodeId| leadership.peers.get(&id).map_or(0, |peer| peer.heard.round);
+    let confirmed = reached(node, u64::MAX, heard).unwrap_or(0);
+    let waits =
+        leadership.reads.iter().any(|it| it.round <= confirmed && it.index <= node.commit_index());
+    breaches.require(
+        !waits,
+        Claim::ReadProgress,
+        "does not answer a read that a quorum has confirmed",
+    );
+}

@@ -1,0 +1,138 @@
+//! What a request to a peer must contain, and what making it may change.
+//!
+//! `server::duties` says when a request is due.
+
+use quorate_spec::property::Claim;
+use quorate_spec::role::{Leadership, Pace, Progress};
+use quorate_spec::{Body, Index, Limit, Node, NodeId, Outgoing, Params, Role, Snapshot, Stamp};
+use quorate_testbed::server::PRESENT;
+
+use super::Breaches;
+use super::disk::waits_for_term_only;
+
+/// A call of `poll_transmit` at the present instant.
+pub(in crate::one_server) struct ObservedPoll<'a> {
+    pub(in crate::one_server) params: &'a Params,
+    pub(in crate::one_server) before: &'a Node,
+    pub(in crate::one_server) peer: NodeId,
+    pub(in crate::one_server) room: Limit,
+    pub(in crate::one_server) after: &'a Node,
+    pub(in crate::one_server) request: Option<&'a Outgoing>,
+}
+
+/// The duties that this poll neglects.
+pub(in crate::one_server) fn in_poll(poll: &ObservedPoll) -> Breaches {
+    let ObservedPoll { before, peer, after, request, .. } = *poll;
+    let mut breaches = Breaches::default();
+    let claim = match before.role() {
+        Role::Follower { .. } => Claim::ReadProgress,
+        Role::PreCandidate(_) | Role::Candidate(_) => Claim::ElectionProgress,
+        Role::Leader(_) => Claim::ReplicationProgress,
+    };
+    let Some(request) = request else {
+        let same = before == after || ends_turn(before, after);
+        breaches.require(same, claim, "changes its state without making a request");
+        return breaches;
+    };
+    let timers = |it: &Node| (it.election_deadline(), it.promised_until(), it.unwritten().to_vec());
+    breaches.require(timers(before) == timers(after), claim, "moves a timer by making a request");
+    let is_addressed = (request.to, request.message.term) == (peer, before.current_term());
+    let does = "lets a request wait for another write than that of its term";
+    breaches.require(is_addressed && waits_for_term_only(after, request), claim, does);
+    let (body, last) = (&request.message.body, before.log().last());
+    let holds = match (before.role(), after.role()) {
+        (Role::Follower { .. }, is @ Role::Follower { .. }) => {
+            let mut forwards = before.forwards().to_vec();
+            let asked =
+                forwards.iter_mut().find(|read| *body == Body::ReadIndex { token: read.token });
+            let is_known = asked.map(|read| read.asked = Some((peer, PRESENT))).is_some();
+            is_known && forwards == after.forwards() && is == before.role()
+        }
+        (Role::PreCandidate(was), Role::PreCandidate(is))
+        | (Role::Candidate(was), Role::Candidate(is)) => {
+            let mut campaign = was.clone();
+            campaign.asked.insert(peer, PRESENT);
+            let expected = match before.role() {
+                Role::PreCandidate(_) => Body::PreVote { last, round: was.round },
+                _ => Body::RequestVote { last, handover: was.handover },
+            };
+            campaign == *is && *body == expected
+        }
+        (Role::Leader(was), Role::Leader(is)) => {
+            of_leader(poll, request, was, &mut breaches).is_some_and(|expected| expected == *is)
+        }
+        _ => false,
+    };
+    breaches.require(holds, claim, "does not make and record the request that is due");
+    breaches
+}
+
+/// Whether a leader only notes that a TimeoutNow comes next again.
+fn ends_turn(before: &Node, after: &Node) -> bool {
+    let mut expected = before.leadership().cloned();
+    expected.iter_mut().flat_map(|it| &mut it.transfer).for_each(|transfer| transfer.told = false);
+    expected.is_some() && expected.as_ref() == after.leadership()
+}
+
+/// Checks a leader's request, and returns the state in which it must leave the leader.
+fn of_leader(
+    poll: &ObservedPoll,
+    request: &Outgoing,
+    was: &Leadership,
+    breaches: &mut Breaches,
+) -> Option<Leadership> {
+    let ObservedPoll { params, before, peer, room, .. } = *poll;
+    let (mut expected, log, body) = (was.clone(), before.log(), &request.message.body);
+    let progress = expected.peers.get_mut(&peer)?;
+    let transfer = expected.transfer.as_mut().filter(|transfer| transfer.to == peer);
+    let tells = transfer.is_some_and(|transfer| {
+        transfer.told = !transfer.told && progress.match_index == log.last().index;
+        transfer.told
+    });
+    let does = "does not alternate TimeoutNow and heartbeats to exactly the target of its transfer";
+    breaches.require(tells == (*body == Body::TimeoutNow), Claim::TransferProgress, does);
+    if tells {
+        expected.handed_over = true;
+        return Some(expected);
+    }
+    let stamp = Stamp { round: was.round, sent: params.lease.map(|_| PRESENT) };
+    let does = "does not stamp a request with its latest round of reads and the present time";
+    breaches.require(request.message.stamp == stamp, Claim::ConfirmationSound, does);
+    let is_compacted = progress.next_index <= log.base().index;
+    let holds = if is_compacted && room.entries > 0 && !matches!(progress.pace, Pace::Snapshot(_)) {
+        progress.pace = Pace::Snapshot(log.base().index);
+        let snapshot = Snapshot::new(log.base(), log.all_configurations().next()?.1.clone());
+        *body == Body::InstallSnapshot { snapshot }
+    } else {
+        let prev = progress.next_index.previous().max(log.base().index);
+        let count = if is_compacted { 0 } else { take_entries(poll, progress) };
+        has_entries(before, body, prev, count)
+    };
+    (progress.sent_at, progress.asked) = (Some(PRESENT), was.round);
+    holds.then_some(expected)
+}
+
+/// How many entries leave: all that fit, if the window is open. Records them in the window.
+fn take_entries(poll: &ObservedPoll, progress: &mut Progress) -> u64 {
+    let unsent = poll.before.log().last().index.next().0.saturating_sub(progress.next_index.0);
+    let count = unsent.min(poll.room.entries);
+    match &mut progress.pace {
+        Pace::Probe if progress.sent_at.is_none() => count,
+        Pace::Replicate(sent) if sent.len() < poll.params.max_in_flight && count > 0 => {
+            progress.next_index.0 += count;
+            sent.push(progress.next_index.previous());
+            count
+        }
+        _ => 0,
+    }
+}
+
+/// Whether the request has so many of the leader's entries after `after`, and its commit index.
+fn has_entries(leader: &Node, request: &Body, after: Index, count: u64) -> bool {
+    let Body::AppendEntries { prev, entries, leader_commit } = request else { return false };
+    let (log, last) = (leader.log(), Index(after.0 + count));
+    let configurations = log.configurations().filter(|(at, _)| after < *at && *at <= last);
+    log.known(after, last).eq([*prev].into_iter().chain(entries.ids(prev.index)))
+        && configurations.eq(&entries.configurations)
+        && *leader_commit == leader.commit_index()
+}

@@ -1,0 +1,199 @@
+//! States for each timer which events must move it. No other event may.
+//!
+//! | timer | is set by | to |
+//! |---|---|---|
+//! | election | a start, a leader's request, a granted vote, a new campaign, stepping down, its own end | `E` and a random part |
+//! | promise | a start, a leader's request | `E` |
+//! | a peer's contact | its vote, its answer in this term | now |
+//! | a peer's promise | its answer to a request of this term | the time of that request |
+//! | a peer's heartbeat | a request to it | one interval |
+//! | | a conflict, a transfer to it, its catching up in that transfer | now |
+//! | | a commit, if the peer keeps up | a hundredth of an interval, at most |
+//! | transfer | the operator's request | `E` |
+//! | a pending write | the leader that issues it | `E` |
+//! | a request for a vote or a read | that request | one interval |
+
+use quorate_spec::property::Claim;
+use quorate_spec::role::{Leadership, Pace, Progress};
+use quorate_spec::{
+    AppendOutcome, Duration, Input, Instant, Node, NodeId, Params, Protocol, Role, Rules,
+};
+use quorate_testbed::server::PRESENT;
+
+use super::leader::moves_probe;
+use super::{Breaches, ObservedStep, has_committed, reached};
+use crate::one_server::state::MOMENT;
+
+const NEVER: Instant = Instant(u64::MAX);
+
+/// When an election timer ends that starts now.
+fn timeout(params: &Params) -> Instant {
+    PRESENT.after(params.election_timeout).after(Duration(MOMENT.draw % params.election_jitter.0))
+}
+
+/// The duties that a server neglects that has just started.
+pub(in crate::one_server) fn at_start(params: &Params, node: &Node) -> Breaches {
+    let mut breaches = Breaches::default();
+    let timers = (node.promised_until(), node.election_deadline());
+    let starts = timers == (PRESENT.after(params.election_timeout), timeout(params));
+    breaches.require(starts, Claim::ElectionProgress, "starts with wrong timers");
+    breaches
+}
+
+pub(super) fn in_step(step: &ObservedStep, breaches: &mut Breaches) {
+    let ObservedStep { params, before, input, after, .. } = *step;
+    let (hears, promised) = (step.leader_request().is_some(), before.promised_until());
+    let promise =
+        if hears { promised.max(PRESENT.after(params.election_timeout)) } else { promised };
+    let does = "moves its promise not to vote, other than by a timeout after a leader's request";
+    breaches.require(after.promised_until() == promise, Claim::PromiseKept, does);
+
+    let fires = *input == Input::Tick && before.election_deadline() <= PRESENT;
+    let (deadline, does) =
+        match hears || fires || before.is_leader() || step.grants_vote() || step.campaigns() {
+            true => (timeout(params).max(promise), "does not restart its election timer"),
+            false => (before.election_deadline(), "moves its election timer without a cause"),
+        };
+    let holds = after.is_leader() || after.election_deadline() == deadline;
+    breaches.require(holds, Claim::ElectionProgress, does);
+
+    if let Some(is) = after.campaign() {
+        let was = before.campaign().filter(|_| !step.campaigns());
+        let holds =
+            was.map_or(is.asked.is_empty() && is.round == PRESENT, |was| was.asked == is.asked);
+        breaches.require(holds, Claim::ElectionProgress, "moves the time of a request for a vote");
+    }
+    let kept = after.forwards().iter().all(|is| {
+        let was = before.forwards().iter().find(|was| was.token == is.token);
+        is.asked == was.and_then(|was| was.asked)
+    });
+    breaches.require(kept, Claim::ReadProgress, "moves the time of a request for a read");
+
+    let due_by = after.is_leader().then(|| PRESENT.after(params.election_timeout));
+    let kept = after.unwritten().iter().all(|is| {
+        let was = before.unwritten().iter().find(|was| was.id == is.id);
+        is.due_by == was.map_or(due_by, |was| was.due_by)
+    });
+    let does = "gives a write another deadline than a timeout after a leader issued it";
+    breaches.require(kept, Claim::CheckQuorumSoundness, does);
+
+    if let Some(is) = after.leadership() {
+        transfer(step, is, breaches);
+        is.peers.iter().for_each(|(id, peer)| of_peer(step, *id, peer, breaches));
+    }
+}
+
+fn transfer(step: &ObservedStep, is: &Leadership, breaches: &mut Breaches) {
+    let was = step.before.leadership();
+    let (expected, does) = match (was.and_then(|was| was.transfer), step.input) {
+        (Some(was), Input::Tick) if was.deadline <= PRESENT => {
+            (None, "does not give up a transfer at its deadline")
+        }
+        (Some(was), _) => (
+            Some((was.to, was.deadline)),
+            "changes or ends a transfer before its deadline has ended it",
+        ),
+        (None, Input::TransferLeadership(to)) if step.effects.refused.is_empty() => {
+            let deadline = PRESENT.after(step.params.election_timeout);
+            (Some((*to, deadline)), "does not begin the transfer, with a deadline of one timeout")
+        }
+        (None, _) => (None, "begins a transfer that nobody has asked for"),
+    };
+    breaches.require(
+        is.transfer.map(|it| (it.to, it.deadline)) == expected,
+        Claim::TransferProgress,
+        does,
+    );
+    let told = |it: &Leadership| (it.handed_over, it.transfer.is_some_and(|it| it.told));
+    let (handed_over, had_told) = was.map_or((false, false), told);
+    let holds = told(is) == (handed_over, had_told && is.transfer.is_some());
+    breaches.require(holds, Claim::TransferProgress, "loses track of its TimeoutNow");
+}
+
+fn of_peer(step: &ObservedStep, id: NodeId, is: &Progress, breaches: &mut Breaches) {
+    let Some(was) = step.before.leadership().and_then(|was| was.peers.get(&id)) else {
+        let is_new = is.sent_at.is_none() && is.last_contact.is_none_or(|at| at == PRESENT);
+        return breaches.require(is_new, Claim::ReplicationProgress, "gives a new peer old timers");
+    };
+    let answer = step.answer_of(id);
+    let contact = answer.map_or(was.last_contact, |_| Some(PRESENT));
+    let does = "does not count exactly the answers of its term as contact";
+    breaches.require(is.last_contact == contact, Claim::CheckQuorumSoundness, does);
+
+    let confirms = answer.filter(|(_, outcome)| *outcome != AppendOutcome::Stale);
+    let stamp = confirms.map_or(was.heard, |(message, _)| message.stamp);
+    let heard = (was.heard.round.max(stamp.round), was.heard.sent.max(stamp.sent));
+    let does = "does not record exactly the latest request that a peer has answered";
+    breaches.require((is.heard.round, is.heard.sent) == heard, Claim::ConfirmationSound, does);
+
+    let last = step.before.log().last().index;
+    let transfers = [step.before, step.after].map(|node| Some(node.leadership()?.transfer?.to));
+    let catches_up = was.match_index < last && is.match_index == last;
+    let is_told = transfers[1] == Some(id) && (transfers[0].is_none() || catches_up);
+    let commits = step.after.commit_index() > step.before.commit_index();
+    let interval = step.params.heartbeat_interval.0;
+    let (sent_at, does) = if is_told || answer.is_some_and(|(_, it)| moves_probe(was, it)) {
+        (None, "lets a request wait that is due at once")
+    } else if commits && matches!(is.pace, Pace::Replicate(_)) {
+        let soon = Instant(PRESENT.0 - (interval - interval / 100));
+        (was.sent_at.min(Some(soon)), "does not announce a commit before the next heartbeat")
+    } else {
+        (was.sent_at, "moves a peer's next heartbeat without a cause")
+    };
+    breaches.require(is.sent_at == sent_at, Claim::ReplicationProgress, does);
+}
+
+pub(super) fn at_rest(protocol: &Protocol<impl Rules>, node: &Node, breaches: &mut Breaches) {
+    // A request that is due would hide all later timers.
+    let mut has_sent = node.clone();
+    protocol.recipients(node).into_iter().for_each(|peer| has_sent.set_request_time(peer, PRESENT));
+    let wakes = [node, &has_sent].into_iter().all(|node| {
+        protocol.next_deadline(node).max(PRESENT)
+            == first_timer(&protocol.params, node).max(PRESENT)
+    });
+    let claim = if node.is_leader() { Claim::ReplicationProgress } else { Claim::ElectionProgress };
+    breaches.require(wakes, claim, "does not wake its driver exactly when its first timer ends");
+
+    let holds = protocol.read_view(node).lease_until == lease_end(&protocol.params, node);
+    let does = "does not hold exactly the lease that a quorum has promised";
+    breaches.require(holds, Claim::ConfirmationSound, does);
+}
+
+/// When the first timer of the server ends.
+fn first_timer(params: &Params, node: &Node) -> Instant {
+    let again = |at: Option<Instant>| at.map_or(PRESENT, |at| at.after(params.heartbeat_interval));
+    let configuration = node.log().configuration();
+    let mut timers = Vec::new();
+    match node.role() {
+        Role::Follower { leader } => {
+            let asked = node.forwards().iter().filter(|_| leader.is_some()).map(|it| it.asked);
+            let asked = asked.map(|it| it.filter(|(to, _)| Some(*to) == *leader));
+            timers.extend(asked.map(|it| again(it.map(|(_, at)| at))));
+        }
+        Role::PreCandidate(campaign) | Role::Candidate(campaign) => {
+            let open = configuration.all_voters();
+            let open = open.filter(|id| *id != node.id() && !campaign.granted.contains(id));
+            timers.extend(open.map(|id| again(campaign.asked.get(&id).copied())));
+        }
+        Role::Leader(Leadership { peers, round, reads, transfer, .. }) => {
+            for (id, peer) in peers {
+                let votes = configuration.is_voter(*id);
+                let confirms = reads.iter().any(|read| votes || read.forwarded_by == Some(*id));
+                timers.push(again(peer.sent_at.filter(|_| !confirms || peer.asked >= *round)));
+            }
+            let contact = reached(node, Some(NEVER), |id| peers.get(&id)?.last_contact).flatten();
+            timers.push(contact.map_or(PRESENT, |at| at.after(params.election_timeout)));
+            timers.extend(node.unwritten().iter().filter_map(|write| write.due_by));
+            timers.extend(transfer.map(|transfer| transfer.deadline));
+        }
+    }
+    timers.extend((!node.is_leader()).then(|| node.election_deadline()));
+    timers.into_iter().min().unwrap_or(NEVER)
+}
+
+fn lease_end(params: &Params, node: &Node) -> Option<Instant> {
+    let stays = |it: &&Leadership| it.transfer.is_none() && !it.handed_over;
+    let leadership = node.leadership().filter(stays).filter(|_| has_committed(node))?;
+    let promised = reached(node, Some(NEVER), |id| leadership.peers.get(&id)?.heard.sent)??;
+    Some(promised.after(params.lease?.duration))
+}

@@ -1,0 +1,282 @@
+//! Takes an action, and judges it: by the [`Monitor`] of a node with `--verify`, by the duties, and by
+//! taking it again with large numbers.
+
+use std::hash::Hash;
+use std::panic::{AssertUnwindSafe, catch_unwind};
+
+use quorate_spec::monitor::{BrokenStep, Monitor};
+use quorate_spec::property::release::vote_in;
+use quorate_spec::property::step::broken_by_restart;
+use quorate_spec::property::{Claim, ClaimSet};
+use quorate_spec::{Effects, Envelope, Input, Instant, Limit, Node, NodeId, Outgoing};
+use quorate_testbed::server::{PRESENT, ServerDisk};
+
+use super::duties::{self, Breaches, ObservedStep};
+use super::inputs::Action;
+use super::members::ME;
+use super::shift::Shift;
+use super::state::{MOMENT, Model, State, quick_hash};
+use super::witness::Witnesses;
+use crate::server::duties as slice_duties;
+use crate::server::make_requests_due;
+
+/// The claims that concern several servers at once. A one-server check cannot break them.
+const OF_CLUSTERS: [Claim; 16] = [
+    Claim::ElectionSafety,
+    Claim::EntryIdentity,
+    Claim::LogMatching,
+    Claim::LeaderCompleteness,
+    Claim::StateMachineSafety,
+    Claim::VoteOncePerTerm,
+    Claim::MatchIndexSound,
+    Claim::CommittedIsDurable,
+    Claim::QuorumLog,
+    Claim::SnapshotCommitted,
+    Claim::QuorumIntersection,
+    Claim::NonDisruption,
+    Claim::StableLeader,
+    Claim::NoDeadlock,
+    Claim::LinearizableRead,
+    Claim::LeaseExclusive,
+];
+
+/// The claims that the one-server checks judge. Of a claim about progress, they judge only the duties.
+pub const CLAIMS: ClaimSet = {
+    let (mut claims, mut at) = (ClaimSet::of(&Claim::ALL), 0);
+    while at < OF_CLUSTERS.len() {
+        claims = claims.without(OF_CLUSTERS[at]);
+        at += 1;
+    }
+    claims
+};
+
+/// A claim that a step has broken.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Finding {
+    /// The claim.
+    pub claim: Claim,
+    /// What the server does wrong, in a sentence. Empty if the claim's own sentence says it.
+    pub why: String,
+    /// The guard of the proof that does not hold, if the [`Monitor`] has found Refines broken.
+    pub guard: Option<&'static str>,
+}
+
+/// The result of an action.
+#[derive(Default)]
+pub(super) struct Outcome {
+    /// The state afterwards. None if nothing has changed, or if the server has stopped.
+    pub(super) next: Option<State>,
+    /// The effects. A request from a poll is among the messages.
+    pub(super) effects: Effects,
+    pub(super) findings: Vec<Finding>,
+    pub(super) witnesses: Witnesses,
+}
+
+impl Outcome {
+    fn monitored<T>(&mut self, verdict: Result<T, Box<BrokenStep>>) {
+        if let Err(step) = verdict {
+            self.broken(step.finding().claims, step.finding().guard);
+        }
+    }
+
+    fn broken(&mut self, claims: ClaimSet, guard: Option<&'static str>) {
+        self.findings.extend(claims.iter().map(|claim| {
+            let guard = guard.filter(|_| claim == Claim::Refines);
+            let why =
+                guard.map(|guard| format!("The step breaks the guard `{guard}` of the proof."));
+            Finding { claim, why: why.unwrap_or_default(), guard }
+        }));
+    }
+
+    fn neglected(&mut self, breaches: Breaches) {
+        self.findings.extend(breaches.0.into_iter().map(Finding::from));
+    }
+}
+
+impl From<slice_duties::Breach> for Finding {
+    fn from(breach: slice_duties::Breach) -> Finding {
+        Finding { claim: breach.claim, why: format!("n{ME} {}.", breach.does), guard: None }
+    }
+}
+
+/// Takes and judges the actions of one state.
+pub(super) struct Judge<'a> {
+    model: &'a Model,
+    state: &'a State,
+    /// A monitor in this state. Most inputs change nothing, and leave it as it is.
+    spare: Option<Monitor>,
+    /// A hash of the state, which varies the shifts.
+    seed: u64,
+}
+
+impl<'a> Judge<'a> {
+    pub(super) fn new(model: &'a Model, state: &'a State) -> Judge<'a> {
+        Judge { model, state, spare: None, seed: quick_hash(state) }
+    }
+
+    /// Takes the action. If the check has no pending writes, the disk then reports at once.
+    pub(super) fn take(&mut self, action: &Action) -> Outcome {
+        let mut outcome = self.take_alone(action);
+        if *action == Action::Broadcast {
+            for peer in self.model.protocol.recipients(&self.state.node) {
+                self.take_next(&mut outcome, &Action::Poll(peer, 2));
+            }
+        }
+        // A report may make a leader write again, but only its no-op or its next configuration.
+        for _ in 0..if self.model.check.writes == 0 { 4 } else { 0 } {
+            let pending = outcome.next.as_ref().map_or(0, |next| next.disk.pending.len());
+            if pending > 0 {
+                self.take_next(&mut outcome, &Action::Report(pending));
+            }
+        }
+        outcome
+    }
+
+    /// Adds a further action to an outcome.
+    fn take_next(&self, outcome: &mut Outcome, action: &Action) {
+        let state = outcome.next.as_ref().unwrap_or(self.state);
+        let seed = self.seed.wrapping_add(outcome.effects.send.len() as u64);
+        let more = Judge { model: self.model, state, spare: None, seed }.take_alone(action);
+        outcome.next = more.next.or(outcome.next.take());
+        outcome.effects.send.extend(more.effects.send);
+        outcome.effects.reads.extend(more.effects.reads);
+        outcome.findings.extend(more.findings);
+        outcome.witnesses.add(more.witnesses);
+    }
+
+    /// The shift for the step with this input.
+    fn shift(&self, before: &Node, input: &impl Hash, after: &Node) -> Option<Shift> {
+        Shift::choose(self.seed ^ quick_hash(input), before, after)
+    }
+
+    /// A step must accept every input, so a panic breaks Refines.
+    fn take_alone(&mut self, action: &Action) -> Outcome {
+        catch_unwind(AssertUnwindSafe(|| self.perform(action))).unwrap_or_else(|_| {
+            let why = "The step or its check panics.".to_owned();
+            let findings = vec![Finding { claim: Claim::Refines, why, guard: None }];
+            Outcome { findings, ..Outcome::default() }
+        })
+    }
+
+    fn perform(&mut self, action: &Action) -> Outcome {
+        let (mut outcome, mut now) = (Outcome::default(), PRESENT);
+        let next = match action {
+            Action::Step(input) => self.step(input, 0, &mut outcome),
+            Action::Report(writes) => {
+                self.step(&Input::Persisted(self.state.write_id(*writes)), *writes, &mut outcome)
+            }
+            Action::Poll(peer, entries) => {
+                self.poll(*peer, Limit { entries: *entries }, &mut outcome)
+            }
+            Action::Broadcast => None,
+            Action::Crash(kept) => Some(self.crash(*kept, &mut outcome)),
+            Action::Wait(ticks) => {
+                now = Instant(PRESENT.0 + ticks);
+                Some(self.state.clone())
+            }
+        };
+        outcome.next = next.map(|mut next| {
+            self.model.normalize(&mut next.node, now);
+            next
+        });
+        outcome
+    }
+
+    fn monitor(&mut self) -> Monitor {
+        let (protocol, State { node, disk }) = (&self.model.protocol, self.state);
+        self.spare.take().unwrap_or_else(|| {
+            let (view, reported) = (protocol.read_view(node), disk.reported.clone());
+            Monitor::resume(protocol.params, node.clone(), view, reported, self.state.later_disks())
+        })
+    }
+
+    /// `reported` is the number of pending writes that the input reports.
+    fn step(&mut self, input: &Input, reported: usize, outcome: &mut Outcome) -> Option<State> {
+        let (protocol, State { node: before, disk }) = (&self.model.protocol, self.state);
+        let (mut after, mut effects) = (before.clone(), Effects::default());
+        protocol.step(&mut after, MOMENT, input.clone(), &mut effects);
+        let params = &protocol.params;
+        let step = ObservedStep { params, before, input, after: &after, effects: &effects };
+        let mut changes = false;
+        if effects.fatal.is_none() {
+            let mut monitor = self.monitor();
+            let verdict = monitor.step(MOMENT, input.clone(), &after, &effects);
+            changes = after != *before || effects.persist.is_some() || reported > 0;
+            if !changes && verdict.is_ok() && !effects.send.iter().any(is_vote) {
+                self.spare = Some(monitor);
+            }
+            outcome.monitored(verdict);
+            let neglected =
+                slice_duties::in_step(params, PRESENT, (before, input, &after), &effects);
+            outcome.broken(neglected, None);
+            let published = effects.publish.unwrap_or_else(|| protocol.read_view(before));
+            if published != protocol.read_view(&after) {
+                outcome.broken(ClaimSet::of(&[Claim::PublishedInTime]), None);
+            }
+        }
+        outcome.neglected(duties::in_step(&step));
+        if let Some(shift) = self.shift(before, input, &after) {
+            outcome.findings.extend(shift.step(protocol, &step));
+        }
+        let next = changes.then(|| {
+            outcome.witnesses = Witnesses::of(&step);
+            let mut pending = disk.pending[reported..].to_vec();
+            pending.extend(effects.persist.as_ref().map(|persist| persist.write.clone()));
+            ServerDisk { reported: disk.recovered(reported), pending }
+        });
+        outcome.effects = effects;
+        next.map(|disk| State { node: after, disk })
+    }
+
+    fn poll(&mut self, peer: NodeId, room: Limit, outcome: &mut Outcome) -> Option<State> {
+        let (protocol, State { node: before, disk }) = (&self.model.protocol, self.state);
+        let mut after = before.clone();
+        let request = protocol.poll_transmit(&mut after, peer, PRESENT, room);
+        outcome.monitored(self.monitor().poll(PRESENT, &after, request.as_ref()));
+        let poll = duties::ObservedPoll {
+            params: &protocol.params,
+            before,
+            peer,
+            room,
+            after: &after,
+            request: request.as_ref(),
+        };
+        outcome.neglected(duties::in_poll(&poll));
+        if let Some(shift) = self.shift(before, &(peer, room.entries), &after) {
+            outcome.findings.extend(shift.poll(protocol, &poll));
+        }
+        outcome.effects.send.extend(request);
+        (after != *before).then(|| State { node: after, disk: disk.clone() })
+    }
+
+    fn crash(&self, kept: usize, outcome: &mut Outcome) -> State {
+        let (protocol, State { node: before, disk }) = (&self.model.protocol, self.state);
+        let reported = disk.recovered(kept);
+        let node = protocol.start(ME, reported.clone(), MOMENT);
+        outcome.monitored(Monitor::start(protocol.params, PRESENT, reported.clone(), &node));
+        // A monitor ends with its process, and cannot compare the two runs.
+        outcome.broken(broken_by_restart(before, &disk.reported, &reported, &node), None);
+        outcome.neglected(duties::at_start(&protocol.params, &node));
+        if let Some(shift) = self.shift(&node, &kept, &node) {
+            outcome.findings.extend(shift.start(protocol, &reported, &node));
+        }
+        State { node, disk: ServerDisk { reported, pending: Vec::new() } }
+    }
+}
+
+fn is_vote(sent: &Outgoing) -> bool {
+    vote_in(&Envelope { from: ME, to: sent.to, message: sent.message.clone() }).is_some()
+}
+
+impl Model {
+    /// The duties that the server neglects between two steps.
+    pub(super) fn at_rest(&self, state: &State) -> Vec<Finding> {
+        let protocol = &self.protocol;
+        let mut due: Node = state.node.clone();
+        make_requests_due(&mut due, &protocol.params, PRESENT);
+        let senders = self.senders(state).into_iter();
+        let mut breaches = slice_duties::at_rest(protocol, Limit { entries: 1 }, &due, senders);
+        breaches.extend(duties::at_rest(protocol, state).0);
+        breaches.into_iter().map(Finding::from).collect()
+    }
+}

@@ -1,0 +1,135 @@
+//! Random runs of the one server, with more features at once and wider bounds than a search can take.
+//!
+//! Each run leaves out some groups of inputs. With all of them, a leader would rarely stay in office.
+
+use std::time::Instant;
+
+use quorate_spec::RoleName;
+use quorate_testbed::draws::Draws;
+use quorate_testbed::rules::guards::Guards;
+
+use super::bounds::{Inputs, OneServerCheck, TIMEOUT};
+use super::choices::Choices;
+use super::inputs::Generator;
+use super::judge::Judge;
+use super::members::Membership;
+use super::run::OneServerRun;
+use super::search::{Limits, OneServerResult};
+use super::state::Model;
+
+/// How many inputs a run tries.
+const LENGTH: usize = 250;
+
+/// The model of the run with this seed. Its bounds lie within those of the check.
+pub(super) fn model(widest: OneServerCheck, rules: &Guards, seed: u64) -> Model {
+    let mut draws = Draws(seed);
+    let leads = draws.below(3) > 0;
+    let needed = |group: Inputs| match group {
+        Inputs::Reports => true,
+        Inputs::Acks | Inputs::Broadcasts => leads,
+        Inputs::Grants | Inputs::Timers => !leads,
+        _ => false,
+    };
+    // These would only end a leader's run.
+    let deposes = |group: Inputs| {
+        use Inputs::{Crashes, Entries, Heartbeats, Snapshots, VoteReplies, VoteRequests};
+        leads
+            && [Crashes, Entries, Heartbeats, Snapshots, VoteReplies, VoteRequests].contains(&group)
+    };
+    let mut groups = Inputs::GROUPS.to_vec();
+    groups.retain(|group| needed(*group) || draws.below(8) < if deposes(*group) { 1 } else { 5 });
+    let check = OneServerCheck {
+        inputs: Inputs::set(&groups),
+        is_new: draws.below(8) == 0,
+        roles: if leads { &[RoleName::Leader] } else { widest.roles },
+        writes: draws.below(widest.writes as u64 + 1) as usize,
+        lease: draws.below(2) == 0,
+        window: 1 + draws.below(widest.window as u64) as usize,
+        wait: [1, 1, 2, TIMEOUT][draws.below(4) as usize],
+        keeps_times: draws.below(2) == 0,
+        ..widest
+    };
+    Model::new(check, rules, Membership::random(&mut draws))
+}
+
+/// Makes the runs of the check. Returns a short route to the first violation.
+pub(super) fn simulate(
+    rules: &Guards,
+    limits: &Limits,
+    result: &mut OneServerResult,
+) -> Option<Vec<u64>> {
+    let (check, begun) = (result.check, Instant::now());
+    for seed in 0..check.runs {
+        if result.gives_up(limits, begun) {
+            break;
+        }
+        if let Some(route) = run(&model(check, rules, seed), seed, limits, result) {
+            return Some(shortened(check, rules, limits, route));
+        }
+    }
+    None
+}
+
+fn run(
+    model: &Model,
+    seed: u64,
+    limits: &Limits,
+    result: &mut OneServerResult,
+) -> Option<Vec<u64>> {
+    let mut draws = Draws(!seed);
+    let (mut choose, mut fails) = (Choices::numbered(draws.draw()), false);
+    let first = model.begin(&mut choose, |state, action| {
+        let outcome = Judge::new(model, state).take(&action);
+        fails = limits.fails(&outcome.findings);
+        (!fails).then(|| outcome.next.unwrap_or_else(|| state.clone()))
+    });
+    let mut route = vec![seed, choose.number()];
+    let Some(mut state) = first else { return fails.then_some(route) };
+    let mut left = LENGTH;
+    while left > 0 {
+        result.states += 1;
+        if limits.fails(&model.at_rest(&state)) {
+            return Some(route);
+        }
+        let (generator, mut judge) = (Generator::new(model, &state), Judge::new(model, &state));
+        let mut next = None;
+        while next.is_none() && left > 0 {
+            left -= 1;
+            let mut choose = Choices::numbered(draws.draw());
+            let Some((action, _)) = generator.action(&mut choose) else { continue };
+            let outcome = judge.take(&action);
+            result.steps += 1;
+            result.witnesses.add(outcome.witnesses);
+            next = outcome.next.filter(|next| *next != state && model.is_within_bounds(next));
+            let fails = limits.fails(&outcome.findings);
+            route.extend((fails || next.is_some()).then(|| choose.number()));
+            if fails {
+                return Some(route);
+            }
+        }
+        state = next?;
+    }
+    None
+}
+
+/// Leaves out steps as long as a claim still fails.
+fn shortened(
+    check: OneServerCheck,
+    rules: &Guards,
+    limits: &Limits,
+    mut route: Vec<u64>,
+) -> Vec<u64> {
+    let without = |route: &[u64], from: usize, count: usize| {
+        let shorter = [&route[..from], route.get(from + count..)?].concat();
+        let run = OneServerRun::follow(check, rules, limits.claims, &shorter).ok()?;
+        (!run.findings.is_empty()).then_some(run.route)
+    };
+    for count in [16, 8, 4, 2, 1, 2, 1] {
+        for from in (2..route.len()).rev() {
+            if from < route.len() {
+                route = without(&route, from, count).unwrap_or(route);
+            }
+        }
+    }
+    route
+}

@@ -1,0 +1,176 @@
+//! Repeats a run of a one-server check from its numbers, and tells it in sentences.
+
+use quorate_spec::property::ClaimSet;
+use quorate_spec::{AppendOutcome, Body, Effects, Envelope, Gate, Input, Stamp};
+use quorate_testbed::rules::guards::Guards;
+use quorate_testbed::server::narrate::{self, counted};
+use quorate_testbed::server::{PRESENT, Server};
+
+use super::bounds::OneServerCheck;
+use super::choices::Choices;
+use super::inputs::{Action, Generator};
+use super::judge::{Finding, Judge};
+use super::members::ME;
+use super::random;
+use super::state::{Model, State};
+
+/// A run of the one server. It ends with the first step that breaks a claim, if there is one.
+#[derive(Clone)]
+pub struct OneServerRun {
+    /// The numbers that repeat the run: its cluster, its beginning, and each further step.
+    pub route: Vec<u64>,
+    /// The server at its start and after each step, each with a sentence.
+    pub steps: Vec<(String, Server)>,
+    /// The claims that the last step breaks. Refines comes last, because the others say more.
+    pub findings: Vec<Finding>,
+    /// The bounds of the run. A random run has its own.
+    pub bounds: String,
+}
+
+impl OneServerRun {
+    /// Repeats the run with these numbers, until one of the claims fails.
+    ///
+    /// # Errors
+    /// The position of the first number that stands for no step.
+    pub fn follow(
+        check: OneServerCheck,
+        rules: &Guards,
+        claims: ClaimSet,
+        route: &[u64],
+    ) -> Result<OneServerRun, usize> {
+        let cluster = *route.first().ok_or(0_usize)?;
+        let model = if check.runs > 0 {
+            random::model(check, rules, cluster)
+        } else {
+            let members = check.clusters.all().into_iter().nth(cluster as usize);
+            Model::new(check, rules, members.ok_or(0_usize)?)
+        };
+        let mut run = OneServerRun {
+            route: route.iter().copied().take(2).collect(),
+            steps: Vec::new(),
+            findings: Vec::new(),
+            bounds: OneServerCheck { runs: 0, ..model.check }.bounds(),
+        };
+        run.push(beginning(&model.started()), &model.started());
+        let mut choose = Choices::numbered(*route.get(1).ok_or(1_usize)?);
+        let first =
+            model.begin(&mut choose, |state, action| run.take(&model, state, &action, claims));
+        let mut state = first.filter(|first| run.rests(&model, first, claims));
+        for (at, number) in route.iter().enumerate().skip(2) {
+            if !run.findings.is_empty() {
+                break;
+            }
+            let (before, mut choose) = (state.ok_or(at)?, Choices::numbered(*number));
+            let (action, goes_on) =
+                Generator::new(&model, &before).action(&mut choose).ok_or(at)?;
+            run.route.push(choose.number());
+            state = run.take(&model, &before, &action, claims);
+            state = state.filter(|it| goes_on && model.is_within_bounds(it));
+            state = state.filter(|it| run.rests(&model, it, claims));
+        }
+        Ok(run)
+    }
+
+    /// Returns the next state, unless the step breaks a claim or stops the server.
+    fn take(
+        &mut self,
+        model: &Model,
+        state: &State,
+        action: &Action,
+        claims: ClaimSet,
+    ) -> Option<State> {
+        let outcome = Judge::new(model, state).take(action);
+        let next = outcome.next.unwrap_or_else(|| state.clone());
+        let mut clauses = vec![happens(state, action)];
+        clauses.extend(narrate::changes(&state.node, &next.node));
+        clauses.extend(effects(action, &outcome.effects));
+        self.push(clauses.join("; "), &next);
+        (self.note(outcome.findings, claims) && outcome.effects.fatal.is_none()).then_some(next)
+    }
+
+    /// Whether the server does its duties in this state.
+    fn rests(&mut self, model: &Model, state: &State, claims: ClaimSet) -> bool {
+        self.note(model.at_rest(state), claims)
+    }
+
+    /// Keeps the findings about these claims. Returns whether there are none.
+    fn note(&mut self, mut findings: Vec<Finding>, claims: ClaimSet) -> bool {
+        findings.retain(|finding| claims.contains(finding.claim));
+        findings.sort_by_key(|finding| (finding.claim, finding.why.is_empty()));
+        findings.dedup_by(|later, first| {
+            later.claim == first.claim && (later.why.is_empty() || later.why == first.why)
+        });
+        self.findings = findings;
+        self.findings.is_empty()
+    }
+
+    fn push(&mut self, sentence: String, State { node, disk }: &State) {
+        let (node, disk) = (node.clone(), disk.clone());
+        self.steps.push((sentence, Server { node, gate: Gate::default(), disk, last_vote: None }));
+    }
+}
+
+fn beginning(State { node, .. }: &State) -> String {
+    let (term, log) = (node.current_term(), narrate::log(node.log()));
+    let members = narrate::configuration(node.log().configuration());
+    format!("n{ME} starts in term {term}, with the log {log} and the members {members}")
+}
+
+fn happens(state: &State, action: &Action) -> String {
+    let pending = state.disk.pending.len();
+    match action {
+        Action::Step(Input::Tick) => format!("n{ME} checks its timers"),
+        Action::Step(Input::Read(token)) => format!("a client asks for the read {token}"),
+        Action::Step(input @ Input::Receive(envelope)) => {
+            let astray = (envelope.to != ME).then(|| format!(", meant for n{}", envelope.to));
+            narrate::input(input) + &stamp(envelope) + &astray.unwrap_or_default()
+        }
+        Action::Step(input) => narrate::input(input),
+        Action::Report(0) => "the disk repeats its last report".to_owned(),
+        Action::Report(writes) => {
+            format!("the disk reports {writes} of {}", counted(pending, "pending write"))
+        }
+        Action::Poll(peer, 0) => {
+            format!("the driver asks for a request to n{peer}, without entries")
+        }
+        Action::Poll(peer, room) => {
+            format!("the driver asks for a request to n{peer}, with room for {room}")
+        }
+        Action::Broadcast => "the driver asks for a request to each peer".to_owned(),
+        Action::Crash(_) if pending == 0 => format!("n{ME} crashes and restarts"),
+        Action::Crash(kept) => {
+            format!(
+                "n{ME} crashes, and restarts with {kept} of {}",
+                counted(pending, "pending write")
+            )
+        }
+        Action::Wait(1) => "a tick passes".to_owned(),
+        Action::Wait(ticks) => format!("{ticks} ticks pass"),
+    }
+}
+
+/// Which request a reply to the leader answers.
+fn stamp(envelope: &Envelope) -> String {
+    let Stamp { round, sent } = envelope.message.stamp;
+    let Body::AppendEntriesReply(outcome) = envelope.message.body else { return String::new() };
+    let confirms = outcome != AppendOutcome::Stale;
+    let round = (confirms && round > 0).then(|| format!(", for round {round} of reads"));
+    let age = sent.filter(|_| confirms).map(|sent| counted(PRESENT.0 - sent.0, "tick"));
+    round.unwrap_or_default()
+        + &age.map_or(String::new(), |age| format!(", {age} after the request"))
+}
+
+fn effects(action: &Action, effects: &Effects) -> Vec<String> {
+    let sent = effects.send.iter().map(|sent| {
+        narrate::sending(&Envelope { from: ME, to: sent.to, message: sent.message.clone() })
+    });
+    let reads = effects.reads.iter().map(|read| match read.outcome {
+        Ok(index) => format!("n{ME} serves the read {} at {index}", read.token),
+        Err(_) => format!("n{ME} fails the read {}", read.token),
+    });
+    let is_request = !matches!(action, Action::Step(Input::Receive(_)) | Action::Report(_));
+    let refused = effects.refused.first().filter(|_| is_request);
+    let refused = refused.map(|refusal| format!("n{ME} refuses: {refusal}"));
+    let stops = effects.fatal.map(|_| format!("n{ME} stops"));
+    sent.chain(reads).chain(refused).chain(stops).collect()
+}

@@ -1,0 +1,242 @@
+//! Takes a step again with large numbers, and compares the results.
+//!
+//! The numbers of a search are tiny, so a cast to 32 bits or an overflow would go unseen. A shift
+//! raises terms, indices, write ids, rounds of reads, server ids and the clock. Each of them then lies
+//! on both sides of a power of two, or just below its limit. A hash of the step chooses the shift.
+
+use std::mem::discriminant;
+
+use quorate_spec::property::Claim;
+use quorate_spec::{
+    Durable, Duration, Effects, EntryId, Fatal, Index, Input, Instant, Message, Moment, Node,
+    NodeId, Numbers, Outgoing, Params, Protocol, Rename, Renumber, Rules, Term, WriteId,
+};
+use quorate_testbed::draws::Draws;
+use quorate_testbed::server::PRESENT;
+
+use super::duties::{ObservedPoll, ObservedStep};
+use super::judge::Finding;
+use super::state::MOMENT;
+
+/// More than any number of a search.
+const MARGIN: u64 = 64;
+
+/// What is added to each kind of number. Term 0, index 0 and round 0 stand for none, and stay 0.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Shift {
+    terms: u64,
+    indices: u64,
+    writes: u64,
+    rounds: u64,
+    clock: u64,
+    /// What the ids of servers are multiplied by.
+    ids: u64,
+}
+
+impl Shift {
+    /// The shift for this step. None if the log starts before its first entry: the first entry and the
+    /// first term have no large counterpart.
+    pub(super) fn choose(seed: u64, before: &Node, after: &Node) -> Option<Shift> {
+        if before.log().base().index == Index::ZERO {
+            return None;
+        }
+        let mut draws = Draws(seed);
+        // An amount that puts a power of two between two of the numbers up to `largest`.
+        let mut amount = |largest: u64, limit: u64| match draws.below(8) {
+            0 => limit - MARGIN,
+            1 => (1 << 31) - 1 - draws.below(largest + 1),
+            _ => (1 << 32) - 1 - draws.below(largest + 1),
+        };
+        // The first round of a term is 1, however large the other numbers are.
+        let round = before.leadership().map_or(0, |it| it.round);
+        let rounds = amount(round.max(1), u64::MAX);
+        Some(Shift {
+            terms: amount(before.current_term().0, Term::LIMIT.0),
+            indices: amount(before.log().last().index.0, Index::LIMIT.0),
+            writes: amount(before.last_write().0, u64::MAX),
+            rounds: if round == 0 && (before.is_leader() || after.is_leader()) {
+                0
+            } else {
+                rounds
+            },
+            clock: amount(2 * PRESENT.0, u64::MAX),
+            ids: if draws.below(4) == 0 { 1 << 32 } else { 1 },
+        })
+    }
+
+    pub(super) fn step(
+        self,
+        protocol: &Protocol<impl Rules>,
+        step: &ObservedStep,
+    ) -> Option<Finding> {
+        let (mut node, mut effects) = (self.node(step.params, step.before), Effects::default());
+        protocol.step(&mut node, self.moment(), self.input(step.input), &mut effects);
+        // A refusal names numbers only for people.
+        let reasons = [&effects, step.effects].map(|it| it.refused.iter().map(discriminant));
+        let [ours, theirs] = reasons;
+        let same = ours.eq(theirs);
+        effects.refused.clear();
+        self.compare(protocol, node, step.after, same && effects == self.effects(step.effects))
+    }
+
+    pub(super) fn poll(
+        self,
+        protocol: &Protocol<impl Rules>,
+        poll: &ObservedPoll,
+    ) -> Option<Finding> {
+        let mut node = self.node(poll.params, poll.before);
+        let request = protocol.poll_transmit(&mut node, self.id(poll.peer), self.now(), poll.room);
+        self.compare(protocol, node, poll.after, request == poll.request.map(|it| self.sent(it)))
+    }
+
+    pub(super) fn start(
+        self,
+        protocol: &Protocol<impl Rules>,
+        disk: &Durable,
+        started: &Node,
+    ) -> Option<Finding> {
+        let shift = Shift { writes: 0, ..self };
+        let node = protocol.start(started.id(), shift.value(disk.clone()), shift.moment());
+        shift.compare(protocol, node, started, true)
+    }
+
+    /// Compares the node that took the step with large numbers with the one that took it with small ones.
+    fn compare(
+        self,
+        protocol: &Protocol<impl Rules>,
+        mut large: Node,
+        small: &Node,
+        same_effects: bool,
+    ) -> Option<Finding> {
+        let wakes = protocol.next_deadline(&large).max(self.now());
+        let same_deadline = wakes == self.instant(protocol.next_deadline(small).max(PRESENT));
+        let lease = |node, now| protocol.read_view(node).lease_read(now).ok();
+        let same_lease =
+            lease(&large, self.now()) == lease(small, PRESENT).map(|at| self.index(at));
+        large.rebase(&forever(&protocol.params), self.now(), self.now());
+        let same_node = large == self.node(&protocol.params, small);
+        (!(same_effects && same_deadline && same_lease && same_node)).then(|| {
+            let Shift { terms, indices, writes, rounds, clock, ids } = self;
+            let why = format!(
+                "The step has another result with large numbers: terms + {terms}, indices + {indices}, \
+                 write ids + {writes}, rounds of reads + {rounds}, clock + {clock}, server ids × {ids}."
+            );
+            Finding { claim: Claim::Refines, why, guard: None }
+        })
+    }
+
+    fn term(self, term: Term) -> Term {
+        Term(raised(term.0, self.terms))
+    }
+
+    fn index(self, index: Index) -> Index {
+        Index(raised(index.0, self.indices))
+    }
+
+    fn id(self, id: NodeId) -> NodeId {
+        NodeId(id.0 * self.ids)
+    }
+
+    fn instant(self, at: Instant) -> Instant {
+        at.after(Duration(self.clock))
+    }
+
+    fn now(self) -> Instant {
+        self.instant(PRESENT)
+    }
+
+    fn moment(self) -> Moment {
+        Moment { now: self.now(), ..MOMENT }
+    }
+
+    fn value<T: Renumber + Rename>(self, mut value: T) -> T {
+        value.renumber(Numbers { term: &|term| self.term(term), index: &|at| self.index(at) });
+        if self.ids > 1 {
+            value.rename(&|id| self.id(id));
+        }
+        value
+    }
+
+    fn node(self, params: &Params, node: &Node) -> Node {
+        let mut node = self.value(node.clone());
+        node.raise_counters(self.writes, self.rounds);
+        node.rebase(&forever(params), PRESENT, self.now());
+        node
+    }
+
+    fn message(self, message: &Message) -> Message {
+        let mut message = self.value(message.clone());
+        message.rebase(PRESENT, self.now());
+        message.stamp.round = raised(message.stamp.round, self.rounds);
+        message
+    }
+
+    fn sent(self, sent: &Outgoing) -> Outgoing {
+        let needs = WriteId(raised(sent.needs.0, self.writes));
+        Outgoing { needs, to: self.id(sent.to), message: self.message(&sent.message) }
+    }
+
+    fn input(self, input: &Input) -> Input {
+        let mut input = input.clone();
+        match &mut input {
+            Input::Receive(envelope) => {
+                (envelope.from, envelope.to) = (self.id(envelope.from), self.id(envelope.to));
+                envelope.message = self.message(&envelope.message);
+            }
+            Input::Persisted(id) => id.0 += self.writes,
+            Input::ChangeMembers(target) => target.rename(&|id| self.id(id)),
+            Input::SnapshotTaken { index } => *index = self.index(*index),
+            Input::SnapshotFailed { peer, index } => {
+                (*peer, *index) = (self.id(*peer), self.index(*index));
+            }
+            Input::TransferLeadership(to) => *to = self.id(*to),
+            Input::Tick | Input::Propose { .. } | Input::Campaign | Input::Read(_) => {}
+        }
+        input
+    }
+
+    /// The effects without their refusals.
+    fn effects(self, effects: &Effects) -> Effects {
+        let mut large = Effects {
+            fatal: effects
+                .fatal
+                .map(|Fatal::CommittedConflict(at)| Fatal::CommittedConflict(self.index(at))),
+            persist: effects.persist.clone(),
+            publish: effects.publish,
+            send: effects.send.iter().map(|sent| self.sent(sent)).collect(),
+            install: effects.install.clone().map(|snapshot| self.value(snapshot)),
+            commit: effects.commit.map(|at| self.index(at)),
+            proposed: effects.proposed,
+            reads: effects.reads.clone(),
+            refused: Vec::new(),
+            changed: effects.changed.clone(),
+        };
+        if let Some(persist) = &mut large.persist {
+            persist.id.0 += self.writes;
+            persist.write = self.value(std::mem::take(&mut persist.write));
+        }
+        if let Some(view) = &mut large.publish {
+            (view.term, view.commit_index) = (self.term(view.term), self.index(view.commit_index));
+            view.leader = view.leader.map(|id| self.id(id));
+            view.lease_until = view.lease_until.map(|at| self.instant(at));
+        }
+        if let Some(proposed) = &mut large.proposed {
+            let EntryId { term, index } = proposed.first;
+            proposed.first = EntryId { term: self.term(term), index: self.index(index) };
+        }
+        for read in &mut large.reads {
+            read.outcome = read.outcome.map(|at| self.index(at));
+        }
+        large
+    }
+}
+
+fn raised(number: u64, by: u64) -> u64 {
+    if number == 0 { 0 } else { number + by }
+}
+
+/// Parameters with which [`Node::rebase`] forgets no request and no answer.
+fn forever(params: &Params) -> Params {
+    let never = Duration(u64::MAX);
+    Params { election_timeout: never, heartbeat_interval: never, ..*params }
+}

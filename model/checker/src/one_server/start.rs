@@ -1,0 +1,87 @@
+//! Takes the server to the state in which a search begins. These steps are real, and are judged too.
+
+use quorate_spec::{
+    Body, Configuration, Durable, EntryId, HardState, Index, Input, Log, NodeId, RoleName,
+    Snapshot, Stamp, Term,
+};
+use quorate_testbed::server::ServerDisk;
+
+use super::bounds::{JITTER, TIMEOUT};
+use super::choices::Choices;
+use super::inputs::Action;
+use super::members::ME;
+use super::state::{MOMENT, Model, ROUND, State};
+
+impl Model {
+    /// The server at its first start.
+    pub(super) fn started(&self) -> State {
+        let first = self.members.first.clone();
+        let reported = if !first.is_member(ME) {
+            Durable::genesis(Configuration::default())
+        } else if self.check.is_new {
+            Durable::genesis(first)
+        } else {
+            let last = EntryId { term: Term(1), index: Index(1) };
+            let hard_state = HardState { current_term: last.term, voted_for: None };
+            Durable { hard_state, log: Log::from_snapshot(Snapshot::new(last, first)) }
+        };
+        let mut node = self.protocol.start(ME, reported.clone(), MOMENT);
+        self.normalize(&mut node, MOMENT.now);
+        State { node, disk: ServerDisk { reported, pending: Vec::new() } }
+    }
+
+    /// Takes the steps before the search. `take` returns the state after an action, or none to end the
+    /// run. Returns none also if the server cannot get the role in which the search begins.
+    pub(super) fn begin(
+        &self,
+        choose: &mut Choices,
+        mut take: impl FnMut(&State, Action) -> Option<State>,
+    ) -> Option<State> {
+        let mut take = |state: &State, action| {
+            let mut state = take(state, action)?;
+            // A report may elect the server, which then writes again.
+            for _ in 0..2 {
+                if !state.disk.pending.is_empty() {
+                    state = take(&state, Action::Report(state.disk.pending.len()))?;
+                }
+            }
+            Some(state)
+        };
+        let mut state = self.started();
+        let (log, term) = (state.node.log(), Term(1));
+        let prev = log.last();
+        let last = Index(prev.index.0 + choose.between(0, self.check.inherited));
+        if last > prev.index {
+            let entries = self.entries(log, prev, (term, last), choose);
+            let leader_commit = Index(choose.between(prev.index.0, last.0));
+            let body = Body::AppendEntries { prev, entries, leader_commit };
+            let leader = self.members.peers().next()?;
+            state = take(&state, Action::receive(leader, term, Stamp::NONE, body))?;
+        }
+        state = take(&state, Action::Wait(TIMEOUT + JITTER))?;
+        if self.check.starts_as_leader() {
+            state = take(&state, Action::Step(Input::Tick))?;
+            for role in [RoleName::PreCandidate, RoleName::Candidate] {
+                let voters = state.node.log().configuration().all_voters();
+                for voter in voters.filter(|id| *id != ME).collect::<Vec<_>>() {
+                    if state.node.role().name() == role {
+                        state = take(&state, grant(&state, voter))?;
+                    }
+                }
+            }
+        }
+        self.is_within_bounds(&state).then_some(state)
+    }
+}
+
+/// The vote or pre-vote that the server waits for.
+fn grant(state: &State, voter: NodeId) -> Action {
+    let term = state.node.current_term();
+    let body = match state.node.role().name() {
+        RoleName::PreCandidate => {
+            Body::PreVoteReply { asked_in: term, round: ROUND, granted: true }
+        }
+        _ => Body::RequestVoteReply { granted: true },
+    };
+    Action::receive(voter, term, Stamp::NONE, body)
+}

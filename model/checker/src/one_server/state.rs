@@ -1,0 +1,137 @@
+//! A state of a one-server check, what it forgets, and when two states are the same.
+
+use std::hash::{BuildHasher, Hash};
+
+use foldhash::quality::FixedState;
+use quorate_spec::{Durable, Instant, Moment, Node, NodeId, Protocol, Rename, WriteId};
+use quorate_testbed::rules::guards::Guards;
+use quorate_testbed::server::{PRESENT, ServerDisk};
+
+use super::bounds::OneServerCheck;
+use super::members::Membership;
+use crate::server::fingerprint::Fingerprint;
+use crate::server::make_requests_due;
+
+/// The time and the random number of every step. The number does not fit into 32 bits.
+pub(super) const MOMENT: Moment = Moment { now: PRESENT, draw: (1 << 32) + 1 };
+
+/// The name of the present campaign between two steps. A campaign that begins in a step has another.
+pub(super) const ROUND: Instant = Instant(PRESENT.0 - 1);
+
+/// The server and its disk.
+#[derive(Clone, PartialEq, Eq, Hash)]
+pub(super) struct State {
+    pub(super) node: Node,
+    pub(super) disk: ServerDisk,
+}
+
+impl State {
+    /// The number of the write that follows so many pending writes. With 0, the last reported one.
+    pub(super) fn write_id(&self, writes: usize) -> WriteId {
+        let later = self.disk.pending.len() - writes;
+        WriteId(self.node.last_write().0.saturating_sub(later as u64))
+    }
+
+    /// The disk after each pending write.
+    pub(super) fn later_disks(&self) -> impl Iterator<Item = (WriteId, Durable)> {
+        (1..=self.disk.pending.len()).map(|kept| (self.write_id(kept), self.disk.recovered(kept)))
+    }
+
+    pub(super) fn waiting_reads(&self) -> u64 {
+        let Self { node, .. } = self;
+        (node.forwards().len() + node.leadership().map_or(0, |it| it.reads.len())) as u64
+    }
+}
+
+/// A hash that is the same in every run of one build.
+pub(super) fn quick_hash(value: &impl Hash) -> u64 {
+    FixedState::default().hash_one(value)
+}
+
+/// One server in one cluster, under some rules.
+pub(super) struct Model {
+    pub(super) check: OneServerCheck,
+    pub(super) protocol: Protocol<Guards>,
+    pub(super) members: Membership,
+    classes: Vec<usize>,
+}
+
+impl Model {
+    pub(super) fn new(check: OneServerCheck, rules: &Guards, members: Membership) -> Model {
+        let protocol = Protocol { rules: rules.silent(), params: check.params() };
+        Model { check, protocol, classes: members.classes(), members }
+    }
+
+    /// Whether runs go on from this state. The step that leaves the bounds is still judged.
+    pub(super) fn is_within_bounds(&self, state: &State) -> bool {
+        let (State { node, disk }, check) = (state, &self.check);
+        check.roles.contains(&node.role().name())
+            && node.current_term().0 <= check.terms
+            && node.log().last().index.0 <= check.entries
+            && disk.pending.len().max(node.unwritten().len()) <= check.writes
+            && state.waiting_reads() <= check.reads
+    }
+
+    /// Moves the clock's origin from `now` back to the present, and lowers the numbers of writes and
+    /// rounds. The number of states then stays finite.
+    pub(super) fn normalize(&self, node: &mut Node, now: Instant) {
+        if self.check.keeps_times {
+            node.rebase(&self.protocol.params, now, PRESENT);
+        } else {
+            make_requests_due(node, &self.protocol.params, now);
+            node.forget_election_timer(PRESENT);
+        }
+        node.rename_round(ROUND);
+        node.renumber_rounds();
+        node.renumber_writes();
+    }
+
+    /// One of each kind of other server. Servers of one kind are alike in all that this state says.
+    pub(super) fn senders(&self, state: &State) -> Vec<NodeId> {
+        let mut peers = self.sorted_peers(state);
+        peers.dedup_by_key(|(class, known, _)| (*class, *known));
+        let mut senders: Vec<_> = peers.into_iter().map(|(.., peer)| peer).collect();
+        senders.sort_unstable();
+        senders
+    }
+
+    /// A fingerprint that does not depend on the names of the other servers.
+    pub(super) fn fingerprint(&self, state: &State) -> Fingerprint {
+        let mut places: Vec<NodeId> = self.members.peers().collect();
+        places.sort_by_key(|peer| self.classes[peer.0 as usize]);
+        let mut names: Vec<NodeId> = (0..self.members.servers).map(NodeId).collect();
+        for ((.., old), new) in self.sorted_peers(state).into_iter().zip(places) {
+            names[old.0 as usize] = new;
+        }
+        if names.is_sorted() {
+            return Fingerprint::of("one server", state);
+        }
+        let (mut state, to) = (state.clone(), |id: NodeId| names[id.0 as usize]);
+        state.node.rename(&to);
+        state.disk.reported.rename(&to);
+        state.disk.pending.iter_mut().for_each(|write| write.rename(&to));
+        Fingerprint::of("one server", &state)
+    }
+
+    /// The other servers, each with its class and a hash of all that the state says about it.
+    fn sorted_peers(&self, State { node, disk }: &State) -> Vec<(usize, u64, NodeId)> {
+        let known = |peer: NodeId| {
+            let it = Some(peer);
+            let written = disk.pending.iter().filter_map(|write| write.hard_state);
+            let votes = written.chain([disk.reported.hard_state]).map(|at| at.voted_for == it);
+            let asked = node.forwards().iter().map(|read| read.asked.map(|(to, _)| to) == it);
+            let reads = node.leadership().into_iter().flat_map(|leadership| &leadership.reads);
+            let flags = votes.chain(asked).chain(reads.map(|read| read.forwarded_by == it));
+            let flags = flags.fold(0_u64, |bits, flag| bits << 1 | u64::from(flag));
+            let campaign = node.campaign().map(|c| (c.granted.contains(&peer), c.asked.get(&peer)));
+            let leadership = node
+                .leadership()
+                .map(|l| (l.peers.get(&peer), l.transfer.map(|transfer| transfer.to) == it));
+            let all = (flags, node.leader() == it, campaign, leadership);
+            (self.classes[peer.0 as usize], quick_hash(&all), peer)
+        };
+        let mut peers: Vec<_> = self.members.peers().map(known).collect();
+        peers.sort_unstable();
+        peers
+    }
+}

@@ -1,0 +1,249 @@
+//! The one-server checks in the commands `check` and `explore`.
+
+use std::time::Duration;
+
+use quorate_checker::one_server::{
+    self, CLAIMS, FAMILY, Limits, OneServerCheck, OneServerResult, OneServerRun,
+};
+use quorate_checker::search::parallel::in_parallel;
+use quorate_model::explorer::OneServerWalk;
+use quorate_spec::property::{Claim, ClaimSet};
+use quorate_testbed::rules::guards::Guards;
+use quorate_testbed::rules::mutants::Mutation;
+use quorate_testbed::server::narrate::joined;
+use serde_json::{Value, json};
+
+use super::text::Align::{Number, Text};
+use super::text::{Columns, longest};
+use super::{
+    AS_DECLARED, INCOMPLETE, PROGRAM, Usage, VIOLATED, counted, folded, grouped, spinner, unknown,
+};
+
+/// Whether this name is meant for one-server checks.
+pub(super) fn is_named(name: &str) -> bool {
+    name.starts_with(FAMILY)
+}
+
+/// The checks with this name. `one-server` selects those of a first check.
+pub(super) fn named(name: &str) -> Result<Vec<OneServerCheck>, Usage> {
+    let known: Vec<&str> =
+        one_server::all().iter().map(|check| check.name).chain([FAMILY]).collect();
+    let checks = one_server::named(name);
+    if checks.is_empty() { Err(unknown("one-server check", name, &known)) } else { Ok(checks) }
+}
+
+/// Refuses the first option that was given, because it would have no effect.
+pub(super) fn refuse(options: &[(&str, bool)]) -> Result<(), Usage> {
+    match options.iter().find(|(_, given)| *given) {
+        Some((option, _)) => Err(Usage(format!(
+            "a one-server check has its own clusters and its own search: leave out {option}"
+        ))),
+        None => Ok(()),
+    }
+}
+
+/// What to ask of one-server checks.
+#[derive(Clone, Copy, Default)]
+pub(super) struct OneServerQuestion {
+    pub(super) mutation: Option<Mutation>,
+    /// The only claim to judge.
+    pub(super) claim: Option<Claim>,
+    /// The seconds that each check may take.
+    pub(super) time_limit: Option<u64>,
+}
+
+impl OneServerQuestion {
+    /// Refuses a claim that no one-server check can break.
+    pub(super) fn validated(self) -> Result<OneServerQuestion, Usage> {
+        match self.claim.filter(|claim| !CLAIMS.contains(*claim)) {
+            Some(claim) => Err(Usage(format!(
+                "{claim} concerns several servers; `quorate-model claims {claim}` shows where it is checked"
+            ))),
+            None => Ok(self),
+        }
+    }
+
+    fn claims(self) -> ClaimSet {
+        self.claim.map_or(CLAIMS, |claim| ClaimSet::of(&[claim]))
+    }
+
+    fn answer(self, check: &OneServerCheck) -> OneServerResult {
+        let time = self.time_limit.map_or(Duration::MAX, Duration::from_secs);
+        let limits = Limits { claims: self.claims(), time, ..Limits::default() };
+        one_server::check(*check, &Guards::of(self.mutation), &limits)
+    }
+
+    /// Runs the checks, and prints each result at once.
+    pub(super) fn check(
+        self,
+        checks: &[OneServerCheck],
+        threads: usize,
+        verbose: bool,
+    ) -> Vec<OneServerResult> {
+        let columns = Columns([
+            ("one server", Text(longest(checks.iter().map(|check| check.name)))),
+            ("verdict", Text("INCOMPLETE".len())),
+            ("states", Number(9)),
+            ("steps", Number(11)),
+            ("seconds", Number(7)),
+        ]);
+        if !checks.is_empty() {
+            columns.print_header();
+        }
+        let bar = spinner();
+        let print = |it: &OneServerResult| {
+            let (name, verdict) = (it.check.name.to_owned(), it.verdict().to_owned());
+            columns.print([
+                name,
+                verdict,
+                grouped(it.states),
+                grouped(it.steps),
+                format!("{:.1}", it.seconds),
+            ]);
+            if verbose {
+                say_folded!("   {}", it.check.bounds());
+                let happened = Some(it.happened()).filter(|all| !all.is_empty());
+                happened
+                    .inspect(|all| say_folded!("   In some run, the server {}", all.join(", ")));
+            }
+        };
+        let check = |check: &OneServerCheck| {
+            bar.set_message(check.name);
+            self.answer(check)
+        };
+        in_parallel(threads, checks, check, |result| bar.suspend(|| print(result)))
+    }
+
+    /// What is unexpected about this result.
+    fn complaint(self, result: &OneServerResult) -> Option<String> {
+        let (states, pinned) = (result.states, result.check.pinned);
+        if let Some(run) = &result.violation {
+            let (claim, steps) = (run.findings[0].claim, counted(run.steps.len() - 1, "step"));
+            Some(format!("is VIOLATED: {claim} fails after {steps}"))
+        } else if result.is_incomplete {
+            Some("is INCOMPLETE: it has reached its time limit".to_owned())
+        } else {
+            // A mutant has states of its own.
+            let differs = states != pinned && self.mutation.is_none();
+            differs.then(|| format!("has {states} unique states, but {pinned} are pinned"))
+        }
+    }
+
+    /// Prints the shortest violation and every unexpected result, and returns the exit code.
+    pub(super) fn conclude(self, results: &[OneServerResult]) -> u8 {
+        say!("");
+        if let Some((check, run)) = shortest(results) {
+            let claim = run.findings[0].claim;
+            say_folded!("{claim} fails in {}:", check.name);
+            say!("{}\n\nSee it in a browser:", folded(&self.walk(check, run).narration()));
+            let mutant = self.mutation.map(|it| format!(" --mutant {}", it.name()));
+            let only = self.claim.map(|claim| format!(" --claim {claim}"));
+            let options = mutant.unwrap_or_default() + &only.unwrap_or_default();
+            say!("{PROGRAM} explore {}{options} --steps {}\n", check.name, joined(&run.route, ","));
+        }
+        let mut code = AS_DECLARED;
+        for result in results {
+            if let Some(complaint) = self.complaint(result) {
+                say_folded!("{} {complaint}", result.check.name);
+                code = code.max(if result.is_incomplete { INCOMPLETE } else { VIOLATED });
+            }
+        }
+        if code != AS_DECLARED {
+            return code;
+        }
+        let is_whole =
+            one_server::first().iter().all(|it| results.iter().any(|r| r.check.name == it.name));
+        let missing = OneServerResult::never_happened(results);
+        if is_whole && self.mutation.is_none() && !missing.is_empty() {
+            say_folded!(
+                "There is no one-server check in which the server {}",
+                missing.join(", or ")
+            );
+            return VIOLATED;
+        }
+        let steps = grouped(results.iter().map(|result| result.steps).sum());
+        say!("{} as expected: {steps} steps", counted(results.len(), "one-server check"));
+        if is_whole {
+            say_folded!(
+                "This holds for each server, in clusters of up to seven, within the bounds that -v prints."
+            );
+        }
+        if let Some(name) = self.mutation.map(Mutation::name) {
+            let what = self
+                .claim
+                .map_or("breaks no claim".to_owned(), |it| format!("does not break {it}"));
+            say_folded!(
+                "{name} {what} here. `quorate-model mutants {name}` runs a slice that catches it."
+            );
+        }
+        code
+    }
+
+    /// The results for `--json`.
+    pub(super) fn rows(self, results: &[OneServerResult]) -> Vec<Value> {
+        let row = |result: &OneServerResult| {
+            let violation = result.violation.as_ref().map(|run| {
+                let claims: Vec<_> = run.findings.iter().map(|it| it.claim.name()).collect();
+                json!({ "claims": claims, "steps": run.steps.len() - 1, "route": joined(&run.route, ",") })
+            });
+            json!({
+                "name": result.check.name,
+                "verdict": result.verdict(),
+                "as_declared": self.complaint(result).is_none(),
+                "bounds": result.check.bounds(),
+                "states": result.states,
+                "steps": result.steps,
+                "seconds": result.seconds,
+                "happened": result.happened(),
+                "violation": violation,
+            })
+        };
+        results.iter().map(row).collect()
+    }
+
+    pub(super) fn walk(self, check: &OneServerCheck, run: &OneServerRun) -> OneServerWalk {
+        OneServerWalk::of(check, self.mutation, self.claim, run.clone())
+    }
+
+    /// The run with these steps, or else the first violation in the checks of this name.
+    pub(super) fn find(self, name: &str, steps: Option<&[u64]>) -> Result<OneServerWalk, Usage> {
+        let checks = named(name)?;
+        if let Some(route) = steps {
+            let [check] = checks[..] else {
+                return Err(Usage(
+                    "--steps belong to a single check: name it, as `check` prints it".to_owned(),
+                ));
+            };
+            let run = OneServerRun::follow(check, &Guards::of(self.mutation), self.claims(), route);
+            let run = run.map_err(|at| {
+                let advice = "copy the whole command that `check` prints, with the same version";
+                Usage(format!("number {} of --steps is missing or not possible: {advice}", at + 1))
+            })?;
+            return Ok(self.walk(&check, &run));
+        }
+        let bar = spinner();
+        let mut is_incomplete = false;
+        for check in &checks {
+            bar.set_message(check.name);
+            let result = self.answer(check);
+            is_incomplete |= result.is_incomplete;
+            if let Some(run) = &result.violation {
+                return Ok(self.walk(check, run));
+            }
+        }
+        Err(Usage(match is_incomplete {
+            true => {
+                format!("{name} has found no violation within its time limit: raise --time-limit")
+            }
+            false => format!(
+                "no claim fails in {name}, so there is no run to show: choose a --mutant that it catches"
+            ),
+        }))
+    }
+}
+
+/// The shortest violation among these results.
+pub(super) fn shortest(results: &[OneServerResult]) -> Option<(&OneServerCheck, &OneServerRun)> {
+    let violations = results.iter().filter_map(|it| Some((&it.check, it.violation.as_ref()?)));
+    violations.min_by_key(|(_, run)| run.steps.len())
+}

@@ -1,0 +1,210 @@
+//! The one-server checks hold for the sound rules, fail for broken ones, and show their runs.
+
+use std::sync::Arc;
+
+use quorate_checker::one_server::{self, Limits, OneServerCheck, OneServerResult, OneServerRun};
+use quorate_checker::search::parallel::in_parallel;
+use quorate_model::ledger::unrefined::breaks_refines;
+use quorate_spec::property::{Claim, ClaimSet};
+use quorate_spec::{
+    Configuration, EntryId, Index, Instant, NodeId, Refusal, Rules, Sound, WriteId,
+};
+use quorate_testbed::rules::guards::Guards;
+use quorate_testbed::rules::mutants::Mutation;
+use quorate_testbed::rules::own::OwnRules;
+use serde_json::Value;
+
+use crate::common::WATCH;
+
+fn named(name: &str) -> OneServerCheck {
+    one_server::named(&format!("one-server-{name}"))[0]
+}
+
+fn under(name: &str, rules: impl Rules + Send + Sync + 'static) -> OneServerResult {
+    let rules = Guards::own(OwnRules::Live(Arc::new(rules), Arc::default()));
+    one_server::check(named(name), &rules, &Limits::default())
+}
+
+fn reasons(result: &OneServerResult) -> String {
+    let findings = &result.violation.as_ref().expect("a claim fails").findings;
+    findings.iter().map(|it| format!("{}: {}\n", it.claim, it.why)).collect()
+}
+
+/// The exit code and everything that the program prints.
+fn run(arguments: &str) -> (i32, String, String) {
+    let mut command = std::process::Command::new(env!("CARGO_BIN_EXE_quorate-model"));
+    let output = command.args(arguments.split(' ')).output().unwrap();
+    let [out, errors] = [output.stdout, output.stderr].map(|it| String::from_utf8(it).unwrap());
+    (output.status.code().unwrap(), out, errors)
+}
+
+#[test]
+fn every_check_has_its_pinned_result_and_all_witnesses_occur() {
+    let (code, json, text) = run("check one-server --json -");
+    assert_eq!(code, 0, "{text}");
+    assert!(text.contains("each server, in clusters of up to seven, within the bounds"), "{text}");
+    let report: Value = serde_json::from_str(&json).unwrap();
+    let rows = report["one_server"].as_array().unwrap();
+    assert_eq!(rows.len(), one_server::first().len());
+    for (row, check) in rows.iter().zip(one_server::first()) {
+        let verdict = if check.runs > 0 { "SIMULATED" } else { "EXHAUSTED" };
+        assert_eq!((&row["verdict"], &row["states"]), (&verdict.into(), &check.pinned.into()));
+    }
+}
+
+#[test]
+fn a_node_accepts_the_settings_of_every_check() {
+    for check in one_server::all() {
+        assert_eq!(check.params().validate(), Ok(()), "{}", check.name);
+    }
+}
+
+/// Short searches of all checks come first, because most mutants fail within a few steps.
+fn first_violation(rules: &Guards, claims: ClaimSet) -> Option<OneServerRun> {
+    let exhaustive = || one_server::first().into_iter().filter(|check| check.runs == 0);
+    [500, 5_000, 50_000, u64::MAX].into_iter().find_map(|steps| {
+        let limits = Limits { claims, steps, ..Limits::default() };
+        exhaustive().find_map(|check| one_server::check(check, rules, &limits).violation)
+    })
+}
+
+#[test]
+fn every_mutant_that_breaks_refines_breaks_a_guard_of_the_proof() {
+    let mutants = Mutation::ALL.iter().filter(|it| breaks_refines(**it) == Some(true));
+    let mutants: Vec<_> = mutants.copied().collect();
+    let survives = |mutation: &Mutation| {
+        let run = first_violation(&Guards::broken(*mutation), ClaimSet::of(&[Claim::Refines]));
+        let caught = run.is_some_and(|run| run.findings.iter().any(|it| it.guard.is_some()));
+        (!caught).then_some(*mutation)
+    };
+    let survivors = in_parallel(WATCH.threads, &mutants, survives, |_| {});
+    assert_eq!(survivors.into_iter().flatten().collect::<Vec<_>>(), []);
+}
+
+/// The duties catch the mutants of pre-vote and of progress, which the proof says nothing about.
+#[test]
+fn every_other_mutant_breaks_some_claim() {
+    let mutants = Mutation::ALL.iter().filter(|it| breaks_refines(**it) != Some(true));
+    let mutants: Vec<_> = mutants.copied().collect();
+    let survives = |mutation: &Mutation| {
+        first_violation(&Guards::broken(*mutation), one_server::CLAIMS)
+            .is_none()
+            .then_some(*mutation)
+    };
+    let survivors = in_parallel(WATCH.threads, &mutants, survives, |_| {});
+    assert_eq!(survivors.into_iter().flatten().collect::<Vec<_>>(), []);
+}
+
+#[test]
+fn three_servers_are_no_quorum_among_seven() {
+    struct Three;
+    impl Rules for Three {
+        fn is_quorum(&self, members: &Configuration, has: &dyn Fn(NodeId) -> bool) -> bool {
+            let three = members.voters.iter().filter(|id| has(**id)).count() == 3;
+            members.is_quorum(has) || (three && members.voters.len() == 7)
+        }
+    }
+    for name in ["election", "commit", "quorum", "read"] {
+        let run = under(name, Three).violation.expect(name);
+        assert!(run.steps[0].0.ends_with("(0,1,2,3,4,5,6+7)"), "{}", run.steps[0].0);
+    }
+}
+
+#[test]
+fn numbers_that_are_cut_to_32_bits_are_noticed() {
+    struct Cut(&'static str);
+    impl Rules for Cut {
+        fn log_is_up_to_date(&self, candidate: EntryId, voter: EntryId) -> Result<(), Refusal> {
+            let cut = |id: EntryId| match self.0 {
+                "index" => EntryId { index: Index(u64::from(id.index.0 as u32)), ..id },
+                "term" => EntryId { term: quorate_spec::Term(u64::from(id.term.0 as u32)), ..id },
+                _ => id,
+            };
+            Sound.log_is_up_to_date(cut(candidate), cut(voter))
+        }
+        fn report_covers(&self, reported: WriteId, write: WriteId) -> bool {
+            if self.0 == "write" { write.0 as u32 <= reported.0 as u32 } else { write <= reported }
+        }
+        fn promise_permits_vote(&self, now: Instant, until: Instant) -> Result<(), Refusal> {
+            let cut =
+                |at: Instant| if self.0 == "clock" { Instant(u64::from(at.0 as u32)) } else { at };
+            Sound.promise_permits_vote(cut(now), cut(until))
+        }
+    }
+    for number in ["index", "term", "write", "clock"] {
+        let reasons = reasons(&under("voter", Cut(number)));
+        assert!(
+            reasons.starts_with("Refines: The step has another result with large"),
+            "{reasons}"
+        );
+    }
+}
+
+#[test]
+fn a_rule_that_panics_is_a_violation() {
+    struct Panics;
+    impl Rules for Panics {
+        fn match_after(&self, _: Index, _: Index) -> Index {
+            panic!("on purpose")
+        }
+    }
+    assert_eq!(reasons(&under("quorum", Panics)), "Refines: The step or its check panics.\n");
+}
+
+#[test]
+fn a_random_run_that_fails_is_shortened_and_can_be_repeated() {
+    let (check, rules) = (named("random"), Guards::broken(Mutation::NeverGivesUpTransfer));
+    let run = one_server::check(check, &rules, &Limits::default()).violation.unwrap();
+    assert!(run.route.len() <= 2 + 10, "{:?}", run.route);
+    let again = OneServerRun::follow(check, &rules, one_server::CLAIMS, &run.route).unwrap();
+    assert_eq!((again.findings[0].claim, again.steps), (Claim::TransferProgress, run.steps));
+}
+
+#[test]
+fn a_search_that_gives_up_is_incomplete() {
+    for name in ["disk", "random"] {
+        let limits = Limits { steps: 100, ..Limits::default() };
+        assert_eq!(
+            one_server::check(named(name), &Guards::sound(), &limits).verdict(),
+            "INCOMPLETE"
+        );
+    }
+}
+
+#[test]
+fn a_violation_is_told_in_sentences_and_opens_in_the_explorer() {
+    let (code, text, _) = run("check one-server-voter --mutant VotesForEveryone");
+    let told = text.split_whitespace().collect::<Vec<_>>().join(" ");
+    assert_eq!(code, 12);
+    assert!(told.contains("n0 grants its vote to n2 in term 1 Step 3 breaks VoteStable"), "{text}");
+    assert!(told.contains("breaks the guard `vote_is_free`"), "{text}");
+    let command = text.lines().find_map(|line| line.split_once(" explore ")).unwrap().1;
+    let folder = tempfile::tempdir().unwrap();
+    for name in ["run.json", "run.itf.json"] {
+        let file = folder.path().join(name);
+        assert_eq!(run(&format!("explore {command} --export {}", file.display())).0, 0);
+        let (code, json, _) = run(&format!("explore --trace {} --export -", file.display()));
+        assert_eq!(code, 0);
+        let export: Value = serde_json::from_str(&json).unwrap();
+        let explained = &export["path"][3]["state"]["explained"];
+        assert!(explained.to_string().contains("vote_is_free"), "{explained}");
+    }
+}
+
+#[test]
+fn options_without_an_effect_are_refused_by_name() {
+    for (arguments, says) in [
+        ("check one-server --voters 7", "leave out the settings of a cluster"),
+        ("check one-server --stateright", "leave out --stateright"),
+        ("check one-server --memory 1GiB", "leave out --memory"),
+        ("check one-server --simulate", "leave out --simulate"),
+        ("check one-server --claim ElectionSafety", "ElectionSafety concerns several servers"),
+        ("check one-server-dsk", "did you mean one-server-disk?"),
+        ("explore one-server --steps 0,0 --export -", "--steps belong to a single check"),
+        ("explore one-server-read --steps 99,0 --export -", "number 1 of --steps"),
+        ("explore one-server-quorum --export -", "no claim fails in one-server-quorum"),
+    ] {
+        let (code, _, error) = run(arguments);
+        assert!(code == 2 && error.contains(says), "{arguments}: {error}");
+    }
+}
