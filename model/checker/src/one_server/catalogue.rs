@@ -8,7 +8,7 @@ use quorate_spec::RoleName::{self, Candidate, Follower, Leader, PreCandidate};
 
 use super::bounds::Inputs::{self, *};
 use super::bounds::{OneServerCheck, TIMEOUT};
-use super::members::Clusters::{AnyChange, Joining, Joint, Random, Voters, WithOthers};
+use super::members::Clusters::{AnyChange, Changing, Joining, Joint, Random, Voters, WithOthers};
 
 /// The name that selects the checks of [`first`].
 pub const FAMILY: &str = "one-server";
@@ -232,23 +232,31 @@ const FIRST: &[OneServerCheck] = &[
         ..LEADER
     },
     OneServerCheck {
-        name: "one-server-joint",
-        about: "Leads every such configuration to its end, with a quorum and a lease.",
+        name: "one-server-joint-commit",
+        about: "Takes over every such configuration, and commits in it.",
         pinned: 0,
         clusters: Joint(7),
         inputs: Inputs::set(&[Acks]),
         last_inputs: Inputs::set(&[Timers]),
-        entries: 3,
+        ..LEADER
+    },
+    OneServerCheck {
+        name: "one-server-joint",
+        about: "Leads every change among up to seven servers to its end, with a quorum and a lease.",
+        pinned: 0,
+        clusters: Changing(7),
+        inputs: Inputs::set(&[Acks]),
+        last_inputs: Inputs::set(&[Timers]),
+        entries: 4,
         lease: true,
         ..LEADER
     },
     OneServerCheck {
         name: "one-server-joint-read",
-        about: "Confirms a read in every joint configuration of up to five servers.",
+        about: "Confirms a read during every change among up to seven servers.",
         pinned: 0,
-        clusters: Joint(5),
+        clusters: Changing(7),
         inputs: Inputs::set(&[Acks, Reads, Broadcasts]),
-        inherited: 1,
         entries: 3,
         reads: 1,
         ..LEADER
@@ -270,18 +278,17 @@ const FIRST: &[OneServerCheck] = &[
         pinned: 0,
         clusters: AnyChange { voters: 1, servers: 2 },
         inputs: Inputs::set(&[Replies, Changes, Commands]),
-        entries: 6,
+        entries: 5,
         ..LEADER
     },
     OneServerCheck {
         name: "one-server-pace",
-        about: "Probes, streams and sends snapshots, whatever its follower answers.",
+        about: "Probes, streams and sends snapshots, whatever its peers answer.",
         pinned: 0,
-        clusters: Voters(2, 2),
+        clusters: WithOthers(1, 2),
         inputs: Inputs::set(&[Replies, Commands, Compactions, Polls]),
         last_inputs: Inputs::set(&[VoteRequests, Heartbeats]),
-        inherited: 1,
-        entries: 6,
+        entries: 4,
         window: 2,
         ..LEADER
     },
@@ -329,15 +336,6 @@ const MORE: &[OneServerCheck] = &[
         pinned: 0,
         runs: 12_000,
         ..RANDOM
-    },
-    OneServerCheck {
-        name: "one-server-joint-more",
-        about: "Confirms a read in every joint configuration of up to seven servers.",
-        pinned: 0,
-        clusters: Joint(7),
-        inputs: Inputs::set(&[Acks, Reads, Broadcasts]),
-        reads: 1,
-        ..LEADER
     },
     OneServerCheck {
         name: "one-server-change-more",

@@ -21,6 +21,8 @@ pub(super) enum Clusters {
     WithOthers(u64, u64),
     /// Every joint configuration of up to this many servers, with n0 in either half or in both.
     Joint(u64),
+    /// Every change of voters among up to this many servers. The leader has just begun it.
+    Changing(u64),
     /// So many voters among so many servers. An operator may ask for any members among them.
     AnyChange { voters: u64, servers: u64 },
     /// Two voters. n0 joins as a learner or voter, and may leave again.
@@ -57,6 +59,10 @@ impl Clusters {
             Clusters::Joint(most) => {
                 (2..=most).flat_map(|n| joint(n).map(move |first| fixed(first, n))).collect()
             }
+            Clusters::Changing(most) => {
+                let all = Clusters::Joint(most).all().into_iter();
+                all.filter(|it| it.first.outgoing.contains(&ME)).map(before_change).collect()
+            }
             Clusters::AnyChange { voters, servers } => {
                 let requests = (0..3_u64.pow(servers as u32)).map(|at| assigned(at, servers));
                 let first = Configuration::of(ids(0, voters));
@@ -91,6 +97,13 @@ fn joint(servers: u64) -> impl Iterator<Item = Configuration> {
         })
     });
     all.filter(|it| it.is_joint() && !it.voters.is_empty() && it.voters != it.outgoing)
+}
+
+/// The cluster before this joint configuration. Its new voters are learners, and the request is the change.
+fn before_change(Membership { first: joint, servers, .. }: Membership) -> Membership {
+    let learners = joint.voters.difference(&joint.outgoing).copied().collect();
+    let first = Configuration { learners, ..Configuration::of(joint.outgoing.iter().copied()) };
+    Membership { first, servers, requests: vec![joint.destination()] }
 }
 
 /// The members with this number. Each digit in base 3 makes a server a voter, a learner or neither.
@@ -172,6 +185,9 @@ impl fmt::Display for Clusters {
                 write!(f, "{}, a learner and a non-member", Clusters::Voters(fewest, most))
             }
             Clusters::Joint(most) => write!(f, "every joint configuration of up to {most} servers"),
+            Clusters::Changing(most) => {
+                write!(f, "every change of voters among up to {most} servers, once it has begun")
+            }
             Clusters::AnyChange { voters, servers } => {
                 write!(f, "{voters} voters, and any change among {servers} servers")
             }

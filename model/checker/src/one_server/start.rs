@@ -1,15 +1,15 @@
 //! Takes the server to the state in which a search begins. These steps are real, and are judged too.
 
 use quorate_spec::{
-    Body, Configuration, Durable, EntryId, HardState, Index, Input, Log, NodeId, RoleName,
-    Snapshot, Stamp, Term,
+    AppendOutcome, Body, Configuration, Durable, EntryId, HardState, Index, Input, Log, NodeId,
+    RoleName, Snapshot, Stamp, Term,
 };
 use quorate_testbed::server::ServerDisk;
 
 use super::bounds::{JITTER, TIMEOUT};
 use super::choices::Choices;
 use super::inputs::Action;
-use super::members::ME;
+use super::members::{Clusters, ME};
 use super::state::{MOMENT, Model, ROUND, State};
 
 impl Model {
@@ -69,6 +69,17 @@ impl Model {
                     }
                 }
             }
+        }
+        if matches!(self.check.clusters, Clusters::Changing(_)) {
+            let (term, match_index) = (state.node.current_term(), state.node.log().last().index);
+            let body = Body::AppendEntriesReply(AppendOutcome::Accepted { match_index });
+            for peer in self.members.peers() {
+                state = take(&state, Action::receive(peer, term, Stamp::NONE, body.clone()))?;
+            }
+            // These answers must no longer count as contact.
+            state = take(&state, Action::Wait(TIMEOUT))?;
+            let request = self.members.requests.first()?.clone();
+            state = take(&state, Action::Step(Input::ChangeMembers(request)))?;
         }
         self.is_within_bounds(&state).then_some(state)
     }

@@ -7,7 +7,7 @@ use super::duties::ObservedStep;
 /// Whether something happens in a step.
 type Happens = fn(&ObservedStep) -> bool;
 
-const WITNESSES: [(&str, Happens); 15] = [
+const WITNESSES: [(&str, Happens); 16] = [
     ("grants a vote", |it| it.grants_vote()),
     ("wins an election", |it| it.after.is_leader() && !it.before.is_leader()),
     ("commits as leader", |it| it.before.is_leader() && it.effects.commit.is_some()),
@@ -39,6 +39,7 @@ const WITNESSES: [(&str, Happens); 15] = [
     ("hands over as it leaves", |it| {
         it.effects.send.iter().any(|sent| sent.message.body == Body::TimeoutNow)
     }),
+    ("gives up sending a snapshot", |it| matches!(it.input, Input::SnapshotFailed { .. })),
     ("truncates its log", |it| {
         let write = it.effects.persist.as_ref().and_then(|persist| persist.write.log.as_ref());
         write.is_some_and(|write| write.keep < it.before.log().last().index)
