@@ -5,10 +5,12 @@ use quorate_testbed::server::narrate::{counted, joined};
 
 use super::members::Clusters;
 
-/// The election timeout, in ticks. All spans differ, so that no step can mistake one for another.
-pub(super) const TIMEOUT: u64 = 6;
+/// The election timeout, in ticks. It differs from the other spans, and from the lease of 5.
+pub(super) const TIMEOUT: u64 = 8;
+/// A wait that ends every timer, and a tick more.
+pub(super) const LONG_WAIT: u64 = TIMEOUT + 1;
 /// The range of the random part of an election timeout, in ticks.
-pub(super) const JITTER: u64 = 3;
+const JITTER: u64 = 3;
 /// The heartbeat interval, in ticks.
 const HEARTBEAT: u64 = 2;
 
@@ -21,6 +23,8 @@ pub(super) enum Inputs {
     Time,
     /// Requests for votes and pre-votes.
     VoteRequests,
+    /// A learner's question whether it was removed, and the reply.
+    Inquiries,
     /// Votes and pre-votes of the present campaign.
     Grants,
     /// Granted and refused votes and pre-votes, of any term and round.
@@ -37,7 +41,7 @@ pub(super) enum Inputs {
     Acks,
     /// Acknowledgements of any entry, conflicts, and replies of other terms.
     Replies,
-    /// Proposals of one or two commands.
+    /// Proposals of one or two commands, of none, and of far too many.
     Commands,
     /// Requests for other members.
     Changes,
@@ -60,10 +64,11 @@ pub(super) enum Inputs {
 }
 
 impl Inputs {
-    pub(super) const ALL: [(Inputs, &'static str); 21] = [
+    pub(super) const ALL: [(Inputs, &'static str); 22] = [
         (Inputs::Timers, "timers"),
         (Inputs::Time, "passing time"),
         (Inputs::VoteRequests, "requests for votes"),
+        (Inputs::Inquiries, "questions of learners"),
         (Inputs::Grants, "granted votes"),
         (Inputs::VoteReplies, "all replies to a candidate"),
         (Inputs::Heartbeats, "heartbeats"),
@@ -167,7 +172,7 @@ impl OneServerCheck {
             catch_up_lag: 1,
             ..Params::new(Duration(TIMEOUT), Duration(HEARTBEAT))
         };
-        if self.lease { params.with_lease(0, Duration(1)) } else { params }
+        if self.lease { params.with_lease(50_000, Duration(1)) } else { params }
     }
 
     pub(super) fn starts_as_leader(&self) -> bool {

@@ -7,7 +7,7 @@
 use quorate_spec::RoleName::{self, Candidate, Follower, Leader, PreCandidate};
 
 use super::bounds::Inputs::{self, *};
-use super::bounds::{OneServerCheck, TIMEOUT};
+use super::bounds::{LONG_WAIT, OneServerCheck};
 use super::members::Clusters::{AnyChange, Changing, Joining, Joint, Random, Voters, WithOthers};
 
 /// The name that selects the checks of [`first`].
@@ -33,7 +33,7 @@ const LEADER: OneServerCheck = OneServerCheck {
     reads: 0,
     lease: false,
     window: 1,
-    wait: TIMEOUT,
+    wait: LONG_WAIT,
     keeps_times: false,
 };
 
@@ -90,7 +90,7 @@ const FIRST: &[OneServerCheck] = &[
         pinned: 0,
         clusters: Joining,
         inputs: Inputs::set(&[Entries, Snapshots, Compactions, Time, Crashes]),
-        last_inputs: Inputs::set(&[Timers, Transfers]),
+        last_inputs: Inputs::set(&[Timers, Transfers, Inquiries]),
         terms: 1,
         entries: 3,
         ..FOLLOWER
@@ -267,7 +267,7 @@ const FIRST: &[OneServerCheck] = &[
         pinned: 0,
         clusters: AnyChange { voters: 2, servers: 3 },
         inputs: Inputs::set(&[Acks, Changes, Transfers]),
-        last_inputs: Inputs::set(&[Commands, Broadcasts, Timers]),
+        last_inputs: Inputs::set(&[Commands, Broadcasts, Timers, Inquiries]),
         inherited: 1,
         entries: 4,
         ..LEADER
@@ -287,7 +287,7 @@ const FIRST: &[OneServerCheck] = &[
         pinned: 0,
         clusters: WithOthers(1, 2),
         inputs: Inputs::set(&[Replies, Commands, Compactions, Polls]),
-        last_inputs: Inputs::set(&[VoteRequests, Heartbeats]),
+        last_inputs: Inputs::set(&[Inquiries, Heartbeats]),
         entries: 4,
         window: 2,
         ..LEADER

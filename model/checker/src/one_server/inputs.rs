@@ -1,21 +1,24 @@
-//! Generates everything that may happen to the server in a state.
+//! Generates the inputs of the server in a state.
 //!
 //! Messages are well formed, and a reply confirms no round of reads that its sender was not asked
 //! for. Nothing else is assumed of the other servers: two leaders may even contradict each other.
 
 use quorate_spec::{
-    AppendOutcome, Body, Entries, EntryId, Envelope, Index, Input, Instant, Log, Message, Node,
-    NodeId, Snapshot, Stamp, Term, Token,
+    AppendOutcome, Body, Configuration, Entries, EntryId, Envelope, Index, Input, Instant, Log,
+    Message, Node, NodeId, Snapshot, Stamp, Target, Term, Token,
 };
 use quorate_testbed::server::PRESENT;
 
 use super::bounds::{Inputs, TIMEOUT};
 use super::choices::Choices;
 use super::members::ME;
-use super::state::{Model, ROUND, State};
+use super::state::{Model, ROUND, State, quick_hash};
 
 /// The receiver of a message that has gone astray.
-const NOBODY: NodeId = NodeId(9);
+const NOBODY: NodeId = NodeId(99);
+
+/// A distance between terms, indices or instants that is beyond every setting of a node.
+pub(super) const FAR: u64 = 1 << 20;
 
 /// What happens to the server.
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
@@ -48,6 +51,8 @@ pub(super) struct Generator<'a> {
     node: &'a Node,
     groups: Vec<Inputs>,
     senders: Vec<NodeId>,
+    /// A hash of the state.
+    seed: u64,
 }
 
 impl<'a> Generator<'a> {
@@ -55,7 +60,14 @@ impl<'a> Generator<'a> {
         let check = &model.check;
         let has = |it: &Inputs| check.inputs.contains(*it) || check.last_inputs.contains(*it);
         let groups = Inputs::GROUPS.into_iter().filter(has).collect();
-        Generator { model, state, node: &state.node, groups, senders: model.senders(state) }
+        Generator {
+            model,
+            state,
+            node: &state.node,
+            groups,
+            senders: model.senders(state),
+            seed: quick_hash(state),
+        }
     }
 
     /// The action for these choices, and whether a run may go on after it. None if the choices make
@@ -67,6 +79,7 @@ impl<'a> Generator<'a> {
             Inputs::Timers => Action::Step(choose.one_of(&[Input::Tick, Input::Campaign])?.clone()),
             Inputs::Time => Action::Wait(check.wait),
             Inputs::VoteRequests => self.vote_request(choose)?,
+            Inputs::Inquiries => self.inquiry(choose)?,
             Inputs::Grants | Inputs::VoteReplies => {
                 self.vote_reply(group == Inputs::VoteReplies, choose)?
             }
@@ -75,11 +88,10 @@ impl<'a> Generator<'a> {
             Inputs::Snapshots => self.install_snapshot(choose)?,
             Inputs::Compactions => self.compaction(choose)?,
             Inputs::Acks | Inputs::Replies => self.reply(group == Inputs::Replies, choose)?,
-            Inputs::Commands => Action::Step(Input::Propose { count: choose.between(1, 2) }),
-            Inputs::Changes => {
-                let request = choose.one_of(&self.model.members.requests)?;
-                Action::Step(Input::ChangeMembers(request.clone()))
+            Inputs::Commands => {
+                Action::Step(Input::Propose { count: *choose.one_of(&[1, 2, 0, u64::MAX])? })
             }
+            Inputs::Changes => Action::Step(Input::ChangeMembers(self.request(choose)?)),
             Inputs::Reads => Action::Step(Input::Read(self.token(choose))),
             Inputs::ForwardedReads => self.forwarded_read(choose)?,
             Inputs::Transfers => self.transfer(choose)?,
@@ -108,27 +120,75 @@ impl<'a> Generator<'a> {
         choose.one_of(&self.senders).copied()
     }
 
-    /// The server's term, the next two, or the one before. None if that is below `least`.
+    /// The server's term, one of the two before or after it, or one far ahead. None if that is below `least`.
     fn term(&self, least: u64, choose: &mut Choices) -> Option<Term> {
         let current = self.node.current_term().0;
-        let highest = (current + 2).min(self.model.check.terms).max(current + 1);
-        let term = choose.between(current, highest + 1);
-        let term = if term > highest { current.checked_sub(1)? } else { term };
+        let term = match choose.between(0, 4) {
+            0 => current,
+            1 => current + 1,
+            2 => current.checked_sub(1)?,
+            3 => current.checked_sub(2)?,
+            _ if current + 2 <= self.model.check.terms => current + 2,
+            _ => current + FAR,
+        };
         (term >= least).then_some(Term(term))
     }
 
-    /// Any entry of at most this term, up to one behind the server's log.
+    /// Any entry of at most this term, from just before the server's snapshot to just after its log, or
+    /// far ahead. In a term far ahead, the server's last entry stands for all.
     fn entry(&self, term: Term, choose: &mut Choices) -> EntryId {
         let log = self.node.log();
-        let first = log.base().index.0.saturating_sub(1);
-        let index = choose.between(first, if term.0 > 0 { log.last().index.0 + 1 } else { 0 });
+        if term.0 >= FAR - 1 {
+            return log.last();
+        }
+        let (first, last) = (log.base().index.0.saturating_sub(1), log.last().index.0);
+        let index = choose.between(first, if term.0 > 0 { last + 2 } else { 0 });
         let term = if index == 0 { 0 } else { choose.between(1, term.0) };
-        EntryId { term: Term(term), index: Index(index) }
+        EntryId {
+            term: Term(term),
+            index: Index(if index == last + 2 { last + FAR } else { index }),
+        }
     }
 
-    /// The stamp of a leader's request. The server only repeats it.
-    fn stamp(&self) -> Stamp {
-        Stamp { round: 2, sent: self.model.check.lease.then_some(Instant(PRESENT.0 - 1)) }
+    /// A number from another server's clock or counter, which the server only repeats. No state keeps
+    /// it, so a hash chooses it.
+    fn foreign(&self, choose: &Choices, salt: u64) -> u64 {
+        [1, PRESENT.0 + 1, FAR][(quick_hash(&(self.seed, choose.number(), salt)) % 3) as usize]
+    }
+
+    /// The stamp of a leader's request.
+    fn stamp(&self, choose: &Choices) -> Stamp {
+        let sent = self.model.check.lease.then(|| Instant(self.foreign(choose, 1)));
+        Stamp { round: self.foreign(choose, 2), sent }
+    }
+
+    /// A request for members: a possible one, one that names a server twice, or one with too many.
+    fn request(&self, choose: &mut Choices) -> Option<Target> {
+        let mut target = self.model.members.first.destination();
+        match choose.between(0, 2) {
+            0 => return choose.one_of(&self.model.members.requests).cloned(),
+            1 => {
+                let twice = NodeId(choose.between(0, self.model.members.servers - 1));
+                target.voters.insert(twice);
+                target.learners.insert(twice);
+            }
+            _ => {
+                let more = Configuration::MAX_MEMBERS + 1 - target.voters.len();
+                target.learners = (NOBODY.0..).take(more).map(NodeId).collect();
+            }
+        }
+        Some(target)
+    }
+
+    fn inquiry(&self, choose: &mut Choices) -> Option<Action> {
+        let (from, term, round) = (self.sender(choose)?, self.term(0, choose)?, Instant(u64::MAX));
+        let body = match choose.flag() {
+            false => Body::PreVote { last: EntryId::ZERO, round },
+            true => {
+                Body::PreVoteReply { asked_in: self.node.current_term(), round, granted: false }
+            }
+        };
+        Some(Action::receive(from, term, Stamp::NONE, body))
     }
 
     fn vote_request(&self, choose: &mut Choices) -> Option<Action> {
@@ -137,7 +197,7 @@ impl<'a> Generator<'a> {
         // A candidate has no entry of its own term yet.
         let last = self.entry(Term(term.0 - u64::from(kind > 0)), choose);
         let body = match kind {
-            0 => Body::PreVote { last, round: Instant(3) },
+            0 => Body::PreVote { last, round: Instant(self.foreign(choose, 0)) },
             _ => Body::RequestVote { last, handover: kind == 2 },
         };
         (last.term <= term).then(|| Action::receive(from, term, Stamp::NONE, body))
@@ -164,7 +224,7 @@ impl<'a> Generator<'a> {
         let term = self.term(prev.term.0.max(1), choose)?;
         let (entries, leader_commit) = (Entries::default(), self.node.commit_index());
         let body = Body::AppendEntries { prev, entries, leader_commit };
-        Some(Action::receive(from, term, self.stamp(), body))
+        Some(Action::receive(from, term, self.stamp(choose), body))
     }
 
     fn append_entries(&self, choose: &mut Choices) -> Option<Action> {
@@ -181,9 +241,11 @@ impl<'a> Generator<'a> {
         };
         let commit = self.node.commit_index().0;
         let lowest = if fits { commit.saturating_sub(1) } else { last };
-        let leader_commit = Index(choose.between(lowest, most.min(last + 1)));
+        let leader_commit = choose.between(lowest, if fits { last + 1 } else { last });
+        let leader_commit =
+            Index(if leader_commit == last + 1 { last + FAR } else { leader_commit });
         let body = Body::AppendEntries { prev, entries, leader_commit };
-        Some(Action::receive(from, term, self.stamp(), body))
+        Some(Action::receive(from, term, self.stamp(choose), body))
     }
 
     fn install_snapshot(&self, choose: &mut Choices) -> Option<Action> {
@@ -197,7 +259,7 @@ impl<'a> Generator<'a> {
             configurations.extend(members.after(own));
         }
         let snapshot = Snapshot::new(last, choose.one_of(&configurations)?.clone());
-        Some(Action::receive(from, term, self.stamp(), Body::InstallSnapshot { snapshot }))
+        Some(Action::receive(from, term, self.stamp(choose), Body::InstallSnapshot { snapshot }))
     }
 
     fn compaction(&self, choose: &mut Choices) -> Option<Action> {
@@ -224,7 +286,8 @@ impl<'a> Generator<'a> {
             Some(peer) => {
                 let has_time = lease && self.model.check.inputs.contains(Inputs::Time);
                 let wait = self.model.check.wait;
-                let age = wait * choose.between(0, if has_time { TIMEOUT / wait } else { 0 });
+                let age =
+                    wait * choose.between(0, if has_time { TIMEOUT.div_ceil(wait) } else { 0 });
                 let sent = lease.then_some(Instant(PRESENT.0 - age));
                 Stamp { round: choose.between(0, peer.asked), sent }
             }
@@ -261,7 +324,7 @@ impl<'a> Generator<'a> {
         let token = self.token(choose);
         let body = match choose.flag() {
             false => Body::ReadIndex { token },
-            true => Body::ReadIndexReply { token, index: self.node.log().last().index.next() },
+            true => Body::ReadIndexReply { token, index: Index(self.foreign(choose, 0)) },
         };
         Some(Action::receive(self.sender(choose)?, self.term(1, choose)?, Stamp::NONE, body))
     }

@@ -1,6 +1,7 @@
 //! Takes an action, and judges it: by the [`Monitor`] of a node with `--verify`, by the duties, and by
 //! taking it again with large numbers.
 
+use std::cell::RefCell;
 use std::hash::Hash;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
@@ -8,7 +9,7 @@ use quorate_spec::monitor::{BrokenStep, Monitor};
 use quorate_spec::property::release::vote_in;
 use quorate_spec::property::step::broken_by_restart;
 use quorate_spec::property::{Claim, ClaimSet};
-use quorate_spec::{Effects, Envelope, Input, Instant, Limit, Node, NodeId, Outgoing};
+use quorate_spec::{Effects, Envelope, Input, Limit, Moment, Node, NodeId, Outgoing};
 use quorate_testbed::server::{PRESENT, ServerDisk};
 
 use super::duties::{self, Breaches, ObservedStep};
@@ -144,6 +145,16 @@ impl<'a> Judge<'a> {
         outcome.witnesses.add(more.witnesses);
     }
 
+    /// The time and the random number of the step with this input. If states keep the election timer,
+    /// further numbers would only make more states.
+    fn moment(&self, input: &impl Hash) -> Moment {
+        let varies = !self.model.check.keeps_times;
+        Moment {
+            draw: if varies { quick_hash(&(self.seed, input)) } else { MOMENT.draw },
+            ..MOMENT
+        }
+    }
+
     /// The shift for the step with this input.
     fn shift(&self, before: &Node, input: &impl Hash, after: &Node) -> Option<Shift> {
         Shift::choose(self.seed ^ quick_hash(input), before, after)
@@ -159,24 +170,21 @@ impl<'a> Judge<'a> {
     }
 
     fn perform(&mut self, action: &Action) -> Outcome {
-        let (mut outcome, mut now) = (Outcome::default(), PRESENT);
+        let mut outcome = Outcome::default();
         let next = match action {
             Action::Step(input) => self.step(input, 0, &mut outcome),
             Action::Report(writes) => {
                 self.step(&Input::Persisted(self.state.write_id(*writes)), *writes, &mut outcome)
             }
-            Action::Poll(peer, entries) => {
-                self.poll(*peer, Limit { entries: *entries }, &mut outcome)
-            }
+            Action::Poll(peer, entries) => self.poll(*peer, *entries, &mut outcome),
             Action::Broadcast => None,
             Action::Crash(kept) => Some(self.crash(*kept, &mut outcome)),
             Action::Wait(ticks) => {
-                now = Instant(PRESENT.0 + ticks);
-                Some(self.state.clone())
+                return Outcome { next: Some(self.model.waited(self.state, *ticks)), ..outcome };
             }
         };
         outcome.next = next.map(|mut next| {
-            self.model.normalize(&mut next.node, now);
+            self.model.normalize(&mut next.node);
             next
         });
         outcome
@@ -194,13 +202,21 @@ impl<'a> Judge<'a> {
     fn step(&mut self, input: &Input, reported: usize, outcome: &mut Outcome) -> Option<State> {
         let (protocol, State { node: before, disk }) = (&self.model.protocol, self.state);
         let (mut after, mut effects) = (before.clone(), Effects::default());
-        protocol.step(&mut after, MOMENT, input.clone(), &mut effects);
+        let moment = self.moment(input);
+        protocol.step(&mut after, moment, input.clone(), &mut effects);
         let params = &protocol.params;
-        let step = ObservedStep { params, before, input, after: &after, effects: &effects };
+        let step = ObservedStep {
+            params,
+            draw: moment.draw,
+            before,
+            input,
+            after: &after,
+            effects: &effects,
+        };
         let mut changes = false;
         if effects.fatal.is_none() {
             let mut monitor = self.monitor();
-            let verdict = monitor.step(MOMENT, input.clone(), &after, &effects);
+            let verdict = monitor.step(moment, input.clone(), &after, &effects);
             changes = after != *before || effects.persist.is_some() || reported > 0;
             if !changes && verdict.is_ok() && !effects.send.iter().any(is_vote) {
                 self.spare = Some(monitor);
@@ -228,7 +244,8 @@ impl<'a> Judge<'a> {
         next.map(|disk| State { node: after, disk })
     }
 
-    fn poll(&mut self, peer: NodeId, room: Limit, outcome: &mut Outcome) -> Option<State> {
+    fn poll(&mut self, peer: NodeId, entries: u64, outcome: &mut Outcome) -> Option<State> {
+        let room = &duties::NotingRoom { entries, offered: RefCell::default() };
         let (protocol, State { node: before, disk }) = (&self.model.protocol, self.state);
         let mut after = before.clone();
         let request = protocol.poll_transmit(&mut after, peer, PRESENT, room);
@@ -252,13 +269,14 @@ impl<'a> Judge<'a> {
     fn crash(&self, kept: usize, outcome: &mut Outcome) -> State {
         let (protocol, State { node: before, disk }) = (&self.model.protocol, self.state);
         let reported = disk.recovered(kept);
-        let node = protocol.start(ME, reported.clone(), MOMENT);
+        let moment = self.moment(&kept);
+        let node = protocol.start(ME, reported.clone(), moment);
         outcome.monitored(Monitor::start(protocol.params, PRESENT, reported.clone(), &node));
         // A monitor ends with its process, and cannot compare the two runs.
         outcome.broken(broken_by_restart(before, &disk.reported, &reported, &node), None);
-        outcome.neglected(duties::at_start(&protocol.params, &node));
+        outcome.neglected(duties::at_start(&protocol.params, moment.draw, &node));
         if let Some(shift) = self.shift(&node, &kept, &node) {
-            outcome.findings.extend(shift.start(protocol, &reported, &node));
+            outcome.findings.extend(shift.start(protocol, moment.draw, &reported, &node));
         }
         State { node, disk: ServerDisk { reported, pending: Vec::new() } }
     }

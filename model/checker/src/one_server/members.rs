@@ -117,8 +117,10 @@ impl Membership {
     /// Up to seven voters, perhaps learners and further servers, and three changes or their cancellation.
     pub(super) fn random(draws: &mut Draws) -> Membership {
         let voters = 1 + draws.below(MOST_VOTERS);
-        let servers = (voters + draws.below(3)).clamp(2, MOST_VOTERS + 1);
-        let learners = ids(voters, servers).filter(|_| draws.below(2) == 0).collect();
+        // Sets of more than eight servers are searched in another way.
+        let others = if draws.below(16) == 0 { 10 } else { draws.below(3) };
+        let servers = (voters + others).max(2);
+        let learners = ids(voters, servers).filter(|_| draws.below(4) > 0).collect();
         let first = Configuration { learners, ..Configuration::of(ids(0, voters)) };
         let mut requests = vec![first.destination()];
         for _ in 0..3 {
@@ -192,7 +194,9 @@ impl fmt::Display for Clusters {
                 write!(f, "{voters} voters, and any change among {servers} servers")
             }
             Clusters::Joining => f.write_str("2 voters, which the server joins"),
-            Clusters::Random => write!(f, "1 to {MOST_VOTERS} voters, learners, any 3 changes"),
+            Clusters::Random => {
+                write!(f, "1 to {MOST_VOTERS} voters, up to 10 learners, any 3 changes")
+            }
         }
     }
 }

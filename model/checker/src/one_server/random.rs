@@ -8,7 +8,7 @@ use quorate_spec::RoleName;
 use quorate_testbed::draws::Draws;
 use quorate_testbed::rules::guards::Guards;
 
-use super::bounds::{Inputs, OneServerCheck, TIMEOUT};
+use super::bounds::{Inputs, LONG_WAIT, OneServerCheck};
 use super::choices::Choices;
 use super::inputs::Generator;
 use super::judge::Judge;
@@ -45,7 +45,7 @@ pub(super) fn model(widest: OneServerCheck, rules: &Guards, seed: u64) -> Model 
         writes: draws.below(widest.writes as u64 + 1) as usize,
         lease: draws.below(2) == 0,
         window: 1 + draws.below(widest.window as u64) as usize,
-        wait: [1, 1, 2, TIMEOUT][draws.below(4) as usize],
+        wait: [1, 2, 3, LONG_WAIT][draws.below(4) as usize],
         keeps_times: draws.below(2) == 0,
         ..widest
     };

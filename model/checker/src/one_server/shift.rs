@@ -6,20 +6,26 @@
 
 use std::mem::discriminant;
 
+use quorate_spec::durable::Write;
 use quorate_spec::property::Claim;
+use quorate_spec::role::TRANSITIONS;
 use quorate_spec::{
-    Durable, Duration, Effects, EntryId, Fatal, Index, Input, Instant, Message, Moment, Node,
-    NodeId, Numbers, Outgoing, Params, Protocol, Rename, Renumber, Rules, Term, WriteId,
+    Body, Configuration, Persist, Proposed, ReadAnswer, ReadView, Refusal, Snapshot, Token,
+};
+use quorate_spec::{
+    Durable, Duration, Effects, EntryId, Fatal, Index, Input, Instant, Limit, Message, Moment,
+    Node, NodeId, Numbers, Outgoing, Params, Protocol, Rename, Renumber, Rules, Term, WriteId,
 };
 use quorate_testbed::draws::Draws;
 use quorate_testbed::server::PRESENT;
 
 use super::duties::{ObservedPoll, ObservedStep};
+use super::inputs::FAR;
 use super::judge::Finding;
-use super::state::MOMENT;
+use super::state::forever;
 
 /// More than any number of a search.
-const MARGIN: u64 = 64;
+const MARGIN: u64 = 4 * FAR;
 
 /// What is added to each kind of number. Term 0, index 0 and round 0 stand for none, and stay 0.
 #[derive(Clone, Copy, Debug)]
@@ -29,8 +35,8 @@ pub(super) struct Shift {
     writes: u64,
     rounds: u64,
     clock: u64,
-    /// What the ids of servers are multiplied by.
-    ids: u64,
+    /// Whether the ids of servers become multiples of 2³², in reverse order.
+    renames: bool,
 }
 
 impl Shift {
@@ -60,7 +66,7 @@ impl Shift {
                 rounds
             },
             clock: amount(2 * PRESENT.0, u64::MAX),
-            ids: if draws.below(4) == 0 { 1 << 32 } else { 1 },
+            renames: draws.below(4) == 0,
         })
     }
 
@@ -69,13 +75,14 @@ impl Shift {
         protocol: &Protocol<impl Rules>,
         step: &ObservedStep,
     ) -> Option<Finding> {
-        let (mut node, mut effects) = (self.node(step.params, step.before), Effects::default());
-        protocol.step(&mut node, self.moment(), self.input(step.input), &mut effects);
+        let (mut node, mut effects) = (self.node(step.params, step.before), used_effects());
+        protocol.step(&mut node, self.moment(step.draw), self.input(step.input), &mut effects);
         // A refusal names numbers only for people.
         let reasons = [&effects, step.effects].map(|it| it.refused.iter().map(discriminant));
         let [ours, theirs] = reasons;
         let same = ours.eq(theirs);
         effects.refused.clear();
+        effects.send.sort_by_key(|sent| sent.to);
         self.compare(protocol, node, step.after, same && effects == self.effects(step.effects))
     }
 
@@ -85,18 +92,21 @@ impl Shift {
         poll: &ObservedPoll,
     ) -> Option<Finding> {
         let mut node = self.node(poll.params, poll.before);
-        let request = protocol.poll_transmit(&mut node, self.id(poll.peer), self.now(), poll.room);
+        let room = Limit { entries: poll.room.entries };
+        let request = protocol.poll_transmit(&mut node, self.id(poll.peer), self.now(), room);
         self.compare(protocol, node, poll.after, request == poll.request.map(|it| self.sent(it)))
     }
 
     pub(super) fn start(
         self,
         protocol: &Protocol<impl Rules>,
+        draw: u64,
         disk: &Durable,
         started: &Node,
     ) -> Option<Finding> {
         let shift = Shift { writes: 0, ..self };
-        let node = protocol.start(started.id(), shift.value(disk.clone()), shift.moment());
+        let node =
+            protocol.start(shift.id(started.id()), shift.value(disk.clone()), shift.moment(draw));
         shift.compare(protocol, node, started, true)
     }
 
@@ -116,10 +126,11 @@ impl Shift {
         large.rebase(&forever(&protocol.params), self.now(), self.now());
         let same_node = large == self.node(&protocol.params, small);
         (!(same_effects && same_deadline && same_lease && same_node)).then(|| {
-            let Shift { terms, indices, writes, rounds, clock, ids } = self;
+            let Shift { terms, indices, writes, rounds, clock, renames } = self;
+            let ids = if renames { ", and other server ids" } else { "" };
             let why = format!(
                 "The step has another result with large numbers: terms + {terms}, indices + {indices}, \
-                 write ids + {writes}, rounds of reads + {rounds}, clock + {clock}, server ids × {ids}."
+                 write ids + {writes}, rounds of reads + {rounds}, clock + {clock}{ids}."
             );
             Finding { claim: Claim::Refines, why, guard: None }
         })
@@ -134,7 +145,7 @@ impl Shift {
     }
 
     fn id(self, id: NodeId) -> NodeId {
-        NodeId(id.0 * self.ids)
+        if self.renames { NodeId((FAR - id.0) << 32) } else { id }
     }
 
     fn instant(self, at: Instant) -> Instant {
@@ -145,13 +156,13 @@ impl Shift {
         self.instant(PRESENT)
     }
 
-    fn moment(self) -> Moment {
-        Moment { now: self.now(), ..MOMENT }
+    fn moment(self, draw: u64) -> Moment {
+        Moment { now: self.now(), draw }
     }
 
     fn value<T: Renumber + Rename>(self, mut value: T) -> T {
         value.renumber(Numbers { term: &|term| self.term(term), index: &|at| self.index(at) });
-        if self.ids > 1 {
+        if self.renames {
             value.rename(&|id| self.id(id));
         }
         value
@@ -211,6 +222,7 @@ impl Shift {
             refused: Vec::new(),
             changed: effects.changed.clone(),
         };
+        large.send.sort_by_key(|sent| sent.to);
         if let Some(persist) = &mut large.persist {
             persist.id.0 += self.writes;
             persist.write = self.value(std::mem::take(&mut persist.write));
@@ -231,12 +243,29 @@ impl Shift {
     }
 }
 
-fn raised(number: u64, by: u64) -> u64 {
-    if number == 0 { 0 } else { number + by }
+/// Effects with something in every field. A driver passes the same ones to each step, which must clear them.
+fn used_effects() -> Effects {
+    let (id, nobody) = (WriteId::NONE, NodeId(u64::MAX));
+    let view =
+        ReadView { term: Term(0), leader: None, commit_index: Index::ZERO, lease_until: None };
+    Effects {
+        fatal: Some(Fatal::CommittedConflict(Index::ZERO)),
+        persist: Some(Persist { id, write: Write::default() }),
+        publish: Some(view),
+        send: vec![Outgoing {
+            needs: id,
+            to: nobody,
+            message: Message::new(Term(0), Body::TimeoutNow),
+        }],
+        install: Some(Snapshot::new(EntryId::ZERO, Configuration::default())),
+        commit: Some(Index::ZERO),
+        proposed: Some(Proposed { first: EntryId::ZERO, count: 0 }),
+        reads: vec![ReadAnswer { token: Token(0), outcome: Ok(Index::ZERO) }],
+        refused: vec![Refusal::Malformed],
+        changed: vec![TRANSITIONS[0]],
+    }
 }
 
-/// Parameters with which [`Node::rebase`] forgets no request and no answer.
-fn forever(params: &Params) -> Params {
-    let never = Duration(u64::MAX);
-    Params { election_timeout: never, heartbeat_interval: never, ..*params }
+fn raised(number: u64, by: u64) -> u64 {
+    if number == 0 { 0 } else { number + by }
 }

@@ -6,7 +6,7 @@ use quorate_spec::{
 };
 use quorate_testbed::server::ServerDisk;
 
-use super::bounds::{JITTER, TIMEOUT};
+use super::bounds::LONG_WAIT;
 use super::choices::Choices;
 use super::inputs::Action;
 use super::members::{Clusters, ME};
@@ -26,7 +26,7 @@ impl Model {
             Durable { hard_state, log: Log::from_snapshot(Snapshot::new(last, first)) }
         };
         let mut node = self.protocol.start(ME, reported.clone(), MOMENT);
-        self.normalize(&mut node, MOMENT.now);
+        self.normalize(&mut node);
         State { node, disk: ServerDisk { reported, pending: Vec::new() } }
     }
 
@@ -58,7 +58,7 @@ impl Model {
             let leader = self.members.peers().next()?;
             state = take(&state, Action::receive(leader, term, Stamp::NONE, body))?;
         }
-        state = take(&state, Action::Wait(TIMEOUT + JITTER))?;
+        state = take(&state, Action::Wait(LONG_WAIT))?;
         if self.check.starts_as_leader() {
             state = take(&state, Action::Step(Input::Tick))?;
             for role in [RoleName::PreCandidate, RoleName::Candidate] {
@@ -77,7 +77,7 @@ impl Model {
                 state = take(&state, Action::receive(peer, term, Stamp::NONE, body.clone()))?;
             }
             // These answers must no longer count as contact.
-            state = take(&state, Action::Wait(TIMEOUT))?;
+            state = take(&state, Action::Wait(LONG_WAIT))?;
             let request = self.members.requests.first()?.clone();
             state = take(&state, Action::Step(Input::ChangeMembers(request)))?;
         }

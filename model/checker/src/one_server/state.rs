@@ -3,7 +3,9 @@
 use std::hash::{BuildHasher, Hash};
 
 use foldhash::quality::FixedState;
-use quorate_spec::{Durable, Instant, Moment, Node, NodeId, Protocol, Rename, WriteId};
+use quorate_spec::{
+    Durable, Duration, Instant, Moment, Node, NodeId, Params, Protocol, Rename, WriteId,
+};
 use quorate_testbed::rules::guards::Guards;
 use quorate_testbed::server::{PRESENT, ServerDisk};
 
@@ -12,8 +14,8 @@ use super::members::Membership;
 use crate::server::fingerprint::Fingerprint;
 use crate::server::make_requests_due;
 
-/// The time and the random number of every step. The number does not fit into 32 bits.
-pub(super) const MOMENT: Moment = Moment { now: PRESENT, draw: (1 << 32) + 1 };
+/// The time of every step, and the random number where it does not vary.
+pub(super) const MOMENT: Moment = Moment { now: PRESENT, draw: 1 << 32 };
 
 /// The name of the present campaign between two steps. A campaign that begins in a step has another.
 pub(super) const ROUND: Instant = Instant(PRESENT.0 - 1);
@@ -41,6 +43,12 @@ impl State {
         let Self { node, .. } = self;
         (node.forwards().len() + node.leadership().map_or(0, |it| it.reads.len())) as u64
     }
+}
+
+/// Parameters with which [`Node::rebase`] forgets no request and no answer.
+pub(super) fn forever(params: &Params) -> Params {
+    let never = Duration(u64::MAX);
+    Params { election_timeout: never, heartbeat_interval: never, ..*params }
 }
 
 /// A hash that is the same in every run of one build.
@@ -72,13 +80,22 @@ impl Model {
             && state.waiting_reads() <= check.reads
     }
 
-    /// Moves the clock's origin from `now` back to the present, and lowers the numbers of writes and
-    /// rounds. The number of states then stays finite.
-    pub(super) fn normalize(&self, node: &mut Node, now: Instant) {
+    /// The state after so many ticks. It forgets nothing yet, so the next step may be late for a deadline.
+    pub(super) fn waited(&self, state: &State, ticks: u64) -> State {
+        let mut state = state.clone();
+        self.normalize(&mut state.node);
+        state.node.rebase(&forever(&self.protocol.params), PRESENT, Instant(PRESENT.0 - ticks));
+        state.node.rename_round(ROUND);
+        state
+    }
+
+    /// Forgets how long ago timers ended, and lowers the numbers of writes and rounds. The number of
+    /// states then stays finite.
+    pub(super) fn normalize(&self, node: &mut Node) {
         if self.check.keeps_times {
-            node.rebase(&self.protocol.params, now, PRESENT);
+            node.rebase(&self.protocol.params, PRESENT, PRESENT);
         } else {
-            make_requests_due(node, &self.protocol.params, now);
+            make_requests_due(node, &self.protocol.params, PRESENT);
             node.forget_election_timer(PRESENT);
         }
         node.rename_round(ROUND);

@@ -59,6 +59,7 @@ fn adopts_term(node: &Node, message: &Message) -> bool {
     message.term > node.current_term()
         && match message.body {
             Body::PreVote { .. } | Body::PreVoteReply { granted: true, .. } => false,
+            Body::PreVoteReply { .. } => !message.body.is_inquiry(),
             Body::RequestVote { handover, .. } => handover || is_free(node),
             _ => true,
         }

@@ -2,19 +2,24 @@
 //!
 //! A server that ignores a request, or renews a deadline for ever, breaks no rule of the proof. So
 //! each duty says for one input or timer what has to happen, and that nothing else does. A duty is part
-//! of the nearest claim. The functions count and compare on their own: they do not ask the rules.
+//! of the nearest claim. The functions count quorums on their own, and do not ask the rules. They read
+//! logs and sets with the types of the specification.
 //!
 //! * `timers`: which events move each timer, and when the driver wakes.
 //! * `requests`: a client's or operator's request has its effect, or a true refusal.
 //! * `elections`, `follower`, `leader`: the answer to each message.
+//! * `removal`: whom a leader sends to, and how a removed server finds out.
+//! * `driver`: what the driver is told between steps.
 //! * `polls`: what a request to a peer contains.
 //! * `disk`: what counts as durable, and what a message waits for.
 
 mod disk;
+mod driver;
 mod elections;
 mod follower;
 mod leader;
 mod polls;
+mod removal;
 mod requests;
 mod timers;
 
@@ -26,7 +31,7 @@ use quorate_spec::{
     Rules,
 };
 
-pub(super) use polls::{ObservedPoll, in_poll};
+pub(super) use polls::{NotingRoom, ObservedPoll, in_poll};
 pub(super) use timers::at_start;
 
 use super::state::State;
@@ -48,6 +53,8 @@ impl Breaches {
 /// A step that the server has taken at the present instant.
 pub(super) struct ObservedStep<'a> {
     pub(super) params: &'a Params,
+    /// The step's random number.
+    pub(super) draw: u64,
     pub(super) before: &'a Node,
     pub(super) input: &'a Input,
     pub(super) after: &'a Node,
@@ -64,6 +71,7 @@ pub(super) fn in_step(step: &ObservedStep) -> Breaches {
         elections::in_step(step, &mut breaches);
         follower::in_step(step, &mut breaches);
         leader::in_step(step, &mut breaches);
+        removal::in_step(step, &mut breaches);
         disk::in_step(step, &mut breaches);
     }
     breaches
@@ -75,6 +83,7 @@ pub(super) fn at_rest(protocol: &Protocol<impl Rules>, state: &State) -> Breache
     timers::at_rest(protocol, &state.node, &mut breaches);
     elections::at_rest(&state.node, &mut breaches);
     leader::at_rest(&state.node, &mut breaches);
+    driver::at_rest(protocol, &state.node, &mut breaches);
     disk::at_rest(state, &mut breaches);
     breaches
 }

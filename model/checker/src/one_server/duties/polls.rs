@@ -2,20 +2,44 @@
 //!
 //! `server::duties` says when a request is due.
 
+use std::cell::RefCell;
+
 use quorate_spec::property::Claim;
 use quorate_spec::role::{Leadership, Pace, Progress};
-use quorate_spec::{Body, Index, Limit, Node, NodeId, Outgoing, Params, Role, Snapshot, Stamp};
+use quorate_spec::{
+    Body, EntryId, Index, Node, NodeId, Outgoing, Params, Role, Room, Snapshot, Stamp,
+};
 use quorate_testbed::server::PRESENT;
 
 use super::Breaches;
 use super::disk::waits_for_term_only;
+
+/// Room for some entries. It notes which entries the protocol has offered, since a driver measures those.
+pub(in crate::one_server) struct NotingRoom {
+    pub(in crate::one_server) entries: u64,
+    pub(in crate::one_server) offered: RefCell<Option<Vec<EntryId>>>,
+}
+
+impl Room for &NotingRoom {
+    fn fits(&self, entries: &mut dyn Iterator<Item = EntryId>) -> u64 {
+        self.offered.replace(Some(entries.take(MOST_OFFERED).collect()));
+        self.entries
+    }
+
+    fn fits_snapshot(&self) -> bool {
+        self.entries > 0
+    }
+}
+
+/// More entries than any log of a check has.
+const MOST_OFFERED: usize = 32;
 
 /// A call of `poll_transmit` at the present instant.
 pub(in crate::one_server) struct ObservedPoll<'a> {
     pub(in crate::one_server) params: &'a Params,
     pub(in crate::one_server) before: &'a Node,
     pub(in crate::one_server) peer: NodeId,
-    pub(in crate::one_server) room: Limit,
+    pub(in crate::one_server) room: &'a NotingRoom,
     pub(in crate::one_server) after: &'a Node,
     pub(in crate::one_server) request: Option<&'a Outgoing>,
 }
@@ -106,6 +130,10 @@ fn of_leader(
     } else {
         let prev = progress.next_index.previous().max(log.base().index);
         let count = if is_compacted { 0 } else { take_entries(poll, progress) };
+        let unsent: Vec<_> = log.ids().filter(|id| id.index > prev).collect();
+        let measured = room.offered.borrow().as_ref().map_or(count == 0, |it| *it == unsent);
+        let does = "does not let its driver measure exactly the entries that may leave";
+        breaches.require(measured, Claim::ReplicationProgress, does);
         has_entries(before, body, prev, count)
     };
     (progress.sent_at, progress.asked) = (Some(PRESENT), was.round);

@@ -83,11 +83,13 @@ fn command(step: &ObservedStep, count: u64, reasons: &mut Vec<Refusal>) -> bool 
     let (last, limit) = (before.log().last().index, params.max_uncommitted);
     let uncommitted = last.0.saturating_sub(before.commit_index().0);
     reasons.extend(
-        (uncommitted + count > limit).then_some(Refusal::Overloaded { uncommitted, limit }),
+        (uncommitted.saturating_add(count) > limit)
+            .then_some(Refusal::Overloaded { uncommitted, limit }),
     );
+    reasons.extend((count == 0 || count >= Index::LIMIT.0).then_some(Refusal::Malformed));
     let first = EntryId { term: before.current_term(), index: last.next() };
     effects.proposed == Some(Proposed { first, count })
-        && after.log().last().index.0 == last.0 + count
+        && after.log().last().index.0 == last.0.saturating_add(count)
         && after.log().latest_configuration() == before.log().latest_configuration()
 }
 
@@ -99,6 +101,12 @@ fn change(step: &ObservedStep, target: &Target, reasons: &mut Vec<Refusal>) -> b
         let sole = present.voters.first().filter(|_| present.voters.len() == 1);
         reasons.push(sole.map_or(Refusal::NoVoters, |last| Refusal::LastVoter(*last)));
     }
+    reasons.extend(
+        target.voters.intersection(&target.learners).map(|id| Refusal::VoterAndLearner(*id)),
+    );
+    let (members, limit) =
+        (target.voters.len() + target.learners.len(), Configuration::MAX_MEMBERS);
+    reasons.extend((members > limit).then_some(Refusal::TooManyMembers { members, limit }));
     let asked = [&target.voters, &target.learners];
     reasons.extend(
         (at > before.commit_index() || present.is_joint()).then_some(Refusal::ChangeInFlight),
@@ -158,6 +166,11 @@ fn reads(step: &ObservedStep, breaches: &mut Breaches) {
         }
         _ => None,
     };
+    if let Input::Read(token) = input {
+        let repeats = asked.contains(&(None, *token)).then_some(Refusal::SameToken(*token));
+        let does = "does not refuse exactly a read whose token is in use";
+        breaches.require(effects.refused == repeats.as_slice(), Claim::ReadProgress, does);
+    }
     asked.extend(arrives.filter(|read| !asked.contains(read)));
     if let Some((_, Body::ReadIndexReply { token, .. })) = body {
         let waits = after.forwards().iter().any(|read| read.token == *token);

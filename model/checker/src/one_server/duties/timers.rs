@@ -22,20 +22,19 @@ use quorate_testbed::server::PRESENT;
 
 use super::leader::moves_probe;
 use super::{Breaches, ObservedStep, has_committed, reached};
-use crate::one_server::state::MOMENT;
 
 const NEVER: Instant = Instant(u64::MAX);
 
 /// When an election timer ends that starts now.
-fn timeout(params: &Params) -> Instant {
-    PRESENT.after(params.election_timeout).after(Duration(MOMENT.draw % params.election_jitter.0))
+fn timeout(params: &Params, draw: u64) -> Instant {
+    PRESENT.after(params.election_timeout).after(Duration(draw % params.election_jitter.0))
 }
 
 /// The duties that a server neglects that has just started.
-pub(in crate::one_server) fn at_start(params: &Params, node: &Node) -> Breaches {
+pub(in crate::one_server) fn at_start(params: &Params, draw: u64, node: &Node) -> Breaches {
     let mut breaches = Breaches::default();
     let timers = (node.promised_until(), node.election_deadline());
-    let starts = timers == (PRESENT.after(params.election_timeout), timeout(params));
+    let starts = timers == (PRESENT.after(params.election_timeout), timeout(params, draw));
     breaches.require(starts, Claim::ElectionProgress, "starts with wrong timers");
     breaches
 }
@@ -51,7 +50,9 @@ pub(super) fn in_step(step: &ObservedStep, breaches: &mut Breaches) {
     let fires = *input == Input::Tick && before.election_deadline() <= PRESENT;
     let (deadline, does) =
         match hears || fires || before.is_leader() || step.grants_vote() || step.campaigns() {
-            true => (timeout(params).max(promise), "does not restart its election timer"),
+            true => {
+                (timeout(params, step.draw).max(promise), "does not restart its election timer")
+            }
             false => (before.election_deadline(), "moves its election timer without a cause"),
         };
     let holds = after.is_leader() || after.election_deadline() == deadline;

@@ -1,0 +1,35 @@
+//! What a server must tell its driver between two steps. The driver passes this on to clients and operators.
+
+use quorate_spec::property::Claim;
+use quorate_spec::{Instant, Node, Protocol, Role, Rules, Target};
+use quorate_testbed::server::PRESENT;
+
+use super::Breaches;
+
+pub(super) fn at_rest(protocol: &Protocol<impl Rules>, node: &Node, breaches: &mut Breaches) {
+    let view = protocol.read_view(node);
+    let leader = match node.role() {
+        Role::Follower { leader } => *leader,
+        Role::PreCandidate(_) | Role::Candidate(_) => None,
+        Role::Leader(_) => Some(node.id()),
+    };
+    let commit = node.commit_index();
+    let holds = (view.term, view.leader, node.leader()) == (node.current_term(), leader, leader)
+        && (view.commit_index, view.stale_read()) == (commit, commit);
+    breaches.require(holds, Claim::PublishedInTime, "shows readers another state than its own");
+
+    let around = |until: Instant| [until.0.saturating_sub(1), until.0, until.0.saturating_add(1)];
+    let mut instants = view.lease_until.into_iter().flat_map(around).map(Instant).chain([PRESENT]);
+    let serves = |now: Instant| (Some(now) < view.lease_until).then_some(commit);
+    let holds = instants.all(|now| view.lease_read(now).ok() == serves(now));
+    let does = "does not serve lease reads at its commit index, exactly until its lease ends";
+    breaches.require(holds, Claim::ConfirmationSound, does);
+
+    let latest = node.log().all_configurations().last();
+    let settled =
+        latest.filter(|(at, it)| *at <= commit && it.outgoing.is_empty() && it.target.is_none());
+    let members =
+        settled.map(|(_, it)| Target { voters: it.voters.clone(), learners: it.learners.clone() });
+    let does = "does not report its members as settled exactly when their change is committed";
+    breaches.require(node.settled_members() == members, Claim::ReconfigCompletes, does);
+}

@@ -1,0 +1,86 @@
+//! Whom a leader sends to, and how a removed server learns of its removal (thesis §4.2.3, rule J13).
+
+use quorate_spec::property::Claim;
+use quorate_spec::small::Set;
+use quorate_spec::{Body, Configuration, Input, Node, NodeId};
+use quorate_testbed::server::PRESENT;
+
+use super::{Breaches, ObservedStep};
+
+const CLAIM: Claim = Claim::ReconfigCompletes;
+
+pub(super) fn in_step(step: &ObservedStep, breaches: &mut Breaches) {
+    let ObservedStep { before, input, after, effects, .. } = *step;
+    let (at, latest) = before.log().latest_configuration();
+    let leadership = before.leadership().filter(|_| before.current_term() == after.current_term());
+    let is_removed = |id: &NodeId| at <= after.commit_index() && !names(latest, *id);
+    let known = || leadership.into_iter().flat_map(|leadership| leadership.peers.keys().copied());
+
+    // A server of a later term gets no dismissal: its answer would depose the leader.
+    let asks = step.message().filter(|(_, message)| {
+        let is_pre_vote = matches!(message.body, Body::PreVote { .. });
+        is_pre_vote && leadership.is_some() && message.term <= before.current_term()
+    });
+    let removed = known().chain(asks.map(|(from, _)| from)).filter(is_removed);
+    let sent =
+        effects.send.iter().filter(|it| matches!(it.message.body, Body::AppendEntries { .. }));
+    let holds = sent.clone().map(|it| it.to).eq(removed)
+        && sent.clone().all(|it| dismisses(after, step, &it.message.body));
+    breaches.require(holds, CLAIM, "does not tell exactly the removed servers of their removal");
+
+    if let Some(is) = after.leadership() {
+        let earlier = superseded(before).filter(|_| leadership.is_none());
+        let is_owed = |id: NodeId| {
+            let stays = leadership.is_some_and(|it| it.peers.contains_key(&id)) && !is_removed(&id);
+            stays
+                || names(after.log().configuration(), id)
+                || earlier.is_some_and(|it| names(it, id))
+        };
+        let others = known().chain(earlier.into_iter().flat_map(Configuration::members));
+        let mut owed = others.filter(|id| *id != after.id() && is_owed(*id));
+        let holds =
+            owed.all(|id| is.peers.contains_key(&id)) && is.peers.keys().all(|id| is_owed(*id));
+        let does = "does not send to exactly its members and those whose removal is not committed";
+        breaches.require(holds, CLAIM, does);
+    }
+
+    let fires = *input == Input::Tick && before.election_deadline() <= PRESENT;
+    let known = [latest, superseded(before).unwrap_or(latest)];
+    let inquires = fires
+        && known.iter().any(|it| names(it, before.id()))
+        && !known.iter().any(|it| it.is_voter(before.id()));
+    let members = latest.members().filter(|id| inquires && *id != before.id());
+    let sent = effects.send.iter().filter(|it| matches!(it.message.body, Body::PreVote { .. }));
+    let asked: Set<NodeId> = sent.clone().map(|it| it.to).collect();
+    let holds = asked == members.collect() && sent.clone().all(|it| it.message.body.is_inquiry());
+    breaches.require(
+        holds,
+        CLAIM,
+        "does not ask all members, exactly if it is a learner without a leader",
+    );
+}
+
+/// Whether the configuration names this server anywhere.
+fn names(configuration: &Configuration, id: NodeId) -> bool {
+    let Configuration { voters, outgoing, learners, target } = configuration;
+    let coming = target.iter().flat_map(|target| [&target.voters, &target.learners]);
+    [voters, outgoing, learners].into_iter().chain(coming).any(|set| set.contains(&id))
+}
+
+/// The configuration before the latest one, unless that is committed.
+fn superseded(node: &Node) -> Option<&Configuration> {
+    let (at, _) = node.log().latest_configuration();
+    let earlier = node.log().all_configurations().filter(|(index, _)| *index < at).last();
+    earlier.filter(|_| at > node.commit_index()).map(|(_, configuration)| configuration)
+}
+
+/// Whether this request lets its receiver commit the configuration that was the latest before the step.
+fn dismisses(leader: &Node, step: &ObservedStep, request: &Body) -> bool {
+    let Body::AppendEntries { prev, entries, leader_commit } = request else { return false };
+    let (at, latest) = step.before.log().latest_configuration();
+    let brings = prev.index == at || entries.configurations == [(at, latest.clone())];
+    leader.log().contains(*prev)
+        && entries.last_index(prev.index) == at
+        && brings
+        && *leader_commit >= at
+}
