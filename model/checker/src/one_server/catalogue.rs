@@ -89,7 +89,7 @@ const FIRST: &[OneServerCheck] = &[
         about: "Joins a cluster, learns of its promotion or removal, and may campaign.",
         pinned: 0,
         clusters: Joining,
-        inputs: Inputs::set(&[Entries, Snapshots, Compactions, Time, Crashes]),
+        inputs: Inputs::set(&[Entries, Snapshots, Compactions, Crashes]),
         last_inputs: Inputs::set(&[Timers, Transfers, Inquiries]),
         terms: 1,
         entries: 3,
@@ -100,7 +100,7 @@ const FIRST: &[OneServerCheck] = &[
         about: "Gets configurations from two leaders, loses some, and may campaign.",
         pinned: 0,
         clusters: AnyChange { voters: 2, servers: 2 },
-        inputs: Inputs::set(&[Entries, Snapshots, Compactions, Time]),
+        inputs: Inputs::set(&[Entries, Snapshots, Compactions]),
         last_inputs: Inputs::set(&[Timers, Transfers, Crashes]),
         entries: 3,
         ..FOLLOWER
@@ -287,7 +287,7 @@ const FIRST: &[OneServerCheck] = &[
         pinned: 0,
         clusters: WithOthers(1, 2),
         inputs: Inputs::set(&[Replies, Commands, Compactions, Polls]),
-        last_inputs: Inputs::set(&[Inquiries, Heartbeats]),
+        last_inputs: Inputs::set(&[Inquiries]),
         entries: 4,
         window: 2,
         ..LEADER

@@ -33,6 +33,8 @@ pub(super) enum Action {
     Broadcast,
     /// The server crashes and restarts. So many pending writes have reached the disk.
     Crash(usize),
+    /// All timers end, and the server checks them.
+    Timeout,
     /// So many ticks pass.
     Wait(u64),
 }
@@ -76,7 +78,11 @@ impl<'a> Generator<'a> {
         let group = *choose.one_of(&self.groups)?;
         let (check, pending) = (&self.model.check, self.state.disk.pending.len() as u64);
         let action = match group {
-            Inputs::Timers => Action::Step(choose.one_of(&[Input::Tick, Input::Campaign])?.clone()),
+            Inputs::Timers => match choose.between(0, 2) {
+                0 => Action::Step(Input::Tick),
+                1 => Action::Step(Input::Campaign),
+                _ => (!check.inputs.contains(Inputs::Time)).then_some(Action::Timeout)?,
+            },
             Inputs::Time => Action::Wait(check.wait),
             Inputs::VoteRequests => self.vote_request(choose)?,
             Inputs::Inquiries => self.inquiry(choose)?,

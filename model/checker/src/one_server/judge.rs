@@ -12,6 +12,7 @@ use quorate_spec::property::{Claim, ClaimSet};
 use quorate_spec::{Effects, Envelope, Input, Limit, Moment, Node, NodeId, Outgoing};
 use quorate_testbed::server::{PRESENT, ServerDisk};
 
+use super::bounds::LONG_WAIT;
 use super::duties::{self, Breaches, ObservedStep};
 use super::inputs::Action;
 use super::members::ME;
@@ -118,6 +119,10 @@ impl<'a> Judge<'a> {
     /// Takes the action. If the check has no pending writes, the disk then reports at once.
     pub(super) fn take(&mut self, action: &Action) -> Outcome {
         let mut outcome = self.take_alone(action);
+        if *action == Action::Timeout {
+            self.take_next(&mut outcome, &Action::Wait(LONG_WAIT));
+            self.take_next(&mut outcome, &Action::Step(Input::Tick));
+        }
         if *action == Action::Broadcast {
             for peer in self.model.protocol.recipients(&self.state.node) {
                 self.take_next(&mut outcome, &Action::Poll(peer, 2));
@@ -177,7 +182,7 @@ impl<'a> Judge<'a> {
                 self.step(&Input::Persisted(self.state.write_id(*writes)), *writes, &mut outcome)
             }
             Action::Poll(peer, entries) => self.poll(*peer, *entries, &mut outcome),
-            Action::Broadcast => None,
+            Action::Broadcast | Action::Timeout => None,
             Action::Crash(kept) => Some(self.crash(*kept, &mut outcome)),
             Action::Wait(ticks) => {
                 return Outcome { next: Some(self.model.waited(self.state, *ticks)), ..outcome };

@@ -6,7 +6,7 @@ use quorate_testbed::rules::guards::Guards;
 use quorate_testbed::server::narrate::{self, counted};
 use quorate_testbed::server::{PRESENT, Server};
 
-use super::bounds::OneServerCheck;
+use super::bounds::{LONG_WAIT, OneServerCheck};
 use super::choices::Choices;
 use super::inputs::{Action, Generator};
 use super::judge::{Finding, Judge};
@@ -144,6 +144,7 @@ fn happens(state: &State, action: &Action) -> String {
                 counted(pending, "pending write")
             )
         }
+        Action::Timeout => format!("{LONG_WAIT} ticks pass, and n{ME} checks its timers"),
         Action::Wait(1) => "a tick passes".to_owned(),
         Action::Wait(ticks) => format!("{ticks} ticks pass"),
     }

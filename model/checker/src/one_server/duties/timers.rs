@@ -92,7 +92,7 @@ fn transfer(step: &ObservedStep, is: &Leadership, breaches: &mut Breaches) {
         }
         (Some(was), _) => (
             Some((was.to, was.deadline)),
-            "changes or ends a transfer before its deadline has ended it",
+            "changes the target or the deadline of its transfer, or ends it early",
         ),
         (None, Input::TransferLeadership(to)) if step.effects.refused.is_empty() => {
             let deadline = PRESENT.after(step.params.election_timeout);
