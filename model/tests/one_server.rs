@@ -10,7 +10,7 @@ use quorate_spec::{
     Configuration, EntryId, Index, Instant, NodeId, Refusal, Rules, Sound, WriteId,
 };
 use quorate_testbed::rules::guards::Guards;
-use quorate_testbed::rules::mutants::Mutation;
+use quorate_testbed::rules::mutants::Mutation::{self, *};
 use quorate_testbed::rules::own::OwnRules;
 use serde_json::Value;
 
@@ -59,39 +59,100 @@ fn a_node_accepts_the_settings_of_every_check() {
     }
 }
 
-/// Short searches of all checks come first, because most mutants fail within a few steps.
-fn first_violation(rules: &Guards, claims: ClaimSet) -> Option<OneServerRun> {
-    let exhaustive = || one_server::first().into_iter().filter(|check| check.runs == 0);
-    [500, 5_000, 50_000, u64::MAX].into_iter().find_map(|steps| {
-        let limits = Limits { claims, steps, ..Limits::default() };
-        exhaustive().find_map(|check| one_server::check(check, rules, &limits).violation)
-    })
-}
+/// A check that catches each mutant within a few steps.
+#[rustfmt::skip]
+const CATCHES: &[(&str, &[Mutation])] = &[
+    ("join", &[
+        NonVoterCampaigns, PreVoteRaisesTerm, IgnoresStaleRequests, PreVotesInsidePromise,
+        PromiseLostWithTerm, PreVoteIsContact, EveryVoteOverridesPromise,
+        TruncationKeepsConfiguration, CompactsUnknownMembers,
+    ]),
+    ("members", &[
+        RemovedNeverCampaigns, HalfIsAQuorum, PersistsTermWithoutVote,
+    ]),
+    ("joint-commit", &[
+        DemotedNeverCampaigns, CountsBothAsOne, NewMajorityDecides, OldMajorityDecides,
+        ChangesBeforeOwnCommit,
+    ]),
+    ("roles", &[
+        UpToDateByLength, VotesForEveryone, CountsOwnVoteAtOnce, LeadsAfterRestart, NoNoOp,
+        LeaderVotes, EveryCampaignClaimsHandover, StalledDiskLeads, AnswersUncommitted,
+        LeaseBeforeOwnCommit, CountsOwnUnwritten, ReportsTellOfLaterWrites,
+    ]),
+    ("voter", &[
+        IgnoresLogs, UpToDateByTerm, VotesForPastTerms, PersistsOnlyTerms, GrantsBeforeDurable,
+        AsksBeforeDurable, CountsPreVotesOfOtherRounds, CountsPreVotesOfOtherTerms,
+        VoteRequestRaisesTerm, IgnoresTermOfRejection, VotesInsidePromise, HandoverIsNoReason,
+    ]),
+    ("election", &[
+        CountsOldVotes,
+    ]),
+    ("quorum", &[
+        LearnersCount, ForgetsVoteOnStepDown, LeaseFromAnswer, LeaseOneTickLonger, NeverStepsDown,
+    ]),
+    ("disk", &[
+        AnswersBeforeDurable, AcksBeforeDurable, NoPromise, PromiseLostAtRestart,
+        AppendsWithoutMatch, TruncatesAlways, NeverTruncates, CommitsBeyondValidated,
+        CommitGoesBack, NeverLearnsCommit, AcksAheadOfDisk, AcksOwnLength, DurableAfterTruncation,
+        CompactsAgain, InstallsOldSnapshots, KeepsConflictingLog, DropsMatchingLog,
+        TakesTermOfSnapshot, DurableAfterInstall,
+    ]),
+    ("time", &[
+        PreVoteForgetsVote, ObeysPastLeaders,
+    ]),
+    ("catch-up", &[
+        IgnoresTermOfAnswer, MatchGoesBack, CountsOldAnswers, JoinsUnseen, RemovedLeaderLeaves,
+        KeepsRemovedPeers, RemovedIsNotTold, NoSnapshotAtItsEnd, NeverSendsSnapshots,
+    ]),
+    ("forward", &[
+        CampaignsInsidePromise, FollowsPastLeaders,
+    ]),
+    ("read", &[
+        ReadsBeforeOwnCommit, ReadsUnconfirmed, ConfirmsByEarlierRound, JoinsRoundUnderWay,
+    ]),
+    ("transfer", &[
+        StaleAnswersConfirm, ProposesWhileTransferring, HandsOverTooEarly, NeverGivesUpTransfer,
+        ArrivesExactly,
+    ]),
+    ("reads", &[
+        ReadsAreForgotten,
+    ]),
+    ("successor", &[
+        LeaseWhileTransferring, LeaseAfterAbort, TransferStarvesTarget,
+    ]),
+    ("log", &[
+        BaseIsAConflict, AnswersForTheLost,
+    ]),
+    ("commit", &[
+        CommitsOldTerms, ReportsTellOfOneWrite,
+    ]),
+    ("joint", &[
+        CommittedConfigurationCounts, ChangesBeforeCommitted, ChangesInOneStep, RemovedLeaderStays,
+    ]),
+    ("change", &[
+        LeavesToOldVoters, OthersLeaveJointBehind,
+    ]),
+    ("pace", &[
+        CompactsUncommitted,
+    ]),
+];
 
+/// A mutant that breaks Refines in a slice must break a guard of the proof here too. The others break some
+/// claim: the duties catch those of pre-vote and of progress, which the proof says nothing about.
 #[test]
-fn every_mutant_that_breaks_refines_breaks_a_guard_of_the_proof() {
-    let mutants = Mutation::ALL.iter().filter(|it| breaks_refines(**it) == Some(true));
-    let mutants: Vec<_> = mutants.copied().collect();
+fn every_mutant_is_caught() {
     let survives = |mutation: &Mutation| {
-        let run = first_violation(&Guards::broken(*mutation), ClaimSet::of(&[Claim::Refines]));
-        let caught = run.is_some_and(|run| run.findings.iter().any(|it| it.guard.is_some()));
+        let (name, _) =
+            CATCHES.iter().find(|(_, all)| all.contains(mutation)).expect(mutation.name());
+        let refines = breaks_refines(*mutation) == Some(true);
+        let claims = if refines { ClaimSet::of(&[Claim::Refines]) } else { one_server::CLAIMS };
+        let limits = Limits { claims, ..Limits::default() };
+        let run = one_server::check(named(name), &Guards::broken(*mutation), &limits).violation;
+        let caught =
+            run.is_some_and(|run| !refines || run.findings.iter().any(|it| it.guard.is_some()));
         (!caught).then_some(*mutation)
     };
-    let survivors = in_parallel(WATCH.threads, &mutants, survives, |_| {});
-    assert_eq!(survivors.into_iter().flatten().collect::<Vec<_>>(), []);
-}
-
-/// The duties catch the mutants of pre-vote and of progress, which the proof says nothing about.
-#[test]
-fn every_other_mutant_breaks_some_claim() {
-    let mutants = Mutation::ALL.iter().filter(|it| breaks_refines(**it) != Some(true));
-    let mutants: Vec<_> = mutants.copied().collect();
-    let survives = |mutation: &Mutation| {
-        first_violation(&Guards::broken(*mutation), one_server::CLAIMS)
-            .is_none()
-            .then_some(*mutation)
-    };
-    let survivors = in_parallel(WATCH.threads, &mutants, survives, |_| {});
+    let survivors = in_parallel(WATCH.threads, Mutation::ALL, survives, |_| {});
     assert_eq!(survivors.into_iter().flatten().collect::<Vec<_>>(), []);
 }
 
@@ -153,9 +214,13 @@ fn a_rule_that_panics_is_a_violation() {
 
 #[test]
 fn a_random_run_that_fails_is_shortened_and_can_be_repeated() {
-    let (check, rules) = (named("random"), Guards::broken(Mutation::NeverGivesUpTransfer));
+    let (check, rules) = (named("random"), Guards::broken(NeverGivesUpTransfer));
     let run = one_server::check(check, &rules, &Limits::default()).violation.unwrap();
-    assert!(run.route.len() <= 2 + 10, "{:?}", run.route);
+    for needed in 2..run.route.len() {
+        let shorter = [&run.route[..needed], &run.route[needed + 1..]].concat();
+        let shorter = OneServerRun::follow(check, &rules, one_server::CLAIMS, &shorter);
+        assert!(!shorter.is_ok_and(|run| !run.findings.is_empty()), "step {needed} can go");
+    }
     let again = OneServerRun::follow(check, &rules, one_server::CLAIMS, &run.route).unwrap();
     assert_eq!((again.findings[0].claim, again.steps), (Claim::TransferProgress, run.steps));
 }
@@ -176,7 +241,7 @@ fn a_violation_is_told_in_sentences_and_opens_in_the_explorer() {
     let (code, text, _) = run("check one-server-voter --mutant VotesForEveryone");
     let told = text.split_whitespace().collect::<Vec<_>>().join(" ");
     assert_eq!(code, 12);
-    assert!(told.contains("n0 grants its vote to n2 in term 1 Step 3 breaks VoteStable"), "{text}");
+    assert!(told.contains("n0 grants its vote to n2 in term 2 Step 3 breaks VoteStable"), "{text}");
     assert!(told.contains("breaks the guard `vote_is_free`"), "{text}");
     let command = text.lines().find_map(|line| line.split_once(" explore ")).unwrap().1;
     let folder = tempfile::tempdir().unwrap();

@@ -29,10 +29,11 @@ holds for **each server, in clusters of up to seven, within the bounds** that `q
   under its assumptions Composition and Translation. The slices check them directly.
 - Messages are well formed. A reply confirms no round of reads that its sender was not asked for, and no entry that the leader lacks.
 - A message's term is within two of the server's, or far ahead. It names entries from just before the snapshot to just after the log, or one
-  far ahead. If the server has to refuse an AppendEntries, it has at most one entry. Proposals and requests have at most two entries.
-- A hash of the step chooses the random number, and the numbers that the server only repeats. Tokens of reads are small.
-- The settings are the same small ones in all checks. A leader announces a commit at once: a hundredth of its heartbeat interval is 0.
-- Each check takes the inputs of one job, and often follows the server in one role. Only the random runs combine all inputs.
+  far ahead. If the server has to refuse an AppendEntries, it has at most one entry. A leader takes and sends at most two entries at a time.
+- A hash of the step chooses the numbers that the server only repeats. It also chooses the random number, unless a check counts ticks.
+- The settings are small ones that a node accepts. A leader announces a commit at once: a hundredth of its heartbeat interval is 0.
+  Unit tests cover which settings a node refuses.
+- Each check takes the inputs of one job, and often follows the server in one role. Only the random runs mix all inputs.
 - States that differ only in the names of other servers, the origin of the clock, or the numbers of writes and rounds are one state.
   A state forgets how long ago a timer ended, after the step that follows. Unless a check counts ticks, the election timer and all heartbeats are always due.
 - The duties are a second description of the protocol, by the same authors. They show that the code does what we meant, not that it makes progress.

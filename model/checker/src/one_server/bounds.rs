@@ -9,10 +9,10 @@ use super::members::Clusters;
 pub(super) const TIMEOUT: u64 = 8;
 /// A wait that ends every timer, and a tick more.
 pub(super) const LONG_WAIT: u64 = TIMEOUT + 1;
+/// A wait that is far longer than any timer, and that looks like one tick in 32 bits.
+pub(super) const AGES: u64 = (1 << 32) + 1;
 /// The range of the random part of an election timeout, in ticks.
 const JITTER: u64 = 3;
-/// The heartbeat interval, in ticks.
-const HEARTBEAT: u64 = 2;
 
 /// A group of inputs that a check gives the server.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -153,6 +153,10 @@ pub struct OneServerCheck {
     /// The most waiting reads.
     pub(super) reads: u64,
     pub(super) lease: bool,
+    /// The heartbeat interval, in ticks.
+    pub(super) heartbeat: u64,
+    /// `max_uncommitted`, and one more than `catch_up_lag`.
+    pub(super) uncommitted: u64,
     /// `max_in_flight`.
     pub(super) window: usize,
     /// How many ticks pass at once.
@@ -168,9 +172,9 @@ impl OneServerCheck {
         let params = Params {
             election_jitter: Duration(JITTER),
             max_in_flight: self.window,
-            max_uncommitted: 2,
-            catch_up_lag: 1,
-            ..Params::new(Duration(TIMEOUT), Duration(HEARTBEAT))
+            max_uncommitted: self.uncommitted,
+            catch_up_lag: self.uncommitted - 1,
+            ..Params::new(Duration(TIMEOUT), Duration(self.heartbeat))
         };
         if self.lease { params.with_lease(50_000, Duration(1)) } else { params }
     }
@@ -196,7 +200,10 @@ impl OneServerCheck {
         parts.extend(self.lease.then(|| "a lease".to_owned()));
         parts.push(format!("a window of {}", self.window));
         if self.inputs.contains(Inputs::Time) {
-            parts.push(format!("E = {TIMEOUT}, in steps of {}", self.wait));
+            parts.push(match self.wait {
+                AGES => "long waits".to_owned(),
+                wait => format!("E = {TIMEOUT}, waits of {wait}"),
+            });
         }
         let mut text = format!("{}. Inputs: {}", parts.join(", "), self.inputs.names());
         if self.last_inputs != Inputs::set(&[]) {

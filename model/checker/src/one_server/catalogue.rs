@@ -2,13 +2,15 @@
 //!
 //! All inputs at once would make too many states. So each check takes the inputs of one job of the
 //! server, and follows it in one role. The step that leaves the role is judged, and another check
-//! goes on from there. The random runs combine all inputs.
+//! goes on from there. The random runs mix all inputs.
 
 use quorate_spec::RoleName::{self, Candidate, Follower, Leader, PreCandidate};
 
 use super::bounds::Inputs::{self, *};
-use super::bounds::{LONG_WAIT, OneServerCheck};
-use super::members::Clusters::{AnyChange, Changing, Joining, Joint, Random, Voters, WithOthers};
+use super::bounds::{AGES, LONG_WAIT, OneServerCheck};
+use super::members::Clusters::{
+    AnyChange, Changing, Joining, Joint, Largest, Random, Voters, WithOthers,
+};
 
 /// The name that selects the checks of [`first`].
 pub const FAMILY: &str = "one-server";
@@ -32,6 +34,8 @@ const LEADER: OneServerCheck = OneServerCheck {
     writes: 0,
     reads: 0,
     lease: false,
+    heartbeat: 2,
+    uncommitted: 2,
     window: 1,
     wait: LONG_WAIT,
     keeps_times: false,
@@ -59,15 +63,15 @@ const RANDOM: OneServerCheck = OneServerCheck {
 const FIRST: &[OneServerCheck] = &[
     OneServerCheck {
         name: "one-server-random",
-        about: "Makes random runs with all inputs, in random clusters.",
-        pinned: 0,
+        about: "Makes random runs that mix all inputs, in random clusters with random settings.",
+        pinned: 58_392,
         runs: 1_200,
         ..RANDOM
     },
     OneServerCheck {
         name: "one-server-disk",
         about: "Takes entries and snapshots as a follower while three writes are pending, and crashes.",
-        pinned: 0,
+        pinned: 3_587,
         inputs: Inputs::set(&[Entries, Snapshots, Compactions, Reports]),
         last_inputs: Inputs::set(&[Crashes]),
         entries: 3,
@@ -77,7 +81,7 @@ const FIRST: &[OneServerCheck] = &[
     OneServerCheck {
         name: "one-server-log",
         about: "Takes the entries and snapshots of three terms, from an empty log on.",
-        pinned: 0,
+        pinned: 297,
         inputs: Inputs::set(&[Entries, Snapshots, Compactions, Crashes, Strays]),
         is_new: true,
         terms: 3,
@@ -87,7 +91,7 @@ const FIRST: &[OneServerCheck] = &[
     OneServerCheck {
         name: "one-server-join",
         about: "Joins a cluster, learns of its promotion or removal, and may campaign.",
-        pinned: 0,
+        pinned: 422,
         clusters: Joining,
         inputs: Inputs::set(&[Entries, Snapshots, Compactions, Crashes]),
         last_inputs: Inputs::set(&[Timers, Transfers, Inquiries]),
@@ -98,7 +102,7 @@ const FIRST: &[OneServerCheck] = &[
     OneServerCheck {
         name: "one-server-members",
         about: "Gets configurations from two leaders, loses some, and may campaign.",
-        pinned: 0,
+        pinned: 467,
         clusters: AnyChange { voters: 2, servers: 2 },
         inputs: Inputs::set(&[Entries, Snapshots, Compactions]),
         last_inputs: Inputs::set(&[Timers, Transfers, Crashes]),
@@ -108,7 +112,7 @@ const FIRST: &[OneServerCheck] = &[
     OneServerCheck {
         name: "one-server-voter",
         about: "Votes and campaigns while its writes are pending, and crashes.",
-        pinned: 0,
+        pinned: 1_872,
         inputs: Inputs::set(&[
             Timers,
             Time,
@@ -129,7 +133,7 @@ const FIRST: &[OneServerCheck] = &[
     OneServerCheck {
         name: "one-server-roles",
         about: "Passes through all roles in a new cluster, with a read and a lease.",
-        pinned: 0,
+        pinned: 6_405,
         clusters: Voters(1, 2),
         inputs: Inputs::set(&[
             Timers,
@@ -155,7 +159,7 @@ const FIRST: &[OneServerCheck] = &[
     OneServerCheck {
         name: "one-server-forward",
         about: "Forwards two reads to changing leaders, or answers them as leader.",
-        pinned: 0,
+        pinned: 3_988,
         inputs: Inputs::set(&[
             Timers,
             Time,
@@ -168,12 +172,13 @@ const FIRST: &[OneServerCheck] = &[
         ]),
         roles: ANY_ROLE,
         reads: 2,
+        wait: AGES,
         ..LEADER
     },
     OneServerCheck {
         name: "one-server-election",
         about: "Counts votes and pre-votes among up to seven voters.",
-        pinned: 0,
+        pinned: 385,
         clusters: WithOthers(1, 7),
         inputs: Inputs::set(&[Timers, VoteReplies, Reports]),
         last_inputs: Inputs::set(&[Polls, Heartbeats]),
@@ -184,7 +189,7 @@ const FIRST: &[OneServerCheck] = &[
     OneServerCheck {
         name: "one-server-commit",
         about: "Commits its own entries and those of an earlier term, among up to seven voters.",
-        pinned: 0,
+        pinned: 6_444,
         clusters: WithOthers(1, 7),
         inputs: Inputs::set(&[Acks, Commands, Reports]),
         last_inputs: Inputs::set(&[Broadcasts]),
@@ -196,17 +201,18 @@ const FIRST: &[OneServerCheck] = &[
     OneServerCheck {
         name: "one-server-quorum",
         about: "Keeps or loses its quorum and its lease, among up to seven voters.",
-        pinned: 0,
+        pinned: 2_201,
         clusters: WithOthers(1, 7),
         inputs: Inputs::set(&[Acks, Time]),
         last_inputs: Inputs::set(&[Timers]),
         lease: true,
+        wait: AGES,
         ..LEADER
     },
     OneServerCheck {
         name: "one-server-read",
         about: "Confirms a read, among up to seven voters.",
-        pinned: 0,
+        pinned: 1_505,
         clusters: WithOthers(1, 7),
         inputs: Inputs::set(&[Acks, Reads, Broadcasts]),
         reads: 1,
@@ -215,7 +221,7 @@ const FIRST: &[OneServerCheck] = &[
     OneServerCheck {
         name: "one-server-reads",
         about: "Has two reads beside a command.",
-        pinned: 0,
+        pinned: 6_545,
         clusters: Voters(1, 3),
         inputs: Inputs::set(&[Acks, Commands, Reads, ForwardedReads, Broadcasts]),
         entries: 3,
@@ -225,7 +231,7 @@ const FIRST: &[OneServerCheck] = &[
     OneServerCheck {
         name: "one-server-joint-election",
         about: "Counts votes in every joint configuration of up to seven servers.",
-        pinned: 0,
+        pinned: 5_379,
         clusters: Joint(7),
         inputs: Inputs::set(&[Timers, Grants]),
         roles: CAMPAIGNS,
@@ -234,7 +240,7 @@ const FIRST: &[OneServerCheck] = &[
     OneServerCheck {
         name: "one-server-joint-commit",
         about: "Takes over every such configuration, and commits in it.",
-        pinned: 0,
+        pinned: 2_364,
         clusters: Joint(7),
         inputs: Inputs::set(&[Acks]),
         last_inputs: Inputs::set(&[Timers]),
@@ -243,7 +249,7 @@ const FIRST: &[OneServerCheck] = &[
     OneServerCheck {
         name: "one-server-joint",
         about: "Leads every change among up to seven servers to its end, with a quorum and a lease.",
-        pinned: 0,
+        pinned: 4_826,
         clusters: Changing(7),
         inputs: Inputs::set(&[Acks]),
         last_inputs: Inputs::set(&[Timers]),
@@ -254,7 +260,7 @@ const FIRST: &[OneServerCheck] = &[
     OneServerCheck {
         name: "one-server-joint-read",
         about: "Confirms a read during every change among up to seven servers.",
-        pinned: 0,
+        pinned: 8_265,
         clusters: Changing(7),
         inputs: Inputs::set(&[Acks, Reads, Broadcasts]),
         entries: 3,
@@ -264,7 +270,7 @@ const FIRST: &[OneServerCheck] = &[
     OneServerCheck {
         name: "one-server-change",
         about: "Gets any request for members: it changes, redirects, cancels, hands over and leaves.",
-        pinned: 0,
+        pinned: 2_570,
         clusters: AnyChange { voters: 2, servers: 3 },
         inputs: Inputs::set(&[Acks, Changes, Transfers]),
         last_inputs: Inputs::set(&[Commands, Broadcasts, Timers, Inquiries]),
@@ -275,16 +281,27 @@ const FIRST: &[OneServerCheck] = &[
     OneServerCheck {
         name: "one-server-catch-up",
         about: "Waits for a new voter while commands go on.",
-        pinned: 0,
+        pinned: 1_753,
         clusters: AnyChange { voters: 1, servers: 2 },
         inputs: Inputs::set(&[Replies, Changes, Commands]),
         entries: 5,
         ..LEADER
     },
     OneServerCheck {
+        name: "one-server-largest",
+        about: "Follows and leads a change in a cluster with as many learners as a node accepts.",
+        pinned: 252,
+        clusters: Largest,
+        inputs: Inputs::set(&[Timers, Entries, Changes, Broadcasts]),
+        last_inputs: Inputs::set(&[Acks]),
+        roles: ANY_ROLE,
+        entries: 3,
+        ..LEADER
+    },
+    OneServerCheck {
         name: "one-server-pace",
         about: "Probes, streams and sends snapshots, whatever its peers answer.",
-        pinned: 0,
+        pinned: 2_164,
         clusters: WithOthers(1, 2),
         inputs: Inputs::set(&[Replies, Commands, Compactions, Polls]),
         last_inputs: Inputs::set(&[Inquiries]),
@@ -295,29 +312,31 @@ const FIRST: &[OneServerCheck] = &[
     OneServerCheck {
         name: "one-server-transfer",
         about: "Hands over with a lease, while its own disk or its successor stalls.",
-        pinned: 0,
+        pinned: 1_308,
         clusters: Voters(2, 2),
         inputs: Inputs::set(&[Replies, Commands, Transfers, Polls, Timers, Time, Reports]),
         entries: 3,
         writes: 1,
         lease: true,
+        wait: AGES,
         ..LEADER
     },
     OneServerCheck {
         name: "one-server-successor",
         about: "Hands over to one of two followers, gives up, and tries the other.",
-        pinned: 0,
+        pinned: 1_443,
         inputs: Inputs::set(&[Acks, Commands, Transfers, Polls, Timers, Time]),
         last_inputs: Inputs::set(&[Reads]),
         entries: 3,
         reads: 1,
         lease: true,
+        heartbeat: 4,
         ..LEADER
     },
     OneServerCheck {
         name: "one-server-time",
         about: "Runs every timer tick by tick.",
-        pinned: 0,
+        pinned: 15_418,
         clusters: Voters(2, 2),
         inputs: Inputs::set(&[Timers, Time, Grants, Heartbeats, Acks, Transfers, Polls]),
         roles: ANY_ROLE,

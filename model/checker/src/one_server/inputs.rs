@@ -7,18 +7,20 @@ use quorate_spec::{
     AppendOutcome, Body, Configuration, Entries, EntryId, Envelope, Index, Input, Instant, Log,
     Message, Node, NodeId, Snapshot, Stamp, Target, Term, Token,
 };
-use quorate_testbed::server::PRESENT;
 
 use super::bounds::{Inputs, TIMEOUT};
 use super::choices::Choices;
 use super::members::ME;
-use super::state::{Model, ROUND, State, quick_hash};
+use super::state::{Model, NOW, ROUND, State, quick_hash};
 
 /// The receiver of a message that has gone astray.
 const NOBODY: NodeId = NodeId(99);
 
 /// A distance between terms, indices or instants that is beyond every setting of a node.
 pub(super) const FAR: u64 = 1 << 20;
+
+/// The tokens of reads begin after this number, which does not fit into 32 bits.
+const TOKENS: u64 = 5_000_000_000;
 
 /// What happens to the server.
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
@@ -27,8 +29,8 @@ pub(super) enum Action {
     Step(Input),
     /// The disk reports so many pending writes. With 0, it repeats its last report.
     Report(usize),
-    /// The driver asks for a request to this server, with room for so many entries.
-    Poll(NodeId, u64),
+    /// The driver asks for a request to this server.
+    Poll(NodeId, PeerRoom),
     /// The driver asks for a request to each peer in turn.
     Broadcast,
     /// The server crashes and restarts. So many pending writes have reached the disk.
@@ -37,6 +39,13 @@ pub(super) enum Action {
     Timeout,
     /// So many ticks pass.
     Wait(u64),
+}
+
+/// What fits into a request.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
+pub(super) struct PeerRoom {
+    pub(super) entries: u64,
+    pub(super) snapshot: bool,
 }
 
 impl Action {
@@ -106,7 +115,8 @@ impl<'a> Generator<'a> {
                 let progress = self.node.leadership().and_then(|it| it.peers.get(&peer));
                 let last = self.node.log().last().index.0;
                 let unsent = progress.map_or(0, |it| (last + 1).saturating_sub(it.next_index.0));
-                Action::Poll(peer, choose.between(0, unsent.min(2)))
+                let entries = choose.between(0, unsent.min(2));
+                Action::Poll(peer, PeerRoom { entries, snapshot: unsent > 0 && choose.flag() })
             }
             Inputs::Broadcasts => Action::Broadcast,
             Inputs::Reports => Action::Report(choose.between(0, pending) as usize),
@@ -159,13 +169,13 @@ impl<'a> Generator<'a> {
     /// A number from another server's clock or counter, which the server only repeats. No state keeps
     /// it, so a hash chooses it.
     fn foreign(&self, choose: &Choices, salt: u64) -> u64 {
-        [1, PRESENT.0 + 1, FAR][(quick_hash(&(self.seed, choose.number(), salt)) % 3) as usize]
+        [1, NOW.0 + 1, NOW.0 + FAR][(quick_hash(&(self.seed, choose.number(), salt)) % 3) as usize]
     }
 
     /// The stamp of a leader's request.
     fn stamp(&self, choose: &Choices) -> Stamp {
         let sent = self.model.check.lease.then(|| Instant(self.foreign(choose, 1)));
-        Stamp { round: self.foreign(choose, 2), sent }
+        Stamp { round: self.foreign(choose, 2) % (2 * FAR), sent }
     }
 
     /// A request for members: a possible one, one that names a server twice, or one with too many.
@@ -294,13 +304,13 @@ impl<'a> Generator<'a> {
                 let wait = self.model.check.wait;
                 let age =
                     wait * choose.between(0, if has_time { TIMEOUT.div_ceil(wait) } else { 0 });
-                let sent = lease.then_some(Instant(PRESENT.0 - age));
+                let sent = lease.then_some(Instant(NOW.0 - age));
                 Stamp { round: choose.between(0, peer.asked), sent }
             }
             // The request was of another term, which had rounds of its own.
             None => {
                 let round = leadership.map_or(0, |it| it.round);
-                Stamp { round, sent: lease.then_some(PRESENT) }
+                Stamp { round, sent: lease.then_some(NOW) }
             }
         };
         Some(Action::receive(from, term, stamp, Body::AppendEntriesReply(outcome)))
@@ -323,14 +333,18 @@ impl<'a> Generator<'a> {
     }
 
     fn token(&self, choose: &mut Choices) -> Token {
-        Token(choose.between(1, self.model.check.reads.min(self.state.waiting_reads() + 1)))
+        Token(
+            TOKENS + choose.between(1, self.model.check.reads.min(self.state.waiting_reads() + 1)),
+        )
     }
 
     fn forwarded_read(&self, choose: &mut Choices) -> Option<Action> {
         let token = self.token(choose);
         let body = match choose.flag() {
             false => Body::ReadIndex { token },
-            true => Body::ReadIndexReply { token, index: Index(self.foreign(choose, 0)) },
+            true => {
+                Body::ReadIndexReply { token, index: Index(self.foreign(choose, 0) % (2 * FAR)) }
+            }
         };
         Some(Action::receive(self.sender(choose)?, self.term(1, choose)?, Stamp::NONE, body))
     }

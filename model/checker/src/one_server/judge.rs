@@ -1,7 +1,6 @@
 //! Takes an action, and judges it: by the [`Monitor`] of a node with `--verify`, by the duties, and by
 //! taking it again with large numbers.
 
-use std::cell::RefCell;
 use std::hash::Hash;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
@@ -10,14 +9,14 @@ use quorate_spec::property::release::vote_in;
 use quorate_spec::property::step::broken_by_restart;
 use quorate_spec::property::{Claim, ClaimSet};
 use quorate_spec::{Effects, Envelope, Input, Limit, Moment, Node, NodeId, Outgoing};
-use quorate_testbed::server::{PRESENT, ServerDisk};
+use quorate_testbed::server::ServerDisk;
 
-use super::bounds::LONG_WAIT;
+use super::bounds::AGES;
 use super::duties::{self, Breaches, ObservedStep};
-use super::inputs::Action;
+use super::inputs::{Action, PeerRoom};
 use super::members::ME;
 use super::shift::Shift;
-use super::state::{MOMENT, Model, State, quick_hash};
+use super::state::{MOMENT, Model, NOW, State, quick_hash};
 use super::witness::Witnesses;
 use crate::server::duties as slice_duties;
 use crate::server::make_requests_due;
@@ -120,12 +119,15 @@ impl<'a> Judge<'a> {
     pub(super) fn take(&mut self, action: &Action) -> Outcome {
         let mut outcome = self.take_alone(action);
         if *action == Action::Timeout {
-            self.take_next(&mut outcome, &Action::Wait(LONG_WAIT));
+            self.take_next(&mut outcome, &Action::Wait(AGES));
             self.take_next(&mut outcome, &Action::Step(Input::Tick));
         }
         if *action == Action::Broadcast {
             for peer in self.model.protocol.recipients(&self.state.node) {
-                self.take_next(&mut outcome, &Action::Poll(peer, 2));
+                self.take_next(
+                    &mut outcome,
+                    &Action::Poll(peer, PeerRoom { entries: 2, snapshot: true }),
+                );
             }
         }
         // A report may make a leader write again, but only its no-op or its next configuration.
@@ -181,7 +183,7 @@ impl<'a> Judge<'a> {
             Action::Report(writes) => {
                 self.step(&Input::Persisted(self.state.write_id(*writes)), *writes, &mut outcome)
             }
-            Action::Poll(peer, entries) => self.poll(*peer, *entries, &mut outcome),
+            Action::Poll(peer, room) => self.poll(*peer, *room, &mut outcome),
             Action::Broadcast | Action::Timeout => None,
             Action::Crash(kept) => Some(self.crash(*kept, &mut outcome)),
             Action::Wait(ticks) => {
@@ -189,7 +191,7 @@ impl<'a> Judge<'a> {
             }
         };
         outcome.next = next.map(|mut next| {
-            self.model.normalize(&mut next.node);
+            self.model.normalize(&mut next);
             next
         });
         outcome
@@ -227,8 +229,7 @@ impl<'a> Judge<'a> {
                 self.spare = Some(monitor);
             }
             outcome.monitored(verdict);
-            let neglected =
-                slice_duties::in_step(params, PRESENT, (before, input, &after), &effects);
+            let neglected = slice_duties::in_step(params, NOW, (before, input, &after), &effects);
             outcome.broken(neglected, None);
             let published = effects.publish.unwrap_or_else(|| protocol.read_view(before));
             if published != protocol.read_view(&after) {
@@ -249,12 +250,12 @@ impl<'a> Judge<'a> {
         next.map(|disk| State { node: after, disk })
     }
 
-    fn poll(&mut self, peer: NodeId, entries: u64, outcome: &mut Outcome) -> Option<State> {
-        let room = &duties::NotingRoom { entries, offered: RefCell::default() };
+    fn poll(&mut self, peer: NodeId, room: PeerRoom, outcome: &mut Outcome) -> Option<State> {
+        let room = &duties::NotingRoom::new(room);
         let (protocol, State { node: before, disk }) = (&self.model.protocol, self.state);
         let mut after = before.clone();
-        let request = protocol.poll_transmit(&mut after, peer, PRESENT, room);
-        outcome.monitored(self.monitor().poll(PRESENT, &after, request.as_ref()));
+        let request = protocol.poll_transmit(&mut after, peer, NOW, room);
+        outcome.monitored(self.monitor().poll(NOW, &after, request.as_ref()));
         let poll = duties::ObservedPoll {
             params: &protocol.params,
             before,
@@ -264,7 +265,7 @@ impl<'a> Judge<'a> {
             request: request.as_ref(),
         };
         outcome.neglected(duties::in_poll(&poll));
-        if let Some(shift) = self.shift(before, &(peer, room.entries), &after) {
+        if let Some(shift) = self.shift(before, &(peer, room.room), &after) {
             outcome.findings.extend(shift.poll(protocol, &poll));
         }
         outcome.effects.send.extend(request);
@@ -276,7 +277,7 @@ impl<'a> Judge<'a> {
         let reported = disk.recovered(kept);
         let moment = self.moment(&kept);
         let node = protocol.start(ME, reported.clone(), moment);
-        outcome.monitored(Monitor::start(protocol.params, PRESENT, reported.clone(), &node));
+        outcome.monitored(Monitor::start(protocol.params, NOW, reported.clone(), &node));
         // A monitor ends with its process, and cannot compare the two runs.
         outcome.broken(broken_by_restart(before, &disk.reported, &reported, &node), None);
         outcome.neglected(duties::at_start(&protocol.params, moment.draw, &node));
@@ -296,7 +297,7 @@ impl Model {
     pub(super) fn at_rest(&self, state: &State) -> Vec<Finding> {
         let protocol = &self.protocol;
         let mut due: Node = state.node.clone();
-        make_requests_due(&mut due, &protocol.params, PRESENT);
+        make_requests_due(&mut due, &protocol.params, NOW);
         let senders = self.senders(state).into_iter();
         let mut breaches = slice_duties::at_rest(protocol, Limit { entries: 1 }, &due, senders);
         breaches.extend(duties::at_rest(protocol, state).0);

@@ -27,6 +27,8 @@ pub(super) enum Clusters {
     AnyChange { voters: u64, servers: u64 },
     /// Two voters. n0 joins as a learner or voter, and may leave again.
     Joining,
+    /// A voter and as many learners as a node accepts. Another server may replace the voter.
+    Largest,
     /// Any members, and any changes.
     Random,
 }
@@ -76,6 +78,13 @@ impl Clusters {
                     Target { voters: old(), learners: Set::new() },
                 ];
                 vec![Membership { first: Configuration::of(ids(1, 3)), servers: 3, requests }]
+            }
+            Clusters::Largest => {
+                let most = Configuration::MAX_MEMBERS as u64;
+                let (learners, heir) = (|| ids(1, most).collect(), ids(most, most + 1).collect());
+                let first = Configuration { learners: learners(), ..Configuration::of([ME]) };
+                let requests = vec![Target { voters: heir, learners: learners() }];
+                vec![Membership { first, servers: most + 1, requests }]
             }
             Clusters::Random => Vec::new(),
         }
@@ -192,6 +201,9 @@ impl fmt::Display for Clusters {
             }
             Clusters::AnyChange { voters, servers } => {
                 write!(f, "{voters} voters, and any change among {servers} servers")
+            }
+            Clusters::Largest => {
+                write!(f, "1 voter and {} learners", Configuration::MAX_MEMBERS - 1)
             }
             Clusters::Joining => f.write_str("2 voters, which the server joins"),
             Clusters::Random => {

@@ -8,7 +8,7 @@ use quorate_spec::RoleName;
 use quorate_testbed::draws::Draws;
 use quorate_testbed::rules::guards::Guards;
 
-use super::bounds::{Inputs, LONG_WAIT, OneServerCheck};
+use super::bounds::{AGES, Inputs, LONG_WAIT, OneServerCheck, TIMEOUT};
 use super::choices::Choices;
 use super::inputs::Generator;
 use super::judge::Judge;
@@ -45,7 +45,9 @@ pub(super) fn model(widest: OneServerCheck, rules: &Guards, seed: u64) -> Model 
         writes: draws.below(widest.writes as u64 + 1) as usize,
         lease: draws.below(2) == 0,
         window: 1 + draws.below(widest.window as u64) as usize,
-        wait: [1, 2, 3, LONG_WAIT][draws.below(4) as usize],
+        heartbeat: 1 + draws.below(TIMEOUT / 2),
+        uncommitted: 2 + draws.below(3),
+        wait: [1, 2, 3, LONG_WAIT, AGES][draws.below(5) as usize],
         keeps_times: draws.below(2) == 0,
         ..widest
     };
@@ -120,13 +122,15 @@ fn shortened(
     mut route: Vec<u64>,
 ) -> Vec<u64> {
     let without = |route: &[u64], from: usize, count: usize| {
-        let shorter = [&route[..from], route.get(from + count..)?].concat();
+        let shorter = [route.get(..from)?, route.get(from + count..)?].concat();
         let run = OneServerRun::follow(check, rules, limits.claims, &shorter).ok()?;
         (!run.findings.is_empty()).then_some(run.route)
     };
-    for count in [16, 8, 4, 2, 1, 2, 1] {
-        for from in (2..route.len()).rev() {
-            if from < route.len() {
+    let mut length = usize::MAX;
+    while route.len() < length {
+        length = route.len();
+        for count in [16, 4, 2, 1] {
+            for from in (2..route.len()).rev() {
                 route = without(&route, from, count).unwrap_or(route);
             }
         }

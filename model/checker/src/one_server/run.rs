@@ -1,18 +1,18 @@
 //! Repeats a run of a one-server check from its numbers, and tells it in sentences.
 
 use quorate_spec::property::ClaimSet;
-use quorate_spec::{AppendOutcome, Body, Effects, Envelope, Gate, Input, Stamp};
+use quorate_spec::{AppendOutcome, Body, Duration, Effects, Envelope, Gate, Input, Params, Stamp};
 use quorate_testbed::rules::guards::Guards;
 use quorate_testbed::server::narrate::{self, counted};
 use quorate_testbed::server::{PRESENT, Server};
 
-use super::bounds::{LONG_WAIT, OneServerCheck};
+use super::bounds::{AGES, OneServerCheck};
 use super::choices::Choices;
 use super::inputs::{Action, Generator};
 use super::judge::{Finding, Judge};
 use super::members::ME;
 use super::random;
-use super::state::{Model, State};
+use super::state::{Model, NOW, State, forever};
 
 /// A run of the one server. It ends with the first step that breaks a claim, if there is one.
 #[derive(Clone)]
@@ -105,7 +105,8 @@ impl OneServerRun {
     }
 
     fn push(&mut self, sentence: String, State { node, disk }: &State) {
-        let (node, disk) = (node.clone(), disk.clone());
+        let (mut node, disk) = (node.clone(), disk.clone());
+        node.rebase(&forever(&Params::new(Duration(0), Duration(0))), NOW, PRESENT);
         self.steps.push((sentence, Server { node, gate: Gate::default(), disk, last_vote: None }));
     }
 }
@@ -130,11 +131,13 @@ fn happens(state: &State, action: &Action) -> String {
         Action::Report(writes) => {
             format!("the disk reports {writes} of {}", counted(pending, "pending write"))
         }
-        Action::Poll(peer, 0) => {
-            format!("the driver asks for a request to n{peer}, without entries")
-        }
         Action::Poll(peer, room) => {
-            format!("the driver asks for a request to n{peer}, with room for {room}")
+            let snapshot = if room.snapshot { " or a snapshot" } else { "" };
+            let entries = if room.entries == 1 { "entry" } else { "entries" };
+            format!(
+                "the driver asks for a request to n{peer}, with room for {} {entries}{snapshot}",
+                room.entries
+            )
         }
         Action::Broadcast => "the driver asks for a request to each peer".to_owned(),
         Action::Crash(_) if pending == 0 => format!("n{ME} crashes and restarts"),
@@ -144,7 +147,8 @@ fn happens(state: &State, action: &Action) -> String {
                 counted(pending, "pending write")
             )
         }
-        Action::Timeout => format!("{LONG_WAIT} ticks pass, and n{ME} checks its timers"),
+        Action::Timeout => format!("a long time passes, and n{ME} checks its timers"),
+        Action::Wait(AGES) => "a long time passes".to_owned(),
         Action::Wait(1) => "a tick passes".to_owned(),
         Action::Wait(ticks) => format!("{ticks} ticks pass"),
     }
@@ -156,7 +160,7 @@ fn stamp(envelope: &Envelope) -> String {
     let Body::AppendEntriesReply(outcome) = envelope.message.body else { return String::new() };
     let confirms = outcome != AppendOutcome::Stale;
     let round = (confirms && round > 0).then(|| format!(", for round {round} of reads"));
-    let age = sent.filter(|_| confirms).map(|sent| counted(PRESENT.0 - sent.0, "tick"));
+    let age = sent.filter(|_| confirms).map(|sent| counted(NOW.0 - sent.0, "tick"));
     round.unwrap_or_default()
         + &age.map_or(String::new(), |age| format!(", {age} after the request"))
 }

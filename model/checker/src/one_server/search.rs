@@ -140,7 +140,12 @@ impl Search<'_> {
     /// Returns the route to the first violation as an error.
     fn run(mut self) -> Result<(), Route> {
         let begun = Instant::now();
-        (0..self.models.len()).try_for_each(|cluster| self.begin(cluster))?;
+        for cluster in 0..self.models.len() {
+            if self.result.gives_up(self.limits, begun) {
+                return Ok(());
+            }
+            self.begin(cluster)?;
+        }
         while let Some((state, cluster, link)) = self.queue.pop_front() {
             if self.result.gives_up(self.limits, begun) {
                 break;
@@ -158,6 +163,7 @@ impl Search<'_> {
             let mut fails = false;
             let first = model.begin(&mut choose, |state, action| {
                 let outcome = Judge::new(model, state).take(&action);
+                self.result.steps += 1;
                 self.result.witnesses.add(outcome.witnesses);
                 fails = self.limits.fails(&outcome.findings);
                 (!fails).then(|| outcome.next.unwrap_or_else(|| state.clone()))

@@ -13,16 +13,16 @@ use quorate_spec::{
     Body, Configuration, Persist, Proposed, ReadAnswer, ReadView, Refusal, Snapshot, Token,
 };
 use quorate_spec::{
-    Durable, Duration, Effects, EntryId, Fatal, Index, Input, Instant, Limit, Message, Moment,
-    Node, NodeId, Numbers, Outgoing, Params, Protocol, Rename, Renumber, Rules, Term, WriteId,
+    Durable, Duration, Effects, EntryId, Fatal, Index, Input, Instant, Message, Moment, Node,
+    NodeId, Numbers, Outgoing, Params, Protocol, Rename, Renumber, Rules, Term, WriteId,
 };
 use quorate_testbed::draws::Draws;
-use quorate_testbed::server::PRESENT;
 
-use super::duties::{ObservedPoll, ObservedStep};
+use super::bounds::TIMEOUT;
+use super::duties::{NotingRoom, ObservedPoll, ObservedStep};
 use super::inputs::FAR;
 use super::judge::Finding;
-use super::state::forever;
+use super::state::{NOW, forever};
 
 /// More than any number of a search.
 const MARGIN: u64 = 4 * FAR;
@@ -65,7 +65,7 @@ impl Shift {
             } else {
                 rounds
             },
-            clock: amount(2 * PRESENT.0, u64::MAX),
+            clock: amount(2 * TIMEOUT + 4, u64::MAX - NOW.0),
             renames: draws.below(4) == 0,
         })
     }
@@ -92,7 +92,7 @@ impl Shift {
         poll: &ObservedPoll,
     ) -> Option<Finding> {
         let mut node = self.node(poll.params, poll.before);
-        let room = Limit { entries: poll.room.entries };
+        let room = &NotingRoom::new(poll.room.room);
         let request = protocol.poll_transmit(&mut node, self.id(poll.peer), self.now(), room);
         self.compare(protocol, node, poll.after, request == poll.request.map(|it| self.sent(it)))
     }
@@ -119,10 +119,9 @@ impl Shift {
         same_effects: bool,
     ) -> Option<Finding> {
         let wakes = protocol.next_deadline(&large).max(self.now());
-        let same_deadline = wakes == self.instant(protocol.next_deadline(small).max(PRESENT));
+        let same_deadline = wakes == self.instant(protocol.next_deadline(small).max(NOW));
         let lease = |node, now| protocol.read_view(node).lease_read(now).ok();
-        let same_lease =
-            lease(&large, self.now()) == lease(small, PRESENT).map(|at| self.index(at));
+        let same_lease = lease(&large, self.now()) == lease(small, NOW).map(|at| self.index(at));
         large.rebase(&forever(&protocol.params), self.now(), self.now());
         let same_node = large == self.node(&protocol.params, small);
         (!(same_effects && same_deadline && same_lease && same_node)).then(|| {
@@ -153,7 +152,7 @@ impl Shift {
     }
 
     fn now(self) -> Instant {
-        self.instant(PRESENT)
+        self.instant(NOW)
     }
 
     fn moment(self, draw: u64) -> Moment {
@@ -171,13 +170,13 @@ impl Shift {
     fn node(self, params: &Params, node: &Node) -> Node {
         let mut node = self.value(node.clone());
         node.raise_counters(self.writes, self.rounds);
-        node.rebase(&forever(params), PRESENT, self.now());
+        node.rebase(&forever(params), NOW, self.now());
         node
     }
 
     fn message(self, message: &Message) -> Message {
         let mut message = self.value(message.clone());
-        message.rebase(PRESENT, self.now());
+        message.rebase(NOW, self.now());
         message.stamp.round = raised(message.stamp.round, self.rounds);
         message
     }

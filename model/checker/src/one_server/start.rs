@@ -25,9 +25,10 @@ impl Model {
             let hard_state = HardState { current_term: last.term, voted_for: None };
             Durable { hard_state, log: Log::from_snapshot(Snapshot::new(last, first)) }
         };
-        let mut node = self.protocol.start(ME, reported.clone(), MOMENT);
-        self.normalize(&mut node);
-        State { node, disk: ServerDisk { reported, pending: Vec::new() } }
+        let node = self.protocol.start(ME, reported.clone(), MOMENT);
+        let mut state = State { node, disk: ServerDisk { reported, pending: Vec::new() } };
+        self.normalize(&mut state);
+        state
     }
 
     /// Takes the steps before the search. `take` returns the state after an action, or none to end the

@@ -14,11 +14,14 @@ use super::members::Membership;
 use crate::server::fingerprint::Fingerprint;
 use crate::server::make_requests_due;
 
+/// The time of every step. It is late enough for timers to have ended long ago.
+pub(super) const NOW: Instant = Instant((1 << 33) + 10);
+
 /// The time of every step, and the random number where it does not vary.
-pub(super) const MOMENT: Moment = Moment { now: PRESENT, draw: 1 << 32 };
+pub(super) const MOMENT: Moment = Moment { now: NOW, draw: 1 << 32 };
 
 /// The name of the present campaign between two steps. A campaign that begins in a step has another.
-pub(super) const ROUND: Instant = Instant(PRESENT.0 - 1);
+pub(super) const ROUND: Instant = Instant(NOW.0 - 1);
 
 /// The server and its disk.
 #[derive(Clone, PartialEq, Eq, Hash)]
@@ -83,24 +86,27 @@ impl Model {
     /// The state after so many ticks. It forgets nothing yet, so the next step may be late for a deadline.
     pub(super) fn waited(&self, state: &State, ticks: u64) -> State {
         let mut state = state.clone();
-        self.normalize(&mut state.node);
-        state.node.rebase(&forever(&self.protocol.params), PRESENT, Instant(PRESENT.0 - ticks));
+        self.normalize(&mut state);
+        state.node.rebase(&forever(&self.protocol.params), NOW, Instant(NOW.0 - ticks));
         state.node.rename_round(ROUND);
         state
     }
 
     /// Forgets how long ago timers ended, and lowers the numbers of writes and rounds. The number of
     /// states then stays finite.
-    pub(super) fn normalize(&self, node: &mut Node) {
+    pub(super) fn normalize(&self, State { node, disk }: &mut State) {
         if self.check.keeps_times {
-            node.rebase(&self.protocol.params, PRESENT, PRESENT);
+            node.rebase(&self.protocol.params, NOW, NOW);
         } else {
-            make_requests_due(node, &self.protocol.params, PRESENT);
-            node.forget_election_timer(PRESENT);
+            make_requests_due(node, &self.protocol.params, NOW);
+            node.rebase(&forever(&self.protocol.params), PRESENT, NOW);
+            node.forget_election_timer(NOW);
         }
         node.rename_round(ROUND);
         node.renumber_rounds();
         node.renumber_writes();
+        // A broken server may have forgotten pending writes. They keep numbers of their own.
+        node.raise_counters((disk.pending.len() as u64).saturating_sub(node.last_write().0), 0);
     }
 
     /// One of each kind of other server. Servers of one kind are alike in all that this state says.

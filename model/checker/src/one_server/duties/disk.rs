@@ -74,21 +74,20 @@ pub(super) fn at_rest(State { node, disk }: &State, breaches: &mut Breaches) {
 /// orders, under each pair of reports.
 fn gate_holds(first: u64, writes: u64) -> bool {
     let ids = || (first + 1..=first + writes).map(WriteId);
-    let messages: Vec<(WriteId, bool)> =
-        ids().map(|id| (id, true)).chain(ids().rev().map(|id| (id, false))).collect();
+    // The second messages are all equal.
+    let messages: Vec<_> =
+        ids().map(|id| (id, id)).chain(ids().rev().map(|id| (id, WriteId::NONE))).collect();
     ids().flat_map(|a| ids().map(move |b| [a, b])).all(|reports| {
         let (mut gate, mut durable) = (Gate::default(), WriteId(first));
         gate.persisted(durable);
-        let holds = messages.iter().all(|message| gate.pass(message.0, *message).is_none());
+        let holds = messages.iter().all(|(needs, message)| gate.pass(*needs, *message).is_none());
         holds
             && reports.into_iter().all(|report| {
                 let freed =
                     messages.iter().filter(|(needs, _)| durable < *needs && *needs <= report);
-                let releases = gate.persisted(report).iter().eq(freed);
+                let releases = gate.persisted(report).into_iter().eq(freed.map(|(_, it)| *it));
                 durable = durable.max(report);
-                releases
-                    && ids()
-                        .all(|id| gate.clone().pass(id, (id, true)).is_some() == (id <= durable))
+                releases && ids().all(|id| gate.clone().pass(id, id).is_some() == (id <= durable))
             })
     })
 }

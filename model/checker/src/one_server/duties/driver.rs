@@ -2,9 +2,9 @@
 
 use quorate_spec::property::Claim;
 use quorate_spec::{Instant, Node, Protocol, Role, Rules, Target};
-use quorate_testbed::server::PRESENT;
 
 use super::Breaches;
+use crate::one_server::state::NOW;
 
 pub(super) fn at_rest(protocol: &Protocol<impl Rules>, node: &Node, breaches: &mut Breaches) {
     let view = protocol.read_view(node);
@@ -19,7 +19,7 @@ pub(super) fn at_rest(protocol: &Protocol<impl Rules>, node: &Node, breaches: &m
     breaches.require(holds, Claim::PublishedInTime, "shows readers another state than its own");
 
     let around = |until: Instant| [until.0.saturating_sub(1), until.0, until.0.saturating_add(1)];
-    let mut instants = view.lease_until.into_iter().flat_map(around).map(Instant).chain([PRESENT]);
+    let mut instants = view.lease_until.into_iter().flat_map(around).map(Instant).chain([NOW]);
     let serves = |now: Instant| (Some(now) < view.lease_until).then_some(commit);
     let holds = instants.all(|now| view.lease_read(now).ok() == serves(now));
     let does = "does not serve lease reads at its commit index, exactly until its lease ends";

@@ -3,9 +3,9 @@
 use quorate_spec::property::Claim;
 use quorate_spec::property::membership::may_lead;
 use quorate_spec::{Body, Input, Message, Node, NodeId, Role, RoleName};
-use quorate_testbed::server::PRESENT;
 
 use super::{Breaches, ObservedStep, is_quorum};
+use crate::one_server::state::NOW;
 
 const CLAIM: Claim = Claim::ElectionProgress;
 
@@ -52,7 +52,7 @@ pub(super) fn in_step(step: &ObservedStep, breaches: &mut Breaches) {
 
 /// Whether the server may help any candidate now.
 fn is_free(node: &Node) -> bool {
-    !node.is_leader() && node.promised_until() <= PRESENT
+    !node.is_leader() && node.promised_until() <= NOW
 }
 
 fn adopts_term(node: &Node, message: &Message) -> bool {
@@ -74,7 +74,7 @@ fn is_told(step: &ObservedStep) -> bool {
 
 fn begins_campaign(step: &ObservedStep) -> bool {
     let ObservedStep { before, input, .. } = *step;
-    let fires = *input == Input::Tick && before.election_deadline() <= PRESENT;
+    let fires = *input == Input::Tick && before.election_deadline() <= NOW;
     (fires || *input == Input::Campaign) && is_free(before) && may_lead(before)
 }
 

@@ -19,18 +19,31 @@ pub(super) fn in_step(step: &ObservedStep, breaches: &mut Breaches) {
         let does = "does not update a peer's progress as its answers say";
         breaches.require(holds, Claim::ReplicationProgress, does);
     }
-    if let Some((was, is)) = step.leadership() {
-        let asks = is.reads.iter().all(|read| read.round <= is.round) && is.round >= was.round;
-        breaches.require(
-            asks,
-            Claim::ReadProgress,
-            "lets a read wait for a round that it does not ask for",
-        );
-    }
+    reads(step, breaches);
     if before.is_leader() && before.current_term() == after.current_term() {
         commits(step, breaches);
     }
     leaves(step, breaches);
+}
+
+/// A read waits no longer than it must: it keeps its round, and its entry is committed or begins the term.
+fn reads(step: &ObservedStep, breaches: &mut Breaches) {
+    let Some(is) = step.after.leadership() else { return };
+    let (had, round) = step.before.leadership().map_or((&[][..], 0), |was| (&was.reads, was.round));
+    let (log, commit) = (step.after.log(), step.after.commit_index());
+    let first = || log.ids().find(|id| id.term == step.after.current_term()).map(|id| id.index);
+    let holds = is.reads.iter().all(|read| {
+        match had.iter().find(|it| (it.token, it.forwarded_by) == (read.token, read.forwarded_by)) {
+            Some(was) => was == read,
+            None => read.round == is.round && (read.index == commit || Some(read.index) == first()),
+        }
+    });
+    let counts = is.round == round || is.round == round + 1;
+    breaches.require(
+        holds && counts,
+        Claim::ReadProgress,
+        "lets a read wait for more than it needs",
+    );
 }
 
 /// Whether this answer is a conflict that the leader has to act on. A late one changes nothing.
@@ -54,13 +67,10 @@ fn progresses(step: &ObservedStep, id: NodeId, was: &Progress, is: &Progress) ->
             _ => is.pace == Pace::Replicate(Vec::new()),
         },
         Some(outcome @ AppendOutcome::Conflict { hint, .. }) if moves_probe(was, outcome) => {
-            let log = step.before.log();
-            let agrees = log.contains(hint);
-            let is_later = log.term_at(hint.index) > Some(hint.term);
-            let possible = if is_later { hint.index.previous() } else { hint.index };
-            let next = possible.max(was.match_index).next().min(was.next_index);
-            is.pace == Pace::Probe
-                && if agrees { is.next_index == next } else { is.next_index <= next }
+            let known = step.before.log().known(Index::ZERO, hint.index);
+            let possible = known.filter(|id| id.term <= hint.term).last().unwrap_or_default();
+            let next = possible.index.max(was.match_index).next().min(was.next_index);
+            is.pace == Pace::Probe && is.next_index == next
         }
         _ => match *step.input {
             Input::SnapshotFailed { peer, index }

@@ -24,7 +24,6 @@ mod requests;
 mod timers;
 
 use quorate_spec::property::Claim;
-use quorate_spec::role::Leadership;
 use quorate_spec::small::Set;
 use quorate_spec::{
     AppendOutcome, Body, Configuration, Effects, Input, Message, Node, NodeId, Params, Protocol,
@@ -109,11 +108,6 @@ impl ObservedStep<'_> {
         let (from, message) = self.message()?;
         let Body::AppendEntriesReply(outcome) = message.body else { return None };
         (from == peer && message.term == self.before.current_term()).then_some((message, outcome))
-    }
-
-    /// The leader's state before and after the step, if the server leads throughout.
-    fn leadership(&self) -> Option<(&Leadership, &Leadership)> {
-        self.before.leadership().zip(self.after.leadership())
     }
 
     fn sent(&self) -> impl Iterator<Item = &Body> {

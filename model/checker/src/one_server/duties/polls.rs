@@ -9,25 +9,33 @@ use quorate_spec::role::{Leadership, Pace, Progress};
 use quorate_spec::{
     Body, EntryId, Index, Node, NodeId, Outgoing, Params, Role, Room, Snapshot, Stamp,
 };
-use quorate_testbed::server::PRESENT;
 
 use super::Breaches;
 use super::disk::waits_for_term_only;
+use super::timers::request_due;
+use crate::one_server::inputs::PeerRoom;
+use crate::one_server::state::NOW;
 
-/// Room for some entries. It notes which entries the protocol has offered, since a driver measures those.
+/// Notes which entries the protocol offers. A driver reads them then, so it must be asked at most once.
 pub(in crate::one_server) struct NotingRoom {
-    pub(in crate::one_server) entries: u64,
-    pub(in crate::one_server) offered: RefCell<Option<Vec<EntryId>>>,
+    pub(in crate::one_server) room: PeerRoom,
+    offers: RefCell<Vec<Vec<EntryId>>>,
+}
+
+impl NotingRoom {
+    pub(in crate::one_server) fn new(room: PeerRoom) -> NotingRoom {
+        NotingRoom { room, offers: RefCell::default() }
+    }
 }
 
 impl Room for &NotingRoom {
     fn fits(&self, entries: &mut dyn Iterator<Item = EntryId>) -> u64 {
-        self.offered.replace(Some(entries.take(MOST_OFFERED).collect()));
-        self.entries
+        self.offers.borrow_mut().push(entries.take(MOST_OFFERED).collect());
+        self.room.entries
     }
 
     fn fits_snapshot(&self) -> bool {
-        self.entries > 0
+        self.room.snapshot
     }
 }
 
@@ -56,6 +64,8 @@ pub(in crate::one_server) fn in_poll(poll: &ObservedPoll) -> Breaches {
     let Some(request) = request else {
         let same = before == after || ends_turn(before, after);
         breaches.require(same, claim, "changes its state without making a request");
+        let is_due = request_due(poll.params, before, peer).is_some_and(|at| at <= NOW);
+        breaches.require(!is_due, claim, "does not make a request that is due");
         return breaches;
     };
     let timers = |it: &Node| (it.election_deadline(), it.promised_until(), it.unwritten().to_vec());
@@ -69,13 +79,13 @@ pub(in crate::one_server) fn in_poll(poll: &ObservedPoll) -> Breaches {
             let mut forwards = before.forwards().to_vec();
             let asked =
                 forwards.iter_mut().find(|read| *body == Body::ReadIndex { token: read.token });
-            let is_known = asked.map(|read| read.asked = Some((peer, PRESENT))).is_some();
+            let is_known = asked.map(|read| read.asked = Some((peer, NOW))).is_some();
             is_known && forwards == after.forwards() && is == before.role()
         }
         (Role::PreCandidate(was), Role::PreCandidate(is))
         | (Role::Candidate(was), Role::Candidate(is)) => {
             let mut campaign = was.clone();
-            campaign.asked.insert(peer, PRESENT);
+            campaign.asked.insert(peer, NOW);
             let expected = match before.role() {
                 Role::PreCandidate(_) => Body::PreVote { last, round: was.round },
                 _ => Body::RequestVote { last, handover: was.handover },
@@ -119,11 +129,12 @@ fn of_leader(
         expected.handed_over = true;
         return Some(expected);
     }
-    let stamp = Stamp { round: was.round, sent: params.lease.map(|_| PRESENT) };
+    let stamp = Stamp { round: was.round, sent: params.lease.map(|_| NOW) };
     let does = "does not stamp a request with its latest round of reads and the present time";
     breaches.require(request.message.stamp == stamp, Claim::ConfirmationSound, does);
     let is_compacted = progress.next_index <= log.base().index;
-    let holds = if is_compacted && room.entries > 0 && !matches!(progress.pace, Pace::Snapshot(_)) {
+    let holds = if is_compacted && room.room.snapshot && !matches!(progress.pace, Pace::Snapshot(_))
+    {
         progress.pace = Pace::Snapshot(log.base().index);
         let snapshot = Snapshot::new(log.base(), log.all_configurations().next()?.1.clone());
         *body == Body::InstallSnapshot { snapshot }
@@ -131,19 +142,20 @@ fn of_leader(
         let prev = progress.next_index.previous().max(log.base().index);
         let count = if is_compacted { 0 } else { take_entries(poll, progress) };
         let unsent: Vec<_> = log.ids().filter(|id| id.index > prev).collect();
-        let measured = room.offered.borrow().as_ref().map_or(count == 0, |it| *it == unsent);
+        let offers = room.offers.borrow();
+        let measured = *offers == [unsent] || (count == 0 && offers.is_empty());
         let does = "does not let its driver measure exactly the entries that may leave";
         breaches.require(measured, Claim::ReplicationProgress, does);
         has_entries(before, body, prev, count)
     };
-    (progress.sent_at, progress.asked) = (Some(PRESENT), was.round);
+    (progress.sent_at, progress.asked) = (Some(NOW), was.round);
     holds.then_some(expected)
 }
 
 /// How many entries leave: all that fit, if the window is open. Records them in the window.
 fn take_entries(poll: &ObservedPoll, progress: &mut Progress) -> u64 {
     let unsent = poll.before.log().last().index.next().0.saturating_sub(progress.next_index.0);
-    let count = unsent.min(poll.room.entries);
+    let count = unsent.min(poll.room.room.entries);
     match &mut progress.pace {
         Pace::Probe if progress.sent_at.is_none() => count,
         Pace::Replicate(sent) if sent.len() < poll.params.max_in_flight && count > 0 => {

@@ -3,9 +3,9 @@
 use quorate_spec::property::Claim;
 use quorate_spec::small::Set;
 use quorate_spec::{Body, Configuration, Input, Node, NodeId};
-use quorate_testbed::server::PRESENT;
 
 use super::{Breaches, ObservedStep};
+use crate::one_server::state::NOW;
 
 const CLAIM: Claim = Claim::ReconfigCompletes;
 
@@ -36,7 +36,12 @@ pub(super) fn in_step(step: &ObservedStep, breaches: &mut Breaches) {
                 || names(after.log().configuration(), id)
                 || earlier.is_some_and(|it| names(it, id))
         };
-        let others = known().chain(earlier.into_iter().flat_map(Configuration::members));
+        let others = known().chain(
+            earlier
+                .into_iter()
+                .chain([after.log().configuration()])
+                .flat_map(Configuration::members),
+        );
         let mut owed = others.filter(|id| *id != after.id() && is_owed(*id));
         let holds =
             owed.all(|id| is.peers.contains_key(&id)) && is.peers.keys().all(|id| is_owed(*id));
@@ -44,7 +49,7 @@ pub(super) fn in_step(step: &ObservedStep, breaches: &mut Breaches) {
         breaches.require(holds, CLAIM, does);
     }
 
-    let fires = *input == Input::Tick && before.election_deadline() <= PRESENT;
+    let fires = *input == Input::Tick && before.election_deadline() <= NOW;
     let known = [latest, superseded(before).unwrap_or(latest)];
     let inquires = fires
         && known.iter().any(|it| names(it, before.id()))

@@ -18,23 +18,23 @@ use quorate_spec::role::{Leadership, Pace, Progress};
 use quorate_spec::{
     AppendOutcome, Duration, Input, Instant, Node, NodeId, Params, Protocol, Role, Rules,
 };
-use quorate_testbed::server::PRESENT;
 
 use super::leader::moves_probe;
 use super::{Breaches, ObservedStep, has_committed, reached};
+use crate::one_server::state::NOW;
 
 const NEVER: Instant = Instant(u64::MAX);
 
 /// When an election timer ends that starts now.
 fn timeout(params: &Params, draw: u64) -> Instant {
-    PRESENT.after(params.election_timeout).after(Duration(draw % params.election_jitter.0))
+    NOW.after(params.election_timeout).after(Duration(draw % params.election_jitter.0))
 }
 
 /// The duties that a server neglects that has just started.
 pub(in crate::one_server) fn at_start(params: &Params, draw: u64, node: &Node) -> Breaches {
     let mut breaches = Breaches::default();
     let timers = (node.promised_until(), node.election_deadline());
-    let starts = timers == (PRESENT.after(params.election_timeout), timeout(params, draw));
+    let starts = timers == (NOW.after(params.election_timeout), timeout(params, draw));
     breaches.require(starts, Claim::ElectionProgress, "starts with wrong timers");
     breaches
 }
@@ -42,12 +42,11 @@ pub(in crate::one_server) fn at_start(params: &Params, draw: u64, node: &Node) -
 pub(super) fn in_step(step: &ObservedStep, breaches: &mut Breaches) {
     let ObservedStep { params, before, input, after, .. } = *step;
     let (hears, promised) = (step.leader_request().is_some(), before.promised_until());
-    let promise =
-        if hears { promised.max(PRESENT.after(params.election_timeout)) } else { promised };
+    let promise = if hears { promised.max(NOW.after(params.election_timeout)) } else { promised };
     let does = "moves its promise not to vote, other than by a timeout after a leader's request";
     breaches.require(after.promised_until() == promise, Claim::PromiseKept, does);
 
-    let fires = *input == Input::Tick && before.election_deadline() <= PRESENT;
+    let fires = *input == Input::Tick && before.election_deadline() <= NOW;
     let (deadline, does) =
         match hears || fires || before.is_leader() || step.grants_vote() || step.campaigns() {
             true => {
@@ -60,8 +59,7 @@ pub(super) fn in_step(step: &ObservedStep, breaches: &mut Breaches) {
 
     if let Some(is) = after.campaign() {
         let was = before.campaign().filter(|_| !step.campaigns());
-        let holds =
-            was.map_or(is.asked.is_empty() && is.round == PRESENT, |was| was.asked == is.asked);
+        let holds = was.map_or(is.asked.is_empty() && is.round == NOW, |was| was.asked == is.asked);
         breaches.require(holds, Claim::ElectionProgress, "moves the time of a request for a vote");
     }
     let kept = after.forwards().iter().all(|is| {
@@ -70,7 +68,7 @@ pub(super) fn in_step(step: &ObservedStep, breaches: &mut Breaches) {
     });
     breaches.require(kept, Claim::ReadProgress, "moves the time of a request for a read");
 
-    let due_by = after.is_leader().then(|| PRESENT.after(params.election_timeout));
+    let due_by = after.is_leader().then(|| NOW.after(params.election_timeout));
     let kept = after.unwritten().iter().all(|is| {
         let was = before.unwritten().iter().find(|was| was.id == is.id);
         is.due_by == was.map_or(due_by, |was| was.due_by)
@@ -87,7 +85,7 @@ pub(super) fn in_step(step: &ObservedStep, breaches: &mut Breaches) {
 fn transfer(step: &ObservedStep, is: &Leadership, breaches: &mut Breaches) {
     let was = step.before.leadership();
     let (expected, does) = match (was.and_then(|was| was.transfer), step.input) {
-        (Some(was), Input::Tick) if was.deadline <= PRESENT => {
+        (Some(was), Input::Tick) if was.deadline <= NOW => {
             (None, "does not give up a transfer at its deadline")
         }
         (Some(was), _) => (
@@ -95,7 +93,7 @@ fn transfer(step: &ObservedStep, is: &Leadership, breaches: &mut Breaches) {
             "changes the target or the deadline of its transfer, or ends it early",
         ),
         (None, Input::TransferLeadership(to)) if step.effects.refused.is_empty() => {
-            let deadline = PRESENT.after(step.params.election_timeout);
+            let deadline = NOW.after(step.params.election_timeout);
             (Some((*to, deadline)), "does not begin the transfer, with a deadline of one timeout")
         }
         (None, _) => (None, "begins a transfer that nobody has asked for"),
@@ -113,11 +111,11 @@ fn transfer(step: &ObservedStep, is: &Leadership, breaches: &mut Breaches) {
 
 fn of_peer(step: &ObservedStep, id: NodeId, is: &Progress, breaches: &mut Breaches) {
     let Some(was) = step.before.leadership().and_then(|was| was.peers.get(&id)) else {
-        let is_new = is.sent_at.is_none() && is.last_contact.is_none_or(|at| at == PRESENT);
+        let is_new = is.sent_at.is_none() && is.last_contact.is_none_or(|at| at == NOW);
         return breaches.require(is_new, Claim::ReplicationProgress, "gives a new peer old timers");
     };
     let answer = step.answer_of(id);
-    let contact = answer.map_or(was.last_contact, |_| Some(PRESENT));
+    let contact = answer.map_or(was.last_contact, |_| Some(NOW));
     let does = "does not count exactly the answers of its term as contact";
     breaches.require(is.last_contact == contact, Claim::CheckQuorumSoundness, does);
 
@@ -136,7 +134,7 @@ fn of_peer(step: &ObservedStep, id: NodeId, is: &Progress, breaches: &mut Breach
     let (sent_at, does) = if is_told || answer.is_some_and(|(_, it)| moves_probe(was, it)) {
         (None, "lets a request wait that is due at once")
     } else if commits && matches!(is.pace, Pace::Replicate(_)) {
-        let soon = Instant(PRESENT.0 - (interval - interval / 100));
+        let soon = Instant(NOW.0 - (interval - interval / 100));
         (was.sent_at.min(Some(soon)), "does not announce a commit before the next heartbeat")
     } else {
         (was.sent_at, "moves a peer's next heartbeat without a cause")
@@ -147,10 +145,9 @@ fn of_peer(step: &ObservedStep, id: NodeId, is: &Progress, breaches: &mut Breach
 pub(super) fn at_rest(protocol: &Protocol<impl Rules>, node: &Node, breaches: &mut Breaches) {
     // A request that is due would hide all later timers.
     let mut has_sent = node.clone();
-    protocol.recipients(node).into_iter().for_each(|peer| has_sent.set_request_time(peer, PRESENT));
+    protocol.recipients(node).into_iter().for_each(|peer| has_sent.set_request_time(peer, NOW));
     let wakes = [node, &has_sent].into_iter().all(|node| {
-        protocol.next_deadline(node).max(PRESENT)
-            == first_timer(&protocol.params, node).max(PRESENT)
+        protocol.next_deadline(node).max(NOW) == first_timer(&protocol.params, node).max(NOW)
     });
     let claim = if node.is_leader() { Claim::ReplicationProgress } else { Claim::ElectionProgress };
     breaches.require(wakes, claim, "does not wake its driver exactly when its first timer ends");
@@ -160,35 +157,41 @@ pub(super) fn at_rest(protocol: &Protocol<impl Rules>, node: &Node, breaches: &m
     breaches.require(holds, Claim::ConfirmationSound, does);
 }
 
-/// When the first timer of the server ends.
-fn first_timer(params: &Params, node: &Node) -> Instant {
-    let again = |at: Option<Instant>| at.map_or(PRESENT, |at| at.after(params.heartbeat_interval));
-    let configuration = node.log().configuration();
-    let mut timers = Vec::new();
+/// When the next request to this peer is due, unless new entries come first. None if the server owes none.
+pub(super) fn request_due(params: &Params, node: &Node, peer: NodeId) -> Option<Instant> {
+    let again = |at: Option<Instant>| at.map_or(NOW, |at| at.after(params.heartbeat_interval));
+    let votes = node.log().configuration().is_voter(peer);
     match node.role() {
         Role::Follower { leader } => {
-            let asked = node.forwards().iter().filter(|_| leader.is_some()).map(|it| it.asked);
-            let asked = asked.map(|it| it.filter(|(to, _)| Some(*to) == *leader));
-            timers.extend(asked.map(|it| again(it.map(|(_, at)| at))));
+            let asked = node.forwards().iter().filter(|_| *leader == Some(peer)).map(|it| it.asked);
+            asked.map(|it| again(it.filter(|(to, _)| *to == peer).map(|(_, at)| at))).min()
         }
         Role::PreCandidate(campaign) | Role::Candidate(campaign) => {
-            let open = configuration.all_voters();
-            let open = open.filter(|id| *id != node.id() && !campaign.granted.contains(id));
-            timers.extend(open.map(|id| again(campaign.asked.get(&id).copied())));
+            let is_open = votes && peer != node.id() && !campaign.granted.contains(&peer);
+            is_open.then(|| again(campaign.asked.get(&peer).copied()))
         }
-        Role::Leader(Leadership { peers, round, reads, transfer, .. }) => {
-            for (id, peer) in peers {
-                let votes = configuration.is_voter(*id);
-                let confirms = reads.iter().any(|read| votes || read.forwarded_by == Some(*id));
-                timers.push(again(peer.sent_at.filter(|_| !confirms || peer.asked >= *round)));
-            }
+        Role::Leader(Leadership { peers, round, reads, .. }) => {
+            let progress = peers.get(&peer)?;
+            let confirms = reads.iter().any(|read| votes || read.forwarded_by == Some(peer));
+            Some(again(progress.sent_at.filter(|_| !confirms || progress.asked >= *round)))
+        }
+    }
+}
+
+/// When the first timer of the server ends.
+fn first_timer(params: &Params, node: &Node) -> Instant {
+    let led = node.leadership().into_iter().flat_map(|leadership| leadership.peers.keys().copied());
+    let peers = led.chain(node.log().configuration().all_voters()).chain(node.leader());
+    let mut timers: Vec<_> = peers.filter_map(|peer| request_due(params, node, peer)).collect();
+    match node.leadership() {
+        Some(Leadership { peers, transfer, .. }) => {
             let contact = reached(node, Some(NEVER), |id| peers.get(&id)?.last_contact).flatten();
-            timers.push(contact.map_or(PRESENT, |at| at.after(params.election_timeout)));
+            timers.push(contact.map_or(NOW, |at| at.after(params.election_timeout)));
             timers.extend(node.unwritten().iter().filter_map(|write| write.due_by));
             timers.extend(transfer.map(|transfer| transfer.deadline));
         }
+        None => timers.push(node.election_deadline()),
     }
-    timers.extend((!node.is_leader()).then(|| node.election_deadline()));
     timers.into_iter().min().unwrap_or(NEVER)
 }
 
