@@ -305,6 +305,20 @@ mod tests {
         }
     }
 
+    /// Otherwise a node could reuse no chunk of a node that was built with another fastcdc or blake3.
+    #[test]
+    fn the_cuts_and_the_names_of_chunks_never_change() {
+        let state = StateBytes::from(bytes(5 * MEAN_LENGTH));
+        assert_eq!(
+            Vec::from_iter(state.names().map(|name| name.to_string())),
+            [
+                "7cc5317cbe37e0d879f64a2fe7600ff0a0a1a573c2003b8eef37b84717ed26e4-1226269",
+                "9b3d1c3bdf99f9e0bf809cf73b007500efdd10d1fa2c662778afb420f52e60e0-2056500",
+                "d697e540a9a9d39e54b52c78844fbdba0e0eda355555e566cfd173a0155c08fa-1960111",
+            ]
+        );
+    }
+
     #[test]
     fn a_change_in_one_place_creates_few_new_chunks() {
         let (store, mut whole) = (ChunkStore::default(), bytes(40 * MEAN_LENGTH));
