@@ -243,7 +243,7 @@ mod client;
 mod deprecated;
 pub mod disk;
 mod driver;
-// These two were public at d4223df.
+// These two were public in release 1.
 #[doc(hidden)]
 pub mod machine;
 pub mod memory;

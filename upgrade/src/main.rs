@@ -19,6 +19,8 @@ use crate::directory::Upgraded;
 
 /// Converts a data directory of an earlier release of Quorate to the present format.
 ///
+/// Only the directories of release 1 need this.
+///
 /// Stop all nodes of the cluster, convert each directory, and start the new program. The command needs
 /// free space for two copies of the directory. If it is interrupted, run it again.
 #[derive(Parser)]

@@ -113,7 +113,7 @@ impl OpenError {
 fn advice(found: u64, known: u64) -> &'static str {
     match found {
         _ if found > known => "start the newer program again",
-        2 => "convert it with `quorate-upgrade DIRECTORY`, on every node of the cluster",
+        2 => "convert it with `quorate-upgrade DIRECTORY`, on every node that ran release 1",
         _ => {
             "run the older program, or add this server again under a new id, on an empty directory"
         }

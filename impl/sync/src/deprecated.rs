@@ -1,4 +1,4 @@
-//! The names of the release d4223df. They stay for ever, and the documentation hides them.
+//! The names of release 1. They stay for ever, and the documentation hides them.
 
 pub use crate::{
     GroupWriter as Disk, KeepsPromises as Sound, Promises as Care, QueueState as Feed,

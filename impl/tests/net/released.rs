@@ -1,4 +1,4 @@
-//! Programs that were written against the release d4223df still compile and run.
+//! Programs that were written against release 1 still compile and run.
 
 #![allow(deprecated, reason = "these are the old names")]
 

@@ -27,7 +27,7 @@ use quorate_spec::property::Claim;
 use quorate_testbed::rules::guards::Guards;
 use quorate_testbed::rules::mutants::{Mutation, claim_named};
 
-/// How release d4223df named some actions, and their names since.
+/// How release 1 named some actions, and their names since.
 const OLD_WORDS: [(&str, &str); 4] = [
     ("looks whether a quorum is in contact", "checks whether it has heard from a quorum"),
     ("for the members", "to change the members to"),

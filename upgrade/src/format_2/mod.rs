@@ -1,4 +1,4 @@
-//! Reads a directory of format 2, as d4223df wrote it, and changes nothing in it.
+//! Reads a directory of format 2, as release 1 wrote it, and changes nothing in it.
 //!
 //! ```text
 //! identity   the owner, as text                 log/      the files of the engine fjall
@@ -7,7 +7,7 @@
 //! ```
 //!
 //! The engine has one keyspace. The key `[0]` holds the head of the log, `[1, index]` the manifest of a
-//! snapshot, and `[2, index]` an entry. Damage is refused wherever d4223df refused it.
+//! snapshot, and `[2, index]` an entry. Damage is refused wherever release 1 refused it.
 
 mod engine_files;
 mod values;

@@ -1,4 +1,4 @@
-//! The `kv` example of d4223df, built against this version, reads what it wrote at d4223df.
+//! The `kv` example of release 1, built against this version, reads what it wrote in release 1.
 
 use std::io::{BufRead, BufReader, Write};
 use std::net::{TcpListener, TcpStream};

@@ -250,7 +250,7 @@ pub fn named(name: &str) -> Option<Slice> {
     if name.starts_with("--") {
         return custom::ClusterSettings::parse(name).ok()?.slice().ok();
     }
-    // Commands and scenarios of release d4223df use the other name.
+    // Commands and scenarios of release 1 use the other name.
     let name = if name == "lease-actors" { "lease-smallest" } else { name };
     all().into_iter().find(|slice| slice.name == name)
 }
