@@ -1,7 +1,6 @@
 //! What programs and files of a release rely on: flags, names, exit codes, JSON fields, and the formats of
 //! traces and scenarios. `fixtures/interface.txt` may grow, but each of its lines must stay true.
 
-use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
@@ -12,7 +11,8 @@ use quorate_model::explorer::{Regression, Replayed, TraceWalk};
 use quorate_spec::NodeId;
 use serde_json::Value;
 
-type Facts = BTreeSet<String>;
+use crate::facts::{Facts, fields, flags, hold};
+use crate::imports::imported;
 
 fn fixture(name: &str) -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/fixtures").join(name)
@@ -22,79 +22,69 @@ fn read(name: &str) -> String {
     std::fs::read_to_string(fixture(name)).unwrap()
 }
 
-/// `QUORATE_RECORD=PROGRAM` adds what that build of `quorate-model` offers to the file.
 #[test]
 fn nothing_that_a_release_offered_is_removed_or_renamed() {
-    let mut recorded: Facts = read("interface.txt").lines().map(str::to_owned).collect();
-    if let Ok(program) = std::env::var("QUORATE_RECORD") {
-        recorded.extend(offered(&program));
-        let lines: String = recorded.iter().map(|line| format!("{line}\n")).collect();
-        std::fs::write(fixture("interface.txt"), lines).unwrap();
-    }
-    assert!(recorded.len() > 400, "{} facts", recorded.len());
-    let offered = offered(env!("CARGO_BIN_EXE_quorate-model"));
-    assert_eq!(recorded.difference(&offered).collect::<Vec<_>>(), [""; 0], "no longer true");
+    hold(&fixture("interface.txt"), env!("CARGO_BIN_EXE_quorate-model"), offered);
 }
 
-fn offered(program: &str) -> Facts {
-    let run = |command: &str| Command::new(program).args(command.split(' ')).output().unwrap();
+/// The name under which the fields of a JSON document are recorded, and a command that writes one.
+const DOCUMENTS: [(&str, &str); 19] = [
+    ("check", "check single links/one-link --json -"),
+    ("check", "check election-two --mutant HalfIsAQuorum --stateright --json -"),
+    ("check", "check election --time-limit 0 --json -"),
+    ("check", "check --voters 1 --json -"),
+    ("check", "check --voters 2 --quorum 1 --json -"),
+    ("check", "check --voters 3 --max-steps 1 --json -"),
+    ("check", "check --voters 3 --crashes 1 --commands 1 --max-states 3000 --json -"),
+    ("check", "check --voters 1 --simulate --runs 1 --json -"),
+    ("mutants", "mutants HalfIsAQuorum --json -"),
+    ("coverage", "coverage --json -"),
+    ("proof", "proof --without vote_is_free --json -"),
+    ("explore", "explore --mutant HalfIsAQuorum --export -"),
+    ("explore", "explore --mutant LeaseOneTickLonger --export -"),
+    ("itf", "explore --mutant HalfIsAQuorum --export run.itf.json"),
+    ("violation", "explore --trace long-lease.trace --export -"),
+    ("quorum", "math quorum --json -"),
+    ("quorum", "math quorum --nodes 4 --quorum 2 --list --json -"),
+    ("jitter", "math jitter --nodes 3 --rtt 2ms --runs 10 --json -"),
+    ("latency", "math latency --runs 10 --json -"),
+];
+
+fn offered(program: &Path, questions: &[&str]) -> Facts {
+    let (folder, mut facts) = (tempfile::tempdir().unwrap(), Facts::new());
+    for file in ["410e320/cluster.toml", "violations/long-lease.trace"].map(fixture) {
+        std::fs::copy(&file, folder.path().join(file.file_name().unwrap())).unwrap();
+    }
+    let run = |command: &str| {
+        Command::new(program).args(command.split(' ')).current_dir(&folder).output().unwrap()
+    };
     let printed = |command: &str| String::from_utf8(run(command).stdout).unwrap();
-    let mut facts = Facts::new();
-    let commands = "check,list,mutants,claims,coverage,proof,explore,lab,math quorum,math jitter,math latency,math plots";
-    for command in commands.split(',') {
-        let help = printed(&format!("{command} -h"));
-        let options = help.lines().map(str::trim).filter(|line| line.starts_with('-'));
-        let words = options.flat_map(|line| line.split("  ").next().unwrap().split([' ', ',']));
-        facts.extend(
-            words.filter(|it| it.starts_with('-')).map(|flag| format!("flag {command} {flag}")),
-        );
+    for hidden in ["", " completions", " man"] {
+        flags(program, &format!("quorate-model{hidden}"), &mut facts);
     }
     let list = printed("list");
     let rows =
         list.lines().filter_map(|line| line.strip_prefix(' ')).filter(|row| !row.starts_with(' '));
     facts.extend(rows.filter_map(|row| row.split(' ').next()).map(|name| format!("name {name}")));
-    for command in [
-        "check single",
-        "check isolated-naive",
-        "check nothing",
-        "check election --time-limit 0",
-        "check election-two --mutant HalfIsAQuorum",
-        "completions bash",
-        "man",
-    ] {
+    for command in questions.iter().filter_map(|question| question.strip_prefix("exit ")) {
         facts.insert(format!("exit {command} -> {}", run(command).status.code().unwrap()));
     }
-    let folder = tempfile::tempdir().unwrap();
-    for (name, command) in [
-        ("check", "check single links/one-link --json"),
-        ("mutants", "mutants HalfIsAQuorum --json"),
-        ("explore", "explore --mutant HalfIsAQuorum --export"),
-    ] {
-        let file = folder.path().join(format!("{name}.json"));
-        run(&format!("{command} {}", file.display()));
-        let report = serde_json::from_slice(&std::fs::read(file).unwrap()).unwrap();
-        fields(&format!("json {name} "), &report, &mut facts);
+    for (name, command) in DOCUMENTS {
+        let text = match (printed(command), command.rsplit_once(' ').unwrap()) {
+            (text, (_, "-")) => text,
+            (_, (_, file)) => std::fs::read_to_string(folder.path().join(file)).unwrap(),
+        };
+        let document = text.parse().unwrap_or_else(|error| panic!("{command}: {error}"));
+        fields(&format!("json {name} "), &document, &mut facts);
     }
+    // The keys of `sources` are the names of functions.
+    facts.retain(|fact| !fact.contains(".sources."));
     facts
 }
 
-fn fields(path: &str, value: &Value, facts: &mut Facts) {
-    match value {
-        Value::Array(items) => items.iter().for_each(|item| fields(path, item, facts)),
-        // The keys of `sources` are the names of functions.
-        Value::Object(map) if !path.ends_with(".sources") => {
-            for (key, value) in map {
-                facts.insert(format!("{path}.{key}"));
-                fields(&format!("{path}.{key}"), value, facts);
-            }
-        }
-        _ => {}
-    }
-}
-
 fn released(extension: &str) -> Vec<(String, String)> {
-    let files =
-        ["d4223df", "9e12f47"].into_iter().flat_map(|it| std::fs::read_dir(fixture(it)).unwrap());
+    let releases = ["d4223df", "9e12f47", "410e320"];
+    let files = releases.into_iter().flat_map(|it| std::fs::read_dir(fixture(it)).unwrap());
     let paths =
         files.map(|entry| entry.unwrap().path()).filter(|it| it.extension().unwrap() == extension);
     paths.map(|path| (path.display().to_string(), std::fs::read_to_string(path).unwrap())).collect()
@@ -107,7 +97,7 @@ fn breaks_its_claim(name: &str, text: &str) {
 
 #[test]
 fn the_scenarios_of_each_release_still_break_their_claims() {
-    assert_eq!(released("scenario").len(), 4);
+    assert_eq!(released("scenario").len(), 5);
     released("scenario").iter().for_each(|(name, text)| breaks_its_claim(name, text));
     let all = read("9e12f47/counterexamples.txt");
     assert_eq!(all.split("\n\n").inspect(|text| breaks_its_claim("9e12f47", text)).count(), 103);
@@ -134,12 +124,38 @@ fn the_actions_are_understood_in_the_words_of_d4223df() {
 /// Whether a trace still ends in its violation depends on the protocol, so that is not promised.
 #[test]
 fn the_traces_of_each_release_open_with_all_their_steps() {
-    assert_eq!(released("trace").len(), 8);
+    assert_eq!(released("trace").len(), 10);
     for (name, text) in released("trace") {
         let (setup, trace) =
             SimulationTrace::parse(&text).unwrap_or_else(|error| panic!("{name}: {error}"));
         let lines: Vec<&str> = text.lines().filter(|line| !line.starts_with('#')).collect();
         assert_eq!(trace.file(&setup).lines().collect::<Vec<_>>(), lines, "{name}");
         assert!(TraceWalk::of_file(&name, &text).is_ok_and(|walk| walk.last() > 0), "{name}");
+    }
+}
+
+/// The number of steps of the run in this file, and the claim or invariant that is false at its end.
+fn opened(name: &str) -> (usize, Value) {
+    let path = imported(&fixture(name))["path"].take();
+    let steps = path.as_array().unwrap().len() - 1;
+    (steps, path[steps]["state"]["explained"][0]["claim"].clone())
+}
+
+#[test]
+fn the_saved_runs_of_release_3_open_with_all_their_steps() {
+    for (name, broken) in
+        [("410e320/invariant.json", "no second term"), ("410e320/rules.json", "ElectionSafety")]
+    {
+        let saved: Value = read(name).parse().unwrap();
+        assert_eq!(opened(name), (saved["steps"].as_array().unwrap().len(), broken.into()));
+    }
+}
+
+#[test]
+fn the_exports_of_release_3_open_with_all_their_steps() {
+    let export: Value = read("410e320/export.json").parse().unwrap();
+    let steps = export["path"].as_array().unwrap().len() - 1;
+    for name in ["410e320/export.json", "410e320/export.itf.json"] {
+        assert_eq!(opened(name), (steps, "ElectionSafety".into()), "{name}");
     }
 }

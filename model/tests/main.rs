@@ -13,6 +13,8 @@ mod enumeration;
 mod everything;
 mod explained;
 mod explore;
+#[path = "../../tests/interface/facts.rs"]
+mod facts;
 mod failures;
 mod hosts;
 mod imports;

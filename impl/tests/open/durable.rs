@@ -123,6 +123,52 @@ async fn a_store_that_does_not_fit_the_log_is_refused_with_the_reason() {
     open(1, folder.path(), Begin::Resume).await;
 }
 
+/// `../samples/README.md` describes the sample.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_store_of_release_3_opens_with_its_checkpoint() {
+    let folder = tempfile::tempdir().expect("a temporary directory can be created");
+    let sample = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/samples/durable-410e320.tar.gz");
+    tar(folder.path(), &["--no-same-owner", "-xzf", sample]);
+    let (store, watch) = (store(&folder.path().join("store1")), Arc::<Watch>::default());
+    let checkpoint = store.clone().checkpoint().expect("the store works");
+    assert!(checkpoint.is_some_and(|it| it.starts_with(b"QCHECKP1")));
+    let site = Site { begin: Begin::Resume, ..site(&folder.path().join("1")) };
+    let node = builder(1).open(site, Watched(store.clone(), Arc::clone(&watch))).await;
+    propose(&node.expect("the node opens"), "today=yes").await;
+    for (key, value) in [("a", "newer"), ("b", "before"), ("c", "after"), ("today", "yes")] {
+        assert_eq!(
+            store.get(key.as_bytes()).expect("the store works"),
+            Some(value.into()),
+            "{key}"
+        );
+    }
+    assert_eq!(watch.applied.load(Relaxed), 2, "only `c` and `today` follow the checkpoint");
+}
+
+/// After the checkpoint, the log repeats a command that only the checkpoint's sessions recognise.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "writes the sample of a new release: see tests/samples/README.md"]
+async fn write_sample() {
+    let folder = tempfile::tempdir().expect("a temporary directory can be created");
+    let (node, _) = open(1, folder.path(), Begin::found([NodeId(1)])).await;
+    propose(&node, "b=before").await;
+    let session = node.handle().open_session().await.expect("the node leads");
+    let repeated = session.number("a=older");
+    repeated.send(node.handle()).await.expect("the node leads");
+    propose(&node, "a=newer").await;
+    compact(&node).await;
+    repeated.send(node.handle()).await.expect("the node leads");
+    propose(&node, "c=after").await;
+    // The node still runs, because a shutdown would commit again.
+    let sample = std::env::var("QUORATE_SAMPLE").expect("QUORATE_SAMPLE names the archive");
+    tar(folder.path(), &["-czf", &sample, "1", "store1"]);
+}
+
+fn tar(folder: &Path, arguments: &[&str]) {
+    let status = std::process::Command::new("tar").args(arguments).current_dir(folder).status();
+    assert!(status.expect("tar is installed").success());
+}
+
 /// The example's store, with counters and with snapshots that wait or fail.
 #[derive(Clone)]
 struct Watched(Store, Arc<Watch>);

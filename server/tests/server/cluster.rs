@@ -21,6 +21,8 @@ pub(crate) struct Cluster {
     name: String,
     pub(crate) folder: TempDir,
     nodes: BTreeMap<u64, Node>,
+    /// The program for the operator's commands.
+    operator: PathBuf,
 }
 
 struct Node {
@@ -93,7 +95,8 @@ impl Cluster {
     /// Like [`Cluster::found`], without starting the nodes.
     pub(crate) fn plan_founding(name: &str, ids: &[u64]) -> Cluster {
         let folder = TempDir::new().expect("the temporary folder is writable");
-        let mut cluster = Cluster { name: name.to_owned(), folder, nodes: BTreeMap::new() };
+        let (name, operator) = (name.to_owned(), QUORATE.into());
+        let mut cluster = Cluster { name, folder, nodes: BTreeMap::new(), operator };
         for id in ids {
             cluster.nodes.insert(*id, Node::new(Path::new(QUORATE)));
         }
@@ -258,6 +261,11 @@ impl Cluster {
         self.nodes.get_mut(&id).expect("the node exists").program = program.to_owned();
     }
 
+    /// From now on, this program runs the operator's commands.
+    pub(crate) fn use_operator(&mut self, program: &Path) {
+        self.operator = program.to_owned();
+    }
+
     /// Waits until the node has a leader and has applied all that was acknowledged.
     pub(crate) fn wait_until_ready(&self, id: u64) {
         eventually(&format!("node {id} is ready"), || {
@@ -305,7 +313,7 @@ impl Cluster {
     /// `quorate` with these arguments and the admin interface of node `id`.
     pub(crate) fn command(&self, id: u64, arguments: &[&str]) -> Command {
         let admin = format!("127.0.0.1:{}", self.nodes[&id].admin);
-        let mut command = Command::new(QUORATE);
+        let mut command = Command::new(&self.operator);
         command.args(arguments).args(["--cluster", &self.name, "--admin", &admin]);
         command
     }

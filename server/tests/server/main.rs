@@ -6,6 +6,8 @@ mod client;
 mod cluster;
 mod connections;
 mod differential;
+#[path = "../../../tests/interface/facts.rs"]
+mod facts;
 mod healing;
 mod interface;
 mod keyspace;
@@ -17,6 +19,7 @@ mod memory;
 mod operating;
 mod operations;
 mod page;
+mod released;
 mod requests;
 mod scripts;
 mod service;

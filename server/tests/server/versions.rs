@@ -1,4 +1,4 @@
-//! Nodes of two versions in one cluster. `.ci/rolling-upgrade` builds the released program, and names
+//! Nodes of two versions in one cluster. `.ci/rolling-upgrade` builds each released program, and names
 //! it in `QUORATE_PREVIOUS`.
 
 use std::path::{Path, PathBuf};
@@ -37,6 +37,13 @@ fn exercise(cluster: &Cluster, ids: &[u64]) {
                 ),
                 ("SET short 1 PX 1", "+OK\r\n"),
             ]);
+            if cluster.status(*id)["level"].as_u64() >= Some(2) {
+                client.check(&[
+                    (&format!("HSET hash n {id}"), ":"),
+                    ("EVAL return(redis.call('HINCRBY',KEYS[1],'n',1)) 1 hash", ":"),
+                    ("HGET hash n", &format!("$1\r\n{}\r\n", id + 1)),
+                ]);
+            }
             assert_eq!(client.call(&format!("SET long {id}{long}")), "+OK\r\n");
             assert!(client.call("GET long") == format!("$200001\r\n{id}{long}\r\n"));
             eventually("the key ends", || (client.call("EXISTS short") == ":0\r\n").then_some(()));
@@ -53,6 +60,7 @@ fn a_rolling_upgrade_under_load_loses_no_write() {
     let Some(released) = released() else { return };
     let (released, new) = (released.as_path(), Path::new(QUORATE));
     let mut cluster = Cluster::found_with(released, "versions", &[1, 2, 3]);
+    let old_level = known_level(&cluster, 1);
     let load = Load::start(3, [1, 2, 3].map(|id| cluster.port(id)).into());
     replace(&mut cluster, 1, new);
     exercise(&cluster, &[1, 2, 3]);
@@ -74,17 +82,10 @@ fn a_rolling_upgrade_under_load_loses_no_write() {
     replace(&mut cluster, 2, released);
     exercise(&cluster, &[1, 2, 4]);
     replace(&mut cluster, 2, new);
-    Client::new(cluster.port(2))
-        .check(&[("EXPIRE n 9 GT", "-TRYAGAIN nothing was changed: this command needs")]);
-    for command in ["HSET h a 1", "EVAL return(1) 0", "WATCH n", "FLUSHALL", "SELECT 1\r\nSET a 1"]
-    {
-        let mut client = Client::new(cluster.port(2));
-        client.send(format!("{command}\r\n"));
-        let reply = command.lines().map(|_| client.reply()).last().unwrap_or_default();
-        assert!(reply.contains("needs all nodes to be upgraded"), "{command}: {reply}");
+    if old_level == 0 {
+        newer_commands_are_refused(&cluster);
     }
-    Client::new(cluster.port(2)).check(&[("TYPE n\r\nKEYS n", "+string\r\n*1\r\n")]);
-    assert_eq!(cluster.status(2)["level"], 0);
+    assert_eq!(cluster.status(2)["level"], old_level);
     replace(&mut cluster, 4, new);
     [1, 2, 4].into_iter().for_each(|id| cluster.wait_for_level(id));
     Client::new(cluster.port(2)).check(&[
@@ -110,7 +111,41 @@ fn a_rolling_upgrade_under_load_loses_no_write() {
     let writes: usize = acknowledged.iter().map(Vec::len).sum();
     println!("all {writes} acknowledged writes are at all nodes");
 
-    // Now an old program is not added, and stops if it is a member. It leaves its directory unharmed.
+    if old_level < known_level(&cluster, 4) {
+        an_old_program_is_refused(&mut cluster, released);
+    } else {
+        // The level has not risen, so the old program still runs a node and operates the cluster.
+        replace(&mut cluster, 4, released);
+        cluster.use_operator(released);
+        exercise(&cluster, &[1, 2, 4]);
+        cluster.stop(4);
+    }
+    cluster.use_program(4, new);
+    cluster.start(4);
+    cluster.wait_until_ready(4);
+    Client::new(cluster.port(4)).check(&[("GET w0:0", "$1\r\n0")]);
+}
+
+/// Release 2 reports no level, and knows only level 0.
+fn known_level(cluster: &Cluster, id: u64) -> u64 {
+    cluster.status(id)["known_level"].as_u64().unwrap_or(0)
+}
+
+fn newer_commands_are_refused(cluster: &Cluster) {
+    Client::new(cluster.port(2))
+        .check(&[("EXPIRE n 9 GT", "-TRYAGAIN nothing was changed: this command needs")]);
+    for command in ["HSET h a 1", "EVAL return(1) 0", "WATCH n", "FLUSHALL", "SELECT 1\r\nSET a 1"]
+    {
+        let mut client = Client::new(cluster.port(2));
+        client.send(format!("{command}\r\n"));
+        let reply = command.lines().map(|_| client.reply()).last().unwrap_or_default();
+        assert!(reply.contains("needs all nodes to be upgraded"), "{command}: {reply}");
+    }
+    Client::new(cluster.port(2)).check(&[("TYPE n\r\nKEYS n", "+string\r\n*1\r\n")]);
+}
+
+/// An old program is not added, and stops if it is a member. It leaves its directory unharmed.
+fn an_old_program_is_refused(cluster: &mut Cluster, released: &Path) {
     let five = cluster.plan(5);
     cluster.use_program(5, released);
     cluster.start(5);
@@ -120,8 +155,4 @@ fn a_rolling_upgrade_under_load_loses_no_write() {
     cluster.use_program(4, released);
     cluster.start(4);
     assert!(!cluster.ends(4) && cluster.log(4).contains("upgrade this node"));
-    cluster.use_program(4, new);
-    cluster.start(4);
-    cluster.wait_until_ready(4);
-    Client::new(cluster.port(4)).check(&[("GET w0:0", "$1\r\n0")]);
 }

@@ -1,5 +1,8 @@
 //! Directories that the released commits wrote open whole: unchanged, or after `quorate-upgrade`.
 
+#[path = "../../../tests/interface/facts.rs"]
+mod facts;
+mod interface;
 #[cfg(target_os = "linux")]
 mod interrupted;
 mod old_program;

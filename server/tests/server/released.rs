@@ -1,0 +1,140 @@
+//! The data directory and the backups that release 3 wrote open whole: see `../fixtures/README.md`.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+
+use crate::client::Client;
+use crate::cluster::{Cluster, eventually, text};
+
+/// The address of the sample's learner. No test listens there.
+const LEARNER: &str = "127.52.0.2:7002";
+const YEAR_SECONDS: i64 = 365 * 86_400;
+/// The Unix time at which the key `ends` expires.
+const END: i64 = 9_000_000_000;
+
+fn fixture(name: &str) -> PathBuf {
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/fixtures/410e320").join(name)
+}
+
+fn recorded(name: &str) -> String {
+    fs::read_to_string(fixture(name)).expect("the fixture exists")
+}
+
+/// Every key of every database with its value, and whether the key expires.
+fn content(cluster: &Cluster) -> String {
+    let (mut client, mut lines) = (Client::new(cluster.port(1)), Vec::new());
+    let items = |reply: String| -> Vec<String> {
+        reply.lines().skip(2).step_by(2).map(|it| it.escape_default().to_string()).collect()
+    };
+    for database in 0..16 {
+        client.check(&[(&format!("SELECT {database}"), "+OK")]);
+        for key in items(client.insist("KEYS *")) {
+            let end =
+                if client.insist(&format!("TTL {key}")) == ":-1\r\n" { "" } else { " (ends)" };
+            let values = match &client.insist(&format!("TYPE {key}"))[..] {
+                "+hash\r\n" => items(client.insist(&format!("HGETALL {key}"))),
+                _ => items(client.insist(&format!("MGET {key}"))),
+            };
+            lines.extend(values.chunks(2).map(|it| format!("{database} {key}{end} {it:?}\n")));
+        }
+    }
+    lines.sort();
+    lines.concat()
+}
+
+#[test]
+fn the_directory_opens_whole() {
+    let mut cluster = Cluster::plan_founding("sample", &[1]);
+    let mut tar = Command::new("tar");
+    tar.args(["--no-same-owner", "-xzf"]).arg(fixture("directory.tar.gz"));
+    assert!(tar.current_dir(cluster.folder.path()).status().expect("there is tar").success());
+    cluster.start_all();
+
+    // The file `clock` says that this key has expired.
+    let mut client = Client::new(cluster.port(1));
+    eventually("the key ends", || (client.insist("EXISTS ended") == ":0\r\n").then_some(()));
+    assert_eq!(content(&cluster), recorded("backup-3.txt"));
+    client.check(&[("EVALSHA 930269f31393d0be681588b6ab08dccee7d6bb67 0", ":1")]);
+    // The file `settings` has a longer election timeout.
+    eventually("the node has kept its promise", || {
+        cluster.log(1).contains("the election timeout was longer").then_some(())
+    });
+    // Only the file `addresses` says where the learner is.
+    assert_eq!(cluster.status(1)["learners"], serde_json::json!([2]));
+    eventually("the node calls its learner", || {
+        cluster.status(1)["unreachable"]["2"].as_str()?.contains(LEARNER).then_some(())
+    });
+    client.check(&[("HINCRBY counts a 1", ":4")]);
+}
+
+#[test]
+fn a_backup_of_each_format_opens_whole() {
+    for (name, format) in [("backup-1", b"qrt-kv 1"), ("backup-3", b"qrt-kv 3")] {
+        assert!(fs::read(fixture(name)).expect("the fixture exists").starts_with(format));
+        let cluster = Cluster::found("restored", &[1]);
+        cluster.operate(1, &["restore", text(&fixture(name))]);
+        assert_eq!(content(&cluster), recorded(&format!("{name}.txt")));
+        let end = Client::new(cluster.port(1)).insist("EXPIRETIME ends");
+        let end: i64 = end[1..].trim_end().parse().expect("it is a number");
+        // The node converts between two clocks, and rounds.
+        assert!(end.abs_diff(END) <= 1, "{name}: {end}");
+    }
+}
+
+#[test]
+#[ignore = "writes the samples of a new release: see tests/fixtures/README.md"]
+fn write_samples() {
+    let variable = |name| PathBuf::from(std::env::var_os(name).expect(name));
+    let (program, folder) = (variable("QUORATE_PREVIOUS"), variable("QUORATE_SAMPLE"));
+    let mut cluster = Cluster::plan_founding("sample", &[1]);
+    // With leases, the file `settings` keeps the election timeout.
+    let settings = ["--election-timeout", "1200ms", "--clock-drift", "500"];
+    cluster.use_program(1, &program);
+    cluster.use_operator(&program);
+    cluster.add_arguments(1, &settings);
+    cluster.start_all();
+    cluster.plan(2);
+    cluster.use_program(2, &program);
+    cluster.add_arguments(2, &settings);
+    let members = cluster.members();
+    let (first, _) = members.split_once(',').expect("there are two nodes");
+    cluster.set_argument(2, "--members", &format!("{first},2={LEARNER}"));
+    cluster.start(2);
+    cluster.operate(1, &["members", "add", "--learner", &format!("2={LEARNER}")]);
+    write_keys(&cluster, &folder);
+
+    // The time of day falls back by 50 years. So for a reader with a correct clock, 50 more years have passed.
+    cluster.kill(1);
+    cluster.set_clock(1, -50 * YEAR_SECONDS).expect("there is libfaketime");
+    cluster.start(1);
+    eventually("the clock is saved", || cluster.directory(1).join("clock").exists().then_some(()));
+    cluster.kill(1);
+    let mut tar = Command::new("tar");
+    tar.arg("-czf").arg(folder.join("directory.tar.gz")).arg("1");
+    assert!(tar.current_dir(cluster.folder.path()).status().expect("there is tar").success());
+}
+
+/// Writes keys before and after a snapshot, and saves a backup of each format with its content.
+fn write_keys(cluster: &Cluster, folder: &Path) {
+    let mut client = Client::new(cluster.port(1));
+    let mut write = |requests: &[&str]| {
+        for request in requests {
+            assert!(!client.call(request).starts_with('-'), "{request}");
+        }
+    };
+    let save = |name: &str| {
+        cluster.operate(1, &["backup", text(&folder.join(name))]);
+        fs::write(folder.join(format!("{name}.txt")), content(cluster)).expect("it is writable");
+    };
+    write(&["MSET a 1 b \0\u{e9} gone 1", "INCRBY a 41", &format!("SET ends 1 EXAT {END}")]);
+    save("backup-1");
+    write(&["HSET counts a 1 b 2", "HSET lease owner me", &format!("EXPIREAT lease {END}")]);
+    write(&["SELECT 3", "SET a other", "HSET h x y", "SELECT 0", "SCRIPT LOAD return(1)"]);
+    cluster.operate(1, &["snapshot"]);
+    write(&["DEL gone", "APPEND a !", "COPY a copy DB 15", "RENAME b c", "HDEL counts b"]);
+    write(&["WATCH counts", "MULTI", "HINCRBY counts a 1", "SET d 1", "EXEC"]);
+    write(&["EVAL return(redis.call('HINCRBY',KEYS[1],'a',1)) 1 counts"]);
+    save("backup-3");
+    write(&[&format!("SET ended 1 EX {}", 40 * YEAR_SECONDS)]);
+}
