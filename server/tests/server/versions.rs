@@ -38,11 +38,9 @@ fn exercise(cluster: &Cluster, ids: &[u64]) {
                 ("SET short 1 PX 1", "+OK\r\n"),
             ]);
             if cluster.status(*id)["level"].as_u64() >= Some(2) {
-                client.check(&[
-                    (&format!("HSET hash n {id}"), ":"),
-                    ("EVAL return(redis.call('HINCRBY',KEYS[1],'n',1)) 1 hash", ":"),
-                    ("HGET hash n", &format!("$1\r\n{}\r\n", id + 1)),
-                ]);
+                client.check(&[(&format!("HSET hash n {id}"), ":")]);
+                let sum = client.eval("return redis.call('HINCRBY', KEYS[1], 'n', 1)", "1 hash");
+                assert_eq!(sum, format!(":{}\r\n", id + 1));
             }
             assert_eq!(client.call(&format!("SET long {id}{long}")), "+OK\r\n");
             assert!(client.call("GET long") == format!("$200001\r\n{id}{long}\r\n"));
