@@ -3,6 +3,10 @@
 export CARGO_TERM_COLOR=never
 # Nothing here is built twice.
 export CARGO_INCREMENTAL=0
+# A test that lacks a tool or a right fails: see impl/tests/common/skip.rs.
+export FAIL_ON_SKIP=1
+# `.ci/test-programs` installs programs here that Debian lacks.
+export PATH=$PWD/target/programs:$PATH
 mkdir -p target
 
 # Ctrl-C does not reach the stages, because each has a process group of its own.

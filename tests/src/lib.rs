@@ -18,9 +18,12 @@
 #[cfg(all(unix, feature = "browser"))]
 mod page;
 mod search;
+#[cfg(all(unix, feature = "browser"))]
+#[path = "../../impl/tests/common/skip.rs"]
+mod skip;
 mod strategy;
 
 #[cfg(all(unix, feature = "browser"))]
-pub use page::{PATIENCE, Page, axe, skipped};
+pub use page::{PATIENCE, Page, axe};
 pub use search::{Counterexample, Search, Seen, Shrink};
 pub use strategy::{TraceTree, Traces};

@@ -1,7 +1,7 @@
 //! Drives Chromium in a test. Finds the browser and its driver at run time, and skips the test
 //! without them.
 
-use std::io::{BufRead, BufReader, Write, stderr};
+use std::io::{BufRead, BufReader};
 use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
@@ -12,6 +12,8 @@ use serde_json::{Value, json};
 use thirtyfour::prelude::*;
 use thirtyfour::{ChromiumLikeCapabilities, LoggingPrefsLogLevel};
 use tokio::sync::{Mutex, MutexGuard};
+
+use crate::skip::skipped;
 
 /// Much longer than any step takes, even on a slow machine. This limit only turns a hang into a failure.
 pub const PATIENCE: Duration = Duration::from_secs(120);
@@ -75,14 +77,6 @@ fn installed() -> Result<(PathBuf, PathBuf), String> {
     let browser = found(&browsers).ok_or_else(|| format!("none of {browsers:?} is on PATH"))?;
     let driver = found(&["chromedriver"]).ok_or("no chromedriver on PATH")?;
     Ok((browser, driver))
-}
-
-/// Prints why a test is skipped. Writes past the test harness, which would hide the output.
-///
-/// # Panics
-/// If there is no standard error.
-pub fn skipped(reason: &str) {
-    writeln!(stderr(), "SKIPPED: {reason}").expect("the message can be printed");
 }
 
 impl Page {

@@ -46,6 +46,19 @@ pub(crate) fn prepare<'a>(command: &'a mut Command, folder: &Path, length: u64) 
     command.stdout(Stdio::piped()).stderr(Stdio::null())
 }
 
+/// The command `strace`, which makes system calls of the writer fail. `None` skips the test.
+#[cfg(target_os = "linux")]
+pub(crate) fn strace() -> Option<Command> {
+    let tried = Command::new("strace").args(["-f", "-o", "/dev/null", "true"]).status();
+    if !tried.is_ok_and(|status| status.success()) {
+        crate::skip::skipped(
+            "strace is missing, or may not trace. Install strace, and allow ptrace",
+        );
+        return None;
+    }
+    Some(Command::new("strace"))
+}
+
 /// The last entry that the process reported as durable.
 pub(crate) fn acknowledged(said: &str) -> u64 {
     // The last line may be incomplete.

@@ -46,12 +46,8 @@ async fn a_full_disk_stops_the_writer_without_losing_acknowledged_writes() {
 #[cfg(target_os = "linux")]
 #[tokio::test]
 async fn a_failed_sync_stops_the_writer_without_losing_acknowledged_writes() {
-    let can_inject = Command::new("strace").args(["-f", "-o", "/dev/null", "true"]).status();
-    if !can_inject.is_ok_and(|status| status.success()) {
-        return println!("SKIPPED: strace is not there, or may not trace");
-    }
+    let Some(mut strace) = crate::child::strace() else { return };
     let disk = Copies::new();
-    let mut strace = Command::new("strace");
     let inject = "inject=fdatasync:error=EIO:when=25+";
     strace.args(["-f", "-o", "/dev/null", "-e", "trace=fdatasync", "-e", inject]);
     let said = write_until_it_fails(&disk, strace).await;

@@ -5,27 +5,22 @@
 use std::env;
 use std::fs;
 use std::path::Path;
-use std::process::{Command, Output};
+use std::process::Output;
 
 use quorate::disk::DiskOptions;
 use quorate::disk::DiskStorage;
 use quorate::storage::Storage;
 use quorate_spec::Configuration;
 
-use crate::child::{acknowledged, arguments, holds, prepare};
+use crate::child::{acknowledged, arguments, holds, prepare, strace};
 use crate::copies::{Copies, configuration, options};
 
 const LENGTH: u64 = 60;
 
 /// Runs the writer under strace. Returns the trace of its file operations, and the writer's output.
 fn traced(folder: &Path, inject: &str) -> Option<(String, String)> {
-    let can_inject = Command::new("strace").args(["-f", "-o", "/dev/null", "true"]).status();
-    if !can_inject.is_ok_and(|status| status.success()) {
-        println!("SKIPPED: strace is not there, or may not trace");
-        return None;
-    }
+    let mut strace = strace()?;
     let log = tempfile::NamedTempFile::new().expect("a temporary file can be created");
-    let mut strace = Command::new("strace");
     strace.args(["-f", "-y", "-e", "trace=mkdir,rename,fsync,fdatasync", "-e", inject]);
     strace
         .arg("-o")

@@ -10,4 +10,7 @@ mod failing;
 mod interrupted;
 mod killed;
 mod opening;
+#[cfg(target_os = "linux")]
+#[path = "../common/skip.rs"]
+mod skip;
 mod torn;

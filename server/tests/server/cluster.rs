@@ -1,5 +1,8 @@
 //! Starts nodes as processes, and uses the `quorate` command on them.
 
+#[path = "../../../impl/tests/common/skip.rs"]
+mod skip;
+
 use std::collections::BTreeMap;
 use std::io::{Read, Write};
 use std::net::TcpListener;
@@ -10,6 +13,8 @@ use std::time::{Duration, Instant};
 
 use serde_json::Value;
 use tempfile::TempDir;
+
+pub(crate) use self::skip::skipped;
 
 /// The program under test.
 pub(crate) const QUORATE: &str = env!("CARGO_BIN_EXE_quorate");
@@ -125,10 +130,11 @@ impl Cluster {
 
     /// From its next start, the node's time of day is so many seconds ahead. `None` without libfaketime.
     pub(crate) fn set_clock(&mut self, id: u64, seconds: i64) -> Option<()> {
-        let folders = std::fs::read_dir("/usr/lib").ok()?.flatten().map(|it| it.path());
+        let folders =
+            std::fs::read_dir("/usr/lib").into_iter().flatten().flatten().map(|it| it.path());
         let mut libraries = folders.map(|folder| folder.join("faketime/libfaketimeMT.so.1"));
         let Some(library) = libraries.find(|library| library.exists()) else {
-            println!("SKIPPED: there is no libfaketime. Install libfaketime");
+            skipped("there is no libfaketime. Install libfaketime");
             return None;
         };
         let options = "FAKETIME_DONT_FAKE_MONOTONIC=1 FAKETIME_DISABLE_SHM=1";
@@ -364,7 +370,17 @@ pub(crate) fn is_installed(program: &str) -> bool {
 pub(crate) fn has(program: &str, package: &str) -> bool {
     let found = is_installed(program);
     if !found {
-        println!("SKIPPED: there is no {program}. Install {package}");
+        skipped(&format!("there is no {program}. Install {package}"));
+    }
+    found
+}
+
+/// Like [`has`], for the version of OpenSSL that issues a certificate in one command.
+pub(crate) fn has_openssl_3() -> bool {
+    let version = Command::new("openssl").arg("version").output();
+    let found = version.is_ok_and(|version| version.stdout.starts_with(b"OpenSSL 3"));
+    if !found {
+        skipped("there is no OpenSSL 3. Install openssl");
     }
     found
 }

@@ -5,7 +5,7 @@ use std::process::{Command, Stdio};
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use crate::client::{Client, request};
-use crate::cluster::{Cluster, Process, eventually, free_port, has, is_installed};
+use crate::cluster::{Cluster, Process, eventually, free_port, has, is_installed, skipped};
 
 const KEYS: [&str; 4] = ["a", "b", "c", "a b"];
 #[rustfmt::skip]
@@ -223,6 +223,9 @@ fn a_cluster_answers_as_valkey_does_also_after_a_restart() {
     let _reference = Process(reference.expect("the program runs"));
     let connect = || eventually("the reference listens", || Client::try_new(port).ok());
     let is_valkey = connect().call("INFO server").contains("valkey_version:9");
+    if !is_valkey {
+        skipped("the newer commands and the texts of errors are not compared. Install Valkey 9");
+    }
 
     let number =
         |name, usual| std::env::var(name).map_or(usual, |it| it.parse().expect("it is a number"));

@@ -5,14 +5,14 @@ use std::io::{BufRead, BufReader};
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
-use crate::cluster::{Cluster, Process};
+use crate::cluster::{Cluster, Process, skipped};
 
 const PROGRAMS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/libraries");
 
 fn installed() -> Option<PathBuf> {
     let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("../target/client-libraries");
     if !folder.join("complete").exists() {
-        println!("SKIPPED: the client libraries are not installed. Run .ci/client-libraries");
+        skipped("the client libraries are not installed. Run .ci/client-libraries");
         return None;
     }
     Some(folder)

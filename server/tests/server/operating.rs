@@ -12,7 +12,7 @@ use std::process::Command;
 
 use tempfile::TempDir;
 
-use crate::cluster::{Process, QUORATE, eventually, has};
+use crate::cluster::{Process, QUORATE, eventually, has, has_openssl_3};
 use crate::page::{Example, examples, is_as_shown};
 
 /// The machines of the page, and what runs on each. Machine 0 runs `quorate dev`.
@@ -27,13 +27,7 @@ struct Machines {
 
 #[test]
 fn every_command_for_operators_does_what_its_page_says() {
-    let programs = [("redis-cli", "redis-tools"), ("curl", "curl"), ("openssl", "openssl")];
-    if !programs.iter().all(|(program, package)| has(program, package)) {
-        return;
-    }
-    let openssl = Command::new("openssl").arg("version").output().expect("it is installed").stdout;
-    if !openssl.starts_with(b"OpenSSL 3") {
-        println!("SKIPPED: the commands of the page need OpenSSL 3");
+    if !(has("redis-cli", "redis-tools") && has("curl", "curl") && has_openssl_3()) {
         return;
     }
     let page = concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/operating.md");

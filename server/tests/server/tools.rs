@@ -7,7 +7,7 @@ use std::os::unix::fs::PermissionsExt;
 use std::process::{Command, Stdio};
 
 use crate::client::{Client, request};
-use crate::cluster::{Cluster, Process, QUORATE, eventually, has, text};
+use crate::cluster::{Cluster, Process, QUORATE, eventually, has_openssl_3, text};
 
 /// What a command that must fail prints.
 fn refusal(command: &mut Command) -> String {
@@ -163,7 +163,7 @@ fn a_closed_or_stuck_stderr_costs_only_lines() {
 
 #[test]
 fn sighup_reloads_certificates_as_an_editor_has_saved_them() {
-    if !has("openssl", "openssl") {
+    if !has_openssl_3() {
         return;
     }
     let mut cluster = Cluster::plan_founding("reload", &[1]);
@@ -183,9 +183,7 @@ fn sighup_reloads_certificates_as_an_editor_has_saved_them() {
         }
         issued.ok().filter(|issued| issued.status.success())
     };
-    if issue().is_none() {
-        return println!("SKIPPED: this test needs OpenSSL 3");
-    }
+    issue().expect("openssl issues the certificates");
     let files = |name: &str| {
         let names = [
             ("authority", "authority.pem".to_owned()),

@@ -10,7 +10,7 @@ use crate::load::Load;
 fn released() -> Option<PathBuf> {
     let program = std::env::var_os("QUORATE_PREVIOUS").map(PathBuf::from);
     if program.is_none() {
-        println!("SKIPPED: this test needs the released program. Run .ci/rolling-upgrade");
+        crate::cluster::skipped("this test needs the released program. Run .ci/rolling-upgrade");
     }
     program.filter(|_| has("redis-cli", "redis-tools"))
 }
