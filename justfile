@@ -42,7 +42,7 @@ test:
 
 # The tests of nodes, random runs and pages, many times in a row: none may depend on the machine's speed
 repeat TIMES="50":
-    for run in $(seq {{TIMES}}); do cargo test -p quorate -p quorate-tests -F quorate-tests/browser --tests || exit; done
+    for run in $(seq {{TIMES}}); do cargo test -p quorate -p quorate-unit-tests -p quorate-tests -F quorate-tests/browser --tests || exit; done
 
 # Try the interleavings of the threads of a node (`cargo test` does it too)
 loom *ARGUMENTS:
