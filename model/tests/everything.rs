@@ -1,5 +1,5 @@
-//! Compares both searches: on the slices of the first check, and, as an ignored test, on everything in
-//! CLAIMS.md. `.ci/long` runs `claims --check`, which uses the project's own search alone.
+//! Compares both searches: on the small slices of the first check, and, as ignored tests, on the others and on
+//! everything in CLAIMS.md. `.ci/long` runs `claims --check`, which uses the project's own search alone.
 
 use std::fs;
 use std::path::Path;
@@ -46,11 +46,16 @@ fn every_result_matches_the_recorded_claims() {
 
 /// Both searches give the expected result for each slice, and they count the same states.
 fn both_searches(slices: Vec<Slice>) -> Vec<SliceResult> {
+    searches(slices, |_| true)
+}
+
+/// The same, but Stateright only repeats the chosen slices.
+fn searches(slices: Vec<Slice>, is_repeated: fn(&Slice) -> bool) -> Vec<SliceResult> {
     const ALONE: CheckOptions = CheckOptions { threads: 1, ..WATCH };
     let run = |&slice: &Slice| {
         let checked = check(slice, &ALONE);
         assert_eq!(checked.complaint(), None, "slice {}", slice.name);
-        if !slice.actors {
+        if !slice.actors && is_repeated(&slice) {
             let theirs = check(slice, &CheckOptions { stateright: true, ..ALONE });
             assert_eq!(theirs.complaint(), None, "slice {}", slice.name);
             let counts = (theirs.unique, theirs.generated);
@@ -63,9 +68,20 @@ fn both_searches(slices: Vec<Slice>) -> Vec<SliceResult> {
     in_parallel(WATCH.threads, &slices, run, |_| {})
 }
 
+/// Stateright takes about three times as long as our search, and the larger slices have most of the states.
+fn is_small(slice: &Slice) -> bool {
+    slice.pinned < Some(100_000)
+}
+
 #[test]
 fn the_first_check_has_full_coverage_and_agrees_with_stateright() {
-    assert_eq!(not_covered(&both_searches(slices::first())), []);
+    assert_eq!(not_covered(&searches(slices::first(), is_small)), []);
+}
+
+#[test]
+#[ignore = "minutes: .ci/long stateright"]
+fn the_larger_slices_of_the_first_check_agree_with_stateright() {
+    both_searches(slices::first().into_iter().filter(|slice| !is_small(slice)).collect());
 }
 
 /// The first slice stores states with dead messages. In the second one, the only claim fails.
