@@ -1,5 +1,8 @@
 //! Starts nodes as processes, and uses the `quorate` command on them.
 
+#[path = "../../../impl/tests/common/skip.rs"]
+mod skip;
+
 use std::collections::BTreeMap;
 use std::io::{Read, Write};
 use std::net::TcpListener;
@@ -11,6 +14,8 @@ use std::time::{Duration, Instant};
 use serde_json::Value;
 use tempfile::TempDir;
 
+pub(crate) use self::skip::skipped;
+
 /// The program under test.
 pub(crate) const QUORATE: &str = env!("CARGO_BIN_EXE_quorate");
 /// Longer than anything takes on the slowest machine.
@@ -21,6 +26,8 @@ pub(crate) struct Cluster {
     name: String,
     pub(crate) folder: TempDir,
     nodes: BTreeMap<u64, Node>,
+    /// The program for the operator's commands.
+    operator: PathBuf,
 }
 
 struct Node {
@@ -93,7 +100,8 @@ impl Cluster {
     /// Like [`Cluster::found`], without starting the nodes.
     pub(crate) fn plan_founding(name: &str, ids: &[u64]) -> Cluster {
         let folder = TempDir::new().expect("the temporary folder is writable");
-        let mut cluster = Cluster { name: name.to_owned(), folder, nodes: BTreeMap::new() };
+        let (name, operator) = (name.to_owned(), QUORATE.into());
+        let mut cluster = Cluster { name, folder, nodes: BTreeMap::new(), operator };
         for id in ids {
             cluster.nodes.insert(*id, Node::new(Path::new(QUORATE)));
         }
@@ -125,10 +133,11 @@ impl Cluster {
 
     /// From its next start, the node's time of day is so many seconds ahead. `None` without libfaketime.
     pub(crate) fn set_clock(&mut self, id: u64, seconds: i64) -> Option<()> {
-        let folders = std::fs::read_dir("/usr/lib").ok()?.flatten().map(|it| it.path());
+        let folders =
+            std::fs::read_dir("/usr/lib").into_iter().flatten().flatten().map(|it| it.path());
         let mut libraries = folders.map(|folder| folder.join("faketime/libfaketimeMT.so.1"));
         let Some(library) = libraries.find(|library| library.exists()) else {
-            println!("SKIPPED: there is no libfaketime. Install libfaketime");
+            skipped("there is no libfaketime. Install libfaketime");
             return None;
         };
         let options = "FAKETIME_DONT_FAKE_MONOTONIC=1 FAKETIME_DISABLE_SHM=1";
@@ -258,6 +267,11 @@ impl Cluster {
         self.nodes.get_mut(&id).expect("the node exists").program = program.to_owned();
     }
 
+    /// From now on, this program runs the operator's commands.
+    pub(crate) fn use_operator(&mut self, program: &Path) {
+        self.operator = program.to_owned();
+    }
+
     /// Waits until the node has a leader and has applied all that was acknowledged.
     pub(crate) fn wait_until_ready(&self, id: u64) {
         eventually(&format!("node {id} is ready"), || {
@@ -305,7 +319,7 @@ impl Cluster {
     /// `quorate` with these arguments and the admin interface of node `id`.
     pub(crate) fn command(&self, id: u64, arguments: &[&str]) -> Command {
         let admin = format!("127.0.0.1:{}", self.nodes[&id].admin);
-        let mut command = Command::new(QUORATE);
+        let mut command = Command::new(&self.operator);
         command.args(arguments).args(["--cluster", &self.name, "--admin", &admin]);
         command
     }
@@ -364,7 +378,17 @@ pub(crate) fn is_installed(program: &str) -> bool {
 pub(crate) fn has(program: &str, package: &str) -> bool {
     let found = is_installed(program);
     if !found {
-        println!("SKIPPED: there is no {program}. Install {package}");
+        skipped(&format!("there is no {program}. Install {package}"));
+    }
+    found
+}
+
+/// Like [`has`], for the version of OpenSSL that issues a certificate in one command.
+pub(crate) fn has_openssl_3() -> bool {
+    let version = Command::new("openssl").arg("version").output();
+    let found = version.is_ok_and(|version| version.stdout.starts_with(b"OpenSSL 3"));
+    if !found {
+        skipped("there is no OpenSSL 3. Install openssl");
     }
     found
 }
