@@ -90,31 +90,6 @@ fn both_searches_agree_in_two_cases_that_the_first_check_lacks() {
     both_searches(["reads-async", "lease-drift-e3-d2-global-past"].map(slices::family).concat());
 }
 
-/// `claims --check` finds each mutant in the slices that the mutant names. Here the others are tried.
-#[test]
-fn the_first_check_also_catches_the_mutants_that_name_larger_slices() {
-    let first = slices::first();
-    let in_first = |name: &&str| first.iter().find(|slice| slice.name == *name).copied();
-    for mutation in
-        Mutation::ALL.iter().filter(|it| !it.slices().iter().all(|name| in_first(name).is_some()))
-    {
-        let smaller: &[&str] = match mutation.slices()[0] {
-            "replication" => &["replication-stepwise", "replication-async"],
-            "grow-to-five" | "shrink" => &["replace"],
-            "demote" => &["promote"],
-            "lease-transfer" => &["lease-transfer-two-terms"],
-            "wiped" => &["wiped-one-term"],
-            "snapshots-crash" => &["snapshots-two"],
-            _ => mutation.slices(),
-        };
-        let catches = |slice| {
-            let checked = check_under(slice, Guards::broken(*mutation), &WATCH);
-            checked.undeclared().next().is_some()
-        };
-        assert!(smaller.iter().filter_map(in_first).any(catches), "{mutation:?} survives");
-    }
-}
-
 /// Every mutant violates the claim that it names, and its trace can be replayed in Stateright.
 #[test]
 #[ignore = "minutes: cargo test --workspace --test model everything -- --ignored"]

@@ -75,7 +75,7 @@ const CATCHES: &[(&str, &[Mutation])] = &[
         ChangesBeforeOwnCommit,
     ]),
     ("roles", &[
-        UpToDateByLength, VotesForEveryone, CountsOwnVoteAtOnce, LeadsAfterRestart, NoNoOp,
+        VotesForEveryone, CountsOwnVoteAtOnce, LeadsAfterRestart, NoNoOp,
         LeaderVotes, EveryCampaignClaimsHandover, StalledDiskLeads, AnswersUncommitted,
         LeaseBeforeOwnCommit, CountsOwnUnwritten, ReportsTellOfLaterWrites,
     ]),
@@ -121,6 +121,7 @@ const CATCHES: &[(&str, &[Mutation])] = &[
         LeaseWhileTransferring, LeaseAfterAbort, TransferStarvesTarget,
     ]),
     ("log", &[
+        UpToDateByLength,
         BaseIsAConflict, AnswersForTheLost,
     ]),
     ("commit", &[
@@ -227,6 +228,10 @@ fn a_random_run_that_fails_is_shortened_and_can_be_repeated() {
 
 #[test]
 fn a_search_that_gives_up_is_incomplete() {
+    let mut grown = named("time");
+    grown.pinned = 1;
+    let grown = one_server::check(grown, &Guards::sound(), &Limits::default());
+    assert!(grown.has_outgrown() && grown.verdict() == "INCOMPLETE");
     for name in ["disk", "random"] {
         let limits = Limits { steps: 100, ..Limits::default() };
         assert_eq!(

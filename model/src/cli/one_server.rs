@@ -120,6 +120,10 @@ impl OneServerQuestion {
         if let Some(run) = &result.violation {
             let (claim, steps) = (run.findings[0].claim, counted(run.steps.len() - 1, "step"));
             Some(format!("is VIOLATED: {claim} fails after {steps}"))
+        } else if result.has_outgrown() {
+            Some(format!(
+                "is INCOMPLETE: it has stopped at {states} states, far more than the pinned {pinned}"
+            ))
         } else if result.is_incomplete {
             Some("is INCOMPLETE: it has reached its time limit".to_owned())
         } else {
@@ -233,7 +237,7 @@ impl OneServerQuestion {
         }
         Err(Usage(match is_incomplete {
             true => {
-                format!("{name} has found no violation within its time limit: raise --time-limit")
+                format!("{name} is incomplete, and has found no violation: `check` says why")
             }
             false => format!(
                 "no claim fails in {name}, so there is no run to show: choose a --mutant that it catches"

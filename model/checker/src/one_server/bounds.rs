@@ -130,7 +130,7 @@ pub struct OneServerCheck {
     pub name: &'static str,
     /// What the server does in this check, in a sentence without its subject.
     pub about: &'static str,
-    /// The number of states. If it changes, the protocol or the check has changed.
+    /// The number of states. If it changes, the protocol or the check has changed. A new check has 0.
     pub pinned: u64,
     /// The number of random runs, each with bounds of its own. 0 for an exhaustive search.
     pub runs: u64,

@@ -83,6 +83,7 @@ const FIRST: &[OneServerCheck] = &[
         about: "Takes the entries and snapshots of three terms, from an empty log on.",
         pinned: 297,
         inputs: Inputs::set(&[Entries, Snapshots, Compactions, Crashes, Strays]),
+        last_inputs: Inputs::set(&[VoteRequests]),
         is_new: true,
         terms: 3,
         entries: 3,

@@ -83,9 +83,16 @@ impl OneServerResult {
         all.names(false)
     }
 
+    /// Whether there are far more states than are pinned. Under a broken rule, there may be no end to them.
+    #[must_use]
+    pub fn has_outgrown(&self) -> bool {
+        self.check.pinned > 0 && self.states > 10 * self.check.pinned + 10_000
+    }
+
     /// Notes whether a limit is reached.
     pub(super) fn gives_up(&mut self, limits: &Limits, begun: Instant) -> bool {
-        self.is_incomplete = self.steps >= limits.steps || begun.elapsed() >= limits.time;
+        let is_late = self.steps >= limits.steps || begun.elapsed() >= limits.time;
+        self.is_incomplete = is_late || self.has_outgrown();
         self.is_incomplete
     }
 }
