@@ -5,6 +5,9 @@ use core::fmt;
 use crate::log::{Entries, Snapshot};
 use crate::types::{EntryId, Index, Instant, NodeId, Term, Token};
 
+/// The round of a pre-vote that belongs to no campaign.
+const NO_ROUND: Instant = Instant(u64::MAX);
+
 /// A message with its sender and receiver.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
@@ -62,6 +65,9 @@ impl fmt::Debug for Stamp {
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub enum Body {
     /// "If I campaigned in the next term, would you vote for me?" (thesis §9.6).
+    ///
+    /// A learner that hears no leader sends this too, to ask whether it was removed (rule J13). Its
+    /// `round` is then the last instant, at which no campaign begins.
     PreVote {
         /// The last entry of the sender's log.
         last: EntryId,
@@ -225,6 +231,20 @@ impl Message {
 }
 
 impl Body {
+    /// A learner's question whether it was removed. It has the form of a pre-vote, because the leaders
+    /// of all releases answer the pre-vote of a removed server with its dismissal.
+    pub(crate) const INQUIRY: Body = Body::PreVote { last: EntryId::ZERO, round: NO_ROUND };
+
+    /// Whether this is a learner's question whether it was removed, or the PreVoteReply to it.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn is_inquiry(&self) -> bool {
+        matches!(
+            self,
+            Body::PreVote { round: NO_ROUND, .. } | Body::PreVoteReply { round: NO_ROUND, .. }
+        )
+    }
+
     /// The kind of this body.
     #[must_use]
     pub fn kind(&self) -> Kind {

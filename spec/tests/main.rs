@@ -22,6 +22,7 @@ mod pipeline;
 mod pre_vote;
 mod reads;
 mod refuted;
+mod removed_learners;
 mod renumber;
 mod replaced_rules;
 mod replication;

@@ -56,6 +56,30 @@ async fn a_node_that_lagged_learns_of_its_removal_and_serves_again_when_it_is_ad
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_learner_that_was_cut_off_learns_of_its_removal() {
+    let (mut lab, learner) = (Lab::start(78), NodeId(4));
+    lab.add(learner);
+    let is_in = async |id: NodeId| {
+        lab.handle(id).status().await.expect("it runs").configuration.is_member(learner)
+    };
+    eventually("the learner has the entry that adds it", async || {
+        let (leader, _) = lab.leader_of(&ALL).await;
+        // The next round repeats a request that has failed.
+        let _ = lab.handle(leader).change_members(ALL, [learner]).await;
+        is_in(learner).await.then_some(())
+    })
+    .await;
+
+    lab.cluster.network().isolate(learner);
+    lab.change_members(&ALL, &ALL).await;
+    lab.propose_to(&ALL, b"after the dismissal").await;
+    assert!(!lab.handle(learner).is_removed());
+    lab.cluster.network().heal();
+    assert_refuses(&lab, learner).await;
+    lab.cluster.stop_all().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_node_that_waits_to_join_is_not_removed() {
     let mut lab = Lab::start(77);
     lab.add(NodeId(4));

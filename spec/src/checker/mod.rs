@@ -108,7 +108,9 @@ impl Message {
     /// Shifts the message's times after [`Node::rebase`] has shifted a clock.
     /// Call it on requests when the sender's clock moved, and on replies when the receiver's did.
     pub fn rebase(&mut self, now: Instant, to: Instant) {
-        if let Body::PreVote { round, .. } | Body::PreVoteReply { round, .. } = &mut self.body {
+        if !self.body.is_inquiry()
+            && let Body::PreVote { round, .. } | Body::PreVoteReply { round, .. } = &mut self.body
+        {
             *round = shift(*round, now, to);
         }
         self.stamp.sent = self.stamp.sent.map(|sent| shift(sent, now, to));

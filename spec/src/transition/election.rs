@@ -17,6 +17,7 @@ impl<R: Rules> Step<'_, R> {
             // A server that may not campaign now tries again after the next timeout.
             self.reset_election_timer();
             self.campaign();
+            self.inquire();
         }
     }
 

@@ -13,8 +13,10 @@
 //! A change of learners alone takes one entry, because the voters and their quorums stay the same.
 //!
 //! When `C_new` is committed, the leader tells each server that it removes, and then forgets that
-//! server. A leader that removes itself hands over: it takes no commands after `C_new`, so the voter
-//! whose answer commits `C_new` has its whole log and can campaign at once (§3.10).
+//! server. A server that misses this message asks again after each election timeout.
+//!
+//! A leader that removes itself hands over: it takes no commands after `C_new`, so the voter whose
+//! answer commits `C_new` has its whole log and can campaign at once (§3.10).
 
 use alloc::vec::Vec;
 
@@ -172,6 +174,21 @@ impl<R: Rules> Step<'_, R> {
         let removed: Vec<NodeId> = others.filter(|id| !latest.is_member(*id)).collect();
         leadership.peers.retain(|id, _| latest.is_member(*id));
         removed.into_iter().for_each(|id| self.dismiss(id));
+    }
+
+    /// A learner that hears no leader may have missed its dismissal. It never campaigns, so it asks all
+    /// members instead: any of them may lead by now (rule J13). The question changes no server.
+    pub(crate) fn inquire(&mut self) {
+        let (me, log) = (self.node.id, &self.node.log);
+        let latest = log.configuration();
+        let known =
+            [latest, log.superseded_configuration(self.node.commit_index).unwrap_or(latest)];
+        let learns =
+            known.iter().any(|it| it.is_member(me)) && !known.iter().any(|it| it.is_voter(me));
+        if self.params().pre_vote && learns && self.node.campaign().is_none() {
+            let others: Vec<NodeId> = latest.members().filter(|id| *id != me).collect();
+            others.into_iter().for_each(|id| self.reply(id, Pledge::Term, Body::INQUIRY));
+        }
     }
 
     /// A removed server that asks for pre-votes has missed its dismissal, or forgot it in a restart.

@@ -21,6 +21,10 @@ impl<R: Rules> Step<'_, R> {
         if term >= Term::LIMIT {
             return self.refuse(Refusal::TermTooHigh);
         }
+        if body.is_inquiry() && !body.kind().is_request() {
+            // A learner must not take a term from this reply: its next answer would depose the leader.
+            return;
+        }
         let known = self.node.current_term;
         if term > known {
             let kind = body.kind();

@@ -328,6 +328,7 @@ pub(crate) fn renews(params: &Params, start: Instant) -> bool {
 
 fn round(message: &mut Message) -> Option<&mut Instant> {
     match &mut message.body {
+        body if body.is_inquiry() => None,
         Body::PreVote { round, .. } | Body::PreVoteReply { round, .. } => Some(round),
         Body::RequestVote { .. }
         | Body::RequestVoteReply { .. }

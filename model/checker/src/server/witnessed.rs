@@ -43,7 +43,7 @@ pub(super) fn in_step(
     let lacks = |last: &EntryId| term >= current && last.index < before.commit_index();
     let outdated = effects.refused.iter().any(|it| matches!(it, Refusal::LogNotUpToDate { .. }));
     match &envelope.message.body {
-        Body::PreVote { last, .. } => record(
+        body @ Body::PreVote { last, .. } if !body.is_inquiry() => record(
             coverage,
             [
                 (Witness::PreVoteGranted, effects.refused.is_empty()),

@@ -13,6 +13,10 @@ use quorate_spec::{
 pub fn message(envelope: &Envelope) -> String {
     let term = envelope.message.term;
     match &envelope.message.body {
+        body @ Body::PreVote { .. } if body.is_inquiry() => {
+            format!("\"was I removed?\", in term {term}")
+        }
+        body if body.is_inquiry() => format!("a reply that a learner ignores, in term {term}"),
         Body::PreVote { last, .. } => {
             format!("PreVote in term {term}, log up to {last:?}")
         }
@@ -77,6 +81,10 @@ pub fn sending(envelope: &Envelope) -> String {
     let Envelope { from, to, message: said } = envelope;
     let term = said.term;
     match &said.body {
+        body @ Body::PreVote { .. } if body.is_inquiry() => {
+            format!("n{from} asks n{to} whether it was removed")
+        }
+        body if body.is_inquiry() => format!("n{from} sends n{to} {}", message(envelope)),
         Body::PreVote { .. } => format!("n{from} asks n{to} for a pre-vote"),
         Body::PreVoteReply { granted: true, .. } => {
             format!("n{from} would vote for n{to}")

@@ -15,6 +15,7 @@ use smallvec::SmallVec;
 
 use crate::server::clocks::PAST;
 use crate::server::intern::Interned;
+use crate::server::members::TargetMembers;
 use crate::server::{Operation, Pacing};
 use crate::state_space::model::SliceModel;
 use crate::state_space::reduce::delivery::Guess;
@@ -53,6 +54,16 @@ pub(crate) fn fate(model: &SliceModel, (envelope, from, to, crashes): MessageCas
         let same = guess.left == Some(envelope) || model.is_confirmed(guess, from, to.get());
         if same { left } else { Some(Left::whole(envelope)) }
     };
+    if envelope.message.body.is_inquiry() {
+        // Only a dismissal can follow. `delivery` does not foresee a change that is yet to be requested.
+        let removes = |to: &TargetMembers| {
+            !to.voters.iter().chain(to.learners).any(|id| *id == envelope.from.0)
+        };
+        let matters =
+            envelope.message.body.kind().is_request() && model.slice.changes.iter().any(removes);
+        let otherwise = tested(matters.then_some(envelope), false);
+        return Remains { idle_beside: None, idle: None, otherwise };
+    }
     let told = what_matters(envelope, from, to, max_term).map(|told| {
         let timed = model.slice.clocks.is_some();
         if timed { still_told(told, from, to) } else { told }
