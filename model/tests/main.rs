@@ -24,6 +24,7 @@ mod leeway;
 mod library;
 mod linearizability;
 mod links;
+mod losses;
 mod math;
 mod mutants;
 mod own_cluster;

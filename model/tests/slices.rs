@@ -5,11 +5,14 @@
 
 use quorate_checker::search::check::{CheckOptions, SliceResult, Verdict, check, check_under};
 use quorate_checker::slices;
+use quorate_checker::state_space::action::{Action, Fates, RequestContent};
 use quorate_checker::state_space::model::SliceModel;
 use quorate_checker::state_space::slice::{Declared, Slice};
+use quorate_spec::NodeId;
 use quorate_spec::property::Claim;
 use quorate_testbed::rules::guards::Guards;
 use quorate_testbed::rules::mutants::Mutation;
+use quorate_testbed::rules::witness::Witness;
 
 use crate::common::WATCH;
 
@@ -126,4 +129,23 @@ fn a_bounded_search_passes_only_if_the_slice_expects_it() {
     assert_eq!(bounded.complaint(), None);
     assert!(!Verdict::Bounded(5).is(Declared::Exhausted));
     assert!(!Verdict::Exhausted.is(Declared::Violated(Claim::NoDeadlock)));
+}
+
+#[test]
+fn a_leader_is_elected_while_three_voters_grow_to_five() {
+    let slice = slices::named("deep-five-grow").expect("the slice exists");
+    let model = SliceModel::new(slice, Guards::sound());
+    let ([n0, n1, n2, n3], all) = ([0, 1, 2, 3].map(NodeId), Fates::ON_THEIR_WAY);
+    let asks = |from, to| Action::Exchange(from, to, RequestContent::Entries, all);
+    let change = [Action::ChangeMembers(n0, slice.changes[0], all), asks(n0, n1)];
+    let silence = [Action::Lapse(n2), Action::Lapse(n3), Action::Timeout(n1, all)];
+    let election = [asks(n1, n2), asks(n1, n3), asks(n1, n2), asks(n1, n3)];
+    let mut state = model.plain_initial();
+    for action in change.into_iter().chain(silence).chain(election) {
+        assert!(!model.coverage().has_witness(Witness::JointInherited));
+        let step = model.plain_steps(&state).into_iter().find(|(it, _)| *it == action);
+        state = step.unwrap_or_else(|| panic!("the slice has no step: {action}")).1;
+        assert!(model.false_claims(&state).is_empty());
+    }
+    assert!(model.coverage().has_witness(Witness::JointInherited));
 }

@@ -44,7 +44,8 @@ pub enum Input {
     },
     /// A snapshot will not arrive at this peer: the transfer was given up. The leader sends a snapshot
     /// again with its next request. Do not report a transfer that succeeded: the peer's own answer
-    /// tells the leader, and until then a report would start the whole transfer again.
+    /// tells the leader, and until then a report would start the whole transfer again. Give a transfer
+    /// up if that answer does not come for several election timeouts.
     SnapshotFailed {
         /// The peer.
         peer: NodeId,

@@ -87,7 +87,7 @@ impl Regression {
         claim: Claim,
         trace: &Trace,
     ) -> Regression {
-        let steps = trace.steps.iter().map(|(action, _)| words(slice, *action)).collect();
+        let steps = trace.steps.iter().map(|(action, _)| words(*action)).collect();
         Regression { slice: slice.name.to_owned(), mutation, claim, steps }
     }
 
@@ -145,7 +145,7 @@ impl Regression {
             let mut seen = HashSet::new();
             for trace in std::mem::take(&mut traces) {
                 for (action, state) in model.plain_steps(trace.end()) {
-                    if words(&model.slice, action) == *line && seen.insert(state.clone()) {
+                    if words(action) == *line && seen.insert(state.clone()) {
                         traces.push(trace.then(action, state));
                     }
                 }
@@ -164,7 +164,7 @@ impl Regression {
         let bare = |text: &str| text.split("; what is sent").next().unwrap_or_default().to_owned();
         let step = |step: &String| {
             let possible = model.plain_steps(&at);
-            let said = |action: &Action| words(&model.slice, *action);
+            let said = |action: &Action| words(*action);
             let exact = possible.iter().find(|(action, _)| said(action) == *step);
             let close = || possible.iter().find(|(action, _)| bare(&said(action)) == bare(step));
             let taken = exact.or_else(close).cloned();

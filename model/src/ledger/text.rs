@@ -87,14 +87,14 @@ pub(super) const ASSUMPTIONS: &str = "
   arrives once, at any time, and two equal messages count as one. Such a slice fails if its features never
   occur together, for example a lease in a joint configuration. With three voters and check-quorum, it also fails if no
   candidates compete.
-- **PULL-K**: a request contains its sender's present state, and arrives at once or never. At most K messages at a time
-  may arrive later. So PULL-0 misses stale messages, and PULL-1 misses two stale messages at once.
+- **PULL-K**: a request contains its sender's present state, and arrives at once or never. So does each reply, and each
+  answer to a reply. At most K messages at a time may arrive later. So PULL-0 misses stale messages, and PULL-1 misses two stale messages at once.
 - **Naive election** is the election of thesis §3.4 alone. **Pre-vote** is §9.6. The **promise** not to vote within an
   election timeout of hearing a leader is §4.2.3. With **check-quorum** (§6.2), a leader without a quorum steps down.
-- **A window of N**: a leader sends at most N requests with entries before it gets a reply. Without a window, it waits
-  for each reply.
+- **A window of N**: a leader sends at most N requests with entries before it gets a reply. A request may also
+  leave and be lost. Without a window, the leader waits for each reply.
 - **A node's settings**: the parameters pass `Params::validate`, the window is 2, and a lease comes from `Lease::longest`.
-  The slice fails if no leader reaches its limit of uncommitted entries. A request may also leave and be lost.
+  The slice fails if no leader reaches its limit of uncommitted entries.
   One setting stays abstract: a state does not store when a request left, so a heartbeat or a retransmission may be due at
   any moment. That contains every run of a node. For each server state, the checker polls with every age of the last request,
   and demands either nothing or the request that the model sends (`model/checker/src/server/duties.rs`). Timers still count

@@ -258,7 +258,7 @@ claims! {
         CommitProgress: "From every reachable state, some fault-free run commits the leader's new commands on every server in reach.",
             "§3.5, §3.9", "Benign::progress", needs [Peers, Entries, Calm],
             constrains ["transition/transmit", "transition/replication", "transition/append_entries"],
-            "As for NoDeadlock, but the servers may take turns in another order. With a node's settings, a leader also accepts commands exactly up to `max_uncommitted`.";
+            "As for NoDeadlock, but the servers may take turns in another order. Commands are also committed while one follower's disk stays stalled, if no link is cut and the other servers are a quorum. That stall begins after the first exchange of messages. With a node's settings, a leader also accepts commands exactly up to `max_uncommitted`.";
         ReplicationProgress: "From every reachable state, some fault-free run gives every server in reach the leader's log.",
             "§3.5, §3.9", "Benign::progress", needs [Peers, Entries, Calm],
             constrains ["transition/transmit", "transition/replication", "transition/append_entries"],
@@ -266,19 +266,19 @@ claims! {
         ReconfigCompletes: "From every reachable state, some fault-free run completes the membership change under way.",
             "§4.2.2, §4.3", "Benign::progress", needs [Changes, OpenLinks],
             constrains ["transition/membership", "configuration"],
-            "As for NoDeadlock. Some leader ends with a committed simple configuration that names it and has no target. If a removed leader steps down, the run goes on. Every named server must be in reach: by design, a joint configuration waits for its new voters. A removed server learns of its removal with pre-vote on, if it has the log up to its removal and is in no later term than the leader. With a node's settings, the leader appends each configuration as soon as it may.";
+            "As for NoDeadlock. Some leader ends with a committed simple configuration that names it and has no target. If a removed leader steps down, the run goes on. Every named server must be in reach: by design, a joint configuration waits for its new voters. With pre-vote on, a removed voter or learner commits its removal, if it is in no later term than the leader. If its log lacks earlier entries, it only gets the message, and only from a leader that it knows. With a node's settings, the leader appends each configuration as soon as it may.";
         SnapshotProgress: "From every reachable state, some fault-free run gives every server in reach what the leader's snapshot covers.",
             "§5.3", "Benign::progress", needs [Snapshots, Calm],
             constrains ["transition/snapshot", "transition/transmit", "log"],
-            "As for NoDeadlock. The leader also learns that the servers have it. A transfer of a snapshot that is under way when the run begins is reported lost.";
+            "As for NoDeadlock. The leader also learns that the servers have it. A transfer that is under way when the run begins is reported lost only if its receiver lacks the leader's snapshot.";
         ReadProgress: "From every reachable state, some fault-free run answers every waiting read.",
             "§6.4", "Benign::progress, reads::waits_for", needs [Reads, Calm],
             constrains ["transition/read", "transition/replication", "read_view"],
-            "As for NoDeadlock. This applies to reads at the leader and at its followers. Until then, the server that was asked keeps waiting for the answer. A crash loses the reads of its server. With a node's settings, a follower asks again once in each heartbeat interval.";
+            "As for NoDeadlock. This applies to reads at the leader and at its followers. Until then, the server that was asked keeps waiting for the answer. A crash loses the reads of its server. A read may fail only in the step in which its server stops leading. The leader also serves a read while one follower's disk stays stalled, as for CommitProgress. With a node's settings, a follower asks again once in each heartbeat interval.";
         TransferProgress: "From every reachable state, some fault-free run ends the transfer of leadership under way.",
             "§3.10", "Benign::progress", needs [Transfers, Calm],
             constrains ["transition/transfer", "transition/transmit"],
-            "As for NoDeadlock. If the target is a voter in reach of the leader, it becomes leader. If the network loses the TimeoutNow messages, the transfer costs the leader nothing. With a node's settings, every TimeoutNow is also compared with the target's match index.";
+            "As for NoDeadlock. If the target is a voter in reach of the leader, it becomes leader. If the network loses the TimeoutNow messages, the transfer costs the leader nothing. If the target's disk stays stalled, as for CommitProgress, the cluster commits commands again. With a node's settings, every TimeoutNow is also compared with the target's match index.";
     }
     "spec/src/property/refines/mod.rs" => {
         Refines: "Every step, message and restart of a server is a sequence of steps of the machine that is proved safe without bounds.",

@@ -53,7 +53,7 @@ impl SavedRun {
         let start = model.plain_initials().iter().position(|state| *state == trace.initial);
         let (mut steps, mut before) = (Vec::new(), &trace.initial);
         for (action, after) in &trace.steps {
-            let said = words(&model.slice, *action);
+            let said = words(*action);
             let nth = called(&model, before, &said).position(|(other, _)| other == *action);
             steps.push((said, nth.expect("a trace consists of the model's steps")));
             before = after;
@@ -131,6 +131,6 @@ fn called(
     said: &str,
 ) -> impl Iterator<Item = (Action, State)> + use<> {
     let mut steps = model.plain_steps(state);
-    steps.retain(|(action, _)| words(&model.slice, *action) == said);
+    steps.retain(|(action, _)| words(*action) == said);
     steps.into_iter()
 }

@@ -26,7 +26,7 @@ use crate::state_space::model::SliceModel;
 use crate::state_space::state::{Budget, State};
 
 /// Loses every message of an operation, because its link is cut.
-const LOST: Fates = Fates(1 + 3 + 9 + 27);
+const LOST: Fates = Fates::ALL_LOST;
 
 /// A step of the graph.
 #[derive(Clone, Copy, Debug)]

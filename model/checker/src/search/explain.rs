@@ -15,7 +15,7 @@ pub struct ActionMessages {
     pub actor: Option<NodeId>,
     /// The request that the action generates.
     pub request: Option<Interned<Envelope>>,
-    /// The messages that the acting server sends, each with its fate.
+    /// The messages that the acting server sends, each with its fate. Then the lost answers to them.
     pub sent: Vec<(Interned<Envelope>, Fate)>,
 }
 
@@ -24,11 +24,15 @@ impl SliceModel {
     /// messages of the acting server, in order and with their fates.
     #[must_use]
     pub fn explain(&self, state: &State, action: Action) -> ActionMessages {
+        let mut during = state.clone();
         let request = match action {
             Action::Exchange(from, to, what, _)
             | Action::Park(from, to, what)
             | Action::Lose(from, to, what) => {
-                self.request(state.server(from), to, what).map(|(_, request)| request)
+                self.request(state.server(from), to, what).map(|(sender, request)| {
+                    during.servers[from.0 as usize] = sender.server;
+                    request
+                })
             }
             _ => None,
         };
@@ -40,9 +44,11 @@ impl SliceModel {
             _ => self.operation(state, action),
         };
         let Some((id, operation)) = acts else { return ActionMessages::default() };
-        let sent = self.act(state, id, operation).sent.clone();
+        let outcome = self.act(state, id, operation);
+        let lost = self.put(&mut during, id, outcome, action.fates());
         let fated = |(position, envelope)| (envelope, action.fates().of(position));
-        let sent = sent.into_iter().enumerate().map(fated).collect();
+        let sent = outcome.sent.iter().copied().enumerate().map(fated);
+        let sent = sent.chain(lost.into_iter().map(|answer| (answer, Fate::Lost))).collect();
         ActionMessages { actor: Some(id), request, sent }
     }
 }

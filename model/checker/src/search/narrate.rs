@@ -12,7 +12,6 @@ use crate::server::intern::Interned;
 use crate::state_space::action::{Action, Fate, RequestContent};
 use crate::state_space::model::SliceModel;
 use crate::state_space::render::table;
-use crate::state_space::slice::Slice;
 use crate::state_space::state::State;
 
 /// One step in sentences: the action, the messages with their fates, and the changes at each
@@ -134,22 +133,19 @@ fn ending(steps: usize, claim: &str, also: ClaimSet) -> String {
 /// An action in words, without its effects. If messages are lost or delayed, it lists what happens
 /// to each message.
 #[must_use]
-pub fn words(slice: &Slice, action: Action) -> String {
+pub fn words(action: Action) -> String {
     let what = match action {
         Action::Exchange(_, _, RequestContent::Heartbeat, _)
         | Action::Park(_, _, RequestContent::Heartbeat)
         | Action::Lose(_, _, RequestContent::Heartbeat) => ", without entries",
         _ => "",
     };
-    let fates = (0..slice.servers * 2).map(|position| match action.fates().of(position) {
+    let fates = action.fates().listed().map(|fate| match fate {
         Fate::Arrives => "arrives",
         Fate::Lost => "is lost",
         Fate::Parked => "is delayed",
     });
-    let mut fates: Vec<&str> = fates.collect();
-    while fates.last() == Some(&"arrives") {
-        fates.pop();
-    }
+    let fates: Vec<&str> = fates.collect();
     let fates = match fates.is_empty() {
         true => String::new(),
         false => format!("; what is sent {}", fates.join(", ")),

@@ -5,8 +5,8 @@ use quorate_spec::property::ClaimSet;
 use quorate_spec::property::history::Event;
 use quorate_spec::role::{Pace, Transition};
 use quorate_spec::{
-    Durable, Duration, Effects, Envelope, Index, Input, Instant, Limit, Moment, Node, NodeId,
-    Params, Protocol, RoleName, Rules, Token, WriteId,
+    Durable, Duration, Effects, Envelope, Gate, Index, Input, Instant, Limit, Message, Moment,
+    Node, NodeId, Params, Protocol, RoleName, Rules, Token, WriteId,
 };
 use quorate_testbed::rules::coverage::Coverage;
 use quorate_testbed::rules::witness::Witness;
@@ -309,6 +309,7 @@ impl<R: Rules> OperationRun<'_, R> {
         // Requests contain timestamps of their sender's clock, whose origin has just moved.
         let elapsed = TimeShift { by: self.now.0 - PRESENT.0, new_round: false };
         self.move_held(elapsed);
+        merge_equal(&mut self.server.gate);
         let lease = self.machine.protocol.read_view(&self.server.node).lease_until;
         witnessed::at_rest(&self.machine.coverage, &params, &self.server, lease);
         let SentMessages { mut messages, broken, .. } = self.outbox;
@@ -336,5 +337,16 @@ fn rebase(node: &mut Node, params: &Params, now: Instant) {
     let probed = probed.filter(|(_, peer)| peer.sent_at == Some(PRESENT)).map(|(id, _)| *id);
     for peer in probed.collect::<Vec<_>>() {
         node.set_request_time(peer, Instant(PRESENT.0 - params.heartbeat_interval.0));
+    }
+}
+
+/// Keeps equal messages once, as the gate does. They become equal when states forget their old times, and
+/// would then pile up without bound.
+fn merge_equal(gate: &mut Gate<(NodeId, Message)>) {
+    let repeats = |(at, held)| gate.held().take(at).any(|earlier| earlier == held);
+    if gate.held().enumerate().any(repeats) {
+        for (needs, item) in std::mem::take(gate).held() {
+            gate.pass(*needs, item.clone());
+        }
     }
 }

@@ -5,6 +5,9 @@ use super::BASE;
 use crate::server::members::to;
 use crate::state_space::slice::{NetworkModel, Protections, Slice};
 
+/// The slices that leave out the claims about progress. Among five servers, these would double the time.
+pub(super) const SAFETY_ONLY: [&str; 2] = ["deep-five-crash", "deep-five-grow"];
+
 /// The deep slices, built from the default slices in `catalogue`.
 pub(super) fn slices(catalogue: &[Slice]) -> Vec<Slice> {
     let wider = |name: &str| {
@@ -127,6 +130,22 @@ pub(super) fn slices(catalogue: &[Slice]) -> Vec<Slice> {
             network: NetworkModel::Pull { parked: 1 },
             commands: 1,
             ..wider("lease-smallest")
+        },
+        Slice {
+            name: "deep-five-crash",
+            pinned: Some(9_083_517),
+            about: "five voters that all reach each other elect their first leader, and one crashes; safety only",
+            servers: 5,
+            max_term: 1,
+            crashes: 1,
+            ..wider("node-first-election")
+        },
+        Slice {
+            name: "deep-five-grow",
+            about: "grow-to-five with pre-vote, and with a first leader that may be replaced during the change; safety only",
+            led: true,
+            election: Protections::PRE_VOTE,
+            ..wider("grow-to-five")
         },
         Slice {
             name: "record",

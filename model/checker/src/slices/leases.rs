@@ -135,7 +135,7 @@ fn crossings() -> Vec<Slice> {
         },
         Slice {
             name: "lease-shrink",
-            pinned: Some(105_864),
+            pinned: Some(109_180),
             about: "a lease while three become one",
             changes: const { &[to(&[2])] },
             ..base

@@ -31,7 +31,7 @@ pub(super) fn slices() -> Vec<Slice> {
         },
         Slice {
             name: "remove-leader",
-            pinned: Some(2_822),
+            pinned: Some(3_011),
             about: "two become one, and the one that leads may be the one that goes",
             servers: 2,
             max_term: 3,
@@ -40,7 +40,7 @@ pub(super) fn slices() -> Vec<Slice> {
         },
         Slice {
             name: "replace",
-            pinned: Some(260),
+            pinned: Some(283),
             about: "one is replaced by another one: the old and the new voters have nobody in common",
             servers: 2,
             joiners: 1,
@@ -50,7 +50,7 @@ pub(super) fn slices() -> Vec<Slice> {
         },
         Slice {
             name: "overlap",
-            pinned: Some(140_287),
+            pinned: Some(150_134),
             max_term: 3,
             about: "one of two voters is replaced",
             joiners: 1,
@@ -77,7 +77,7 @@ pub(super) fn slices() -> Vec<Slice> {
         },
         Slice {
             name: "rivals",
-            pinned: Some(298_163),
+            pinned: Some(366_299),
             about: "two leaders want other members: one joint configuration is truncated",
             max_term: 3,
             changes: const { &[to(&[0, 1]), to(&[0, 2])] },
@@ -105,7 +105,7 @@ pub(super) fn slices() -> Vec<Slice> {
         },
         Slice {
             name: "change-protected",
-            pinned: Some(178_111),
+            pinned: Some(201_715),
             about: "one of two is replaced, with production's elections",
             joiners: 1,
             changes: const { &[to(&[1, 2])] },
@@ -115,7 +115,7 @@ pub(super) fn slices() -> Vec<Slice> {
         },
         Slice {
             name: "crossing",
-            pinned: Some(553_723),
+            pinned: Some(561_435),
             about: "one of two is replaced, with a crash between any two effects and a snapshot",
             joiners: 1,
             snapshots: 1,
@@ -126,7 +126,7 @@ pub(super) fn slices() -> Vec<Slice> {
         },
         Slice {
             name: "join-snapshot",
-            pinned: Some(20_244),
+            pinned: Some(23_856),
             about: "a server that joins, by entries or by a snapshot, and snapshots of its own",
             joiners: 1,
             snapshots: 1,
@@ -165,7 +165,7 @@ pub(super) fn slices() -> Vec<Slice> {
         },
         Slice {
             name: "wiped-one-term",
-            pinned: Some(28_885),
+            pinned: Some(30_985),
             about: "the same in one term",
             servers: 4,
             joiners: 1,

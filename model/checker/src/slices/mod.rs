@@ -16,6 +16,7 @@ use quorate_spec::property::entry::Need;
 use quorate_spec::property::{Claim, ClaimSet};
 use quorate_testbed::rules::quorums::QuorumSizes;
 
+use crate::state_space::progress::Benign;
 use crate::state_space::slice::{Cutting, Declared, Established, NetworkModel, Protections, Slice};
 
 /// The claims that this slice can refute. The slice checks no others: a claim about something that
@@ -120,6 +121,9 @@ pub fn all() -> Vec<Slice> {
     slices.extend(deep::slices(&slices));
     for slice in &mut slices {
         slice.claims = refutable(slice);
+        if deep::SAFETY_ONLY.contains(&slice.name) {
+            slice.claims = Benign::CLAIMS.iter().fold(slice.claims, ClaimSet::without);
+        }
     }
     slices
 }
@@ -139,6 +143,7 @@ const FIRST: &[&str] = &[
     "node-shrink",
     "node-grow",
     "node-grow-command",
+    "node-remove-learner",
     "node-join-unreachable",
     "node-two-crash",
     "node-two-transfer",

@@ -110,7 +110,7 @@ fn three_servers() -> Vec<Slice> {
         },
         Slice {
             name: "node-read",
-            pinned: Some(52_681),
+            pinned: Some(88_724),
             about: "a read at any server, and an election",
             reads: 1,
             ..NODE
@@ -134,7 +134,7 @@ fn three_servers() -> Vec<Slice> {
         },
         Slice {
             name: "node-shrink",
-            pinned: Some(151_046),
+            pinned: Some(155_415),
             about: "three voters become one, and an election",
             changes: const { &[to(&[2])] },
             ..NODE
@@ -156,6 +156,22 @@ fn three_servers() -> Vec<Slice> {
             commands: 1,
             entries: 1,
             changes: const { &[to(&[0, 1, 2])] },
+            ..NODE
+        },
+        Slice {
+            name: "node-remove-learner",
+            pinned: Some(8_460),
+            about: "two voters remove their learner, which may miss that, and an election",
+            learners: 1,
+            changes: const { &[to(&[0, 1])] },
+            ..NODE
+        },
+        Slice {
+            name: "node-shrink-learner",
+            pinned: Some(11_220),
+            about: "the same while a voter goes too, so that the joint entry removes the learner",
+            learners: 1,
+            changes: const { &[to(&[1])] },
             ..NODE
         },
         Slice {
@@ -188,7 +204,7 @@ fn two_servers() -> Vec<Slice> {
         },
         Slice {
             name: "node-two-transfer",
-            pinned: Some(176_644),
+            pinned: Some(208_479),
             about: "a command, a read, a transfer and a late message among two voters",
             reads: 1,
             transfers: 1,
@@ -197,7 +213,7 @@ fn two_servers() -> Vec<Slice> {
         },
         Slice {
             name: "node-two-shrink",
-            pinned: Some(110_110),
+            pinned: Some(126_116),
             about: "a read, a transfer and a crash while two voters become one",
             commands: 0,
             entries: u64::MAX,
@@ -209,7 +225,7 @@ fn two_servers() -> Vec<Slice> {
         },
         Slice {
             name: "node-promote-crash",
-            pinned: Some(170_399),
+            pinned: Some(170_478),
             about: "a learner that may need a snapshot becomes a voter, with a crash",
             crashes: 1,
             ..promote
@@ -223,7 +239,7 @@ fn two_servers() -> Vec<Slice> {
         },
         Slice {
             name: "node-promote-read",
-            pinned: Some(150_610),
+            pinned: Some(175_786),
             about: "the same with a read",
             reads: 1,
             ..promote
@@ -272,20 +288,20 @@ fn leases() -> Vec<Slice> {
         },
         Slice {
             name: "node-lease-read",
-            pinned: Some(218_388),
+            pinned: Some(403_231),
             about: "the same with a read that asks a quorum",
             reads: 1,
             ..LEASE
         },
         Slice {
             name: "node-lease-transfer",
-            pinned: Some(11_893),
+            pinned: Some(11_902),
             about: "a lease and a transfer, while the leader of two becomes a learner",
             ..demote
         },
         Slice {
             name: "node-lease-transfer-late",
-            pinned: Some(167_794),
+            pinned: Some(167_816),
             about: "the same with a late message, such as the TimeoutNow",
             network: LATE,
             late_votes: false,
@@ -324,7 +340,7 @@ fn five_voters() -> Vec<Slice> {
         },
         Slice {
             name: "node-five-read",
-            pinned: Some(29_744),
+            pinned: Some(46_160),
             about: "a command and a read; two of five voters are cut off",
             reads: 1,
             ..five

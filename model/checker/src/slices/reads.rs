@@ -12,7 +12,7 @@ pub(super) fn slices() -> Vec<Slice> {
     vec![
         Slice {
             name: "reads",
-            pinned: Some(263_422),
+            pinned: Some(339_854),
             about: "a read, asked of any server, over two terms",
             reads: 1,
             ..base
@@ -27,7 +27,7 @@ pub(super) fn slices() -> Vec<Slice> {
         },
         Slice {
             name: "reads-rounds",
-            pinned: Some(387_247),
+            pinned: Some(427_291),
             about: "two reads of different rounds, and a reply that is late",
             reads: 2,
             led: true,
@@ -37,7 +37,7 @@ pub(super) fn slices() -> Vec<Slice> {
         },
         Slice {
             name: "reads-terms",
-            pinned: Some(132_130),
+            pinned: Some(220_347),
             about: "a read over three terms",
             max_term: 3,
             reads: 1,
@@ -54,7 +54,7 @@ pub(super) fn slices() -> Vec<Slice> {
         },
         Slice {
             name: "reads-crash",
-            pinned: Some(187_092),
+            pinned: Some(250_133),
             about: "a read and a crash between any two effects",
             reads: 1,
             crashes: 1,
@@ -64,7 +64,7 @@ pub(super) fn slices() -> Vec<Slice> {
         },
         Slice {
             name: "reads-restart",
-            pinned: Some(31_145),
+            pinned: Some(32_503),
             about: "two reads among two, and a leader that restarts and leads again",
             servers: 2,
             reads: 2,
@@ -86,7 +86,7 @@ pub(super) fn slices() -> Vec<Slice> {
         },
         Slice {
             name: "reads-transfer",
-            pinned: Some(131_463),
+            pinned: Some(266_439),
             about: "a read while leadership is handed over",
             reads: 1,
             max_term: 2,
@@ -96,7 +96,7 @@ pub(super) fn slices() -> Vec<Slice> {
         },
         Slice {
             name: "reads-change",
-            pinned: Some(54_849),
+            pinned: Some(96_507),
             about: "a read while one of two voters is replaced",
             servers: 3,
             joiners: 1,
@@ -107,7 +107,7 @@ pub(super) fn slices() -> Vec<Slice> {
         },
         Slice {
             name: "reads-shrink",
-            pinned: Some(160_621),
+            pinned: Some(335_218),
             about: "a read while three become one",
             reads: 1,
             changes: const { &[to(&[2])] },
@@ -116,7 +116,7 @@ pub(super) fn slices() -> Vec<Slice> {
         },
         Slice {
             name: "transfer-change",
-            pinned: Some(81_694),
+            pinned: Some(98_376),
             about: "leadership is handed over while one of two voters is replaced",
             joiners: 1,
             changes: const { &[to(&[1, 2])] },
@@ -125,7 +125,7 @@ pub(super) fn slices() -> Vec<Slice> {
         },
         Slice {
             name: "transfer-remove",
-            pinned: Some(237_126),
+            pinned: Some(245_137),
             about: "leadership is handed over to the voter that alone remains, with a crash",
             servers: 2,
             crashes: 1,

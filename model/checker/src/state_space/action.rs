@@ -9,10 +9,10 @@ use quorate_testbed::server::narrate::{counted, message};
 use crate::server::intern::Interned;
 use crate::server::members::TargetMembers;
 
-/// What happens to each message that a server sends in an operation. Each message has one base-3
-/// digit; the first message has the lowest digit.
+/// What happens to each message of a step, in two bits for each. The messages of the acting server have
+/// the lowest positions. The answers to them follow, in the order in which servers send them.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
-pub struct Fates(pub u16);
+pub struct Fates(pub u128);
 
 /// What happens to one message.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -29,23 +29,50 @@ impl Fates {
     /// The only fates in an asynchronous network, where every message stays under way.
     pub const ON_THEIR_WAY: Fates = Fates(0);
 
+    /// Every message is lost.
+    pub(crate) const ALL_LOST: Fates = Fates(u128::MAX / 3);
+
+    /// Up to this many messages of the acting server, each combination of fates is an action. With more
+    /// messages, only those that lead to different states are.
+    pub(crate) const MOST_COMBINED: usize = 10;
+
+    const POSITIONS: usize = u128::BITS as usize / 2;
+
     /// The fate of the message at this position.
     #[must_use]
     pub fn of(self, position: usize) -> Fate {
-        match (0..position).fold(self.0, |rest, _| rest / 3) % 3 {
+        match self.0.unbounded_shr(2 * position as u32) & 3 {
             0 => Fate::Arrives,
             1 => Fate::Lost,
             _ => Fate::Parked,
         }
     }
 
+    /// The same fates, with this one for a message that would have arrived.
+    pub(crate) fn and(self, position: usize, fate: Fate) -> Fates {
+        assert!(position < Fates::POSITIONS, "a step sends more than 64 different messages");
+        Fates(self.0 | (fate as u128) << (2 * position))
+    }
+
+    /// The fates up to the last message that does not arrive.
+    pub(crate) fn listed(self) -> impl Iterator<Item = Fate> {
+        let bits = (u128::BITS - self.0.leading_zeros()) as usize;
+        (0..bits.div_ceil(2)).map(move |position| self.of(position))
+    }
+
+    /// Whether a message at this position or a later one is lost.
+    pub(crate) fn loses_from(self, position: usize) -> bool {
+        (self.0 & Fates::ALL_LOST.0).unbounded_shr(2 * position as u32) != 0
+    }
+
     /// All combinations of fates for this many messages.
-    ///
-    /// # Panics
-    /// If their number exceeds 16 bits.
     pub fn all(messages: usize) -> impl Iterator<Item = Fates> {
-        let all = 3u16.checked_pow(messages as u32);
-        (0..all.expect("a step sends more than 10 messages: choose smaller bounds")).map(Fates)
+        // Counts in base 3: a digit that would reach 3 carries.
+        let next = move |fates: &Fates| {
+            let raised = (0..messages).find(|at| fates.of(*at) != Fate::Parked)?;
+            Some(Fates(((fates.0 >> (2 * raised)) + 1) << (2 * raised)))
+        };
+        std::iter::successors(Some(Fates::ON_THEIR_WAY), next)
     }
 
     /// How many of this many messages are parked.
@@ -155,6 +182,12 @@ impl Action {
             *old = fates;
         }
         self
+    }
+
+    /// How many of the acting server's messages are lost in every combination, whatever they would do.
+    /// A timeout sends only a learner's inquiries, which would multiply the actions and change nothing.
+    pub(crate) fn combined_losses(self, sent: usize) -> usize {
+        if matches!(self, Action::Timeout(..)) { 0 } else { sent }
     }
 
     /// Whether a server may send messages in this action.

@@ -7,7 +7,7 @@ use crate::server::clocks::Clocks;
 use crate::server::intern::Interned;
 use crate::server::members::TargetMembers;
 use crate::server::{Operation, Reaction};
-use crate::state_space::action::{Action, Fate, Fates, RequestContent};
+use crate::state_space::action::{Action, Fates, RequestContent};
 use crate::state_space::model::SliceModel;
 use crate::state_space::slice::NetworkModel;
 use crate::state_space::state::{Budget, State, link};
@@ -201,7 +201,7 @@ impl SliceModel {
                     actions.extend(advances.then_some(action));
                 }
                 _ if !action.sends() => actions.push(action),
-                _ => self.with_fates(state, id, operation, actions, |fates| action.with(fates)),
+                _ => self.with_fates(state, action, (id, operation), actions),
             }
         }
     }
@@ -212,7 +212,7 @@ impl SliceModel {
             let (to, open) = (envelope.to, state.budget.is_open(envelope.from, envelope.to));
             if open && self.has_room(&state.server(to)) {
                 let receive = Operation::Receive(*envelope);
-                self.with_fates(state, to, receive, actions, |f| Action::Deliver(*envelope, f));
+                self.with_fates(state, Action::Deliver(*envelope, NONE), (to, receive), actions);
             }
         }
         let NetworkModel::Pull { parked } = self.slice.network else { return };
@@ -227,16 +227,22 @@ impl SliceModel {
                     if off || !(parks || arrives || loses) {
                         continue;
                     }
-                    let Some((_, request)) = self.request(state.server(from), to, what) else {
+                    let Some((sender, request)) = self.request(state.server(from), to, what) else {
                         continue;
                     };
                     if parks && self.may_be_late(request) {
                         actions.push(Action::Park(from, to, what));
                     }
                     if arrives {
-                        let receive = Operation::Receive(request);
-                        let exchange = |f| Action::Exchange(from, to, what, f);
-                        self.with_fates(state, to, receive, actions, exchange);
+                        let mut sent = state.clone();
+                        sent.servers[from.0 as usize] = sender.server;
+                        let exchange = Action::Exchange(from, to, what, NONE);
+                        self.with_fates(
+                            &sent,
+                            exchange,
+                            (to, Operation::Receive(request)),
+                            actions,
+                        );
                     }
                     if loses {
                         actions.push(Action::Lose(from, to, what));
@@ -244,42 +250,6 @@ impl SliceModel {
                 }
             }
         }
-    }
-
-    /// Adds the action once for each combination of fates of the messages that the server sends.
-    fn with_fates(
-        &self,
-        state: &State,
-        id: NodeId,
-        operation: Operation,
-        actions: &mut Vec<Action>,
-        action: impl Fn(Fates) -> Action,
-    ) {
-        let NetworkModel::Pull { parked } = self.slice.network else {
-            return actions.push(action(Fates::ON_THEIR_WAY));
-        };
-        let sent = &self.act(state, id, operation).sent;
-        let delivered = matches!(action(Fates::ON_THEIR_WAY), Action::Deliver(..));
-        let room = parked + usize::from(delivered) - state.net.len().min(parked);
-        actions.extend(self.possible_fates(sent, room).map(action));
-    }
-
-    /// The possible fates of these messages, if this many may be parked.
-    pub(crate) fn possible_fates<'a>(
-        &'a self,
-        sent: &'a [Interned<Envelope>],
-        room: usize,
-    ) -> impl Iterator<Item = Fates> + 'a {
-        let at_once = self.slice.delivers_at_once();
-        Fates::all(sent.len()).filter(move |fates| {
-            // Between actors only requests wait for room.
-            (fates.parked(sent.len()) <= room || !at_once)
-                && sent.iter().enumerate().all(|(at, envelope)| match fates.of(at) {
-                    Fate::Arrives => at_once,
-                    Fate::Lost => true,
-                    Fate::Parked => self.may_be_late(*envelope),
-                })
-        })
     }
 
     /// Whether the message may be parked.

@@ -4,6 +4,7 @@
 pub mod action;
 mod cache;
 mod enabled;
+mod fates;
 pub mod feature;
 mod initial;
 pub mod model;

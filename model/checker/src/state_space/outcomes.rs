@@ -15,13 +15,26 @@ use crate::state_space::state::State;
 
 impl SliceModel {
     /// Stores the outcome of an operation of `id` in the state. Then delivers, loses or parks each
-    /// message that the operation sent, as `fates` says.
+    /// message that the operation sent, and each answer, as `fates` says. Returns the lost answers.
     pub(crate) fn put(
         &self,
         state: &mut State,
         id: NodeId,
         outcome: Interned<Reaction>,
         fates: Fates,
+    ) -> Vec<Interned<Envelope>> {
+        let mut lost = Vec::new();
+        self.put_from(state, (id, outcome), fates, (&mut 0, &mut lost));
+        lost
+    }
+
+    /// The same in the middle of a step, after `sent` messages.
+    fn put_from(
+        &self,
+        state: &mut State,
+        (id, outcome): (NodeId, Interned<Reaction>),
+        fates: Fates,
+        (sent, lost): (&mut usize, &mut Vec<Interned<Envelope>>),
     ) {
         self.take(state, id, outcome);
         if let Some(recorded) = &self.recorded {
@@ -31,22 +44,19 @@ impl SliceModel {
         if !outcome.moved.is_nothing() {
             self.move_times(state, id, outcome.moved);
         }
-        for (position, envelope) in outcome.sent.iter().enumerate() {
-            match (self.slice.network, fates.of(position)) {
-                (NetworkModel::Async, _) | (NetworkModel::Pull { .. }, Fate::Parked) => {
-                    state.add(*envelope)
+        let first = *sent;
+        *sent += outcome.sent.len();
+        for (envelope, position) in outcome.sent.iter().copied().zip(first..) {
+            let (Envelope { from, to, .. }, network) = (&*envelope, self.slice.network);
+            match if network == NetworkModel::Async { Fate::Parked } else { fates.of(position) } {
+                Fate::Parked => state.add(envelope),
+                Fate::Arrives if state.budget.is_open(*from, *to) => {
+                    let answer = self.act(state, *to, Operation::Receive(envelope));
+                    self.put_from(state, (*to, answer), fates, (sent, lost));
                 }
-                (NetworkModel::Pull { .. }, Fate::Arrives) => self.arrive(state, *envelope),
-                (NetworkModel::Pull { .. }, Fate::Lost) => {}
+                Fate::Lost if first > 0 => lost.push(envelope),
+                Fate::Arrives | Fate::Lost => {}
             }
-        }
-    }
-
-    /// Delivers a reply in the action in which it was sent. A reply never triggers a message.
-    fn arrive(&self, state: &mut State, envelope: Interned<Envelope>) {
-        if state.budget.is_open(envelope.from, envelope.to) {
-            let outcome = self.act(state, envelope.to, Operation::Receive(envelope));
-            self.put(state, envelope.to, outcome, Fates::ON_THEIR_WAY);
         }
     }
 

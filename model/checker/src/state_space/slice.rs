@@ -20,7 +20,7 @@ pub enum NetworkModel {
     Async,
     /// Only a few messages may be delayed. A request is generated from its sender's current state
     /// and delivered at once. Its reply is delivered at once, lost, or parked: delayed until some
-    /// later moment. A request may also be parked.
+    /// later moment. A request may also be parked. An answer to the reply may be lost too.
     Pull {
         /// How many messages may be parked at a time, `K`.
         parked: usize,
@@ -254,7 +254,7 @@ impl Slice {
     /// Whether a request may leave and never arrive. Without a window, such a request hardly differs
     /// from one that was never sent.
     pub(crate) fn loses_requests(&self) -> bool {
-        self.node.is_some()
+        self.node.is_some() || self.window > 0
     }
 
     /// Whether a message can arrive in the step in which it is sent. With actors it cannot.

@@ -4,13 +4,15 @@ use quorate_spec::property::history::Event;
 use quorate_spec::{Envelope, Kind};
 use quorate_testbed::server::Server;
 
+use super::pacing;
+use crate::server::Operation;
 use crate::server::intern::{ByAddress, Interned};
-use crate::server::{Operation, Pacing};
 use crate::state_space::model::SliceModel;
 
 /// Two servers that exchange messages: the sender of the request, its receiver, whether the links to
-/// the receiver and back are open, and the kind of message that is lost.
-pub(super) type ServerPair = (ByAddress<Server>, ByAddress<Server>, [bool; 2], Option<Kind>);
+/// the receiver and back are open, whether their disks are stalled, and the kind of message that is lost.
+pub(super) type ServerPair =
+    (ByAddress<Server>, ByAddress<Server>, [bool; 2], [bool; 2], Option<Kind>);
 
 /// Both servers after an exchange, and whether the receiver then heard the sender as its leader.
 pub(super) type ExchangeResult = (Interned<Server>, Interned<Server>, bool);
@@ -19,10 +21,12 @@ pub(super) type ExchangeResult = (Interned<Server>, Interned<Server>, bool);
 /// server, or a read.
 pub(super) fn exchange_between(
     model: &SliceModel,
-    (ByAddress(from), ByAddress(to), open, loses): ServerPair,
+    (ByAddress(from), ByAddress(to), open, stalls, loses): ServerPair,
 ) -> Option<ExchangeResult> {
-    let act = |server, operation| model.imagine(server, operation, Pacing::SYNC);
     let (id, node) = (to.node.id(), &from.node);
+    let act = |server: Interned<Server>, operation| {
+        model.imagine(server, operation, pacing(stalls[usize::from(server.node.id() == id)]))
+    };
     let sent = act(from, Operation::Transmit(id));
     let arrives =
         |request: &&Interned<Envelope>| open[0] && loses != Some(request.message.body.kind());

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use quorate_spec::NodeId;
 use quorate_spec::property::{Claim, ClaimSet};
 use quorate_testbed::server::Server;
 
@@ -13,7 +14,7 @@ use crate::state_space::slice::Cutting;
 use crate::state_space::state::{Servers, State};
 
 /// The servers, the cut links, the number of an order, and the rounds left in the first exchange.
-type Exchanged = (Servers, u64, usize, usize);
+pub(super) type Exchanged = (Servers, u64, usize, usize);
 
 /// The claims that fail in the benign run with this order. Links that can heal have healed; the
 /// others stay cut.
@@ -22,21 +23,35 @@ pub(super) fn broken_in_turn(model: &SliceModel, state: &State, order: usize) ->
     let cut = if heals { 0 } else { state.budget.cut };
     if model.slice.claims.contains(Claim::ReadProgress) && !state.history.reads.is_empty() {
         let mut run = BenignRun::new(model, state.servers.clone(), cut, order);
-        run.ids().for_each(|id| run.settle(id));
+        run.ids().for_each(|id| run.settle(id, arrived(model, state, &state.server(id))));
         return broken_from(&run, &state.history.reads);
     }
-    let settled = |it: &Interned<Server>| model.benign.settled.of(model, (ByAddress(*it), order));
+    let settled = |it: &Interned<Server>| {
+        model.benign.settled.of(model, (ByAddress(*it), arrived(model, state, it)))
+    };
     broken_after(model, (state.servers.iter().map(settled).collect(), cut, order, ROUNDS))
 }
 
-/// The server at the start of a benign run with this order.
+/// A bit for each peer that has this server's snapshot already, although the transfer has not ended.
+fn arrived(model: &SliceModel, state: &State, server: &Server) -> u8 {
+    if model.slice.snapshots == 0 {
+        return 0;
+    }
+    let has = |peer: &NodeId| {
+        server.moves_snapshot_to(*peer).is_some()
+            && state.server(*peer).node.log().covers(server.node.log().base())
+    };
+    model.ids().filter(has).fold(0, |bits, peer| bits | 1 << peer.0)
+}
+
+/// The server at the start of a benign run.
 pub(super) fn settled(
     model: &SliceModel,
-    (ByAddress(server), order): (ByAddress<Server>, usize),
+    (ByAddress(server), arrived): (ByAddress<Server>, u8),
 ) -> Interned<Server> {
     let (id, copies) = (server.node.id(), Servers::from_elem(server, model.slice.servers));
-    let mut run = BenignRun::new(model, copies, 0, order);
-    run.settle(id);
+    let mut run = BenignRun::new(model, copies, 0, 0);
+    run.settle(id, arrived);
     run.servers[id.0 as usize]
 }
 
@@ -52,7 +67,7 @@ fn broken_after(model: &SliceModel, (servers, cut, order, rounds): Exchanged) ->
 }
 
 /// Names every field, so that the compiler reports an unused one.
-fn fingerprint((servers, cut, order, rounds): &Exchanged) -> Fingerprint {
+pub(super) fn fingerprint((servers, cut, order, rounds): &Exchanged) -> Fingerprint {
     let rest = [*cut, *order as u64, *rounds as u64].map(u64::to_le_bytes);
     let rest = Fingerprint::of_bytes(rest.as_flattened(), 2);
     servers.iter().fold(rest, |sum, server| sum + server.fingerprint())

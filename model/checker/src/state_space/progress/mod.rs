@@ -6,8 +6,8 @@
 //! claims that some leader is elected, and that every server it reaches follows it. If the members
 //! are changing, the run continues until the change is complete (ReconfigCompletes).
 //!
-//! At the start of the run, all messages under way are lost and all writes become durable. Servers
-//! that hear a leader do not time out; the others time out one after the other. A claim is false
+//! At the start of the run, all messages under way are lost and all writes become durable. Further runs
+//! stall the disk of one follower (`stalled_disk`). Servers that hear a leader do not time out; the others time out one after the other. A claim is false
 //! only if it fails in every order of the servers, so the verdict does not depend on their names.
 //!
 //! The verdict depends only on the servers and the links, so it is cached by them (`verdicts`). The
@@ -15,6 +15,8 @@
 
 mod exchange;
 mod first_rounds;
+mod membership;
+mod stalled_disk;
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
@@ -46,7 +48,9 @@ pub struct Benign {
     orders: Vec<Vec<NodeId>>,
     /// The rest of a run after a round. A fingerprint is a much smaller key than the servers.
     after: Cache<Fingerprint, ClaimSet>,
-    settled: MemoTable<SliceModel, (ByAddress<Server>, usize), Interned<Server>>,
+    /// The claims that fail with a stalled disk, by the same key.
+    stalled: Cache<Fingerprint, ClaimSet>,
+    settled: MemoTable<SliceModel, (ByAddress<Server>, u8), Interned<Server>>,
     exchanges: MemoTable<SliceModel, ServerPair, Option<ExchangeResult>>,
 }
 
@@ -71,6 +75,7 @@ impl Benign {
         Benign {
             orders: permutations(&names).into_iter().map(order).collect(),
             after: Cache::new(Share::ANY, memory),
+            stalled: Cache::new(Share::ANY, memory),
             settled: MemoTable::new(memory, settled),
             exchanges: MemoTable::new(memory, exchange_between),
         }
@@ -96,6 +101,10 @@ impl SliceModel {
 fn broken_from(start: &BenignRun<'_>, reads: &BTreeMap<(NodeId, Token), Index>) -> ClaimSet {
     let (model, begin) = (start.model, || start.clone());
     let mut run = begin();
+    if !reads.is_empty() {
+        run.exchange();
+    }
+    let exchanged = run.servers.clone();
     let leader = run.until(BenignRun::commits, |_, _| true);
     let mut broken = leader.map_or(Benign::CLAIMS, |leader| run.takes_along(leader));
     let elects = leader.is_some_and(|leader| run.is_followed(leader))
@@ -114,27 +123,30 @@ fn broken_from(start: &BenignRun<'_>, reads: &BTreeMap<(NodeId, Token), Index>) 
         let completes = changed.is_some_and(|leader| run.dismisses(leader));
         broken.require(Claim::ReconfigCompletes, completes);
     }
-    broken
+    broken.union(stalled_disk::broken(model, exchanged, start.links.cut, start.order))
 }
 
 #[derive(Clone)]
 struct BenignRun<'a> {
     model: &'a SliceModel,
-    /// The order in which the servers take turns.
-    order: &'a [NodeId],
+    /// The number of the order in which the servers take turns.
+    order: usize,
     servers: Servers,
     links: Budget,
     /// Which servers heard the leader of their term in the last exchange.
     heard: [bool; MAX_SERVERS],
-    /// The reads that were answered in the run, by server.
+    /// The reads that were served in the run, or that failed because their server stopped leading.
     answered: Vec<(NodeId, Token)>,
+    /// Which servers have received a committed configuration without themselves.
+    dismissed: [bool; MAX_SERVERS],
+    /// The server whose disk reports no write.
+    stalled: Option<NodeId>,
     /// The kind of message that every link loses.
     loses: Option<Kind>,
 }
 
 impl<'a> BenignRun<'a> {
     fn new(model: &'a SliceModel, servers: Servers, cut: u64, order: usize) -> BenignRun<'a> {
-        let order = &model.benign.orders[order];
         BenignRun {
             model,
             order,
@@ -142,16 +154,22 @@ impl<'a> BenignRun<'a> {
             links: Budget { cut, ..Budget::default() },
             heard: [false; MAX_SERVERS],
             answered: Vec::new(),
+            dismissed: [false; MAX_SERVERS],
+            stalled: None,
             loses: None,
         }
     }
 
     fn act(&mut self, id: NodeId, operation: Operation) -> Interned<Reaction> {
         let at = id.0 as usize;
-        let outcome = self.model.imagine(self.servers[at], operation, Pacing::SYNC);
+        let before = self.servers[at];
+        let outcome = self.model.imagine(before, operation, pacing(self.stalled == Some(id)));
         self.servers[at] = outcome.server;
+        let steps_down = || before.node.is_leader() && !outcome.server.node.is_leader();
         self.answered.extend(outcome.events.iter().filter_map(|event| match event {
-            Event::ReadAnswered { server, token, .. } => Some((*server, *token)),
+            Event::ReadAnswered { server, token, index } if index.is_some() || steps_down() => {
+                Some((*server, *token))
+            }
             _ => None,
         }));
         outcome
@@ -163,7 +181,7 @@ impl<'a> BenignRun<'a> {
 
     /// The servers, in the order of their turns.
     fn ids(&self) -> impl Iterator<Item = NodeId> + use<'a> {
-        self.order.iter().copied()
+        self.model.benign.orders[self.order].iter().copied()
     }
 
     /// Runs until `leader` returns a leader for which `holds` is true, and returns that leader.
@@ -172,7 +190,7 @@ impl<'a> BenignRun<'a> {
         leader: impl Fn(&mut Self) -> Option<NodeId>,
         holds: impl Fn(&Self, NodeId) -> bool,
     ) -> Option<NodeId> {
-        let order = self.order;
+        let order = &self.model.benign.orders[self.order];
         for next in order.iter().cycle().take(3 * order.len()) {
             if let Some(leader) = leader(self).filter(|leader| holds(self, *leader)) {
                 return Some(leader);
@@ -186,11 +204,12 @@ impl<'a> BenignRun<'a> {
         leader(self).filter(|leader| holds(self, *leader))
     }
 
-    /// Makes the server's writes durable, and tells it that its snapshot transfers are lost, like all messages.
-    fn settle(&mut self, id: NodeId) {
+    /// Makes the server's writes durable, and tells it that its snapshots are lost, like all messages.
+    /// `arrived` has a bit for each peer that has the snapshot: a report about that peer would be false.
+    fn settle(&mut self, id: NodeId, arrived: u8) {
         let at = id.0 as usize;
         self.act(id, Operation::Report(self.servers[at].disk.pending.len() as u8));
-        for peer in self.ids() {
+        for peer in self.ids().filter(|peer| arrived >> peer.0 & 1 == 0) {
             if self.servers[at].moves_snapshot_to(peer).is_some() {
                 self.act(id, Operation::StopMoving(peer));
             }
@@ -220,7 +239,9 @@ impl<'a> BenignRun<'a> {
             return;
         }
         let open = [self.links.is_open(from, to), self.links.is_open(to, from)];
-        let pair = (ByAddress(self.servers[i]), ByAddress(self.servers[j]), open, self.loses);
+        let stalls = [from, to].map(|id| self.stalled == Some(id));
+        let pair =
+            (ByAddress(self.servers[i]), ByAddress(self.servers[j]), open, stalls, self.loses);
         match self.model.benign.exchanges.of(self.model, pair) {
             Some((sender, receiver, heard)) => {
                 (self.servers[i], self.servers[j]) = (sender, receiver);
@@ -246,11 +267,17 @@ impl<'a> BenignRun<'a> {
         if append && self.node(to).leader() == Some(from) {
             self.heard[to.0 as usize] = true;
         }
-        let mut replies: VecDeque<_> = answer.sent.iter().copied().collect();
-        while let Some(reply) = replies.pop_front() {
-            if self.links.is_open(reply.from, reply.to) {
-                let more = self.act(reply.to, Operation::Receive(reply));
-                replies.extend(more.sent.iter().copied());
+        self.deliver(answer);
+    }
+
+    /// Delivers the messages of this reaction, and all answers.
+    fn deliver(&mut self, reaction: Interned<Reaction>) {
+        let mut messages: VecDeque<_> = reaction.sent.iter().copied().collect();
+        while let Some(message) = messages.pop_front() {
+            if self.links.is_open(message.from, message.to) {
+                self.dismissed[message.to.0 as usize] |= membership::is_dismissal(&message);
+                let more = self.act(message.to, Operation::Receive(message));
+                messages.extend(more.sent.iter().copied());
             }
         }
     }
@@ -277,7 +304,8 @@ impl<'a> BenignRun<'a> {
         let node = self.node(id);
         let promised = node.promised_until() > PRESENT;
         if !node.is_leader() && !promised && !self.heard[id.0 as usize] {
-            self.act(id, Operation::Timeout);
+            let reaction = self.act(id, Operation::Timeout);
+            self.deliver(reaction);
         }
     }
 
@@ -397,42 +425,6 @@ impl<'a> BenignRun<'a> {
         id != leader && self.links.is_open(leader, id) && self.links.is_open(id, leader)
     }
 
-    /// Whether no membership change is under way. The leader's latest configuration must be
-    /// committed and simple, include the leader as a voter, and have no target.
-    fn has_changed(&self, leader: NodeId) -> bool {
-        let node = self.node(leader);
-        let (at, latest) = node.log().latest_configuration();
-        let rests = !latest.is_joint() && latest.target.is_none();
-        rests && at <= node.commit_index() && latest.voters.contains(&leader)
-    }
-
-    /// Whether each removed server that the leader reaches learns of its removal, at the latest when it
-    /// asks for pre-votes. A server whose log lacks earlier entries is left out: it cannot win. So is a
-    /// server in a later term, because its answer would depose the leader.
-    fn dismisses(&mut self, leader: NodeId) -> bool {
-        if !self.model.slice.election.pre_vote {
-            return true;
-        }
-        self.exchange();
-        self.ids().all(|id| {
-            let node = self.node(leader);
-            let (at, latest) = node.log().latest_configuration();
-            let other = self.node(id);
-            let before = node.log().term_at(at.previous());
-            if latest.is_member(id)
-                || !self.is_reached(leader, id)
-                || other.current_term() > node.current_term()
-                || before.is_none_or(|term| other.log().term_at(at.previous()) != Some(term))
-            {
-                return true;
-            }
-            self.act(id, Operation::Lapse);
-            self.act(id, Operation::Timeout);
-            self.exchange();
-            self.node(id).commit_index() >= at
-        })
-    }
-
     /// The claims that fail although the leader commits. Every member that it reaches must have the
     /// leader's log and commit index, and the leader must know it.
     fn takes_along(&mut self, leader: NodeId) -> ClaimSet {
@@ -456,6 +448,11 @@ impl<'a> BenignRun<'a> {
         broken.require(Claim::ReplicationProgress, others.iter().all(matched));
         broken
     }
+}
+
+/// Writes are durable at once, unless the disk is stalled.
+fn pacing(is_stalled: bool) -> Pacing {
+    if is_stalled { Pacing::LAZY } else { Pacing::SYNC }
 }
 
 /// Whether both logs have the same last entry and configuration, and do not contradict.

@@ -4,6 +4,7 @@
 //! once by the functions of the model. `reducer` does the same for the reductions. Stateright takes
 //! the same steps without these tables, and must find the same states.
 
+mod fates;
 mod live_messages;
 mod lookahead;
 mod memo;
@@ -19,16 +20,17 @@ use std::collections::HashMap;
 use quorate_spec::NodeId;
 use quorate_spec::property::ClaimSet;
 
+use self::fates::Passage;
 use self::memo::{ColumnMemo, Memo};
 use self::numbering::Id;
-use self::parts::{Effect, NumberedResult, with_count};
+use self::parts::{NumberedResult, with_count};
 pub(crate) use self::parts::{NumberedState, Parts};
 use self::reducer::Reducer;
 use crate::server::clocks::TimeShift;
 use crate::server::fingerprint::Fingerprint;
 use crate::server::intern::{internable, interned_list};
 use crate::server::{Operation, Pacing};
-use crate::state_space::action::{Action, Fate, Fates, RequestContent};
+use crate::state_space::action::{Action, Fates, RequestContent};
 use crate::state_space::model::SliceModel;
 use crate::state_space::slice::{Cutting, NetworkModel};
 use crate::state_space::state::{MAX_SERVERS, State};
@@ -214,7 +216,7 @@ impl<'a> Stepper<'a> {
         self.successor(now, |it, next| {
             for id in 0..it.model.slice.servers {
                 let step = it.steps.ticks.of(&mut it.parts, (next.servers[id], next.budget), tick);
-                it.put(next, id, step, Fates::ON_THEIR_WAY);
+                it.put(next, id, step, &mut Passage::new(Fates::ON_THEIR_WAY));
             }
         });
     }
@@ -336,66 +338,6 @@ impl<'a> Stepper<'a> {
         })
     }
 
-    /// Takes the step once for each combination of fates of the messages that it sends.
-    #[inline(always)]
-    fn with_each_fate(
-        &mut self,
-        now: &NumberedState,
-        action: Action,
-        (id, step): (usize, NumberedResult),
-        prepare: impl Fn(&mut NumberedState),
-    ) {
-        self.saw(action);
-        let all = match self.model.slice.network {
-            NetworkModel::Async => &[Fates::ON_THEIR_WAY],
-            NetworkModel::Pull { .. } if self.parts.effects[step.effect].is_empty() => {
-                &[Fates::ON_THEIR_WAY]
-            }
-            NetworkModel::Pull { parked } => {
-                let under_way = now.net.len() - usize::from(matches!(action, Action::Deliver(..)));
-                let room = parked.saturating_sub(under_way) as u32;
-                self.steps.fates.of(&mut self.parts, (step.effect, room), possible_fates)
-            }
-        };
-        for fates in all {
-            self.successor(now, |it, next| {
-                prepare(next);
-                it.put(next, id, step, *fates);
-            });
-        }
-    }
-
-    /// Stores a step of server `id`. Then delivers, loses or parks each message.
-    fn put(&mut self, state: &mut NumberedState, id: usize, step: NumberedResult, fates: Fates) {
-        let Effect { events, broken, moved, .. } = *self.parts.effects.value(step.effect);
-        (state.servers[id], state.broken) = (step.server, state.broken.union(broken));
-        self.parts.servers.prefetch(step.server);
-        if let Some(events) = events {
-            let key = (state.history, events);
-            let (history, broken) = self.steps.histories.of(&mut self.parts, key, observed);
-            (state.history, state.broken) = (history, state.broken.union(broken));
-        }
-        if !moved.is_nothing() {
-            self.move_times(state, id, moved);
-        }
-        for (at, message) in self.parts.effects[step.effect].iter().copied().enumerate() {
-            let asynchronous = self.model.slice.network == NetworkModel::Async;
-            match if asynchronous { Fate::Parked } else { fates.of(at) } {
-                Fate::Parked => state.send(message),
-                Fate::Arrives if self.can_pass(state, message) => {
-                    let step = self.arrival(state, message);
-                    self.put(
-                        state,
-                        self.parts.messages[message].ends()[1],
-                        step,
-                        Fates::ON_THEIR_WAY,
-                    );
-                }
-                Fate::Arrives | Fate::Lost => {}
-            }
-        }
-    }
-
     /// Shifts all timestamps of this server's clock, in messages under way and in messages held
     /// back by other servers.
     fn move_times(&mut self, state: &mut NumberedState, id: usize, by: TimeShift) {
@@ -447,16 +389,4 @@ fn requests(parts: &mut Parts, (server, receivers): (Id, u32)) -> &'static [DueR
         }
     }
     interned_list(due)
-}
-
-fn possible_fates(parts: &mut Parts, (effect, room): (Id, u32)) -> &'static [Fates] {
-    let sent: Vec<_> = parts.effects[effect].iter().map(|id| *parts.messages.value(*id)).collect();
-    interned_list(parts.model.possible_fates(&sent, room as usize).collect())
-}
-
-/// The history with these events, and the claims that they violate.
-fn observed(parts: &mut Parts, (history, events): (Id, Id)) -> (Id, ClaimSet) {
-    let (history, events) = (*parts.histories.value(history), parts.events.value(events));
-    let (observed, broken) = SliceModel::observed(history, events);
-    (parts.history(observed), broken)
 }

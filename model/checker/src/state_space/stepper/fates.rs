@@ -1,0 +1,157 @@
+//! Takes a step once for each fate of its messages, by the tables and in the order of
+//! `state_space::fates`.
+
+use quorate_spec::property::ClaimSet;
+use smallvec::SmallVec;
+use stateright::Model;
+
+use super::numbering::Id;
+use super::parts::{Effect, NumberedResult};
+use super::{NumberedState, Parts, Stepper};
+use crate::server::intern::interned_list;
+use crate::state_space::action::{Action, Fate, Fates};
+use crate::state_space::model::SliceModel;
+use crate::state_space::slice::NetworkModel;
+
+/// The way of a step's messages through the network.
+pub(super) struct Passage {
+    fates: Fates,
+    /// The number of messages so far.
+    sent: usize,
+    /// The first position whose loss is still to be tried.
+    losable: usize,
+    /// Those of these positions whose messages have changed something, in the order of their arrival.
+    effective: SmallVec<[usize; 2]>,
+}
+
+impl Passage {
+    pub(super) fn new(fates: Fates) -> Passage {
+        Passage { fates, sent: 0, losable: 0, effective: SmallVec::new() }
+    }
+}
+
+impl Stepper<'_> {
+    /// Takes the step once for each combination of fates of the messages that it causes.
+    #[inline(always)]
+    pub(super) fn with_each_fate(
+        &mut self,
+        now: &NumberedState,
+        action: Action,
+        (id, step): (usize, NumberedResult),
+        prepare: impl Fn(&mut NumberedState),
+    ) {
+        self.saw(action);
+        let sent = self.parts.effects[step.effect].len();
+        let all = match self.model.slice.network {
+            NetworkModel::Async => &[Fates::ON_THEIR_WAY],
+            NetworkModel::Pull { .. } if sent == 0 => &[Fates::ON_THEIR_WAY],
+            NetworkModel::Pull { .. } if sent > Fates::MOST_COMBINED => {
+                return self.with_each_plain_fate(now, action);
+            }
+            NetworkModel::Pull { parked } => {
+                let under_way = now.net.len() - usize::from(matches!(action, Action::Deliver(..)));
+                let room = parked.saturating_sub(under_way) as u32;
+                self.steps.fates.of(&mut self.parts, (step.effect, room), possible_fates)
+            }
+        };
+        let losable = action.combined_losses(sent);
+        for fates in all {
+            if losable < sent && self.model.slice.delivers_at_once() && fates.loses_from(losable) {
+                continue;
+            }
+            let mut passage = Passage { losable, ..Passage::new(*fates) };
+            self.successor(now, |it, next| {
+                prepare(next);
+                it.put(next, id, step, &mut passage);
+            });
+            if !passage.effective.is_empty() {
+                self.with_each_loss(now, (id, step), &prepare, (&passage, 0));
+            }
+        }
+    }
+
+    /// Takes the step again without each message that has changed something, except the first `kept`.
+    #[inline(never)]
+    fn with_each_loss(
+        &mut self,
+        now: &NumberedState,
+        (id, step): (usize, NumberedResult),
+        prepare: &dyn Fn(&mut NumberedState),
+        (taken, kept): (&Passage, usize),
+    ) {
+        for (nth, position) in taken.effective.iter().enumerate().skip(kept).rev() {
+            let fates = taken.fates.and(*position, Fate::Lost);
+            let mut passage = Passage { losable: taken.losable, ..Passage::new(fates) };
+            self.successor(now, |it, next| {
+                prepare(next);
+                it.put(next, id, step, &mut passage);
+            });
+            self.with_each_loss(now, (id, step), prepare, (&passage, nth));
+        }
+    }
+
+    /// Takes a step with too many messages for a table of their fates.
+    #[cold]
+    fn with_each_plain_fate(&mut self, now: &NumberedState, action: Action) {
+        let mut all = Vec::new();
+        self.model.actions(&self.parts.state(now), &mut all);
+        all.retain(|it| it.with(Fates::ON_THEIR_WAY) == action);
+        all.into_iter().for_each(|it| self.plain_step(now, it));
+    }
+
+    /// Stores a step of server `id`. Then delivers, loses or parks each message.
+    pub(super) fn put(
+        &mut self,
+        state: &mut NumberedState,
+        id: usize,
+        step: NumberedResult,
+        passage: &mut Passage,
+    ) {
+        let Effect { events, broken, moved, .. } = *self.parts.effects.value(step.effect);
+        (state.servers[id], state.broken) = (step.server, state.broken.union(broken));
+        self.parts.servers.prefetch(step.server);
+        if let Some(events) = events {
+            let key = (state.history, events);
+            let (history, broken) = self.steps.histories.of(&mut self.parts, key, observed);
+            (state.history, state.broken) = (history, state.broken.union(broken));
+        }
+        if !moved.is_nothing() {
+            self.move_times(state, id, moved);
+        }
+        let (sent, first) = (self.parts.effects[step.effect], passage.sent);
+        passage.sent += sent.len();
+        for (message, at) in sent.iter().copied().zip(first..) {
+            let asynchronous = self.model.slice.network == NetworkModel::Async;
+            match if asynchronous { Fate::Parked } else { passage.fates.of(at) } {
+                Fate::Parked => state.send(message),
+                Fate::Arrives if self.can_pass(state, message) => {
+                    let (step, [_, to]) =
+                        (self.arrival(state, message), self.parts.messages[message].ends());
+                    if at >= passage.losable && self.changes(state.servers[to], step) {
+                        passage.effective.push(at);
+                    }
+                    self.put(state, to, step, passage);
+                }
+                Fate::Arrives | Fate::Lost => {}
+            }
+        }
+    }
+
+    /// Whether this step of the server does more than send messages.
+    fn changes(&self, server: Id, step: NumberedResult) -> bool {
+        let Effect { events, broken, .. } = self.parts.effects.value(step.effect);
+        step.server != server || events.is_some() || !broken.is_empty()
+    }
+}
+
+fn possible_fates(parts: &mut Parts, (effect, room): (Id, u32)) -> &'static [Fates] {
+    let sent: Vec<_> = parts.effects[effect].iter().map(|id| *parts.messages.value(*id)).collect();
+    interned_list(parts.model.possible_fates(&sent, room as usize).collect())
+}
+
+/// The history with these events, and the claims that they violate.
+fn observed(parts: &mut Parts, (history, events): (Id, Id)) -> (Id, ClaimSet) {
+    let (history, events) = (*parts.histories.value(history), parts.events.value(events));
+    let (observed, broken) = SliceModel::observed(history, events);
+    (parts.history(observed), broken)
+}
