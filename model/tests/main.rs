@@ -14,6 +14,7 @@ mod everything;
 mod explained;
 mod explore;
 mod failures;
+mod generated;
 mod hosts;
 mod imports;
 mod interface;

@@ -58,7 +58,7 @@ fn within(set: u64) -> impl Fn(NodeId) -> bool {
 }
 
 /// The simple and joint configurations that the slice's changes can lead to.
-fn configurations(slice: &Slice) -> Vec<Configuration> {
+pub fn configurations(slice: &Slice) -> Vec<Configuration> {
     let mut all = vec![slice.first_configuration()];
     for to in slice.changes.iter().chain(&slice.established.and_then(|it| it.members)) {
         let simple = all.iter().filter(|it| !it.is_joint());
