@@ -142,7 +142,7 @@ fn crossings() -> Vec<Slice> {
         },
         Slice {
             name: "lease-change",
-            pinned: Some(794_639),
+            pinned: Some(911_327),
             about: "a lease while one of three is replaced by a learner",
             servers: 4,
             learners: 1,

@@ -23,7 +23,7 @@ pub(super) fn slices() -> Vec<Slice> {
         },
         Slice {
             name: "shrink",
-            pinned: Some(933_475),
+            pinned: Some(1_030_054),
             about: "three become one, and whoever leads may be one that goes",
             max_term: 3,
             changes: const { &[to(&[2])] },
@@ -59,7 +59,7 @@ pub(super) fn slices() -> Vec<Slice> {
         },
         Slice {
             name: "demote",
-            pinned: Some(1_123_971),
+            pinned: Some(1_124_618),
             max_term: 3,
             about: "one of three voters becomes a learner",
             changes: const { &[TargetMembers { voters: &[0, 1], learners: &[2] }] },
@@ -155,7 +155,7 @@ pub(super) fn slices() -> Vec<Slice> {
         },
         Slice {
             name: "wiped",
-            pinned: Some(1_464_942),
+            pinned: Some(1_713_868),
             about: "a voter loses its disk, and a new server takes its place",
             servers: 4,
             joiners: 1,
