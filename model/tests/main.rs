@@ -16,6 +16,7 @@ mod explore;
 #[path = "../../tests/interface/facts.rs"]
 mod facts;
 mod failures;
+mod generated;
 mod hosts;
 mod imports;
 mod interface;
@@ -26,6 +27,7 @@ mod leeway;
 mod library;
 mod linearizability;
 mod links;
+mod losses;
 mod math;
 mod mutants;
 mod one_server;

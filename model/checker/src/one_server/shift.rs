@@ -3,6 +3,7 @@
 //! The numbers of a search are tiny, so a cast to 32 bits or an overflow would go unseen. A shift
 //! raises terms, indices, write ids, rounds of reads, server ids and the clock. Each of them then lies
 //! on both sides of a power of two, or just below its limit. A hash of the step chooses the shift.
+//! The second step also gets effects that were used before, as a driver's are.
 
 use std::mem::discriminant;
 
@@ -128,7 +129,7 @@ impl Shift {
             let Shift { terms, indices, writes, rounds, clock, renames } = self;
             let ids = if renames { ", and other server ids" } else { "" };
             let why = format!(
-                "The step has another result with large numbers: terms + {terms}, indices + {indices}, \
+                "The step has another result with large numbers and used effects: terms + {terms}, indices + {indices}, \
                  write ids + {writes}, rounds of reads + {rounds}, clock + {clock}{ids}."
             );
             Finding { claim: Claim::Refines, why, guard: None }

@@ -135,14 +135,14 @@ fn crossings() -> Vec<Slice> {
         },
         Slice {
             name: "lease-shrink",
-            pinned: Some(105_864),
+            pinned: Some(109_180),
             about: "a lease while three become one",
             changes: const { &[to(&[2])] },
             ..base
         },
         Slice {
             name: "lease-change",
-            pinned: Some(794_639),
+            pinned: Some(911_327),
             about: "a lease while one of three is replaced by a learner",
             servers: 4,
             learners: 1,
