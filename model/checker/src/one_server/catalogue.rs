@@ -353,14 +353,14 @@ const MORE: &[OneServerCheck] = &[
     OneServerCheck {
         name: "one-server-random-more",
         about: "Makes ten times as many random runs.",
-        pinned: 0,
+        pinned: 587_319,
         runs: 12_000,
         ..RANDOM
     },
     OneServerCheck {
         name: "one-server-change-more",
         about: "Gets two changes in a row.",
-        pinned: 0,
+        pinned: 6_379,
         clusters: AnyChange { voters: 2, servers: 3 },
         inputs: Inputs::set(&[Acks, Changes]),
         entries: 5,
@@ -369,7 +369,7 @@ const MORE: &[OneServerCheck] = &[
     OneServerCheck {
         name: "one-server-pace-more",
         about: "Probes, streams and sends snapshots to two followers.",
-        pinned: 0,
+        pinned: 2_973,
         inputs: Inputs::set(&[Replies, Commands, Compactions, Broadcasts]),
         inherited: 1,
         entries: 4,

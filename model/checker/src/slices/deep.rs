@@ -149,7 +149,7 @@ pub(super) fn slices(catalogue: &[Slice]) -> Vec<Slice> {
         },
         Slice {
             name: "record",
-            pinned: Some(429_478_033),
+            pinned: None,
             about: "node-crash with a late message, while three voters become two",
             network: NetworkModel::Pull { parked: 1 },
             changes: const { &[to(&[0, 1])] },

@@ -95,7 +95,7 @@ pub(super) fn slices() -> Vec<Slice> {
         },
         Slice {
             name: "replace-both",
-            pinned: Some(1_487_693),
+            pinned: Some(1_747_443),
             about: "two are replaced by two others: no quorum of the old and the new has a server in common",
             servers: 4,
             joiners: 2,
@@ -136,7 +136,7 @@ pub(super) fn slices() -> Vec<Slice> {
         },
         Slice {
             name: "join-snapshot-late",
-            pinned: Some(1_633_694),
+            pinned: Some(1_791_665),
             about: "the same over three terms, with a message that is late: configurations in snapshots that another leader sends",
             joiners: 1,
             snapshots: 1,
