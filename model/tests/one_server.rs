@@ -143,8 +143,10 @@ const CATCHES: &[(&str, &[Mutation])] = &[
 #[test]
 fn every_mutant_is_caught() {
     let survives = |mutation: &Mutation| {
-        let (name, _) =
-            CATCHES.iter().find(|(_, all)| all.contains(mutation)).expect(mutation.name());
+        let (name, _) = CATCHES
+            .iter()
+            .find(|(_, all)| all.contains(mutation))
+            .unwrap_or_else(|| panic!("no check is named for {mutation:?}"));
         let refines = breaks_refines(*mutation) == Some(true);
         let claims = if refines { ClaimSet::of(&[Claim::Refines]) } else { one_server::CLAIMS };
         let limits = Limits { claims, ..Limits::default() };
@@ -269,6 +271,7 @@ fn options_without_an_effect_are_refused_by_name() {
         ("check one-server --memory 1GiB", "leave out --memory"),
         ("check one-server --simulate", "leave out --simulate"),
         ("check one-server --claim ElectionSafety", "ElectionSafety concerns several servers"),
+        ("check one-server --export run.scenario", "leave out --export to a .scenario"),
         ("check one-server-dsk", "did you mean one-server-disk?"),
         ("explore one-server --steps 0,0 --export -", "--steps belong to a single check"),
         ("explore one-server-read --steps 99,0 --export -", "number 1 of --steps"),

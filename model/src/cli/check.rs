@@ -17,7 +17,7 @@ use quorate_testbed::rules::mutants::Mutation;
 
 use super::cluster::ClusterArguments;
 use super::deep::DeepRecorder;
-use super::explore::{export_route, export_run};
+use super::explore::{export_route, export_run, is_scenario};
 use super::one_server::{self, OneServerQuestion};
 use super::resources::{self, ResourceArguments};
 use super::rows::Rows;
@@ -90,6 +90,7 @@ pub(super) fn run(mut arguments: Arguments) -> Result<u8, Usage> {
             ("--simulate and the limits on states, steps and memory", cluster.has_limits()),
             ("--stateright", arguments.stateright),
             ("--deep", arguments.deep),
+            (one_server::SCENARIO, arguments.export.as_deref().is_some_and(is_scenario)),
             ("--memory", resources.memory.is_some()),
             ("--checkpoint", resources.checkpoint.is_some()),
             ("--processes and --hosts", resources.processes.is_some() || resources.is_shared()),
@@ -171,7 +172,7 @@ fn run_slices(arguments: &Arguments) -> Result<u8, Usage> {
     };
     write_report(&arguments.json, &WholeReport { report, one_server: question.rows(&servers) })?;
     let export = arguments.export.as_deref();
-    match export.zip(one_server::shortest(&servers)) {
+    match export.filter(|file| !is_scenario(file)).zip(one_server::shortest(&servers)) {
         Some((file, (check, run))) => export_run(file, question.walk(check, run))?,
         None => export_route(export, traces::ClaimRoute::first(&checked, mutation))?,
     }

@@ -93,6 +93,7 @@ pub(super) fn run(arguments: &Arguments) -> Result<u8, Usage> {
             ("the settings and limits", cluster.describes() || cluster.has_limits()),
             ("--actors", cluster.wants_actors()),
             ("--with", arguments.with.is_some()),
+            (one_server::SCENARIO, arguments.export.as_deref().is_some_and(is_scenario)),
         ])?;
         let question = OneServerQuestion { mutation, claim, time_limit: cluster.time_limit };
         let steps = steps.map(|steps| steps.iter().map(|step| *step as u64).collect::<Vec<_>>());
@@ -258,7 +259,7 @@ fn is_itf(file: &Path) -> bool {
     file.to_string_lossy().to_ascii_lowercase().ends_with(".itf.json")
 }
 
-fn is_scenario(file: &Path) -> bool {
+pub(super) fn is_scenario(file: &Path) -> bool {
     file.extension().is_some_and(|extension| extension == "scenario")
 }
 

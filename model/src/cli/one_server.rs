@@ -19,6 +19,9 @@ use super::{
     AS_DECLARED, INCOMPLETE, PROGRAM, Usage, VIOLATED, counted, folded, grouped, spinner, unknown,
 };
 
+/// Only a run of a whole cluster can be a scenario.
+pub(super) const SCENARIO: &str = "--export to a .scenario, or export .json";
+
 /// Whether this name is meant for one-server checks.
 pub(super) fn is_named(name: &str) -> bool {
     name.starts_with(FAMILY)
@@ -84,7 +87,7 @@ impl OneServerQuestion {
             ("one server", Text(longest(checks.iter().map(|check| check.name)))),
             ("verdict", Text("INCOMPLETE".len())),
             ("states", Number(9)),
-            ("steps", Number(11)),
+            ("inputs", Number(11)),
             ("seconds", Number(7)),
         ]);
         if !checks.is_empty() {
@@ -103,8 +106,9 @@ impl OneServerQuestion {
             if verbose {
                 say_folded!("   {}", it.check.bounds());
                 let happened = Some(it.happened()).filter(|all| !all.is_empty());
-                happened
-                    .inspect(|all| say_folded!("   In some run, the server {}", all.join(", ")));
+                happened.inspect(|all| {
+                    say_folded!("   Seen in some run: the server {}.", all.join(", "))
+                });
             }
         };
         let check = |check: &OneServerCheck| {
@@ -166,18 +170,22 @@ impl OneServerQuestion {
             return VIOLATED;
         }
         let steps = grouped(results.iter().map(|result| result.steps).sum());
-        say!("{} as expected: {steps} steps", counted(results.len(), "one-server check"));
-        if is_whole {
-            say_folded!(
-                "This holds for each server, in clusters of up to seven, within the bounds that -v prints."
-            );
-        }
+        say!("{} as expected: {steps} inputs judged", counted(results.len(), "one-server check"));
+        say_folded!(
+            "{}",
+            match is_whole {
+                true =>
+                    "This holds for each server, in clusters of up to seven, within the bounds that -v prints.",
+                false =>
+                    "Each check takes only some kinds of input. -v lists them, and what has happened.",
+            }
+        );
         if let Some(name) = self.mutation.map(Mutation::name) {
             let what = self
                 .claim
                 .map_or("breaks no claim".to_owned(), |it| format!("does not break {it}"));
             say_folded!(
-                "{name} {what} here. `quorate-model mutants {name}` runs a slice that catches it."
+                "{name} {what} here. `quorate-model check one-server --mutant {name}` tries all checks and claims."
             );
         }
         code
@@ -196,7 +204,7 @@ impl OneServerQuestion {
                 "as_declared": self.complaint(result).is_none(),
                 "bounds": result.check.bounds(),
                 "states": result.states,
-                "steps": result.steps,
+                "inputs": result.steps,
                 "seconds": result.seconds,
                 "happened": result.happened(),
                 "violation": violation,

@@ -35,7 +35,7 @@ impl OneServerWalk {
         let header = PageHeader {
             kind: "trace",
             slice: check.name.to_owned(),
-            about: "one server against every input. The other servers are not modelled".to_owned(),
+            about: format!("one server, whose peers are not modelled. {}", run.steps[0].0),
             bounds: run.bounds.clone(),
             mutant: mutation.zip(broken).map(|(mutation, claim)| MutantView::of(mutation, claim)),
             source: Some(format!("{} {mutant} {only} {}", check.name, joined(&run.route, ","))),

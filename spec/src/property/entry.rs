@@ -284,7 +284,7 @@ claims! {
         Refines: "Every step, message and restart of a server is a sequence of steps of the machine that is proved safe without bounds.",
             "§3, §4, §6.4", "refines_at, restarts_at", needs [],
             constrains ["protocol", "transition/election", "transition/request_vote", "transition/append_entries", "transition/replication", "transition/membership", "transition/snapshot", "transition/read", "transition/transfer", "transition/transmit"],
-            "The proof is in `spec/proof`. This claim ties the code to it, within the bounds of the slices. It includes the promise not to vote, handovers and leases, each on the server's own clock. A node with `--verify` checks it in every step.";
+            "The proof is in `spec/proof`. This claim ties the code to it, within the bounds of the slices and of the one-server checks. It includes the promise not to vote, handovers and leases, each on the server's own clock. A node with `--verify` checks it in every step.";
     }
     "spec/src/property/reads.rs" => {
         LinearizableRead: "A read covers every entry that anyone knew to be committed when the read was requested.",

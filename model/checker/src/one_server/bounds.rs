@@ -82,8 +82,8 @@ impl Inputs {
         (Inputs::Reads, "reads"),
         (Inputs::ForwardedReads, "forwarded reads"),
         (Inputs::Transfers, "transfers"),
-        (Inputs::Polls, "polls for a request"),
-        (Inputs::Broadcasts, "polls for all requests"),
+        (Inputs::Polls, "sending to one peer"),
+        (Inputs::Broadcasts, "sending to all peers"),
         (Inputs::Reports, "disk reports"),
         (Inputs::Crashes, "crashes"),
         (Inputs::Strays, "messages for other servers"),
@@ -190,7 +190,10 @@ impl OneServerCheck {
         if self.runs > 0 {
             parts.push(format!("{} random runs, each with random bounds up to these", self.runs));
         }
-        parts.push(format!("as {}", joined(self.roles, " or ").to_lowercase()));
+        parts.push(format!(
+            "as {}",
+            joined(self.roles, " or ").to_lowercase().replace("prec", "pre-c")
+        ));
         parts.push(format!("terms ≤ {}, index ≤ {}", self.terms, self.entries));
         parts.push(match self.writes {
             0 => "writes at once".to_owned(),
@@ -201,13 +204,15 @@ impl OneServerCheck {
         parts.push(format!("a window of {}", self.window));
         if self.inputs.contains(Inputs::Time) {
             parts.push(match self.wait {
-                AGES => "long waits".to_owned(),
-                wait => format!("E = {TIMEOUT}, waits of {wait}"),
+                AGES => "all timers end at once".to_owned(),
+                wait => {
+                    format!("an election timeout of {TIMEOUT} ticks, which pass {wait} at a time")
+                }
             });
         }
         let mut text = format!("{}. Inputs: {}", parts.join(", "), self.inputs.names());
         if self.last_inputs != Inputs::set(&[]) {
-            text += &format!("; as a last step also {}", self.last_inputs.names());
+            text += &format!(". Only at the end of a run: {}", self.last_inputs.names());
         }
         text
     }

@@ -1,7 +1,9 @@
 //! Repeats a run of a one-server check from its numbers, and tells it in sentences.
 
 use quorate_spec::property::ClaimSet;
-use quorate_spec::{AppendOutcome, Body, Duration, Effects, Envelope, Gate, Input, Params, Stamp};
+use quorate_spec::{
+    AppendOutcome, Body, Duration, Effects, Envelope, Gate, Input, Params, Stamp, WriteId,
+};
 use quorate_testbed::rules::guards::Guards;
 use quorate_testbed::server::narrate::{self, counted};
 use quorate_testbed::server::{PRESENT, Server};
@@ -167,7 +169,8 @@ fn stamp(envelope: &Envelope) -> String {
 
 fn effects(action: &Action, effects: &Effects) -> Vec<String> {
     let sent = effects.send.iter().map(|sent| {
-        narrate::sending(&Envelope { from: ME, to: sent.to, message: sent.message.clone() })
+        let waits = if sent.needs == WriteId::NONE { "" } else { ", once its write is durable" };
+        narrate::sending(&Envelope { from: ME, to: sent.to, message: sent.message.clone() }) + waits
     });
     let reads = effects.reads.iter().map(|read| match read.outcome {
         Ok(index) => format!("n{ME} serves the read {} at {index}", read.token),

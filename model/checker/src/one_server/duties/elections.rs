@@ -114,7 +114,11 @@ fn answers(step: &ObservedStep, breaches: &mut Breaches) {
     let sent = sent
         .filter(|(_, it)| matches!(it, Body::PreVoteReply { .. } | Body::RequestVoteReply { .. }));
     let holds = sent.eq(expected.iter().map(|(to, body)| (*to, body)));
-    breaches.require(holds, CLAIM, "does not grant exactly the votes and pre-votes that it may");
+    breaches.require(
+        holds,
+        CLAIM,
+        "gives a request for a vote or pre-vote another answer than the rules do",
+    );
 }
 
 /// A server with a quorum does not wait for more votes.

@@ -53,7 +53,8 @@ pub(super) fn in_step(step: &ObservedStep, breaches: &mut Breaches) {
     let does = "does not tell a leader exactly how far their logs agree";
     breaches.require(answer == expected, Claim::ReplicationProgress, does);
 
-    let learns = after.commit_index() == commit || (request.is_none() && before.is_leader());
+    let learns = after.commit_index() == commit
+        || (request.is_none() && (before.is_leader() || after.is_leader()));
     breaches.require(
         learns,
         Claim::CommitProgress,
