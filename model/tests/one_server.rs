@@ -248,7 +248,12 @@ fn a_violation_is_told_in_sentences_and_opens_in_the_explorer() {
     let (code, text, _) = run("check one-server-voter --mutant VotesForEveryone");
     let told = text.split_whitespace().collect::<Vec<_>>().join(" ");
     assert_eq!(code, 12);
-    assert!(told.contains("n0 grants its vote to n2 in term 2 Step 3 breaks VoteStable"), "{text}");
+    assert!(
+        told.contains(
+            "n0 grants its vote to n2 in term 2, once its write is durable Step 3 breaks VoteStable"
+        ),
+        "{text}"
+    );
     assert!(told.contains("breaks the guard `vote_is_free`"), "{text}");
     let command = text.lines().find_map(|line| line.split_once(" explore ")).unwrap().1;
     let folder = tempfile::tempdir().unwrap();
