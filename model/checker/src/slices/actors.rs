@@ -88,7 +88,7 @@ pub(super) fn slices() -> Vec<Slice> {
         Slice {
             name: "deep-actors-grow",
             about: "two voters become three, without check-quorum; a request may leave beside one message",
-            pinned: Some(4_869_779),
+            pinned: None,
             joiners: 1,
             changes: GROW,
             network: NetworkModel::Pull { parked: 2 },

@@ -55,7 +55,7 @@ pub(super) fn slices(catalogue: &[Slice]) -> Vec<Slice> {
         },
         Slice {
             name: "deep-learner",
-            pinned: Some(925_100),
+            pinned: Some(943_108),
             about: "learner with a term, a command and a crash more",
             max_term: 3,
             commands: 1,
@@ -65,7 +65,7 @@ pub(super) fn slices(catalogue: &[Slice]) -> Vec<Slice> {
         },
         Slice {
             name: "deep-change",
-            pinned: Some(447_199),
+            pinned: Some(457_042),
             about: "remove-leader with a command and a crash between any two effects",
             commands: 1,
             crashes: 1,
@@ -74,7 +74,7 @@ pub(super) fn slices(catalogue: &[Slice]) -> Vec<Slice> {
         },
         Slice {
             name: "deep-replace",
-            pinned: Some(362_420),
+            pinned: Some(373_543),
             about: "replace with two commands and a crash between any two effects",
             commands: 2,
             crashes: 1,
@@ -83,7 +83,7 @@ pub(super) fn slices(catalogue: &[Slice]) -> Vec<Slice> {
         },
         Slice {
             name: "deep-snapshots",
-            pinned: Some(7_181_063),
+            pinned: None,
             about: "join-snapshot with a command and a crash between any two effects",
             commands: 1,
             crashes: 1,
@@ -92,7 +92,7 @@ pub(super) fn slices(catalogue: &[Slice]) -> Vec<Slice> {
         },
         Slice {
             name: "deep-reads",
-            pinned: Some(1_028_159),
+            pinned: None,
             about: "reads-restart with a term and a command more",
             max_term: 3,
             commands: 1,

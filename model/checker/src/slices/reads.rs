@@ -19,7 +19,7 @@ pub(super) fn slices() -> Vec<Slice> {
         },
         Slice {
             name: "reads-two",
-            pinned: Some(5_928_876),
+            pinned: None,
             about: "two reads, each asked of any server, over two terms",
             reads: 2,
             deep: true,

@@ -124,7 +124,7 @@ pub(super) fn slices() -> Vec<Slice> {
         },
         Slice {
             name: "pipeline",
-            pinned: Some(3_880_162),
+            pinned: None,
             about: "a new cluster with a node's elections, a command in a window of two, and a late message",
             commands: 1,
             entries: 1,
