@@ -18,7 +18,7 @@ function make(tag, className, ...children) {
 /** The steps after these action indices, parsed from Stateright's response. The last action has no
  * state: it carries extra information about the current state. */
 function following(indices) {
-  const address = '/.states' + indices.map((index) => '/' + index).join('');
+  const address = '/quorate/.states' + indices.map((index) => '/' + index).join('');
   if (!answers.has(address)) answers.set(address, ask(address));
   return answers.get(address);
 }
@@ -192,6 +192,8 @@ function showHeader() {
   document.title = served.slice + ' · step ' + view.at + ' of ' + (view.path.length - 1) + ' · Quorate Explorer';
   const about = served.about.charAt(0).toUpperCase() + served.about.slice(1);
   at('about').textContent = about + '. Bounds: ' + served.bounds + '.';
+  at('stock').hidden = served.kind === 'trace';
+  at('stateright').href = '/stateright/from' + view.path.slice(0, view.at + 1).map(({index}) => '/' + index).join('');
   at('tour').hidden = !served.tour;
   const back = make('a', '', 'Back to the start of the actor model');
   back.href = '#/steps/0';

@@ -12,7 +12,7 @@ use quorate_model::ledger::{
 };
 use quorate_testbed::rules::mutants::Mutation;
 
-use super::check::{conclude, conclude_coverage, enumerate};
+use super::conclusion::{conclude, conclude_coverage, enumerate};
 use super::mutants::{self, kill_all};
 use super::one_server::OneServerQuestion;
 use super::rows::Rows;

@@ -3,6 +3,7 @@
 use std::path::PathBuf;
 
 use quorate_checker::search::combinations::{combinations, example};
+use quorate_checker::search::interrupt::interrupted;
 use quorate_checker::search::narrate;
 use quorate_checker::slices;
 use quorate_checker::state_space::feature::Feature;
@@ -12,7 +13,9 @@ use quorate_model::ledger::matrix::{self, Matrix};
 use quorate_testbed::rules::guards::Guards;
 
 use super::text::sentences;
-use super::{AS_DECLARED, Usage, VIOLATED, spinner, table, threads, writable, write_report};
+use super::{
+    AS_DECLARED, INCOMPLETE, Usage, VIOLATED, spinner, table, threads, writable, write_report,
+};
 
 #[derive(clap::Args)]
 pub(super) struct Arguments {
@@ -48,6 +51,9 @@ pub(super) fn run(arguments: &Arguments) -> Result<u8, Usage> {
 /// check count.
 pub(super) fn conclude_slices(slices: &[Slice], all: bool, threads: usize) -> u8 {
     let mut required = combinations(slices, threads);
+    if interrupted().is_some() {
+        return INCOMPLETE;
+    }
     required.retain(|it| all || it.is_for_first_check());
     let gaps = required.iter().filter(|it| it.slices.is_empty()).map(|it| it.name()).collect();
     let count = required.len();

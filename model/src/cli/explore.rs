@@ -1,36 +1,27 @@
 //! The command `quorate-model explore`.
 
-use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 
 use quorate_checker::links::pattern::Pattern;
 use quorate_checker::links::run::check as check_pattern;
 use quorate_checker::links::story::stories;
 use quorate_checker::links::table::columns;
-use quorate_checker::search::narrate;
 use quorate_checker::state_space::model::SliceModel;
 use quorate_lab::simulation::{SimulationTrace, run as simulate};
 use quorate_model::explorer::{
-    Counterexample, Imported, ImportedRoute, OneServerWalk, SliceWalk, TraceWalk, ViolationStory,
-    Walk, actions_of, choose, clean_up_at_the_end, export, import, itf, link, serve_all,
-    with_tours,
+    Imported, ImportedRoute, Page, SliceWalk, TraceWalk, ViolationStory, choose, import,
 };
 use quorate_spec::property::Claim;
 use quorate_testbed::rules::guards::Guards;
-use quorate_testbed::rules::mutants::Mutation;
 use quorate_testbed::rules::quorums::QuorumSizes;
 
 use super::cluster::ClusterArguments;
 use super::one_server::{self, OneServerQuestion};
-use super::question::{Answer, Question, searched};
-use super::traces::ClaimRoute;
-use super::{
-    AS_DECLARED, Usage, claim_named, folded, input, is_standard_output, links, mutation_named,
-    slice_named, write_document,
+use super::question::{Question, searched};
+use super::show::{
+    Destination, ONLY_COUNTEREXAMPLES, answer, finish, introduce, is_itf, is_scenario, write,
 };
-
-const ONLY_COUNTEREXAMPLES: &str = "only a counterexample in a slice can be saved as a regression \
-    scenario: add --mutant or --claim and leave out --actors, or choose a file name that ends in .json";
+use super::{AS_DECLARED, Usage, claim_named, input, links, mutation_named, slice_named};
 
 #[derive(clap::Args)]
 pub(super) struct Arguments {
@@ -58,6 +49,9 @@ pub(super) struct Arguments {
     /// the name ends in .scenario, ITF if it ends in .itf.json, or else JSON. `-` is standard output
     #[arg(long, value_name = "FILE", conflicts_with = "address")]
     export: Option<PathBuf>,
+    /// Open Stateright's own page, with each claim as a property and "Run to completion"
+    #[arg(long, conflicts_with = "export")]
+    stateright: bool,
     /// The address to listen on; port 0 selects any free port
     #[arg(long, value_name = "IP:PORT", default_value = "127.0.0.1:3000")]
     address: String,
@@ -66,17 +60,6 @@ pub(super) struct Arguments {
     allow_remote: bool,
     #[command(flatten)]
     cluster: ClusterArguments,
-}
-
-/// Where to show a walk: in the browser or in a file.
-struct Destination<'a> {
-    at: SocketAddr,
-    export: Option<&'a Path>,
-    remote: bool,
-    /// The link of an imported path. It replaces the path to the end of a recorded run.
-    link: Option<&'a str>,
-    /// Whether the trace has been printed already.
-    told: bool,
 }
 
 pub(super) fn run(arguments: &Arguments) -> Result<u8, Usage> {
@@ -156,32 +139,13 @@ fn open_cluster(mut question: Question<'_>, arguments: &Arguments) -> Result<u8,
         say!("\nThere is no violation to show, so the Explorer opens at the start.");
         return finish(vec![SliceWalk::of(slice, question.mutation)], &[], "The start", &to);
     };
-    let question =
-        Question { claim: violation.claim(), steps: Some(violation.route()), ..question };
-    answer(&question, false, &Destination { told: true, ..to })
-}
-
-/// Writes a run that `check` has found, if there is a file for it.
-pub(super) fn export_route(
-    file: Option<&Path>,
-    found: Option<ClaimRoute<'_>>,
-) -> Result<(), Usage> {
-    let Some(path) = file else { return Ok(()) };
-    let Some(ClaimRoute { slice, mutation, claim, route }) = found else {
-        say!("There is no violation, so {} is not written.", path.display());
-        return Ok(());
+    let question = Question {
+        slice: Some(violation.slice()),
+        claim: violation.claim(),
+        steps: Some(violation.route()),
+        ..question
     };
-    // `check --claim` drops the other claims, but an import has all claims of the slice.
-    let slice = slice_named(slice.name)?;
-    let question =
-        Question { slice: Some(slice), mutation, claim: Some(claim), steps: Some(route) };
-    answer(&question, slice.actors, &Destination::file(path)).map(|_| ())
-}
-
-/// Writes a run of a one-server check.
-pub(super) fn export_run(file: &Path, walk: OneServerWalk) -> Result<(), Usage> {
-    let actions = walk.actions();
-    finish(vec![walk], &actions, "The violation", &Destination::file(file)).map(|_| ())
+    answer(&question, false, &Destination { told: true, ..to })
 }
 
 /// Opens a run of a one-server check.
@@ -197,105 +161,13 @@ fn open_run(
     finish(vec![walk], &actions, "The last step", to)
 }
 
-fn answer(question: &Question<'_>, actors: bool, to: &Destination) -> Result<u8, Usage> {
-    let mutation = question.mutation;
-    if !actors {
-        return match question.of_slices()? {
-            Answer::Start(walk) => open(vec![walk], to),
-            Answer::Run(walk, trace) => finish(vec![walk], &trace.actions(), "The last step", to),
-            Answer::Violation(found) => show(found, mutation, to),
-        };
-    }
-    let (walk, way) = question.of_actors()?;
-    let Some((way, claim)) = way else {
-        return open(if mutation.is_none() { with_tours(walk) } else { vec![walk] }, to);
-    };
-    let Some(claim) = claim else {
-        return finish(vec![walk], &way.actions(), "The last step", to);
-    };
-    to.tell(mutation, &narrate::trace(&walk.model().raft, &way.trace(walk.model()), claim));
-    finish(vec![walk], &way.actions(), "The violation", to)
-}
-
 fn destination(arguments: &Arguments) -> Result<Destination<'_>, Usage> {
     let export = arguments.export.as_deref();
     // An export listens nowhere, so the default port may be in use.
     let address = if export.is_some() { "127.0.0.1:0" } else { &arguments.address };
     let at = choose(address, arguments.allow_remote).map_err(|error| Usage(error.to_string()))?;
-    Ok(Destination { at, export, remote: arguments.allow_remote, link: None, told: false })
-}
-
-impl Destination<'_> {
-    /// The file for a run that has been printed already.
-    fn file(file: &Path) -> Destination<'_> {
-        let at = SocketAddr::from(([127, 0, 0, 1], 0));
-        Destination { at, export: Some(file), remote: false, link: None, told: true }
-    }
-
-    fn tell(&self, mutation: Option<Mutation>, trace: &str) {
-        if !self.told {
-            introduce(mutation);
-            say!("{}\n", folded(trace));
-        }
-    }
-}
-
-fn introduce(mutation: Option<Mutation>) {
-    if let Some(mutation) = mutation {
-        say_folded!("{}: {}", mutation.name(), mutation.about());
-    }
-}
-
-/// Prints the trace, then serves it or writes it to a file.
-fn show(found: Counterexample, mutation: Option<Mutation>, to: &Destination) -> Result<u8, Usage> {
-    to.tell(mutation, &narrate::trace(found.walk.model(), &found.trace, found.claim));
-    if let Some(file) = to.export.filter(|file| is_scenario(file)) {
-        return write(file, found.scenario().to_string().trim_end());
-    }
-    finish(vec![found.walk], &found.trace.actions(), "The violation", to)
-}
-
-fn is_itf(file: &Path) -> bool {
-    file.to_string_lossy().to_ascii_lowercase().ends_with(".itf.json")
-}
-
-pub(super) fn is_scenario(file: &Path) -> bool {
-    file.extension().is_some_and(|extension| extension == "scenario")
-}
-
-/// Serves the walks, or writes the path of the first one through these actions to a file. `end` names
-/// the path's last state.
-fn finish<W: Walk>(
-    mut walks: Vec<W>,
-    actions: &[W::Action],
-    end: &str,
-    to: &Destination,
-) -> Result<u8, Usage> {
-    let imported = to.link.map(|link| actions_of(&walks[0], link)).transpose();
-    let imported = imported.map_err(|why| Usage(why.to_owned()))?;
-    let actions = imported.as_deref().unwrap_or(actions);
-    let Some(file) = to.export else {
-        say!("{end} in the Explorer: {}\nPress Ctrl-C to stop.", link(&walks[0], to.at, actions));
-        clean_up_at_the_end();
-        serve_all(walks, to.at, to.remote).map_err(|error| Usage(error.to_string()))?;
-        return Ok(AS_DECLARED);
-    };
-    if is_scenario(file) {
-        return Err(Usage(ONLY_COUNTEREXAMPLES.to_owned()));
-    }
-    let document = export(walks.swap_remove(0), actions).expect("the path belongs to the walk");
-    let document = if is_itf(file) { itf(&document) } else { document };
-    let text =
-        serde_json::to_string_pretty(&document).expect("the keys of the document are strings");
-    write(file, &text)
-}
-
-fn write(file: &Path, text: &str) -> Result<u8, Usage> {
-    write_document(file, text)?;
-    if !is_standard_output(file) {
-        say!("written to {}", file.display());
-    }
-    Ok(AS_DECLARED)
+    let page = if arguments.stateright { Page::Stateright } else { Page::Quorate };
+    Ok(Destination { at, export, remote: arguments.allow_remote, page, link: None, told: false })
 }
 
 /// Opens the run that makes a cell of the table of cut links not live, or not stable.
@@ -427,11 +299,4 @@ fn explain(story: &ViolationStory, export: Option<&Path>) -> Result<u8, Usage> {
     super::violation::print(story);
     let json = serde_json::to_string_pretty(&story.step).expect("a step has no maps");
     export.map_or(Ok(AS_DECLARED), |file| write(file, &json))
-}
-
-fn open<W: Walk>(walks: Vec<W>, to: &Destination) -> Result<u8, Usage> {
-    let header = walks[0].header();
-    say!("{} {}: {}", header.kind, header.slice, header.about);
-    say!("{}\n", header.bounds);
-    finish(walks, &[], "The start", to)
 }

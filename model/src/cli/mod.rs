@@ -11,13 +11,14 @@ macro_rules! say_folded {
 }
 
 mod check;
-mod check_cluster;
 mod claims;
 mod cluster;
+mod conclusion;
 mod coverage;
 mod deep;
 mod explore;
 mod input;
+mod interruption;
 mod lab;
 mod leases;
 mod links;
@@ -30,6 +31,7 @@ mod question;
 mod resources;
 mod rows;
 mod shell;
+mod show;
 mod slice_runs;
 mod text;
 mod traces;
@@ -51,6 +53,7 @@ use quorate_testbed::rules::mutants::{self as catalogue, Mutation};
 use quorate_testbed::server::narrate::counted;
 use serde::Serialize;
 
+use interruption::Patience;
 use text::{folded, grouped, spinner, table};
 
 // A higher exit code is more serious, so `max` combines two of them.
@@ -68,7 +71,7 @@ const EXIT_CODES: &str = "Exit codes:
   0    every result is as expected
   2    the arguments are wrong, and nothing ran
   3    a check was interrupted or hit a limit
-  12   a result is unexpected, or CLAIMS.md is out of date
+  12   a result is unexpected, --strict has met a warning, or CLAIMS.md is out of date
   130  Ctrl-C stopped explore or lab
   141  the program that read the output has ended";
 
@@ -146,6 +149,16 @@ pub(crate) fn run() -> ExitCode {
         Ok(arguments) => arguments.command,
         Err(error) => return refuse(&error),
     };
+    match &command {
+        ModelCommand::Check(_) => interruption::watch(Patience::UntilVerdict),
+        ModelCommand::Mutants(_)
+        | ModelCommand::Claims(_)
+        | ModelCommand::Coverage(_)
+        | ModelCommand::Proof(_) => {
+            interruption::watch(Patience::None);
+        }
+        _ => {}
+    }
     let result = match command {
         ModelCommand::Check(arguments) => check::run(arguments),
         ModelCommand::List(arguments) => list::run(&arguments),

@@ -16,7 +16,8 @@ use serde_json::{Value, json};
 use super::text::Align::{Number, Text};
 use super::text::{Columns, longest};
 use super::{
-    AS_DECLARED, INCOMPLETE, PROGRAM, Usage, VIOLATED, counted, folded, grouped, spinner, unknown,
+    AS_DECLARED, INCOMPLETE, PROGRAM, Usage, VIOLATED, counted, folded, grouped, interruption,
+    spinner, unknown,
 };
 
 /// Only a run of a whole cluster can be a scenario.
@@ -129,7 +130,10 @@ impl OneServerQuestion {
                 "is INCOMPLETE: it has stopped at {states} states, far more than the pinned {pinned}"
             ))
         } else if result.is_incomplete {
-            Some("is INCOMPLETE: it has reached its time limit".to_owned())
+            Some(format!(
+                "is INCOMPLETE: {}",
+                interruption::cause().unwrap_or("it has reached its time limit")
+            ))
         } else {
             // A mutant has states of its own.
             let differs = states != pinned && self.mutation.is_none();
@@ -185,7 +189,7 @@ impl OneServerQuestion {
                 .claim
                 .map_or("breaks no claim".to_owned(), |it| format!("does not break {it}"));
             say_folded!(
-                "{name} {what} here. `quorate-model check one-server --mutant {name}` tries all checks and claims."
+                "Warning: {name} {what} here. `quorate-model check one-server --mutant {name}` tries all checks and claims."
             );
         }
         code

@@ -33,8 +33,9 @@ pub(super) struct ResourceArguments {
     #[arg(long, value_name = "I", requires = "hosts", conflicts_with = "processes")]
     pub(super) index: Option<usize>,
     /// End as INCOMPLETE if another process is unreachable or silent for this long
-    #[arg(long, value_name = "SECONDS", default_value = "60", value_parser = timeout)]
-    pub(super) worker_timeout: Duration,
+    /// (default: 60)
+    #[arg(long, value_name = "SECONDS", value_parser = timeout)]
+    pub(super) worker_timeout: Option<Duration>,
     /// The number of a process that --processes has started
     #[arg(long, hide = true, requires = "processes")]
     pub(super) child: Option<usize>,
@@ -100,8 +101,13 @@ impl ResourceArguments {
         Ok(true)
     }
 
-    /// Refuses a file that the children of `--processes` could not read again.
+    /// Refuses a timeout without workers, and a file that the children of `--processes` could not read
+    /// again.
     pub(super) fn can_share(&self, file: Option<&Path>) -> Result<(), Usage> {
+        if self.worker_timeout.is_some() && self.processes.is_none() && self.hosts.is_none() {
+            let why = "--worker-timeout has no effect without --processes or --hosts: leave it out";
+            return Err(Usage(why.to_owned()));
+        }
         let is_stream = |file: &&Path| {
             file.starts_with("/dev/fd")
                 || file.starts_with("/dev/stdin")

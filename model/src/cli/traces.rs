@@ -4,8 +4,10 @@ use std::fmt;
 
 use quorate_checker::search::check::{ClaimViolation, SliceResult};
 use quorate_checker::search::narrate;
+use quorate_checker::slices::custom::ClusterSettings;
 use quorate_checker::state_space::model::SliceModel;
 use quorate_checker::state_space::slice::Slice;
+use quorate_checker::{ClusterCheck, FoundViolation};
 use quorate_spec::property::Claim;
 use quorate_testbed::rules::guards::Guards;
 use quorate_testbed::rules::mutants::Mutation;
@@ -43,6 +45,16 @@ impl<'a> ClaimRoute<'a> {
         })
     }
 
+    /// The run of a violation in a user's cluster. `None` if it breaks an invariant.
+    pub(super) fn found(found: &'a FoundViolation, mutation: Option<Mutation>) -> Option<Self> {
+        Some(ClaimRoute {
+            slice: found.slice(),
+            mutation,
+            claim: found.claim()?,
+            route: found.route(),
+        })
+    }
+
     /// The first unexpected violation in these results, or else the first expected one.
     pub(super) fn first(checked: &'a [SliceResult], mutation: Option<Mutation>) -> Option<Self> {
         let unexpected = checked.iter().find(|run| run.undeclared().next().is_some());
@@ -73,6 +85,12 @@ pub(super) fn print(run: &SliceResult, mutation: Option<Mutation>) {
     violations.sort_by_key(|violation| (!violation.shortest, violation.steps));
     let Some(first) = violations.first() else { return };
     let ClaimViolation { claim, steps, .. } = **first;
+    let opening =
+        || ClusterCheck::of(ClusterSettings::of_slice(&run.slice), mutation).opening(claim);
+    if let Some(found) = (steps == 0).then(opening).flatten() {
+        say_folded!("\n{claim} fails in {name}. {found}\n\nSee it in a browser:");
+        return ClaimRoute::found(&found, mutation).into_iter().for_each(|it| say!("{it}\n"));
+    }
     say_folded!("\n{claim} fails in {name}: {}", claim.entry().sentence);
     if !first.shortest {
         say!("There may be a shorter trace, because Stateright searches depth-first.");

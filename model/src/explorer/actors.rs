@@ -23,6 +23,8 @@ use super::walk::{ClaimView, HeldLease, MutantView, PageHeader, Walk};
 /// The actor model of a slice, to explore step by step.
 pub struct ActorWalk {
     model: Actors,
+    /// The slice with its reductions.
+    reduced: Slice,
     header: PageHeader,
     mutation: Option<Mutation>,
     initial: ActorState,
@@ -40,10 +42,11 @@ impl ActorWalk {
             NetworkModel::Pull { parked: 0 } => NetworkModel::Pull { parked: 1 },
             other => other,
         };
-        let model = Actors::plain(Slice { actors: true, network, ..*slice }, Guards::of(mutation));
+        let reduced = Slice { actors: true, network, ..*slice };
+        let model = Actors::plain(reduced, Guards::of(mutation));
         let header = header("actors", &model.raft.slice, mutation);
         let initial = model.init_states().remove(0);
-        Some(ActorWalk { model, header, mutation, initial })
+        Some(ActorWalk { model, reduced, header, mutation, initial })
     }
 
     /// The model.
@@ -127,6 +130,14 @@ impl Walk for ActorWalk {
         neglected(&self.model.raft, &self.cluster(state), claim)
     }
 
+    fn missing(&self, state: &ActorState, claim: Claim) -> Vec<String> {
+        self.model.raft.missing(&self.cluster(state), claim)
+    }
+
+    fn searched(&self) -> Option<(Slice, Option<Mutation>)> {
+        Some((self.reduced, self.mutation))
+    }
+
     fn trial(&self) -> Option<Trial> {
         Some(Trial::of_slice(&self.model.raft.slice, self.mutation))
     }
@@ -145,6 +156,7 @@ impl Walk for ActorWalk {
             sentence: format!("a message from n{from} to n{to} is lost: {}", message(&lost)),
             events: vec![StepEvent::At(to, "a message is lost".to_owned())],
             sources: Vec::new(),
+            served: None,
         }
     }
 }

@@ -5,16 +5,15 @@ use quorate_spec::property::Claim;
 use quorate_spec::property::cluster::quorums_intersect;
 use quorate_spec::property::membership::may_lead;
 use quorate_spec::small::Set;
-use quorate_spec::{Configuration, EntryId, Index, Node, NodeId, Rules, Token};
+use quorate_spec::{Configuration, EntryId, Index, Node, NodeId, Rules};
 use quorate_testbed::rules::quorums::reaches;
-use quorate_testbed::server::PRESENT;
 use quorate_testbed::server::narrate::configuration as signs;
 use serde::Serialize;
 
 use super::decisions::{Decisions, LeaderCommit, WonElection};
 use super::guards::AskedGuards;
 use super::story::StepEvent;
-use super::tally::{capital, committed, list, needs, shown, ticks, won};
+use super::tally::{capital, committed, list, needs, shown, won};
 use super::view::name;
 use super::walk::HeldLease;
 
@@ -57,6 +56,8 @@ pub(super) struct Evidence<'a, R> {
     pub counted: &'a [Decisions],
     /// The servers that may serve lease reads after the step.
     pub leases: &'a [HeldLease],
+    /// The highest index at which the step has served a read, if that is known.
+    pub served: Option<Index>,
     /// The server that acted in the step, if there is one.
     pub actor: Option<NodeId>,
     /// The rules, if they are known.
@@ -67,6 +68,8 @@ pub(super) struct Evidence<'a, R> {
     pub asked: Option<&'a AskedGuards>,
     /// The duties of the claim that servers neglect after the step, in sentences.
     pub neglected: &'a [String],
+    /// What keeps the cluster from making progress after the step, in sentences.
+    pub missing: &'a [String],
 }
 
 /// The sentences and labels of an explanation.
@@ -152,6 +155,9 @@ impl<R: Rules> Evidence<'_, R> {
             } else if same {
                 "No server voted for both. Two majorities of one configuration always share a \
                  server, so at least one leader had no majority."
+            } else if both.iter().any(|it| it.configuration.is_joint()) || latest.quorum.is_some() {
+                "No server voted for both. In two configurations that can be in force at once, all \
+                 quorums must overlap."
             } else {
                 "No server voted for both, because the two leaders used different configurations. \
                  With a joint configuration in between, the two majorities would have shared a \
@@ -162,7 +168,7 @@ impl<R: Rules> Evidence<'_, R> {
             let votes = if shared.len() == 1 { "its vote was" } else { "their votes were" };
             let term = latest.term;
             told.say(format!(
-                "Both majorities contain {}, and a server has one vote per term. But {votes} \
+                "Both leaders counted {}, and a server has one vote per term. But {votes} \
                  counted twice in term {term}.",
                 list(&shared),
             ));
@@ -245,9 +251,12 @@ impl<R: Rules> Evidence<'_, R> {
 
     /// Explains a leader without a committed entry: which servers had the entry, and which voted.
     fn incomplete(&self, told: &mut Draft) -> Option<()> {
-        let election = self.counted.last()?.elections.last()?;
-        let log = self.before.server(election.leader).node.log().clone();
-        let earlier = self.before.history.committed.iter();
+        let lacks = |it: &&WonElection| {
+            !self.after.history.is_complete(it.term, self.after.server(it.leader).node.log())
+        };
+        let election = self.elections().filter(lacks).last()?;
+        let log = self.after.server(election.leader).node.log().clone();
+        let earlier = self.after.history.committed.iter();
         let mut earlier = earlier.filter(|(_, (_, committed_in))| *committed_in < election.term);
         let (index, (term, _)) = earlier
             .find(|(index, (term, _))| !log.covers(EntryId { term: *term, index: **index }))?;
@@ -261,7 +270,13 @@ impl<R: Rules> Evidence<'_, R> {
         told.mark(election.voters(), &format!("voted for n{}", election.leader));
         told.mark(holders.iter().copied(), &format!("has {}", shown(entry)));
         let shared = election.voters().intersection(&holders).copied().collect::<Set<_>>();
-        if shared.is_empty() {
+        if election.step < self.step {
+            told.say(
+                "The entry was committed after that election. Every quorum that commits an entry must \
+                 share a server with every quorum that elects a leader, and that server must refuse the \
+                 entries of the earlier term.",
+            );
+        } else if shared.is_empty() {
             told.say(format!(
                 "{} {} it, but did not vote. Every quorum that elects a leader must share a server \
                  with every quorum that commits an entry.",
@@ -287,6 +302,9 @@ impl<R: Rules> Evidence<'_, R> {
         let candidate = last(election.leader);
         let ahead: Set<NodeId> =
             shared.iter().copied().filter(|id| last(*id) > candidate).collect();
+        if ahead.is_empty() && candidate.term <= entry.term {
+            return;
+        }
         if ahead.is_empty() {
             told.say(format!(
                 "The vote of {} was correct: the candidate's log ends with {}, which has a later \
@@ -344,10 +362,13 @@ impl<R: Rules> Evidence<'_, R> {
         let clash = self.after.history.committed.iter().find_map(|(index, (term, _))| {
             let entry = EntryId { term: *term, index: *index };
             let holders = self.holders(entry, on_disk);
-            let majority = |half: &Set<NodeId>| {
-                2 * half.iter().filter(|id| holders.contains(id)).count() > half.len()
+            let lacks = |id: NodeId| !holders.contains(&id);
+            let held = |it: &Configuration| {
+                !self.rules.map_or_else(
+                    || it.is_quorum(lacks),
+                    |rules| rules.is_election_quorum(it, &lacks),
+                )
             };
-            let held = |it: &Configuration| majority(&it.voters) || majority(&it.outgoing);
             let configuration = electable.iter().map(|node| node.log().configuration());
             let configuration = configuration.into_iter().find(|it| !held(it))?.clone();
             Some((entry, holders, configuration))
@@ -360,101 +381,14 @@ impl<R: Rules> Evidence<'_, R> {
         }
         let place = if on_disk { "on disk" } else { "in the log" };
         told.say(format!("Servers with {} {place}: {}.", shown(entry), list(&holders)));
-        told.say(format!("A quorum of {} needs {}.", signs(&configuration), needs(&configuration)));
+        let others = configuration.all_voters().filter(|id| !holders.contains(id)).collect();
+        told.say(format!(
+            "Without them, {} count as a quorum of {}.",
+            list(&others),
+            signs(&configuration)
+        ));
         told.mark(holders, &format!("has {} {place}", shown(entry)));
         Some(())
-    }
-
-    /// Explains a read that misses committed entries.
-    fn stale_read(&self, told: &mut Draft) -> Option<()> {
-        let last = self.after.history.last_committed();
-        let behind = self.leases.iter().find(|lease| lease.index < last);
-        if let Some(lease) = behind {
-            told.say(format!(
-                "n{} would use its lease to serve reads at entry {}, although entry {last} is \
-                 committed.",
-                lease.holder, lease.index
-            ));
-            told.mark([lease.holder], &format!("serves reads at entry {}", lease.index));
-            self.promises(told, lease.holder);
-        } else if let Some(((server, token), known)) = self.answered() {
-            told.say(format!(
-                "n{server} answers its read {token} at an index that is too low: entry {known} \
-                 was already committed when the client asked, and now entry {last} is."
-            ));
-            told.mark([server], "answers the read");
-        } else {
-            let asked = self.actor?;
-            told.say(format!(
-                "n{asked} answers a read in the step in which the client asks. It knows that \
-                 entry {} is committed, but entry {last} is committed too.",
-                self.after.server(asked).node.commit_index()
-            ));
-            told.mark([asked], "answers the read");
-        }
-        if let Some(commit) = self.commit_of(last) {
-            told.say(committed(commit));
-            told.mark(commit.holders.iter().copied(), &format!("counted for entry {last}"));
-        }
-        Some(())
-    }
-
-    /// A read that was answered in this step, with the index that was committed when the client
-    /// requested it.
-    fn answered(&self) -> Option<((NodeId, Token), Index)> {
-        let waits = |read| self.after.history.reads.contains_key(read);
-        let mut asked = self.before.history.reads.iter();
-        asked.find(|(read, _)| !waits(*read)).map(|(read, known)| (*read, *known))
-    }
-
-    /// Explains a lease that is still valid while another server leads a later term, with the
-    /// promises behind the lease.
-    fn two_holders(&self, told: &mut Draft) -> Option<()> {
-        let term_of = |id: NodeId| self.after.server(id).node.current_term();
-        let latest = self.after.history.leaders.last_key_value()?.0;
-        let lease = self.leases.iter().find(|lease| term_of(lease.holder) < *latest)?;
-        told.say(format!(
-            "n{} holds a lease of term {} and may serve reads at entry {}.",
-            lease.holder,
-            term_of(lease.holder),
-            lease.index
-        ));
-        told.mark([lease.holder], "holds a lease");
-        self.promises(told, lease.holder);
-        if let Some(election) = self.elections().filter(|it| it.term == *latest).last() {
-            told.say(won(election));
-            let says = format!("voted for n{} in term {latest}", election.leader);
-            told.mark(election.voters(), &says);
-        }
-        told.say(
-            "A lease depends on a quorum's promises not to vote. It must end before the first of \
-             these promises ends, on every server's clock.",
-        );
-        Some(())
-    }
-
-    /// Adds the promises that this server's lease depends on, and how long they still last.
-    fn promises(&self, told: &mut Draft, holder: NodeId) {
-        let server = self.after.server(holder);
-        let Some(leadership) = server.node.leadership() else { return };
-        for (id, peer) in &leadership.peers {
-            let Some(sent) = peer.heard.sent else { continue };
-            let left = self.after.server(*id).node.promised_until().0.saturating_sub(PRESENT.0);
-            let ago = PRESENT.0.saturating_sub(sent.0);
-            let mut promise = match left {
-                0 => "its promise has ended by its own clock".to_owned(),
-                left => format!("its promise lasts {} more by its own clock", ticks(left)),
-            };
-            let term = self.after.server(*id).node.current_term();
-            if term > server.node.current_term() {
-                promise.push_str(&format!(", and it is now in term {term}"));
-            }
-            told.say(format!(
-                "The lease counts from a request that n{holder} sent {} ago by its own clock. \
-                 n{id} answered it, and {promise}.",
-                ticks(ago)
-            ));
-        }
     }
 
     /// Explains any other claim by its sentence and the servers that the step changed.
@@ -475,7 +409,7 @@ impl<R: Rules> Evidence<'_, R> {
         told
     }
 
-    fn commit_of(&self, index: Index) -> Option<&LeaderCommit> {
+    pub(super) fn commit_of(&self, index: Index) -> Option<&LeaderCommit> {
         self.commits().find(|it| it.first <= index && index <= it.last.index)
     }
 

@@ -95,6 +95,10 @@ impl<W: Walk> Explored<W> {
         &self.walks[0]
     }
 
+    pub(super) fn walks(&self) -> Vec<Arc<W>> {
+        self.walks.clone()
+    }
+
     fn steps(&self, PathState { walk, state, .. }: &PathState<W>) -> CachedSteps<W> {
         let position = self.walks.iter().position(|it| Arc::ptr_eq(it, walk));
         let key = (position.expect("the state is of this model"), state.clone());

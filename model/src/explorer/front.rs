@@ -12,33 +12,60 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use super::address::{OTHER_HOST, is_local_host};
+use super::routes::{Route, Routes};
+use super::walk::Walk;
 
 /// The maximum size of a request with its headers, in bytes, and the maximum time to receive it.
 const LONGEST: u64 = 64 << 10;
 const PATIENCE: Duration = Duration::from_secs(10);
 
-/// Relays requests to `inner` until the process ends. `inner` may start listening later. Unless
-/// `remote` is set, a request must name this machine as its host.
-pub(super) fn relay(front: &TcpListener, inner: SocketAddr, remote: bool) {
-    // If a browser disconnects or sends an invalid request, its connection is simply closed.
-    for browser in front.incoming().flatten() {
-        thread::spawn(move || pass_on(&browser, inner, remote));
-    }
+/// Answers requests until the process ends. Unless `remote` is set, a request must name this machine as
+/// its host.
+pub(super) fn relay<W: Walk>(front: &TcpListener, routes: &Routes<W>, remote: bool) {
+    thread::scope(|scope| {
+        // If a browser disconnects or sends an invalid request, its connection is simply closed.
+        for browser in front.incoming().flatten() {
+            scope.spawn(move || answer(&browser, routes, remote));
+        }
+    });
 }
 
-fn pass_on(mut browser: &TcpStream, inner: SocketAddr, remote: bool) -> io::Result<()> {
+fn answer<W: Walk>(mut browser: &TcpStream, routes: &Routes<W>, remote: bool) -> io::Result<()> {
     browser.set_read_timeout(Some(PATIENCE))?;
     let request = head(browser)?;
     let headers = request.lines().filter_map(|line| line.split_once(':'));
     let mut hosts = headers.filter(|(name, _)| name.eq_ignore_ascii_case("host"));
     if !remote && !hosts.all(|(_, host)| is_local_host(host)) {
-        let headers = format!("Content-Type: text/plain\r\nContent-Length: {}", OTHER_HOST.len());
-        return write!(browser, "HTTP/1.1 403 Forbidden\r\n{headers}\r\n\r\n{OTHER_HOST}");
+        return respond(browser, "403 Forbidden", "text/plain", OTHER_HOST);
     }
-    let mut server = connect(inner)?;
-    server.write_all(request.as_bytes())?;
-    io::copy(&mut server, &mut browser)?;
-    Ok(())
+    let mut words = request.splitn(3, ' ');
+    let [method, path, rest] = [(); 3].map(|()| words.next().unwrap_or_default());
+    match routes.of(path) {
+        Route::File(kind, content) => respond(browser, "200 OK", kind, content),
+        Route::Redirect(to) => {
+            respond(browser, &format!("302 Found\r\nLocation: {to}"), "text/plain", "")
+        }
+        Route::NotFound => respond(browser, "404 Not Found", "text/plain", ""),
+        Route::Relay(server, path) => {
+            let mut server = connect(server)?;
+            server.write_all(format!("{method} /{path} {rest}").as_bytes())?;
+            io::copy(&mut server, &mut browser).map(|_| ())
+        }
+        Route::Edit(server, path, kind, edit) => {
+            let (mut server, mut reply) = (connect(server)?, String::new());
+            write!(server, "GET /{path} HTTP/1.0\r\n\r\n")?;
+            server.read_to_string(&mut reply)?;
+            let (_, file) = reply.split_once("\r\n\r\n").ok_or(io::ErrorKind::UnexpectedEof)?;
+            respond(browser, "200 OK", kind, &edit(file))
+        }
+    }
+}
+
+fn respond(mut browser: &TcpStream, status: &str, kind: &str, body: &str) -> io::Result<()> {
+    let headers = format!("Content-Type: {kind}; charset=utf-8\r\nContent-Length: {}", body.len());
+    browser.write_all(
+        format!("HTTP/1.1 {status}\r\n{headers}\r\nConnection: close\r\n\r\n{body}").as_bytes(),
+    )
 }
 
 /// Reads the request without its body, because the page sends none. Asks the server to close the

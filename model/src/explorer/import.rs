@@ -75,6 +75,9 @@ pub fn import(name: &str, text: &str) -> Result<Imported, String> {
             .map(|it| Imported::Saved(it.into()));
     }
     let export = file.get("#meta").map_or(&file, |meta| &meta["quorate"]);
+    // ITF has this as text. Release 3 wrote it as an object.
+    let unpacked: Option<Value> = export.as_str().and_then(|text| text.parse().ok());
+    let export = unpacked.as_ref().unwrap_or(export);
     let (served, link) = (&export["served"], export["link"].as_str());
     let (Some(kind), Some(name), Some(link)) =
         (served["kind"].as_str(), served["slice"].as_str(), link)

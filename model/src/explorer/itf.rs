@@ -30,7 +30,8 @@ pub fn itf(export: &Value) -> Value {
             "format": "ITF",
             "source": served["slice"],
             "description": served["bounds"],
-            "quorate": { "served": served, "link": export["link"] },
+            // Some readers take only strings here.
+            "quorate": json!({ "served": served, "link": export["link"] }).to_string(),
         },
         "vars": vars,
         "states": items(&export["path"]).enumerate().map(state).collect::<Vec<_>>(),

@@ -35,13 +35,15 @@ pub(super) fn fingerprint<W: Walk>(walk: &W, state: &W::State) -> String {
 /// The state that a link leads to. `None` if the path is not possible.
 #[must_use]
 pub fn follow<W: Walk>(walk: &W, hash: &str) -> Option<W::State> {
+    let mut indices = indices(hash)?.into_iter();
+    let start = (indices.next()? == walk.header().position).then(|| walk.initial())?;
+    indices.try_fold(start, |state, index| Some(walk.steps(&state).into_iter().nth(index)?.1))
+}
+
+/// The numbers of a link's path.
+pub(super) fn indices(hash: &str) -> Option<Vec<usize>> {
     let path = hash.strip_prefix("#/steps/")?.split('?').next()?;
-    let mut indices = path.split('/').map(str::parse::<usize>);
-    let mut state = (indices.next()?.ok()? == walk.header().position).then(|| walk.initial())?;
-    for index in indices {
-        state = walk.steps(&state).into_iter().nth(index.ok()?)?.1;
-    }
-    Some(state)
+    path.split('/').map(|index| index.parse().ok()).collect()
 }
 
 /// Escapes a name for a link.

@@ -1,5 +1,5 @@
 //! Shows slices, counterexamples, the actor model and recorded runs in Stateright's Explorer, with
-//! this project's own page.
+//! this project's own page. Stateright's stock page stands beside it, on a model of its own (`stock`).
 //!
 //! ```text
 //!  SliceWalk  ActorWalk  TraceWalk     the things to explore: trait Walk
@@ -8,7 +8,7 @@
 //!                 │
 //!       Stateright's serve()           /.states/0/3/2…: action indices, as in links
 //!                 │
-//!               front                  a new connection for each request
+//!           front, routes              a new connection for each request; which page gets it
 //!                 │
 //!        model/ui, embedded            only displays; every verdict comes from the server
 //! ```
@@ -30,13 +30,16 @@ mod one_server;
 mod page;
 mod path;
 mod proof_guards;
+mod reads;
 mod reasons;
 mod recorded;
 mod refused;
+mod routes;
 mod saved;
 mod scenario;
 mod slice;
 mod source;
+mod stock;
 mod story;
 mod tally;
 mod title;
@@ -72,6 +75,7 @@ pub(crate) use path::json;
 pub use proof_guards::meaning;
 pub use recorded::{ReplayError, replay, tell};
 
+pub use routes::Page;
 pub use saved::SavedWalk;
 pub use scenario::{Regression, RegressionError, Replayed};
 pub use slice::{Counterexample, SliceWalk};
@@ -95,11 +99,18 @@ pub fn link<W: Walk>(walk: &W, at: SocketAddr, actions: &[W::Action]) -> String 
     format!("{}{hash}", url(at))
 }
 
+/// The link to the same state on Stateright's page. `None` for a recorded run, which has no model.
+#[must_use]
+pub fn stateright_link<W: Walk>(walk: &W, at: SocketAddr, actions: &[W::Action]) -> Option<String> {
+    let hash = hash(walk, &walk.header(), actions)?;
+    Some(format!("{}{}", url(at), stock::translated_to(walk, &link::indices(&hash)?)?))
+}
+
 /// Why the Explorer cannot start, and what to do.
 #[derive(Debug, thiserror::Error)]
 pub enum ServeError {
-    /// The page's files cannot be written.
-    #[error("cannot unpack the page: {0}; is TMPDIR writable?")]
+    /// The server's working directory cannot be created.
+    #[error("cannot create a temporary folder: {0}; is TMPDIR writable?")]
     Page(#[from] io::Error),
     /// Another program took the address after [`choose`] had checked it.
     #[error(transparent)]
@@ -110,21 +121,27 @@ pub enum ServeError {
 /// files before.
 ///
 /// # Errors
-/// If the page cannot be unpacked, or the address is no longer free.
+/// If there is no temporary folder, or the address is no longer free.
 pub fn serve<W: Walk>(walk: W, at: SocketAddr) -> Result<(), ServeError> {
-    serve_all(vec![walk], at, false)
+    serve_all(vec![walk], at, (Page::Quorate, false))
 }
 
-/// The same for several walks, each with a first state of its own. With `remote`, requests may name any
-/// host.
+/// The same for several walks, each with a first state of its own. `home` is the page at `/`. With
+/// `remote`, requests may name any host.
 ///
 /// # Errors
 /// As [`serve`].
-pub fn serve_all<W: Walk>(walks: Vec<W>, at: SocketAddr, remote: bool) -> Result<(), ServeError> {
+pub fn serve_all<W: Walk>(
+    walks: Vec<W>,
+    at: SocketAddr,
+    (home, remote): (Page, bool),
+) -> Result<(), ServeError> {
     let front = address::listen(at)?;
     let inner = choose("127.0.0.1:0", false)?;
-    page::unpack()?;
-    thread::spawn(move || front::relay(&front, inner, remote));
-    Explored::of_all(walks).checker().serve(inner);
+    page::leave_working_directory()?;
+    let model = Explored::of_all(walks);
+    let routes = routes::Routes::new(model.walks(), inner, home);
+    thread::spawn(move || front::relay(&front, &routes, remote));
+    model.checker().serve(inner);
     Ok(())
 }

@@ -1,22 +1,17 @@
-//! Unpacks the project's own page. If the working directory has a folder `ui`, Stateright serves
-//! that folder instead of its built-in page.
+//! Holds the files of the project's own page, and the server's working directory.
 
-use std::path::Path;
 use std::sync::Mutex;
-use std::{fs, io, process};
+use std::{io, process};
 
 use tempfile::TempDir;
 
-const FILES: [(&str, &str); 4] = [
-    ("index.htm", include_str!("../../ui/index.htm")),
-    ("app.css", include_str!("../../ui/app.css")),
-    ("app.js", SCRIPT),
-    // The page does not need this library. Without the empty file, Stateright would serve its own
-    // copy.
-    ("knockout-3.5.0.js", ""),
+/// The path of each file, its type and its content.
+pub(super) const FILES: [(&str, &str, &str); 3] = [
+    ("", "text/html", include_str!("../../ui/index.htm")),
+    ("app.css", "text/css", include_str!("../../ui/app.css")),
+    ("app.js", "text/javascript", SCRIPT),
 ];
 
-/// Stateright serves only one script with this name, so it contains all of the page's scripts.
 const SCRIPT: &str = concat!(
     include_str!("../../ui/grid.js"),
     include_str!("../../ui/picture.js"),
@@ -24,36 +19,30 @@ const SCRIPT: &str = concat!(
     include_str!("../../ui/app.js"),
 );
 
-/// The folder with the unpacked page, while the process serves it.
+/// The working directory, while the process serves.
 static FOLDER: Mutex<Option<TempDir>> = Mutex::new(None);
 
-/// Unpacks the page into a temporary folder, once, and makes that folder the working directory.
-pub(super) fn unpack() -> io::Result<()> {
+/// Moves into an empty temporary folder, once. Stateright would serve a folder `ui` of the working directory
+/// in place of its own page.
+pub(super) fn leave_working_directory() -> io::Result<()> {
     let mut folder = FOLDER.lock().expect("no thread panics here");
     if folder.is_some() {
         return Ok(());
     }
     let fresh = tempfile::Builder::new().prefix("quorate-explorer-").tempdir()?;
-    write(fresh.path())?;
     std::env::set_current_dir(fresh.path())?;
     *folder = Some(fresh);
     Ok(())
 }
 
-fn write(folder: &Path) -> io::Result<()> {
-    let ui = folder.join("ui");
-    fs::create_dir(&ui)?;
-    FILES.iter().try_for_each(|(name, content)| fs::write(ui.join(name), content))
-}
-
-/// Removes the unpacked page. The Explorer can serve nothing after that.
+/// Removes the temporary folder.
 pub fn clean_up() {
     if let Ok(mut folder) = FOLDER.lock() {
         drop(folder.take());
     }
 }
 
-/// Removes the unpacked page when Ctrl-C or a signal ends the process.
+/// Removes the temporary folder when Ctrl-C or a signal ends the process.
 pub fn clean_up_at_the_end() {
     // If the handler cannot be set, the process still ends, but leaves the folder behind.
     let _ = ctrlc::set_handler(|| {

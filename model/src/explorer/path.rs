@@ -116,10 +116,12 @@ impl<W: Walk> PathState<W> {
                 after: &clusters[step],
                 counted: &counted[..step],
                 leases: &self.walk.leases(&way[step].state),
+                served: way[step].told().and_then(|told| told.served),
                 actor: events(step).first().and_then(StepEvent::actor),
                 rules: trial.map(|_| &rules),
                 events: &told[..step],
                 asked: asked.as_ref(),
+                missing: &self.walk.missing(&way[step].state, claim),
                 neglected: &self.walk.neglected(&way[step].state, claim),
             };
             case.explain(claim)

@@ -15,6 +15,11 @@ impl<R: Rules> Evidence<'_, R> {
             told.say(format!("Under a node's settings, that duty is part of {claim}."));
             return Some(());
         }
+        if !self.missing.is_empty() {
+            self.missing.iter().for_each(|sentence| told.say(sentence));
+            told.say(claim.entry().sentence);
+            return Some(());
+        }
         let reason = match claim {
             Claim::OneConfigInFlight => wrong_configuration,
             Claim::CheckQuorumSoundness => stalled_disk,

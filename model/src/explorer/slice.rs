@@ -179,6 +179,14 @@ impl Walk for SliceWalk {
         neglected(&self.model, state, claim)
     }
 
+    fn missing(&self, state: &State, claim: Claim) -> Vec<String> {
+        self.model.missing(state, claim)
+    }
+
+    fn searched(&self) -> Option<(Slice, Option<Mutation>)> {
+        Some((Slice { actors: false, ..self.model.slice }, self.mutation))
+    }
+
     fn trial(&self) -> Option<Trial> {
         Some(Trial::of_slice(&self.model.slice, self.mutation))
     }

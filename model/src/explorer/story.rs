@@ -7,10 +7,16 @@ use quorate_checker::server::intern::Interned;
 use quorate_checker::state_space::action::{Action, Fate};
 use quorate_checker::state_space::model::SliceModel;
 use quorate_checker::state_space::state::State;
-use quorate_spec::{AppendOutcome, Body, Envelope, Message, NodeId, RoleName};
+use quorate_spec::property::history::Event;
+use quorate_spec::{AppendOutcome, Body, Envelope, Index, Message, NodeId, RoleName};
 use quorate_testbed::rules::coverage::ACTION_KINDS;
 use quorate_testbed::rules::spec_functions::{SpecFunction, StateChange};
 use quorate_testbed::server::narrate::log;
+
+/// The labels of events that an explanation looks for.
+pub(super) const TICK: &str = "tick";
+pub(super) const LAPSE: &str = "promise ends";
+pub(super) const CRASH: &str = "crash, restart";
 
 /// The description of a step.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -21,6 +27,8 @@ pub struct StepStory {
     pub events: Vec<StepEvent>,
     /// The functions that performed the step.
     pub sources: Vec<SpecFunction>,
+    /// The highest index at which the step has served a read, if that is known.
+    pub served: Option<Index>,
 }
 
 /// An event in the diagram.
@@ -117,8 +125,8 @@ pub(super) fn of_slice(
         }
         Action::Timeout(id, _) => at(id, "timeout"),
         Action::Tick(id, _) => at(id, "checks its quorum"),
-        Action::Lapse(id) => at(id, "promise ends"),
-        Action::Advance(id) => at(id, "tick"),
+        Action::Lapse(id) => at(id, LAPSE),
+        Action::Advance(id) => at(id, TICK),
         Action::Campaign(id, _) => at(id, "told to campaign"),
         Action::Propose(id, _) => at(id, "command"),
         Action::ChangeMembers(id, ..) => at(id, "change of members"),
@@ -126,7 +134,7 @@ pub(super) fn of_slice(
         Action::Transfer(id, ..) => at(id, "told to transfer"),
         Action::Wipe(id) => at(id, "disk lost"),
         Action::Report(id, ..) => at(id, "disk reports"),
-        Action::Crash(id, _) => at(id, "crash, restart"),
+        Action::Crash(id, _) => at(id, CRASH),
         Action::TakeSnapshot(id, _) => at(id, "snapshot"),
         Action::StopMoving(id, _) => at(id, "stops moving"),
     };
@@ -146,7 +154,12 @@ pub(super) fn of_slice(
         _ => ACTION_KINDS[action.kind()],
     };
     let sources = sources(Some(kind), &events, before, after);
-    StepStory { sentence: narrate::step(model, before, action, after), events, sources }
+    let index = |event: &Event| match event {
+        Event::ReadAnswered { index, .. } => *index,
+        _ => None,
+    };
+    let served = explained.reads.iter().filter_map(index).max();
+    StepStory { sentence: narrate::step(model, before, action, after), events, sources, served }
 }
 
 /// Describes a step by comparing the two states. A message counts as sent if it is under way only
@@ -157,7 +170,7 @@ pub(super) fn by_difference(sentence: &str, before: &State, after: &State) -> St
     let mut events: Vec<StepEvent> = sent.copied().map(StepEvent::Leaves).collect();
     events.extend(notes_of_others(before, after, None));
     let sources = sources(None, &events, before, after);
-    StepStory { sentence: sentence.to_owned(), events, sources }
+    StepStory { sentence: sentence.to_owned(), events, sources, served: None }
 }
 
 fn notes_of_others(before: &State, after: &State, actor: Option<NodeId>) -> Vec<StepEvent> {

@@ -14,7 +14,7 @@ impl<R: Rules> Evidence<'_, R> {
             (Claim::VoteOncePerTerm, _) => "A server votes twice in one term",
             (Claim::OneConfigInFlight, _) => "A membership change skips a step",
             (Claim::JointQuorum, _) => "A decision without a majority",
-            (Claim::QuorumIntersection, _) => "Two majorities share no server",
+            (Claim::QuorumIntersection, _) => "Two quorums share no server",
             (Claim::LeaderCompleteness, _) => "The new leader lacks a committed entry",
             (Claim::StateMachineSafety | Claim::CommittedPrefixStable, _) => {
                 "Two entries are committed at one index"
@@ -23,10 +23,12 @@ impl<R: Rules> Evidence<'_, R> {
             (Claim::CommittedIsDurable | Claim::QuorumLog, _) => {
                 "Too few servers have a committed entry"
             }
+            (Claim::LinearizableRead, _) if self.reads_ahead() => "A read returns uncommitted data",
             (Claim::LinearizableRead, _) => "A read returns old data",
             (Claim::LeaseExclusive, _) => "A deposed leader still holds a lease",
             (Claim::NonDisruption, _) => "A healthy leader is disturbed",
             (Claim::NoDeadlock, _) => "The cluster can never work again",
+            _ if !self.missing.is_empty() => "The cluster makes no progress",
             (Claim::LogMatching, _) => "Two logs contradict each other",
             (Claim::VoteDurability, _) => "A vote was sent before it was on disk",
             (Claim::AckDurability, _) => "An entry was acknowledged before it was on disk",

@@ -5,6 +5,7 @@ use std::fmt;
 use std::hash::Hash;
 
 use quorate_checker::server::intern::Interned;
+use quorate_checker::state_space::slice::Slice;
 use quorate_checker::state_space::state::State;
 use quorate_spec::property::Claim;
 use quorate_spec::{Envelope, Index, Instant, NodeId};
@@ -57,6 +58,16 @@ pub trait Walk: Send + Sync + 'static {
 
     /// Why this claim is false in this state, if the walk knows it without the other servers.
     fn reasons(&self, _state: &Self::State, _claim: Claim) -> Option<Vec<String>> {
+        None
+    }
+
+    /// What keeps the cluster from making progress in this state, in sentences.
+    fn missing(&self, _state: &Self::State, _claim: Claim) -> Vec<String> {
+        Vec::new()
+    }
+
+    /// The slice that Stateright can search for this walk, and its mutant. `None` for a recorded run.
+    fn searched(&self) -> Option<(Slice, Option<Mutation>)> {
         None
     }
 

@@ -1,6 +1,7 @@
 //! The machine-readable report that `--json` writes.
 
 use quorate_checker::cluster::Ending;
+use quorate_checker::cluster::review::Review;
 use quorate_checker::links::run::PatternResult;
 use quorate_checker::search::check::{Killed, SliceResult, Verdict};
 use quorate_checker::{CheckOutcome, FoundViolation};
@@ -41,6 +42,11 @@ pub struct ClusterRow {
     seed: Option<u64>,
     seconds: f64,
     advice: Vec<Value>,
+    /// The advice that is no smaller bound.
+    more_advice: Vec<String>,
+    /// What happened, unless there is a violation.
+    #[serde(flatten)]
+    review: Option<Review>,
 }
 
 impl From<&CheckOutcome> for ClusterRow {
@@ -74,6 +80,8 @@ impl From<&CheckOutcome> for ClusterRow {
             seed,
             seconds,
             advice: advice.collect(),
+            more_advice: outcome.review().1.to_vec(),
+            review: outcome.review().0.cloned(),
         }
     }
 }
@@ -110,6 +118,7 @@ pub struct SliceRow {
 pub struct ClaimRow {
     id: &'static str,
     verdict: String,
+    at_stake: bool,
     steps: Option<usize>,
     shortest: Option<bool>,
 }
@@ -148,11 +157,13 @@ pub struct MutantRow {
 
 impl From<&SliceResult> for SliceRow {
     fn from(checked: &SliceResult) -> Self {
+        let at_stake = checked.at_stake();
         let row = |claim: Claim| {
             let violation = checked.violation(claim);
             ClaimRow {
                 id: claim.name(),
                 verdict: checked.verdict_on(claim).word(),
+                at_stake: at_stake.contains(claim) || violation.is_some(),
                 steps: violation.map(|violation| violation.steps),
                 shortest: violation.map(|violation| violation.shortest),
             }

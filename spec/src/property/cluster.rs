@@ -10,7 +10,6 @@ use crate::property::history::History;
 use crate::property::membership::may_lead;
 use crate::role::{Role, RoleName};
 use crate::rules::Rules;
-use crate::small::Set;
 use crate::types::{EntryId, Index, NodeId, Term};
 
 /// Any two servers that could each win an election now have configurations with intersecting
@@ -124,9 +123,9 @@ pub fn committed_is_durable<'a>(
     held_by_quorums(rules, history, &nodes, |node, id| disk(node.id()).log.covers(id))
 }
 
-/// Whether a majority of the voters has every committed entry, for each server that could win an
-/// election now. In a joint configuration a majority of one half is enough, because no quorum can
-/// form without that half.
+/// Whether the servers that lack a committed entry are no quorum, for each server that could win an
+/// election now. So half of an even number of voters is enough, and so is one half of a joint
+/// configuration.
 fn held_by_quorums<'a>(
     rules: &impl Rules,
     history: &History,
@@ -143,9 +142,6 @@ fn held_by_quorums<'a>(
     history.committed.iter().all(|(index, (term, _))| {
         let id = EntryId { term: *term, index: *index };
         let holders: Vec<NodeId> = nodes().filter(|node| has(node, id)).map(Node::id).collect();
-        let majority = |half: &Set<NodeId>| {
-            2 * half.iter().filter(|id| holders.contains(id)).count() > half.len()
-        };
-        configurations.iter().all(|c| majority(&c.voters) || majority(&c.outgoing))
+        configurations.iter().all(|c| !rules.is_election_quorum(c, &|id| !holders.contains(&id)))
     })
 }

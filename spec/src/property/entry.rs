@@ -97,22 +97,23 @@ claims! {
         ElectionSafety: "A term has at most one leader, even across crashes.",
             "§3.2, §3.4", "History::election_safety", needs [Peers],
             constrains ["transition/election", "transition/request_vote", "transition/term"];
-        EntryIdentity: "No two entries are created with the same term and index, even across crashes.",
+        EntryIdentity: "Within a term, each new entry gets a higher index, even across crashes. So no two entries have the same term and index.",
             "§3.5", "History::observe", needs [],
             constrains ["transition/replication", "transition/election", "log"];
         LeaderCompleteness: "An entry that was committed in one term is in the log of every leader of a later term.",
-            "§3.2, §3.6", "History::observe", needs [Entries],
-            constrains ["transition/request_vote", "transition/replication", "transition/append_entries", "transition/snapshot"];
+            "§3.2, §3.6", "History::is_complete, step::broken_by_effects", needs [Entries],
+            constrains ["transition/request_vote", "transition/replication", "transition/append_entries", "transition/snapshot"],
+            "This is checked at each election, and for as long as the leader leads. The claim also fails if a follower finds that its leader contradicts a committed entry.";
         StateMachineSafety: "No two servers ever commit different entries at the same index.",
             "§3.2, §3.6.3", "History::observe", needs [Entries],
             constrains ["transition/request_vote", "transition/replication", "transition/append_entries", "transition/snapshot"];
     }
     "spec/src/property/release.rs" => {
-        VoteOncePerTerm: "A server votes for at most one candidate per term, even across a crash.",
+        VoteOncePerTerm: "A server votes for at most one candidate per term, and never returns to an earlier term to vote, even across a crash.",
             "§3.4, §3.8", "vote_once_per_term", needs [Peers],
             constrains ["transition/election", "transition/request_vote", "transition/term"],
             "Standing as a candidate counts as voting for itself.";
-        VoteDurability: "A vote is on disk before it leaves the server.",
+        VoteDurability: "Before a vote leaves the server, that vote or a later term is on its disk.",
             "§3.8", "vote_durability", needs [Peers],
             constrains ["gate", "protocol", "transition/request_vote", "transition/transmit"],
             "The disk keeps what it reported durable.";
@@ -120,7 +121,7 @@ claims! {
             "§3.8", "message_term_persisted", needs [Peers],
             constrains ["gate", "protocol", "transition/request_vote", "transition/transmit"],
             "The disk keeps what it reported durable.";
-        AckDurability: "Before a follower acknowledges entries, they are on its disk.",
+        AckDurability: "Before a follower acknowledges entries to the leader of its present term, they are on its disk.",
             "§3.8", "ack_durability", needs [Peers, Entries],
             constrains ["gate", "transition/append_entries", "transition/durability"],
             "The disk keeps what it reported durable.";
@@ -132,26 +133,25 @@ claims! {
         VoteStable: "A server never changes its vote within a term.",
             "§3.4", "vote_stable", needs [],
             constrains ["transition/term", "transition/election", "protocol"];
-        VoteSound: "A server votes only for a candidate of its own term whose log is at least as up to date.",
+        VoteSound: "A server votes for another one only if that one asks in the same term, with a log that is at least as up to date.",
             "§3.4, §3.6.1", "vote_sound", needs [Peers],
             constrains ["transition/election", "transition/request_vote", "transition/term"];
         RestartIsFollower: "A server restarts as a follower.",
             "§3.8", "restart_is_follower", needs [Crashes],
             constrains ["protocol", "durable", "transition/durability"];
-        StateTransitions: "Roles change only as Raft's state diagram allows.",
+        StateTransitions: "Roles and their terms change only as Raft's state diagram allows.",
             "§3.4, §9.6", "state_transitions", needs [],
             constrains ["protocol", "role", "transition/election", "transition/term"];
-        PreVoteSound: "With pre-vote, a server raises its term on its own only after a quorum granted this round of pre-votes.",
+        PreVoteSound: "With pre-vote, a server counts only pre-votes of its present round, and raises its term on its own only after a quorum of them.",
             "§9.6", "pre_vote_sound", needs [PreVote],
             constrains ["transition/pre_vote", "transition/election"],
             "A server that takes over from the leader of its term needs no pre-vote. A server grants a pre-vote only to a log that is at least as up to date.";
         PreVoteSilent: "A request for a pre-vote changes nothing at the server that receives it.",
             "§9.6", "pre_vote_silent", needs [Peers, PreVote],
             constrains ["transition/pre_vote", "transition/election"];
-        LeaderIsVoter: "Only a voter of its own latest configuration becomes leader.",
+        LeaderIsVoter: "Only a voter becomes leader: of its latest configuration, or of the previous one until it knows that the latest is committed.",
             "§4.2.2, §4.3", "leader_is_voter", needs [NonVoters],
-            constrains ["transition/election", "transition/membership"],
-            "While the server does not know that its latest configuration is committed, a voter of the previous one may become leader too.";
+            constrains ["transition/election", "transition/membership"];
         PromiseKept: "A server that answers its leader promises not to vote, and neither a step nor a restart shortens a promise.",
             "§4.2.3, §6.4.1", "promise_kept", needs [Promise],
             constrains ["transition/term", "transition/append_entries", "protocol"],
@@ -171,19 +171,20 @@ claims! {
             "After a restart, the server learns its commit index again.";
         CommitRule: "A leader advances its commit index only to an entry of its own term.",
             "§3.6.2", "commit_rule", needs [Entries], constrains ["transition/replication"];
-        TruncateOnlyOnConflict: "An entry leaves a log only if an entry of a different term takes its index.",
+        TruncateOnlyOnConflict: "Entries leave a log only if a snapshot covers them, or if an entry or a snapshot of another term contradicts the log.",
             "§3.5", "truncate_only_on_conflict", needs [Peers, Entries],
             constrains ["transition/append_entries", "transition/snapshot", "log"];
         MatchIndexMonotonic: "Within a term, a leader's match index for a follower never falls.",
             "§3.5", "match_index_monotonic", needs [Peers, Entries],
             constrains ["transition/replication", "transition/append_entries"];
-        CheckQuorumSoundness: "A leader steps down when it has not heard from a quorum for an election timeout, and not before.",
+        CheckQuorumSoundness: "A leader steps down when it has heard no quorum for an election timeout, or its disk has owed a write for that long. No timer deposes it earlier.",
             "§6.2", "check_quorum_sound, leader_is_heard, leader_writes", needs [CheckQuorum],
             constrains ["transition/replication", "transition/election"],
-            "The leader decides this when it checks its timers. Only replies of its own term and the votes that elected it count. In a joint configuration, it must hear a majority of both halves. A leader whose own disk has owed it a write for an election timeout steps down too.";
+            "The leader decides this when it checks its timers. Only replies of its own term and the votes that elected it count. In a joint configuration, it must hear a majority of both halves.";
         SnapshotMonotonic: "A server's snapshot never covers less than before, and a restart loses no durable snapshot.",
             "§5.1, §5.3", "snapshot_monotonic, late_snapshot_is_ignored", needs [Snapshots],
-            constrains ["transition/snapshot", "transition/transmit", "log"];
+            constrains ["transition/snapshot", "transition/transmit", "log"],
+            "The late report of an older snapshot changes nothing at all.";
         LogContiguous: "A log has no gap after its snapshot, and the terms of its entries never fall.",
             "§5.1", "log_contiguous", needs [Entries],
             constrains ["log", "transition/append_entries", "transition/snapshot"];
@@ -192,15 +193,14 @@ claims! {
         LogMatching: "If two logs have an entry with the same index and term, they are equal up to that entry.",
             "§3.2, §3.5", "log_matching", needs [Peers, Entries],
             constrains ["transition/append_entries", "transition/snapshot", "log"];
-        MatchIndexSound: "The entries that a leader counts as replicated to a follower are on the follower's disk.",
+        MatchIndexSound: "The entries that a leader counts as replicated to a follower are on the follower's disk, until the follower moves to a later term.",
             "§3.5", "match_index_sound", needs [Peers, Entries],
-            constrains ["transition/replication", "transition/append_entries"],
-            "This no longer applies once the follower has moved to a later term.";
-        CommittedIsDurable: "Every quorum that could elect a leader now includes a disk with each committed entry.",
+            constrains ["transition/replication", "transition/append_entries"];
+        CommittedIsDurable: "If a server could win an election now, each quorum of its configuration includes a disk with each committed entry.",
             "§3.5, §3.8", "committed_is_durable", needs [Entries],
             constrains ["transition/replication", "transition/durability", "durable"],
             "In a joint configuration, a quorum needs a majority of both halves. The disk keeps what it reported durable.";
-        QuorumLog: "Every quorum that could elect a leader now includes a log with each committed entry.",
+        QuorumLog: "If a server could win an election now, each quorum of its configuration includes a log with each committed entry.",
             "§3.6.3", "quorum_log", needs [Peers, Entries],
             constrains ["transition/replication", "transition/durability", "durable"],
             "This concerns logs in memory. CommittedIsDurable says the same of disks.";
@@ -212,16 +212,16 @@ claims! {
             "§3.4, §4.3", "quorum_intersection", needs [Peers],
             constrains ["configuration", "transition/election", "transition/replication"],
             "An enumeration also compares all majorities of 1 to 7 voters, and all joint configurations of up to 6 servers with each other and with both their halves.";
-        NonDisruption: "Servers that do not hear the leader cannot depose it while the other voters hear it.",
+        NonDisruption: "Servers that do not hear the leader, and are no quorum, cannot depose it while the other voters hear it.",
             "§4.2.3, §9.6", "leader_undisturbed", needs [SettledLeader],
             constrains ["transition/term", "transition/pre_vote", "transition/request_vote"],
             "Every other voter has heard this leader. Only the servers that the slice names time out, and their terms are not already higher.";
     }
     "spec/src/property/restart.rs" => {
-        RestartRecovers: "A crash at any moment leaves a log without gaps, the last written term and vote, and every durable committed entry.",
+        RestartRecovers: "After a crash at any moment, a server is a follower with the written term, vote and log, and with every durable committed entry.",
             "§3.8, §5.1", "restart_recovers", needs [Crashes],
             constrains ["protocol", "durable", "transition/durability"],
-            "An entry counts if the server knew that it was committed. The claim is checked in every state of every server, for each number of pending writes that a crash may keep. The disk keeps what it reported durable.";
+            "An entry counts if the server knew that it was committed. The log has no gap and no entry of a later term, and the commit index is the end of the snapshot. The claim is checked in every state of every server, for each number of pending writes that a crash may keep. The disk keeps what it reported durable.";
         DurableIndexSound: "The entries that a server considers durable are on its disk.",
             "§3.8", "durable_index_sound", needs [Entries],
             constrains ["transition/replication", "transition/durability", "durable"],
@@ -275,7 +275,7 @@ claims! {
             "§6.4", "Benign::progress, reads::waits_for", needs [Reads, Calm],
             constrains ["transition/read", "transition/replication", "read_view"],
             "As for NoDeadlock. This applies to reads at the leader and at its followers. Until then, the server that was asked keeps waiting for the answer. A crash loses the reads of its server. A read may fail only in the step in which its server stops leading. The leader also serves a read while one follower's disk stays stalled, as for CommitProgress. With a node's settings, a follower asks again once in each heartbeat interval.";
-        TransferProgress: "From every reachable state, some fault-free run ends the transfer of leadership under way.",
+        TransferProgress: "From every reachable state, some fault-free run ends the transfer of leadership under way, and a new transfer succeeds.",
             "§3.10", "Benign::progress", needs [Transfers, Calm],
             constrains ["transition/transfer", "transition/transmit"],
             "As for NoDeadlock. If the target is a voter in reach of the leader, it becomes leader. If the network loses the TimeoutNow messages, the transfer costs the leader nothing. If the target's disk stays stalled, as for CommitProgress, the cluster commits commands again. With a node's settings, every TimeoutNow is also compared with the target's match index.";
@@ -287,7 +287,7 @@ claims! {
             "The proof is in `spec/proof`. This claim ties the code to it, within the bounds of the slices and of the one-server checks. It includes the promise not to vote, handovers and leases, each on the server's own clock. A node with `--verify` checks it in every step.";
     }
     "spec/src/property/reads.rs" => {
-        LinearizableRead: "A read covers every entry that anyone knew to be committed when the read was requested.",
+        LinearizableRead: "A read covers every entry that anyone knew to be committed when the read was requested, and no entry that is not committed.",
             "§6.4", "lease_read_is_linearizable, history::History::observe", needs [ReadsOrLeases],
             constrains ["transition/read", "transition/replication", "read_view"],
             "This applies to reads that ask a quorum and to lease reads. Lease reads need clocks within the declared bound. The reader sees the state after the returned index has been applied.";
@@ -295,7 +295,7 @@ claims! {
             "§6.4.1", "lease_exclusive", needs [Leases],
             constrains ["protocol", "read_view", "transition/transfer", "params"],
             "The clocks keep the declared bound, and they count the time in which a machine is suspended.";
-        PublishedInTime: "What readers rely on is published before any message or acknowledgement of the same step leaves.",
+        PublishedInTime: "A step publishes what readers rely on exactly if that changes, and before any of its messages or acknowledgements leaves.",
             "§6.4", "published_in_time", needs [], constrains ["protocol", "read_view"],
             "Building a request changes nothing that is published. The driver performs effects in the order of their fields.";
         ConfirmationSound: "Only a server's own reply to a request of the leader's term confirms a read or gives a promise.",

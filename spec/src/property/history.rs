@@ -174,10 +174,11 @@ impl History {
         self.committed.last_key_value().map_or(Index::ZERO, |(index, _)| *index)
     }
 
-    /// Whether the log of a new leader of `term` has everything that was committed in earlier terms
+    /// Whether the log of a leader of `term` has everything that was committed in earlier terms
     /// (§3.6.3). The term of the commit counts, not that of the entry: a leader of an older term
     /// may be elected late, and need not have newer commits.
-    fn is_complete(&self, term: Term, log: &Log) -> bool {
+    #[must_use]
+    pub fn is_complete(&self, term: Term, log: &Log) -> bool {
         let earlier = self.committed.iter().filter(|(_, (_, committed_in))| *committed_in < term);
         let mut ids = earlier.map(|(index, (of, _))| EntryId { term: *of, index: *index });
         ids.all(|id| log.covers(id))

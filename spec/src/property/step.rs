@@ -88,9 +88,8 @@ pub fn broken_by_restart(
     after: &Node,
 ) -> ClaimSet {
     let mut broken = ClaimSet::NONE;
-    let kept = after.hard_state() == recovered.hard_state
-        && after.current_term() >= reported.hard_state.current_term;
-    broken.require(Claim::TermMonotonic, kept);
+    let written = recovered.hard_state.current_term.max(reported.hard_state.current_term);
+    broken.require(Claim::TermMonotonic, after.current_term() >= written);
     broken.require(Claim::RestartIsFollower, restart_is_follower(after));
     broken.require(Claim::SnapshotMonotonic, snapshot_monotonic(&reported.log, after));
     broken.require(Claim::RestartRecovers, restart_recovers(before, reported, recovered, after));
@@ -118,14 +117,17 @@ pub fn vote_stable(before: &Node, after: &Node) -> bool {
 /// date (§3.6.1).
 #[must_use]
 pub fn vote_sound(before: &Node, input: &Input, after: &Node) -> bool {
-    let Input::Receive(envelope) = input else { return true };
-    let Body::RequestVote { last, .. } = envelope.message.body else { return true };
-    let voted = after.voted_for() == Some(envelope.from)
-        && (before.voted_for(), before.current_term()) != (after.voted_for(), after.current_term());
+    let is_new =
+        (before.voted_for(), before.current_term()) != (after.voted_for(), after.current_term());
+    let Some(candidate) = after.voted_for().filter(|id| is_new && *id != after.id()) else {
+        return true;
+    };
+    let Input::Receive(envelope) = input else { return false };
+    let Body::RequestVote { last, .. } = envelope.message.body else { return false };
     let (theirs, ours) = (last, before.log().last());
     let up_to_date =
         theirs.term > ours.term || (theirs.term == ours.term && theirs.index >= ours.index);
-    !voted || (envelope.message.term == after.current_term() && up_to_date)
+    envelope.from == candidate && envelope.message.term == after.current_term() && up_to_date
 }
 
 /// A server restarts as a follower (§3.8).

@@ -1,13 +1,24 @@
-//! Measures which smaller bound would shrink a search most.
+//! Advises the user of a search that has reached a limit.
 //!
 //! Each smaller cluster is searched for the same few steps as the cluster itself. Fewer states within
-//! these steps are evidence, not a promise: some features only begin to matter later.
+//! these steps are evidence, not a promise: some features only begin to matter later. A smaller cluster
+//! counts only if it keeps the question alive: a probe must find in it every event and every claim at
+//! stake that the cluster itself is known to have.
 
+use std::fmt;
 use std::time::{Duration, Instant};
 
+use quorate_testbed::rules::coverage::Coverage;
+use quorate_testbed::server::narrate::{counted, grouped};
+
+use super::answers::known_answers;
+use super::events::{Asked, EVENTS, RunEvent};
 use super::limits::LimitWatch;
 use super::prepared::Prepared;
+use super::probe::{Change, changed, flag, probe};
+use super::warnings::{hazards, risked};
 use crate::search::breadth_first::{Search, SearchResult};
+use crate::search::interrupt::interrupted;
 use crate::slices::custom::ClusterSettings;
 use crate::state_space::model::SliceModel;
 use crate::state_space::slice::Slice;
@@ -18,28 +29,18 @@ const STATES: usize = 20_000;
 /// The time for all comparisons, if the check has a time limit. A shorter limit replaces it.
 const TIME: Duration = Duration::from_secs(10);
 
-/// The numbers that can be one less.
-const COUNTS: [&str; 10] = [
-    "voters",
-    "learners",
-    "terms",
-    "crashes",
-    "commands",
-    "reads",
-    "transfers",
-    "snapshots",
-    "late-messages",
-    "pending-writes",
-];
-
-/// The features that can be left out: the setting, and its value without the feature.
-const FEATURES: [(&str, &str); 6] = [
-    ("lease", "false"),
-    ("own-clocks", "false"),
-    ("campaigns", "false"),
-    ("heartbeats", "false"),
-    ("change", "none"),
-    ("wipe", "none"),
+/// The numbers that can be one less, each with the least value that keeps its feature.
+const COUNTS: [(&str, u64); 10] = [
+    ("voters", 3),
+    ("learners", 1),
+    ("terms", 2),
+    ("crashes", 1),
+    ("commands", 1),
+    ("reads", 1),
+    ("transfers", 1),
+    ("snapshots", 1),
+    ("late-messages", 1),
+    ("pending-writes", 1),
 ];
 
 /// A smaller bound, and its effect.
@@ -53,49 +54,140 @@ pub struct SmallerBound {
     pub steps: usize,
 }
 
-/// The three bounds that save the most states, the best one first.
-pub(super) fn smaller_bounds(check: &Prepared, watch: &LimitWatch<'_>) -> Vec<SmallerBound> {
-    let (start, time) = (Instant::now(), watch.limits.time.map(|limit| limit.min(TIME)));
-    let count = |slice: Slice, limit: usize, depth: usize, share: u32| {
-        let goes_on = |_: &SearchResult| time.is_none_or(|time| start.elapsed() < time / share);
-        let search = Search {
-            threads: watch.threads,
-            limit,
-            depth,
-            hook: Some(&goes_on),
-            ..Search::default()
+/// What to do after a limit.
+#[derive(Default)]
+pub(super) struct Advice {
+    growth: Option<f64>,
+    /// The three bounds that save the most states, the best one first.
+    pub(super) bounds: Vec<SmallerBound>,
+    /// The other advice, in sentences.
+    pub(super) sentences: Vec<String>,
+}
+
+impl Advice {
+    pub(super) fn after(
+        check: &Prepared,
+        watch: &LimitWatch<'_>,
+        (found, limit): (&SearchResult, &str),
+    ) -> Advice {
+        let (start, time) = (Instant::now(), watch.limits.time.map(|limit| limit.min(TIME)));
+        let has_time = |share: u32| {
+            interrupted().is_none() && time.is_none_or(|time| start.elapsed() < time / share)
         };
-        search.run(&SliceModel::new(slice, check.guards.silent()))
+        let mut sentences = Vec::from_iter(near_end(found, limit));
+        sentences.extend(known_answers(check));
+        let mut bounds = measured(check, watch, &has_time);
+        let known = probe(check.slice, &check.guards, &|_| !has_time(2));
+        known.absorb(&check.guards.coverage());
+        // A probe that was cut short knows too little of the question.
+        let is_known = has_time(2);
+        let keeps =
+            |slice: Slice| is_known && keeps_question(check, &known, slice, &|| has_time(1));
+        bounds.retain(|(_, slice)| keeps(*slice));
+        let led = changed(&check.settings, &[("led", "true".to_owned())]);
+        if !check.slice.led && led.is_some_and(|it| it.max_term > 1 && keeps(it)) {
+            let advice =
+                "--led skips the first election, so the same number of steps reaches further.";
+            sentences.push(advice.to_owned());
+        }
+        sentences.push("--simulate tries longer runs of the same cluster at random.".to_owned());
+        let bounds = bounds.into_iter().map(|(bound, _)| bound).take(3).collect();
+        Advice { growth: found.growth(), bounds, sentences }
+    }
+}
+
+impl fmt::Display for Advice {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        if let Some(growth) = self.growth {
+            write!(f, "\nThe last step multiplied the new states by {growth:.1}.")?;
+        }
+        if let Some(SmallerBound { steps, .. }) = self.bounds.first() {
+            let steps = counted(steps, "step");
+            write!(
+                f,
+                "\nThese bounds keep the question, and save the most states within {steps}:"
+            )?;
+        }
+        for SmallerBound { flag, factor, .. } in &self.bounds {
+            write!(f, "\n  {flag:<20} {factor:.1} times fewer")?;
+        }
+        self.sentences.iter().try_for_each(|sentence| write!(f, "\n{sentence}"))
+    }
+}
+
+/// A sentence if each step finds fewer new states than the one before. The first steps do so by chance.
+fn near_end(found: &SearchResult, limit: &str) -> Option<String> {
+    found.growth().filter(|growth| *growth < 1.0 && found.unique > 200)?;
+    let (more, flag) = match limit {
+        "time" => ("More time", "--time-limit"),
+        "memory" => ("More memory", "--memory"),
+        _ => ("More time and states", "--max-states"),
+    };
+    let last = counted(grouped(found.widths.1 as u64), "state");
+    Some(format!(
+        "The search is past its widest depth: the last one had {last}. {more} would probably suffice: \
+         raise {flag}."
+    ))
+}
+
+/// The clusters with one smaller bound that saves states, the best one first.
+fn measured(
+    check: &Prepared,
+    watch: &LimitWatch<'_>,
+    has_time: &dyn Fn(u32) -> bool,
+) -> Vec<(SmallerBound, Slice)> {
+    let count = |slice: Slice, limit: usize, depth: usize, share: u32| {
+        let goes_on = |_: &SearchResult| has_time(share);
+        let (threads, hook) = (watch.threads, Some(&goes_on as &dyn Fn(&SearchResult) -> bool));
+        Search { threads, limit, depth, hook, ..Search::default() }
+            .run(&SliceModel::new(slice, check.guards.apart()))
     };
     let whole =
-        count(check.slice, STATES.min(watch.limits.states.unwrap_or(STATES)), usize::MAX, 5);
-    let steps = whole.depth;
-    let measure = |(flag, slice): (String, Slice)| {
-        let smaller = count(slice, whole.unique, steps, 1);
-        let factor = whole.unique as f64 / smaller.unique as f64;
-        (!smaller.stopped && factor >= 1.05).then_some(SmallerBound { flag, factor, steps })
+        count(check.slice, STATES.min(watch.limits.states.unwrap_or(STATES)), usize::MAX, 10);
+    let (steps, present) = (whole.depth, ClusterSettings::all_of(&check.slice));
+    let less = |(name, least): (&'static str, u64)| -> Option<Change> {
+        let number = match present.get(name)? {
+            "any" => least,
+            number => number.parse::<u64>().ok()?.checked_sub(1).filter(|it| *it >= least)?,
+        };
+        Some((name, number.to_string()))
     };
-    let mut bounds: Vec<_> = smaller_clusters(check).into_iter().filter_map(measure).collect();
-    bounds.sort_by(|a, b| b.factor.total_cmp(&a.factor));
-    bounds.truncate(3);
+    let measure = |change: Change| {
+        let slice = changed(&check.settings, std::slice::from_ref(&change))?;
+        let smaller = count(slice, whole.unique, steps, 3);
+        let factor = whole.unique as f64 / smaller.unique as f64;
+        let bound = SmallerBound { flag: flag(&change), factor, steps };
+        (!smaller.stopped && factor >= 1.05).then_some((bound, slice))
+    };
+    let mut bounds: Vec<_> = COUNTS.into_iter().filter_map(less).filter_map(measure).collect();
+    bounds.sort_by(|(a, _), (b, _)| b.factor.total_cmp(&a.factor));
     bounds
 }
 
-/// The clusters with one smaller bound, each with the flag that sets it.
-fn smaller_clusters(check: &Prepared) -> Vec<(String, Slice)> {
-    let present = ClusterSettings::all_of(&check.slice);
-    let less = |name| match present.get(name)? {
-        "any" => Some((name, "1".to_owned())),
-        number => Some((name, number.parse::<u64>().ok()?.checked_sub(1)?.to_string())),
+/// Whether the other cluster has the unsafe settings of the check, and all that is `known` to happen in it.
+fn keeps_question(
+    check: &Prepared,
+    known: &Coverage,
+    other: Slice,
+    has_time: &dyn Fn() -> bool,
+) -> bool {
+    let unsafe_in = |slice: &Slice| {
+        hazards(slice, &check.guards.apart().sized(slice.quorums)).map(|it| it.is_some())
     };
-    let without = FEATURES.into_iter().filter(|(name, off)| present.get(name) != Some(off));
-    let without = without.map(|(name, off)| (name, off.to_owned()));
-    let cluster = |(name, value): (&'static str, String)| {
-        let mut settings = check.settings.clone();
-        settings.put(name, &value);
-        let flag =
-            if value == "false" { format!("--no-{name}") } else { format!("--{name} {value}") };
-        Some((flag, settings.slice().ok()?))
+    let is_event = |it: &&RunEvent| !matches!(it.asked, Asked::By(_));
+    let events =
+        EVENTS.iter().filter(is_event).filter(|it| (it.concerns)(&check.slice) && it.is_in(known));
+    let (events, claims) = (Vec::from_iter(events), risked(&check.slice, known));
+    let has_all = |seen: &Coverage| {
+        let at_stake = risked(&other, seen);
+        events.iter().all(|it| it.is_in(seen))
+            && claims.iter().all(|it| at_stake.contains(it))
+            && (seen.has_difference() || !known.has_difference())
     };
-    COUNTS.into_iter().filter_map(less).chain(without).filter_map(cluster).collect()
+    // A mutant that the probe has not seen at work may need just what the other cluster lacks.
+    let knows_rules = check.guards.repaired().is_none() || known.has_difference();
+    let guards = check.guards.apart().sized(other.quorums);
+    knows_rules
+        && unsafe_in(&other) == unsafe_in(&check.slice)
+        && has_all(&probe(other, &guards, &|seen| has_all(seen) || !has_time()))
 }

@@ -1,10 +1,12 @@
 //! Searches all states of a user's cluster, up to the first violation or a limit.
 
-use super::advice;
+use super::advice::Advice;
 use super::limits::LimitWatch;
-use super::outcome::{CheckOutcome, Ending, FoundViolation};
+use super::outcome::{CheckOutcome, Ending};
 use super::prepared::Prepared;
+use super::violation::FoundViolation;
 use crate::search::breadth_first::{Search, SearchResult};
+use crate::search::interrupt::interrupted;
 use crate::search::progress::SearchProgress;
 use crate::search::resources::{Resources, SearchError};
 use crate::search::shortest::plain_trace;
@@ -50,6 +52,7 @@ fn search_in(
     }
     drop(model);
     let limit = match found.error {
+        None if interrupted().is_some() => interrupted().unwrap_or_default(),
         Some(SearchError::Memory(_)) => "memory",
         Some(SearchError::Disk(_)) => "disk",
         Some(SearchError::Worker(_) | SearchError::Refused(_)) => "workers",
@@ -68,8 +71,7 @@ fn search_in(
     outcome.continue_from(found.continued);
     outcome.error = found.error.clone();
     if let Ending::Limit("memory" | "time" | "states") = ending {
-        outcome.growth = found.growth();
-        outcome.advice = advice::smaller_bounds(check, watch);
+        outcome.advice = Advice::after(check, watch, (&found, limit));
     }
     outcome
 }

@@ -5,6 +5,7 @@ use std::io::{Write, stderr};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use crate::search::interrupt::interrupted;
 use crate::search::progress::{SearchProgress, resident_memory};
 use crate::search::resources::Resources;
 
@@ -67,6 +68,7 @@ impl LimitWatch<'_> {
         if self.limits.time.is_some_and(|limit| self.start.elapsed() > limit) {
             self.reached.set(Some("time"));
         }
+        self.reached.set(interrupted().or(self.reached.get()));
         self.reached.get().is_none()
     }
 

@@ -4,13 +4,22 @@
 
 mod actors;
 mod advice;
+mod answers;
+mod events;
 mod exhaustive;
 mod invariant;
 mod limits;
 mod outcome;
 mod prepared;
+mod probe;
+mod remedy;
+pub mod review;
 pub mod saved;
+mod sequel;
 mod simulation;
+mod violation;
+mod warnings;
+mod weights;
 
 use std::fmt;
 use std::sync::Arc;
@@ -26,7 +35,9 @@ pub use self::actors::ClusterActors;
 pub use self::invariant::ModelState;
 use self::invariant::OwnInvariant;
 use self::limits::SearchLimits;
-pub use self::outcome::{CheckOutcome, Ending, FoundViolation};
+pub use self::outcome::{CheckOutcome, Ending};
+use self::prepared::Prepared;
+pub use self::violation::FoundViolation;
 use crate::search::progress::SearchProgress;
 use crate::search::resources::Resources;
 use crate::slices::custom::{ClusterSettings, SettingError};
@@ -189,8 +200,11 @@ impl ClusterCheck {
     /// # Panics
     /// If one of your invariants or rules panics.
     pub fn run(&self) -> Result<CheckOutcome, SettingError> {
-        let start = Instant::now();
-        Ok(exhaustive::search(&self.prepare()?, &self.limits.watch(start)))
+        Ok(self.concluded(&self.prepare()?, &ClusterCheck::search))
+    }
+
+    fn search(&self, check: &Prepared) -> CheckOutcome {
+        exhaustive::search(check, &self.limits.watch(Instant::now()))
     }
 
     /// Makes this many random runs, and shortens the first one that ends in a violation. The same
@@ -205,8 +219,9 @@ impl ClusterCheck {
         if runs == 0 {
             return Err(SettingError::new("runs", "0 runs check nothing: give 1 or more"));
         }
-        let start = Instant::now();
-        Ok(simulation::simulate(&self.prepare()?, &self.limits.watch(start), runs, seed))
+        Ok(self.concluded(&self.prepare()?, &|it, check| {
+            simulation::simulate(check, &it.limits.watch(Instant::now()), runs, seed)
+        }))
     }
 
     /// The cluster as Stateright actors, for Stateright's own checker and Explorer. The limits of this

@@ -1,21 +1,18 @@
 //! The result of checking a user's cluster, and how it prints.
 
 use std::fmt;
-use std::io;
-use std::path::Path;
 
-use quorate_spec::property::{Claim, ClaimSet};
+use quorate_spec::property::ClaimSet;
 use quorate_testbed::server::narrate::{counted, grouped, joined};
 
-use super::advice::SmallerBound;
+use super::advice::{Advice, SmallerBound};
 use super::limits::LimitWatch;
-use super::prepared::{Broken, Prepared};
-use super::saved::SavedRun;
-use crate::search::narrate;
+use super::prepared::Prepared;
+use super::remedy::Shortfall;
+use super::review::Review;
+use super::violation::FoundViolation;
+use crate::search::interrupt::SIGNAL;
 use crate::search::resources::SearchError;
-use crate::search::shortest::Trace;
-use crate::slices::custom::quorums;
-use crate::state_space::model::SliceModel;
 use crate::state_space::slice::Slice;
 
 /// How a check has ended.
@@ -28,41 +25,33 @@ pub enum Ending {
     /// Every requested random run was made.
     Simulated,
     /// The check has reached its limit of `time`, `memory` or `states`. Or its `disk` or one of its
-    /// `workers` has failed.
+    /// `workers` has failed, or a `signal` has stopped it.
     Limit(&'static str),
     /// A claim or an invariant is false.
     Violated,
 }
 
-/// What a check has found. It prints the cluster, the reductions, the verdict and any trace.
+/// What a check has found. It prints the cluster, the reductions and the verdict. Then it prints the trace of
+/// a violation, or else what happened and what never did.
 #[must_use = "a check that nobody looks at cannot fail: call `assert_holds`"]
 pub struct CheckOutcome {
     slice: Slice,
-    ending: Ending,
-    violation: Option<FoundViolation>,
+    pub(super) ending: Ending,
+    pub(super) violation: Option<FoundViolation>,
     states: u64,
     seconds: f64,
     invariants: usize,
     /// The user's rules that made a difference. `None` without such rules.
     changed_rules: Option<Vec<&'static str>>,
     about_majorities: ClaimSet,
-    disjoint: Option<String>,
+    /// `None` after a violation.
+    pub(super) review: Option<Review>,
     continued: Option<(usize, f64)>,
     pub(super) error: Option<SearchError>,
     pub(super) checked_steps: Option<usize>,
-    pub(super) growth: Option<f64>,
-    pub(super) advice: Vec<SmallerBound>,
+    pub(super) advice: Advice,
     /// The number of runs, the seed, and the length of the failing run or the limit of all runs.
     pub(super) simulation: Option<(u64, u64, usize)>,
-}
-
-/// A run that ends with a false claim or invariant. It prints as numbered sentences.
-pub struct FoundViolation {
-    name: String,
-    claim: Option<Claim>,
-    text: String,
-    route: Vec<usize>,
-    saved: SavedRun,
 }
 
 impl CheckOutcome {
@@ -74,21 +63,28 @@ impl CheckOutcome {
         (states, watch): (usize, &LimitWatch<'_>),
     ) -> CheckOutcome {
         let changed = check.changed.lock().expect("no thread panics here").clone();
+        let (seconds, Prepared { settings, guards, .. }) =
+            (watch.start.elapsed().as_secs_f64(), check);
+        let review = violation.is_none().then(|| {
+            Review::of_cluster(
+                &Shortfall { settings, slice: &slice, guards, ending },
+                states as u64,
+            )
+        });
         CheckOutcome {
             slice,
             ending,
             violation,
             states: states as u64,
-            seconds: watch.start.elapsed().as_secs_f64(),
+            seconds,
             invariants: check.invariants.len(),
             changed_rules: check.rules.as_ref().map(|_| changed.iter().copied().collect()),
             about_majorities: check.claims_about_majorities(),
-            disjoint: quorums::disjoint(&slice, &check.guards.silent()),
+            review,
             continued: None,
             error: None,
             checked_steps: None,
-            growth: None,
-            advice: Vec::new(),
+            advice: Advice::default(),
             simulation: None,
         }
     }
@@ -133,6 +129,28 @@ impl CheckOutcome {
         self.changed_rules.as_deref().unwrap_or_default()
     }
 
+    /// A warning for each thing that the check was asked for, and that never happened: a lease that met no
+    /// rival leader, for example, or a rule of yours that changed no step. Most name a setting that helps.
+    #[must_use]
+    pub fn warnings(&self) -> Vec<&str> {
+        self.review.iter().flat_map(|it| &it.warnings).map(|it| it.text.as_str()).collect()
+    }
+
+    /// Passes if the check has reached no limit, and has neither a violation nor [a warning](CheckOutcome::warnings).
+    /// It accepts a simulation and a limit of steps. Add [`CheckOutcome::assert_holds`] to demand every state.
+    ///
+    /// # Panics
+    /// As [`CheckOutcome::assert_no_violation`], and also after a warning or a limit.
+    #[track_caller]
+    pub fn assert_no_warning(&self) {
+        self.assert_no_violation();
+        assert!(!matches!(self.ending, Ending::Limit(_)), "the check is incomplete\n{self}");
+        assert!(
+            self.warnings().is_empty(),
+            "the check has not tested all that it was asked\n{self}"
+        );
+    }
+
     /// Passes only if [`CheckOutcome::holds`].
     ///
     /// # Panics
@@ -171,7 +189,14 @@ impl CheckOutcome {
     #[doc(hidden)]
     #[must_use]
     pub fn details(&self) -> (&Slice, Ending, f64, &[SmallerBound]) {
-        (&self.slice, self.ending, self.seconds, &self.advice)
+        (&self.slice, self.ending, self.seconds, &self.advice.bounds)
+    }
+
+    /// What happened, unless there is a violation, and the advice that is no smaller bound.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn review(&self) -> (Option<&Review>, &[String]) {
+        (self.review.as_ref(), &self.advice.sentences)
     }
 
     /// Why the search could not go on.
@@ -203,10 +228,11 @@ impl CheckOutcome {
     fn describe(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let plain = Slice { symmetric: false, reduced: false, forgets: false, ..self.slice };
         writeln!(f, "Cluster: {}", plain.bounds())?;
-        let invariants = (self.invariants > 0).then(|| counted(self.invariants, "invariant"));
-        let checked =
-            [counted(self.slice.claims.iter().count(), "claim")].into_iter().chain(invariants);
-        writeln!(f, "Checked: {}", joined(checked, " and "))?;
+        if let Some(review) = &self.review {
+            let invariants = (self.invariants > 0).then(|| counted(self.invariants, "invariant"));
+            let checked = [counted(review.at_stake.len(), "claim")].into_iter().chain(invariants);
+            writeln!(f, "Checked: {}", joined(checked, " and "))?;
+        }
         if let Some(rules) = &self.changed_rules {
             let names = if rules.is_empty() { "none".to_owned() } else { rules.join(", ") };
             writeln!(f, "Your rules that answered differently: {names}")?;
@@ -234,6 +260,7 @@ impl CheckOutcome {
         };
         let stop = match (self.ending, &self.error) {
             (Ending::Limit("disk" | "workers"), Some(error)) => format!(", then {error}"),
+            (Ending::Limit(SIGNAL), _) => ", then Ctrl-C or a signal stopped the check".to_owned(),
             (Ending::Limit(limit), _) => format!(", stopped at the limit of {limit}"),
             _ => String::new(),
         };
@@ -260,121 +287,24 @@ impl CheckOutcome {
             (None, None) => format!("INCOMPLETE: {within}{stop}"),
         }
     }
-
-    fn advise(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        if let Some(growth) = self.growth {
-            write!(f, "\n\nThe last step multiplied the new states by {growth:.1}.")?;
-        }
-        if let Some(SmallerBound { steps, .. }) = self.advice.first() {
-            write!(f, "\nThese bounds save the most states within {}:", counted(steps, "step"))?;
-        }
-        for SmallerBound { flag, factor, .. } in &self.advice {
-            write!(f, "\n  {flag:<20} {factor:.1} times fewer")?;
-        }
-        if !self.slice.led && self.slice.established.is_none() {
-            write!(
-                f,
-                "\n--led skips the first election, so the same number of steps reaches further."
-            )?;
-        }
-        write!(f, "\n--simulate tries longer runs of the same cluster at random.")
-    }
 }
 
 impl fmt::Display for CheckOutcome {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         self.describe(f)?;
-        let states = counted(grouped(self.states), "state");
-        write!(f, "\n{}\n{states} in {:.1} s", self.verdict(), self.seconds)?;
-        if let Some(violation) = &self.violation {
-            return write!(f, "\n\n{violation}");
-        }
-        if let Some(disjoint) = &self.disjoint {
-            write!(f, "\n\nWarning: {disjoint}. A larger check may show the harm.")?;
-        }
-        match (self.ending, self.simulation) {
-            (Ending::Limit("memory" | "time" | "states"), None) => self.advise(f),
-            _ => Ok(()),
-        }
+        write!(f, "\n{}", self.verdict())?;
+        self.review
+            .iter()
+            .flat_map(Review::warning_lines)
+            .try_for_each(|it| write!(f, "\n{it}"))?;
+        write!(f, "\n{} in {:.1} s", counted(grouped(self.states), "state"), self.seconds)?;
+        self.violation.iter().try_for_each(|violation| write!(f, "\n\n{violation}"))?;
+        self.review.iter().try_for_each(|review| write!(f, "\n\n{review}"))?;
+        if self.advice.sentences.is_empty() { Ok(()) } else { write!(f, "\n{}", self.advice) }
     }
 }
 
 impl fmt::Debug for CheckOutcome {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        fmt::Display::fmt(self, f)
-    }
-}
-
-impl FoundViolation {
-    pub(super) fn new(
-        check: &Prepared,
-        model: &SliceModel,
-        broken: Broken,
-        trace: Trace,
-    ) -> FoundViolation {
-        let (name, claim, text) = match broken {
-            Broken::Claim(claim) => {
-                let (sentence, steps) =
-                    (claim.entry().sentence, narrate::trace(model, &trace, claim));
-                (claim.name().to_owned(), Some(claim), format!("{claim}: {sentence}\n{steps}"))
-            }
-            Broken::Invariant(at) => {
-                let name = &check.invariants[at].name;
-                (name.clone(), None, narrate::invariant(model, &trace, name))
-            }
-        };
-        let route = trace.route(&model.plain_initials(), |it| model.plain_steps(it));
-        let route = route.expect("a trace consists of the model's steps");
-        let saved = SavedRun::of(check, &trace, claim.is_none().then(|| name.clone()));
-        FoundViolation { name, claim, text, route, saved }
-    }
-
-    fn title(&self) -> String {
-        self.claim.map_or_else(|| format!("the invariant {:?}", self.name), |it| it.to_string())
-    }
-
-    /// The name of the false claim or invariant.
-    #[must_use]
-    pub fn name(&self) -> &str {
-        &self.name
-    }
-
-    /// The false claim. `None` if one of your invariants is false.
-    #[must_use]
-    pub fn claim(&self) -> Option<Claim> {
-        self.claim
-    }
-
-    /// The number of steps in the run.
-    #[must_use]
-    pub fn steps(&self) -> usize {
-        self.route.len() - 1
-    }
-
-    /// Writes the run to a file that `quorate-model explore --trace FILE` opens. The file includes what
-    /// your rules answered, so that program does not need them.
-    ///
-    /// # Errors
-    /// If the file cannot be written.
-    pub fn save(&self, path: impl AsRef<Path>) -> io::Result<()> {
-        std::fs::write(path, self.saved.to_string())
-    }
-
-    /// The run as the numbers of `explore --steps`.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn route(&self) -> &[usize] {
-        &self.route
-    }
-}
-
-impl fmt::Display for FoundViolation {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.text)
-    }
-}
-
-impl fmt::Debug for FoundViolation {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         fmt::Display::fmt(self, f)
     }

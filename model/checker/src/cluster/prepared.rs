@@ -55,7 +55,7 @@ impl ClusterCheck {
         let changed = ChangedRules::default();
         let own = self.rules.clone().map(|rules| OwnRules::Live(rules, changed.clone()));
         let guards = own.map_or_else(|| Guards::of(self.mutation), Guards::own);
-        let probed = guards.silent();
+        let probed = guards.apart();
         self.check_rules(&slice, &probed)?;
         let own_quorums = self.rules.is_some() && !quorums::are_majorities(&slice, &probed);
         if own_quorums && settings.get("only").is_none() {
@@ -127,10 +127,8 @@ impl Prepared {
     /// The first invariant that is false in this state, or else the first claim.
     pub(super) fn broken(&self, model: &SliceModel, state: &State) -> Option<Broken> {
         let invariant = self.invariants.iter().position(|it| !it.holds_in(model, state));
-        let claim = || {
-            let claims = (!self.slice.claims.is_empty()).then(|| model.false_claims(state))?;
-            claims.iter().next().map(Broken::Claim)
-        };
+        // Even without claims, the verdict records the witnesses of the state.
+        let claim = || model.false_claims(state).iter().next().map(Broken::Claim);
         invariant.map(Broken::Invariant).or_else(claim)
     }
 

@@ -1,22 +1,22 @@
 //! Makes seeded random runs of a cluster, and shortens a run that ends in a violation.
 //!
-//! A run takes the same steps as the exhaustive search. Each run draws its own weights for the kinds of
-//! steps, so that some runs are calm and others full of faults.
+//! A run takes the same steps as the exhaustive search.
 
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering::Relaxed};
 use std::thread;
 use std::time::Instant;
 
 use quorate_testbed::draws::Draws;
-use quorate_testbed::rules::coverage::ACTION_KINDS;
 use stateright::Model;
 
 use super::limits::LimitWatch;
-use super::outcome::{CheckOutcome, Ending, FoundViolation};
+use super::outcome::{CheckOutcome, Ending};
 use super::prepared::{Broken, Prepared};
+use super::violation::FoundViolation;
+use super::weights::StepWeights;
 use crate::search::progress::SearchProgress;
 use crate::search::shortest::Trace;
-use crate::state_space::action::{Action, Fates};
+use crate::state_space::action::Action;
 use crate::state_space::model::SliceModel;
 use crate::state_space::slice::Slice;
 use crate::state_space::state::State;
@@ -27,13 +27,12 @@ const STEPS: usize = 100;
 /// A longer trace is not shortened by pairs of steps, which takes cubic time.
 const PAIRS: usize = 40;
 
-/// Each kind of step has two classes: its messages all arrive, or not.
-const CLASSES: usize = 2 * ACTION_KINDS.len();
-
 /// The runs of a simulation, which its threads share.
 struct RandomRuns<'a> {
     check: &'a Prepared,
     model: SliceModel,
+    /// Lists the possible actions. That computes steps which no run takes, so it has a coverage of its own.
+    options: SliceModel,
     initial: Vec<State>,
     seed: u64,
     steps: usize,
@@ -69,6 +68,7 @@ pub(super) fn simulate(
             .limits
             .time
             .and_then(|time| watch.start.checked_add(time)?.checked_add(time)),
+        options: SliceModel::new(check.slice, check.guards.apart()),
         check,
         model,
         seed,
@@ -147,8 +147,8 @@ impl RandomRuns<'_> {
                 return None;
             }
             let goes_on = trace.steps.len() < self.steps;
-            let Some(step) = goes_on.then(|| self.random_step(trace.end(), &mut weights)).flatten()
-            else {
+            let step = || weights.step(&self.model, trace.end(), self.enabled(trace.end()));
+            let Some(step) = goes_on.then(step).flatten() else {
                 self.finished.fetch_add(1, Relaxed);
                 return None;
             };
@@ -156,21 +156,9 @@ impl RandomRuns<'_> {
         }
     }
 
-    /// A step that changes something, if there is one.
-    fn random_step(&self, state: &State, weights: &mut StepWeights) -> Option<(Action, State)> {
-        let mut actions = self.enabled(state);
-        while !actions.is_empty() {
-            let action = actions.swap_remove(weights.choose(&actions));
-            if let Some(next) = self.after(state, action) {
-                return Some((action, next));
-            }
-        }
-        None
-    }
-
     fn enabled(&self, state: &State) -> Vec<Action> {
         let mut actions = Vec::new();
-        self.model.actions(state, &mut actions);
+        self.options.actions(state, &mut actions);
         actions
     }
 
@@ -231,53 +219,5 @@ impl RandomRuns<'_> {
             }
         }
         None
-    }
-}
-
-/// How likely each step is in one run.
-struct StepWeights {
-    draws: Draws,
-    /// A factor for each class of steps.
-    factors: [u64; CLASSES],
-    /// A bit for each server. Messages between the two sides are rare, until the sides change.
-    sides: u64,
-}
-
-impl StepWeights {
-    fn new(mut draws: Draws) -> StepWeights {
-        let factors = std::array::from_fn(|_| 1 << (2 * draws.below(3)));
-        StepWeights { draws, factors, sides: 0 }
-    }
-
-    /// The position of a random action. A class with many actions is not more likely for that reason.
-    fn choose(&mut self, actions: &[Action]) -> usize {
-        if self.draws.below(16) == 0 {
-            self.sides = self.draws.draw() * self.draws.below(2);
-        }
-        let class = |it: &Action| 2 * it.kind() + usize::from(it.fates() != Fates::ON_THEIR_WAY);
-        let mut sizes = [0; CLASSES];
-        actions.iter().for_each(|action| sizes[class(action)] += 1);
-        let weight = |it: &Action| 1 + self.weight(it) * self.factors[class(it)] / sizes[class(it)];
-        let weights: Vec<u64> = actions.iter().map(weight).collect();
-        let mut drawn = self.draws.below(weights.iter().sum());
-        let is_drawn = |weight: &u64| drawn.checked_sub(*weight).map(|rest| drawn = rest).is_none();
-        weights.iter().position(is_drawn).expect("the number is below the sum")
-    }
-
-    /// Most steps deliver a message or finish a write: a violation needs a cluster that works.
-    fn weight(&self, action: &Action) -> u64 {
-        let link = |from: u64, to: u64| {
-            if (self.sides >> from ^ self.sides >> to) & 1 == 1 { 1 } else { 32 }
-        };
-        let weight = match action {
-            Action::Exchange(from, to, ..) => 32 * link(from.0, to.0),
-            Action::Deliver(envelope, _) => 12 * link(envelope.from.0, envelope.to.0),
-            Action::Report(..) => 512,
-            Action::Advance(_) | Action::AdvanceAll | Action::Lapse(_) => 256,
-            Action::Park(..) | Action::Timeout(..) => 96,
-            Action::Crash(..) | Action::Lose(..) | Action::Wipe(_) => 24,
-            _ => 64,
-        };
-        weight * if action.fates() == Fates::ON_THEIR_WAY { 256 } else { 48 }
     }
 }

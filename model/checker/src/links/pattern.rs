@@ -177,7 +177,7 @@ pub const PATTERNS: &[Pattern] = &[
     },
     Pattern {
         name: "constrained-election",
-        about: "the same, n1 that led is cut off, and n0 lacks an entry that all others have: known not to be live in Raft (Omni-Paxos: constrained election)",
+        about: "five servers, of which the leader n1 is cut off and the others are linked to n0 alone, which lacks an entry: known not to be live in Raft (Omni-Paxos: constrained election)",
         servers: 5,
         cuts: CONSTRAINED,
         histories: Histories::Given(&[PastEvent::Campaign {
@@ -199,7 +199,7 @@ pub const PATTERNS: &[Pattern] = &[
     },
     Pattern {
         name: "chained-constrained",
-        about: "the same chain, and n0 restarted with an entry that nobody else has: not live, for whoever reaches a quorum lacks an entry of a neighbour",
+        about: "five servers in a chain, and n0 restarted with an entry that nobody else has: not live, because each server that reaches a quorum lacks an entry of a neighbour",
         servers: 5,
         cuts: CHAIN,
         histories: Histories::Given(LONE_ENTRY),

@@ -15,6 +15,7 @@ use super::random;
 use super::run::OneServerRun;
 use super::state::{Model, State};
 use super::witness::Witnesses;
+use crate::search::interrupt::interrupted;
 use crate::server::fingerprint::Fingerprint;
 
 /// What a search looks for, and when it gives up.
@@ -92,7 +93,7 @@ impl OneServerResult {
     /// Notes whether a limit is reached.
     pub(super) fn gives_up(&mut self, limits: &Limits, begun: Instant) -> bool {
         let is_late = self.steps >= limits.steps || begun.elapsed() >= limits.time;
-        self.is_incomplete = is_late || self.has_outgrown();
+        self.is_incomplete = is_late || self.has_outgrown() || interrupted().is_some();
         self.is_incomplete
     }
 }

@@ -8,6 +8,7 @@ use quorate_testbed::rules::mutants::Mutation;
 
 use crate::search::breadth_first::{Search, SearchResult};
 use crate::search::exhaust::exhaust;
+use crate::search::interrupt::interrupted;
 use crate::search::progress::{SearchProgress, peak_memory};
 use crate::search::resources::Resources;
 pub use crate::search::result::{ClaimViolation, SliceResult, Verdict, not_covered};
@@ -28,6 +29,13 @@ pub struct CheckOptions<'a> {
     pub stateright: bool,
     /// Called several times a second.
     pub progress: &'a dyn Fn(&SearchProgress),
+}
+
+impl CheckOptions<'_> {
+    /// Whether a run that began at `start` has time left, and is not interrupted.
+    pub(crate) fn goes_on(&self, start: Instant) -> bool {
+        interrupted().is_none() && self.time_limit.is_none_or(|limit| start.elapsed() <= limit)
+    }
 }
 
 /// Checks a slice of the sound specification.
@@ -104,7 +112,7 @@ fn search(
     };
     let goes_on = |now: &SearchResult| {
         (watch.progress)(&SearchProgress::of_search(now, start));
-        watch.time_limit.is_none_or(|limit| start.elapsed() <= limit)
+        watch.goes_on(start)
     };
     let search = Search {
         threads: watch.threads,

@@ -70,7 +70,7 @@ where
         (watch.progress)(&SearchProgress::of_states(checker.unique_state_count(), start));
         error = error
             .or(memory.filter(|limit| resident_memory() > Some(*limit)).map(SearchError::Memory));
-        if error.is_some() || watch.time_limit.is_some_and(|limit| start.elapsed() > limit) {
+        if error.is_some() || !watch.goes_on(start) {
             slice(checker.model()).stop();
         }
     }

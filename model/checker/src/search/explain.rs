@@ -1,11 +1,13 @@
 //! Lists the messages that servers send in an action, to explain a trace.
 
+use quorate_spec::property::history::Event;
 use quorate_spec::{Envelope, NodeId};
 
 use crate::server::Operation;
 use crate::server::intern::Interned;
 use crate::state_space::action::{Action, Fate};
 use crate::state_space::model::SliceModel;
+use crate::state_space::outcomes::Aftermath;
 use crate::state_space::state::State;
 
 /// The messages that servers send in an action.
@@ -17,6 +19,8 @@ pub struct ActionMessages {
     pub request: Option<Interned<Envelope>>,
     /// The messages that the acting server sends, each with its fate. Then the lost answers to them.
     pub sent: Vec<(Interned<Envelope>, Fate)>,
+    /// The answers that clients get to their reads.
+    pub reads: Vec<Event>,
 }
 
 impl SliceModel {
@@ -38,17 +42,17 @@ impl SliceModel {
         };
         let acts = match action {
             Action::Wipe(id) | Action::Park(id, ..) | Action::Lose(id, ..) => {
-                return ActionMessages { actor: Some(id), request, sent: Vec::new() };
+                return ActionMessages { actor: Some(id), request, ..ActionMessages::default() };
             }
             Action::Exchange(_, to, ..) => request.map(|it| (to, Operation::Receive(it))),
             _ => self.operation(state, action),
         };
         let Some((id, operation)) = acts else { return ActionMessages::default() };
         let outcome = self.act(state, id, operation);
-        let lost = self.put(&mut during, id, outcome, action.fates());
+        let Aftermath { lost, reads } = self.put(&mut during, id, outcome, action.fates());
         let fated = |(position, envelope)| (envelope, action.fates().of(position));
         let sent = outcome.sent.iter().copied().enumerate().map(fated);
         let sent = sent.chain(lost.into_iter().map(|answer| (answer, Fate::Lost))).collect();
-        ActionMessages { actor: Some(id), request, sent }
+        ActionMessages { actor: Some(id), request, sent, reads }
     }
 }

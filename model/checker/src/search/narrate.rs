@@ -2,10 +2,11 @@
 
 use std::fmt::Write;
 
+use quorate_spec::property::history::Event;
 use quorate_spec::property::{Claim, ClaimSet};
-use quorate_spec::{Envelope, NodeId};
-use quorate_testbed::server::Server;
-use quorate_testbed::server::narrate::{changes, sending};
+use quorate_spec::{Envelope, Node, NodeId};
+use quorate_testbed::server::narrate::{changes, counted, joined, sending};
+use quorate_testbed::server::{PRESENT, Server};
 
 use crate::search::shortest::Trace;
 use crate::server::intern::Interned;
@@ -20,15 +21,22 @@ use crate::state_space::state::State;
 pub fn step(model: &SliceModel, before: &State, action: Action, after: &State) -> String {
     let explained = model.explain(before, action);
     let leads = |id: NodeId| before.server(id).node.is_leader();
+    let changes_of = |id: NodeId| changes_at(model, (before, after), id);
     let mut clauses = vec![match action {
-        Action::Timeout(id, _) if leads(id) => {
+        Action::Timeout(id, _) if leads(id) && model.slice.election.check_quorum => {
             format!("no quorum has answered n{id} for an election timeout")
+        }
+        Action::Tick(id, _) if transfer(&before.server(id).node).is_some() => {
+            format!("n{id} checks its timers")
+        }
+        Action::Lapse(id) if model.slice.clocks.is_some() => {
+            format!("n{id}'s timers end early, as its clock allows")
         }
         _ => opening(model, &action, explained.request.as_deref()),
     }];
     let first = explained.actor;
     if let Some(id) = first {
-        clauses.extend(changes_of(before, after, id));
+        clauses.extend(changes_of(id));
     }
     let at_once = model.slice.delivers_at_once();
     for (envelope, fate) in &explained.sent {
@@ -42,9 +50,10 @@ pub fn step(model: &SliceModel, before: &State, action: Action, after: &State) -
     }
     for server in &before.servers {
         if Some(server.node.id()) != first {
-            clauses.extend(changes_of(before, after, server.node.id()));
+            clauses.extend(changes_of(server.node.id()));
         }
     }
+    clauses.extend(explained.reads.iter().filter_map(answer));
     clauses.join("; ")
 }
 
@@ -58,26 +67,84 @@ fn opening(model: &SliceModel, action: &Action, request: Option<&Envelope>) -> S
     }
 }
 
-fn changes_of(before: &State, after: &State, id: NodeId) -> Vec<String> {
-    changes(&before.server(id).node, &after.server(id).node)
+/// The changes at a server, with those of its transfer and its lease.
+fn changes_at(model: &SliceModel, (before, after): (&State, &State), id: NodeId) -> Vec<String> {
+    let (was, is) = (&before.server(id).node, &after.server(id).node);
+    let mut clauses = changes(was, is);
+    if !is.is_leader() {
+        return clauses;
+    }
+    if let (Some(to), None) = (transfer(was), transfer(is)) {
+        clauses.push(format!("n{id} gives up the transfer to n{to}"));
+    }
+    let has_lease = |node| model.silent.protocol.read_view(node).lease_read(PRESENT).is_ok();
+    match (has_lease(was), has_lease(is)) {
+        (false, true) => clauses.push(format!("n{id} now holds a lease")),
+        (true, false) => clauses.push(format!("n{id}'s lease ends")),
+        (false, false) | (true, true) => {}
+    }
+    clauses
 }
 
-/// A line for each step of the trace, numbered from `first`.
+/// The target of the server's transfer of leadership.
+fn transfer(node: &Node) -> Option<NodeId> {
+    node.leadership()?.transfer.map(|it| it.to)
+}
+
+fn answer(event: &Event) -> Option<String> {
+    let Event::ReadAnswered { server, token, index } = event else { return None };
+    Some(match index {
+        Some(index) => format!("n{server} serves read {token} at entry {index}"),
+        None => format!("read {token} fails at n{server}"),
+    })
+}
+
+/// A line for each step of the trace, numbered from `first`. Ticks in a row share a line.
 #[must_use]
 pub fn steps(model: &SliceModel, trace: &Trace, first: usize) -> String {
-    let (mut text, mut before) = (String::new(), &trace.initial);
-    for ((action, after), number) in trace.steps.iter().zip(first..) {
-        text += &format!("{number:>4}. {}\n", step(model, before, *action, after));
-        before = after;
+    let is_tick =
+        |(action, _): &(Action, State)| matches!(action, Action::Advance(_) | Action::AdvanceAll);
+    let (mut text, mut before, mut number) = (String::new(), &trace.initial, first);
+    for run in trace.steps.chunk_by(|a, b| is_tick(a) && is_tick(b)) {
+        let (action, after) = &run[run.len() - 1];
+        text += &match run.len() {
+            1 => format!("{number:>4}. {}\n", step(model, before, *action, after)),
+            count => {
+                let numbers = format!("{number}-{}", number + count - 1);
+                let changes = model.ids().flat_map(|id| changes_at(model, (before, after), id));
+                let clauses = [ticks(model, run)].into_iter().chain(changes);
+                format!("{numbers:>4}. {}\n", joined(clauses, "; "))
+            }
+        };
+        (before, number) = (after, number + run.len());
     }
     text
+}
+
+fn ticks(model: &SliceModel, run: &[(Action, State)]) -> String {
+    let of = |id: NodeId| {
+        let count = run.iter().filter(|(action, _)| *action == Action::Advance(id)).count();
+        (count > 0).then(|| format!("n{id}'s by {}", counted(count, "tick")))
+    };
+    match joined(model.ids().filter_map(of), ", ") {
+        own if own.is_empty() => format!("{} pass", counted(run.len(), "tick")),
+        own => format!("the clocks advance: {own}"),
+    }
+}
+
+/// Says what has happened before the first step, if anything.
+fn prelude(model: &SliceModel) -> &'static str {
+    match model.slice.led || model.slice.established.is_some() {
+        true => "      n0 has won term 1, and has sent its first entry to the other servers\n",
+        false => "",
+    }
 }
 
 /// The whole trace: numbered sentences, a table of the last state, and a sentence about the claims
 /// that fail there.
 #[must_use]
 pub fn trace(model: &SliceModel, trace: &Trace, claim: Claim) -> String {
-    let (mut text, before) = (steps(model, trace, 1), trace.end());
+    let (mut text, before) = (prelude(model).to_owned() + &steps(model, trace, 1), trace.end());
     // Writing into a String cannot fail.
     let _ = write!(text, "\n{}", table(before));
     let committed = before.history.last_committed();
@@ -86,7 +153,8 @@ pub fn trace(model: &SliceModel, trace: &Trace, claim: Claim) -> String {
         let behind = if index < committed { behind } else { String::new() };
         let _ = writeln!(text, "   n{id} holds a lease: it serves reads at {index}{behind}");
     }
-    for sentence in neglected(model, before, claim) {
+    for sentence in neglected(model, before, claim).into_iter().chain(model.missing(before, claim))
+    {
         let _ = writeln!(text, "   {sentence}");
     }
     let also = model.false_claims(before).without(claim);
@@ -99,7 +167,7 @@ pub fn trace(model: &SliceModel, trace: &Trace, claim: Claim) -> String {
 pub fn invariant(model: &SliceModel, trace: &Trace, name: &str) -> String {
     let (name, also) = (format!("the invariant {name:?}"), model.false_claims(trace.end()));
     let ending = ending(trace.steps.len(), &name, also);
-    format!("{}\n{}\n{ending}", steps(model, trace, 1), table(trace.end()))
+    format!("{}{}\n{}\n{ending}", prelude(model), steps(model, trace, 1), table(trace.end()))
 }
 
 /// A sentence for each duty of this claim that a server neglects in this state.

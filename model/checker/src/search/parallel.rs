@@ -5,8 +5,10 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::mpsc;
 use std::thread;
 
+use super::interrupt::interrupted;
+
 /// Checks each item, and returns the results in the order of the items. `finished` gets each result as soon
-/// as those before it are there.
+/// as those before it are there. After an interruption, no further item begins.
 ///
 /// # Panics
 /// If a check panics. There is no result then.
@@ -19,7 +21,7 @@ pub fn in_parallel<I: Sync, T: Send>(
     let next = AtomicUsize::new(0);
     let (sender, results) = mpsc::channel();
     let work = |sender: mpsc::Sender<_>| {
-        loop {
+        while interrupted().is_none() {
             let at = next.fetch_add(1, Ordering::Relaxed);
             let Some(item) = items.get(at) else { break };
             sender.send((at, check(item))).expect("the results are read to the end");

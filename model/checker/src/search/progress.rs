@@ -1,6 +1,7 @@
 //! Says how far a running search has got, and how much memory the process uses.
 
 use std::fmt;
+use std::path::Path;
 use std::time::Instant;
 
 use quorate_testbed::server::narrate::{counted, grouped};
@@ -62,7 +63,8 @@ impl fmt::Display for SearchProgress {
 }
 
 /// The bytes that the process has in memory. Only Linux reports them.
-pub(crate) fn resident_memory() -> Option<u64> {
+#[must_use]
+pub fn resident_memory() -> Option<u64> {
     bytes("/proc/self/status", "VmRSS:")
 }
 
@@ -72,16 +74,8 @@ pub fn peak_memory() -> Option<u64> {
     bytes("/proc/self/status", "VmHWM:")
 }
 
-/// The most that the process could have in memory, on this machine and in its container.
-#[must_use]
-pub fn usable_memory() -> Option<u64> {
-    let machine = bytes("/proc/meminfo", "MemAvailable:")? + resident_memory()?;
-    let files = ["/sys/fs/cgroup/memory.max", "/sys/fs/cgroup/memory/memory.limit_in_bytes"];
-    let limit = |file| std::fs::read_to_string(file).ok()?.trim().parse().ok();
-    Some(files.into_iter().filter_map(limit).fold(machine, u64::min))
-}
-
-fn bytes(file: &str, key: &str) -> Option<u64> {
+/// The size after `key` in a file of `/proc`.
+pub(super) fn bytes(file: impl AsRef<Path>, key: &str) -> Option<u64> {
     let text = std::fs::read_to_string(file).ok()?;
     let kib = text.lines().find_map(|line| line.strip_prefix(key)?.strip_suffix("kB"))?;
     kib.trim().parse().ok().map(|kib: u64| kib << 10)

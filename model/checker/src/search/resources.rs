@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
-use crate::search::progress::usable_memory;
+use crate::search::usable_memory::usable_memory;
 
 /// The resources of a search. None of them changes its counts or the length of its traces.
 #[derive(Clone, Default)]

@@ -64,7 +64,7 @@ pub fn plain_trace(model: &SliceModel, path: &[State]) -> Option<Trace> {
 /// The steps from a state to one that is stored as `target`. Where times no longer matter, stored
 /// states treat promises as over. A trace has to show the ticks until they really are, although
 /// these leave the stored state unchanged.
-pub(super) fn steps_to<A: Clone, S: Clone + PartialEq>(
+pub fn steps_to<A: Clone, S: Clone + PartialEq>(
     from: &S,
     target: &State,
     steps: impl Fn(&S) -> Vec<(A, S)>,

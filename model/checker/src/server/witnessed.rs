@@ -37,6 +37,7 @@ pub(super) fn in_step(
         ],
     );
     in_log(coverage, before.log(), after.log());
+    in_requests(coverage, (before, input, after), effects);
     let Input::Receive(envelope) = input else { return };
     let (term, current) = (envelope.message.term, before.current_term());
     record(coverage, [(Witness::OldTermArrives, term < current)]);
@@ -69,6 +70,38 @@ pub(super) fn in_step(
         }
         _ => {}
     }
+}
+
+/// Records which requests of clients and operators have had their effect.
+fn in_requests(
+    coverage: &Coverage,
+    (before, input, after): (&Node, &Input, &Node),
+    effects: &Effects,
+) {
+    let (was, is) = (before.log(), after.log());
+    let commits = before.is_leader() && after.commit_index() > before.commit_index();
+    // The first entry of a term is the leader's own.
+    let is_command = |id: EntryId| {
+        is.term_at(id.index.previous()) == Some(id.term)
+            && is.configurations().all(|(at, _)| *at != id.index)
+    };
+    let command =
+        commits && is.known(before.commit_index().next(), after.commit_index()).any(is_command);
+    let takes_over = before.campaign().is_some_and(|it| it.handover) && after.is_leader();
+    let installs = matches!(input, Input::Receive(_)) && is.base().index > was.base().index;
+    let learns =
+        is.last().index > was.last().index && is.configuration().learners.contains(&after.id());
+    record(
+        coverage,
+        [
+            (Witness::Commits, commits),
+            (Witness::CommandCommitted, command),
+            (Witness::ReadServed, effects.reads.iter().any(|read| read.outcome.is_ok())),
+            (Witness::TransferCompleted, takes_over),
+            (Witness::SnapshotInstalled, installs),
+            (Witness::LearnerAppends, learns),
+        ],
+    );
 }
 
 fn in_log(coverage: &Coverage, before: &Log, after: &Log) {
@@ -129,7 +162,11 @@ pub(super) fn in_crash(coverage: &Coverage, server: &Server, kept: usize) {
     let lost = kept < server.disk.pending.len();
     record(
         coverage,
-        [(Witness::LeaderRestarts, server.node.is_leader()), (Witness::WriteLost, lost)],
+        [
+            (Witness::Restarts, true),
+            (Witness::LeaderRestarts, server.node.is_leader()),
+            (Witness::WriteLost, lost),
+        ],
     );
 }
 

@@ -61,7 +61,7 @@ pub(super) fn slices() -> Vec<Slice> {
         node,
         Slice {
             name: "actors-grow",
-            about: "the same settings with a command, while one voter becomes two",
+            about: "actors with a node's settings and a command, while one voter becomes two",
             pinned: Some(39_964),
             servers: 2,
             joiners: 1,

@@ -28,7 +28,7 @@ pub(super) fn slices() -> Vec<Slice> {
         Slice {
             name: "isolated-naive",
             pinned: Some(1_177),
-            about: "the same with naive election: n2 comes back with a high term and deposes n0",
+            about: "with naive election, n2 is cut off, comes back with a high term and deposes n0",
             cuts: cut_off,
             cutting: Cutting::Heals,
             election: Protections::NAIVE,
@@ -48,7 +48,7 @@ pub(super) fn slices() -> Vec<Slice> {
         Slice {
             name: "isolated-restart",
             pinned: Some(128),
-            about: "the same as isolated, and any server may crash but the leader",
+            about: "n2 is cut off and comes back, and any server may crash but the leader",
             cuts: cut_off,
             cutting: Cutting::Heals,
             crashes: 1,
@@ -65,7 +65,7 @@ pub(super) fn slices() -> Vec<Slice> {
         Slice {
             name: "n-deaf-naive",
             pinned: Some(489),
-            about: "the same with naive election",
+            about: "with naive election, n2 hears nothing from the leader, and everyone hears n2",
             cuts: &[(0, 2)],
             election: Protections::NAIVE,
             declared: Declared::Violated(Claim::NonDisruption),
@@ -81,7 +81,7 @@ pub(super) fn slices() -> Vec<Slice> {
         Slice {
             name: "leader-deaf-naive",
             pinned: Some(206),
-            about: "the same with naive election",
+            about: "with naive election, the leader hears nothing from n2, which hears the leader",
             cuts: &[(2, 0)],
             election: Protections::NAIVE,
             declared: Declared::Violated(Claim::NonDisruption),
@@ -106,7 +106,7 @@ pub(super) fn slices() -> Vec<Slice> {
         Slice {
             name: "flaky-two-of-five-naive",
             pinned: Some(29_820),
-            about: "the same with naive election",
+            about: "with naive election, two of five time out as they like",
             servers: 5,
             max_term: 2,
             established: flaky(&[3, 4]),

@@ -108,7 +108,7 @@ fn crossings() -> Vec<Slice> {
         Slice {
             name: "lease-transfer-two-terms",
             pinned: Some(7_044),
-            about: "the same over two terms, without messages that are late",
+            about: "a lease and a transfer of leadership over two terms, without late messages",
             transfers: 1,
             max_term: 2,
             network: NetworkModel::Pull { parked: 0 },

@@ -137,7 +137,7 @@ pub(super) fn slices() -> Vec<Slice> {
         Slice {
             name: "join-snapshot-late",
             pinned: Some(1_791_665),
-            about: "the same over three terms, with a message that is late: configurations in snapshots that another leader sends",
+            about: "a server joins over three terms, with a late message: configurations in snapshots that another leader sends",
             joiners: 1,
             snapshots: 1,
             max_term: 3,
@@ -166,7 +166,7 @@ pub(super) fn slices() -> Vec<Slice> {
         Slice {
             name: "wiped-one-term",
             pinned: Some(30_985),
-            about: "the same in one term",
+            about: "a voter loses its disk, and a new server takes its place, in one term",
             servers: 4,
             joiners: 1,
             changes: const { &[to(&[0, 1, 3])] },
@@ -178,7 +178,7 @@ pub(super) fn slices() -> Vec<Slice> {
         Slice {
             name: "removed-naive",
             pinned: Some(74),
-            about: "the same with naive election: the removed server deposes the leader",
+            about: "with naive election, a server that was removed without hearing of it deposes the leader",
             declared: Declared::Violated(Claim::NonDisruption),
             ..removed(Protections::NAIVE)
         },

@@ -150,7 +150,7 @@ fn three_servers() -> Vec<Slice> {
         Slice {
             name: "node-grow-command",
             pinned: Some(27_828),
-            about: "the same in one term with a command, so that the new voter may lag",
+            about: "two voters become three in one term, with a command, so that the new voter may lag",
             joiners: 1,
             max_term: 1,
             commands: 1,
@@ -169,7 +169,7 @@ fn three_servers() -> Vec<Slice> {
         Slice {
             name: "node-shrink-learner",
             pinned: Some(11_220),
-            about: "the same while a voter goes too, so that the joint entry removes the learner",
+            about: "a learner and a voter go together, so that the joint entry removes the learner",
             learners: 1,
             changes: const { &[to(&[1])] },
             ..NODE
@@ -233,21 +233,21 @@ fn two_servers() -> Vec<Slice> {
         Slice {
             name: "node-promote-late",
             pinned: Some(137_402),
-            about: "the same with a late message instead of the crash",
+            about: "a learner that may need a snapshot becomes a voter, with a late message",
             network: LATE,
             ..promote
         },
         Slice {
             name: "node-promote-read",
             pinned: Some(175_786),
-            about: "the same with a read",
+            about: "a learner that may need a snapshot becomes a voter, with a read",
             reads: 1,
             ..promote
         },
         Slice {
             name: "node-promote-transfer",
             pinned: Some(74_061),
-            about: "the same with a transfer of leadership",
+            about: "a learner that may need a snapshot becomes a voter, with a transfer of leadership",
             transfers: 1,
             ..promote
         },
@@ -267,7 +267,7 @@ fn leases() -> Vec<Slice> {
         Slice {
             name: "node-lease-command",
             pinned: Some(307_006),
-            about: "the same with a command",
+            about: "a lease, a command, and the election of the next leader",
             commands: 1,
             entries: 1,
             ..LEASE
@@ -275,21 +275,21 @@ fn leases() -> Vec<Slice> {
         Slice {
             name: "node-lease-crash",
             pinned: Some(309_662),
-            about: "the same with a crash between any two effects",
+            about: "a lease, a crash between any two effects, and the election of the next leader",
             crashes: 1,
             ..LEASE
         },
         Slice {
             name: "node-lease-snapshot",
             pinned: Some(53_496),
-            about: "the same with a snapshot",
+            about: "a lease, a snapshot, and the election of the next leader",
             snapshots: 1,
             ..LEASE
         },
         Slice {
             name: "node-lease-read",
             pinned: Some(403_231),
-            about: "the same with a read that asks a quorum",
+            about: "a lease, a read that asks a quorum, and the election of the next leader",
             reads: 1,
             ..LEASE
         },
@@ -302,7 +302,7 @@ fn leases() -> Vec<Slice> {
         Slice {
             name: "node-lease-transfer-late",
             pinned: Some(167_816),
-            about: "the same with a late message, such as the TimeoutNow",
+            about: "a lease and a transfer with a late message, such as the TimeoutNow",
             network: LATE,
             late_votes: false,
             ..demote
@@ -400,7 +400,7 @@ fn five_voters() -> Vec<Slice> {
         Slice {
             name: "node-five-split-lease",
             pinned: Some(672_875),
-            about: "the same with a lease instead of the crash",
+            about: "the leader of five has a lease, and is left with one follower; the others elect",
             servers: 5,
             cuts: SPLIT,
             ..LEASE

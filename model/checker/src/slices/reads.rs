@@ -143,7 +143,7 @@ pub(super) fn slices() -> Vec<Slice> {
         Slice {
             name: "transfer-terms",
             pinned: Some(3_890_134),
-            about: "the same over three terms",
+            about: "leadership is handed over, late, in vain, or with success, over three terms",
             deep: true,
             ..transfer
         },

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use quorate_spec::{Envelope, Protocol};
 use quorate_testbed::rules::coverage::Coverage;
 use quorate_testbed::rules::guards::Guards;
-use quorate_testbed::server::Server;
+use quorate_testbed::server::{PRESENT, Server};
 
 use crate::server::intern::{ByAddress, Interned};
 use crate::server::{Operation, Pacing, Reaction, ServerModel};
@@ -31,7 +31,7 @@ pub(crate) struct OperationCache {
 impl OperationCache {
     pub(crate) fn new(memory: &Arc<CacheMemory>) -> Self {
         OperationCache {
-            explored: MemoTable::new(memory, compute),
+            explored: MemoTable::new(memory, explore),
             imagined: MemoTable::new(memory, compute),
             imagined_arrivals: MemoTable::new(memory, |machine, (server, message)| {
                 compute(machine, (server.0, Operation::Receive(message.0), Pacing::SYNC))
@@ -45,6 +45,25 @@ fn compute(
     (server, operation, delivery): OperationKey,
 ) -> Interned<Reaction> {
     Interned::new(machine.perform(&server, operation, delivery))
+}
+
+/// Computes a step of the explored graph, and records whether the sound rules would take another one.
+fn explore(machine: &ServerModel<Guards>, key: OperationKey) -> Interned<Reaction> {
+    let (reaction, Protocol { rules, params }) = (compute(machine, key), &machine.protocol);
+    if !machine.coverage.has_difference()
+        && let Some(rules) = rules.repaired()
+    {
+        let protocol = Protocol { rules, params: *params };
+        let sound = ServerModel { protocol, coverage: Coverage::default(), ..*machine };
+        // A rule about leases changes what a server answers, and not the server.
+        let reads = |it: &ServerModel<Guards>| {
+            it.protocol.read_view(&reaction.server.node).lease_read(PRESENT).ok()
+        };
+        if sound.perform(&key.0, key.1, key.2) != *reaction || reads(&sound) != reads(machine) {
+            machine.coverage.saw_difference();
+        }
+    }
+    reaction
 }
 
 /// The same machine without coverage recording.
@@ -68,7 +87,7 @@ impl SliceModel {
         let key = (server, operation, delivery);
         match &self.memory {
             Some(memory) => memory.explored.of(&self.machine, key),
-            None => compute(&self.machine, key),
+            None => explore(&self.machine, key),
         }
     }
 

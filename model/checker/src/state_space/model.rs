@@ -21,6 +21,7 @@ use crate::server::{Operation, Pacing, Reaction, ServerModel};
 use crate::state_space::action::{Action, Fates, RequestContent};
 use crate::state_space::cache::{OperationCache, silent};
 use crate::state_space::progress::Benign;
+use crate::state_space::properties::{Judged, properties};
 use crate::state_space::reduce::delivery::Deliveries;
 use crate::state_space::reduce::old_times::Timeless;
 use crate::state_space::reduce::symmetry::Canonical;
@@ -339,9 +340,10 @@ impl SliceModel {
     /// Whether the claim holds in this state.
     #[must_use]
     pub fn holds(&self, state: &State, claim: Claim) -> bool {
-        let in_steps = !state.broken.contains(claim);
-        in_steps
-            && !(Verdicts::DECIDES.contains(claim) && self.verdicts.of(self, state).contains(claim))
+        // The verdicts also record the witnesses of a state, so some claim has to ask for them.
+        let asks = Verdicts::DECIDES.contains(claim)
+            || self.slice.claims.intersection(Verdicts::DECIDES).is_empty();
+        !state.broken.contains(claim) && !(asks && self.verdicts.of(self, state).contains(claim))
     }
 
     /// The initial states under the servers' original names, as traces show them. In a timed slice,
@@ -404,6 +406,12 @@ impl SliceModel {
     }
 }
 
+impl Judged for SliceModel {
+    fn is_true(&self, state: &State, claim: Claim) -> bool {
+        self.holds(state, claim)
+    }
+}
+
 impl Model for SliceModel {
     type State = State;
     type Action = Action;
@@ -439,7 +447,7 @@ impl Model for SliceModel {
     }
 
     fn properties(&self) -> Vec<Property<Self>> {
-        crate::state_space::properties::properties(self.slice.claims)
+        properties(self.slice.claims)
     }
 
     fn format_action(&self, action: &Action) -> String {

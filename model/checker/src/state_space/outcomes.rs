@@ -13,19 +13,28 @@ use crate::state_space::model::SliceModel;
 use crate::state_space::slice::NetworkModel;
 use crate::state_space::state::State;
 
+/// What happens in a step that the next state does not show.
+#[derive(Default)]
+pub(crate) struct Aftermath {
+    /// The answers to messages that were lost.
+    pub(crate) lost: Vec<Interned<Envelope>>,
+    /// The answers to reads.
+    pub(crate) reads: Vec<Event>,
+}
+
 impl SliceModel {
     /// Stores the outcome of an operation of `id` in the state. Then delivers, loses or parks each
-    /// message that the operation sent, and each answer, as `fates` says. Returns the lost answers.
+    /// message that the operation sent, and each answer, as `fates` says.
     pub(crate) fn put(
         &self,
         state: &mut State,
         id: NodeId,
         outcome: Interned<Reaction>,
         fates: Fates,
-    ) -> Vec<Interned<Envelope>> {
-        let mut lost = Vec::new();
-        self.put_from(state, (id, outcome), fates, (&mut 0, &mut lost));
-        lost
+    ) -> Aftermath {
+        let mut after = Aftermath::default();
+        self.put_from(state, (id, outcome), fates, (&mut 0, &mut after));
+        after
     }
 
     /// The same in the middle of a step, after `sent` messages.
@@ -34,9 +43,11 @@ impl SliceModel {
         state: &mut State,
         (id, outcome): (NodeId, Interned<Reaction>),
         fates: Fates,
-        (sent, lost): (&mut usize, &mut Vec<Interned<Envelope>>),
+        (sent, after): (&mut usize, &mut Aftermath),
     ) {
         self.take(state, id, outcome);
+        let is_answer = |event: &&Event| matches!(event, Event::ReadAnswered { .. });
+        after.reads.extend(outcome.events.iter().filter(is_answer).cloned());
         if let Some(recorded) = &self.recorded {
             let mut recorded = recorded.lock().expect("no thread panics here");
             recorded.extend(outcome.events.iter().cloned());
@@ -52,9 +63,9 @@ impl SliceModel {
                 Fate::Parked => state.add(envelope),
                 Fate::Arrives if state.budget.is_open(*from, *to) => {
                     let answer = self.act(state, *to, Operation::Receive(envelope));
-                    self.put_from(state, (*to, answer), fates, (sent, lost));
+                    self.put_from(state, (*to, answer), fates, (sent, after));
                 }
-                Fate::Lost if first > 0 => lost.push(envelope),
+                Fate::Lost if first > 0 => after.lost.push(envelope),
                 Fate::Arrives | Fate::Lost => {}
             }
         }

@@ -1,24 +1,27 @@
 //! Turns the claims of a slice into Stateright properties.
 
 use quorate_spec::property::{Claim, ClaimSet};
-use stateright::Property;
+use stateright::{Model, Property};
 
-use crate::state_space::model::SliceModel;
-use crate::state_space::state::State;
+/// A model whose states the claims can judge.
+pub trait Judged: Model {
+    /// Whether the claim holds in this state.
+    fn is_true(&self, state: &Self::State, claim: Claim) -> bool;
+}
 
 /// One `always` property for each claim.
 #[must_use]
-pub(crate) fn properties(claims: ClaimSet) -> Vec<Property<SliceModel>> {
+pub fn properties<M: Judged>(claims: ClaimSet) -> Vec<Property<M>> {
     claims.iter().map(|claim| Property::always(claim.name(), condition(claim))).collect()
 }
 
 /// The condition of a claim. Stateright accepts only functions without captures, so each claim
 /// needs its own.
-fn condition(claim: Claim) -> fn(&SliceModel, &State) -> bool {
+fn condition<M: Judged>(claim: Claim) -> fn(&M, &M::State) -> bool {
     macro_rules! conditions {
         ($($name:ident)*) => {
             match claim {
-                $(Claim::$name => |model, state| model.holds(state, Claim::$name),)*
+                $(Claim::$name => |model, state| model.is_true(state, Claim::$name),)*
             }
         };
     }

@@ -344,7 +344,7 @@ impl Slice {
         parts.extend(requests.iter().filter(|(n, _)| *n > 0).map(|(n, noun)| counted(*n, noun)));
         parts.extend(self.lease.map(|ticks| format!("a lease of {ticks}")));
         parts.extend(self.changes.iter().map(|to| format!("change to {to}")));
-        parts.extend(self.wiped.map(|id| format!("n{id} loses its disk")));
+        parts.extend(self.wiped.map(|id| format!("n{id} loses its disk and never returns")));
         if self.snapshots > 0 {
             parts.push(counted(self.snapshots, "snapshot"));
         }

@@ -1,7 +1,9 @@
 //! Says when a claim is at stake in a slice. A claim that holds where nothing could break it says
 //! little, so the ledger counts only these slices.
 
+use quorate_spec::Sound;
 use quorate_spec::property::Claim;
+use quorate_spec::property::cluster::quorums_intersect;
 use quorate_testbed::rules::mutants::Mutation;
 use quorate_testbed::rules::witness::Witness;
 
@@ -11,8 +13,18 @@ use crate::state_space::slice::Slice;
 /// claim's witnesses.
 pub fn is_at_stake(claim: Claim, slice: &Slice, reached: impl Fn(Witness) -> bool) -> bool {
     let breaks = |it: &Mutation| it.killer() == claim && it.slices().contains(&slice.name);
-    slice.claims.contains(claim)
-        && (witnesses(claim).iter().copied().any(reached) || Mutation::ALL.iter().any(breaks))
+    let occurs = witnesses(claim).iter().copied().any(reached)
+        && (claim != Claim::QuorumIntersection || needs_joint_quorums(slice));
+    slice.claims.contains(claim) && (occurs || Mutation::ALL.iter().any(breaks))
+}
+
+/// Whether two of the slice's sets of voters have majorities that share no server. Sets that differ in one
+/// voter have none.
+fn needs_joint_quorums(slice: &Slice) -> bool {
+    let first = slice.first_configuration();
+    let later = slice.changes.iter().map(|to| first.enter_joint(&to.target()).leave());
+    let all: Vec<_> = later.chain([first.clone()]).collect();
+    all.iter().any(|a| all.iter().any(|b| !quorums_intersect(&Sound, a, b)))
 }
 
 /// The situations in which a mistake would break the claim.
@@ -51,13 +63,17 @@ pub fn witnesses(claim: Claim) -> &'static [Witness] {
         SnapshotCommitted => &[SnapshotTaken],
         SnapshotMonotonic => &[LateSnapshot],
         SnapshotProgress => &[SnapshotSent],
-        JointQuorum | OneConfigInFlight | ConfigFollowsLog | QuorumIntersection
-        | ReconfigCompletes => &[JointCommitted],
+        JointQuorum | QuorumIntersection => &[JointCommitted],
+        OneConfigInFlight | ConfigFollowsLog | ReconfigCompletes => {
+            &[JointCommitted, ChangesCompleted]
+        }
         NonDisruption => &[Campaigns],
         CommitProgress | ReplicationProgress => &[FollowerLags],
-        LinearizableRead => &[ReadBesideLaterLeader, ExpiredLeaseBesideLaterLeader],
+        LinearizableRead => {
+            &[ReadBesideLaterLeader, ReadsOfTwoRounds, ExpiredLeaseBesideLaterLeader]
+        }
         LeaseExclusive => &[ExpiredLeaseBesideLaterLeader],
-        PublishedInTime => &[LeaderCommits],
+        PublishedInTime => &[Commits],
         ConfirmationSound => &[ReadWaits, LeaseHeld],
         ReadProgress => &[ReadWaits],
         TransferProgress => &[TransferUnderWay],

@@ -16,7 +16,7 @@ use quorate_testbed::server::{PRESENT, Server};
 use crate::server::ServerModel;
 use crate::server::duties::{self, Breach};
 use crate::server::fingerprint::Fingerprint;
-use crate::server::intern::ByAddress;
+use crate::server::intern::{ByAddress, Interned};
 use crate::state_space::model::SliceModel;
 use crate::state_space::progress::Benign;
 use crate::state_space::slots::CacheMemory;
@@ -63,6 +63,8 @@ struct Summary {
     matches: Fingerprint,
     neglected: ClaimSet,
     has_lease: bool,
+    /// The term that the server leads, or 0.
+    leads: Term,
 }
 
 static OWNERS: AtomicU64 = AtomicU64::new(1);
@@ -79,7 +81,7 @@ impl Verdicts {
         .union(ABOUT_MATCHES)
         .union(ABOUT_READS)
         .union(duties::CLAIMS)
-        .union(ClaimSet::of(&[Claim::NonDisruption]));
+        .union(ClaimSet::of(&[Claim::NonDisruption, Claim::LeaderCompleteness]));
 
     pub(crate) fn new(memory: &Arc<CacheMemory>) -> Verdicts {
         let owner = OWNERS.fetch_add(1, Ordering::Relaxed);
@@ -128,7 +130,8 @@ pub(super) fn cut_fingerprint(cut: u64) -> Fingerprint {
 
 /// Finds what the verdicts need to know about a server, and records its witnesses.
 fn summary(model: &SliceModel, ByAddress(server): ByAddress<Server>) -> Summary {
-    let shown = model.coverage().missing_witnesses().filter(|it| occurs_at(*it, &server));
+    let shown =
+        model.coverage().missing_witnesses().filter(|it| occurs_at(*it, &model.slice, &server));
     shown.for_each(|witness| model.coverage().saw_witness(witness));
     let (node, on_disk) = (&server.node, &server.disk.reported.log);
     let believed = node.leadership().map(|it| {
@@ -139,16 +142,18 @@ fn summary(model: &SliceModel, ByAddress(server): ByAddress<Server>) -> Summary 
         matches: Fingerprint::of("matches", &(node.id(), node.current_term(), believed, on_disk)),
         neglected: ClaimSet::of(&Vec::from_iter(model.breaches(&server).iter().map(|it| it.claim))),
         has_lease: model.silent.protocol.read_view(node).lease_read(PRESENT).is_ok(),
+        leads: if node.is_leader() { node.current_term() } else { Term(0) },
     }
 }
 
 fn decide(model: &SliceModel, state: &State) -> ClaimSet {
     let Verdicts { summaries, of_logs, of_matches, .. } = &model.verdicts;
     let (mut logs, mut matches) = (state.history.fingerprint(), Fingerprint::default());
-    let (mut broken, mut has_lease) = (ClaimSet::NONE, false);
+    let (mut broken, mut has_lease, mut led) = (ClaimSet::NONE, false, Term(0));
     for it in state.servers.iter().map(|server| summaries.of(model, ByAddress(*server))) {
         (logs, matches) = (logs + it.logs, matches + it.matches);
         (broken, has_lease) = (broken.union(it.neglected), has_lease | it.has_lease);
+        led = led.max(it.leads);
     }
     of_logs.prefetch(&logs);
     of_matches.prefetch(&matches);
@@ -168,6 +173,14 @@ fn decide(model: &SliceModel, state: &State) -> ClaimSet {
     broken = broken.union(of_matches.get_or(matches, |_| failing(ABOUT_MATCHES)));
     if has_lease || !state.history.reads.is_empty() {
         broken = broken.union(failing(ABOUT_READS));
+    }
+    // The election has been judged. But an earlier leader can commit after it.
+    if led > Term(1) {
+        let is_complete = |server: &Interned<Server>| {
+            let node = &server.node;
+            !node.is_leader() || state.history.is_complete(node.current_term(), node.log())
+        };
+        broken.require(Claim::LeaderCompleteness, state.servers.iter().all(is_complete));
     }
     if model.slice.claims.contains(Claim::NonDisruption) {
         let undisturbed = leader_undisturbed(&state.servers[0].node, Term(1));

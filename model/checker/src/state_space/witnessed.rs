@@ -9,6 +9,7 @@ use quorate_testbed::rules::witness::Witness;
 use quorate_testbed::server::{PRESENT, Server};
 
 use super::model::SliceModel;
+use super::slice::Slice;
 use super::state::State;
 use crate::server::intern::Interned;
 
@@ -72,6 +73,14 @@ pub(super) fn occurs_in(witness: Witness, model: &SliceModel, state: &State) -> 
             of(RoleName::PreCandidate).next().is_some()
                 && nodes().any(|node| node.promised_until() > PRESENT)
         }
+        Witness::ChangesCompleted if !model.slice.changes.is_empty() => {
+            let committed = state.history.configurations.values();
+            let mut settled = committed.filter(|it| !it.is_joint() && it.target.is_none());
+            model.slice.changes.iter().all(|to| settled.any(|it| it.destination() == to.target()))
+        }
+        Witness::LastTermLed => {
+            of(RoleName::Leader).any(|node| node.current_term().0 >= model.slice.max_term)
+        }
         // For the others, see `note_witness_in_messages`, `occurs_at` and `server::witnessed`.
         _ => false,
     }
@@ -101,7 +110,7 @@ pub(super) fn note_witness_in_messages<S: Borrow<State>>(
 }
 
 /// Whether this server of a state shows the witness by itself.
-pub(super) fn occurs_at(witness: Witness, server: &Server) -> bool {
+pub(super) fn occurs_at(witness: Witness, slice: &Slice, server: &Server) -> bool {
     let leadership = server.node.leadership();
     let peers = || leadership.into_iter().flat_map(|it| it.peers.values());
     match witness {
@@ -109,6 +118,13 @@ pub(super) fn occurs_at(witness: Witness, server: &Server) -> bool {
         Witness::TwoInFlight => {
             peers().any(|peer| matches!(&peer.pace, Pace::Replicate(sent) if sent.len() > 1))
         }
+        Witness::WindowFull => peers().any(
+            |peer| matches!(&peer.pace, Pace::Replicate(sent) if sent.len() >= slice.window.max(1)),
+        ),
+        Witness::WritesAtLimit => server.disk.pending.len() >= slice.pending.max(1),
+        Witness::RequestTooSmall => peers().any(|peer| {
+            server.node.log().last().index.0.saturating_sub(peer.match_index.0) > slice.entries
+        }),
         Witness::OverwrittenTwice => {
             let mut last = server.disk.reported.log.last().index;
             let logs = server.disk.pending.iter().filter_map(|write| write.log.as_ref());

@@ -55,7 +55,7 @@ impl SimulatedCluster {
         // A commit changes no log, but both of these claims depend on it. Who can win an election
         // depends on the logs.
         if changed.log || changed.durable {
-            claims.extend([Claim::QuorumLog, Claim::CommittedIsDurable]);
+            claims.extend([Claim::QuorumLog, Claim::CommittedIsDurable, Claim::LeaderCompleteness]);
         }
         for claim in claims {
             found.require_claim(claim, together.holds(claim));

@@ -22,6 +22,10 @@ const SECONDS: u64 = 60;
 
 const RUNS: u64 = 10_000;
 
+/// A flag, and a setting of the file or the slice that would keep the flag from taking effect.
+const OVERRULED: [(&str, &str); 3] =
+    [("quorum", "election-quorum"), ("quorum", "commit-quorum"), ("only", "skip")];
+
 #[derive(clap::Args)]
 #[group(skip)]
 #[command(next_help_heading = "Limits and simulation")]
@@ -89,6 +93,24 @@ impl ClusterArguments {
         self.simulate || self.memory_limit.or(self.max_states).or(self.max_steps).is_some()
     }
 
+    /// The first of the settings and limits that was given, as its flag.
+    pub(super) fn first_given(&self) -> String {
+        let options = [
+            ("file", self.file.is_some()),
+            ("simulate", self.simulate),
+            ("memory-limit", self.memory_limit.is_some()),
+            ("max-states", self.max_states.is_some()),
+            ("max-steps", self.max_steps.is_some()),
+        ];
+        let options =
+            options.into_iter().filter(|(_, given)| *given).map(|(name, _)| name.to_owned());
+        let named = |(name, value): &(&str, String)| {
+            if value == "false" { format!("no-{name}") } else { (*name).to_owned() }
+        };
+        let first = self.settings.0.iter().map(named).chain(options).next();
+        format!("--{}", first.unwrap_or_default())
+    }
+
     pub(super) fn time(&self) -> Duration {
         Duration::from_secs(self.time_limit.unwrap_or(SECONDS))
     }
@@ -109,7 +131,8 @@ impl ClusterArguments {
         };
         if let Some(name) = name.filter(is_group) {
             return Err(Usage(format!(
-                "settings and limits apply to one slice, and {name} is not one: `quorate-model list` shows all"
+                "settings and limits apply to one slice, and {name} is not one: leave out {}, or choose from `quorate-model list`",
+                self.first_given()
             )));
         }
         let slice = name.map(slice_named).transpose()?;
@@ -120,10 +143,23 @@ impl ClusterArguments {
                 cluster.set(name, &value, format!("{}, line {line}: ", path.display()))?;
             }
         }
+        let given = |name: &str| self.settings.0.iter().find(|(it, _)| *it == name);
+        for (flag, overruled) in OVERRULED {
+            if given(flag).is_some() || flag == "only" && claim.is_some() {
+                cluster.settings.remove(overruled);
+            }
+        }
         for (name, value) in &self.settings.0 {
             cluster.set(name, value, "--".to_owned())?;
         }
         if let Some(claim) = claim {
+            let names =
+                |list: &str| list.split(',').any(|it| it.trim().eq_ignore_ascii_case(claim.name()));
+            if given("only").is_some_and(|(_, list)| !names(list)) {
+                return Err(Usage(format!(
+                    "--only lacks {claim}, which --claim asks for: leave one of them out"
+                )));
+            }
             cluster.set("only", claim.name(), "--claim, or --".to_owned())?;
         }
         Ok(cluster)
@@ -131,8 +167,8 @@ impl ClusterArguments {
 
     /// Refuses the options that Stateright's search would ignore.
     pub(super) fn fit_stateright(&self) -> Result<(), Usage> {
-        let why = "Stateright's search has only a time limit: leave out --simulate and the other \
-                   limits, or search without --actors and --stateright";
+        let why = "Stateright's search has only a time limit: leave out --simulate, --max-states, \
+                   --max-steps and --memory-limit, or search without --actors and --stateright";
         if self.has_limits() { Err(Usage(why.to_owned())) } else { Ok(()) }
     }
 

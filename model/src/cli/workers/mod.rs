@@ -9,13 +9,17 @@ mod link;
 use std::net::TcpListener;
 use std::path::Path;
 use std::sync::Arc;
+use std::time::Duration;
 
-use quorate_checker::search::progress::usable_memory;
 use quorate_checker::search::resources::{MOST_WORKERS, Resources, SearchError};
+use quorate_checker::search::usable_memory::usable_memory;
 
 use self::children::Children;
 use self::dataflow::TimelyExchange;
 use super::resources::ResourceArguments;
+
+/// The default of `--worker-timeout`.
+const PATIENCE: Duration = Duration::from_secs(60);
 
 /// Runs `search` as one of several workers.
 pub(super) fn with<T>(
@@ -23,7 +27,8 @@ pub(super) fn with<T>(
     mut resources: Resources,
     search: impl FnOnce(Resources) -> T,
 ) -> Result<T, SearchError> {
-    let (mut children, patience) = (Children::default(), arguments.worker_timeout);
+    let (mut children, patience) =
+        (Children::default(), arguments.worker_timeout.unwrap_or(PATIENCE));
     let index = arguments.index.or(arguments.child).unwrap_or(0);
     let (listener, addresses) = if let Some(file) = &arguments.hosts {
         let addresses = hosts(file, index).map_err(SearchError::Refused)?;

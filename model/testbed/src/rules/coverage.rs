@@ -49,6 +49,8 @@ struct Covered {
     refusals: Mutex<BTreeSet<String>>,
     granted: Bits,
     refused: Bits,
+    /// Has position 0 once a step has differed from the same step under the sound rules.
+    difference: Bits,
 }
 
 /// A set of positions below 128, to which threads add without a lock.
@@ -107,6 +109,17 @@ impl Coverage {
     pub fn saw_guard(&self, guard: Guard, outcome: bool) {
         let seen = if outcome { &self.0.granted } else { &self.0.refused };
         seen.insert(guard as usize);
+    }
+
+    /// Records a step that differs from the same step under the sound rules.
+    pub fn saw_difference(&self) {
+        self.0.difference.insert(0);
+    }
+
+    /// Whether a mutant's or a user's rule has changed a step.
+    #[must_use]
+    pub fn has_difference(&self) -> bool {
+        self.0.difference.contains(0)
     }
 
     /// The kinds of actions that happened.
@@ -194,9 +207,9 @@ impl Coverage {
         ]
     }
 
-    fn sets(&self) -> [&Bits; 6] {
+    fn sets(&self) -> [&Bits; 7] {
         let Covered { actions, kinds, transitions, witnesses, granted, refused, .. } = &*self.0;
-        [actions, kinds, transitions, witnesses, granted, refused]
+        [actions, kinds, transitions, witnesses, granted, refused, &self.0.difference]
     }
 
     /// The record as plain data.
@@ -228,7 +241,7 @@ impl Coverage {
 /// A coverage record for a checkpoint, or for another process of the same build.
 #[derive(Clone, Default, serde::Serialize, serde::Deserialize)]
 pub struct SavedCoverage {
-    sets: [Vec<usize>; 6],
+    sets: [Vec<usize>; 7],
     refusals: Vec<String>,
 }
 

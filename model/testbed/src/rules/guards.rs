@@ -66,6 +66,19 @@ impl Guards {
         Guards { silent: true, ..self.clone() }
     }
 
+    /// The same silent rules with a coverage of their own, for a run that is no part of the check.
+    #[must_use]
+    pub fn apart(&self) -> Guards {
+        Guards { coverage: Coverage::default(), ..self.silent() }
+    }
+
+    /// The sound rules with the same quorum sizes. `None` if these rules are the sound ones.
+    #[must_use]
+    pub fn repaired(&self) -> Option<Guards> {
+        let is_changed = self.mutation.is_some() || self.own.is_some();
+        is_changed.then(|| Guards { sizes: self.sizes, silent: true, ..Guards::default() })
+    }
+
     /// The actions, messages and guard outcomes that were seen.
     #[must_use]
     pub fn coverage(&self) -> Coverage {

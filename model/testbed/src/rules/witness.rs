@@ -125,4 +125,28 @@ witnesses! {
     ProbeRepeated,
     /// A server that lacks a committed entry becomes a voter, as `catch_up_lag` allows.
     LaggingVoterJoins,
+    /// A leader raises its commit index.
+    Commits,
+    /// A leader commits a client's command.
+    CommandCommitted,
+    /// All requested changes of members are committed, one after the other.
+    ChangesCompleted,
+    /// A server serves a read that a client has requested.
+    ReadServed,
+    /// The target of a transfer wins its election.
+    TransferCompleted,
+    /// A follower installs its leader's snapshot.
+    SnapshotInstalled,
+    /// A server crashes and restarts.
+    Restarts,
+    /// A learner's log grows.
+    LearnerAppends,
+    /// The slice's last term has a leader.
+    LastTermLed,
+    /// A server has as many pending writes as the slice allows.
+    WritesAtLimit,
+    /// A leader has as many requests in flight to a peer as its window allows.
+    WindowFull,
+    /// A peer lacks more entries than fit into one request.
+    RequestTooSmall,
 }

@@ -52,6 +52,8 @@ impl ClusterView<'_> {
             Claim::CommittedIsDurable => {
                 committed_is_durable(rules, history, nodes, |id| &server(id).disk.reported)
             }
+            Claim::LeaderCompleteness => nodes()
+                .all(|it| !it.is_leader() || history.is_complete(it.current_term(), it.log())),
             Claim::QuorumLog => quorum_log(rules, history, nodes),
             Claim::SnapshotCommitted => {
                 nodes().all(|node| snapshot_committed(history, &self.first, node.log()))

@@ -62,6 +62,11 @@ impl ClusterSettings {
         self.0.insert(name, value.to_string());
     }
 
+    /// Gives a setting its default again.
+    pub fn remove(&mut self, name: &str) {
+        self.0.remove(name);
+    }
+
     /// Adds an item to a setting that is a list.
     pub(crate) fn push(&mut self, name: &'static str, item: &str) {
         let Some(Form::List(_, separator)) = SettingRow::named(name).map(|row| row.form) else {
@@ -78,7 +83,7 @@ impl ClusterSettings {
     }
 
     /// The same, unless the value is `none`.
-    fn value(&self, name: &str) -> Option<&str> {
+    pub(crate) fn value(&self, name: &str) -> Option<&str> {
         self.get(name).filter(|value| !value.eq_ignore_ascii_case("none"))
     }
 

@@ -65,7 +65,7 @@ pub const SETTINGS: &[SettingRow] = settings! {
         "transfers", N, "How many transfers of leadership an operator requests";
         "snapshots", N, "How many snapshots servers take";
         "change", Form::List("IDS", '/'), "A change of members: 0,1,2, or 0,1+2 with the learner n2. Repeat it for more";
-        "wipe", Form::Value("ID"), "The server that loses its disk for good";
+        "wipe", Form::Value("ID"), "The server that loses its disk, and never returns";
         "campaigns", OFF, "Whether an operator may ask a server to campaign";
     }
     "Network" {

@@ -63,6 +63,11 @@ impl ClusterSettings {
         Ok(cuts.leak())
     }
 
+    /// Whether the setting `skip` names this claim.
+    pub(crate) fn skips(&self, claim: Claim) -> bool {
+        self.claims("skip").is_ok_and(|skipped| skipped.contains(claim))
+    }
+
     pub(super) fn claims(&self, name: &str) -> Checked<ClaimSet> {
         let claim = |text: &str| {
             if name == "skip" && text.trim().eq_ignore_ascii_case("progress") {

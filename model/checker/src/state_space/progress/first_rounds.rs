@@ -19,17 +19,25 @@ pub(super) type Exchanged = (Servers, u64, usize, usize);
 /// The claims that fail in the benign run with this order. Links that can heal have healed; the
 /// others stay cut.
 pub(super) fn broken_in_turn(model: &SliceModel, state: &State, order: usize) -> ClaimSet {
-    let heals = model.slice.cutting == Cutting::Heals;
-    let cut = if heals { 0 } else { state.budget.cut };
     if model.slice.claims.contains(Claim::ReadProgress) && !state.history.reads.is_empty() {
-        let mut run = BenignRun::new(model, state.servers.clone(), cut, order);
-        run.ids().for_each(|id| run.settle(id, arrived(model, state, &state.server(id))));
-        return broken_from(&run, &state.history.reads);
+        return broken_from(&begin(model, state, order), &state.history.reads);
     }
+    let cut = lasting_cut(model, state);
     let settled = |it: &Interned<Server>| {
         model.benign.settled.of(model, (ByAddress(*it), arrived(model, state, it)))
     };
     broken_after(model, (state.servers.iter().map(settled).collect(), cut, order, ROUNDS))
+}
+
+fn lasting_cut(model: &SliceModel, state: &State) -> u64 {
+    if model.slice.cutting == Cutting::Heals { 0 } else { state.budget.cut }
+}
+
+/// The benign run from this state, before its first exchange.
+pub(super) fn begin<'a>(model: &'a SliceModel, state: &State, order: usize) -> BenignRun<'a> {
+    let mut run = BenignRun::new(model, state.servers.clone(), lasting_cut(model, state), order);
+    run.ids().for_each(|id| run.settle(id, arrived(model, state, &state.server(id))));
+    run
 }
 
 /// A bit for each peer that has this server's snapshot already, although the transfer has not ended.

@@ -16,6 +16,7 @@
 mod exchange;
 mod first_rounds;
 mod membership;
+mod missing;
 mod stalled_disk;
 
 use std::collections::{BTreeMap, VecDeque};
@@ -106,7 +107,8 @@ fn broken_from(start: &BenignRun<'_>, reads: &BTreeMap<(NodeId, Token), Index>) 
     }
     let exchanged = run.servers.clone();
     let leader = run.until(BenignRun::commits, |_, _| true);
-    let mut broken = leader.map_or(Benign::CLAIMS, |leader| run.takes_along(leader));
+    let waits = reads.keys().any(|read| !run.answered.contains(read));
+    let mut broken = leader.map_or_else(|| start.waits_for_leader(waits), |it| run.takes_along(it));
     let elects = leader.is_some_and(|leader| run.is_followed(leader))
         || begin().until(BenignRun::leads, |_, _| true).is_some();
     broken = broken.without(Claim::ElectionProgress);

@@ -1,0 +1,70 @@
+//! Names the checks of the catalogue that answer a user's question.
+
+use quorate_testbed::server::narrate::{counted, grouped};
+
+use super::prepared::Prepared;
+use super::warnings::hazards;
+use crate::slices::{self, custom::quorums};
+use crate::state_space::slice::{Declared, NetworkModel, Slice};
+
+/// A sentence for each such check.
+pub(super) fn known_answers(check: &Prepared) -> Vec<String> {
+    let (slice, rules) = (&check.slice, check.guards.apart());
+    if check.rules.is_some() || !check.invariants.is_empty() {
+        return Vec::new();
+    }
+    if let Some(name) = rules.mutation().map(|it| it.name()) {
+        return vec![format!(
+            "`quorate-model check one-server --mutant {name}` shows a wrong step of this mutant."
+        )];
+    }
+    let recorded = slices::all().into_iter().filter(|it| contains(it, slice));
+    let recorded = recorded.filter_map(|it| Some((it.pinned?, it.name))).min();
+    let recorded = recorded.map(|(states, name)| {
+        let states = counted(grouped(states), "state");
+        format!("The slice {name} contains this cluster, and these claims hold in its {states}.")
+    });
+    let is_sound = quorums::are_majorities(slice, &rules)
+        && hazards(slice, &rules).iter().all(Option::is_none)
+        && slice.runs_a_node();
+    let one_server = is_sound.then(|| {
+        "`quorate-model check one-server` answers the question of safety for each server, in clusters of up \
+         to seven, within its bounds. It says nothing of a whole cluster's progress."
+            .to_owned()
+    });
+    recorded.into_iter().chain(one_server).collect()
+}
+
+/// Whether `whole` has every run and every claim of `part`, and passes.
+fn contains(whole: &Slice, part: &Slice) -> bool {
+    let network = match (whole.network, part.network) {
+        (NetworkModel::Pull { parked: most }, NetworkModel::Pull { parked }) if parked <= most => {
+            whole.network
+        }
+        (_, other) => other,
+    };
+    // Without a crash, all writes are durable at once.
+    let pending =
+        if whole.crashes == 0 && whole.instant_writes { whole.pending } else { part.pending };
+    let Slice { name, about, declared, pinned, deep, symmetric, reduced, forgets, .. } = *whole;
+    let widened = Slice {
+        name,
+        about,
+        declared,
+        pinned,
+        deep,
+        symmetric,
+        reduced,
+        forgets,
+        network,
+        pending,
+        claims: part.claims.union(whole.claims),
+        max_term: part.max_term.max(whole.max_term),
+        commands: part.commands.max(whole.commands),
+        reads: part.reads.max(whole.reads),
+        transfers: part.transfers.max(whole.transfers),
+        snapshots: part.snapshots.max(whole.snapshots),
+        ..*part
+    };
+    declared == Declared::Exhausted && widened == *whole
+}

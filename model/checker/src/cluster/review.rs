@@ -1,0 +1,182 @@
+//! Says what a check without a violation was worth: what happened in it, which claims were at stake, and
+//! what its user asked for in vain.
+
+use std::fmt;
+
+use quorate_spec::property::{Claim, ClaimSet};
+use quorate_testbed::rules::coverage::Coverage;
+use quorate_testbed::rules::guards::Guards;
+use quorate_testbed::rules::mutants::Mutation;
+use quorate_testbed::server::narrate::joined;
+use serde::Serialize;
+
+use super::events::{Asked, EVENTS, RunEvent};
+use super::outcome::Ending;
+use super::remedy::Shortfall;
+use crate::search::check::{SliceResult, Verdict};
+use crate::slices::custom::ClusterSettings;
+use crate::state_space::slice::Slice;
+use crate::state_space::stakes::is_at_stake;
+
+/// Something that a user asked for, and that never happened.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize)]
+pub struct CheckWarning {
+    /// The whole warning, in sentences.
+    pub text: String,
+    /// The flags that would make it happen, if any are known.
+    pub flag: Option<String>,
+}
+
+/// What happened in a check, and what never did. It prints all but the warnings.
+#[derive(Clone, Default, Debug, Serialize)]
+pub struct Review {
+    /// The events that occurred in some run.
+    pub happened: Vec<&'static str>,
+    /// The events that occurred in no run.
+    pub never_happened: Vec<&'static str>,
+    /// The claims that a mistake could have broken in this check.
+    pub at_stake: Vec<&'static str>,
+    /// The other claims that were checked.
+    pub not_at_stake: Vec<&'static str>,
+    /// Whether a mutant's or a user's rule made a difference. `None` under the sound rules.
+    pub rule_made_a_difference: Option<bool>,
+    /// What the user asked for in vain.
+    pub warnings: Vec<CheckWarning>,
+    /// Questions that the check leaves open, and how to ask them.
+    pub notes: Vec<String>,
+}
+
+impl Review {
+    /// The review of a user's cluster. `guards` have the coverage of its check.
+    pub(super) fn of_cluster(check: &Shortfall<'_>, states: u64) -> Review {
+        let (slice, coverage) = (check.slice, check.guards.coverage());
+        let is_listed = |event: &RunEvent| {
+            (event.concerns)(slice)
+                && (!matches!(event.asked, Asked::By(_)) || check.setting_of(event).is_some())
+        };
+        let mut review = Review::of(&[(slice, &coverage)], &is_listed);
+        if check.guards.repaired().is_some() {
+            review.rule_made_a_difference = Some(check.rules_differ(states));
+        }
+        review.warnings = check.warnings(&review);
+        review.notes = check.notes(&review);
+        review
+    }
+
+    /// The review of what Stateright has searched, or of slices of the catalogue. Their authors chose what
+    /// happens in those, so only a mutant or a claim gets a warning there. `None` after a violation.
+    #[must_use]
+    pub fn of_slices(
+        checked: &[SliceResult],
+        mutation: Option<Mutation>,
+        claim: Option<Claim>,
+    ) -> Option<Review> {
+        if checked.is_empty() || checked.iter().any(|run| run.undeclared().next().is_some()) {
+            return None;
+        }
+        let is_whole = checked.iter().all(|run| run.verdict() != Verdict::Incomplete);
+        if let [run] = checked
+            && run.slice.is_custom()
+        {
+            let (settings, guards) =
+                (ClusterSettings::parse(run.slice.name).ok()?, Guards::of(mutation));
+            guards.coverage().absorb(&run.coverage);
+            let ending = if is_whole { Ending::Exhausted } else { Ending::Limit("time") };
+            let check =
+                Shortfall { settings: &settings, slice: &run.slice, guards: &guards, ending };
+            return Some(Review::of_cluster(&check, run.unique));
+        }
+        let seen: Vec<_> = checked.iter().map(|run| (&run.slice, &run.coverage)).collect();
+        let is_listed = |event: &RunEvent| {
+            let is_tuning = matches!(event.asked, Asked::By(names) if names != ["late-messages"]);
+            !is_tuning && checked.iter().any(|run| (event.concerns)(&run.slice))
+        };
+        let mut review = Review::of(&seen, &is_listed);
+        if let Some(claim) = claim.filter(|it| !review.at_stake.contains(&it.name())) {
+            let advice = format!("`quorate-model claims {claim}` shows the slices that do");
+            review.warn(format!("nothing here put {claim} at stake. {advice}."));
+        }
+        if let Some(mutation) = mutation {
+            let pinned = |run: &SliceResult| crate::slices::named(run.slice.name)?.pinned;
+            let differs = |run: &SliceResult| {
+                run.coverage.has_difference() && pinned(run) != Some(run.unique)
+            };
+            let differs = checked.iter().any(differs);
+            review.rule_made_a_difference = Some(differs);
+            if !differs {
+                review.warn(idle_mutant(mutation));
+            } else if is_whole {
+                review.notes.push(harmless_mutant(mutation, claim));
+            }
+        }
+        Some(review)
+    }
+
+    fn of(seen: &[(&Slice, &Coverage)], is_listed: &dyn Fn(&RunEvent) -> bool) -> Review {
+        let occurs = |event: &&RunEvent| {
+            seen.iter().any(|(slice, coverage)| (event.concerns)(slice) && event.is_in(coverage))
+        };
+        let (happened, never): (Vec<_>, Vec<_>) =
+            EVENTS.iter().filter(|it| is_listed(it)).partition(occurs);
+        let checked = seen.iter().fold(ClaimSet::NONE, |all, (slice, _)| all.union(slice.claims));
+        let risks = |claim: &Claim| seen.iter().any(|(slice, it)| is_risked(*claim, slice, it));
+        let (at_stake, others): (Vec<_>, Vec<_>) = checked.iter().partition(risks);
+        Review {
+            happened: happened.iter().map(|it| it.name).collect(),
+            never_happened: never.iter().map(|it| it.name).collect(),
+            at_stake: at_stake.into_iter().map(Claim::name).collect(),
+            not_at_stake: others.into_iter().map(Claim::name).collect(),
+            ..Review::default()
+        }
+    }
+
+    pub(super) fn warn(&mut self, text: String) {
+        self.warnings.push(CheckWarning { text, flag: None });
+    }
+
+    /// The warnings, with a line for each.
+    pub fn warning_lines(&self) -> impl Iterator<Item = String> {
+        self.warnings.iter().map(|it| format!("Warning: {}", it.text))
+    }
+}
+
+pub(super) fn is_risked(claim: Claim, slice: &Slice, coverage: &Coverage) -> bool {
+    is_at_stake(claim, slice, |witness| coverage.has_witness(witness))
+}
+
+/// The warning about a mutant whose rule has changed nothing.
+pub(super) fn idle_mutant(mutation: Mutation) -> String {
+    format!("the broken rule never made a difference here. {}", harmless_mutant(mutation, None))
+}
+
+/// The note about a mutant that has passed.
+pub(super) fn harmless_mutant(mutation: Mutation, claim: Option<Claim>) -> String {
+    let (name, slice) = (mutation.name(), mutation.slices()[0]);
+    let what = claim.map_or("breaks no claim".to_owned(), |it| format!("does not break {it}"));
+    format!(
+        "{name} {what} here. The slice {slice} catches it: `quorate-model mutants {name}` runs that."
+    )
+}
+
+impl fmt::Display for Review {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let rule = |made: bool| {
+            (self.rule_made_a_difference == Some(made))
+                .then_some("a difference by the changed rule")
+        };
+        let list = |events: &[&str], made| joined(events.iter().copied().chain(rule(made)), ", ");
+        let happened = Some(list(&self.happened, true)).filter(|it| !it.is_empty());
+        write!(f, "Happened: {}", happened.as_deref().unwrap_or("nothing of note"))?;
+        if let Some(never) = Some(list(&self.never_happened, false)).filter(|it| !it.is_empty()) {
+            write!(f, "\nNever happened: {never}")?;
+        }
+        if !self.not_at_stake.is_empty() {
+            let (risked, others) = (self.at_stake.len(), self.not_at_stake.len());
+            write!(
+                f,
+                "\nClaims at stake: {risked}. The other {others} held, but nothing put them to the test."
+            )?;
+        }
+        self.notes.iter().try_for_each(|note| write!(f, "\n{note}"))
+    }
+}

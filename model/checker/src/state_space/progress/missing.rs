@@ -1,0 +1,158 @@
+//! Says what a benign run lacks when it makes no progress, and which claims that breaks.
+
+use std::collections::BTreeMap;
+
+use quorate_spec::property::membership::may_lead;
+use quorate_spec::property::{Claim, ClaimSet};
+use quorate_spec::{Index, Node, NodeId, Rules, Token};
+use quorate_testbed::server::narrate::{configuration, names};
+
+use super::first_rounds::{begin, broken_in_turn};
+use super::{Benign, BenignRun};
+use crate::state_space::model::SliceModel;
+use crate::state_space::state::State;
+
+type Reads = BTreeMap<(NodeId, Token), Index>;
+
+impl SliceModel {
+    /// What one run without faults from this state lacks, in sentences. Empty unless the claim is about
+    /// progress, and such a run breaks it.
+    #[must_use]
+    pub fn missing(&self, state: &State, claim: Claim) -> Vec<String> {
+        if !Benign::CLAIMS.contains(claim) || !broken_in_turn(self, state, 0).contains(claim) {
+            return Vec::new();
+        }
+        let mut run = begin(self, state, 0);
+        let lack = match run.until(BenignRun::commits, |_, _| true) {
+            Some(leader) => run.lack_beside(leader, claim, &state.history.reads),
+            None => run.lack_of_leader(),
+        };
+        vec![format!("If no further fault happens, {lack}.")]
+    }
+}
+
+impl BenignRun<'_> {
+    /// The claims that fail if no leader commits in the run that begins here. A claim about something under
+    /// way fails only if there is such a thing.
+    pub(super) fn waits_for_leader(&self, is_read_waiting: bool) -> ClaimSet {
+        let any = |test: fn(&Node) -> bool| self.servers.iter().any(|it| test(&it.node));
+        let changes = any(|node| {
+            let (at, latest) = node.log().latest_configuration();
+            latest.is_joint() || latest.target.is_some() || at > node.commit_index()
+        });
+        let transfers = any(|node| node.leadership().is_some_and(|it| it.transfer.is_some()));
+        let idle = [
+            (Claim::ReadProgress, !is_read_waiting),
+            (Claim::ReconfigCompletes, !changes),
+            (Claim::TransferProgress, !transfers),
+            (Claim::SnapshotProgress, !any(|node| node.log().base().index > Index::ZERO)),
+        ];
+        let idle = idle.into_iter().filter(|(_, is_idle)| *is_idle);
+        idle.fold(Benign::CLAIMS, |broken, (claim, _)| broken.without(claim))
+    }
+
+    /// Why no leader commits at the end of this run.
+    fn lack_of_leader(&self) -> String {
+        let rules = &self.model.silent.protocol.rules;
+        let members = |id: NodeId| self.node(id).log().configuration();
+        let reaches = |id: NodeId, other: NodeId| id == other || self.is_reached(id, other);
+        let has_quorum = |id: NodeId| {
+            let has = |other| reaches(id, other);
+            rules.is_election_quorum(members(id), &has) && rules.is_commit_quorum(members(id), &has)
+        };
+        let reach = |id: NodeId| {
+            let others = members(id).all_voters().filter(|other| self.is_reached(id, *other));
+            let others = Some(names(others, " and ")).filter(|it| !it.is_empty());
+            let others = others.map_or("no other voter".to_owned(), |it| format!("only {it}"));
+            let of = configuration(members(id));
+            format!("n{id} reaches {others} in both directions, which is no quorum of {of}")
+        };
+        let leader = self.ids().filter(|id| self.node(*id).is_leader());
+        let leader = leader.max_by_key(|id| (has_quorum(*id), self.node(*id).current_term()));
+        let candidates = || self.ids().filter(|id| may_lead(self.node(*id)));
+        match (leader, candidates().find(|id| has_quorum(*id))) {
+            (Some(id), _) if !has_quorum(id) => {
+                format!("nothing is committed: the leader {}", reach(id))
+            }
+            (Some(id), _) => self.lack_of_commit(id),
+            (None, Some(id)) => {
+                let last = |id: NodeId| self.node(id).log().last();
+                let could_win = |id: &NodeId| {
+                    let votes = |other| reaches(*id, other) && last(other) <= last(*id);
+                    has_quorum(*id) && rules.is_election_quorum(members(*id), &votes)
+                };
+                let ahead =
+                    self.ids().filter(|it| self.is_reached(id, *it) && last(*it) > last(id));
+                match candidates().find(could_win) {
+                    Some(id) => format!(
+                        "nobody becomes leader, although n{id} reaches a quorum that could vote for it"
+                    ),
+                    None => format!(
+                        "nobody becomes leader: n{id} reaches a quorum, but the log of {} is more up to date",
+                        names(ahead, " and ")
+                    ),
+                }
+            }
+            (None, None) => {
+                let best = candidates().min_by_key(|id| usize::MAX - self.reached(*id).len());
+                let example = best.map_or("No server is a voter".to_owned(), reach);
+                format!("no leader has a quorum: {example}")
+            }
+        }
+    }
+
+    /// Why this leader commits nothing, although it reaches a quorum.
+    fn lack_of_commit(&self, id: NodeId) -> String {
+        let node = self.node(id);
+        let why = match node.leadership().and_then(|it| it.transfer) {
+            Some(transfer) => format!("its transfer to n{} never ends", transfer.to),
+            None if node.log().last().term < node.current_term() => {
+                "it has no entry of its own term".to_owned()
+            }
+            None => format!("its commit index stays at {}", node.commit_index()),
+        };
+        format!("the leader n{id} reaches a quorum, but commits no command: {why}")
+    }
+
+    /// What this claim lacks, although the leader commits.
+    fn lack_beside(&mut self, leader: NodeId, claim: Claim, reads: &Reads) -> String {
+        self.exchange();
+        let (node, reached) = (self.node(leader), self.reached(leader));
+        let find = |lags: &dyn Fn(NodeId) -> bool| reached.iter().copied().find(|id| lags(*id));
+        let matched =
+            |id| node.leadership().and_then(|it| it.peers.get(&id)).map(|it| it.match_index);
+        let (last, commit) = (node.log().last().index, node.commit_index());
+        let lack = match claim {
+            Claim::ElectionProgress => find(&|id| self.node(id).leader() != Some(leader))
+                .map(|id| format!("n{id} never follows it")),
+            Claim::CommitProgress => find(&|id| self.node(id).commit_index() != commit)
+                .map(|id| format!("n{id} never learns that entry {commit} is committed")),
+            Claim::ReplicationProgress | Claim::SnapshotProgress => {
+                find(&|id| matched(id) != Some(last))
+                    .map(|id| format!("n{id} never acknowledges its log up to entry {last}"))
+            }
+            Claim::ReadProgress => reads
+                .keys()
+                .find(|read| !self.answered.contains(read))
+                .map(|(id, token)| format!("n{id} never answers read {token}")),
+            Claim::ReconfigCompletes => Some(match self.until(Self::commits, Self::has_changed) {
+                Some(_) => "a removed server never learns of its removal".to_owned(),
+                None => format!(
+                    "the change never ends: its members stay {}",
+                    configuration(self.node(leader).log().configuration())
+                ),
+            }),
+            Claim::TransferProgress if !self.hands_over(leader) => {
+                Some("a transfer of its leadership goes wrong".to_owned())
+            }
+            _ => None,
+        };
+        match lack {
+            Some(lack) => format!("n{leader} leads and commits, but {lack}"),
+            None => format!(
+                "n{leader} leads and commits. But the rest of the claim fails, perhaps only while a \
+                 follower's disk is stalled: `quorate-model claims {claim}` lists its parts"
+            ),
+        }
+    }
+}

@@ -1,0 +1,140 @@
+//! Prints the results of `check`, writes its files, and chooses its exit code.
+
+use quorate_checker::CheckOutcome;
+use quorate_checker::cluster::Ending;
+use quorate_checker::cluster::review::Review;
+use quorate_checker::links::run::PatternResult;
+use quorate_checker::search::check::Verdict;
+use quorate_checker::search::interrupt::interrupted;
+use quorate_checker::state_space::progress::Benign;
+use quorate_model::ledger::report::CheckReport;
+use quorate_testbed::rules::mutants::Mutation;
+
+use super::Arguments;
+use super::plan::Plan;
+use super::results::Results;
+use crate::cli::conclusion::{conclude, conclude_coverage, enumerate};
+use crate::cli::show::{export_route, export_run, is_scenario};
+use crate::cli::traces::{self, ClaimRoute};
+use crate::cli::{
+    AS_DECLARED, INCOMPLETE, Usage, VIOLATED, counted, coverage, interruption, leases, links,
+    one_server, resources, threads, write_report,
+};
+
+/// What `--json` writes.
+#[derive(serde::Serialize)]
+struct WholeReport<'a> {
+    #[serde(flatten)]
+    report: CheckReport,
+    one_server: Vec<serde_json::Value>,
+    /// What happened in all slices together.
+    #[serde(flatten)]
+    review: Option<&'a Review>,
+    interrupted: Option<&'static str>,
+    not_run: usize,
+}
+
+pub(super) fn all(plan: &Plan, results: &Results, arguments: &Arguments) -> Result<u8, Usage> {
+    let Results { cluster, slices, servers, cells, not_run, .. } = results;
+    let report = CheckReport {
+        cluster: cluster.as_ref().map(Into::into),
+        slices: slices.iter().map(Into::into).collect(),
+        links: cells.iter().map(Into::into).collect(),
+        ..CheckReport::default()
+    };
+    let (one_server, review) = (plan.question().rows(servers), results.review.as_ref());
+    let report =
+        WholeReport { report, one_server, review, interrupted: interrupted(), not_run: *not_run };
+    let code = match cluster {
+        Some(outcome) => of_cluster(outcome, plan.mutation),
+        None => of_catalogue(plan, results, arguments),
+    };
+    let review = cluster.as_ref().map_or(review, |outcome| outcome.review().0);
+    if let Some(review) = review.filter(|_| arguments.verbose) {
+        say_folded!("At stake: {}", review.at_stake.join(", "));
+        say_folded!("Not at stake: {}", review.not_at_stake.join(", "));
+    }
+    write_report(&arguments.json, &report)?;
+    export(plan, results, arguments)?;
+    // A one-server check that a mutant passes has not met the broken rule, or not its harm.
+    let warns = review.is_some_and(|it| !it.warnings.is_empty())
+        || plan.mutation.is_some() && !servers.is_empty();
+    if arguments.strict && warns && code == AS_DECLARED {
+        say!("--strict: the check fails, because something that you asked for never happened.");
+        return Ok(VIOLATED);
+    }
+    Ok(code)
+}
+
+fn of_cluster(outcome: &CheckOutcome, mutation: Option<Mutation>) -> u8 {
+    resources::tell_continued("The check", outcome.continued());
+    if let Some(mutation) = mutation {
+        say_folded!("{}: {}", mutation.name(), mutation.about());
+    }
+    say_folded!("{outcome}");
+    if let Some(found) = outcome.violation().and_then(|it| ClaimRoute::found(it, mutation)) {
+        if Benign::CLAIMS.contains(found.claim) {
+            say!("This claim is about progress. --skip progress checks safety alone.");
+        }
+        say!("\nSee it in a browser:\n{found}");
+    }
+    match outcome.details().1 {
+        Ending::Violated => VIOLATED,
+        Ending::Limit(_) => INCOMPLETE,
+        Ending::Exhausted | Ending::Bounded | Ending::Simulated => AS_DECLARED,
+    }
+}
+
+fn of_catalogue(plan: &Plan, results: &Results, arguments: &Arguments) -> u8 {
+    let Results { slices, servers, cells, not_run, .. } = results;
+    slices.iter().for_each(|run| resources::tell_continued(run.slice.name, run.continued));
+    leases::print(slices);
+    slices.iter().for_each(|run| traces::print(run, plan.mutation));
+    let mut code = if servers.is_empty() { AS_DECLARED } else { plan.question().conclude(servers) };
+    let is_cut_short = *not_run > 0 || slices.iter().any(|it| it.verdict() == Verdict::Incomplete);
+    if plan.is_whole && !is_cut_short {
+        let (all, threads) = (arguments.all || arguments.deep, threads(arguments.cluster.threads));
+        code = code.max(conclude_coverage(slices));
+        code = code.max(coverage::conclude_slices(&plan.slices, all, threads));
+    }
+    code = code.max(enumerate(plan.is_whole && !is_cut_short));
+    if !slices.is_empty() {
+        code = code.max(conclude(slices, plan.mutation, results.took));
+    }
+    if let Some(review) = results.review.as_ref().filter(|_| !plan.is_whole) {
+        review.warning_lines().for_each(|line| say_folded!("{line}"));
+        say_folded!("\n{review}");
+    }
+    if !cells.is_empty() && *not_run == 0 {
+        code = code.max(of_links(&arguments.names, cells));
+    }
+    if *not_run > 0 || interrupted().is_some() && code == INCOMPLETE {
+        let why = interruption::cause().unwrap_or("the time limit has stopped the check");
+        let left =
+            (*not_run > 0).then(|| format!(", and {} did not run", counted(not_run, "check")));
+        say_folded!("\nINCOMPLETE: {why}{}", left.unwrap_or_default());
+        code = code.max(INCOMPLETE);
+    }
+    code
+}
+
+/// Prints the table of cut links, and explains the patterns that were named.
+fn of_links(names: &[String], cells: &[PatternResult]) -> u8 {
+    say!("");
+    links::print(cells);
+    let asked = |cell: &&PatternResult| names.contains(&format!("links/{}", cell.pattern.name));
+    cells.iter().filter(asked).filter(|cell| cell.is_as_declared()).for_each(links::tell);
+    links::conclude(cells)
+}
+
+/// Writes the run to the first violation, if there is a file for it.
+fn export(plan: &Plan, results: &Results, arguments: &Arguments) -> Result<(), Usage> {
+    let file = arguments.export.as_deref();
+    let of_server = one_server::shortest(&results.servers);
+    if let Some((file, (check, run))) = file.filter(|file| !is_scenario(file)).zip(of_server) {
+        return export_run(file, plan.question().walk(check, run));
+    }
+    let violation = results.cluster.as_ref().and_then(CheckOutcome::violation);
+    let found = violation.and_then(|it| ClaimRoute::found(it, plan.mutation));
+    export_route(file, found.or_else(|| ClaimRoute::first(&results.slices, plan.mutation)))
+}

@@ -1,0 +1,130 @@
+//! Runs the checks of a plan. The rows of slices and one-server checks appear as soon as they are known.
+
+use std::time::{Duration, Instant};
+
+use quorate_checker::CheckOutcome;
+use quorate_checker::cluster::review::Review;
+use quorate_checker::links::pattern::COMBINATIONS;
+use quorate_checker::links::run::PatternResult;
+use quorate_checker::one_server::OneServerResult;
+use quorate_checker::search::check::SliceResult;
+use quorate_checker::search::interrupt::interrupted;
+use quorate_checker::search::resources::{Resources, SearchError};
+use quorate_checker::state_space::slice::Slice;
+
+use super::Arguments;
+use super::plan::Plan;
+use crate::cli::deep::DeepRecorder;
+use crate::cli::rows::Rows;
+use crate::cli::slice_runs::SliceRuns;
+use crate::cli::{Usage, links, resources, threads};
+
+/// What the checks have found.
+#[derive(Default)]
+pub(super) struct Results {
+    pub(super) cluster: Option<CheckOutcome>,
+    pub(super) slices: Vec<SliceResult>,
+    /// What happened in the slices.
+    pub(super) review: Option<Review>,
+    /// The time for the slices.
+    pub(super) took: Duration,
+    pub(super) servers: Vec<OneServerResult>,
+    pub(super) cells: Vec<PatternResult>,
+    /// How many checks a limit or an interruption has kept from starting.
+    pub(super) not_run: usize,
+}
+
+impl Results {
+    /// The inner error is that of a search that could not start.
+    pub(super) fn of(
+        plan: &Plan,
+        arguments: &Arguments,
+    ) -> Result<Result<Results, SearchError>, Usage> {
+        let mut recorder = arguments.record.as_deref().map(DeepRecorder::open).transpose()?;
+        let has_subdirectories =
+            plan.cluster.is_none() && arguments.resources.has_subdirectories(&plan.slices)?;
+        let chosen = recorder.as_ref().map_or(plan.slices.clone(), |it| it.missing(&plan.slices));
+        let (mut results, begun) = (Results::default(), Instant::now());
+        let search = |resources: Resources| {
+            let threads = arguments.resources.threads(arguments.cluster.threads);
+            if let Some(cluster) = &plan.cluster {
+                let outcome =
+                    arguments.cluster.search_with(cluster, plan.mutation, (threads, resources));
+                return outcome.map(|outcome| results.cluster = Some(outcome));
+            }
+            let runs = SliceRuns {
+                mutation: plan.mutation,
+                stateright: arguments.stateright,
+                time_limit: plan.time_limit,
+                resources,
+                has_subdirectories,
+                ..SliceRuns::on(threads)
+            };
+            results.slices = check_in_turns(&chosen, &runs, arguments, &mut recorder);
+            Ok(())
+        };
+        match arguments.resources.with(search) {
+            Ok(searched) => searched?,
+            Err(error) => return Ok(Err(error)),
+        }
+        results.took = begun.elapsed();
+        resources::refuse(results.cluster.as_ref().and_then(CheckOutcome::error))?;
+        results.slices.iter().try_for_each(|run| resources::refuse(run.error.as_ref()))?;
+        results.review = Review::of_slices(&results.slices, plan.mutation, plan.claim);
+        results.add_servers_and_links(plan, arguments);
+        if interrupted().is_some() {
+            results.not_run += chosen.len() - results.slices.len();
+        }
+        Ok(Ok(results))
+    }
+
+    fn add_servers_and_links(&mut self, plan: &Plan, arguments: &Arguments) {
+        let threads = threads(arguments.cluster.threads);
+        if interrupted().is_none() {
+            if !self.slices.is_empty() && !plan.servers.is_empty() {
+                say!("");
+            }
+            self.servers = plan.question().check(&plan.servers, threads, arguments.verbose);
+        }
+        let (begun, turn) =
+            (Instant::now(), if plan.time_limit.is_some() { 1 } else { usize::MAX });
+        for patterns in plan.patterns.chunks(turn) {
+            if plan.time_limit.is_none_or(|limit| begun.elapsed() < limit) {
+                self.cells.extend(links::check(patterns, threads));
+            }
+        }
+        let cells = plan.patterns.len() * COMBINATIONS.len();
+        self.not_run = plan.servers.len() - self.servers.len() + cells - self.cells.len();
+    }
+}
+
+/// Checks the slices, and prints and records each result at once.
+fn check_in_turns(
+    chosen: &[Slice],
+    runs: &SliceRuns,
+    arguments: &Arguments,
+    recorder: &mut Option<DeepRecorder>,
+) -> Vec<SliceResult> {
+    let verbose = arguments.verbose || chosen.iter().any(Slice::is_custom);
+    let (rows, mut checked) = (Rows::new(chosen, verbose), Vec::new());
+    let is_refused = |run: &SliceResult| resources::refuse(run.error.as_ref()).is_err();
+    // One violation answers the question for one claim, and a failed disk or worker would fail again. So
+    // these slices take turns.
+    let takes_turns = arguments.claim.is_some() || arguments.resources.need_own_search();
+    for turn in chosen.chunks(if takes_turns { 1 } else { usize::MAX }) {
+        checked.extend(runs.check(turn, |run| {
+            if !is_refused(run) {
+                rows.print(run);
+            }
+            if let Some(record) = recorder {
+                record.take(run);
+            }
+        }));
+        let answers =
+            |run: &SliceResult| arguments.claim.is_some() && run.undeclared().next().is_some();
+        if checked.iter().any(|run| answers(run) || run.error.is_some()) {
+            break;
+        }
+    }
+    checked
+}

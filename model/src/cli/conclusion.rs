@@ -1,0 +1,82 @@
+//! Sums up the results of slices, for `check` and `claims`.
+
+use std::time::Duration;
+
+use quorate_checker::search::check::{SliceResult, Verdict, not_covered};
+use quorate_checker::state_space::slice::Declared;
+use quorate_lab::math::majorities as enumeration;
+use quorate_spec::Sound;
+use quorate_spec::property::Claim;
+use quorate_testbed::rules::mutants::Mutation;
+
+use super::{AS_DECLARED, INCOMPLETE, VIOLATED, counted, folded, grouped, traces};
+
+/// Checks pairs of majorities by enumeration. Prints the result if `told`, or if some majorities
+/// are disjoint.
+pub(super) fn enumerate(told: bool) -> u8 {
+    let (summary, intersect) = enumeration::summary(&Sound);
+    if !intersect {
+        say!("{}\nSome majorities have no voter in common.", folded(&summary));
+        return VIOLATED;
+    }
+    if told {
+        say!("{}", folded(&summary));
+    }
+    AS_DECLARED
+}
+
+/// Prints what the slices left out. That is an unexpected result, because a check says nothing about
+/// an event that never happened.
+pub(super) fn conclude_coverage(checked: &[SliceResult]) -> u8 {
+    let left = not_covered(checked);
+    if left.is_empty() {
+        let claims = Claim::ALL.len();
+        say_folded!(
+            "\nEach of the {claims} claims was at stake in some slice. Every action, message, change of role, \
+                 witness and outcome of a guard occurred."
+        );
+        return AS_DECLARED;
+    }
+    say!("");
+    for (what, names) in left {
+        say_folded!("No slice covers these {what}: {}", names.join(", "));
+    }
+    VIOLATED
+}
+
+/// Prints every unexpected result, and returns the exit code.
+pub(super) fn conclude(checked: &[SliceResult], mutation: Option<Mutation>, took: Duration) -> u8 {
+    let mut code = AS_DECLARED;
+    for run in checked {
+        if let Some(complaint) = run.complaint() {
+            say_folded!("{} {complaint}", run.slice.name);
+            let incomplete = run.verdict() == Verdict::Incomplete;
+            if let Some(steps) = run.checked.filter(|_| incomplete && run.violations.is_empty()) {
+                say!("  no violation within {}", counted(steps, "step"));
+            }
+            if let Some(error) = &run.error {
+                say_folded!("  {error}");
+            }
+            code = code.max(if incomplete { INCOMPLETE } else { VIOLATED });
+        }
+    }
+    if code == AS_DECLARED {
+        let earlier = checked.iter().filter_map(|run| run.continued).map(|(_, seconds)| seconds);
+        let seconds = took.as_secs_f64() + earlier.sum::<f64>();
+        let unique: u64 = checked.iter().map(|run| run.unique).sum();
+        let (slices, unique) = (counted(checked.len(), "slice"), grouped(unique));
+        let by_stateright = checked.iter().all(SliceResult::is_by_stateright);
+        let by = if by_stateright { ", found by Stateright" } else { "" };
+        say!("\n{slices} as expected: {unique} states in {seconds:.1} s{by}");
+        for run in checked {
+            if let (Declared::Violated(claim), Some(it)) =
+                (run.slice.declared, run.violations.first())
+            {
+                let (name, steps) = (run.slice.name, counted(it.steps, "step"));
+                say!("  {name} leaves out a protection on purpose: {claim} fails after {steps}");
+                traces::print_command(&run.slice, mutation, it);
+            }
+        }
+    }
+    code
+}

@@ -1,0 +1,98 @@
+//! Decides what answers a request: one of the two pages, or the server behind it.
+//!
+//! Quorate's page is at `/quorate/`, and Stateright's at `/stateright/`. One of them is also at `/`. The
+//! two number their steps differently, so each links to `from/…` of the other one, which translates the path.
+
+use std::net::SocketAddr;
+use std::sync::{Arc, OnceLock};
+
+use super::walk::Walk;
+use super::{link, page, stock};
+
+/// A page of the Explorer.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Page {
+    /// The project's own page.
+    Quorate,
+    /// The page that comes with Stateright.
+    Stateright,
+}
+
+/// The answer to a request.
+pub(super) enum Route<'a> {
+    /// The type and the content of a file.
+    File(&'static str, &'static str),
+    Redirect(String),
+    NotFound,
+    /// The reply of this server for this path.
+    Relay(SocketAddr, &'a str),
+    /// A file of this server, with its type and a change.
+    Edit(SocketAddr, &'a str, &'static str, fn(&str) -> String),
+}
+
+pub(super) struct Routes<W> {
+    walks: Vec<Arc<W>>,
+    /// The server behind Quorate's page.
+    own: SocketAddr,
+    /// The server behind Stateright's page, which starts with the first request. It has the first walk's model.
+    stock: OnceLock<Option<SocketAddr>>,
+    home: Page,
+}
+
+impl<W: Walk> Routes<W> {
+    pub(super) fn new(walks: Vec<Arc<W>>, own: SocketAddr, home: Page) -> Routes<W> {
+        Routes { walks, own, stock: OnceLock::new(), home }
+    }
+
+    pub(super) fn of<'a>(&self, path: &'a str) -> Route<'a> {
+        let path = path.split('?').next().unwrap_or_default().trim_start_matches('/');
+        let (page, path) = match path.split_once('/') {
+            Some(("quorate", rest)) => (Page::Quorate, rest),
+            Some(("stateright", rest)) => (Page::Stateright, rest),
+            _ => (self.home, path),
+        };
+        let walk = &*self.walks[0];
+        let steps = path.strip_prefix("from").map(|it| link::indices(&format!("#/steps{it}")));
+        match (page, steps) {
+            (Page::Quorate, Some(steps)) => {
+                let hash = steps.and_then(|steps| stock::translated_from(walk, &steps));
+                Route::Redirect(format!("/quorate/{}", hash.as_deref().unwrap_or("#/steps/0")))
+            }
+            (Page::Stateright, Some(steps)) => {
+                let hash = steps.and_then(|steps| {
+                    let tour = self.walks.get(*steps.first()?)?;
+                    stock::translated_to(&**tour, &steps)
+                        .filter(|_| tour.searched() == walk.searched())
+                });
+                Route::Redirect(format!("/stateright/{}", hash.as_deref().unwrap_or("#/steps/0")))
+            }
+            (Page::Quorate, None) => match page::FILES.iter().find(|(name, ..)| *name == path) {
+                Some((_, kind, content)) => Route::File(kind, content),
+                None => Route::Relay(self.own, path),
+            },
+            (Page::Stateright, None) => {
+                match (*self.stock.get_or_init(|| stock::start(walk)), path) {
+                    (None, _) => Route::NotFound,
+                    (Some(server), "") => Route::Edit(server, path, "text/html", with_link),
+                    (Some(server), "app.js") => {
+                        Route::Edit(server, path, "text/javascript", relative)
+                    }
+                    (Some(server), _) => Route::Relay(server, path),
+                }
+            }
+        }
+    }
+}
+
+/// Stateright's page with a link to the same state on Quorate's page.
+fn with_link(page: &str) -> String {
+    let links = r#"<span class="header-links-container">"#;
+    let link = r#"<a id="quorate" href="/quorate/"
+        data-bind="attr: {href: '/quorate/from' + selectedStep().path}">This state on Quorate's page</a>"#;
+    page.replacen(links, &format!("{links}{link}"), 1).replacen(r#"href="/""#, r#"href=".""#, 1)
+}
+
+/// Stateright's script, so that it also works below `/stateright/`.
+fn relative(script: &str) -> String {
+    script.replace("fetch(`/.", "fetch(`.").replace("fetch('/.", "fetch('.")
+}
