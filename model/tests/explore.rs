@@ -214,7 +214,7 @@ fn a_port_that_is_taken_just_before_listening_is_named() {
 /// Runs the Explorer with these arguments until it has printed its link, and calls `ask` with its
 /// address. Returns the printed text and the result of `ask`.
 #[cfg(unix)]
-fn served<T>(arguments: &[&str], ask: impl FnOnce(&str) -> T) -> (String, T) {
+pub(crate) fn served<T>(arguments: &[&str], ask: impl FnOnce(&str) -> T) -> (String, T) {
     let folder = tempfile::tempdir().expect("a folder");
     let mut child = Command::new(env!("CARGO_BIN_EXE_quorate-model"))
         .args(["explore", "--address", "localhost:0"])
@@ -242,7 +242,7 @@ fn served<T>(arguments: &[&str], ask: impl FnOnce(&str) -> T) -> (String, T) {
     let ended = child.wait().expect("the program ends");
     assert_eq!(ended.code(), Some(130));
     let left = std::fs::read_dir(folder.path()).expect("the directory can be read").count();
-    assert_eq!(left, 0, "the unpacked page is removed");
+    assert_eq!(left, 0, "the temporary folder is removed");
     (printed, answers)
 }
 
@@ -267,7 +267,7 @@ fn simultaneous_connections_are_all_answered() {
 }
 
 #[cfg(unix)]
-fn get(address: &str, path: &str) -> String {
+pub(crate) fn get(address: &str, path: &str) -> String {
     let mut stream = (0..100)
         .find_map(|_| {
             let stream = TcpStream::connect(address);

@@ -119,6 +119,10 @@ fn promised(mut settings: ClusterSettings, slice: &Slice) -> Result<ClusterSetti
     if slice.established.is_some_and(|premise| !is_protected || elect(premise.flaky)) {
         return Err("flaky".to_owned());
     }
+    if !is_protected {
+        let skipped = settings.get("skip").into_iter().chain(["NonDisruption"]);
+        settings.set("skip", &joined(skipped, ",")).unwrap();
+    }
     let is_whole =
         slice.wiped.is_none() && (slice.cuts.is_empty() || slice.cutting == Cutting::Heals);
     if !(is_whole || is_protected && keeps_quorum(slice, &rules)) {

@@ -3,6 +3,7 @@
 
 mod bounds;
 mod caches;
+mod causes;
 mod clocks;
 mod combinations;
 mod command_line;
@@ -18,8 +19,11 @@ mod facts;
 mod failures;
 mod generated;
 mod hosts;
+mod idle_settings;
 mod imports;
 mod interface;
+#[cfg(target_os = "linux")]
+mod interruptions;
 mod lab;
 mod large;
 mod ledger;
@@ -39,7 +43,9 @@ mod reductions;
 mod server;
 mod slices;
 mod sources;
+mod stock_page;
 mod tables;
+mod verdicts;
 mod violation;
 
 // The programs of docs/checking.md. `.ci/outside` also builds them outside the workspace.

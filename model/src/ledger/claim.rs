@@ -74,6 +74,12 @@ fn at_stake(claim: Claim, counting: usize) -> String {
     let text = format!(
         "A slice counts if a mutant breaks the claim there, or the witness {witnesses} occurs."
     );
+    let text = match claim {
+        Claim::QuorumIntersection => {
+            text + " Its old and new voters must also have majorities that share no server."
+        }
+        _ => text,
+    };
     match slices::regular().iter().filter(|it| it.claims.contains(claim)).count() - counting {
         0 => text,
         others => format!("{text} The claim also holds in {others} slices that do not count."),

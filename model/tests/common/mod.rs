@@ -16,6 +16,15 @@ pub(crate) fn quorate_model(arguments: &[&str]) -> Output {
     Command::new(program).args(arguments).output().expect("the program starts")
 }
 
+/// The exit code, the report and the text of `check` with these arguments. The text is one line.
+pub(crate) fn checked(line: &str) -> (i32, serde_json::Value, String) {
+    let line = format!("check {line} --json -");
+    let output = quorate_model(&Vec::from_iter(line.split_whitespace()));
+    let text = String::from_utf8(output.stderr).expect("UTF-8");
+    let report = serde_json::from_slice(&output.stdout).unwrap_or_default();
+    (output.status.code().unwrap(), report, Vec::from_iter(text.split_whitespace()).join(" "))
+}
+
 /// The error message of a refused command line: one line, with exit code 2.
 pub(crate) fn refusal(arguments: &[&str]) -> String {
     let output = quorate_model(arguments);

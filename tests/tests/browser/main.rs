@@ -9,6 +9,7 @@
 
 #[path = "../../../model/tests/common/mutants.rs"]
 mod mutants;
+mod stock;
 
 use std::net::{SocketAddr, TcpStream};
 use std::path::PathBuf;
@@ -30,10 +31,10 @@ use thirtyfour::{Key, TypingData};
 
 use mutants::MUTANTS;
 
-/// The number of tests that use the unpacked page. The whole process shares one copy.
+/// The number of tests that use the temporary folder. The whole process shares one.
 static USERS: Mutex<usize> = Mutex::new(0);
 
-/// Removes the unpacked page after the last test, even if that test fails.
+/// Removes the temporary folder after the last test, even if that test fails.
 struct Folder;
 
 impl Folder {

@@ -106,7 +106,7 @@ impl Review {
             if !differs {
                 review.warn(idle_mutant(mutation));
             } else if is_whole {
-                review.notes.push(harmless_mutant(mutation, claim));
+                review.notes.push(harmless_mutant(mutation, ClaimSet::of(claim.as_slice())));
             }
         }
         Some(review)
@@ -146,13 +146,19 @@ pub(super) fn is_risked(claim: Claim, slice: &Slice, coverage: &Coverage) -> boo
 
 /// The warning about a mutant whose rule has changed nothing.
 pub(super) fn idle_mutant(mutation: Mutation) -> String {
-    format!("the broken rule never made a difference here. {}", harmless_mutant(mutation, None))
+    format!(
+        "the broken rule never made a difference. {}",
+        harmless_mutant(mutation, ClaimSet::NONE)
+    )
 }
 
-/// The note about a mutant that has passed.
-pub(super) fn harmless_mutant(mutation: Mutation, claim: Option<Claim>) -> String {
+/// The note about a mutant that has passed. `only` are the claims that the user has chosen, if any.
+pub(super) fn harmless_mutant(mutation: Mutation, only: ClaimSet) -> String {
     let (name, slice) = (mutation.name(), mutation.slices()[0]);
-    let what = claim.map_or("breaks no claim".to_owned(), |it| format!("does not break {it}"));
+    let what = match only.is_empty() {
+        true => "breaks no claim".to_owned(),
+        false => format!("does not break {}", joined(only.iter(), " or ")),
+    };
     format!(
         "{name} {what} here. The slice {slice} catches it: `quorate-model mutants {name}` runs that."
     )
@@ -174,7 +180,7 @@ impl fmt::Display for Review {
             let (risked, others) = (self.at_stake.len(), self.not_at_stake.len());
             write!(
                 f,
-                "\nClaims at stake: {risked}. The other {others} held, but nothing put them to the test."
+                "\nClaims at stake: {risked}. Claims that nothing put to the test: {others}."
             )?;
         }
         self.notes.iter().try_for_each(|note| write!(f, "\n{note}"))

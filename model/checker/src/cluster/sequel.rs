@@ -17,6 +17,8 @@ use crate::state_space::slice::Slice;
 /// A violation in the first election is near the start.
 const OPENING_STATES: usize = 1_000_000;
 
+const REQUESTS: [&str; 5] = ["crashes", "commands", "reads", "transfers", "snapshots"];
+
 /// The settings that the search for a disruption keeps.
 const KEPT: [&str; 15] = [
     "voters",
@@ -85,9 +87,14 @@ impl ClusterCheck {
         }
         settings.put("terms", 1);
         settings.put("only", claim);
-        let mut first = self.with(settings).max_states(OPENING_STATES);
-        first.limits.steps = None;
-        let found = first.search(&first.prepare().ok()?).violation?;
+        // A request or a crash is rarely needed there, and would only lengthen the trace.
+        let mut plain = settings.clone();
+        REQUESTS.into_iter().for_each(|name| plain.remove(name));
+        let found = [plain, settings].into_iter().find_map(|settings| {
+            let mut first = self.with(settings).max_states(OPENING_STATES);
+            first.limits.steps = None;
+            first.search(&first.prepare().ok()?).violation
+        })?;
         Some(found.after("The claim fails in the election before the start. These are its steps."))
     }
 

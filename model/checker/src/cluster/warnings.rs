@@ -61,9 +61,10 @@ impl Shortfall<'_> {
 
     pub(super) fn warnings(&self, review: &Review) -> Vec<CheckWarning> {
         let missing = |event: &&RunEvent| review.never_happened.contains(&event.name);
+        // The warning about a lease also names a missing election.
+        let wants_election = has_open_term(self.slice) && self.slice.lease.is_none();
         let is_asked = |event: &&RunEvent| {
-            !matches!(event.asked, Asked::No)
-                && (event.name != ELECTION.name || has_open_term(self.slice))
+            !matches!(event.asked, Asked::No) && (event.name != ELECTION.name || wants_election)
         };
         let events = EVENTS.iter().filter(missing).filter(is_asked);
         let mut all: Vec<_> = events.map(|event| self.about_event(event, review)).collect();
@@ -117,6 +118,8 @@ impl Shortfall<'_> {
             None if is_unopposed => format!("{}, so {}.", ELECTION.never, event.never),
             None => format!("{}.", event.never),
         };
+        let is_early = matches!(self.ending, Ending::Limit(_));
+        let text = if is_early { format!("so far, {text}") } else { text };
         self.warning(text, event.remedies, &|_, seen| event.is_in(seen))
     }
 
@@ -167,7 +170,7 @@ impl Shortfall<'_> {
         let (slice, mutation, mut notes) = (self.slice, self.guards.mutation(), Vec::new());
         let has_passed = !matches!(self.ending, Ending::Limit(_));
         if let Some(mutation) = mutation.filter(|_| review.rule_made_a_difference == Some(true)) {
-            let only = slice.claims.iter().next().filter(|_| slice.claims.iter().count() == 1);
+            let only = self.settings.get("only").map_or(ClaimSet::NONE, |_| slice.claims);
             notes.extend(has_passed.then(|| harmless_mutant(mutation, only)));
         }
         if let Some(id) = slice.wiped.filter(|_| mutation != Some(Mutation::AnswersForTheLost)) {

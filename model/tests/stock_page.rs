@@ -1,0 +1,68 @@
+//! The server of Stateright's own page. `tests/tests/browser` opens the page itself.
+
+#![cfg(unix)]
+
+use serde_json::Value;
+
+use crate::common::refusal;
+use crate::explore::{get, served};
+
+fn body(at: &str, path: &str) -> Value {
+    let reply = get(at, path);
+    reply[reply.find(['{', '[']).expect(&reply)..]
+        .trim_end_matches(|c| c != '}' && c != ']')
+        .parse()
+        .expect(&reply)
+}
+
+/// The path to which a link between the pages leads.
+fn redirected(at: &str, path: &str) -> String {
+    let reply = get(at, path);
+    let (_, rest) = reply.split_once("#/steps").expect(&reply);
+    rest.split(['?', '\r']).next().unwrap().to_owned()
+}
+
+#[test]
+fn the_link_leads_to_the_counterexample_and_back() {
+    for line in [
+        "--mutant HalfIsAQuorum",
+        "--voters 2 --actors --mutant HalfIsAQuorum --claim ElectionSafety",
+        "--led --lease --lease-ticks 3 --claim LeaseExclusive",
+    ] {
+        let arguments = Vec::from_iter(line.split(' ').chain(["--stateright"]));
+        let (printed, ()) = served(&arguments, |at| {
+            assert!(
+                get(at, "/").contains("Stateright Explorer")
+                    && get(at, "/quorate/").contains("Quorate Explorer")
+            );
+            let served = body(at, "/quorate/.states")[0]["state"]
+                .as_str()
+                .unwrap()
+                .parse::<Value>()
+                .unwrap();
+            let ours = served["served"]["trace"].as_str().unwrap().split('?').next().unwrap();
+            let theirs = redirected(at, &ours.replace("#/steps", "/stateright/from"));
+            let (before, last) = theirs.rsplit_once('/').unwrap();
+            let step = &body(at, &format!("/.states{before}"))[last.parse::<usize>().unwrap()];
+            assert!(step["outcome"].as_str().unwrap().contains("is false here"), "{line}: {step}");
+            let back = redirected(at, &format!("/quorate/from{theirs}"));
+            assert_eq!(back.matches('/').count() + 1, ours.matches('/').count(), "{line}");
+        });
+        assert!(printed.contains("in Stateright's Explorer: http://127.0.0.1:"), "{printed}");
+    }
+}
+
+#[test]
+fn a_recorded_run_has_no_model_for_stateright() {
+    let trace = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/fixtures/410e320/NeverTruncates.trace");
+    let output = crate::common::quorate_model(&[
+        "explore",
+        "--trace",
+        trace,
+        "--stateright",
+        "--address",
+        "127.0.0.1:0",
+    ]);
+    assert_eq!(output.status.code(), Some(2));
+    assert!(refusal(&["explore", "--stateright", "--export", "-"]).contains("--stateright"));
+}
