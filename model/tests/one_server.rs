@@ -139,7 +139,7 @@ const CATCHES: &[(&str, &[Mutation])] = &[
 ];
 
 /// A mutant that breaks Refines in a slice must break a guard of the proof here too. The others break some
-/// claim: the duties catch those of pre-vote and of progress, which the proof says nothing about.
+/// claim: the duties catch those of progress, which the proof says nothing about.
 #[test]
 fn every_mutant_is_caught() {
     let survives = |mutation: &Mutation| {
@@ -147,7 +147,9 @@ fn every_mutant_is_caught() {
             .iter()
             .find(|(_, all)| all.contains(mutation))
             .unwrap_or_else(|| panic!("no check is named for {mutation:?}"));
-        let refines = breaks_refines(*mutation) == Some(true);
+        // The slices of these two check only NonDisruption.
+        let disrupts = matches!(mutation, PreVotesInsidePromise | LeaderVotes);
+        let refines = disrupts || breaks_refines(*mutation) == Some(true);
         let claims = if refines { ClaimSet::of(&[Claim::Refines]) } else { one_server::CLAIMS };
         let limits = Limits { claims, ..Limits::default() };
         let run = one_server::check(named(name), &Guards::broken(*mutation), &limits).violation;

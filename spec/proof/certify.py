@@ -18,6 +18,8 @@ import cvc5
 WAYS = [
     {"tlimit-per": "5000"},
     {"tlimit-per": "5000", "enum-inst": "true"},
+    {"tlimit-per": "5000", "trigger-sel": "max"},
+    {"tlimit-per": "5000", "enum-inst": "true", "e-matching": "false"},
     {"tlimit-per": "60000", "full-saturate-quant": "true"},
 ]
 # Without these, the instances would be of other formulas than ours.
@@ -31,6 +33,7 @@ AS_WRITTEN = {
     "elim-taut-quant": "false",
     "dt-var-exp-quant": "false",
     "produce-proofs": "true",
+    "dag-thresh": "0",
 }
 
 

@@ -11,25 +11,8 @@ pub const UNREFINED: &[(&[Mutation], &str)] = &[
         &[NonVoterCampaigns],
         "the proof lets every server campaign: only the votes of a quorum count",
     ),
-    (
-        &[
-            CountsPreVotesOfOtherRounds,
-            CountsPreVotesOfOtherTerms,
-            PreVoteRaisesTerm,
-            PreVoteIsContact,
-            StalledDiskLeads,
-        ],
-        "pre-vote and check-quorum keep a leader in office. Safety does not need them",
-    ),
-    (
-        &[PreVotesInsidePromise],
-        "a pre-vote elects no leader, so it ends no lease early. Only a vote does",
-    ),
+    (&[StalledDiskLeads], "check-quorum makes a useless leader step down. No theorem needs it"),
     (&[HandoverIsNoReason], "a server that refuses more votes is slower, not less safe"),
-    (
-        &[LeaderVotes],
-        "the leader withdraws its lease in the step in which it votes, before the vote leaves",
-    ),
     (
         &[CommitGoesBack, InstallsOldSnapshots, MatchGoesBack],
         "a server that forgets what is committed or replicated is slower, not less safe",

@@ -60,7 +60,8 @@ pub(crate) fn run(
         )
     };
     let servers = (0..SERVERS).map(start).collect();
-    let (random, page) = (Xorshift(seed.wrapping_mul(0x9E37_79B9_7F4A_7C15)), Page::new(machine));
+    let (random, page) =
+        (Xorshift(seed.wrapping_mul(0x9E37_79B9_7F4A_7C15)), Page::new(machine, params.pre_vote));
     let mut cluster =
         Cluster { protocol, servers, net: Vec::new(), isolated: None, now: 0, random, page };
     let mut objection = None;

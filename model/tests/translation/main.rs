@@ -79,6 +79,10 @@ const BREAKS: &[(&str, Mutation)] = &[
     ("read_index", LeaseBeforeOwnCommit),
     ("is_quorum", LeaseOneTickLonger),
     ("is_quorum", LeaseFromAnswer),
+    ("promise_permits_pre_vote", PreVotesInsidePromise),
+    ("leader_may_vote", LeaderVotes),
+    ("is_quorum", CountsPreVotesOfOtherRounds),
+    ("is_quorum", CountsPreVotesOfOtherTerms),
 ];
 
 #[test]

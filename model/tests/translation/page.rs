@@ -7,7 +7,7 @@ use quorate_proof::execution::Execution;
 use quorate_proof::formula::Thing;
 use quorate_proof::runs::AbstractMachine;
 use quorate_proof::universe::UniverseSize;
-use quorate_spec::role::PendingRead;
+use quorate_spec::role::{PendingRead, Role};
 use quorate_spec::small::Set;
 use quorate_spec::{
     AppendOutcome, Body, Configuration, Effects, EntryId, Envelope, Index, Input, Kind, Log, Node,
@@ -37,6 +37,8 @@ pub(crate) struct Page<'m> {
     /// The log of each term's leader, and of each candidate in each term.
     whole: BTreeMap<Thing, Thing>,
     asked: BTreeMap<(Thing, Thing), Thing>,
+    /// The log with which each round of pre-votes began, by its server, term and instant.
+    rounds: BTreeMap<[Thing; 3], Thing>,
     /// The reads in the order in which they began.
     reads: Vec<ReadName>,
     /// How many reads had begun when the message left that arrives now.
@@ -58,12 +60,17 @@ fn promise(node: &Node) -> Thing {
     node.promised_until().0.saturating_sub(TIMEOUT) as Thing
 }
 
+/// The instant at which the server's round of pre-votes began.
+fn round(node: &Node) -> Option<Thing> {
+    if let Role::PreCandidate(it) = node.role() { Some(it.round.0 as Thing) } else { None }
+}
+
 fn same(what: &'static str, holds: bool) -> Verdict {
     if holds { Ok(()) } else { Err((what, Vec::new())) }
 }
 
 impl<'m> Page<'m> {
-    pub(crate) fn new(machine: &'m AbstractMachine<'m>) -> Page<'m> {
+    pub(crate) fn new(machine: &'m AbstractMachine<'m>, pre_vote: bool) -> Page<'m> {
         let halves = |pair: u32| [pair % (1 << SERVERS), pair >> SERVERS];
         let all =
             (0..1 << (2 * SERVERS)).map(|it| halves(it).into_iter().filter(|it| *it > 0).collect());
@@ -75,9 +82,13 @@ impl<'m> Page<'m> {
             promise: TIMEOUT as usize,
             ..UniverseSize::timed(SERVERS, TERMS, configurations)
         };
-        let (whole, asked, reads, taken) = Default::default();
-        let (run, logs) = (Execution::new(machine, size), BTreeMap::from([(EntryId::ZERO, EMPTY)]));
-        Page { run, logs, whole, asked, reads, reads_before_message: 0, taken }
+        let (whole, asked, rounds, reads, taken) = Default::default();
+        let (mut run, logs) =
+            (Execution::new(machine, size), BTreeMap::from([(EntryId::ZERO, EMPTY)]));
+        if pre_vote {
+            run.use_pre_vote();
+        }
+        Page { run, logs, whole, asked, rounds, reads, reads_before_message: 0, taken }
     }
 
     /// Whether the small world has the terms, instants, reads and logs for another event.
@@ -97,6 +108,7 @@ impl<'m> Page<'m> {
     }
 
     pub(crate) fn restart(&mut self, node: &Node) -> Verdict {
+        self.resign(node)?;
         let e = self.prefix(self.log(node.log()), node.commit_index())?;
         self.take("restart", &[("n", node.id().0 as Thing), ("e", e), ("j", promise(node))])?;
         self.is(node)
@@ -112,11 +124,15 @@ impl<'m> Page<'m> {
         let (n, t) = (after.id().0 as Thing, after.current_term().0 as Thing);
         let received = if let Input::Receive(envelope) = input { Some(envelope) } else { None };
         let votes = after.voted_for().filter(|_| before.hard_state() != after.hard_state());
+        self.poll(before, after, effects)?;
         if votes == Some(after.id()) {
             let own = self.run.value("log", &[n]);
             self.asked.insert((n, t), own);
             let u = received.map_or(before.current_term(), |it| it.message.term).0 as Thing;
             let is_heir = after.campaign().is_some_and(|campaign| campaign.handover);
+            if !is_heir && self.run.value("polling", &[]) == 1 {
+                self.tally(before)?;
+            }
             self.take(
                 if is_heir { "take_over" } else { "campaign" },
                 &[("c", n), ("t", t), ("u", u)],
@@ -139,7 +155,53 @@ impl<'m> Page<'m> {
             self.lead(before, after)?;
             self.serve(before, received, after, effects)?;
         }
+        if before.is_leader() && !after.is_leader() {
+            self.resign(before)?;
+        }
         self.is(after)
+    }
+
+    /// The step `resign`, if the server was elected in its term.
+    fn resign(&mut self, node: &Node) -> Verdict {
+        let (n, t) = (node.id().0 as Thing, node.current_term().0 as Thing);
+        if self.run.value("won", &[n, t]) == 1 { self.take("resign", &[("t", t)]) } else { Ok(()) }
+    }
+
+    /// The step `poll`, and `pre_vote` for another server.
+    fn poll(&mut self, before: &Node, after: &Node, effects: &Effects) -> Verdict {
+        if round(after).is_some() && round(after) != round(before) {
+            self.begin_round(after)?;
+        }
+        for sent in effects.send.iter().filter(|sent| !sent.message.body.is_inquiry()) {
+            if let Body::PreVoteReply { asked_in, round, granted: true } = sent.message.body {
+                let name = [sent.to.0, asked_in.0, round.0].map(|it| it as Thing);
+                self.in_round("pre_vote", name, ("n", after.id().0 as Thing))?;
+            }
+        }
+        Ok(())
+    }
+
+    fn begin_round(&mut self, node: &Node) -> Verdict {
+        let (c, l) = (node.id().0 as Thing, self.log(node.log()));
+        self.rounds.insert([c, node.current_term().0 as Thing, self.now()], l);
+        self.take("poll", &[("c", c), ("l", l)])
+    }
+
+    /// The server's own `pre_vote`, and `tally`. A single voter begins its round in the same step.
+    fn tally(&mut self, node: &Node) -> Verdict {
+        if round(node).is_none() {
+            self.begin_round(node)?;
+        }
+        let (c, t) = (node.id().0 as Thing, node.current_term().0 as Thing);
+        let i = round(node).unwrap_or(self.now());
+        self.in_round("pre_vote", [c, t, i], ("n", c))?;
+        let quorum = self.all(|m| self.run.value("backed", &[m, c, t, i]));
+        self.in_round("tally", [c, t, i], ("Q", quorum))
+    }
+
+    fn in_round(&mut self, step: &'static str, name: [Thing; 3], more: (&str, Thing)) -> Verdict {
+        let ([c, t, i], l) = (name, self.rounds.get(&name).copied().unwrap_or(EMPTY));
+        self.take(step, &[("c", c), ("t", t), ("i", i), ("l", l), more])
     }
 
     /// The steps `hear`, `confirm`, `accept` and `learn`.

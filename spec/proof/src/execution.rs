@@ -32,6 +32,11 @@ impl<'m> Execution<'m> {
         self.universe.set(self.machine.created, &[0], 1);
     }
 
+    /// Lets the servers use pre-vote. Call it before the first step.
+    pub fn use_pre_vote(&mut self) {
+        self.universe.set(self.machine.polling, &[], 1);
+    }
+
     /// Takes the step with these values of its variables.
     ///
     /// # Errors

@@ -163,7 +163,7 @@ impl CompiledExpr {
 }
 
 /// No function or relation has more arguments.
-const MOST_ARGUMENTS: usize = 3;
+const MOST_ARGUMENTS: usize = 4;
 
 fn applied(
     symbol: usize,

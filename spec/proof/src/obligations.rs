@@ -39,6 +39,8 @@ pub fn obligations(theory: &Theory) -> Vec<Obligation> {
     for step in &theory.steps {
         preserved(theory, step, now.clone(), &mut all);
     }
+    let lemmas = theory.lemmas.iter().filter(|lemma| lemma.step.is_none());
+    now.extend(lemmas.map(|lemma| (lemma.name.clone(), general(lemma))));
     for (name, goal) in theory.theorems.iter().map(named) {
         let hypotheses = now.clone();
         now.push((name.clone(), goal.clone()));
@@ -61,13 +63,7 @@ fn preserved(
     let here = |lemma: &&Lemma| lemma.step.as_deref() == Some(&step.name);
     for lemma in theory.lemmas.iter().filter(here) {
         prove(lemma, &step.name, &known, all);
-        let statement = lemma.statement();
-        let general = if lemma.variables.is_empty() {
-            statement
-        } else {
-            Formula::All(lemma.variables.clone(), Box::new(statement))
-        };
-        known.push((lemma.name.clone(), general));
+        known.push((lemma.name.clone(), general(lemma)));
     }
     for conjunct in &theory.invariant {
         let goal = after(&conjunct.formula, &step.changes);
@@ -75,6 +71,14 @@ fn preserved(
         all.push(Obligation { name, hypotheses: known.clone(), goal: goal.clone() });
         known.push((format!("{}+", conjunct.name), goal));
     }
+}
+
+/// What the lemma says of all values of its variables.
+fn general(lemma: &Lemma) -> Formula {
+    if lemma.variables.is_empty() {
+        return lemma.statement();
+    }
+    Formula::All(lemma.variables.clone(), Box::new(lemma.statement()))
 }
 
 /// The lemma by contradiction: each intermediate result may use those before it, and that the

@@ -16,8 +16,12 @@ fn random_runs_take_every_step_and_keep_the_invariant() {
     let theory = theory();
     let machine = AbstractMachine::new(&theory);
     let mut taken = std::collections::BTreeMap::new();
-    for seed in 1..=80 {
-        let time = if seed <= 40 { RunTime::Stands } else { RunTime::Passes };
+    for seed in 1..=100 {
+        let time = match seed {
+            ..=40 => RunTime::Stands,
+            41..=80 => RunTime::Passes,
+            _ => RunTime::Polls,
+        };
         let run = machine.run(&mut Xorshift(seed), 60, time);
         assert!(run.broken.is_none(), "seed {seed}: {:#?}", run.broken);
         assert_eq!(run.false_axiom, None, "seed {seed}");
@@ -49,16 +53,4 @@ fn without_any_one_rule_about_leases_a_run_ends_with_a_phantom_leader() {
         assert!(elections >= 2 && steps.len() <= 18, "{rule}: {steps:#?}");
     }
     assert!(phantom::find(&theory, 2_000).is_none());
-}
-
-/// Why two majorities of the same servers have one in common. Each set gives a server +1 if it has
-/// the server, and −1 if not. A majority has more than 0 points. Without a common server, each server
-/// has at most 0 points from both sets, and so have all servers, however many there are.
-#[test]
-fn two_majorities_of_the_same_servers_need_a_common_server() {
-    let points = |is_in: bool| if is_in { 1 } else { -1 };
-    for (first, second) in [(true, false), (false, true), (false, false)] {
-        assert!(points(first) + points(second) <= 0);
-    }
-    assert!(points(true) + points(true) > 0, "a common server is what adds");
 }

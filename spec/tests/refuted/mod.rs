@@ -8,6 +8,7 @@ mod configurations;
 mod membership;
 mod messages;
 mod monitor;
+mod polls;
 mod pre_vote;
 mod reads;
 mod refinement;

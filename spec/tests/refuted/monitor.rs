@@ -9,7 +9,8 @@ use quorate_spec::property::Claim;
 use quorate_spec::rules::{Pledge, Unwritten};
 use quorate_spec::{
     Body, Configuration, Durable, Duration, Effects, Entries, Envelope, Index, Input, Instant,
-    Lease, Message, Moment, Node, NodeId, Params, Protocol, Refusal, Rules, Sound, Term, WriteId,
+    Kind, Lease, Message, Moment, Node, NodeId, Params, Protocol, Refusal, Rules, Sound, Term,
+    WriteId,
 };
 
 use super::{VotesAgain, broken_rules};
@@ -120,6 +121,15 @@ broken_rules! {
     LeaseAtOnce: may_hold_lease(_committed: Option<Term>, _current: Term) -> Allowed = Ok(());
     LeaseAfterHandover: lease_survives(_transferring: bool, _told: bool) -> Allowed = Ok(());
     WaitsForNoWrite: needs(_pledge: Pledge, _unwritten: Unwritten) -> WriteId = WriteId::NONE;
+    PreVotesInPromise: promise_permits_pre_vote(_now: Instant, _until: Instant) -> Allowed = Ok(());
+    LeaderPreVotes: leader_may_vote() -> Allowed = Ok(());
+    CountsOtherRounds: counts_pre_vote(asked: (Term, Instant), present: (Term, Instant)) -> Allowed =
+        if asked.0 == present.0 { Ok(()) } else { Err(Refusal::AnotherRound) };
+    CountsOtherTerms: counts_pre_vote(asked: (Term, Instant), present: (Term, Instant)) -> Allowed =
+        if asked.1 == present.1 { Ok(()) } else { Err(Refusal::AnotherRound) };
+    AdoptsEveryTerm: adopts_term(_kind: Kind, _promise: Allowed) -> Allowed = Ok(());
+    PromisesOnPreVote: promise_on_pre_vote(_was: Instant, now: Instant, e: Duration) -> Instant =
+        now.after(e);
 }
 
 #[test]
@@ -129,7 +139,7 @@ fn the_monitor_names_the_guard_of_each_broken_rule() {
     }
     assert_eq!(guard(|| VotesInPromise), Some("promise_permits_vote"));
     assert_eq!(guard(|| CampaignsInPromise), Some("promise_permits_campaign"));
-    assert_eq!(guard(|| AlwaysOverrides), Some("promise_permits_vote"));
+    assert_eq!(guard(|| AlwaysOverrides), Some("leader_may_vote"));
     assert_eq!(guard(|| AlwaysHeir), Some("claims_handover"));
     assert_eq!(guard(|| ObeysAnyLeader), Some("obeys_timeout_now"));
     assert_eq!(guard(|| ShortPromise), Some("promise_on_contact"));
@@ -140,6 +150,33 @@ fn the_monitor_names_the_guard_of_each_broken_rule() {
     assert_eq!(guard(|| LeaseAtOnce), Some("read_index"));
     assert_eq!(guard(|| LeaseAfterHandover), Some("lease_survives"));
     assert_eq!(guard(|| WaitsForNoWrite), Some("term on disk"));
+    assert_eq!(guard(|| PreVotesInPromise), Some("promise_permits_pre_vote"));
+    assert_eq!(guard(|| LeaderPreVotes), Some("leader_may_vote"));
+    assert_eq!(guard(|| AdoptsEveryTerm), Some("adopts_term"));
+    assert_eq!(guard(|| PromisesOnPreVote), Some("promise_on_pre_vote"));
+}
+
+/// Among three voters, one wrong grant completes a quorum. Among five, the server only notes it.
+#[test]
+fn the_monitor_stops_a_server_that_counts_a_pre_vote_of_another_round_or_term() {
+    fn guard(
+        rules: impl Rules,
+        members: &[u64],
+        (term, early): (u64, u64),
+    ) -> Option<&'static str> {
+        let mut server =
+            Watched::start(rules, params(), Durable::genesis(voters(members))).unwrap();
+        server.now += 2 * E;
+        server.step(Input::Campaign).unwrap();
+        server.receive(2, 0, pre_vote_reply(term, server.now - early, true)).err()?.finding().guard
+    }
+    for (members, broken) in
+        [(&[1, 2, 3][..], "tally_pre_votes"), (&[1, 2, 3, 4, 5], "counts_pre_vote")]
+    {
+        assert_eq!(guard(CountsOtherRounds, members, (0, 0)), None);
+        assert_eq!(guard(CountsOtherRounds, members, (0, 1)), Some(broken));
+        assert_eq!(guard(CountsOtherTerms, members, (1, 0)), Some(broken));
+    }
 }
 
 fn three() -> Durable {

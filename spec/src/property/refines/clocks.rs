@@ -5,7 +5,7 @@
 //! `promised_until` at or after the machine's `release(n, promise(n))`. Without stickiness, a promise
 //! has the length 0 and forbids nothing.
 
-use super::{Broken, require};
+use super::{Broken, polls, require};
 use crate::effects::{Effects, Input, Outgoing};
 use crate::message::{Body, Envelope, Kind, Stamp};
 use crate::node::Node;
@@ -102,6 +102,7 @@ pub fn may_request(now: Instant, sender: &Node, request: &Outgoing) -> Result<()
         return Ok(());
     }
     require("lease_start", sent <= Some(now))?;
+    polls::may_ask(sender, request)?;
     let peer = sender.leadership().and_then(|leadership| leadership.peers.get(&request.to));
     require("round_of_read", round <= peer.map_or(0, |peer| peer.asked))?;
     let is_current = request.message.term == sender.current_term();

@@ -5,7 +5,7 @@
 //! machine: a vote, an acknowledgement and a leader's log stay what they were. So a message that was
 //! true when it left is true when it arrives.
 //!
-//! * [`refines_at`]: a step. [`refines`] leaves out the guards about time.
+//! * [`refines_at`]: a step. [`refines`] leaves out the guards about time and pre-votes.
 //! * [`may_request`]: a request that a server makes.
 //! * [`may_serve`]: the view from which readers serve lease reads.
 //! * [`message::is_true`]: a message that leaves. What it says is on disk by then.
@@ -14,6 +14,7 @@
 mod clocks;
 mod machine;
 pub mod message;
+mod polls;
 mod reads;
 
 use crate::durable::Durable;
@@ -42,10 +43,11 @@ pub fn refines_at(
     effects: &Effects,
 ) -> Result<(), Broken> {
     refines(before, input, after, effects)?;
-    clocks::refines(params, now, before, input, after, effects)
+    clocks::refines(params, now, before, input, after, effects)?;
+    polls::refines(params, now, before, input, after, effects)
 }
 
-/// Like [`refines_at`], without the guards that only leases need.
+/// Like [`refines_at`], without the guards that only leases and non-disruption need.
 ///
 /// # Errors
 /// What is no step there.
