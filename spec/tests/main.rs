@@ -20,6 +20,7 @@ mod membership;
 mod params;
 mod pipeline;
 mod pre_vote;
+mod quorum_table;
 mod reads;
 mod refuted;
 mod removed_learners;
