@@ -2,11 +2,13 @@
 
 #![allow(missing_docs)]
 
+use std::collections::BTreeSet;
+
 use quorate_checker::search::shortest::shortest;
 use quorate_checker::slices;
 use quorate_checker::state_space::model::SliceModel;
 use quorate_checker::state_space::slice::Slice;
-use quorate_model::ledger::proved::PROVED;
+use quorate_model::ledger::proved::{LEFT_TO_TRUST, PROVED};
 use quorate_model::ledger::unrefined::UNREFINED;
 use quorate_proof::theory::{PAGE, Theory};
 use quorate_spec::property::{Claim, ClaimSet};
@@ -57,13 +59,12 @@ fn the_proof_command_shows_a_phantom_leader_without_a_lease_rule() {
 
 /// A mutant of such a rule breaks Refines in one of its slices, unless the list has the reason why not.
 #[test]
-fn refines_catches_every_mutant_of_a_lease_rule_that_is_not_listed() {
-    let words = ["promise", "lease", "handover", "timeout_now", "leader_may_vote"];
-    let is_for_leases = |it: &&Mutation| words.iter().any(|word| it.guard().name().contains(word));
-    // This mutant only makes a promise longer.
-    let mutants = Mutation::ALL.iter().filter(|it| **it != Mutation::PreVoteIsContact);
-    let mutants: Vec<_> = mutants.filter(is_for_leases).collect();
-    assert!(mutants.len() >= 16, "{mutants:?}");
+fn refines_catches_every_mutant_of_a_lease_or_pre_vote_rule_that_is_not_listed() {
+    let words = ["promise", "lease", "handover", "timeout_now", "leader_may_vote", "pre_vote"];
+    let has_word = |it: &&Mutation| words.iter().any(|word| it.guard().name().contains(word));
+    let mutants = Mutation::ALL.iter().filter(has_word).chain([&Mutation::PreVoteRaisesTerm]);
+    let mutants: Vec<_> = mutants.collect();
+    assert!(mutants.len() >= 20, "{mutants:?}");
     let mut wrong = Vec::new();
     for mutation in mutants {
         let breaks = |name: &&str| {
@@ -82,8 +83,16 @@ fn refines_catches_every_mutant_of_a_lease_rule_that_is_not_listed() {
 #[test]
 fn every_claim_listed_as_proved_has_a_theorem() {
     let theory = Theory::read(PAGE).expect("the page is well formed");
-    let named = |name| theory.theorems.iter().chain(&theory.invariant).any(|it| it.name == name);
+    let named = |name| theory.theorems.iter().any(|it| it.name == name);
     for proved in &PROVED {
         assert!(named(proved.theorem), "{} has no theorem {}", proved.claim, proved.theorem);
     }
+}
+
+#[test]
+fn the_ledger_lists_exactly_the_assumptions_of_the_proof() {
+    let theory = Theory::read(PAGE).expect("the page is well formed");
+    let bold = LEFT_TO_TRUST.split("**").skip(1).step_by(2);
+    let listed: BTreeSet<_> = bold.flat_map(|names| names.split(", ")).collect();
+    assert_eq!(listed, theory.assumptions.iter().map(|it| &*it.name).collect());
 }

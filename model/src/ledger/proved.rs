@@ -11,42 +11,64 @@ use crate::ledger::unrefined::breaks_refines;
 pub struct Proved {
     /// The claim.
     pub claim: Claim,
-    /// Its theorem, or the conjunct of the invariant that says the same.
+    /// Its theorem.
     pub theorem: &'static str,
+    /// The independent tools that accept the theorem.
+    pub tools: &'static str,
     /// What neither the proof nor the checks cover.
     pub neither: &'static str,
+}
+
+impl Proved {
+    const fn new(claim: Claim, theorem: &'static str, neither: &'static str) -> Proved {
+        Proved { claim, theorem, tools: "Lean, cvc5", neither }
+    }
 }
 
 /// What neither covers, for most claims.
 const LARGER: &str = "the code in larger clusters and longer runs than those checked or simulated";
 
 /// The claims that are proved of the algorithm. All others are only checked.
-pub const PROVED: [Proved; 8] = [
-    Proved { claim: Claim::ElectionSafety, theorem: "ElectionSafety", neither: LARGER },
-    Proved { claim: Claim::VoteOncePerTerm, theorem: "VoteOnce", neither: LARGER },
-    Proved { claim: Claim::EntryIdentity, theorem: "EntryIdentity", neither: LARGER },
-    Proved { claim: Claim::LogMatching, theorem: "LogMatching", neither: LARGER },
-    Proved { claim: Claim::LeaderCompleteness, theorem: "LeaderCompleteness", neither: LARGER },
-    Proved { claim: Claim::StateMachineSafety, theorem: "StateMachineSafety", neither: LARGER },
+pub const PROVED: [Proved; 10] = [
+    Proved::new(Claim::ElectionSafety, "ElectionSafety", LARGER),
+    Proved::new(Claim::VoteOncePerTerm, "OneVote", LARGER),
+    Proved::new(Claim::EntryIdentity, "LogMatching", LARGER),
+    Proved::new(Claim::LogMatching, "LogMatching", LARGER),
+    Proved::new(Claim::LeaderCompleteness, "LeaderCompleteness", LARGER),
+    Proved::new(Claim::StateMachineSafety, "StateMachineSafety", LARGER),
+    Proved::new(
+        Claim::LinearizableRead,
+        "ReadIndex",
+        "the code beyond the bounds; for lease reads (theorem LeaseRead), clocks that break the declared bound",
+    ),
+    Proved::new(
+        Claim::LeaseExclusive,
+        "LeaseExclusive",
+        "the code beyond the bounds, and clocks that break the declared bound",
+    ),
     Proved {
-        claim: Claim::LinearizableRead,
-        theorem: "ReadIndex",
-        neither: "the same; for lease reads (theorem LeaseRead), clocks that break the declared bound",
+        claim: Claim::QuorumIntersection,
+        theorem: "QuorumIntersection",
+        tools: "Lean; cvc5 assumes that majorities meet",
+        neither: "`is_quorum` with more than seven servers. The theorem is about logs with all committed \
+                  entries, which every winner has. A slice that adds or removes one voter shows little: \
+                  its majorities meet anyway",
     },
-    Proved {
-        claim: Claim::LeaseExclusive,
-        theorem: "LeaseExclusive",
-        neither: "the same, and clocks that break the declared bound",
-    },
+    Proved::new(
+        Claim::NonDisruption,
+        "NonDisruption",
+        "a leader that steps down by check-quorum, and a returning server whose configuration is two or \
+         more changes old. The theorem says only that no term rises while a quorum hears the leader",
+    ),
 ];
 
 /// What is proved and what is checked of a claim, in one sentence.
 #[must_use]
 pub fn sentence(claim: Claim) -> String {
     match PROVED.iter().find(|proved| proved.claim == claim) {
-        Some(Proved { theorem, neither, .. }) => format!(
-            "{theorem} in spec/proof, for any number of servers, terms, entries and changes. The \
-             code is checked within bounds. Neither covers {neither}."
+        Some(Proved { theorem, tools, neither, .. }) => format!(
+            "{theorem} in spec/proof, for any number of servers, terms, entries and changes ({tools}). \
+             The code is checked within bounds. Neither covers {neither}."
         ),
         None => "No. It is checked within bounds.".to_owned(),
     }
@@ -59,25 +81,36 @@ pub(super) fn section() -> String {
         "
 ## What is proved, and what is checked
 
-**The algorithm is proved without bounds; the code is checked against it within bounds.** The
-[proof](spec/proof/README.md) is about an abstract machine, for any number of servers, terms, entries, membership
-changes, restarts and transfers. It covers leases for any clock drift within the declared bound, and each server's commit index. Its page
-lists [what you have to trust](spec/proof/README.md), such as the step from rule L12 to the axiom about clocks.
-We know of no other machine-checked proof of Raft's leases across joint changes, restarts and transfers. Grove (SOSP 2023) has one for
-primary/backup replication.
+**The algorithm is proved without bounds; the code is checked against it within bounds.** The [proof](spec/proof/README.md) is about an abstract machine, for any number of
+servers, terms, entries, membership changes, restarts and transfers. Lean's kernel checks every theorem, with real lists and joint majorities. cvc5 re-proves each step of the
+argument from the proof's axioms. We know of no other machine-checked proof of Raft's leases across joint changes, restarts and transfers. Grove (SOSP 2023) has one for primary/backup.
 
-The claim Refines checks that each step of the code is a sequence of steps of that machine. It holds in every slice that can break it,
-and in random runs of larger clusters. A node with [`--verify`](docs/verify.md) checks it in each of its own steps.
-{broken} mutants of other claims break it too, and [a list](model/src/ledger/unrefined.rs) says why the rest do not.
-All other claims are only checked.
+The claim Refines checks that each step of the code is a sequence of steps of that machine: in the slices, in random runs of larger clusters, and in a node with [`--verify`](docs/verify.md).
+{broken} mutants of other claims break it too, and [a list](model/src/ledger/unrefined.rs) says why the rest do not. Claims that this table lacks are only checked.
 
-| claim | proved of the algorithm | what remains open |
-|---|---|---|
+| claim | theorem | checked by | what remains open |
+|---|---|---|---|
 ",
     );
-    for Proved { claim, theorem, neither } in &PROVED {
+    for group in PROVED.chunk_by(|a, b| a.neither == b.neither) {
+        let claims: Vec<_> = group.iter().map(|it| it.claim.name()).collect();
+        let mut theorems: Vec<_> = group.iter().map(|it| it.theorem).collect();
+        theorems.dedup();
+        let (claims, theorems) = (claims.join(", "), theorems.join(", "));
+        let Proved { tools, neither, .. } = group[0];
         // Writing into a String cannot fail.
-        let _ = writeln!(text, "| {claim} | [{theorem}](spec/proof/README.md) | {neither} |");
+        let _ = writeln!(text, "| {claims} | {theorems} | {tools} | {neither} |");
     }
-    text
+    text + LEFT_TO_TRUST
 }
+
+/// The assumptions of the proof's page, in short. A test compares the names.
+pub const LEFT_TO_TRUST: &str = "
+You have to trust only [these assumptions](spec/proof/README.md#what-you-have-to-trust). [Repeat both opinions](docs/audit.md#9-get-two-other-opinions-on-the-proof) to need none of our checkers.
+
+- **Checker**: Lean's kernel is right, and [one Lean file](spec/proof/lean/Statements.lean) says what you mean by Raft.
+- **Translation, Composition**: Refines accepts only steps of the machine, and such servers together run as the machine. Tests support both.
+- **Driver**: a node performs the effects of a step in their order, and reads its clock at the right moments.
+- **Messages, Disks**: no message is forged, and a disk keeps what it has reported durable.
+- **Clocks, Margin**, for leases and NonDisruption: your clocks keep their declared bound, and rule L12 turns that bound into the axiom about clocks.
+";
