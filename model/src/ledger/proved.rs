@@ -112,5 +112,5 @@ You have to trust only [these assumptions](spec/proof/README.md#what-you-have-to
 - **Translation, Composition**: Refines accepts only steps of the machine, and such servers together run as the machine. Tests support both.
 - **Driver**: a node performs the effects of a step in their order, and reads its clock at the right moments.
 - **Messages, Disks**: no message is forged, and a disk keeps what it has reported durable.
-- **Clocks, Margin**, for leases and NonDisruption: your clocks keep their declared bound, and rule L12 turns that bound into the axiom about clocks.
+- **Clocks, Margin**: for leases, your clocks keep their declared bound, from which rule L12 gives the axiom about clocks. For NonDisruption, no reading recurs after a restart.
 ";
