@@ -106,7 +106,7 @@ The claim Refines checks that each step of the code is a sequence of steps of th
 
 /// The assumptions of the proof's page, in short. A test compares the names.
 pub const LEFT_TO_TRUST: &str = "
-You have to trust only [these assumptions](spec/proof/README.md#what-you-have-to-trust). [Repeat both opinions](docs/audit.md#9-get-two-other-opinions-on-the-proof) to need none of our checkers.
+You have to trust only [these assumptions](spec/proof/README.md). Step 9 of [the audit](docs/audit.md) repeats both opinions without our own checker.
 
 - **Checker**: Lean's kernel is right, and [one Lean file](spec/proof/lean/Statements.lean) says what you mean by Raft.
 - **Translation, Composition**: Refines accepts only steps of the machine, and such servers together run as the machine. Tests support both.
