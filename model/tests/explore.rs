@@ -307,7 +307,7 @@ fn a_trace_file_opens_on_its_last_step() {
     let claim = Claim::PreVoteSilent;
     assert_eq!(*finding, format!("False at the end: {claim}: {}", claim.entry().sentence));
     assert!(link.ends_with(walk.link()), "{link} is not {}", walk.link());
-    assert_eq!(false_claims(&walk, &3), ["PreVoteSilent"]);
+    assert_eq!(false_claims(&walk, &3), ["PreVoteSilent", "Refines"]);
     assert!(false_claims(&walk, &2).is_empty());
     assert!(answer.contains("n0 lets every deadline pass"), "{answer}");
 }
