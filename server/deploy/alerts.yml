@@ -23,6 +23,21 @@ groups:
         for: 5m
         labels: { severity: critical }
         annotations: { summary: "The disk of {{ $labels.instance }} has too little room for snapshots" }
+      - alert: QuorateDiskTooSmall
+        expr: quorate_disk_lacking_bytes > 0
+        for: 1m
+        labels: { severity: critical }
+        annotations: { summary: "The disk of {{ $labels.instance }} is too small for its data" }
+      - alert: QuorateDamageNotRepaired
+        expr: quorate_damaged_files > 0 or quorate_snapshot_lost > 0
+        for: 10m
+        labels: { severity: critical }
+        annotations: { summary: "{{ $labels.instance }} has damaged files that it has not repaired" }
+      - alert: QuorateDamageFound
+        # The second half is for damage that a start has found.
+        expr: increase(quorate_damages_total[1h]) > 0 or (quorate_damages_total > 0 unless quorate_damages_total offset 1h)
+        labels: { severity: warning }
+        annotations: { summary: "Files of {{ $labels.instance }} were damaged or removed: check its disk" }
       - alert: QuorateMemoryNearlyFull
         expr: quorate_data_bytes / (quorate_max_memory_bytes > 0) > 0.9
         for: 5m

@@ -29,6 +29,7 @@
 //! * [`Protocol`]: the entry points.
 //! * [`transition`]: the steps, one file for each part of the protocol.
 //! * [`rules`]: every rule that safety depends on, one function each.
+//! * [`lost_snapshot`]: the rules for a server whose snapshot has rotted.
 //! * [`property`]: the claims that the checker tests, as functions.
 //!
 //! # Writing a driver
@@ -62,6 +63,7 @@ pub mod durable;
 pub mod effects;
 mod gate;
 pub mod log;
+pub mod lost_snapshot;
 pub mod message;
 pub mod monitor;
 mod node;

@@ -15,6 +15,7 @@ mod forwarded_reads;
 mod laws;
 mod leases;
 mod log_laws;
+mod lost_snapshot;
 mod margin;
 mod membership;
 mod params;

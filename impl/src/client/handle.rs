@@ -298,8 +298,9 @@ impl Handle {
         self.request(transfer).await?.unwrap_or(Err(TransferError::OutcomeUnknown))
     }
 
-    /// Takes a snapshot of this node's state machine now, unless the latest one covers all that the
-    /// machine has applied. Returns the snapshot's last entry once it is durable. The node then compacts
+    /// Takes a snapshot of this node's state machine now. If the machine has applied nothing new, the node
+    /// writes the latest one again where its files have rotted. Returns the snapshot's last entry once it is whole and
+    /// durable. The node then compacts
     /// its log, as soon as no active follower needs the entries. A [durable](crate::DurableState) machine only commits.
     ///
     /// # Errors

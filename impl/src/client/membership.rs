@@ -85,6 +85,8 @@ pub(super) enum Errand {
     Change(MemberChange),
     /// Whether the other node is fit to lead, and has applied this entry. The answer is one byte.
     Fitness(Index),
+    /// The asking node has lost its snapshot.
+    Snapshot(crate::driver::lost_snapshot::Lack),
 }
 
 impl Errand {
@@ -112,6 +114,11 @@ pub(super) struct WeakHandle {
 /// Starts the tasks that do the errands of other nodes and look for a preferred leader. They end with the node.
 pub(crate) fn serve(handle: &Handle, election_timeout: Duration) {
     let (node, proposer) = (WeakHandle::of(handle), handle.proposer.clone());
+    if node.reads.lost.is_some() {
+        tokio::spawn(tracing::Instrument::in_current_span(
+            node.clone().ask_for_snapshot(election_timeout),
+        ));
+    }
     if let Some(mut errands) = handle.forwarder.as_ref().map(Forwarder::errands) {
         let node = node.clone();
         tokio::spawn(async move {
@@ -184,6 +191,10 @@ impl WeakHandle {
             Ok(Errand::Fitness(committed)) => {
                 let is_fit = self.is_fit(question.from, committed);
                 return question.answer([u8::from(is_fit)]);
+            }
+            Ok(Errand::Snapshot(lack)) => {
+                let answer = self.supply(question.from, lack).await;
+                return question.answer(answer);
             }
             _ if !leads => Err(MemberError::NoLeader),
             _ if !self.members.contains(question.from) => Err(not_a_member(question.from)),

@@ -8,3 +8,4 @@ pub(crate) mod preferred;
 pub(crate) mod raise_level;
 mod retry;
 pub(crate) mod session;
+mod snapshot_requests;

@@ -13,6 +13,7 @@ use std::path::{Path, PathBuf};
 
 use crate::disk::directory::{private_files, private_folders, sync_folder_of};
 use crate::storage::chunks;
+use crate::storage::space::DiskUsage;
 
 /// A folder on a disk. Clones share the same folder.
 pub(crate) trait DiskFolder: Clone + Send + Sync + 'static {
@@ -51,15 +52,13 @@ pub(crate) trait DiskFolder: Clone + Send + Sync + 'static {
     /// Closes a file whose removal is durable. The disk may get the room back a little later.
     fn free(&self, _removed: Self::File) {}
 
-    /// Whether a snapshot may grow that has written this many bytes. The last part of a disk is for the
-    /// log. A small snapshot may use some of it, because the log gets shorter afterwards.
+    /// Whether a snapshot may grow that has written this many bytes.
     fn has_room_for_snapshot(&self, written: u64) -> bool {
-        let _ = written;
-        true
+        self.usage().is_none_or(|usage| usage.has_room_for_snapshot(written))
     }
 
-    /// The free bytes on the disk, if they are known.
-    fn free_space(&self) -> Option<u64> {
+    /// How full the disk is. Some file systems do not say. A write will show it.
+    fn usage(&self) -> Option<DiskUsage> {
         None
     }
 
@@ -120,15 +119,19 @@ impl Folder {
     }
 }
 
-/// At most this many bytes of a disk are reserved for the log, and at most an eighth of it.
-#[cfg(target_os = "linux")]
-const RESERVED: u64 = 256 << 20;
-
 impl DiskFolder for Folder {
     type File = File;
 
     fn create(&self, name: &str) -> io::Result<File> {
-        private_files().read(true).truncate(true).open(self.path(name))
+        let create = || private_files().read(true).truncate(true).open(self.path(name));
+        match create() {
+            // A cleaner has removed the folder together with its files.
+            Err(error) if error.kind() == io::ErrorKind::NotFound => {
+                private_folders().create(&self.0)?;
+                sync_folder_of(&self.0).and_then(|()| create())
+            }
+            created => created,
+        }
     }
 
     fn create_for_writing(&self, name: &str) -> io::Result<File> {
@@ -163,20 +166,10 @@ impl DiskFolder for Folder {
     }
 
     #[cfg(target_os = "linux")]
-    fn has_room_for_snapshot(&self, written: u64) -> bool {
-        // Some file systems do not say how full they are. A write will show it.
-        let disk = rustix::fs::statvfs(&self.0).ok().filter(|disk| disk.f_blocks > 0);
-        disk.is_none_or(|disk| {
-            let reserved = RESERVED.min(disk.f_blocks * disk.f_frsize / 8);
-            let free = disk.f_bavail * disk.f_frsize;
-            free > reserved || written < free / 4
-        })
-    }
-
-    #[cfg(target_os = "linux")]
-    fn free_space(&self) -> Option<u64> {
+    fn usage(&self) -> Option<DiskUsage> {
         let disk = rustix::fs::statvfs(&self.0).ok().filter(|disk| disk.f_blocks > 0)?;
-        Some(disk.f_bavail * disk.f_frsize)
+        let bytes = |blocks: u64| blocks.saturating_mul(disk.f_frsize);
+        Some(DiskUsage::new(bytes(disk.f_bavail), bytes(disk.f_blocks), Self::SEGMENT))
     }
 
     fn path(&self, name: &str) -> PathBuf {
@@ -233,7 +226,11 @@ impl DiskFile for File {
 
     #[cfg(target_os = "linux")]
     fn uncache(&self) -> io::Result<()> {
-        Ok(rustix::fs::fadvise(self, 0, None, rustix::fs::Advice::DontNeed)?)
+        match rustix::fs::fadvise(self, 0, None, rustix::fs::Advice::DontNeed) {
+            // Some sandboxes lack the call.
+            Err(rustix::io::Errno::NOSYS | rustix::io::Errno::OPNOTSUPP) => Ok(()),
+            advised => Ok(advised?),
+        }
     }
 
     #[cfg(target_os = "linux")]

@@ -23,6 +23,7 @@ use crate::disk::device::Folder;
 use crate::disk::error::OpenError;
 use crate::disk::identity::{DRAFT, DirectoryIdentity, IDENTITY};
 use crate::disk::read_only::ReadOnly;
+use crate::disk::volume::is_of_volume;
 use crate::peers::DirectoryId;
 
 const LOCK: &str = "lock";
@@ -97,7 +98,9 @@ impl Directory {
         check_owner(path, &identity, cluster, node)?;
         // A copy of the directory may lack the empty file. No node has that copy open then.
         let file = if path.join(LOCK).exists() { path.join(LOCK) } else { path.join(IDENTITY) };
-        let lock = hold(File::open(&file).map_err(OpenError::io("open", &file))?, path)?;
+        // On NFS, an exclusive lock needs a writable file. A shared one keeps a node out just as well.
+        let lock = File::open(&file).map_err(OpenError::io("open", &file))?;
+        let lock = hold(lock, File::try_lock_shared, path)?;
         Ok(Directory { path: path.to_path_buf(), identity, is_new: false, _lock: lock })
     }
 
@@ -197,7 +200,7 @@ fn begin(
 }
 
 /// Refuses a directory that has no identity but contains foreign files. The remains of an
-/// interrupted creation are allowed.
+/// interrupted creation are allowed, and so is what every volume may have.
 fn refuse_foreign(path: &Path) -> Result<(), OpenError> {
     let is_unfinished = is_unfinished(path);
     for file in fs::read_dir(path).map_err(OpenError::io("list", path))? {
@@ -205,6 +208,7 @@ fn refuse_foreign(path: &Path) -> Result<(), OpenError> {
         let found = name.to_string_lossy().into_owned();
         let is_left = match found.as_str() {
             LOCK | DRAFT => true,
+            found if is_of_volume(found) => true,
             found => is_unfinished && UNFINISHED.contains(&found),
         };
         // Another process may be completing the directory at this moment.
@@ -218,11 +222,15 @@ fn refuse_foreign(path: &Path) -> Result<(), OpenError> {
 fn lock(path: &Path) -> Result<Lock, OpenError> {
     let file = path.join(LOCK);
     let lock = private_files().open(&file).map_err(OpenError::io("open", &file))?;
-    hold(lock, path)
+    hold(lock, File::try_lock, path)
 }
 
-fn hold(lock: File, path: &Path) -> Result<Lock, OpenError> {
-    match lock.try_lock() {
+fn hold(
+    lock: File,
+    take: fn(&File) -> Result<(), TryLockError>,
+    path: &Path,
+) -> Result<Lock, OpenError> {
+    match take(&lock) {
         Ok(()) => Ok(Lock(lock)),
         Err(TryLockError::WouldBlock) => Err(OpenError::InUse(path.to_path_buf())),
         Err(TryLockError::Error(error)) => Err(OpenError::io("lock", &path.join(LOCK))(error)),
@@ -253,7 +261,18 @@ pub(super) fn sync_folder_of(path: &Path) -> io::Result<()> {
     match path.parent() {
         Some(folder) if cfg!(unix) => {
             let is_here = folder.as_os_str().is_empty();
-            File::open(if is_here { Path::new(".") } else { folder })?.sync_all()
+            match File::open(if is_here { Path::new(".") } else { folder })?.sync_all() {
+                // SMB and the shared folders of virtual machines have no sync for directories.
+                Err(error)
+                    if matches!(
+                        error.kind(),
+                        io::ErrorKind::InvalidInput | io::ErrorKind::Unsupported
+                    ) =>
+                {
+                    Ok(())
+                }
+                synced => synced,
+            }
         }
         _ => Ok(()),
     }

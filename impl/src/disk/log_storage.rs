@@ -5,10 +5,11 @@ use std::any::Any;
 use std::collections::{BTreeMap, VecDeque};
 use std::convert::Infallible;
 use std::io;
+use std::sync::atomic::Ordering::Relaxed;
 use std::sync::{Arc, mpsc};
 
 use quorate_spec::{Configuration, Durable, EntryId, Index, Persist};
-use quorate_sync::{Receiver, RecordPlace, RecordPlaces};
+use quorate_sync::{Receiver, RecordPlaces};
 use tokio::sync::{Semaphore, watch};
 
 use crate::disk::background_reads::SegmentReader;
@@ -19,10 +20,13 @@ use crate::disk::format::Format;
 use crate::disk::log_writer::{GroupEncoder, Job, LogWriter};
 use crate::disk::recent_entries::RecentEntries;
 use crate::disk::recovery::{OnDamage, Recovered, recover};
+use crate::disk::scrubbed_files::ScrubbedFiles;
 use crate::disk::segments::LogEnd;
+use crate::disk::small_files::TextFiles;
 use crate::disk::snapshot_files::{SnapshotFiles, StateWriter};
 use crate::storage::chunks::ChunkStore;
 use crate::storage::record::{MachineState, Record};
+use crate::storage::stored_files::StoredFiles;
 use crate::storage::{FetchFuture, Lookup, Storage, Stretch, WriteProgress};
 use crate::telemetry::syncs::Syncs;
 
@@ -37,6 +41,8 @@ pub(crate) struct LogStorage<D: DiskFolder> {
     recent: RecentEntries,
     pub(crate) reading: SegmentReader<D>,
     snapshots: Arc<SnapshotFiles<D>>,
+    /// The scrub has this only while it works on a file.
+    files: Arc<dyn StoredFiles>,
     /// Closes when no read is under way any more.
     idle: tokio::sync::mpsc::Receiver<Infallible>,
     pub(super) jobs: quorate_sync::Sender<Job>,
@@ -53,10 +59,8 @@ pub(crate) fn create<D: DiskFolder>(
     configuration: Configuration,
 ) -> Result<(), OpenError> {
     let write = || {
-        let places = Arc::new(RecordPlaces::new(Index(1), VecDeque::new(), BTreeMap::new()));
-        let place = RecordPlace::default();
-        let mut end =
-            LogEnd { disk: disk.clone(), places, file: None, place, length: 0, spares: Vec::new() };
+        let places = RecordPlaces::new(Index(1), VecDeque::new(), BTreeMap::new());
+        let mut end = LogEnd::new(disk.clone(), places, (None, 0), BTreeMap::new());
         let durable = Durable::genesis(configuration);
         let mut log = GroupEncoder { format, durable, group: 1, bytes: Vec::new(), page: D::PAGE };
         log.complete(end.next());
@@ -117,8 +121,9 @@ fn read_with<D: DiskFolder>(
     }
     let log = recover(disk, format, marked.unwrap_or(0), recent, on_damage)?;
     let base = log.durable.log.base();
-    let snapshots = Arc::new(SnapshotFiles::open(states, format.seed, base)?);
-    Ok(Opened { format, mark, log, recent, snapshots })
+    let snapshots =
+        Arc::new(SnapshotFiles::open(states, format.seed, base, Arc::clone(&log.end.space))?);
+    Ok(Opened { format, mark, log, recent, snapshots, texts: None })
 }
 
 /// A log that was read, and that nothing writes to yet.
@@ -128,6 +133,7 @@ pub(crate) struct Opened<D: DiskFolder> {
     log: Recovered<D>,
     recent: usize,
     snapshots: Arc<SnapshotFiles<D>>,
+    texts: Option<TextFiles<D>>,
 }
 
 /// The log writer, with the queue that it empties.
@@ -150,12 +156,17 @@ impl<D: DiskFolder> Opened<D> {
         &self.log.durable
     }
 
+    /// Has the scrub read these files too.
+    pub(crate) fn with(self, texts: TextFiles<D>) -> Opened<D> {
+        Opened { texts: Some(texts), ..self }
+    }
+
     /// The storage and its writers. `held` is dropped when all of them have ended.
     pub(crate) fn start(
         self,
         held: Arc<dyn Any + Send + Sync>,
     ) -> (LogStorage<D>, (Writer<D>, StateWriter<D>)) {
-        let Opened { format, mark, log, recent, snapshots } = self;
+        let Opened { format, mark, log, recent, snapshots, texts } = self;
         let Recovered { durable, group, end, recent: count } = log;
         let (busy, idle) = tokio::sync::mpsc::channel(1);
         let reading = SegmentReader {
@@ -180,6 +191,15 @@ impl<D: DiskFolder> Opened<D> {
         let (report, progress) = watch::channel(WriteProgress::default());
         let syncs = Syncs::default();
         let base = durable.log.base();
+        let files: Arc<dyn StoredFiles> = Arc::new(ScrubbedFiles {
+            log: end.disk.clone(),
+            ends: Arc::clone(&end.ends),
+            snapshots: Arc::clone(&snapshots),
+            texts,
+            jobs: jobs.clone(),
+            reading: reading.clone(),
+        });
+        snapshots.chunks.set_owner(Arc::downgrade(&files));
         let writer = LogWriter {
             end,
             mark,
@@ -213,6 +233,7 @@ impl<D: DiskFolder> Opened<D> {
             recent,
             reading,
             snapshots,
+            files,
             idle,
             jobs,
             states,
@@ -247,6 +268,10 @@ impl<D: DiskFolder> Storage for LogStorage<D> {
         }
         let persisted = self.progress.borrow().persisted;
         self.recent.write(&persist, &records, persisted);
+        self.snapshots
+            .space
+            .queued
+            .fetch_add(records.iter().map(|it| it.len() as u64).sum(), Relaxed);
         // If the writer has ended, the node notices that `progress` is closed.
         let _ = self.jobs.send(Job::Write(Box::new(persist), records));
     }
@@ -278,9 +303,9 @@ impl<D: DiskFolder> Storage for LogStorage<D> {
     }
 
     async fn close(self) {
-        let LogStorage { jobs, states, reading, mut idle, mut progress, .. } = self;
+        let LogStorage { jobs, states, reading, files, mut idle, mut progress, .. } = self;
         jobs.close();
-        drop((states, reading));
+        drop((states, reading, files));
         // Waits until the writer and all reads have released the directory.
         while progress.changed().await.is_ok() {}
         while idle.recv().await.is_some() {}

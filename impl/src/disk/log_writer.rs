@@ -4,6 +4,7 @@
 use std::any::Any;
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
+use std::sync::atomic::Ordering::Relaxed;
 use std::time::Instant;
 
 use quorate_spec::durable::{SnapshotWrite, Write};
@@ -30,6 +31,10 @@ pub(crate) enum Job {
     Abandoned(EntryId, StorageError),
     /// A snapshot could not be written.
     Failed(StorageError),
+    /// This segment is damaged. Later groups go into another one.
+    AbandonSegment(u32),
+    /// The mark is damaged.
+    RenewMark,
     /// Makes the writer panic.
     #[cfg(test)]
     Panic,
@@ -76,6 +81,8 @@ pub(crate) struct Group {
     change: LogChange,
     /// The bytes that only fill the last page.
     padding: usize,
+    /// The bytes of the commands that the group has taken from the queue.
+    commands: u64,
 }
 
 impl<D: DiskFolder> LogWriter<D> {
@@ -88,7 +95,7 @@ impl<D: DiskFolder> LogWriter<D> {
 
     /// Whether there is a group to write.
     pub(crate) fn is_ready(&self) -> bool {
-        is_ready(&self.queue, &self.states)
+        self.end.is_abandoned || is_ready(&self.queue, &self.states)
     }
 
     /// Fails if the write needs an abandoned snapshot, because it would wait for ever.
@@ -96,6 +103,12 @@ impl<D: DiskFolder> LogWriter<D> {
         let needed = persist.write.snapshot.as_ref().map(|begins| begins.snapshot().last);
         let abandoned = self.abandoned.iter().find(|(last, _)| Some(*last) == needed);
         abandoned.map_or(Ok(()), |(_, reason)| Err(reason.clone()))
+    }
+
+    fn renew_mark(&mut self) -> std::io::Result<()> {
+        self.mark = DurableMarker::create(&self.end.disk, self.log.format.seed)?;
+        self.mark.advance(self.log.group)?;
+        self.end.disk.sync_names()
     }
 
     /// Reports why the writer has ended.
@@ -129,6 +142,9 @@ impl<D: DiskFolder> quorate_sync::GroupWriter for LogWriter<D> {
                 self.report.send_modify(|it| it.kept = it.kept.max(last.index));
             }
             Job::Failed(error) => return Err(error),
+            Job::AbandonSegment(segment) => self.end.abandon(segment),
+            // After an error, the scrub finds the mark again.
+            Job::RenewMark => drop(self.renew_mark()),
             #[cfg(test)]
             Job::Panic => panic!("planted"),
         }
@@ -142,6 +158,7 @@ impl<D: DiskFolder> quorate_sync::GroupWriter for LogWriter<D> {
     fn write(&mut self, group: &Group) -> Result<(), StorageError> {
         let begun = Instant::now();
         let written = self.end.append(&self.log.bytes);
+        self.end.space.queued.fetch_sub(group.commands, Relaxed);
         self.syncs.count(begun.elapsed());
         self.syncs.count_padding(group.padding as u64);
         written.and_then(|()| self.mark.advance(self.log.group)).map_err(|error| {
@@ -196,12 +213,17 @@ impl GroupEncoder {
     ) -> Group {
         self.group += 1;
         self.bytes.clear();
-        let mut group =
-            Group { persisted: WriteId::NONE, change: LogChange::default(), padding: 0 };
+        let mut group = Group {
+            persisted: WriteId::NONE,
+            change: LogChange::default(),
+            padding: 0,
+            commands: 0,
+        };
         while self.bytes.len() < BYTES_PER_GROUP && is_ready(queue, states) {
             let Some((persist, records)) = queue.pop_front() else { break };
             self.apply(&persist.write, &records, &mut group.change, start);
             group.persisted = persist.id;
+            group.commands += records.iter().map(|it| it.len() as u64).sum::<u64>();
         }
         group.padding = self.complete(start);
         let log = &self.durable.log;

@@ -33,9 +33,11 @@ mod recovery;
 mod register_tests;
 #[cfg(unix)]
 mod removed_files;
+mod scrubbed_files;
 mod segments;
 pub(crate) mod small_files;
 pub(crate) mod snapshot_files;
+mod volume;
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -135,8 +137,9 @@ impl DiskStorage {
         if is_new {
             identity.complete((&directory.root(), &log), configuration)?;
         }
-        let register = small_files::open_register(&directory.root(), &identity)?;
-        let opened = log_storage::read(&log, states, format, recent_bytes)?;
+        let texts = small_files::TextFiles::new(directory.root(), &identity);
+        let register = texts.open_register(&identity)?;
+        let opened = log_storage::read(&log, states, format, recent_bytes)?.with(texts);
         let held =
             Arc::new(OpenDirectory { _register: OnDisk(register.clone()), _directory: directory });
         let (log, writers) = opened.start(held);

@@ -50,7 +50,7 @@ pub(super) fn recover<D: DiskFolder>(
     // This comes first, because a repair may need the room.
     segments::remove_spares(disk).map_err(OpenError::io("remove a file in", &disk.path("")))?;
     let mut replay = Replay::default();
-    let mut files = BTreeMap::new();
+    let (mut files, mut ends) = (BTreeMap::new(), BTreeMap::new());
     let mut end = RecordPlace::default();
     for (position, segment) in numbers.iter().copied().enumerate() {
         let path = disk.path(&segments::name(segment));
@@ -106,6 +106,7 @@ pub(super) fn recover<D: DiskFolder>(
                 format!("{what}; {}", replay.describe_intact_part()),
             ))?;
             files.insert(segment, file);
+            ends.insert(segment, offset);
             end = here;
             break;
         }
@@ -117,6 +118,7 @@ pub(super) fn recover<D: DiskFolder>(
         }
         end = here;
         files.insert(segment, file);
+        ends.insert(segment, offset);
     }
     // The process that created the last segment may have been killed before its name was durable.
     disk.sync_names().map_err(OpenError::io("sync", &disk.path("")))?;
@@ -128,8 +130,8 @@ pub(super) fn recover<D: DiskFolder>(
     let (durable, first, entries) = replay
         .finish()
         .map_err(|what| OpenError::damaged(&disk.path(""), format!("{what}; {whole}")))?;
-    let places = Arc::new(RecordPlaces::new(first, entries, files));
-    let end = LogEnd { disk: disk.clone(), places, file, place: end, length, spares: Vec::new() };
+    let end =
+        LogEnd::new(disk.clone(), RecordPlaces::new(first, entries, files), (file, length), ends);
     Ok(Recovered { durable, group, end, recent })
 }
 

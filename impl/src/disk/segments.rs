@@ -1,12 +1,16 @@
 //! Reads and writes the segments of the log, without knowing what the records mean.
 
+use std::collections::BTreeMap;
 use std::io;
-use std::sync::Arc;
+use std::sync::atomic::Ordering::Relaxed;
+use std::sync::{Arc, Mutex};
 
 use quorate_sync::{RecordPlace, RecordPlaces};
 
 use crate::disk::device::{DiskFile, DiskFolder};
 use crate::disk::format::{Format, HEADER, RecordBody, RecordHeader};
+use crate::runtime::lock::lock;
+use crate::storage::space::Space;
 
 /// How much of a file is read at once.
 const READ_AHEAD: usize = 1 << 20;
@@ -21,6 +25,9 @@ const LARGE: usize = 16 << 10;
 /// How many obsolete segments are kept to be overwritten. A sync takes about twice as long if its file
 /// has grown.
 const MOST_SPARES: usize = 4;
+
+/// How often the disk is asked for its free space while a segment fills.
+const CHECKS: u64 = 16;
 
 const SPARE_PREFIX: &str = "spare-";
 
@@ -44,6 +51,9 @@ pub(super) fn remove_spares(disk: &impl DiskFolder) -> io::Result<()> {
     disk.list()?.iter().filter(|it| it.starts_with(SPARE_PREFIX)).try_for_each(|it| disk.remove(it))
 }
 
+/// For each segment of the log, where its last durable group ends.
+pub(super) type SegmentEnds = Arc<Mutex<BTreeMap<u32, u32>>>;
+
 /// The end of the log, where the next group is written.
 pub(super) struct LogEnd<D: DiskFolder> {
     pub(super) disk: D,
@@ -54,16 +64,62 @@ pub(super) struct LogEnd<D: DiskFolder> {
     /// The length of the file. No valid record comes after `place`.
     pub(super) length: u64,
     /// Obsolete segments with their present names.
-    pub(super) spares: Vec<(String, D::File)>,
+    spares: Vec<(String, D::File)>,
+    pub(super) ends: SegmentEnds,
+    pub(super) space: Arc<Space>,
+    /// The last segment is damaged, so the next group begins a new one.
+    pub(super) is_abandoned: bool,
 }
 
 impl<D: DiskFolder> LogEnd<D> {
+    /// The end of a log whose segments end at these offsets. `file` is the last of them, with its length.
+    pub(super) fn new(
+        disk: D,
+        places: RecordPlaces<D::File>,
+        (file, length): (Option<Arc<D::File>>, u64),
+        ends: BTreeMap<u32, u32>,
+    ) -> LogEnd<D> {
+        let last = ends
+            .last_key_value()
+            .map(|(segment, offset)| RecordPlace { segment: *segment, offset: *offset });
+        let space = Arc::new(Space::new(D::SEGMENT, disk.usage()));
+        let bytes = ends.values().map(|end| u64::from(*end)).sum();
+        space.log.store(bytes, Relaxed);
+        space.logged.store(bytes, Relaxed);
+        LogEnd {
+            disk,
+            places: Arc::new(places),
+            file,
+            place: last.unwrap_or_default(),
+            length,
+            spares: Vec::new(),
+            ends: Arc::new(Mutex::new(ends)),
+            space,
+            is_abandoned: false,
+        }
+    }
+
+    /// Writes no more to this segment, if it is the last one.
+    pub(super) fn abandon(&mut self, segment: u32) {
+        let Some(file) = self.file.as_ref().filter(|_| segment == self.place.segment) else {
+            return;
+        };
+        // Recovery accepts only zeros after the last group of a segment that is not full. If they cannot be
+        // written, the segment is as damaged as before.
+        let end = u64::from(self.place.offset);
+        let zeros = vec![0; self.length.saturating_sub(end) as usize];
+        let _ = file.write_at(end, &zeros).and_then(|()| file.sync());
+        self.is_abandoned = true;
+    }
+
     /// The place of the next group. A full segment ends before it. So does a segment of an earlier
     /// release that ends inside a page, because no group may share a page with a durable one.
     pub(super) fn next(&self) -> RecordPlace {
         let is_page_begin = (self.place.offset as usize).is_multiple_of(D::PAGE);
         match self.file {
-            Some(_) if self.place.offset < D::SEGMENT && is_page_begin => self.place,
+            Some(_) if self.place.offset < D::SEGMENT && is_page_begin && !self.is_abandoned => {
+                self.place
+            }
             _ => RecordPlace { segment: self.place.segment + 1, offset: 0 },
         }
     }
@@ -77,9 +133,10 @@ impl<D: DiskFolder> LogEnd<D> {
             _ => {
                 let name = name(place.segment);
                 let file = Arc::new(match self.spares.pop() {
-                    Some((spare, file)) => self.disk.rename(&spare, &name).map(|()| file)?,
-                    None => self.disk.create(&name)?,
+                    Some((spare, file)) if was_there(self.disk.rename(&spare, &name))? => file,
+                    _ => self.disk.create(&name)?,
                 });
+                self.is_abandoned = false;
                 self.places.add(place.segment, Arc::clone(&file));
                 self.length = file.length()?;
                 self.file = Some(Arc::clone(&file));
@@ -87,8 +144,12 @@ impl<D: DiskFolder> LogEnd<D> {
             }
         };
         let end = u64::from(place.offset) + group.len() as u64;
-        if end > self.length && !self.spares.is_empty() && self.disk.is_nearly_full() {
-            self.spares.drain(..).try_for_each(|(spare, _)| self.disk.remove(&spare))?;
+        if !self.spares.is_empty()
+            && (self.space.is_tight() || end > self.length && self.disk.is_nearly_full())
+        {
+            for (spare, _) in self.spares.drain(..) {
+                was_there(self.disk.remove(&spare))?;
+            }
         }
         file.write_at(u64::from(place.offset), group)?;
         if end > self.length {
@@ -105,27 +166,47 @@ impl<D: DiskFolder> LogEnd<D> {
         }
         let offset = u32::try_from(end).map_err(|_| io::ErrorKind::FileTooLarge)?;
         self.place = RecordPlace { offset, ..place };
+        lock(&self.ends).insert(place.segment, offset);
+        let bytes = group.len() as u64;
+        self.space.log.fetch_add(bytes, Relaxed);
+        let (before, step) =
+            (self.space.logged.fetch_add(bytes, Relaxed), self.space.segment / CHECKS);
+        if (before + bytes) / step > before / step {
+            self.space.note(self.disk.usage());
+        }
         Ok(())
     }
 
     /// Takes the first segment out of the log, if the log begins after it. Returns whether it did.
     pub(super) fn retire_first(&mut self) -> io::Result<bool> {
         let Some((segment, unused)) = self.places.drop_obsolete() else { return Ok(false) };
+        let end = lock(&self.ends).remove(&segment).unwrap_or(0);
+        self.space.log.fetch_sub(end.into(), Relaxed);
         // A nearly full disk needs the room at once.
-        let mut unused = unused.filter(|_| !self.disk.is_nearly_full());
+        let mut unused = unused.filter(|_| !self.space.is_tight() && !self.disk.is_nearly_full());
         if let Some(file) = unused.take_if(|_| self.spares.len() < MOST_SPARES) {
             let spare = format!("{SPARE_PREFIX}{}", name(segment));
-            self.disk.rename(&name(segment), &spare)?;
-            self.spares.push((spare, file));
+            if was_there(self.disk.rename(&name(segment), &spare))? {
+                self.spares.push((spare, file));
+            }
         } else {
-            self.disk.remove(&name(segment))?;
+            was_there(self.disk.remove(&name(segment)))?;
         }
         // Segments disappear in order, and before they are overwritten, also after a power loss.
         self.disk.sync_names()?;
         if let Some(removed) = unused {
             self.disk.free(removed);
         }
+        self.space.note(self.disk.usage());
         Ok(true)
+    }
+}
+
+/// Whether the operation has found its file. The log does not mind if somebody has removed an obsolete one.
+fn was_there(done: io::Result<()>) -> io::Result<bool> {
+    match done {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(false),
+        done => done.map(|()| true),
     }
 }
 

@@ -1,17 +1,20 @@
 //! Reads and replaces the small text files beside the log: the identity, and what a node knows of its
 //! peers.
 
+use std::collections::BTreeMap;
 use std::io;
 use std::path::Path;
+use std::sync::{Arc, Mutex};
 
 use quorate_spec::NodeId;
 
 use crate::disk::device::{DiskFile, DiskFolder};
 use crate::disk::directory::Directory;
 use crate::disk::error::OpenError;
-use crate::disk::identity::DirectoryIdentity;
+use crate::disk::identity::{self, DirectoryIdentity, IDENTITY};
 use crate::peers::Register;
 use crate::peers::files::{ADDRESSES, REGISTER, SETTINGS, SavedTexts};
+use crate::runtime::lock::lock;
 
 /// The text in a file, or `None` if the file does not exist.
 pub(super) fn text_of(root: &impl DiskFolder, name: &str) -> Result<Option<String>, OpenError> {
@@ -51,18 +54,83 @@ pub(crate) fn open_register(
     root: &impl DiskFolder,
     own: &DirectoryIdentity,
 ) -> Result<Register, OpenError> {
-    // The last process may have been killed before the name of a new file was durable.
-    root.sync_names().map_err(OpenError::io("sync", &root.path("")))?;
-    let missing = || OpenError::damaged(&root.path(REGISTER), "it is missing");
-    let texts = SavedTexts {
-        register: text_of(root, REGISTER)?.ok_or_else(missing)?,
-        addresses: text_of(root, ADDRESSES)?,
-        settings: text_of(root, SETTINGS)?,
-    };
-    let folder = root.clone();
-    let save = move |name: &str, text: &str| Ok(replace(&folder, name, text)?);
-    Register::open((own.node, own.incarnation), texts, Box::new(save))
-        .map_err(|name| OpenError::damaged(&root.path(name), "the content is invalid"))
+    TextFiles::new(root.clone(), own).open_register(own)
+}
+
+/// The small files, with what each should contain. So a running node can repair them. Clones share the texts.
+#[derive(Clone)]
+pub(crate) struct TextFiles<D> {
+    pub(super) root: D,
+    /// Locked while a file is written or checked.
+    texts: Arc<Mutex<BTreeMap<String, String>>>,
+}
+
+impl<D: DiskFolder> TextFiles<D> {
+    pub(crate) fn new(root: D, own: &DirectoryIdentity) -> TextFiles<D> {
+        let texts = BTreeMap::from([(IDENTITY.to_owned(), identity::print(own))]);
+        TextFiles { root, texts: Arc::new(Mutex::new(texts)) }
+    }
+
+    /// See [`open_register`].
+    pub(crate) fn open_register(&self, own: &DirectoryIdentity) -> Result<Register, OpenError> {
+        let root = &self.root;
+        // The last process may have been killed before the name of a new file was durable.
+        root.sync_names().map_err(OpenError::io("sync", &root.path("")))?;
+        let missing = || OpenError::damaged(&root.path(REGISTER), "it is missing");
+        let texts = SavedTexts {
+            register: self.read(REGISTER)?.ok_or_else(missing)?,
+            addresses: self.read(ADDRESSES)?,
+            settings: self.read(SETTINGS)?,
+        };
+        let files = self.clone();
+        let save = move |name: &str, text: &str| Ok(files.save(name, text)?);
+        Register::open((own.node, own.incarnation), texts, Box::new(save))
+            .map_err(|name| OpenError::damaged(&root.path(name), "the content is invalid"))
+    }
+
+    fn read(&self, name: &str) -> Result<Option<String>, OpenError> {
+        let text = text_of(&self.root, name)?;
+        lock(&self.texts).extend(text.clone().map(|text| (name.to_owned(), text)));
+        Ok(text)
+    }
+
+    fn save(&self, name: &str, text: &str) -> Result<(), OpenError> {
+        let mut texts = lock(&self.texts);
+        // After an error, the file may have either text.
+        texts.remove(name);
+        replace(&self.root, name, text)?;
+        texts.insert(name.to_owned(), text.to_owned());
+        Ok(())
+    }
+
+    pub(super) fn names(&self) -> Vec<String> {
+        lock(&self.texts).keys().cloned().collect()
+    }
+
+    /// Compares a file with its text, and returns its length.
+    pub(super) fn check(&self, name: &str) -> io::Result<u64> {
+        let texts = lock(&self.texts);
+        let Some(text) = texts.get(name) else { return Ok(0) };
+        let file = self.root.open(name)?;
+        file.uncache()?;
+        let mut bytes = vec![0; file.length()?.min(LONGEST) as usize];
+        file.read_at(0, &mut bytes)?;
+        match String::from_utf8_lossy(&bytes) == *text {
+            true => Ok(bytes.len() as u64),
+            false => Err(io::Error::new(io::ErrorKind::InvalidData, "its content has changed")),
+        }
+    }
+
+    /// Whether somebody has put the directory of another node in the place of this one.
+    pub(super) fn is_foreign(&self) -> bool {
+        let found = DirectoryIdentity::read(&self.root).ok().flatten();
+        found.is_some_and(|it| Some(&identity::print(&it)) != lock(&self.texts).get(IDENTITY))
+    }
+
+    /// Writes a file again.
+    pub(super) fn repair(&self, name: &str) -> Result<(), OpenError> {
+        lock(&self.texts).get(name).map_or(Ok(()), |text| replace(&self.root, name, text))
+    }
 }
 
 /// Removes an id from the register of a node that is not running. The next directory that comes

@@ -8,6 +8,7 @@ use std::any::Any;
 use std::collections::{BTreeMap, BTreeSet};
 use std::convert::Infallible;
 use std::io;
+use std::sync::atomic::Ordering::Relaxed;
 use std::sync::{Arc, Mutex, MutexGuard, mpsc};
 use std::thread;
 
@@ -23,7 +24,9 @@ use crate::runtime::lock::lock;
 use crate::storage::StorageError;
 use crate::storage::chunks::{ChunkFiles, ChunkName, ChunkStore, SnapshotChunk};
 use crate::storage::record::MachineState;
+use crate::storage::space::Space;
 use crate::storage::state::StateBytes;
+use crate::storage::stored_files::is_damage;
 
 /// The names of files that are still being written.
 const UNFINISHED: &str = "list.part";
@@ -31,8 +34,11 @@ const UNFINISHED_CHUNK: &str = "chunk.part";
 
 /// The snapshots of a node.
 pub(crate) struct SnapshotFiles<D> {
-    disk: D,
+    pub(super) disk: D,
     seed: u64,
+    pub(super) space: Arc<Space>,
+    /// Locked while a list is written or checked.
+    listing: Mutex<()>,
     pub(crate) chunks: ChunkStore,
     states: Mutex<SnapshotIndex>,
 }
@@ -52,27 +58,39 @@ struct SnapshotIndex {
 
 impl<D: DiskFolder> SnapshotFiles<D> {
     /// Finds the snapshot that the log begins with, and deletes the lists of all others. Keeps all
-    /// chunks, because a broken transfer may continue with them.
-    pub(super) fn open(disk: D, seed: u64, base: EntryId) -> Result<SnapshotFiles<D>, OpenError> {
+    /// chunks, because a broken transfer may continue with them. A snapshot that lacks a file counts as
+    /// [lost](StateBytes::lost): the node may get another one.
+    pub(super) fn open(
+        disk: D,
+        seed: u64,
+        base: EntryId,
+        space: Arc<Space>,
+    ) -> Result<SnapshotFiles<D>, OpenError> {
         let list = (base.index > Index::ZERO).then(|| name(base));
         let mut there = Vec::new();
         for file in disk.list().map_err(OpenError::io("list", &disk.path("")))? {
             if let Some(chunk) = ChunkName::parse(&file) {
                 there.push(chunk);
-            } else if Some(&file) != list.as_ref() {
+            } else if Some(&file) != list.as_ref() && is_ours(&file) {
                 disk.remove(&file).map_err(OpenError::io("remove", &disk.path(&file)))?;
             }
         }
-        let chunks = ChunkStore::on(Arc::new(ChunkFolder(disk.clone())), D::CHUNK, there);
-        let snapshots = SnapshotFiles { disk, seed, chunks, states: Mutex::default() };
+        let chunks = ChunkStore::on(
+            Arc::new(ChunkFolder(disk.clone(), Arc::clone(&space))),
+            D::CHUNK,
+            there,
+        );
+        let (states, listing) = (Mutex::default(), Mutex::default());
+        let snapshots = SnapshotFiles { disk, seed, space, listing, chunks, states };
         if let Some(list) = list {
             let path = snapshots.disk.path(&list);
-            let bytes = snapshots.load(base).map_err(|error| match error.kind() {
-                io::ErrorKind::InvalidData | io::ErrorKind::NotFound => {
-                    OpenError::damaged(&path, error.to_string())
+            let bytes = match snapshots.load(base) {
+                Ok(bytes) => bytes,
+                Err(error) if is_damage(&error) => {
+                    StateBytes::lost(format!("{} is damaged: {error}", path.display()))
                 }
-                _ => OpenError::io("read", &path)(error),
-            })?;
+                Err(error) => return Err(OpenError::io("read", &path)(error)),
+            };
             snapshots.hold(MachineState { last: base, bytes });
             snapshots.lock().base = base.index;
             snapshots.lock().written.insert(base.index);
@@ -86,10 +104,13 @@ impl<D: DiskFolder> SnapshotFiles<D> {
         let Err(error) = self.write(last, &bytes) else { return Job::Kept(last) };
         let what = format!("the snapshot up to entry {}", last.index);
         let failure = StorageError::Disk { what, reason: error.to_string() };
-        let is_full =
-            matches!(error.kind(), io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded);
+        // The disk is full, or a chunk has vanished. The log is none the worse for that.
+        let is_harmless = matches!(
+            error.kind(),
+            io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded | io::ErrorKind::NotFound
+        );
         let mut states = self.lock();
-        if !is_full || last.index == states.base || states.written.contains(&last.index) {
+        if !is_harmless || last.index == states.base || states.written.contains(&last.index) {
             return Job::Failed(failure);
         }
         // Frees the chunks for the log. The log writer refuses any write that needs this snapshot.
@@ -100,9 +121,51 @@ impl<D: DiskFolder> SnapshotFiles<D> {
         Job::Abandoned(last, failure)
     }
 
+    /// Replaces a durable snapshot by another one with the same last entry. The old one stays whole until then.
+    pub(super) fn rewrite(&self, MachineState { last, bytes }: MachineState) -> io::Result<()> {
+        let is_needed = self.durable().iter().any(|state| state.last == last);
+        if is_needed { self.write(last, &bytes) } else { Ok(()) }
+    }
+
+    /// The durable snapshots that a restart may need, the oldest first.
+    pub(super) fn durable(&self) -> Vec<MachineState> {
+        let states = self.lock();
+        states.written.iter().filter_map(|index| states.held.get(index).cloned()).collect()
+    }
+
+    /// Compares the list of a durable snapshot with what it should be, and returns its length.
+    pub(super) fn check_list(&self, last: EntryId) -> io::Result<u64> {
+        let _listing = lock(&self.listing);
+        let Some(state) = self.durable().into_iter().find(|state| state.last == last) else {
+            return Ok(0);
+        };
+        let list = read_file(&self.disk, &name(last))?;
+        match list == self.list_of(last, state.bytes.chunks()) {
+            true => Ok(list.len() as u64),
+            false => Err(io::Error::new(
+                io::ErrorKind::InvalidData,
+                "it is not the list of a whole snapshot",
+            )),
+        }
+    }
+
+    /// The chunks that have a file.
+    pub(super) fn present(&self) -> io::Result<BTreeSet<ChunkName>> {
+        Ok(self.disk.list()?.iter().filter_map(|file| ChunkName::parse(file)).collect())
+    }
+
     /// Copies the chunks that are not in this directory yet, and writes the list.
     fn write(&self, last: EntryId, bytes: &StateBytes) -> io::Result<()> {
         let chunks = self.chunks.adopt(bytes)?;
+        // Each chunk was read when it became part of the snapshot, but that may be hours ago.
+        let present = self.present()?;
+        if let Some(gone) = chunks.iter().find(|chunk| !present.contains(&chunk.name)) {
+            return Err(io::Error::new(
+                io::ErrorKind::NotFound,
+                format!("its chunk {} is missing", gone.name),
+            ));
+        }
+        let listing = lock(&self.listing);
         self.save(last, &chunks)?;
         let mut states = self.lock();
         states.written.insert(last.index);
@@ -112,7 +175,7 @@ impl<D: DiskFolder> SnapshotFiles<D> {
             held.bytes = StateBytes::of(chunks);
         }
         let first_needed = states.first_needed;
-        drop(states);
+        drop((states, listing));
         for name in self.disk.list().unwrap_or_default() {
             if index_of(&name).is_some_and(|state| state < first_needed) {
                 // On an error, the next opening deletes the file.
@@ -141,7 +204,8 @@ impl<D: DiskFolder> SnapshotFiles<D> {
         let needed = states.held.split_off(&index);
         let obsolete = std::mem::replace(&mut states.held, needed);
         drop(states);
-        drop(obsolete);
+        obsolete.into_values().for_each(|state| state.bytes.drop_here());
+        self.space.has_garbage.store(true, Relaxed);
     }
 
     /// Looks up the snapshot with exactly this last entry.
@@ -158,9 +222,13 @@ impl<D: DiskFolder> SnapshotFiles<D> {
 
     /// Writes the list of chunks. The snapshot is durable when this returns.
     fn save(&self, last: EntryId, chunks: &[Arc<SnapshotChunk>]) -> io::Result<()> {
+        write_file(&self.disk, (UNFINISHED, &name(last)), &self.list_of(last, chunks))
+    }
+
+    fn list_of(&self, last: EntryId, chunks: &[Arc<SnapshotChunk>]) -> Vec<u8> {
         let mut list: Vec<u8> = chunks.iter().flat_map(|chunk| chunk.name.to_bytes()).collect();
         self.seal(&mut list, last);
-        write_file(&self.disk, (UNFINISHED, &name(last)), &list)
+        list
     }
 
     /// Reads the list of the snapshot's chunks, and looks for them. Their bytes are checked when they
@@ -193,7 +261,7 @@ impl<D: DiskFolder> SnapshotFiles<D> {
 const SEAL_LENGTH: usize = 24;
 
 /// The chunks of a node, each in a file.
-struct ChunkFolder<D>(D);
+struct ChunkFolder<D>(D, Arc<Space>);
 
 impl<D: DiskFolder> ChunkFiles for ChunkFolder<D> {
     fn write(&self, name: ChunkName, bytes: &[u8], before: u64) -> io::Result<()> {
@@ -201,7 +269,9 @@ impl<D: DiskFolder> ChunkFiles for ChunkFolder<D> {
             let what = "the rest of the disk is reserved for the log";
             return Err(io::Error::new(io::ErrorKind::StorageFull, what));
         }
-        write_file(&self.0, (UNFINISHED_CHUNK, &name.to_string()), bytes)
+        let written = write_file(&self.0, (UNFINISHED_CHUNK, &name.to_string()), bytes);
+        self.1.note(self.0.usage());
+        written
     }
 
     fn read(&self, name: ChunkName) -> io::Result<Vec<u8>> {
@@ -211,18 +281,15 @@ impl<D: DiskFolder> ChunkFiles for ChunkFolder<D> {
     fn remove(&self, name: ChunkName) {
         // A file that stays is found by the next opening.
         let _ = self.0.remove(&name.to_string());
-    }
-
-    fn free_space(&self) -> Option<u64> {
-        self.0.free_space()
+        self.1.note(self.0.usage());
     }
 }
 
 /// A file is synced after this many bytes, so that a sync of the log never waits for more of them.
 const BYTES_PER_SYNC: usize = 128 << 10;
 
-/// Writes a file under a temporary name, syncs it, and gives it its name. A power loss meanwhile may take
-/// the file away, but never a part of it.
+/// Writes a file under a temporary name, syncs it, reads it back, and gives it its name. A power loss meanwhile
+/// may take the file away, but never a part of it.
 fn write_file(
     disk: &impl DiskFolder,
     (temporary, name): (&str, &str),
@@ -235,8 +302,12 @@ fn write_file(
             file.sync()?;
             pause();
         }
-        // An error concerns only the speed.
-        let _ = file.uncache();
+        if read_whole(&file)? != bytes {
+            return Err(io::Error::new(
+                io::ErrorKind::InvalidData,
+                "the disk returns other bytes than it was given: check the disk",
+            ));
+        }
         disk.rename(temporary, name)?;
         // Otherwise a transfer would repeat many chunks after a power loss.
         disk.sync_names()
@@ -246,7 +317,12 @@ fn write_file(
 }
 
 fn read_file(disk: &impl DiskFolder, name: &str) -> io::Result<Vec<u8>> {
-    let file = disk.open(name)?;
+    read_whole(&disk.open(name)?)
+}
+
+/// Reads from the disk itself, and not what the system remembers of the file.
+fn read_whole(file: &impl DiskFile) -> io::Result<Vec<u8>> {
+    let _ = file.uncache();
     let mut bytes = vec![0; usize::try_from(file.length()?).map_err(io::Error::other)?];
     if is_slow() {
         file.stop_reading_ahead();
@@ -309,8 +385,13 @@ impl Drop for PanicReporter<'_> {
 }
 
 /// The name of the list of a snapshot's chunks.
-fn name(last: EntryId) -> String {
+pub(super) fn name(last: EntryId) -> String {
     format!("{:020}-{}", last.index.0, last.term.0)
+}
+
+/// Whether this is a list or an unfinished file. A volume may add files of its own to any folder.
+fn is_ours(name: &str) -> bool {
+    index_of(name).is_some() || [UNFINISHED, UNFINISHED_CHUNK].contains(&name)
 }
 
 fn index_of(name: &str) -> Option<Index> {

@@ -20,7 +20,8 @@ impl<H: NodeHost> Driver<H> {
         if self.snapshot_durable <= self.snapshot_compacted
             // After a restart, a durable machine may be ahead of what the node knows to be committed.
             || self.snapshot_durable > self.node.commit_index()
-            || self.is_needed(self.snapshot_durable, self.clock.now())
+            || self.upkeep.repairs.damaged == Some(self.snapshot_durable)
+            || self.snapshot_compacted >= self.upkeep.repairs.urgent && self.is_needed(self.snapshot_durable, self.clock.now())
         {
             return Ok(());
         }

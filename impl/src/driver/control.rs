@@ -18,6 +18,7 @@ pub(crate) enum Control {
     /// To this voter, or to the one that can take over soonest.
     Transfer(Option<NodeId>, leadership_transfers::TransferAnswer),
     Snapshot(SnapshotAnswer),
+    Upkeep(super::upkeep::UpkeepEvent),
     Shutdown,
 }
 

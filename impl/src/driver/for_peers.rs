@@ -33,6 +33,10 @@ impl<H: NodeHost> Driver<H> {
         if is_coming || failed.is_some_and(|(_, next)| self.clock.now() < next) {
             return Ok(());
         }
+        // The waiting peer may be the only one who could commit a further entry.
+        if self.replace_stub() {
+            return Ok(());
+        }
         let after =
             base.max(self.snapshot_submitted).max(failed.map_or(Index::ZERO, |(last, _)| last));
         self.propose_nothing_after(after)?;

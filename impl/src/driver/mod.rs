@@ -12,13 +12,20 @@ pub(crate) mod errors;
 pub(crate) mod followers;
 pub(crate) mod for_peers;
 pub(crate) mod leadership_transfers;
+mod log_room;
+pub(crate) mod lost_snapshot;
 mod operate;
 pub(crate) mod outbox;
 mod perform;
 pub(crate) mod reads;
+mod receive;
 pub(crate) mod removal;
+mod repair;
+mod scrub;
 pub(crate) mod snapshots;
 mod stuck;
+mod supply;
+pub(crate) mod upkeep;
 pub(crate) mod verifier;
 
 use std::collections::BTreeMap;
@@ -42,6 +49,7 @@ use crate::driver::outbox::PacketOutbox;
 use crate::driver::reads::{ReadRounds, WaitingReader};
 use crate::driver::removal::RemovalWatch;
 use crate::driver::snapshots::WantedSnapshots;
+use crate::driver::upkeep::Upkeep;
 use crate::driver::verifier::Verifier;
 use crate::machine::apply::ApplyQueue;
 use crate::machine::errors::ProposeError;
@@ -96,6 +104,7 @@ pub(crate) struct Driver<H> {
     pub(crate) snapshots_in_flight: BTreeMap<NodeId, SnapshotInFlight>,
     pub(crate) wanted: WantedSnapshots,
     pub(crate) for_peers: SnapshotsForPeers,
+    pub(crate) upkeep: Upkeep,
     pub(crate) budget: Arc<LogBudget>,
     /// The bytes of the entries that were written since the last compaction.
     pub(crate) logged_bytes: u64,
@@ -172,6 +181,7 @@ impl<H: NodeHost> Driver<H> {
     /// writes and answers every waiting client.
     pub(crate) async fn run(mut self) -> StopReason {
         self.observer.begins(self.clock.now());
+        self.start_upkeep();
         let mut ticked = false;
         let reason = loop {
             if let Err(reason) = self.verifier.started() {
@@ -188,6 +198,7 @@ impl<H: NodeHost> Driver<H> {
                 .handle(event)
                 .and_then(|()| self.read())
                 .and_then(|()| self.compact())
+                .and_then(|()| self.keep_up())
                 .and_then(|()| self.hand_over_if_stuck())
                 .and_then(|()| self.ask_for_snapshot_for_peer())
                 .and_then(|()| self.serve_wanted_snapshots());
@@ -223,16 +234,18 @@ impl<H: NodeHost> Driver<H> {
     /// ready at its first poll. That branch is skipped after each deadline event, so that other
     /// events get a turn.
     async fn next_event(&mut self, ticked: bool) -> DriverEvent {
-        let deadline = self.next_deadline();
+        let (deadline, batch) = (self.next_deadline(), self.proposals_per_write());
+        let (is_held, has_state) = (self.is_log_held(), !self.delivery.lacks_state);
         let Inputs { control, progress, packets, proposals, readers, snapshots, taken, came } =
             &mut self.inputs;
         let has_room = self.node.unwritten().len() < self.limits.unwritten_writes
-            && self.pending.len() < self.limits.waiting_proposals;
+            && self.pending.len() < self.limits.waiting_proposals
+            && !is_held;
         let now = self.clock.now();
-        self.observer
-            .waits(now, deadline, || self.published.last_applied() < self.node.commit_index());
+        self.observer.waits(now, deadline, || {
+            has_state && self.published.last_applied() < self.node.commit_index()
+        });
         let sleep = until(deadline, now);
-        let batch = self.limits.proposals_per_write;
         let most = self.limits.waiting_reads.max(1);
         // Takes the next snapshot only when the previous one is durable. Otherwise a state machine
         // that is faster than the disk would fill the disk with snapshots.
@@ -290,7 +303,7 @@ impl<H: NodeHost> Driver<H> {
     /// When the next timer is due: the protocol's, or a check on a snapshot transfer.
     fn next_deadline(&self) -> Instant {
         let given_up = self.snapshots_in_flight.values().map(|moving| moving.until).min();
-        let protocol = self.protocol.next_deadline(&self.node);
+        let protocol = self.deadline_with_upkeep(self.protocol.next_deadline(&self.node));
         given_up.map_or(protocol, |at| at.min(protocol))
     }
 
@@ -343,7 +356,7 @@ impl<H: NodeHost> Driver<H> {
             self.snapshot_has_failed(abandoned);
             warn!(
                 index = abandoned.0,
-                "the disk has no room for the snapshot, so the log was not compacted"
+                "the disk has no room for the snapshot, or has lost a part of it, so the log was not compacted"
             );
         }
         self.snapshot_finished = self.snapshot_finished.max(kept).max(abandoned);
@@ -382,29 +395,15 @@ impl<H: NodeHost> Driver<H> {
         self.failure().map_or(StopReason::ContentMissing(index), StopReason::Storage)
     }
 
-    fn receive(&mut self, packet: Packet) -> Result<(), StopReason> {
-        if !packet.is_complete() || self.agreement.refuses(packet.envelope.from) {
-            self.observer.metrics.dropped.inc();
-            return Ok(());
-        }
-        let Packet { envelope, records, state } = packet;
-        self.removal.received(&self.node, &envelope.message);
-        let source = match state {
-            Some(bytes) => ContentSource::Snapshot(bytes),
-            None if records.is_empty() => ContentSource::Protocol,
-            None => ContentSource::Message(records),
-        };
-        self.step(Input::Receive(envelope), source)
-    }
-
     /// Lets other clients propose first. Those that were answered together ask again together, and
     /// one write for all of them costs less than one for each. A lone client has nobody to wait for.
     async fn gather_proposals(&mut self) {
+        let most = self.proposals_per_write();
         let Inputs { proposals, taken, .. } = &mut self.inputs;
         if !(self.was_lone_proposal && taken.len() == 1 && self.pending.len() == 0) {
             tokio::task::yield_now().await;
         }
-        while taken.len() < self.limits.proposals_per_write
+        while taken.len() < most
             && let Ok(proposal) = proposals.try_recv()
         {
             taken.push(proposal);

@@ -1,7 +1,7 @@
 //! Handles the requests of operators: status, campaign, membership change, leadership transfer,
 //! snapshot and shutdown.
 
-use quorate_spec::{Input, NodeId, Target};
+use quorate_spec::{Input, NodeId, Refusal, Target};
 
 use super::Driver;
 use crate::driver::control::{Control, Status};
@@ -20,6 +20,9 @@ impl<H: NodeHost> Driver<H> {
             }
             Control::Followers(answer) => {
                 let _ = answer.send(super::followers::of(&self.node, self.clock.now()));
+            }
+            Control::Campaign(answer) if !self.takes(&Input::Campaign) => {
+                let _ = answer.send(Some(Refusal::CannotLead(self.node.id())));
             }
             Control::Campaign(answer) => {
                 self.step(Input::Campaign, ContentSource::Protocol)?;
@@ -47,7 +50,8 @@ impl<H: NodeHost> Driver<H> {
                 self.transfers.asked(&self.node, to, refused, answer, until);
                 self.transfers.answer_if_ended(&self.node, now);
             }
-            Control::Snapshot(answer) => self.wanted.add(self.published.last_applied(), answer),
+            Control::Snapshot(answer) => self.operator_wants_snapshot(answer),
+            Control::Upkeep(event) => self.upkeep_event(event),
             Control::Shutdown => return Err(StopReason::Shutdown),
         }
         Ok(())

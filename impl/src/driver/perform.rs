@@ -24,7 +24,8 @@ use crate::telemetry::vitals::Vitals;
 impl<H: NodeHost> Driver<H> {
     /// Takes one step with this input, performs its effects, then sends the requests that are due.
     pub(super) fn step(&mut self, input: Input, source: ContentSource) -> Result<(), StopReason> {
-        let now = self.take_step(input, source)?;
+        let now =
+            if self.takes(&input) { self.take_step(input, source)? } else { self.clock.now() };
         self.transmit(now)
     }
 
@@ -118,7 +119,7 @@ impl<H: NodeHost> Driver<H> {
                 _ => Some(Vec::new()),
             };
             match records {
-                Some(records) => self.outbox.post(outgoing, records, None),
+                Some(records) => self.outbox.post(self.says(outgoing), records, None),
                 None => {
                     self.observer.metrics.dropped.inc();
                 }

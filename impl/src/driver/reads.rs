@@ -66,6 +66,8 @@ pub(crate) struct ReadPath {
     /// One permit for each read that may wait.
     room: Arc<Semaphore>,
     most: usize,
+    /// The last entry of a lost snapshot. Until the machine has applied it, its state may be partial.
+    pub(crate) lost: Option<Index>,
 }
 
 impl ReadPath {
@@ -78,7 +80,7 @@ impl ReadPath {
     ) -> (ReadPath, mpsc::Receiver<WaitingReader>) {
         let (readers, queue) = mpsc::channel(most.max(1));
         let room = Arc::new(Semaphore::new(most));
-        (ReadPath { clock, published, applied, readers, room, most }, queue)
+        (ReadPath { clock, published, applied, readers, room, most, lost: None }, queue)
     }
 
     pub(crate) async fn read(&self, level: ReadLevel) -> Result<Index, ReadError> {
@@ -95,7 +97,13 @@ impl ReadPath {
                 }
                 Err(_) => self.ask().await,
             },
-            ReadLevel::Stale => Ok(self.published.last_applied()),
+            ReadLevel::Stale => {
+                if let Some(lost) = self.lost.filter(|lost| self.published.last_applied() < *lost) {
+                    let _room = self.room.try_acquire().map_err(|_| ReadError::Overloaded)?;
+                    self.wait_for(lost).await?;
+                }
+                Ok(self.published.last_applied())
+            }
         }
     }
 

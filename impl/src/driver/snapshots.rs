@@ -27,7 +27,8 @@ pub enum SnapshotError {
 pub(crate) type SnapshotAnswer = oneshot::Sender<Result<Index, SnapshotError>>;
 
 const NO_SNAPSHOT: &str = "it has no intact snapshot for its peers";
-const NO_ROOM: &str = "the disk has no room for it. Make room, and try again after the next write";
+pub(super) const NO_ROOM: &str =
+    "the disk has no room for it. Make room, and try again after the next write";
 
 /// The snapshots that are wanted out of turn.
 #[derive(Debug, Default)]
@@ -39,7 +40,7 @@ pub(crate) struct WantedSnapshots {
     /// The last damaged snapshot, and when the damage was found.
     last_damage: Option<(Index, Instant)>,
     /// Whether the state machine was asked, and has delivered no result since.
-    is_asked: bool,
+    pub(super) is_asked: bool,
 }
 
 impl WantedSnapshots {
@@ -85,6 +86,7 @@ impl<H: NodeHost> Driver<H> {
     /// Hands a snapshot of the state machine to the storage, or reports its failure.
     pub(super) fn snapshot_taken(&mut self, taken: TakenSnapshot) -> Result<(), StopReason> {
         self.wanted.is_asked = false;
+        self.upkeep_snapshot(&taken);
         match taken {
             // The machine may answer a request with a snapshot that it had just taken by itself.
             Ok(state) if state.last.index <= self.snapshot_submitted.max(self.snapshot_durable) => {

@@ -42,6 +42,8 @@ pub(super) enum MachineWork {
     Snapshot,
     /// Has a durable machine write a real snapshot, unless it has begun one after this entry.
     SnapshotForPeer(Index),
+    /// Like `Snapshot`, but a durable machine writes a real one too.
+    SnapshotCopy,
 }
 
 /// A committed entry is missing in the storage, although the protocol knows it.
@@ -61,6 +63,9 @@ pub(crate) struct ApplyQueue {
     /// Whether the machine has to be asked for a snapshot.
     wants_snapshot: bool,
     wants_snapshot_after: Option<Index>,
+    pub(crate) wants_copy: bool,
+    /// The machine lacks the state before the log, so it gets no entry until it has restored a snapshot.
+    pub(crate) lacks_state: bool,
     /// For a durable machine, up to where the log is durable. The machine gets nothing later.
     durable: Option<Index>,
     /// The next entry is being fetched from disk, so room in the queue is of no use yet.
@@ -81,6 +86,8 @@ impl ApplyQueue {
             restore: None,
             wants_snapshot: false,
             wants_snapshot_after: None,
+            wants_copy: false,
+            lacks_state: false,
             durable: None,
             waits: false,
             most: limits.batch_limit(),
@@ -91,7 +98,7 @@ impl ApplyQueue {
     /// Restores a leader's snapshot. It replaces all entries that it covers, so those are not
     /// delivered any more.
     pub(crate) fn restore(&mut self, state: MachineState) {
-        self.restore = Some(state);
+        (self.restore, self.lacks_state) = (Some(state), false);
     }
 
     /// Asks for a snapshot of everything that was delivered.
@@ -121,15 +128,17 @@ impl ApplyQueue {
 
     /// Allows delivery up to `index`.
     pub(crate) fn commit(&mut self, index: Index) {
-        self.commit_index = index;
+        self.commit_index = self.commit_index.max(index);
     }
 
     /// Whether there is anything to deliver.
     pub(crate) fn is_behind(&self) -> bool {
         match &self.restore {
             Some(state) => self.durable.is_none_or(|durable| durable >= state.last.index),
+            None if self.lacks_state => false,
             None => {
                 self.wants_snapshot
+                    || self.wants_copy
                     || self.wants_snapshot_after.is_some()
                     || self.delivered < self.limit()
             }
@@ -181,6 +190,10 @@ impl ApplyQueue {
             }
             if let Some(after) = self.wants_snapshot_after.take() {
                 permit.send(MachineWork::SnapshotForPeer(after));
+                continue;
+            }
+            if std::mem::take(&mut self.wants_copy) {
+                permit.send(MachineWork::SnapshotCopy);
                 continue;
             }
             let in_memory = fetches.in_memory(Consumer::Machine, storage);
@@ -269,7 +282,7 @@ impl Applier {
             machine,
             progress,
             outcomes: Arc::clone(&outcomes),
-            last: is_durable.then_some(last),
+            last: (is_durable || from > Index::ZERO).then_some(last),
             can_commit: false,
             written: Default::default(),
             schedule,

@@ -10,10 +10,6 @@ use crate::telemetry::syncs::Syncs;
 /// About the bytes of an entry on the disk, beside its command.
 pub(crate) const BYTES_PER_ENTRY: u64 = 64;
 
-/// The disk is asked for its free space after this many bytes of the log. Even a full disk gets no more
-/// than one snapshot for them.
-const BYTES_PER_CHECK: u64 = 2 << 20;
-
 /// A leader keeps the log of this many snapshots for its peers, as with the default numbers of entries.
 const SNAPSHOTS_KEPT_FOR_PEERS: u64 = 4;
 
@@ -24,19 +20,22 @@ pub(crate) struct LogBudget {
     configured: u64,
     /// The size of the latest snapshot.
     state: AtomicU64,
-    /// The free space on the disk at the last check.
-    free: AtomicU64,
     syncs: Syncs,
 }
 
 impl LogBudget {
     pub(crate) fn new(configured: u64, state: u64, syncs: Syncs) -> LogBudget {
-        LogBudget { configured, state: state.into(), free: u64::MAX.into(), syncs }
+        LogBudget { configured, state: state.into(), syncs }
     }
 
     /// The bytes that the log has taken beside its entries, since the node started.
     pub(crate) fn padding(&self) -> u64 {
         self.syncs.padding()
+    }
+
+    /// The size of the latest snapshot.
+    pub(crate) fn state(&self) -> u64 {
+        self.state.load(Ordering::Relaxed)
     }
 
     pub(crate) fn set_state(&self, bytes: u64) {
@@ -48,12 +47,11 @@ impl LogBudget {
         self.of_snapshots(SNAPSHOTS_KEPT_FOR_PEERS, true)
     }
 
-    /// A snapshot reads the whole state, so it waits for as many bytes of the log. But the log takes at
-    /// most half of the space that it could use.
+    /// A snapshot reads the whole state, so it waits for as many bytes of the log. On a small disk,
+    /// `driver/log_room.rs` asks for it earlier.
     fn of_snapshots(&self, count: u64, reads_state: bool) -> u64 {
         let state = if reads_state { self.state.load(Ordering::Relaxed) } else { 0 };
-        let usual = self.configured.max(state).saturating_mul(count);
-        usual.min(self.free.load(Ordering::Relaxed).max(BYTES_PER_CHECK))
+        self.configured.max(state).saturating_mul(count)
     }
 }
 
@@ -66,8 +64,6 @@ pub(crate) struct SnapshotSchedule {
     covered: Index,
     /// The bytes of the entries after it.
     bytes: u64,
-    /// The bytes since the disk was asked for its free space.
-    unchecked: u64,
     /// The padding that was counted so far.
     padding: u64,
     /// False for a durable state machine, which commits instead.
@@ -81,19 +77,13 @@ impl SnapshotSchedule {
             budget,
             covered,
             bytes: 0,
-            unchecked: 0,
             padding: 0,
             reads_state: true,
         }
     }
 
     /// Counts the entries up to `last`, which have so many bytes. Returns whether a snapshot is due.
-    pub(crate) fn applied(
-        &mut self,
-        last: Index,
-        bytes: u64,
-        free: impl FnOnce() -> Option<u64>,
-    ) -> bool {
+    pub(crate) fn applied(&mut self, last: Index, bytes: u64) -> bool {
         // Programs whose state machine cannot write snapshots turn them off in this way.
         if self.entries_per_snapshot == u64::MAX {
             return false;
@@ -101,11 +91,6 @@ impl SnapshotSchedule {
         let counted = std::mem::replace(&mut self.padding, self.budget.padding());
         let bytes = bytes + self.padding - counted;
         self.bytes += bytes;
-        self.unchecked += bytes;
-        if self.unchecked >= BYTES_PER_CHECK {
-            self.unchecked = 0;
-            self.budget.free.store(free().unwrap_or(u64::MAX), Ordering::Relaxed);
-        }
         last.0 - self.covered.0 >= self.entries_per_snapshot
             || self.bytes >= self.budget.of_snapshots(1, self.reads_state)
     }
@@ -123,21 +108,20 @@ mod tests {
     const MIB: u64 = 1 << 20;
 
     /// After how many entries of 1 MiB a snapshot is due, and how many MiB a leader then keeps for peers.
-    fn due(entries_per_snapshot: u64, state: u64, disk: Option<u64>) -> Option<(u64, u64)> {
+    fn due(entries_per_snapshot: u64, state: u64) -> Option<(u64, u64)> {
         let budget = Arc::new(LogBudget::new(64 * MIB, state * MIB, Syncs::default()));
         let mut schedule =
             SnapshotSchedule::new(entries_per_snapshot, Arc::clone(&budget), Index(0));
-        let mut is_due =
-            |count| schedule.applied(Index(count), MIB, || Some((disk? - count) * MIB));
+        let mut is_due = |count| schedule.applied(Index(count), MIB);
         let count = (1..1000).find(|count| is_due(*count))?;
         Some((count, budget.kept_for_peers() / MIB))
     }
 
     #[test]
     fn a_snapshot_is_due_by_entries_or_by_bytes() {
-        assert_eq!(due(10, 1, None), Some((10, 256)));
-        assert_eq!(due(65_536, 1, None), Some((64, 256)));
-        assert_eq!(due(u64::MAX, 1, None), None);
+        assert_eq!(due(10, 1), Some((10, 256)));
+        assert_eq!(due(65_536, 1), Some((64, 256)));
+        assert_eq!(due(u64::MAX, 1), None);
     }
 
     #[test]
@@ -147,18 +131,13 @@ mod tests {
         let mut schedule = SnapshotSchedule::new(65_536, budget, Index(0));
         let due = (1..1000).find(|count| {
             syncs.count_padding(4000);
-            schedule.applied(Index(*count), 96, || None)
+            schedule.applied(Index(*count), 96)
         });
         assert_eq!(due, Some(256));
     }
 
     #[test]
     fn a_large_state_waits_for_as_much_log() {
-        assert_eq!(due(65_536, 500, Some(100_000)), Some((500, 2000)));
-    }
-
-    #[test]
-    fn the_log_takes_half_of_a_small_disk_and_no_peer_can_hold_it() {
-        assert_eq!(due(65_536, 500, Some(40)), Some((20, 20)));
+        assert_eq!(due(65_536, 500), Some((500, 2000)));
     }
 }

@@ -76,6 +76,10 @@ impl<M: StateMachine, H: NodeHost> MachineThread<M, H> {
                 self.written.wanted_after = Some(after);
                 self.snapshot_if_wanted()
             }
+            MachineWork::SnapshotCopy => {
+                (self.written.any, self.written.wanted_after) = (Index::ZERO, Some(Index::ZERO));
+                self.snapshot()
+            }
             MachineWork::Apply(batch) => self.batch(batch),
         }
     }
@@ -144,8 +148,7 @@ impl<M: StateMachine, H: NodeHost> MachineThread<M, H> {
             }
         }
         self.outcomes.add(unclaimed);
-        let is_due =
-            self.schedule.applied(last.index, bytes, || self.snapshots.chunks.free_space());
+        let is_due = self.schedule.applied(last.index, bytes);
         if is_due || self.is_snapshot_wanted() {
             self.snapshot()?;
         }

@@ -41,6 +41,7 @@ pub struct Builder {
     pub(super) clock: Arc<dyn Clock>,
     pub(super) network: NetLimits,
     pub(super) bytes_per_snapshot: u64,
+    pub(super) scrub_rate: u64,
     pub(super) level: u32,
     pub(super) stuck_after: Duration,
     pub(super) preferred: PreferredLeaders,
@@ -69,6 +70,7 @@ impl Builder {
             clock: Arc::new(MonotonicClock::new()),
             network: NetLimits::default(),
             bytes_per_snapshot: 64 << 20,
+            scrub_rate: 4 << 20,
             level: 0,
             stuck_after: Duration::from_secs(5),
             preferred: PreferredLeaders::default(),
@@ -101,12 +103,21 @@ impl Builder {
 
     /// Sets after how many bytes of the log a snapshot is due, if [`Limits::entries_per_snapshot`] does
     /// not come first. The default is 64 MiB. A larger state waits for as many bytes as its last snapshot
-    /// had. On a small disk, a snapshot is due once the log is larger than the free space.
+    /// had. On a small disk, a snapshot is due once the log has half of the room that the next snapshot leaves.
     ///
     /// A leader keeps four times as many bytes for followers that are catching up.
     #[must_use]
     pub fn bytes_per_snapshot(self, bytes: u64) -> Builder {
         Builder { bytes_per_snapshot: bytes, ..self }
+    }
+
+    /// Sets how many bytes a second the scrub reads. The default is 4 MiB, and 0 turns the scrub off.
+    ///
+    /// The scrub reads all files of a [`DiskStorage`](crate::disk::DiskStorage) that a restart would need, and
+    /// the node repairs the damaged ones. Between two passes, it rests for five election timeouts.
+    #[must_use]
+    pub fn scrub_rate(self, bytes_per_second: u64) -> Builder {
+        Builder { scrub_rate: bytes_per_second, ..self }
     }
 
     /// Declares the newest level that your state machine knows. The default is 0. Raise the number in

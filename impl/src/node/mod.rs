@@ -14,7 +14,7 @@ use quorate_sync::Published;
 use thiserror::Error;
 use tokio::sync::{mpsc, watch};
 use tokio::task::JoinHandle;
-use tracing::{Instrument, Span, info_span};
+use tracing::{Instrument, Span, info_span, warn};
 
 use crate::client::handle::Handle;
 use crate::client::preferred::PreferredLeaders;
@@ -28,6 +28,7 @@ use crate::driver::outbox::PacketOutbox;
 use crate::driver::reads::{ReadPath, ReadRounds};
 use crate::driver::removal::RemovalWatch;
 use crate::driver::snapshots::WantedSnapshots;
+use crate::driver::upkeep::Upkeep;
 use crate::driver::verifier::Verifier;
 use crate::driver::{Drive, Driver, Driving, Inputs};
 use crate::machine::StateMachine;
@@ -42,6 +43,7 @@ use crate::peers::settings::Settings;
 use crate::runtime::host::Process;
 use crate::runtime::limits::LimitsError;
 use crate::runtime::random::SplitMix;
+use crate::runtime::safeguards::Safeguard;
 use crate::storage::fetches::Fetches;
 use crate::storage::record::Payload;
 use crate::storage::{AnyStorage, Storage};
@@ -106,7 +108,8 @@ impl Builder {
     /// * [`StartError::Limits`] if [`Limits::validate`](crate::Limits::validate) fails.
     /// * [`StartError::ClockStops`] if the clock is unsuitable for a lease.
     /// * [`StartError::StateMissing`] and [`StartError::NotRestored`] if the storage is damaged or
-    ///   belongs to another state machine.
+    ///   belongs to another state machine. If only the snapshot of a [`DiskStorage`](crate::disk::DiskStorage) is
+    ///   damaged, a node with other members starts, and asks them for a snapshot.
     ///
     /// # Panics
     /// Outside a tokio runtime.
@@ -140,7 +143,7 @@ impl Builder {
         let base = node.log().base();
         let known = ClusterLevel::known(self.level);
         let mut machine = Sessions::new(machine, limits.sessions).knowing(known);
-        let resumed = resume(&mut machine, node.log(), &*storage)?;
+        let (resumed, lost) = resume_or_ask(&mut machine, &node, &*storage, letters.is_some())?;
         let (level, unfinished) = (machine.level(), machine.unfinished());
 
         let metrics = Arc::new(Metrics::of(id, &storage.syncs()));
@@ -166,6 +169,8 @@ impl Builder {
         let (most, applied) = (limits.waiting_reads, applier.applied.clone());
         let (reads, readers) =
             ReadPath::new(most, Arc::clone(&clock), Arc::clone(&published), applied);
+        let upkeep =
+            Upkeep::new(storage.chunks(), requests.downgrade(), self.scrub_rate, lost, &metrics);
         let ends = ClientEnds {
             proposer,
             control: requests,
@@ -176,23 +181,25 @@ impl Builder {
             stopped,
         };
         let (progress, taken, came) = (storage.progress(), vec![], vec![]);
-        let inputs =
-            Inputs { control, progress, packets, proposals, readers, snapshots, taken, came };
-        let outbox = PacketOutbox::new(
-            id,
-            Arc::clone(&transport),
-            limits.held_limit(),
-            metrics.dropped.clone(),
-        );
+        let (held, dropped) = (limits.held_limit(), metrics.dropped.clone());
         let driver = Driver {
-            inputs,
+            inputs: Inputs {
+                control,
+                progress,
+                packets,
+                proposals,
+                readers,
+                snapshots,
+                taken,
+                came,
+            },
             was_lone_proposal: false,
             snapshot_durable: base.index,
             snapshot_compacted: base.index,
             snapshot_submitted: Index::ZERO,
             snapshot_finished: Index::ZERO,
             fetches: Fetches::new(&limits),
-            outbox,
+            outbox: PacketOutbox::new(id, Arc::clone(&transport), held, dropped),
             pending: PendingProposals::default(),
             changes: Changes::default(),
             transfers: Transfers::default(),
@@ -204,6 +211,7 @@ impl Builder {
             logged_bytes: 0,
             compacted_padding: 0,
             budget,
+            upkeep,
             removal: RemovalWatch::new(&node, book.clone()),
             agreement: PeerAgreement::new(book),
             next_stuck_handover: moment.now,
@@ -265,8 +273,10 @@ impl ClientEnds {
         letters: Option<Inbox<(NodeId, Payload)>>,
         known: ClusterLevel,
     ) -> Handle {
-        let ClientEnds { proposer, control, reads, level, unfinished, preferred, stopped } = self;
+        let ClientEnds { proposer, control, mut reads, level, unfinished, preferred, stopped } =
+            self;
         let Driver { observer, removal, limits, .. } = driver;
+        reads.lost = driver.upkeep.lost();
         let (view, members) = (driver.view.subscribe(), Arc::clone(&removal.members));
         let forwarder = letters.map(|letters| {
             let (transport, unique) = (Arc::clone(transport), driver.host.unique());
@@ -304,6 +314,35 @@ impl ClientEnds {
 /// Runs the driver as a task, and publishes why it has stopped.
 fn spawn(run: Driving, stops: watch::Sender<Option<StopReason>>, span: Span) -> JoinHandle<()> {
     tokio::spawn(async move { drop(stops.send_replace(Some(run.await))) }.instrument(span))
+}
+
+/// Like [`resume`], but a node whose snapshot is damaged starts with an empty machine if it can ask a peer. The
+/// second result is then the last entry of that snapshot.
+fn resume_or_ask<M: StateMachine>(
+    machine: &mut Sessions<M>,
+    node: &quorate_spec::Node,
+    storage: &dyn Storage,
+    has_letters: bool,
+) -> Result<(EntryId, Option<EntryId>), StartError> {
+    let (log, last) = (node.log(), node.log().base());
+    let resumed = resume(machine, log, storage);
+    if !storage.state(last).is_some_and(|state| state.bytes.damage().is_reported()) {
+        return resumed.map(|last| (last, None));
+    }
+    let why = match resumed {
+        Err(StartError::NotRestored { why, .. }) => why,
+        _ => "a part of it is damaged, and the state machine has ignored that".to_owned(),
+    };
+    let has_peers = has_letters && log.configuration().members().any(|id| id != node.id());
+    if !has_peers || storage.chunks().owner().is_none() || !Safeguard::FetchesLostSnapshot.is_on() {
+        return Err(StartError::NotRestored { last, why });
+    }
+    warn!(
+        index = last.index.0,
+        why,
+        "the snapshot is lost, so the node asks its peers for one, and acknowledges nothing until then: check the disk"
+    );
+    Ok((EntryId::ZERO, Some(last)))
 }
 
 /// Brings the machine to an entry from which the log continues, and returns that entry.

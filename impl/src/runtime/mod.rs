@@ -7,5 +7,6 @@ pub(crate) mod limits;
 pub(crate) mod lock;
 pub(crate) mod members;
 pub(crate) mod random;
+pub(crate) mod safeguards;
 pub(crate) mod stopped;
 pub(crate) mod task;

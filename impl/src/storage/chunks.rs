@@ -5,17 +5,20 @@ use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::fmt;
 use std::io;
-use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, Weak};
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, Weak};
 use std::time::{Duration, Instant};
 
 use blake3::{Hash, Hasher, OUT_LEN};
 use quorate_spec::EntryId;
 use serde::{Deserialize, Serialize};
+use tracing::warn;
 
 use crate::runtime::background::{BYTES_PER_PAUSE, pause};
 use crate::runtime::lock::lock;
+use crate::runtime::safeguards::Safeguard;
 use crate::storage::state::StateBytes;
+use crate::storage::stored_files::StoredFiles;
 
 /// The mean length of a chunk in bytes. All but the last one of a snapshot have at least half of it, and
 /// none has more than twice.
@@ -89,8 +92,11 @@ enum Location {
     Disk {
         files: Arc<dyn ChunkFiles>,
         /// Whether the file had the right bytes when it was last written or read.
-        is_intact: AtomicBool,
+        /// `None` if nobody has done that since the node started.
+        was_intact: Mutex<Option<bool>>,
     },
+    /// Stands for a snapshot whose files are lost, for this reason.
+    Lost(String),
 }
 
 /// The files of the chunks.
@@ -102,23 +108,29 @@ pub(crate) trait ChunkFiles: Send + Sync {
     fn read(&self, name: ChunkName) -> io::Result<Vec<u8>>;
 
     fn remove(&self, name: ChunkName);
-
-    /// The free bytes on the disk, if they are known.
-    fn free_space(&self) -> Option<u64> {
-        None
-    }
 }
 
 impl SnapshotChunk {
+    /// A chunk that nobody can read.
+    pub(crate) fn lost(why: String) -> SnapshotChunk {
+        SnapshotChunk {
+            name: ChunkName { hash: [0; OUT_LEN], length: 1 },
+            location: Location::Lost(why),
+        }
+    }
+
     /// Reads the bytes, and checks them.
     pub(crate) fn read(&self) -> io::Result<Cow<'_, [u8]>> {
-        let (files, is_intact) = match &self.location {
+        let (files, was_intact) = match &self.location {
             Location::Memory(bytes) => return Ok(Cow::Borrowed(bytes)),
-            Location::Disk { files, is_intact } => (files, is_intact),
+            Location::Disk { files, was_intact } => (files, was_intact),
+            Location::Lost(why) => {
+                return Err(io::Error::new(io::ErrorKind::InvalidData, why.clone()));
+            }
         };
         let read = files.read(self.name);
         let is_right = read.as_ref().is_ok_and(|bytes| ChunkName::of(bytes) == self.name);
-        is_intact.store(is_right, Ordering::Relaxed);
+        *lock(was_intact) = Some(is_right);
         match read {
             Ok(_) if !is_right => {
                 let what =
@@ -131,11 +143,14 @@ impl SnapshotChunk {
 
     /// Whether the bytes are right. Reads them if nobody has done it since the node started.
     fn is_intact(&self) -> bool {
+        self.was_intact() == Some(true) || self.read().is_ok()
+    }
+
+    fn was_intact(&self) -> Option<bool> {
         match &self.location {
-            Location::Memory(_) => true,
-            Location::Disk { is_intact, .. } => {
-                is_intact.load(Ordering::Relaxed) || self.read().is_ok()
-            }
+            Location::Memory(_) => Some(true),
+            Location::Disk { was_intact, .. } => *lock(was_intact),
+            Location::Lost(_) => Some(false),
         }
     }
 }
@@ -153,6 +168,12 @@ struct ChunkStoreState {
     files: Option<Arc<dyn ChunkFiles>>,
     mean: usize,
     chunks: Mutex<Chunks>,
+    /// The bytes of all chunks, unused ones too.
+    bytes: AtomicU64,
+    /// How many damaged files were replaced that nobody had found before.
+    healed: AtomicU64,
+    /// All files of the storage that owns this store.
+    owner: OnceLock<Weak<dyn StoredFiles>>,
 }
 
 /// Files are written and removed while this is locked, so no chunk is removed that somebody has just
@@ -199,7 +220,7 @@ impl ChunkStore {
     fn new(files: Option<Arc<dyn ChunkFiles>>, mean: usize, there: Vec<ChunkName>) -> ChunkStore {
         let location = |files: &Arc<dyn ChunkFiles>| Location::Disk {
             files: Arc::clone(files),
-            is_intact: AtomicBool::new(false),
+            was_intact: Mutex::new(None),
         };
         let found = files.iter().flat_map(|files| {
             there
@@ -207,6 +228,7 @@ impl ChunkStore {
                 .map(move |name| Arc::new(SnapshotChunk { name: *name, location: location(files) }))
         });
         let found: BTreeMap<_, _> = found.map(|chunk| (chunk.name, chunk)).collect();
+        let bytes = found.keys().map(|name| u64::from(name.length)).sum::<u64>().into();
         let chunks = Chunks {
             known: found.iter().map(|(name, chunk)| (*name, Arc::downgrade(chunk))).collect(),
             latest: OfferedChunks { last: None, chunks: found },
@@ -215,7 +237,8 @@ impl ChunkStore {
             patience: DEFAULT_PATIENCE,
             is_open: true,
         };
-        ChunkStore(Arc::new(ChunkStoreState { files, mean, chunks: Mutex::new(chunks) }))
+        let (chunks, healed, owner) = (Mutex::new(chunks), AtomicU64::new(0), OnceLock::new());
+        ChunkStore(Arc::new(ChunkStoreState { files, mean, chunks, bytes, healed, owner }))
     }
 
     /// The mean length of a chunk in bytes.
@@ -223,9 +246,24 @@ impl ChunkStore {
         self.0.mean
     }
 
-    /// The free bytes on the disk, if they are known. May wait for the disk.
-    pub(crate) fn free_space(&self) -> Option<u64> {
-        self.0.files.as_ref()?.free_space()
+    /// The bytes of all chunks, unused ones too.
+    pub(crate) fn bytes(&self) -> u64 {
+        self.0.bytes.load(Ordering::Relaxed)
+    }
+
+    /// How many damaged files [`put`](Self::put) has found and replaced since the last call.
+    pub(crate) fn take_healed(&self) -> u64 {
+        self.0.healed.swap(0, Ordering::Relaxed)
+    }
+
+    /// The files of the storage that owns this store. A node finds them here, because a storage that wraps
+    /// another one passes its store on.
+    pub(crate) fn owner(&self) -> Option<Weak<dyn StoredFiles>> {
+        self.0.owner.get().cloned()
+    }
+
+    pub(crate) fn set_owner(&self, owner: Weak<dyn StoredFiles>) {
+        let _ = self.0.owner.set(owner);
     }
 
     /// Sets how long the chunks of a broken transfer stay.
@@ -239,34 +277,46 @@ impl ChunkStore {
     }
 
     /// Stores a chunk of a snapshot that has written `before` bytes already. Returns whether the chunk is
-    /// new.
+    /// new. A stored chunk is read first, because its file may have rotted since its last use.
     ///
     /// # Errors
     /// The disk is full or faulty. [`BrokenPipe`](io::ErrorKind::BrokenPipe) if the node has stopped.
     pub(crate) fn put(&self, bytes: &[u8], before: u64) -> io::Result<(Arc<SnapshotChunk>, bool)> {
         let name = ChunkName::of(bytes);
-        let mut chunks = self.lock();
-        let known = chunks.get(name);
-        if let Some(chunk) = known.as_ref().filter(|chunk| chunk.is_intact()) {
+        let stored = self.get(name);
+        let was_damaged = stored.as_ref().is_some_and(|chunk| chunk.was_intact() == Some(false));
+        let is_whole = |chunk: &&Arc<SnapshotChunk>| match Safeguard::ChecksReusedChunks.is_on() {
+            true => chunk.read().is_ok(),
+            false => chunk.is_intact(),
+        };
+        if let Some(chunk) = stored.as_ref().filter(is_whole) {
             return Ok((Arc::clone(chunk), false));
         }
+        let mut chunks = self.lock();
+        let known = chunks.get(name);
         let location = match &self.0.files {
             None => Location::Memory(bytes.to_vec()),
             Some(_) if !chunks.is_open => return Err(io::ErrorKind::BrokenPipe.into()),
             Some(files) => {
                 files.write(name, bytes, before)?;
-                Location::Disk { files: Arc::clone(files), is_intact: AtomicBool::new(true) }
+                Location::Disk { files: Arc::clone(files), was_intact: Mutex::new(Some(true)) }
             }
         };
         // The file replaces a damaged one, so every snapshot that has the chunk is whole again.
         if let Some(chunk) = known {
-            if let Location::Disk { is_intact, .. } = &chunk.location {
-                is_intact.store(true, Ordering::Relaxed);
+            if let Location::Disk { was_intact, .. } = &chunk.location {
+                *lock(was_intact) = Some(true);
+            }
+            if stored.is_some() && !was_damaged {
+                warn!(chunk = %name, "a file of the snapshot was damaged, and is repaired: check the disk");
+                self.0.healed.fetch_add(1, Ordering::Relaxed);
             }
             return Ok((chunk, true));
         }
         let chunk = Arc::new(SnapshotChunk { name, location });
-        chunks.known.insert(name, Arc::downgrade(&chunk));
+        if chunks.known.insert(name, Arc::downgrade(&chunk)).is_none() {
+            self.0.bytes.fetch_add(name.length.into(), Ordering::Relaxed);
+        }
         Ok((chunk, true))
     }
 
@@ -276,7 +326,7 @@ impl ChunkStore {
     /// A chunk cannot be read, or cannot be stored.
     pub(crate) fn adopt(&self, state: &StateBytes) -> io::Result<Vec<Arc<SnapshotChunk>>> {
         let chunks = state.chunks().iter().map(|chunk| match self.get(chunk.name) {
-            Some(known) if known.is_intact() => Ok(known),
+            Some(known) if Arc::ptr_eq(&known, chunk) && known.is_intact() => Ok(known),
             _ => Ok(self.put(&chunk.read()?, 0)?.0),
         });
         chunks.collect()
@@ -346,6 +396,7 @@ impl ChunkStore {
             let mut chunks = self.lock();
             if chunks.is_open && chunks.known.get(&name).is_some_and(is_unused) {
                 chunks.known.remove(&name);
+                self.0.bytes.fetch_sub(name.length.into(), Ordering::Relaxed);
                 if let Some(files) = &self.0.files {
                     files.remove(name);
                 }

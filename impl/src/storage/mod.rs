@@ -4,7 +4,9 @@ pub(crate) mod chunks;
 pub mod conformance;
 pub(crate) mod fetches;
 pub(crate) mod record;
+pub(crate) mod space;
 pub(crate) mod state;
+pub(crate) mod stored_files;
 
 use std::pin::Pin;
 

@@ -50,6 +50,11 @@ impl StateBytes {
         StateBytes(Arc::new(ChunkList { chunks, length, damage: DamageReport::default() }))
     }
 
+    /// Stands for a snapshot whose files are lost. Each read fails with this reason.
+    pub(crate) fn lost(why: String) -> StateBytes {
+        StateBytes::of(vec![Arc::new(SnapshotChunk::lost(why))])
+    }
+
     /// The number of bytes.
     #[must_use]
     pub fn len(&self) -> u64 {
@@ -96,7 +101,7 @@ impl StateBytes {
         self.0.damage.clone()
     }
 
-    fn names(&self) -> impl Iterator<Item = ChunkName> + '_ {
+    pub(crate) fn names(&self) -> impl Iterator<Item = ChunkName> + '_ {
         self.chunks().iter().map(|chunk| chunk.name)
     }
 

@@ -11,6 +11,7 @@ use prometheus_client::metrics::histogram::{Histogram, exponential_buckets};
 use prometheus_client::registry::{Metric, Registry, Unit};
 use quorate_spec::{Duration, NodeId, RoleName};
 
+use crate::telemetry::stored_data::StoredDataMetrics;
 use crate::telemetry::syncs::Syncs;
 use crate::telemetry::traffic::{self, Traffic};
 use crate::telemetry::vitals::Vitals;
@@ -50,6 +51,7 @@ pub(crate) struct Metrics {
     pub(crate) snapshot_bytes: Gauge,
     /// The new bytes of all snapshots since the start, failed ones included.
     pub(crate) snapshot_new_bytes: Counter,
+    pub(crate) stored: StoredDataMetrics,
 }
 
 /// Values that other parts of the node provide when the metrics are rendered.
@@ -136,6 +138,7 @@ impl Metrics {
                 "snapshot_new_bytes",
                 "Bytes of snapshots that were not stored before",
             ),
+            stored: StoredDataMetrics::new(&mut all),
             registry: all,
         }
     }

@@ -16,9 +16,16 @@ mod members;
 mod patience;
 mod refusals;
 mod rig;
+mod rot;
 mod salvage;
 mod sites;
+#[path = "../common/skip.rs"]
+mod skip;
+#[cfg(target_os = "linux")]
+mod small_disk;
 mod snapshots;
 mod stuck;
 mod timeouts;
+#[cfg(target_os = "linux")]
+mod volumes;
 mod wiped;

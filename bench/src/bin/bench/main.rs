@@ -2,7 +2,7 @@
 //! TCP over loopback.
 //!
 //! ```text
-//! cargo run --release -p quorate-bench --bin bench -- [FOLDER] [--seconds N] [--json]
+//! cargo run --release -p quorate-bench --bin bench -- [FOLDER] [--seconds N] [--scrub] [--json]
 //! ```
 //!
 //! The benchmark measures commands of 256 bytes, reads under the lease, and reads confirmed by a
@@ -18,6 +18,7 @@
 
 mod load;
 mod report;
+mod scrub;
 mod verify;
 
 use std::path::PathBuf;
@@ -45,6 +46,9 @@ struct Arguments {
     /// The length of each measurement.
     #[arg(long, default_value_t = 3)]
     seconds: u64,
+    /// Measures only what the scrub costs, in runs of half that length.
+    #[arg(long)]
+    scrub: bool,
     /// Prints the results as JSON.
     #[arg(long)]
     json: bool,
@@ -52,9 +56,12 @@ struct Arguments {
 
 #[tokio::main]
 async fn main() -> Result<(), Failure> {
-    let Arguments { folder, seconds, json } = Arguments::parse();
+    let Arguments { folder, seconds, scrub, json } = Arguments::parse();
     let span = Duration::from_secs(seconds.max(1));
     let folder = tempfile::Builder::new().prefix("bench-").tempdir_in(folder)?;
+    if scrub {
+        return scrub::print_cost(folder.path(), span / 2, json).await;
+    }
     let lines = (KINDS.len() * CLIENTS.len()) as u64;
     eprintln!("{lines} measurements of {} s each", span.as_secs());
     let before = Limit::measured(folder.path(), span)?;

@@ -16,7 +16,7 @@ use quorate_spec::property::refines::{may_serve, refines_at};
 use quorate_spec::property::restart::{durable_index_sound, restart_recovers};
 use quorate_spec::property::step::{broken_by_effects, broken_by_step_at};
 use quorate_spec::property::{Claim, ClaimSet};
-use quorate_spec::{Durable, Moment, Node, NodeId, Sound, Token};
+use quorate_spec::{Durable, Envelope, Kind, Moment, Node, NodeId, Sound, Token};
 
 use super::world::{ObservedStep, WorldState};
 use crate::runtime::clock::Clock;
@@ -32,6 +32,11 @@ pub(super) fn by_step(step: &ObservedStep<'_>) -> ClaimSet {
     let refined = refines_at(params, moment.now, before, input, after, effects);
     broken.require(Claim::Refines, refined.and(may_serve(params, after, is)).is_ok());
     broken
+}
+
+/// Whether only a server that has its snapshot may send this message (rules S13, S14).
+pub(super) fn vouches_for_state(envelope: &Envelope) -> bool {
+    matches!(envelope.message.body.kind(), Kind::AppendAccepted | Kind::PreVote | Kind::RequestVote)
 }
 
 /// The events of a step that the history records.

@@ -16,6 +16,7 @@ use tokio::time::{Instant, sleep, sleep_until, timeout};
 
 use super::boundary::{Boundary, Hook};
 use super::dice::Dice;
+use super::files::at_rest::HarmedFile;
 use super::files::{DiskFault, Files, SimFolder};
 use crate::disk::format::Format;
 use crate::disk::log_storage::{self, LogStorage, Opened, Writer};
@@ -56,6 +57,8 @@ struct SimDiskState {
     still_until: Option<Instant>,
     /// Nothing becomes durable while this is true.
     held: bool,
+    /// The last snapshot that was harmed while the node was down, and the files.
+    harmed: Option<(Index, Vec<HarmedFile>)>,
     dice: Dice,
 }
 
@@ -87,6 +90,7 @@ impl SimDisk {
             opening: 0,
             still_until: None,
             held: false,
+            harmed: None,
             dice,
         };
         SimDisk(Arc::new(SharedSimDisk { files, state: Mutex::new(state), changed: Notify::new() }))
@@ -115,6 +119,32 @@ impl SimDisk {
     /// Damages the chunks of all snapshots until the next crash. A node could not start from them.
     pub(super) fn rot_chunks(&self) {
         self.0.files.misread(|name| name.starts_with("states/") && name.len() > 64);
+    }
+
+    pub(super) fn files(&self) -> &Files {
+        &self.0.files
+    }
+
+    /// Harms the snapshot with which the log begins. The node must be down.
+    #[cfg(test)]
+    pub(super) fn lose_snapshot(&self, is: impl Fn(&str) -> bool, removes: bool) {
+        let harmed = self.0.files.harm(is, removes);
+        let mut state = self.lock();
+        state.harmed = Some((state.durable.log.base().index, harmed));
+    }
+
+    /// The last entry of the last snapshot that was harmed.
+    pub(super) fn harmed_up_to(&self) -> Option<Index> {
+        self.lock().harmed.as_ref().map(|(index, _)| *index)
+    }
+
+    /// Whether the snapshot is lost, and nothing has begun to replace it.
+    pub(super) fn lacks_state(&self) -> bool {
+        let state = self.lock();
+        state.harmed.as_ref().is_some_and(|(index, files)| {
+            state.contents.states.keys().all(|kept| kept <= index)
+                && !files.iter().any(|file| self.0.files.is_replaced(file))
+        })
     }
 
     /// Simulates a power loss, or only the end of the process. Durable data stays, and any part of
@@ -219,7 +249,8 @@ impl SimDiskState {
         let state = |last| log.state(last).and_then(|state| state.bytes.to_vec().ok());
         let lost =
             self.contents.states.values().find(|it| state(it.last) != it.bytes.to_vec().ok());
-        if let Some(lost) = lost {
+        let harmed = self.harmed.as_ref().map(|(index, _)| *index);
+        if let Some(lost) = lost.filter(|it| Some(it.last.index) != harmed) {
             let wrong = Some(format!("{lost:?} was not recovered"));
             return Loss { wrong, ..Loss::default() };
         }

@@ -3,6 +3,8 @@
 //!
 //! Each [`DiskPromise`] is one that the log expects of a disk. A file system can break one of them.
 
+pub(super) mod at_rest;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::path::PathBuf;
@@ -11,6 +13,7 @@ use std::sync::{Arc, Mutex, MutexGuard};
 use super::dice::Dice;
 use crate::disk::device::{DiskFile, DiskFolder};
 use crate::runtime::lock::lock;
+use crate::storage::space::DiskUsage;
 
 /// Why a write fails on a full disk.
 pub(super) const FULL: &str = "no space left";
@@ -76,6 +79,7 @@ struct FileSystem {
     /// The files in which each read finds a flipped bit.
     misread: BTreeSet<u64>,
     fault: Option<DiskFault>,
+    size: Option<u64>,
     broken: Option<DiskPromise>,
     dice: Dice,
 }
@@ -108,6 +112,7 @@ impl Files {
             crash_at: None,
             misread: BTreeSet::new(),
             fault: None,
+            size: None,
             broken,
             dice,
         };
@@ -406,7 +411,12 @@ impl DiskFolder for SimFolder {
     }
 
     fn has_room_for_snapshot(&self, written: u64) -> bool {
-        self.files.lock().fault != Some(DiskFault::Reserved) || written < 1024
+        (self.files.lock().fault != Some(DiskFault::Reserved) || written < 1024)
+            && self.usage().is_none_or(|usage| usage.has_room_for_snapshot(written))
+    }
+
+    fn usage(&self) -> Option<DiskUsage> {
+        self.files.lock().usage()
     }
 
     fn path(&self, name: &str) -> PathBuf {
@@ -434,9 +444,10 @@ impl DiskFile for SimFile {
     fn write_at(&self, at: u64, bytes: &[u8]) -> io::Result<()> {
         self.files.perform(self.life, |state| {
             let is_full = state.fault == Some(DiskFault::Full);
+            let free = if is_full { 0 } else { state.usage().map_or(u64::MAX, |it| it.free) };
             let content = state.content(self.file);
             let room = content.current.len().saturating_sub(at as usize);
-            if is_full && room < bytes.len() {
+            if free < bytes.len().saturating_sub(room) as u64 {
                 return Err(io::Error::new(io::ErrorKind::StorageFull, FULL));
             }
             put(&mut content.current, at as usize, bytes);

@@ -19,6 +19,7 @@
 //! * At the end, all members must have caught up, and their state machines must be equal.
 //! * In the runs of `operations.rs`, nodes found the cluster and learn each other's addresses, members
 //!   change and move, and removed nodes must say so.
+//! * In the runs of `at_rest.rs`, files rot and vanish, and disks are small.
 //!
 //! The seed decides everything, so a failing run can be repeated. The failing test prints the
 //! command.
@@ -30,6 +31,8 @@
 //! What other threads see there is checked by `tests/behaviour/promises.rs` and by loom. Suspended processes
 //! are not simulated either.
 
+#[cfg(test)]
+mod at_rest;
 mod boundary;
 mod claims;
 mod clients;

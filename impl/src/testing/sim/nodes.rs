@@ -117,6 +117,7 @@ fn start(
         .params(plan.params())
         .limits(plan.limits())
         .stuck_after(E * 3)
+        .scrub_rate(if plan.scrubs { 1 << 20 } else { 0 })
         .preferred_leaders((plan.preferred)(id));
     if plan.broken.is_none() {
         // This also checks requests and starts. A broken promise is for the cluster's claims to find.
@@ -192,7 +193,10 @@ impl Transport for NodeLife {
                 let Ok(bytes) = state.to_vec() else { return };
                 packet.state = Some(bytes.into());
             }
-            self.world.released(&packet.envelope);
+            match quorate_spec::lost_snapshot::is_copy(&packet.envelope.message) {
+                true => self.world.count("copies of snapshots"),
+                false => self.world.released(&packet.envelope),
+            }
             let to = packet.envelope.to;
             NodeLife::send(self, to, SimMessage::Packet(Box::new(packet)));
         }
@@ -229,7 +233,7 @@ impl NodeHost for NodeLife {
     }
 
     fn spawn(&self, work: impl FnOnce() + Send + 'static) -> io::Result<()> {
-        let takes = self.takes();
+        let takes = self.takes() + self.world.plan.disk_size.map_or(Duration::ZERO, |_| E * 5);
         tokio::spawn(async move {
             sleep(takes).await;
             work();

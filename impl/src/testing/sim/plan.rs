@@ -34,6 +34,10 @@ pub(super) struct Plan {
     /// Whether to skip the checks on the nodes' internal states, and judge only what clients and
     /// other servers can see.
     pub(super) from_outside: bool,
+    /// Whether the nodes scrub their disks.
+    pub(super) scrubs: bool,
+    /// The bytes of each disk. On such disks, snapshots take long, and are due only for lack of room.
+    pub(super) disk_size: Option<u64>,
     /// How many log lines to keep.
     pub(super) lines: usize,
 }
@@ -73,6 +77,8 @@ impl Plan {
             crash_kind: None,
             preferred: |_| Vec::new(),
             from_outside: false,
+            scrubs: false,
+            disk_size: None,
             lines: 0,
         }
     }
@@ -107,7 +113,7 @@ impl Plan {
             bytes_per_batch: if self.seed.is_multiple_of(2) { 60 } else { 4_096 },
             entries_per_fetch: 7,
             bytes_per_fetch: 120,
-            entries_per_snapshot: 15,
+            entries_per_snapshot: if self.disk_size.is_some() { 1 << 20 } else { 15 },
             forward_patience: Duration::from_millis(400),
             ..Limits::default()
         }

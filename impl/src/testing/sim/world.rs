@@ -123,6 +123,7 @@ impl SimWorld {
         let server = |id: NodeId| {
             let begins = if first.is_member(id) { first.clone() } else { Configuration::default() };
             let disk = SimDisk::new(id, begins, Dice::new(plan.seed, 100 + id.0));
+            disk.files().set_size(plan.disk_size);
             let clock = Arc::new(SimClock::new(id.0 * 1_000_000_000_000));
             let moment = Moment { now: clock.now(), draw: 0 };
             let node = protocol.start(id, Durable::clone(&disk.durable()), moment);
@@ -324,6 +325,7 @@ impl SimWorld {
         let Some(server) = state.servers.get_mut(&envelope.from) else { return };
         let disk = server.disk.durable();
         let broken = broken_by_release(envelope, &server.node, &disk, server.last_vote);
+        let is_hollow = claims::vouches_for_state(envelope) && server.disk.lacks_state();
         server.last_vote = vote_in(envelope).or(server.last_vote);
         let (should, shown) =
             (protocol.read_view(&server.node), server.handle.as_ref().map(Handle::view));
@@ -333,6 +335,7 @@ impl SimWorld {
         });
         drop(state);
         self.found(broken);
+        self.require(!is_hollow, || format!("{} vouches for a state that it lacks", envelope.from));
         self.require(shown.is_none_or(|shown| shown == should), || {
             format!("{}: a message left before {should:?} was published", envelope.from)
         });
@@ -342,10 +345,12 @@ impl SimWorld {
     pub(super) fn applies(&self, id: NodeId, entries: impl Iterator<Item = EntryId>) {
         let state = self.lock();
         let shown = state.servers[&id].handle.as_ref().map(Handle::view);
+        // A peer without its snapshot may say what is committed (rule S16).
+        let lost = state.servers.values().filter_map(|server| server.disk.harmed_up_to()).max();
         let committed = |entry: &EntryId| {
             let known = state.history.committed.get(&entry.index);
             known.is_some_and(|(term, _)| *term == entry.term)
-                && shown.is_none_or(|shown| shown.commit_index >= entry.index)
+                && shown.is_none_or(|shown| lost.max(Some(shown.commit_index)) >= Some(entry.index))
         };
         let wrong = entries.into_iter().find(|entry| !committed(entry));
         drop(state);

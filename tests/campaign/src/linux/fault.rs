@@ -40,6 +40,8 @@ pub(crate) enum Fault {
     Move,
     /// While a node is down, an operator adds a member, removes another, and lets the new one lead
     Exchange,
+    /// Bits flip in the snapshots of all nodes in turn, and their files are deleted; the nodes start again
+    Rot,
 }
 
 /// A fault that is to happen.
@@ -89,13 +91,14 @@ impl Schedule {
             }
             Fault::OneWay | Fault::SilentConnections | Fault::LostDisk => one,
             Fault::Move | Fault::Exchange => one,
-            Fault::LongValues => 0,
+            Fault::LongValues | Fault::Rot => 0,
         };
         let milliseconds = match fault {
             // The process or machine starts again at once, or after some elections.
             Fault::Kill | Fault::PowerCut => self.random.below(4_000),
             Fault::LongValues => 8_000,
             Fault::SilentConnections => 4_000,
+            Fault::Rot => 0,
             _ => 1_000 + self.random.below(5_000),
         };
         let offset = self.random.below(self.size);
@@ -140,6 +143,7 @@ impl Fault {
             Fault::LostDisk => cluster.replace(on[0]),
             Fault::Move => cluster.move_next(on[0]).map(Ok),
             Fault::Exchange => cluster.exchange_next(on[0]),
+            Fault::Rot => cluster.rot(),
             _ => Ok(Ok(())),
         }
     }
@@ -179,7 +183,8 @@ impl Fault {
                 | Fault::LongValues
                 | Fault::LostDisk
                 | Fault::Move
-                | Fault::Exchange => {}
+                | Fault::Exchange
+                | Fault::Rot => {}
             }
         }
         if self == Fault::LongValues {
@@ -194,7 +199,7 @@ impl Fault {
         Duration::from_secs(match self {
             // The processes start again, and check their disks first.
             Fault::Kill | Fault::PowerCut | Fault::FullDisk | Fault::LostDisk => 60,
-            Fault::Move | Fault::Exchange => 60,
+            Fault::Move | Fault::Exchange | Fault::Rot => 60,
             _ => 20,
         })
     }

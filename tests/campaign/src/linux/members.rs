@@ -63,7 +63,7 @@ impl Cluster {
     }
 
     /// Repeats a command. The error `done` shows that an earlier attempt, whose outcome was unknown, has worked.
-    fn insist(&self, node: usize, command: &str, done: Option<&str>) -> Operated {
+    pub(crate) fn insist(&self, node: usize, command: &str, done: Option<&str>) -> Operated {
         let began = Instant::now();
         loop {
             match self.operate(node, &format!("{command} --timeout 30"))? {

@@ -11,6 +11,7 @@ mod network;
 mod pulse;
 mod random;
 mod report;
+mod rot;
 mod run;
 mod silent;
 mod tools;

@@ -1,0 +1,171 @@
+//! Keeps the log from crowding out the snapshot that would cut it.
+//!
+//! The next snapshot may be as large as the last one and all commands since. The log may have the free space
+//! beyond that and beyond the disk's reserve. When it has used half of this room, a snapshot is due. When it
+//! has used all, it waits for the snapshot: a leader takes no proposals, and a follower no entries.
+
+use std::sync::Arc;
+use std::sync::atomic::Ordering::Relaxed;
+
+use quorate_spec::{Body, Duration, Entries, Index, Instant};
+use tracing::warn;
+
+use super::Driver;
+use super::upkeep::UpkeepEvent;
+use crate::machine::sessions::pieces::PIECE;
+use crate::runtime::host::NodeHost;
+use crate::runtime::safeguards::Safeguard;
+use crate::storage::space::Space;
+use crate::storage::stored_files::StoredFiles;
+use crate::telemetry::metrics::signed;
+use crate::transport::Packet;
+
+/// Even on a full disk, the log gets this part of a segment between two snapshots.
+const LEAST_PART: u64 = 8;
+
+/// The time between two warnings of a small disk.
+const WARNING_PAUSE: Duration = Duration(600_000_000_000);
+
+/// What the driver knows of the room for its log.
+#[derive(Debug)]
+pub(super) struct LogRoom {
+    space: Arc<Space>,
+    /// The last compaction that has counted, and all bytes that were logged until then.
+    compacted: (Index, u64),
+    /// The bytes of all chunks before the next snapshot began.
+    chunks_before: u64,
+    /// The commit index when the snapshot became due. A compaction to less does not count.
+    due: Option<Index>,
+    /// The bytes that the log may still take.
+    left: u64,
+    is_held: bool,
+    /// A held follower answers its leader again from then on.
+    next_answer: Instant,
+    next_warning: Instant,
+}
+
+impl LogRoom {
+    pub(super) fn new(space: Arc<Space>) -> LogRoom {
+        LogRoom {
+            space,
+            compacted: (Index::ZERO, 0),
+            chunks_before: u64::MAX,
+            due: None,
+            left: u64::MAX,
+            is_held: false,
+            next_answer: Instant(0),
+            next_warning: Instant(0),
+        }
+    }
+
+    pub(super) fn snapshot_ended(&mut self, chunks: u64) {
+        self.chunks_before = chunks;
+    }
+
+    /// Computes `left`, and returns whether a snapshot is due.
+    fn measure(&mut self, compacted: Index, chunks: u64) -> bool {
+        let (space, queued) = (&self.space, self.space.queued.load(Relaxed));
+        let all = space.logged.load(Relaxed) + queued;
+        if compacted > self.compacted.0 && self.due.is_none_or(|due| due <= compacted) {
+            (self.compacted, self.due, self.chunks_before) = ((compacted, all), None, chunks);
+        }
+        self.chunks_before = self.chunks_before.min(chunks);
+        let Some(usage) = space.usage() else {
+            self.left = u64::MAX;
+            return false;
+        };
+        let logged = all.saturating_sub(self.compacted.1);
+        let snapshot =
+            (space.state.load(Relaxed) + logged).saturating_sub(chunks - self.chunks_before);
+        let least = (space.segment / LEAST_PART).saturating_sub(logged);
+        self.left = usage.free.saturating_sub(queued + usage.reserved + snapshot).max(least);
+        least == 0 && self.left < logged
+    }
+}
+
+impl<H: NodeHost> Driver<H> {
+    pub(super) fn watch_room(&mut self) {
+        let Some(room) = &mut self.upkeep.room else { return };
+        let state = if self.delivery.is_durable() { 0 } else { self.budget.state() };
+        room.space.state.store(state, Relaxed);
+        let (compacted, commit) = (self.snapshot_compacted, self.node.commit_index());
+        let is_due = room.measure(compacted, self.upkeep.chunks.bytes());
+        let due = (is_due && commit > compacted).then(|| *room.due.get_or_insert(commit));
+        let is_full = room.left == 0;
+        if room.space.is_tight() && room.space.has_garbage.swap(false, Relaxed) {
+            let chunks = self.upkeep.chunks.clone();
+            let sweep = move |_: &dyn StoredFiles| {
+                chunks.abandon_transfers();
+                UpkeepEvent::Swept
+            };
+            self.in_background(sweep, UpkeepEvent::Swept);
+        }
+        due.into_iter().for_each(|last| self.want_compaction(last));
+        let is_held = is_full && self.may_hold_log();
+        if let Some(room) = &mut self.upkeep.room
+            && !std::mem::replace(&mut room.is_held, is_held)
+            && is_held
+        {
+            self.observer.metrics.stored.log_waits.inc();
+        }
+        self.warn_of_small_disk();
+    }
+
+    /// The log waits only for a snapshot that can come. A follower needs further entries to learn of a commit,
+    /// and a disk that cannot hold the data still serves until it is full.
+    fn may_hold_log(&self) -> bool {
+        let node = &self.node;
+        let end = if node.is_leader() { node.log().last().index } else { node.commit_index() };
+        let is_hopeless =
+            |(first, _): (Instant, _)| self.clock.now() >= first.after(self.patience());
+        end > self.snapshot_compacted
+            && self.limits.entries_per_snapshot != u64::MAX
+            && !self.delivery.lacks_state
+            && !self.upkeep.repairs.failed.is_some_and(is_hopeless)
+            && Safeguard::HoldsLog.is_on()
+    }
+
+    fn warn_of_small_disk(&mut self) {
+        let Some(room) = &mut self.upkeep.room else { return };
+        let lacking = room.space.lacking(self.upkeep.chunks.bytes());
+        self.observer.metrics.stored.disk_lacking_bytes.set(signed(lacking));
+        if lacking > 0 && self.clock.now() >= room.next_warning {
+            room.next_warning = self.clock.now().after(WARNING_PAUSE);
+            warn!(
+                lacking_bytes = lacking,
+                "the disk is too small for the data, so snapshots may fail and the node may stop: make room"
+            );
+        }
+    }
+
+    /// Whether the log waits for a snapshot.
+    pub(super) fn is_log_held(&self) -> bool {
+        self.upkeep.room.as_ref().is_some_and(|room| room.is_held)
+    }
+
+    /// How many proposals the next write may have.
+    pub(super) fn proposals_per_write(&self) -> usize {
+        let left = self.upkeep.room.as_ref().map_or(u64::MAX, |room| room.left);
+        let fit = usize::try_from(left / PIECE as u64).unwrap_or(usize::MAX);
+        self.limits.proposals_per_write.min(fit.max(16))
+    }
+
+    /// While the log waits, a request with entries counts as lost. One in each heartbeat interval becomes a
+    /// heartbeat, which keeps the leader in office. An answer to each would make the leader repeat it at once.
+    pub(super) fn within_room(&mut self, mut packet: Packet) -> Option<Packet> {
+        let room =
+            self.upkeep.room.as_mut().filter(|room| room.is_held && !packet.records.is_empty());
+        let (Some(room), Body::AppendEntries { entries, .. }) =
+            (room, &mut packet.envelope.message.body)
+        else {
+            return Some(packet);
+        };
+        let now = self.clock.now();
+        if now < room.next_answer {
+            return None;
+        }
+        room.next_answer = now.after(self.protocol.params.heartbeat_interval);
+        (*entries, packet.records) = (Entries::default(), Vec::new());
+        Some(packet)
+    }
+}

@@ -1,0 +1,37 @@
+//! Passes the packets of peers to the protocol.
+
+use quorate_spec::{Body, Input, lost_snapshot};
+
+use super::Driver;
+use crate::driver::errors::StopReason;
+use crate::runtime::host::NodeHost;
+use crate::storage::record::{ContentSource, MachineState};
+use crate::transport::Packet;
+
+impl<H: NodeHost> Driver<H> {
+    pub(super) fn receive(&mut self, packet: Packet) -> Result<(), StopReason> {
+        if !packet.is_complete() || self.agreement.refuses(packet.envelope.from) {
+            self.observer.metrics.dropped.inc();
+            return Ok(());
+        }
+        let Some(Packet { envelope, records, state }) = self.within_room(packet) else {
+            return Ok(());
+        };
+        let copy = match (&envelope.message.body, &state) {
+            (Body::InstallSnapshot { snapshot }, Some(bytes)) => {
+                Some(MachineState { last: snapshot.last, bytes: bytes.clone() })
+            }
+            _ => None,
+        };
+        if !lost_snapshot::is_copy(&envelope.message) {
+            self.removal.received(&self.node, &envelope.message);
+            let source = match state {
+                Some(bytes) => ContentSource::Snapshot(bytes),
+                None if records.is_empty() => ContentSource::Protocol,
+                None => ContentSource::Message(records),
+            };
+            self.step(Input::Receive(envelope), source)?;
+        }
+        copy.map_or(Ok(()), |state| self.take_copy(state))
+    }
+}

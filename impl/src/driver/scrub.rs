@@ -1,0 +1,150 @@
+//! Reads all that a restart would need, again and again at a bounded rate. So a node finds damage while its
+//! state machine can still repair it.
+
+use std::collections::BTreeSet;
+use std::sync::{Arc, Weak};
+use std::time::Duration;
+
+use tokio::sync::mpsc;
+use tokio::time::{Instant, sleep};
+use tracing::{info, warn};
+
+use super::control::Control;
+use super::upkeep::{UpkeepEvent, on_files, tell};
+use crate::runtime::host::NodeHost;
+use crate::runtime::safeguards::Safeguard;
+use crate::runtime::task::panics;
+use crate::storage::stored_files::{FileDamage, StoredFile, StoredFiles};
+use crate::telemetry::metrics::{Metrics, signed};
+
+/// The scrub rests for this many election timeouts before each pass. During a long pass, it looks at the small
+/// files and for missing ones just as often.
+const REST: u32 = 5;
+
+/// The log names this many damaged files at a time. A cleaner may have removed thousands.
+const MOST_NAMED: usize = 8;
+
+/// The task of the scrub.
+pub(super) struct Scrub<H> {
+    host: H,
+    files: Weak<dyn StoredFiles>,
+    control: mpsc::WeakSender<Control>,
+    metrics: Arc<Metrics>,
+    bytes_per_second: u64,
+    election_timeout: Duration,
+    /// The files that wait for their repair.
+    damaged: BTreeSet<StoredFile>,
+}
+
+impl<H: NodeHost> Scrub<H> {
+    pub(super) fn new(
+        host: H,
+        files: Weak<dyn StoredFiles>,
+        control: mpsc::WeakSender<Control>,
+        metrics: Arc<Metrics>,
+        (bytes_per_second, election_timeout): (u64, quorate_spec::Duration),
+    ) -> Scrub<H> {
+        let (election_timeout, damaged) =
+            (Duration::from_nanos(election_timeout.0), BTreeSet::new());
+        Scrub { host, files, control, metrics, bytes_per_second, election_timeout, damaged }
+    }
+
+    /// Runs until the storage is closed.
+    pub(super) async fn run(mut self) {
+        while self.files.strong_count() > 0 {
+            panics("scrubbing", async {
+                self.rest_and_pass().await;
+            })
+            .await;
+        }
+    }
+
+    /// `None` if the pass could not be finished.
+    async fn rest_and_pass(&mut self) -> Option<()> {
+        for _ in 0..REST {
+            sleep(self.election_timeout).await;
+            self.check_all(self.damaged.clone()).await?;
+        }
+        self.check_all(self.list(true).await?).await?;
+        let mut looked = Instant::now();
+        for file in self.list(false).await? {
+            if looked.elapsed() >= self.election_timeout.saturating_mul(REST) {
+                let quick = self.list(true).await?.into_iter().chain(self.damaged.clone());
+                self.check_all(BTreeSet::from_iter(quick)).await?;
+                looked = Instant::now();
+            }
+            self.check(file).await?;
+        }
+        self.metrics.stored.scrubs.inc();
+        Some(())
+    }
+
+    async fn list(&self, only_quick: bool) -> Option<Vec<StoredFile>> {
+        let list = move |files: &dyn StoredFiles| {
+            files.measure();
+            files.list(only_quick)
+        };
+        on_files(&self.host, &self.files, list).await
+    }
+
+    async fn check_all(&mut self, files: impl IntoIterator<Item = StoredFile>) -> Option<()> {
+        for file in files {
+            self.check(file).await?;
+        }
+        Some(())
+    }
+
+    /// Reads a file piece by piece. After each piece, it sleeps for as long as the rate allows for that piece.
+    async fn check(&mut self, file: StoredFile) -> Option<()> {
+        let mut next = Some(0);
+        while let Some(from) = next {
+            let which = file.clone();
+            match on_files(&self.host, &self.files, move |files| files.check(&which, from)).await? {
+                Ok(piece) => {
+                    self.metrics.stored.scrubbed_bytes.inc_by(piece.bytes);
+                    self.sleep_for(piece.bytes).await;
+                    next = piece.next;
+                }
+                Err(damage) => return self.repair(file, damage).await,
+            }
+        }
+        if self.damaged.remove(&file) {
+            self.metrics.stored.repairs.inc();
+            self.metrics.stored.damaged_files.set(signed(self.damaged.len() as u64));
+            if self.damaged.is_empty() {
+                info!("the damage is repaired");
+            }
+        }
+        Some(())
+    }
+
+    async fn repair(
+        &mut self,
+        file: StoredFile,
+        FileDamage { path, error }: FileDamage,
+    ) -> Option<()> {
+        if self.damaged.insert(file.clone()) {
+            self.metrics.stored.damages.inc();
+            self.metrics.stored.damaged_files.set(signed(self.damaged.len() as u64));
+            if self.damaged.len() <= MOST_NAMED {
+                warn!(file = %path.display(), %error, "a stored file is damaged, so the node repairs it: check the disk");
+            }
+        }
+        let read = match &file {
+            StoredFile::Chunk(name) if error.kind() != std::io::ErrorKind::NotFound => name.length,
+            _ => 0,
+        };
+        if Safeguard::Repairs.is_on()
+            && let Some(remedy) =
+                on_files(&self.host, &self.files, move |files| files.repair(&file)).await?
+        {
+            tell(&self.control, UpkeepEvent::Damaged(remedy)).await;
+        }
+        self.sleep_for(read.into()).await;
+        Some(())
+    }
+
+    async fn sleep_for(&self, bytes: u64) {
+        sleep(Duration::from_secs_f64(bytes as f64 / self.bytes_per_second as f64)).await;
+    }
+}

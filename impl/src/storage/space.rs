@@ -1,0 +1,98 @@
+//! Accounts for the space on a node's disk. The threads that write measure it, so the driver never waits.
+
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
+
+/// How full a disk is, in bytes.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct DiskUsage {
+    pub(crate) free: u64,
+    /// The last part of the disk, which is for the log.
+    pub(crate) reserved: u64,
+}
+
+impl DiskUsage {
+    /// The reserve is an eighth of the disk, and at most sixteen segments of the log.
+    #[cfg(any(target_os = "linux", test, feature = "testing"))]
+    pub(crate) fn new(free: u64, size: u64, segment: u32) -> DiskUsage {
+        DiskUsage { free, reserved: (size / 8).min(16 * u64::from(segment)) }
+    }
+
+    /// Whether a snapshot may grow that has written this many bytes. A small snapshot may use some of the
+    /// reserve, because the log gets shorter afterwards.
+    pub(crate) fn has_room_for_snapshot(self, written: u64) -> bool {
+        self.free > self.reserved || written < self.free / 4
+    }
+}
+
+/// The space that a node has and needs, in bytes.
+#[derive(Debug, Default)]
+pub(crate) struct Space {
+    /// The length of a segment of the log.
+    pub(crate) segment: u64,
+    /// `u64::MAX` if the file system does not say.
+    free: AtomicU64,
+    reserved: AtomicU64,
+    /// The size of the latest snapshot.
+    pub(crate) state: AtomicU64,
+    /// The commands that wait for the log writer.
+    pub(crate) queued: AtomicU64,
+    /// All that the log has ever had in this process.
+    pub(crate) logged: AtomicU64,
+    /// The segments that the log has now.
+    pub(crate) log: AtomicU64,
+    /// Whether a snapshot has become obsolete, whose chunks may still be on the disk.
+    pub(crate) has_garbage: AtomicBool,
+}
+
+impl Space {
+    pub(crate) fn new(segment: u32, usage: Option<DiskUsage>) -> Space {
+        let space = Space { segment: segment.into(), ..Space::default() };
+        space.note(usage);
+        space
+    }
+
+    pub(crate) fn note(&self, usage: Option<DiskUsage>) {
+        self.reserved.store(usage.map_or(0, |it| it.reserved), Relaxed);
+        self.free.store(usage.map_or(u64::MAX, |it| it.free), Relaxed);
+    }
+
+    /// The last measurement.
+    pub(crate) fn usage(&self) -> Option<DiskUsage> {
+        let (free, reserved) = (self.free.load(Relaxed), self.reserved.load(Relaxed));
+        (free != u64::MAX).then_some(DiskUsage { free, reserved })
+    }
+
+    /// Whether the node must give back at once what it no longer needs: spare segments and obsolete chunks.
+    pub(crate) fn is_tight(&self) -> bool {
+        let ample = |reserved: u64| 2 * (self.state.load(Relaxed) + reserved) + 8 * self.segment;
+        self.usage().is_some_and(|it| it.free < ample(it.reserved))
+    }
+
+    /// How much more space the node needs, if its chunks have this many bytes. It needs two snapshots, the
+    /// reserve, and two segments.
+    pub(crate) fn lacking(&self, chunks: u64) -> u64 {
+        let Some(DiskUsage { free, reserved }) = self.usage() else { return 0 };
+        let least = 2 * self.state.load(Relaxed) + reserved + 2 * self.segment;
+        least.saturating_sub(free.saturating_add(self.log.load(Relaxed) + chunks))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const MIB: u64 = 1 << 20;
+
+    #[test]
+    fn a_disk_needs_twice_the_data_its_reserve_and_two_segments() {
+        let lacking = |size: u64, data: u64, log: u64| {
+            let usage = DiskUsage::new((size - data - log) * MIB, size * MIB, 16 << 20);
+            let space = Space::new(16 << 20, Some(usage));
+            space.state.store(data * MIB, Relaxed);
+            space.log.store(log * MIB, Relaxed);
+            space.lacking(data * MIB) / MIB
+        };
+        assert_eq!([lacking(128, 40, 0), lacking(128, 40, 50), lacking(128, 41, 0)], [0, 0, 2]);
+        assert_eq!([lacking(20_288, 10_000, 0), lacking(20_287, 10_000, 0)], [0, 1]);
+    }
+}
