@@ -16,11 +16,17 @@ use super::world::SimWorld;
 use super::{clients, faults, happen, run_scene};
 use crate::runtime::safeguards::{REMOVED, Safeguard};
 
+/// A run that fails prints its last `QUORATE_LINES` lines.
+fn plan(seed: u64) -> Plan {
+    let lines = std::env::var("QUORATE_LINES").ok().and_then(|it| it.parse().ok()).unwrap_or(0);
+    Plan { lines, ..Plan::random(seed) }
+}
+
 fn is_chunk(name: &str) -> bool {
     name.starts_with("states/") && name.len() > 64
 }
 
-fn is_list(name: &str) -> bool {
+pub(super) fn is_list(name: &str) -> bool {
     name.starts_with("states/0000000000") && !is_chunk(name)
 }
 
@@ -46,7 +52,7 @@ async fn restart_all(world: &SimWorld) {
 
 /// The chunks of all nodes are harmed under load. No scrub runs, but further snapshots come.
 fn chunks_rot_under_load(seed: u64) -> Journal {
-    run_scene(Plan::random(seed), BuiltInWorkload, async |world| {
+    run_scene(plan(seed), BuiltInWorkload, async |world| {
         BuiltInWorkload.start_clients(world);
         sleep(E * 8).await;
         for id in world.plan.ids() {
@@ -64,7 +70,7 @@ fn chunks_rot_under_load(seed: u64) -> Journal {
 
 /// Files of all nodes are harmed while no client writes.
 fn files_rot_while_idle(seed: u64) -> Journal {
-    run_scene(Plan { scrubs: true, ..Plan::random(seed) }, BuiltInWorkload, async |world| {
+    run_scene(Plan { scrubs: true, ..plan(seed) }, BuiltInWorkload, async |world| {
         let mut dice = Dice::new(seed, 6);
         BuiltInWorkload.start_clients(world);
         sleep(E * 8).await;
@@ -73,7 +79,7 @@ fn files_rot_while_idle(seed: u64) -> Journal {
         for id in world.plan.ids() {
             let kinds: [fn(&str) -> bool; 3] = [is_chunk, is_list, is_segment];
             let harmed = disk(world, id).files().harm(dice.one_of(&kinds), dice.chance(50));
-            world.lock().journal.counts.add("files harmed", harmed.len() as u64);
+            world.lock().journal.counts.add("files harmed", harmed);
         }
         for _ in 0..20 {
             sleep(E).await;
@@ -86,7 +92,7 @@ fn files_rot_while_idle(seed: u64) -> Journal {
 
 /// Beside all random faults, nodes lose their snapshots while they are down. At least one node stays whole.
 fn snapshots_are_lost(seed: u64) -> Journal {
-    run_scene(Plan { scrubs: true, ..Plan::random(seed) }, BuiltInWorkload, async |world| {
+    run_scene(Plan { scrubs: true, ..plan(seed) }, BuiltInWorkload, async |world| {
         tokio::spawn(lose_snapshots(Arc::clone(world)));
         happen(world, &BuiltInWorkload).await;
     })
@@ -113,6 +119,7 @@ async fn lose_snapshots(world: Arc<SimWorld>) {
             let kinds: [fn(&str) -> bool; 2] = [is_chunk, is_list];
             disk(&world, id).lose_snapshot(dice.one_of(&kinds), dice.chance(50));
             world.count("snapshots lost");
+            world.say(|| format!("{id} loses its snapshot"));
         }
         sleep(dice.millis(200, 2_000)).await;
     }
@@ -120,7 +127,7 @@ async fn lose_snapshots(world: Arc<SimWorld>) {
 
 /// The clients write several times the size of the disks.
 fn disks_are_small(seed: u64) -> Journal {
-    let plan = Plan { disk_size: Some(64 << 10), ..Plan::random(seed) };
+    let plan = Plan { disk_size: Some(64 << 10), ..plan(seed) };
     run_scene(plan, BuiltInWorkload, async |world| {
         let client = async |number: u64| {
             for count in 0..200 {
@@ -145,6 +152,7 @@ fn holds(run: fn(u64) -> Journal, runs: u64, least: &[(&'static str, u64)]) {
     let mut counts = EventCounts::default();
     for seed in 0..runs * scale {
         let journal = run(seed);
+        journal.lines().filter(|_| !journal.wrong.is_empty()).for_each(|line| println!("{line}"));
         assert_eq!(journal.wrong, Vec::<String>::new(), "seed {seed}");
         counts.absorb(&journal.counts);
     }

@@ -16,7 +16,7 @@ use tokio::time::{Instant, sleep, sleep_until, timeout};
 
 use super::boundary::{Boundary, Hook};
 use super::dice::Dice;
-use super::files::at_rest::HarmedFile;
+use super::files::at_rest::NamedFile;
 use super::files::{DiskFault, Files, SimFolder};
 use crate::disk::format::Format;
 use crate::disk::log_storage::{self, LogStorage, Opened, Writer};
@@ -57,8 +57,8 @@ struct SimDiskState {
     still_until: Option<Instant>,
     /// Nothing becomes durable while this is true.
     held: bool,
-    /// The last snapshot that was harmed while the node was down, and the files.
-    harmed: Option<(Index, Vec<HarmedFile>)>,
+    /// The last snapshot that was harmed while the node was down, and its list of chunks.
+    harmed: Option<(Index, Vec<NamedFile>)>,
     dice: Dice,
 }
 
@@ -128,9 +128,10 @@ impl SimDisk {
     /// Harms the snapshot with which the log begins. The node must be down.
     #[cfg(test)]
     pub(super) fn lose_snapshot(&self, is: impl Fn(&str) -> bool, removes: bool) {
-        let harmed = self.0.files.harm(is, removes);
+        let list = self.0.files.find(super::at_rest::is_list);
+        self.0.files.harm(is, removes);
         let mut state = self.lock();
-        state.harmed = Some((state.durable.log.base().index, harmed));
+        state.harmed = Some((state.durable.log.base().index, list));
     }
 
     /// The last entry of the last snapshot that was harmed.
@@ -138,7 +139,7 @@ impl SimDisk {
         self.lock().harmed.as_ref().map(|(index, _)| *index)
     }
 
-    /// Whether the snapshot is lost, and nothing has begun to replace it.
+    /// Whether the snapshot is lost, and no other one is durable.
     pub(super) fn lacks_state(&self) -> bool {
         let state = self.lock();
         state.harmed.as_ref().is_some_and(|(index, files)| {

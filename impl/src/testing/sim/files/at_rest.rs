@@ -4,9 +4,9 @@ use super::{FileSystem, Files, SimFolder};
 use crate::disk::device::DiskFolder;
 use crate::storage::space::DiskUsage;
 
-/// A file that was damaged or removed.
+/// A file, and the name that it had at some moment.
 #[derive(Clone, Debug)]
-pub(in crate::testing::sim) struct HarmedFile {
+pub(in crate::testing::sim) struct NamedFile {
     name: String,
     file: u64,
 }
@@ -17,18 +17,19 @@ impl Files {
         self.lock().size = size;
     }
 
-    /// Removes these files, or flips a bit at the beginning of each.
+    /// The files with such names.
     #[cfg(test)]
-    pub(in crate::testing::sim) fn harm(
-        &self,
-        is: impl Fn(&str) -> bool,
-        removes: bool,
-    ) -> Vec<HarmedFile> {
-        let state = &mut *self.lock();
+    pub(in crate::testing::sim) fn find(&self, is: impl Fn(&str) -> bool) -> Vec<NamedFile> {
+        let state = self.lock();
         let names = state.names.iter().filter(|(name, _)| is(name));
-        let harmed: Vec<_> =
-            names.map(|(name, file)| HarmedFile { name: name.clone(), file: *file }).collect();
-        for HarmedFile { name, file } in &harmed {
+        names.map(|(name, file)| NamedFile { name: name.clone(), file: *file }).collect()
+    }
+
+    /// Removes these files, or flips a bit at the beginning of each. Returns their number.
+    #[cfg(test)]
+    pub(in crate::testing::sim) fn harm(&self, is: impl Fn(&str) -> bool, removes: bool) -> u64 {
+        let (harmed, state) = (self.find(is), &mut *self.lock());
+        for NamedFile { name, file } in &harmed {
             if removes {
                 state.names.remove(name);
                 state.durable_names.remove(name);
@@ -39,12 +40,12 @@ impl Files {
                 bytes.iter_mut().take(1).for_each(|byte| *byte ^= bit);
             }
         }
-        harmed
+        harmed.len() as u64
     }
 
     /// Whether another file has taken the name of this one.
-    pub(in crate::testing::sim) fn is_replaced(&self, harmed: &HarmedFile) -> bool {
-        self.lock().names.get(&harmed.name).is_some_and(|file| *file != harmed.file)
+    pub(in crate::testing::sim) fn is_replaced(&self, old: &NamedFile) -> bool {
+        self.lock().names.get(&old.name).is_some_and(|file| *file != old.file)
     }
 }
 
