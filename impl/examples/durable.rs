@@ -1,5 +1,6 @@
 //! A key-value store that keeps its data in `redb`, so that a restart restores nothing. Copy it as the start
-//! of a state machine that is larger than the memory.
+//! of a state machine that is larger than the memory. Its unsynced transactions die with the process only
+//! because redb works that way: for other stores, see the example `sqlite`.
 //!
 //! ```text
 //! cargo run -p quorate --example durable -- DIRECTORY KEY [VALUE]

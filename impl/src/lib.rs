@@ -10,7 +10,7 @@
 //! * [`TcpNode::open`] runs a node in production: its log is on disk, and it reaches its peers over
 //!   TCP.
 //! * [`Handle`] talks to a running node. It proposes commands, reads, changes the members,
-//!   transfers leadership and reports metrics.
+//!   transfers leadership, exports a backup and reports metrics.
 //! * [`Session`] retries commands by itself, and each is applied at most once. A loop around
 //!   [`Handle::propose`] could apply a command twice.
 //! * [`Cluster`] runs several nodes in one process, for tests. It can kill, restart and isolate
@@ -258,6 +258,7 @@ mod telemetry;
 pub mod testing;
 pub mod transport;
 
+pub use client::export::ExportError;
 pub use client::handle::Handle;
 pub use client::member_change::{MemberChange, MemberError};
 pub use client::session::{Numbered, Session};

@@ -7,6 +7,7 @@ use quorate_spec::{Index, NodeId, ReadView, Target};
 use tokio::sync::{Mutex, mpsc, oneshot, watch};
 
 use crate::client::long_commands::BegunCommand;
+use crate::client::membership::WeakHandle;
 use crate::client::preferred::PreferredLeaders;
 use crate::client::retry::retry;
 use crate::client::session::Session;
@@ -19,6 +20,7 @@ use crate::driver::snapshots::SnapshotError;
 use crate::driver::verifier::{SharedVerifyError, VerifyError};
 use crate::machine::Applied;
 use crate::machine::errors::ProposeError;
+use crate::machine::export::Exporter;
 use crate::machine::level::ClusterLevel;
 use crate::machine::pending::Proposer;
 use crate::machine::sessions::pieces::{self, UnfinishedCommands};
@@ -58,6 +60,9 @@ pub struct Handle {
     pub(crate) transport: Weak<dyn Transport>,
     pub(crate) stopped: watch::Receiver<Option<StopReason>>,
     pub(crate) verify_error: SharedVerifyError,
+    pub(crate) exporter: Exporter,
+    /// Whether the state machine keeps its own data.
+    pub(crate) is_durable: bool,
 }
 
 /// How many nodes a proposal is sent to, if each of them names another leader.
@@ -279,7 +284,10 @@ impl Handle {
         learners: impl IntoIterator<Item = NodeId>,
     ) -> Result<(), ChangeError> {
         let (voters, learners) = (voters.into_iter().collect(), learners.into_iter().collect());
-        let change = |answer| Control::ChangeMembers(Target { voters, learners }, answer);
+        let target = Target { voters, learners };
+        let members = target.voters.iter().chain(&target.learners).copied().collect();
+        WeakHandle::of(self).compact_for(members).await;
+        let change = |answer| Control::ChangeMembers(target, answer);
         self.request(change).await?.unwrap_or(Err(ChangeError::OutcomeUnknown))
     }
 

@@ -97,6 +97,7 @@ impl Errand {
 #[derive(Clone)]
 pub(super) struct WeakHandle {
     pub(super) id: NodeId,
+    pub(super) is_durable: bool,
     pub(super) vitals: VitalsWatch,
     pub(super) preferred: PreferredLeaders,
     control: mpsc::WeakSender<Control>,
@@ -133,12 +134,25 @@ pub(crate) fn serve(handle: &Handle, election_timeout: Duration) {
 }
 
 impl WeakHandle {
-    fn of(handle: &Handle) -> WeakHandle {
+    pub(super) fn of(handle: &Handle) -> WeakHandle {
         let Handle { id, control, reads, view, members, book, forwarder, changing, .. } =
             handle.clone();
         let (control, turn) = (control.downgrade(), changing);
         let (vitals, preferred) = (handle.vitals(), handle.preferred.clone());
-        WeakHandle { id, vitals, preferred, control, reads, view, members, book, forwarder, turn }
+        let is_durable = handle.is_durable;
+        WeakHandle {
+            id,
+            is_durable,
+            vitals,
+            preferred,
+            control,
+            reads,
+            view,
+            members,
+            book,
+            forwarder,
+            turn,
+        }
     }
 
     async fn at_leader(&self, change: &MemberChange, end: Instant) -> Result<Target, MemberError> {
@@ -219,6 +233,7 @@ impl WeakHandle {
             trials.into_iter().for_each(Trial::accept);
             let _ = timeout(SHORT_PATIENCE, book.wait_until(|book| !book.is_unsaved())).await;
         }
+        self.compact_for(change.add.iter().map(|(id, _)| *id).collect()).await;
         // Meanwhile, another leader may have changed the members.
         self.plan(change).await
     }

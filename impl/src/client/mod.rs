@@ -1,9 +1,11 @@
 //! What callers hold: the handle to a node, and sessions that apply each command once.
 
+pub(crate) mod export;
 pub(crate) mod handle;
 mod long_commands;
 pub(crate) mod member_change;
 pub(crate) mod membership;
+mod newcomers;
 pub(crate) mod preferred;
 pub(crate) mod raise_level;
 mod retry;

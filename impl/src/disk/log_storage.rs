@@ -52,12 +52,20 @@ pub(crate) fn create<D: DiskFolder>(
     format: Format,
     configuration: Configuration,
 ) -> Result<(), OpenError> {
+    create_from(disk, format, Durable::genesis(configuration))
+}
+
+/// Creates a log without entries, which may begin with a snapshot.
+pub(super) fn create_from<D: DiskFolder>(
+    disk: &D,
+    format: Format,
+    durable: Durable,
+) -> Result<(), OpenError> {
     let write = || {
         let places = Arc::new(RecordPlaces::new(Index(1), VecDeque::new(), BTreeMap::new()));
         let place = RecordPlace::default();
         let mut end =
             LogEnd { disk: disk.clone(), places, file: None, place, length: 0, spares: Vec::new() };
-        let durable = Durable::genesis(configuration);
         let mut log = GroupEncoder { format, durable, group: 1, bytes: Vec::new(), page: D::PAGE };
         log.complete(end.next());
         end.append(&log.bytes)?;

@@ -20,12 +20,14 @@ pub(crate) mod device;
 mod directory;
 mod durable_marker;
 mod error;
+pub(crate) mod first_snapshot;
 pub(crate) mod format;
 mod identity;
 pub(crate) mod log_storage;
 pub(crate) mod log_writer;
 #[cfg(test)]
 mod panics;
+pub(crate) mod partial_file;
 pub(crate) mod read_only;
 mod recent_entries;
 mod recovery;

@@ -8,6 +8,7 @@ use quorate_sync::Published;
 use tokio::sync::{mpsc, watch};
 
 use crate::machine::StateMachine;
+use crate::machine::export::{ExportJob, Exporter};
 use crate::machine::outcomes::RecentOutcomes;
 use crate::machine::pending::{PendingProposals, ProposalAnswer};
 use crate::machine::schedule::SnapshotSchedule;
@@ -42,6 +43,8 @@ pub(super) enum MachineWork {
     Snapshot,
     /// Has a durable machine write a real snapshot, unless it has begun one after this entry.
     SnapshotForPeer(Index),
+    /// Writes the present state to a file.
+    Export(ExportJob),
 }
 
 /// A committed entry is missing in the storage, although the protocol knows it.
@@ -238,6 +241,7 @@ pub(crate) struct Applier {
     /// The last applied entry.
     pub(crate) applied: watch::Receiver<Index>,
     pub(crate) outcomes: Arc<RecentOutcomes>,
+    pub(crate) exporter: Exporter,
     killed: Arc<AtomicBool>,
 }
 
@@ -270,6 +274,7 @@ impl Applier {
             progress,
             outcomes: Arc::clone(&outcomes),
             last: is_durable.then_some(last),
+            resumed: last,
             can_commit: false,
             written: Default::default(),
             schedule,
@@ -285,7 +290,8 @@ impl Applier {
             // queue.
             apply.perform(work).map_err(|why| failure.set(why)).is_ok()
         });
-        (Applier { applied, outcomes, killed }, delivery, snapshots)
+        let exporter = Exporter::new(&delivery.queue);
+        (Applier { applied, outcomes, exporter, killed }, delivery, snapshots)
     }
 
     /// Ends the thread after its current batch.

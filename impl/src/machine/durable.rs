@@ -9,28 +9,41 @@
 
 use std::io;
 
-use quorate_spec::{EntryId, Index, Log, Term};
-use xxhash_rust::xxh3::xxh3_64;
+use quorate_spec::{EntryId, Index, Log};
 
 use crate::machine::StateMachine;
+use crate::machine::checkpoint::{StoreCheckpoint, StoreStage};
 use crate::machine::sessions::Sessions;
-use crate::machine::sessions::table::{number, put};
 use crate::storage::record::MachineState;
 use crate::storage::state::{STUB, StateBytes};
 
 /// The store of a state machine whose data survives a restart. Return it from
-/// [`StateMachine::durable_state`]. `impl/examples/durable.rs` is a complete one.
+/// [`StateMachine::durable_state`]. `impl/examples/sqlite` and `impl/examples/durable.rs` are complete
+/// ones. Test yours with `quorate::testing::check_durable`.
 ///
-/// **At each start, the store must hold exactly what it held at a commit.** Commands that were applied
-/// later must be gone, because the node applies them again. A store with transactions gives you this:
-/// let `apply` write without a sync, and sync only in [`commit`](Self::commit).
+/// **No effect of `apply` may outlive the process before [`commit`](Self::commit) stores it together with
+/// the checkpoint.** The node applies all commands after the checkpoint again, so a store that kept one
+/// would have it twice. Leaving out the sync is not enough: in SQLite and RocksDB, an unsynced write
+/// survives `kill -9`.
 ///
-/// The node commits when it stops, unless the machine has failed or panicked. For that case, a store that
-/// syncs when it is closed must first undo what came after its last commit.
+/// | store | `apply` writes into | `commit` |
+/// |---|---|---|
+/// | SQLite | one transaction that stays open | adds the checkpoint, and commits with `synchronous = FULL` |
+/// | RocksDB | one indexed write batch or transaction that stays open | adds the checkpoint, and writes it with `sync` |
+/// | redb | transactions with `Durability::None`, after a savepoint | writes the checkpoint with `Durability::Immediate` |
 ///
-/// [`StateMachine::restore`] is exempt, and may sync as it goes. The node repeats an interrupted restore.
+/// * **Reads see every applied command**, committed or not. So read through the open transaction.
+/// * **Closing the store keeps nothing after the last commit.** The node commits when it stops, unless the
+///   machine has failed. redb syncs when it is closed, so go back to the savepoint first.
+/// * **A snapshot has all data, and no checkpoint.** The node commits before it calls
+///   [`StateMachine::snapshot`], so a new read transaction sees every applied command. The same data must
+///   give the same bytes, because founders compare them.
+/// * **[`StateMachine::restore`] replaces all data, and leaves the checkpoint alone.** It may sync as it
+///   goes, because the node repeats an interrupted restore.
+///
+/// If a founder's store has data and no checkpoint, the new cluster begins with that data.
 pub trait DurableState {
-    /// The checkpoint of the last commit, or `None` if there was none. The node calls this once, at its
+    /// The checkpoint of the last commit, or `None` if there was none. The node calls this only at its
     /// start.
     ///
     /// # Errors
@@ -38,8 +51,8 @@ pub trait DurableState {
     fn checkpoint(&mut self) -> io::Result<Option<Vec<u8>>>;
 
     /// Makes all applied commands durable, in one atomic step with this checkpoint. The checkpoint names
-    /// the last applied entry, and contains the sessions. Once this returns, the node may delete the
-    /// commands from its log.
+    /// the last applied entry, the cluster and the node's directory, and contains the sessions. Once this
+    /// returns, the node may delete the commands from its log.
     ///
     /// # Errors
     /// The commit has failed. The node stops.
@@ -52,31 +65,22 @@ pub trait DurableState {
     }
 }
 
-/// Begins a checkpoint. Its last byte is the version.
-const FORMAT: u64 = u64::from_le_bytes(*b"QCHECKP1");
-
 impl<M: StateMachine> Sessions<M> {
     pub(crate) fn is_durable(&mut self) -> bool {
         self.machine.durable_state().is_some()
     }
 
-    pub(super) fn wants_commit(&mut self) -> bool {
+    pub(crate) fn wants_commit(&mut self) -> bool {
         self.machine.durable_state().is_some_and(|store| store.wants_commit())
     }
 
     /// Commits the state after `last`, if the machine is durable.
-    pub(super) fn commit(&mut self, last: EntryId) -> Result<(), String> {
+    pub(crate) fn commit(&mut self, last: EntryId) -> Result<(), String> {
         if !self.is_durable() {
             return Ok(());
         }
-        let mut bytes = Vec::new();
         let mut commit = || {
-            [FORMAT, last.term.0, last.index.0]
-                .into_iter()
-                .try_for_each(|it| put(&mut bytes, it))?;
-            self.capture()(&mut bytes)?;
-            let checksum = xxh3_64(&bytes);
-            put(&mut bytes, checksum)?;
+            let bytes = self.checkpoint_at(last)?;
             self.machine.durable_state().map_or(Ok(()), |store| store.commit(&bytes))
         };
         commit().map_err(|error| format!("its store cannot commit entry {}: {error}", last.index))
@@ -89,16 +93,19 @@ impl<M: StateMachine> Sessions<M> {
         log: &Log,
         snapshot: Option<StateBytes>,
     ) -> Result<EntryId, String> {
-        let checkpoint = self.machine.durable_state().map(|store| store.checkpoint()).transpose();
-        let checkpoint =
-            checkpoint.map_err(|error| format!("its store cannot be read: {error}"))?.flatten();
-        let checkpoint = checkpoint.as_deref().map(open).transpose()?;
         let (base, end) = (log.base(), log.last().index);
-        match (checkpoint, snapshot) {
-            (Some((last, mut rest)), _) if last == base || log.contains(last) => {
-                self.restore_own(&mut rest).map_err(|error| error.to_string())?;
+        let is_real = snapshot.as_ref().is_some_and(|it| !it.is_stub());
+        let checkpoint = self.own_checkpoint(is_real.then_some(base))?;
+        let is_salvage = self.owner.is_some_and(|it| it.stage == StoreStage::Salvaged);
+        match (checkpoint.map(|it| (it.last, it.owner)), snapshot) {
+            (Some((last, owner)), _) if last == base || log.contains(last) => {
+                if owner.is_none() && self.owner.is_some() {
+                    self.commit(last)?;
+                }
                 Ok(last)
             }
+            // The store has more than the intact part of a damaged log.
+            (Some((last, Some(_))), _) if is_salvage && last.index > end => Ok(last),
             (Some((last, _)), _) if last.index >= base.index => Err(format!(
                 "the state machine's store has entry {} of term {}, and the log, which ends with entry \
                  {end}, does not. The store belongs to another node, or the directory is an old copy",
@@ -119,19 +126,27 @@ impl<M: StateMachine> Sessions<M> {
             (_, None) => Ok(base),
         }
     }
-}
 
-/// The entry of a checkpoint, and the bytes of its sessions.
-fn open(checkpoint: &[u8]) -> Result<(EntryId, &[u8]), String> {
-    let read = || {
-        let (mut rest, checksum) = checkpoint.split_last_chunk()?;
-        let is_intact = xxh3_64(rest) == u64::from_le_bytes(*checksum);
-        let mut next = || number(&mut rest).ok();
-        let (format, term, index) = (next()?, Term(next()?), Index(next()?));
-        (is_intact && format == FORMAT).then_some((EntryId { term, index }, rest))
-    };
-    read()
-        .ok_or_else(|| "the store's checkpoint is damaged, or a newer version wrote it".to_owned())
+    /// Loads the store's checkpoint, and refuses that of another directory. `restorable` is the last entry of
+    /// a real snapshot with which the log begins.
+    fn own_checkpoint(
+        &mut self,
+        restorable: Option<EntryId>,
+    ) -> Result<Option<StoreCheckpoint>, String> {
+        let Some(checkpoint) = self.load_checkpoint()? else { return Ok(None) };
+        let Some((own, found)) = self.owner.zip(checkpoint.owner) else {
+            return Ok(Some(checkpoint));
+        };
+        // A machine whose snapshot is a copy of its file restores the leader's checkpoint too. If it crashes
+        // before its own commit, it has to restore again.
+        let is_from_snapshot = restorable == Some(checkpoint.last)
+            && found.directory.cluster == own.directory.cluster
+            && found.stage == StoreStage::Running;
+        match own.admit(found) {
+            Err(_) if is_from_snapshot => Ok(None),
+            admitted => admitted.map(|()| Some(checkpoint)),
+        }
+    }
 }
 
 /// Stands for a state that the machine has committed up to `last`.

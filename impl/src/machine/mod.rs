@@ -1,8 +1,11 @@
 //! Defines your state machine: the part of a node that applies the replicated commands.
 
 pub(crate) mod apply;
+pub(crate) mod checkpoint;
 pub(crate) mod durable;
 pub(crate) mod errors;
+pub(crate) mod export;
+pub(crate) mod first_state;
 pub(crate) mod level;
 pub(crate) mod outcomes;
 pub(crate) mod pending;
@@ -62,7 +65,8 @@ pub trait StateMachine: Send + 'static {
     /// function writes the captured state on another thread, while this machine applies more
     /// commands.
     ///
-    /// If writing fails, this snapshot is abandoned. The node takes another one later.
+    /// If writing fails, this snapshot is abandoned. The node takes another one later. During an
+    /// [export](crate::Handle::export), two captured states may be written at the same time.
     fn snapshot(&self) -> impl FnOnce(&mut dyn Write) -> io::Result<()> + Send + 'static;
 
     /// Replaces the whole state by a snapshot, which any node of the cluster may have written. The
@@ -76,8 +80,8 @@ pub trait StateMachine: Send + 'static {
     fn restore(&mut self, state: &mut dyn Read) -> io::Result<()>;
 
     /// The machine's store, if its data survives a restart. The node then continues from the store's last
-    /// commit, and asks for a snapshot only when a peer needs one. The default is `None`. Always give the
-    /// same answer.
+    /// commit, and asks for a snapshot only to found a cluster, for a peer, or for an export. The default is
+    /// `None`. Always give the same answer.
     fn durable_state(&mut self) -> Option<&mut dyn DurableState> {
         None
     }

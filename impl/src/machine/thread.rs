@@ -32,6 +32,8 @@ pub(super) struct MachineThread<M: StateMachine, H> {
     pub(super) machine: Sessions<M>,
     /// The last entry that this thread has applied or restored.
     pub(super) last: Option<EntryId>,
+    /// The last entry that the machine held when this thread began.
+    pub(super) resumed: EntryId,
     /// Whether the machine holds exactly the entries up to `last`, and has not committed them all.
     pub(super) can_commit: bool,
     pub(super) written: WrittenSnapshots,
@@ -76,6 +78,7 @@ impl<M: StateMachine, H: NodeHost> MachineThread<M, H> {
                 self.written.wanted_after = Some(after);
                 self.snapshot_if_wanted()
             }
+            MachineWork::Export(job) => self.export(job),
             MachineWork::Apply(batch) => self.batch(batch),
         }
     }
@@ -88,7 +91,7 @@ impl<M: StateMachine, H: NodeHost> MachineThread<M, H> {
         self.snapshots.alive.send_replace(last.index);
     }
 
-    fn commit(&mut self, last: EntryId) -> Result<(), String> {
+    pub(super) fn commit(&mut self, last: EntryId) -> Result<(), String> {
         self.can_commit = false;
         self.machine.commit(last)
     }

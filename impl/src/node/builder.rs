@@ -8,6 +8,8 @@ use quorate_spec::{NodeId, Params};
 
 use crate::client::preferred::PreferredLeaders;
 use crate::driver::verifier::Verify;
+use crate::machine::checkpoint::StoreOwner;
+use crate::machine::first_state::FirstState;
 use crate::machine::pending::{LONGEST_STAMP, Stamper};
 use crate::runtime::clock::{Clock, MonotonicClock, span};
 use crate::runtime::host::{NodeHost, Process};
@@ -46,6 +48,9 @@ pub struct Builder {
     pub(super) preferred: PreferredLeaders,
     pub(super) stamper: Option<Stamper>,
     pub(crate) verify: Verify,
+    pub(super) first_state: FirstState,
+    /// The owner of a durable machine's store, once the directory is open.
+    pub(super) owner: Option<StoreOwner>,
 }
 
 /// An election timeout that disks and networks within one site meet easily.
@@ -74,6 +79,8 @@ impl Builder {
             preferred: PreferredLeaders::default(),
             stamper: None,
             verify: Verify::Off,
+            first_state: FirstState::UnownedStore,
+            owner: None,
         }
     }
 

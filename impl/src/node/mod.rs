@@ -1,10 +1,12 @@
 //! Starts a node on a storage, a transport, a clock and a state machine, and stops it again.
 
 pub(crate) mod builder;
+mod first_state;
 pub(crate) mod open;
 pub(crate) mod salvage;
 mod settings;
 
+use std::any::Any;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
@@ -19,6 +21,7 @@ use tracing::{Instrument, Span, info_span};
 use crate::client::handle::Handle;
 use crate::client::preferred::PreferredLeaders;
 use crate::client::{membership, raise_level};
+use crate::disk::DiskStorage;
 use crate::driver::agreement::PeerAgreement;
 use crate::driver::changes::Changes;
 use crate::driver::control::Control;
@@ -32,6 +35,7 @@ use crate::driver::verifier::Verifier;
 use crate::driver::{Drive, Driver, Driving, Inputs};
 use crate::machine::StateMachine;
 use crate::machine::apply::Applier;
+use crate::machine::checkpoint::{StoreOwner, StoreStage, WRONG_STORE};
 use crate::machine::level::ClusterLevel;
 use crate::machine::pending::{PendingProposals, Proposer};
 use crate::machine::schedule::{LogBudget, SnapshotSchedule};
@@ -76,17 +80,24 @@ pub enum StartError {
     StateMissing(EntryId),
     /// The state machine cannot read the snapshot from which it should start, or its own store does not
     /// fit the log.
-    #[error(
-        "cannot restore the snapshot up to entry {}: {why}. If the disk has damaged it, remove this node \
-         from the cluster, and add one with a new id on an empty directory",
-        .last.index
-    )]
+    #[error("{}", not_restored(.last.index, .why))]
     NotRestored {
         /// The last entry that the snapshot covers.
         last: EntryId,
         /// The state machine's error.
         why: String,
     },
+}
+
+fn not_restored(last: Index, why: &str) -> String {
+    match last {
+        _ if why.starts_with(WRONG_STORE) => why.to_owned(),
+        Index::ZERO => format!("the state machine cannot start: {why}"),
+        _ => format!(
+            "cannot restore the snapshot up to entry {last}: {why}. If the disk has damaged it, remove this \
+             node from the cluster, and add one with a new id on an empty directory"
+        ),
+    }
 }
 
 /// A running node. Dropping this value does not stop the node as long as other handles exist.
@@ -111,11 +122,15 @@ impl Builder {
     /// # Panics
     /// Outside a tokio runtime.
     pub fn start<S: Storage, M: StateMachine>(
-        self,
+        mut self,
         storage: S,
         wire: Wire,
         machine: M,
     ) -> Result<RunningNode, StartError> {
+        self.refuse_first_state()?;
+        let directory = (&storage as &dyn Any).downcast_ref().map(DiskStorage::identity);
+        self.owner =
+            directory.map(|directory| StoreOwner { directory, stage: StoreStage::Running });
         self.start_in(Process, Box::new(storage), wire, machine)
     }
 
@@ -129,7 +144,7 @@ impl Builder {
     ) -> Result<RunningNode, StartError> {
         self.validate()?;
         let (schedule, budget) = self.schedule(&*storage);
-        let Builder { id, params, limits, clock, verify, preferred, .. } = self;
+        let Builder { id, params, limits, clock, verify, preferred, owner, .. } = self;
         // All threads and tasks that start here log with the node's id.
         let span = info_span!("node", %id);
         let within = span.enter();
@@ -139,7 +154,7 @@ impl Builder {
         let node = protocol.start(id, storage.recovered(), moment);
         let base = node.log().base();
         let known = ClusterLevel::known(self.level);
-        let mut machine = Sessions::new(machine, limits.sessions).knowing(known);
+        let mut machine = Sessions::new(machine, limits.sessions).knowing(known).owned_by(owner);
         let resumed = resume(&mut machine, node.log(), &*storage)?;
         let (level, unfinished) = (machine.level(), machine.unfinished());
 
@@ -294,6 +309,8 @@ impl ClientEnds {
             transport: Arc::downgrade(transport),
             stopped,
             verify_error: Arc::clone(&driver.verifier.error),
+            exporter: applier.exporter.clone(),
+            is_durable: driver.delivery.is_durable(),
         };
         raise_level::start(&handle, known);
         membership::serve(&handle, Duration::from_nanos(driver.protocol.params.election_timeout.0));

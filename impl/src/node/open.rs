@@ -52,6 +52,9 @@ pub enum Begin {
     /// each other. Until then the node sees no leader, and [`TransportStatus::missing_founders`]
     /// names the founders that it waits for.
     ///
+    /// The cluster begins empty, or with the data in the stores of [durable](crate::DurableState) machines.
+    /// [`Builder::found_from_export`] and [`Builder::found_from_machine`] choose another first state.
+    ///
     /// [`TransportStatus::missing_founders`]: crate::tcp::TransportStatus::missing_founders
     Found(BTreeSet<NodeId>),
     /// Joins an existing cluster. The node waits until you add it, with [`Handle::add_member`]
@@ -199,7 +202,7 @@ impl Builder {
     pub async fn open<M: StateMachine>(
         mut self,
         site: Site,
-        machine: M,
+        mut machine: M,
     ) -> Result<TcpNode, NodeError> {
         let (id, limits) = (self.id, self.network);
         if !cfg!(target_os = "linux") {
@@ -230,8 +233,12 @@ impl Builder {
         // error should name the directory.
         let listening = || TcpTransport::listen(&cluster, id, &listen, &security, &limits);
         let early = if is_new { Some(listening().await?) } else { None };
-        let storage =
-            open_storage(DiskOptions::new(cluster.number(), id, configuration), directory).await;
+        let disk = DiskOptions::new(cluster.number(), id, configuration);
+        if is_new && matches!(begin, Begin::Found(_)) {
+            machine = self.create_with_state(&directory, disk.clone(), machine).await?;
+        }
+        self.end_founding(is_new);
+        let storage = open_storage(disk, directory).await;
         let storage = storage.map_err(|error| match error {
             // The directory only contains a number, but an operator knows the name.
             OpenError::OtherCluster { path: directory, .. } => {

@@ -9,6 +9,7 @@ use thiserror::Error;
 use crate::disk::read_only::open_intact;
 use crate::disk::{DiskStorage, OpenError};
 use crate::machine::StateMachine;
+use crate::machine::checkpoint::{StoreOwner, StoreStage};
 use crate::machine::sessions::Sessions;
 use crate::node::StartError;
 use crate::node::open::on_a_thread;
@@ -55,7 +56,7 @@ pub enum SalvageError {
     /// The snapshot is missing, or the state machine cannot read it.
     #[error(transparent)]
     Start(#[from] StartError),
-    /// The state machine cannot apply an entry.
+    /// The state machine cannot apply an entry, or its store cannot commit.
     #[error("the state machine cannot apply the entries up to {0}: {1}")]
     NotApplied(Index, String),
 }
@@ -69,7 +70,11 @@ impl Salvage {
     /// acknowledged. If several nodes are left, use the one whose last entry has the highest term,
     /// and among those the highest index: it lacks least.
     ///
-    /// Give the data to a new cluster with another name. The old one must never run again.
+    /// For a [durable](crate::DurableState) machine, pass one on a copy of the node's store. The store is
+    /// committed when this returns. From then on it can found a cluster, but the old node refuses it.
+    ///
+    /// Give the data to a new cluster with another name: see
+    /// [`Builder::found_from_machine`](crate::Builder::found_from_machine). The old one must never run again.
     ///
     /// # Errors
     /// [`SalvageError`] says what is wrong with the directory. After damage in the log,
@@ -97,14 +102,15 @@ impl Salvage {
             return Err(SalvageError::NothingThere(directory));
         }
         let opened = on_a_thread(move || open_intact(&directory, cluster.number(), id)).await?;
-        let (storage, damage) = match opened {
-            (_, Some(damage)) if !accepts_damage => return Err(damage.into()),
+        let (storage, damage, directory) = match opened {
+            (_, Some(damage), _) if !accepts_damage => return Err(damage.into()),
             opened => opened,
         };
         let log = storage.recovered().log;
-        let mut machine = Sessions::new(machine, sessions);
-        let (mut done, last) = (super::resume(&mut machine, &log, &storage)?, log.last());
-        while done.index < last.index {
+        let owner = StoreOwner { directory, stage: StoreStage::Salvaged };
+        let mut machine = Sessions::new(machine, sessions).owned_by(Some(owner));
+        let mut done = super::resume(&mut machine, &log, &storage)?;
+        while done.index < log.last().index {
             let index = done.index.next();
             let term = log.term_at(index).expect("the log has every entry up to its last one");
             let first = EntryId { term, index };
@@ -117,13 +123,17 @@ impl Salvage {
             done = records.last().map_or(done, |record| record.id);
             let applied = machine.apply(&commands.collect::<Vec<_>>());
             applied.map_err(|error| SalvageError::NotApplied(done.index, error.to_string()))?;
+            if machine.wants_commit() {
+                machine.commit(done).map_err(|why| SalvageError::NotApplied(done.index, why))?;
+            }
         }
+        machine.commit(done).map_err(|why| SalvageError::NotApplied(done.index, why))?;
         storage.close().await;
         let damage = damage.map(|error| match error {
             // Without the advice for a node that should start.
             OpenError::Damaged { path, what } => format!("{} is damaged: {what}", path.display()),
             other => other.to_string(),
         });
-        Ok(Salvaged { last, damage })
+        Ok(Salvaged { last: done, damage })
     }
 }

@@ -13,6 +13,9 @@
 //!    confirmed it. Until then it neither sends nor takes messages of the protocol, as if all its
 //!    links were cut.
 //!
+//! If the cluster begins with a state, the same list also means the same state. The fingerprint in the
+//! handshake then covers both, so it needs no new frame, and older releases refuse such a founder too.
+//!
 //! Notes are durable before another node hears of them, and so is the end of the founding. A crash
 //! loses confirmations, which the node asks for again.
 //!
@@ -58,13 +61,15 @@ pub(super) struct PeerRecords {
     pub(super) founders: BTreeSet<NodeId>,
     /// The founders that have not confirmed this node. It takes part once there are none.
     pub(super) missing: BTreeSet<NodeId>,
+    /// The digest of the state with which the founders began, unless they began empty.
+    pub(super) state: Option<u64>,
 }
 
 impl PeerRecords {
     /// The notes of a node on an empty directory.
     pub(super) fn fresh(own: NodeId, founders: BTreeSet<NodeId>) -> PeerRecords {
         let missing = founders.iter().copied().filter(|id| *id != own).collect();
-        PeerRecords { met: BTreeMap::new(), founders, missing }
+        PeerRecords { met: BTreeMap::new(), founders, missing, state: None }
     }
 
     /// Compares the node's directory with the first one.
@@ -76,10 +81,13 @@ impl PeerRecords {
         }
     }
 
-    /// A fingerprint of the list of founders, for the handshake. Two different lists share one in
-    /// 65,535 cases.
-    pub(super) fn fingerprint(&self) -> Option<NonZeroU16> {
-        let bytes: Vec<u8> = self.founders.iter().flat_map(|id| id.0.to_le_bytes()).collect();
+    /// A fingerprint of the list of founders and of their first state, as `sender` puts it into the
+    /// handshake. Two different lists share one in 65,535 cases. With a state, each sender has another
+    /// fingerprint, so two founders with different states need that luck twice.
+    pub(super) fn fingerprint(&self, sender: NodeId) -> Option<NonZeroU16> {
+        let state = self.state.into_iter().flat_map(|state| [state, sender.0]);
+        let numbers = self.founders.iter().map(|id| id.0).chain(state);
+        let bytes: Vec<u8> = numbers.flat_map(u64::to_le_bytes).collect();
         let folded = xxh3_64(&bytes) % u64::from(u16::MAX) + 1;
         let founders = u16::try_from(folded).ok().and_then(NonZeroU16::new);
         founders.filter(|_| !self.founders.is_empty())
@@ -88,7 +96,7 @@ impl PeerRecords {
     /// Whether a node whose list of founders has this fingerprint can belong to the same cluster. A
     /// node that joined has no list, and cannot confirm a founder.
     pub(super) fn fits(&self, id: NodeId, founders: Option<NonZeroU16>) -> bool {
-        match (self.fingerprint(), founders) {
+        match (self.fingerprint(id), founders) {
             (Some(ours), Some(theirs)) => ours == theirs,
             (Some(_), None) => !self.missing.contains(&id),
             (None, _) => true,
@@ -298,10 +306,24 @@ mod tests {
         let (own, two, three) = (NodeId(1), NodeId(2), NodeId(3));
         let all = PeerRecords::fresh(own, [own, two, three].into());
         let pair = PeerRecords::fresh(own, [own, two].into());
-        assert!(all.fits(two, all.fingerprint()));
-        assert!(!all.fits(two, pair.fingerprint()) && !pair.fits(two, all.fingerprint()));
-        assert!(PeerRecords::default().fits(two, all.fingerprint()));
+        assert!(all.fits(two, all.fingerprint(two)));
+        assert!(!all.fits(two, pair.fingerprint(two)) && !pair.fits(two, all.fingerprint(two)));
+        assert!(PeerRecords::default().fits(two, all.fingerprint(two)));
         assert!(!all.fits(two, None), "node 2 is a founder, but has no list of founders");
         assert!(all.fits(NodeId(4), None), "node 4 is no founder, so it can join");
+    }
+
+    #[test]
+    fn only_founders_with_the_same_state_match_and_a_node_that_joins_needs_none() {
+        let (one, two) = (NodeId(1), NodeId(2));
+        let with = |own, state| PeerRecords { state, ..PeerRecords::fresh(own, [one, two].into()) };
+        let accept_each_other = |first, second| {
+            let (first, second) = (with(one, first), with(two, second));
+            first.fits(two, second.fingerprint(two)) && second.fits(one, first.fingerprint(one))
+        };
+        assert!(accept_each_other(Some(7), Some(7)) && !accept_each_other(Some(7), None));
+        // With one fingerprint of 16 bits, about four of these would pass.
+        assert_eq!((8..300_000).find(|other| accept_each_other(Some(7), Some(*other))), None);
+        assert!(with(one, Some(7)).fits(NodeId(3), None));
     }
 }

@@ -60,6 +60,7 @@ pub struct Register(Arc<RegisterState>);
 #[derive(Debug, Default)]
 struct RegisterState {
     own: Option<DirectoryId>,
+    node: Option<NodeId>,
     notes: Mutex<PeerRecords>,
     /// Where the notes are written. A writer holds this lock as long as the disk takes, but locks
     /// `notes` only to read or replace them. So readers never wait for the disk.
@@ -110,6 +111,16 @@ impl Register {
         print(directory, &PeerRecords::fresh(node, founders))
     }
 
+    /// Like [`Register::fresh`], for founders that begin with the state that has this digest.
+    pub(crate) fn fresh_with_state(
+        node: NodeId,
+        directory: u64,
+        founders: BTreeSet<NodeId>,
+        state: u64,
+    ) -> String {
+        print(directory, &PeerRecords { state: Some(state), ..PeerRecords::fresh(node, founders) })
+    }
+
     /// The register of this node and directory, with these files. The error is the name of an invalid file.
     pub(crate) fn open(
         (node, directory): (NodeId, u64),
@@ -118,6 +129,7 @@ impl Register {
     ) -> Result<Register, &'static str> {
         let inner = RegisterState {
             own: DirectoryId::new(directory),
+            node: Some(node),
             notes: Mutex::new(parse(node, directory, &register).ok_or(REGISTER)?),
             file: Mutex::new(RegisterFile::At(save)),
             addresses,
@@ -174,7 +186,7 @@ impl Register {
     /// The fingerprint of the list of founders with which this node was started. `None` if it
     /// joined.
     pub(crate) fn founders(&self) -> Option<NonZeroU16> {
-        self.notes().fingerprint()
+        self.notes().fingerprint(self.0.node?)
     }
 
     /// Whether this node's list of founders has the id.
@@ -270,6 +282,9 @@ fn print(own: u64, notes: &PeerRecords) -> String {
         }
         text.push('\n');
     }
+    if let Some(state) = notes.state {
+        text += &format!("state {state:016x}\n");
+    }
     for (id, directory) in &notes.met {
         let number = directory.map_or(0, |DirectoryId(number)| number.get());
         // Cannot fail either.
@@ -290,6 +305,7 @@ fn parse(node: NodeId, directory: u64, text: &str) -> Option<PeerRecords> {
                     notes.missing.clear();
                 }
             }
+            "state" => notes.state = Some(u64::from_str_radix(rest, 16).ok()?),
             "node" => {
                 let (id, directory) = rest.split_once(" directory ")?;
                 let directory = u64::from_str_radix(directory, 16).ok()?;

@@ -10,8 +10,8 @@
 //! ```
 //! The incarnation is a new random number at each start of the process. The directory's number
 //! stays the same for as long as the id exists: see [`Register`](crate::disk::Register). It is zero
-//! if the node has no directory. `founders` is a fingerprint of the list of founders with which the
-//! node was first started. It is zero for a node that joined.
+//! if the node has no directory. `founders` is a fingerprint of the list of founders and of the state with
+//! which the node was first started. It is zero for a node that joined.
 
 use std::num::NonZeroU16;
 
@@ -100,11 +100,11 @@ pub enum Objection {
          it. Both nodes keep trying. If this lasts, check that address on the refusing node"
     )]
     NotMet,
-    /// The nodes were first started with different lists of founders.
+    /// The nodes were first started with different lists of founders, or with different states.
     #[error(
-        "the nodes were first started with different lists of founders, or one of them was started to \
-         join. Stop the node that was started wrongly, remove its directory, and start it like the \
-         others"
+        "the nodes were first started with different lists of founders or with different data, or one of \
+         them was started to join. Stop the node that was started wrongly, remove its directory, and \
+         start it like the others"
     )]
     OtherFounders,
     /// The new cluster has not begun yet.

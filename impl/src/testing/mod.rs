@@ -1,4 +1,5 @@
-//! Tests your own state machine in simulated clusters.
+//! Tests your own state machine in simulated clusters. [`check_durable`] also kills real processes around
+//! its store.
 //!
 //! Three to five nodes with your machine run in one thread, on simulated disks, networks and clocks.
 //! Nodes lose their power, disks fail or stall, links break, and clocks drift. Your clients write and
@@ -61,6 +62,8 @@
 #[cfg(any(test, feature = "testing"))]
 #[cfg_attr(not(test), allow(dead_code, reason = "only this crate's tests list the promises"))]
 mod broken;
+#[cfg(any(test, feature = "testing"))]
+mod killed_store;
 #[cfg(any(test, fuzzing))]
 #[doc(hidden)]
 pub mod laws;
@@ -74,6 +77,8 @@ mod sim;
 #[cfg(any(test, feature = "testing"))]
 #[doc(hidden)]
 pub use self::broken::Promise;
+#[cfg(any(test, feature = "testing"))]
+pub use self::killed_store::check_durable;
 pub use self::no_state::NoState;
 #[cfg(any(test, feature = "testing"))]
 pub use self::sim::kit::{Client, Faults, SimulatedFile, Simulation, Violation};

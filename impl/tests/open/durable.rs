@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering::Relaxed};
 use std::time::Duration;
 
-use quorate::testing::{NoState, SimulatedFile, Simulation};
+use quorate::testing::{NoState, SimulatedFile, Simulation, check_durable};
 use quorate::{
     Begin, Command, DurableState, NodeId, ReadLevel, Response, Site, StateMachine, TcpNode,
 };
@@ -17,11 +17,11 @@ use crate::rig::{builder, eventually, eventually_async, propose, site, soon};
 
 #[path = "../../examples/durable.rs"]
 #[allow(dead_code, reason = "the tests do not call its `main`")]
-mod example;
+pub(crate) mod example;
 
 use example::Store;
 
-fn store(file: &Path) -> Store {
+pub(crate) fn store(file: &Path) -> Store {
     Store::new(Database::create(file).expect("the file opens")).expect("the store works")
 }
 
@@ -38,7 +38,7 @@ fn snapshots(node: &TcpNode) -> u64 {
 }
 
 /// Commits all writes, and compacts them.
-async fn compact(node: &TcpNode) {
+pub(crate) async fn compact(node: &TcpNode) {
     let committed = node.handle().snapshot().await.expect("the store commits");
     let status = async || node.handle().status().await.ok().filter(|it| it.base.index >= committed);
     eventually_async("the log is compacted", status).await;
@@ -164,7 +164,7 @@ async fn write_sample() {
     tar(folder.path(), &["-czf", &sample, "1", "store1"]);
 }
 
-fn tar(folder: &Path, arguments: &[&str]) {
+pub(crate) fn tar(folder: &Path, arguments: &[&str]) {
     let status = std::process::Command::new("tar").args(arguments).current_dir(folder).status();
     assert!(status.expect("tar is installed").success());
 }
@@ -228,6 +228,8 @@ async fn watched(id: u64, folder: &Path, begin: Begin) -> (TcpNode, Arc<Watch>) 
     let (store, watch) = (store(&folder.join(format!("store{id}"))), Arc::<Watch>::default());
     let site = Site { begin, ..site(&folder.join(id.to_string())) };
     let node = builder(id).open(site, Watched(store, Arc::clone(&watch))).await;
+    // A founder has looked for data in its store.
+    watch.snapshots.store(0, Relaxed);
     (node.expect("the node opens"), watch)
 }
 
@@ -247,6 +249,20 @@ async fn after_a_shutdown_no_command_is_applied_again() {
     let (node, watch) = watched(1, folder.path(), Begin::Resume).await;
     propose(&node, "b=1").await;
     assert_eq!(watch.applied.load(Relaxed), 1);
+}
+
+#[test]
+fn the_example_keeps_the_contract() {
+    let key = |number: u64| format!("key{number}");
+    check_durable(
+        |folder| store(&folder.join("store")),
+        |number| format!("{}=value", key(number)).into_bytes(),
+        |store| {
+            let has =
+                |number: &u64| store.get(key(*number).as_bytes()).expect("it works").is_some();
+            (0..100).filter(has).collect::<Vec<_>>()
+        },
+    );
 }
 
 #[test]
@@ -294,6 +310,8 @@ async fn a_leader_whose_snapshots_fail_hands_over() {
     let added = node.handle().add_member(NodeId(2), second.network().listening().to_string());
     soon("node 2 is added", added).await.expect("node 1 leads");
     compact(&node).await;
+    // Node 2 has got a snapshot.
+    watch.snapshots.store(0, Relaxed);
     watch.snapshots_fail.store(true, Relaxed);
     let (third, _) = open(3, folder.path(), Begin::Join).await;
     begin_to_add(&node, 3, &third);

@@ -130,7 +130,7 @@ impl Drop for Cluster {
 ///
 /// The first port of each block of eight belongs to the listener, which reserves the block. All
 /// clusters of all processes reserve their ports this way.
-fn free_ports() -> (TcpListener, Vec<u16>) {
+pub(crate) fn free_ports() -> (TcpListener, Vec<u16>) {
     let bind = |port: u16| TcpListener::bind(("127.0.0.1", port)).ok();
     let block = (12_000..32_000).step_by(8).find_map(|first| {
         let ports: Vec<u16> = (first + 1..first + 7).collect();

@@ -25,6 +25,7 @@ pub(crate) use self::envelope::{
 };
 use self::pieces::{Pieces, UnfinishedCommands};
 use self::table::{Admission, SessionTable};
+use crate::machine::checkpoint::StoreOwner;
 use crate::machine::errors::ProposeError;
 use crate::machine::level::ClusterLevel;
 use crate::machine::{Command, Response, StateMachine};
@@ -79,6 +80,8 @@ pub(crate) struct Sessions<M> {
     known: ClusterLevel,
     /// The bytes of each long command that lacks pieces, by the entry of its first piece.
     unfinished: watch::Sender<UnfinishedCommands>,
+    /// The owner that a durable machine's checkpoints name. `None` with a storage of your own.
+    pub(super) owner: Option<StoreOwner>,
     pub(super) machine: M,
 }
 
@@ -94,12 +97,27 @@ impl<M: StateMachine> Sessions<M> {
     pub(crate) fn new(machine: M, limits: SessionLimits) -> Sessions<M> {
         let (table, pieces) = (SessionTable::new(limits), Pieces::default());
         let (level, known) = (watch::Sender::default(), ClusterLevel::known(u32::MAX));
-        Sessions { table, pieces, level, known, unfinished: watch::Sender::default(), machine }
+        let unfinished = watch::Sender::default();
+        Sessions { table, pieces, level, known, unfinished, owner: None, machine }
     }
 
     /// Refuses every level above this one. Without this call, the state machine decides what it reads.
     pub(crate) fn knowing(self, known: ClusterLevel) -> Sessions<M> {
         Sessions { known, ..self }
+    }
+
+    /// Refuses a durable store that names another owner, and names this one in each checkpoint.
+    pub(crate) fn owned_by(self, owner: Option<StoreOwner>) -> Sessions<M> {
+        Sessions { owner, ..self }
+    }
+
+    pub(crate) fn into_machine(self) -> M {
+        self.machine
+    }
+
+    /// Drops all sessions and incomplete commands. Their clients belong to another cluster.
+    pub(super) fn forget_sessions(&mut self, limits: SessionLimits) {
+        (self.table, self.pieces) = (SessionTable::new(limits), Pieces::default());
     }
 
     /// The limits that are in force: the configured ones, or the snapshot's.
@@ -128,7 +146,7 @@ impl<M: StateMachine> Sessions<M> {
         }
     }
 
-    fn raise(&mut self, to: ClusterLevel) -> Result<(), ApplyError> {
+    pub(super) fn raise(&mut self, to: ClusterLevel) -> Result<(), ApplyError> {
         if !self.known.covers(to) {
             return Err(ApplyError::UnknownLevel);
         }

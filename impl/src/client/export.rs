@@ -1,0 +1,54 @@
+//! Exports a node's state to a file, as a backup.
+
+use std::io;
+use std::path::PathBuf;
+
+use quorate_spec::EntryId;
+use thiserror::Error;
+
+use super::handle::Handle;
+use crate::driver::errors::Stopped;
+use crate::driver::reads::{ReadError, ReadLevel};
+
+/// Why [`Handle::export`] has written no export.
+#[derive(Debug, Error)]
+#[non_exhaustive]
+pub enum ExportError {
+    /// The node could not serve the read that comes first, or it has stopped.
+    #[error(transparent)]
+    Read(#[from] ReadError),
+    /// The state machine or the disk has failed. The node goes on.
+    #[error("cannot export to {}: {source}", .file.display())]
+    #[non_exhaustive]
+    Write {
+        /// The file that was to be written.
+        file: PathBuf,
+        /// The error of the state machine or of the disk.
+        source: io::Error,
+    },
+}
+
+impl Handle {
+    /// Writes the state after one entry to a file, and returns that entry once the file is durable. The
+    /// node serves its clients meanwhile. [`Builder::found_from_export`](crate::Builder::found_from_export)
+    /// founds a new cluster from the file.
+    ///
+    /// The export contains all that a [read](Handle::read) at this `level` would see. With
+    /// [`ReadLevel::Stale`], a node needs no quorum for it.
+    ///
+    /// The file gets its name only when it is complete. It may replace an earlier export, but no other data.
+    /// A node writes one export at a time. Dropping the future cancels the export.
+    ///
+    /// # Errors
+    /// [`ExportError`] says why there is no new export.
+    pub async fn export(
+        &self,
+        level: ReadLevel,
+        file: impl Into<PathBuf>,
+    ) -> Result<EntryId, ExportError> {
+        let file = file.into();
+        self.read(level).await?;
+        let written = self.exporter.export(file.clone()).await.ok_or(ReadError::from(Stopped))?;
+        written.map_err(|source| ExportError::Write { file, source })
+    }
+}

@@ -1,0 +1,42 @@
+//! Makes a new member of a durable cluster begin with a snapshot, and not with entry 1.
+//!
+//! A snapshot replaces all that the member's store holds. Entries would be applied on top of it. They would
+//! also lack the data with which an earlier release, or a storage of your own, let the founders begin.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use quorate_spec::{Index, NodeId};
+use tokio::time::{sleep, timeout};
+
+use super::membership::WeakHandle;
+use crate::driver::control::Control;
+
+/// A follower that lags delays the compaction. It must not prevent its own replacement.
+const PATIENCE: Duration = Duration::from_secs(5);
+const PAUSE: Duration = Duration::from_millis(5);
+
+impl WeakHandle {
+    /// Compacts the log of a durable leader, if it begins with entry 1 and one of these nodes is new.
+    pub(super) async fn compact_for(&self, members: BTreeSet<NodeId>) {
+        let is_needed = async || {
+            let status = self.request(Control::Status).await.ok()?.await.ok()?;
+            let is_new = !members.is_subset(&status.configuration.members().collect());
+            let leads = status.leader == Some(self.id) && status.commit_index > Index::ZERO;
+            (is_new && leads && status.base.index == Index::ZERO).then_some(())
+        };
+        let compact = async {
+            let mut committed = Index::ZERO;
+            while is_needed().await.is_some() {
+                if committed == Index::ZERO {
+                    committed = self.request(Control::Snapshot).await.ok()?.await.ok()?.ok()?;
+                }
+                sleep(PAUSE).await;
+            }
+            Some(())
+        };
+        if self.is_durable {
+            let _ = timeout(PATIENCE, compact).await;
+        }
+    }
+}

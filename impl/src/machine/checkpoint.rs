@@ -1,0 +1,142 @@
+//! The bytes of a durable machine's checkpoint, and the rule that says who may use its store.
+//!
+//! ```text
+//! QCHECKP1  term  index  sessions  [QOWNER 1  cluster  node  directory  stage]  xxh3
+//! ```
+//! Release 3 writes no owner, and ignores one. So a node can go back to that release during an upgrade.
+
+use std::io;
+
+use quorate_spec::{EntryId, Index, NodeId, Term};
+use xxhash_rust::xxh3::xxh3_64;
+
+use crate::disk::DirectoryIdentity;
+use crate::machine::StateMachine;
+use crate::machine::sessions::Sessions;
+use crate::machine::sessions::table::{number, put};
+
+/// Begin a checkpoint and its owner. The last byte of each is its version.
+const FORMAT: u64 = u64::from_le_bytes(*b"QCHECKP1");
+const OWNER: u64 = u64::from_le_bytes(*b"QOWNER 1");
+
+/// Begins each refusal of a store that has another owner.
+pub(crate) const WRONG_STORE: &str = "the state machine has the wrong store";
+const DAMAGED: &str = "the store's checkpoint is damaged, or a newer version wrote it";
+
+/// What a checkpoint says beside the sessions.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct StoreCheckpoint {
+    pub(super) last: EntryId,
+    /// `None` if release 3 wrote the checkpoint, or a node with a storage of your own.
+    pub(super) owner: Option<StoreOwner>,
+}
+
+/// The data directory whose log a store has applied.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) struct StoreOwner {
+    pub(crate) directory: DirectoryIdentity,
+    pub(crate) stage: StoreStage,
+}
+
+/// Who has made a commit. The numbers are stored.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) enum StoreStage {
+    /// A node.
+    Running = 0,
+    /// A founder, before its directory was complete. An interrupted founding may take the store again.
+    Founding = 1,
+    /// A salvage. The store may hold entries that were never committed, so the old node must not use it.
+    Salvaged = 2,
+}
+
+impl StoreOwner {
+    /// Refuses a store whose checkpoint names `found`, unless this owner may continue with it.
+    pub(super) fn admit(self, found: StoreOwner) -> Result<(), String> {
+        let (own, DirectoryIdentity { cluster, node, incarnation }) =
+            (self.directory, found.directory);
+        if found.stage == StoreStage::Salvaged && self.stage != StoreStage::Salvaged {
+            return Err(format!(
+                "{WRONG_STORE}. The store holds a salvaged state, which can only found a new cluster. Give \
+                 this node its own store, or an empty one if it joins"
+            ));
+        }
+        let whose = match found.directory {
+            same if same == own => return Ok(()),
+            _ if cluster != own.cluster => "another cluster",
+            _ => "another node, or to an earlier directory of this one",
+        };
+        Err(format!(
+            "{WRONG_STORE}. The store belongs to {whose}: its checkpoint names \
+             node {node} of cluster {cluster:016x} with the directory {incarnation:016x}, and this is node \
+             {} of cluster {:016x} with the directory {:016x}. Give this node its own store, or an empty \
+             one if the node is new",
+            own.node, own.cluster, own.incarnation
+        ))
+    }
+
+    fn numbers(self) -> [u64; 5] {
+        let DirectoryIdentity { cluster, node, incarnation } = self.directory;
+        [OWNER, cluster, node.0, incarnation, self.stage as u64]
+    }
+
+    fn parse(mut bytes: &[u8]) -> Option<StoreOwner> {
+        let mut next = || number(&mut bytes).ok();
+        let (format, cluster, node, incarnation) = (next()?, next()?, NodeId(next()?), next()?);
+        let stages = [StoreStage::Running, StoreStage::Founding, StoreStage::Salvaged];
+        let stage = *stages.get(usize::try_from(next()?).ok()?)?;
+        let directory = DirectoryIdentity { cluster, node, incarnation };
+        (format == OWNER && bytes.is_empty()).then_some(StoreOwner { directory, stage })
+    }
+}
+
+impl<M: StateMachine> Sessions<M> {
+    /// The checkpoint for the state after `last`.
+    pub(super) fn checkpoint_at(&self, last: EntryId) -> io::Result<Vec<u8>> {
+        let mut bytes = [FORMAT, last.term.0, last.index.0].map(u64::to_le_bytes).concat();
+        self.capture()(&mut bytes)?;
+        let mut owner = self.owner.into_iter().flat_map(StoreOwner::numbers);
+        owner.try_for_each(|it| put(&mut bytes, it))?;
+        let checksum = xxh3_64(&bytes);
+        put(&mut bytes, checksum).map(|()| bytes)
+    }
+
+    /// Reads the checkpoint of the machine's store, and takes over its sessions and its level.
+    pub(super) fn load_checkpoint(&mut self) -> Result<Option<StoreCheckpoint>, String> {
+        let bytes = self.machine.durable_state().map(|store| store.checkpoint()).transpose();
+        let bytes = bytes.map_err(|error| format!("its store cannot be read: {error}"))?.flatten();
+        let Some(bytes) = bytes else { return Ok(None) };
+        let (last, mut rest) = open(&bytes).ok_or(DAMAGED)?;
+        self.restore_own(&mut rest).map_err(|error| error.to_string())?;
+        let owner = (!rest.is_empty()).then(|| StoreOwner::parse(rest).ok_or(DAMAGED));
+        Ok(Some(StoreCheckpoint { last, owner: owner.transpose()? }))
+    }
+}
+
+/// The entry of a checkpoint, and the bytes from its sessions on.
+fn open(checkpoint: &[u8]) -> Option<(EntryId, &[u8])> {
+    let (mut rest, checksum) = checkpoint.split_last_chunk()?;
+    let is_intact = xxh3_64(rest) == u64::from_le_bytes(*checksum);
+    let mut next = || number(&mut rest).ok();
+    let (format, term, index) = (next()?, Term(next()?), Index(next()?));
+    (is_intact && format == FORMAT).then_some((EntryId { term, index }, rest))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_bytes_of_an_owner_never_change_and_no_others_are_read() {
+        let directory = DirectoryIdentity { cluster: 3, node: NodeId(4), incarnation: 5 };
+        let owner = StoreOwner { directory, stage: StoreStage::Salvaged };
+        let bytes = [&b"QOWNER 1"[..], &[3, 4, 5, 2].map(u64::to_le_bytes).concat()].concat();
+        assert_eq!(owner.numbers().map(u64::to_le_bytes).concat(), bytes);
+        assert_eq!(StoreOwner::parse(&bytes), Some(owner));
+        for (place, byte) in [(7, b'2'), (32, 3)] {
+            let mut other = bytes.clone();
+            other[place] = byte;
+            assert_eq!(StoreOwner::parse(&other), None);
+        }
+        assert_eq!(StoreOwner::parse(&[&bytes[..], &[0]].concat()), None);
+    }
+}

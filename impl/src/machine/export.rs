@@ -1,0 +1,214 @@
+//! Writes a machine's state to a file from which a new cluster can be founded, and reads that file.
+//!
+//! ```text
+//! QEXPORT1  term  index  level  what the machine's snapshot wrote  BLAKE3 of all this
+//! ```
+
+use std::fs::File;
+use std::io::{self, BufReader, BufWriter, Read, Write};
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use blake3::{Hash, Hasher, OUT_LEN};
+use quorate_spec::{EntryId, Index, Term};
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, oneshot};
+use tracing::info;
+
+use crate::disk::partial_file::PartialFile;
+use crate::machine::StateMachine;
+use crate::machine::apply::MachineWork;
+use crate::machine::level::ClusterLevel;
+use crate::machine::sessions::table::number;
+use crate::machine::thread::MachineThread;
+use crate::runtime::background::{BYTES_PER_PAUSE, pause};
+use crate::runtime::host::NodeHost;
+
+/// Begins an export. Its last byte is the version.
+const FORMAT: [u8; 8] = *b"QEXPORT1";
+const HEAD: usize = 32;
+
+/// Where a state stands in the log that made it.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct ExportHead {
+    pub(super) last: EntryId,
+    pub(super) level: ClusterLevel,
+}
+
+impl ExportHead {
+    fn to_bytes(self) -> Vec<u8> {
+        let numbers = [self.last.term.0, self.last.index.0, self.level.to_number()];
+        [&FORMAT, numbers.map(u64::to_le_bytes).as_flattened()].concat()
+    }
+}
+
+/// Passes the bytes of a state on, and hashes them after their head.
+pub(super) struct HashedState<W> {
+    out: W,
+    hasher: Hasher,
+    has_failed: bool,
+}
+
+impl<W: Write> HashedState<W> {
+    pub(super) fn new(head: ExportHead, out: W) -> HashedState<W> {
+        let mut hasher = Hasher::new();
+        hasher.update(&head.to_bytes());
+        HashedState { out, hasher, has_failed: false }
+    }
+
+    /// Lets a machine write its captured state. Returns the hash, and whether the state has no bytes.
+    pub(super) fn take(
+        mut self,
+        write: impl FnOnce(&mut dyn Write) -> io::Result<()>,
+    ) -> io::Result<(Hash, bool)> {
+        let mut buffered = BufWriter::with_capacity(BYTES_PER_PAUSE, &mut self);
+        write(&mut buffered).and_then(|()| buffered.flush())?;
+        drop(buffered);
+        // The machine may have ignored the error.
+        if self.has_failed {
+            return Err(io::Error::other("an earlier part could not be written"));
+        }
+        Ok((self.hasher.finalize(), self.hasher.count() == HEAD as u64))
+    }
+}
+
+impl<W: Write> Write for HashedState<W> {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        let bytes = &bytes[..bytes.len().min(BYTES_PER_PAUSE)];
+        self.out.write_all(bytes).inspect_err(|_| self.has_failed = true)?;
+        self.hasher.update(bytes);
+        pause();
+        Ok(bytes.len())
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        Ok(())
+    }
+}
+
+/// An export whose head was read.
+pub(super) struct ExportReader {
+    pub(super) head: ExportHead,
+    file: BufReader<File>,
+    length: u64,
+}
+
+impl ExportReader {
+    pub(super) fn open(path: &Path) -> io::Result<ExportReader> {
+        let mut file = BufReader::new(File::open(path)?);
+        let length = file.get_ref().metadata()?.len();
+        if length < HEAD as u64 || number(&mut file)?.to_le_bytes() != FORMAT {
+            return Err(invalid("it is no file of `Handle::export`, or a newer version wrote it"));
+        }
+        let last = EntryId { term: Term(number(&mut file)?), index: Index(number(&mut file)?) };
+        let head = ExportHead { last, level: ClusterLevel::from_number(number(&mut file)?) };
+        let length = length.checked_sub((HEAD + OUT_LEN) as u64).ok_or_else(damaged)?;
+        Ok(ExportReader { head, file, length })
+    }
+
+    /// Copies the machine's bytes, and returns their hash. After an error, discard the copy.
+    pub(super) fn copy(mut self, out: &mut dyn Write) -> io::Result<Hash> {
+        let mut state = (&mut self.file).take(self.length);
+        let (hash, _) =
+            HashedState::new(self.head, out).take(|out| io::copy(&mut state, out).map(drop))?;
+        let mut stored = [0; OUT_LEN];
+        self.file.read_exact(&mut stored)?;
+        if hash == stored { Ok(hash) } else { Err(damaged()) }
+    }
+}
+
+fn damaged() -> io::Error {
+    invalid("it is damaged or incomplete. Copy it again, or use another export")
+}
+
+fn invalid(why: &str) -> io::Error {
+    io::Error::new(io::ErrorKind::InvalidData, why)
+}
+
+/// A request to the state machine's thread.
+#[derive(Debug)]
+pub(super) struct ExportJob {
+    path: PathBuf,
+    answer: oneshot::Sender<io::Result<EntryId>>,
+    _turn: OwnedSemaphorePermit,
+}
+
+/// Lets a handle ask for exports, one at a time.
+#[derive(Clone, Debug)]
+pub(crate) struct Exporter {
+    /// Weak, because the state machine's thread ends when its queue is closed.
+    queue: mpsc::WeakSender<MachineWork>,
+    turn: Arc<Semaphore>,
+}
+
+impl Exporter {
+    pub(super) fn new(queue: &mpsc::Sender<MachineWork>) -> Exporter {
+        Exporter { queue: queue.downgrade(), turn: Arc::new(Semaphore::new(1)) }
+    }
+
+    /// `None` if the node has stopped.
+    pub(crate) async fn export(&self, path: PathBuf) -> Option<io::Result<EntryId>> {
+        let _turn = Arc::clone(&self.turn).acquire_owned().await.ok()?;
+        let (answer, outcome) = oneshot::channel();
+        let job = MachineWork::Export(ExportJob { path, answer, _turn });
+        self.queue.upgrade()?.send(job).await.ok()?;
+        outcome.await.ok()
+    }
+}
+
+impl<M: StateMachine, H: NodeHost> MachineThread<M, H> {
+    /// Captures the state, and writes it on another thread.
+    pub(super) fn export(&mut self, job: ExportJob) -> Result<(), String> {
+        let last = self.last.unwrap_or(self.resumed);
+        if self.can_commit && self.machine.is_durable() {
+            self.commit(last)?;
+        }
+        let head = ExportHead { last, level: *self.machine.level().borrow() };
+        let write = self.machine.machine.snapshot();
+        let (node, alive) = (self.snapshots.taken.clone(), self.snapshots.alive.clone());
+        // Without a thread, the job is dropped, and the caller gets an error.
+        let _ = self.host.spawn(move || {
+            let is_wanted = || !node.is_closed() && !job.answer.is_closed();
+            let save = std::panic::AssertUnwindSafe(|| save(&job.path, head, write, is_wanted));
+            let saved = std::panic::catch_unwind(save)
+                .unwrap_or_else(|_| Err(io::Error::other("the state machine has panicked")));
+            if saved.is_ok() {
+                info!(index = last.index.0, file = %job.path.display(), "exported the state");
+            }
+            if saved.is_ok() || !node.is_closed() {
+                let _ = job.answer.send(saved.map(|()| last));
+            }
+            drop((job._turn, alive));
+        });
+        Ok(())
+    }
+}
+
+fn save(
+    path: &Path,
+    head: ExportHead,
+    write: impl FnOnce(&mut dyn Write) -> io::Result<()>,
+    is_wanted: impl Fn() -> bool,
+) -> io::Result<()> {
+    refuse_other_file(path)?;
+    let mut draft = PartialFile::create(path, is_wanted)?;
+    draft.write_all(&head.to_bytes())?;
+    let (hash, _) = HashedState::new(head, &mut draft).take(write)?;
+    draft.write_all(hash.as_bytes())?;
+    draft.finish()
+}
+
+/// A wrong path must not replace the store or a file of the node.
+fn refuse_other_file(path: &Path) -> io::Result<()> {
+    let is_export = match std::fs::metadata(path) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(()),
+        found => {
+            found?.is_file() && {
+                let mut first = Vec::new();
+                File::open(path)?.take(FORMAT.len() as u64).read_to_end(&mut first)?;
+                first.is_empty() || first == FORMAT
+            }
+        }
+    };
+    let why = "it exists, and is no earlier export. Choose another name";
+    if is_export { Ok(()) } else { Err(io::Error::new(io::ErrorKind::AlreadyExists, why)) }
+}

@@ -1,0 +1,225 @@
+//! A handle exports the state after one entry, and a new cluster is founded from that file.
+
+use std::fs;
+use std::io::{self, Read, Write};
+use std::sync::{Arc, Mutex, mpsc};
+
+use quorate::{Command, ExportError, ReadLevel, Response, StateMachine, TcpNode};
+
+use crate::first_state::{Place, add, notes, read, refuse_each_other};
+use crate::rig::{Journal, builder, eventually, eventually_async, propose, soon};
+
+/// An export of a SQLite database with this note.
+async fn exported(note: &str) -> Place {
+    let place = Place::new("old", 1);
+    let (node, _) = place.open(1).await;
+    propose(&node, note).await;
+    node.handle().export(ReadLevel::Stale, place.path("export")).await.expect("there is room");
+    place
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_export_under_load_founds_a_cluster_whose_later_members_get_all_of_it() {
+    let (old, new) = (Place::new("old", 2), Place::new("new", 2));
+    let nodes = [old.open(1).await, old.open(2).await];
+    let entries = Mutex::new(Vec::new());
+    let write = async {
+        let handle = nodes[0].0.handle();
+        let session =
+            eventually_async("a session", async || handle.open_session().await.ok()).await;
+        for number in 0..60 {
+            let applied = session.propose(handle, number.to_string()).await.expect("it retries");
+            entries.lock().expect("nothing panics").push(applied.entry);
+        }
+    };
+    let export = async {
+        eventually("some writes", || (entries.lock().ok()?.len() >= 20).then_some(())).await;
+        let export = async || {
+            nodes[1].0.handle().export(ReadLevel::ReadIndex, old.path("export")).await.ok()
+        };
+        eventually_async("the export is written", export).await
+    };
+    let ((), last) = tokio::join!(write, export);
+    let count =
+        entries.lock().expect("nothing panics").iter().filter(|it| it.index <= last.index).count();
+    assert!(count >= 20);
+
+    let mut founded = Vec::new();
+    for id in 1..=3 {
+        // The node that joins ignores the setting.
+        let file = old.path(if id == 3 { "missing" } else { "export" });
+        founded.push(new.open_with(id, builder(id).found_from_export(file)).await);
+    }
+    assert_eq!(founded[0].0.handle().status().await.expect("the node runs").base, last);
+    propose(&founded[0].0, "new").await;
+    add(&founded[0].0, &founded[2].0).await;
+    let expected: Vec<_> = (0..count).map(|it| it.to_string()).chain(["new".to_owned()]).collect();
+    for node in &founded {
+        assert_eq!(notes(node).await, expected);
+    }
+    // A restart needs no file, and restores nothing.
+    fs::remove_file(old.path("export")).expect("it exists");
+    founded.remove(0).0.shutdown().await;
+    let again = new.open_with(1, builder(1).found_from_export(old.path("export"))).await;
+    assert_eq!(notes(&again).await, expected);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn founders_with_different_exports_refuse_each_other() {
+    let (first, second, new) = (exported("a").await, exported("b").await, Place::new("new", 2));
+    let one = new.open_with(1, builder(1).found_from_export(first.path("export"))).await;
+    let two = new.open_with(2, builder(2).found_from_export(second.path("export"))).await;
+    refuse_each_other(&one.0, &two.0).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_damaged_export_founds_nothing_and_the_right_one_works_afterwards() {
+    let (old, new) = (exported("note").await, Place::new("new", 1));
+    let whole = fs::read(old.path("export")).expect("it exists");
+    let flipped = |at: usize| [&whole[..at], &[whole[at] ^ 1], &whole[at + 1..]].concat();
+    let cut = [0, 20, 40, whole.len() - 1].map(|length| whole[..length].to_vec());
+    let longer = [&whole[..], &[0]].concat();
+    let damaged =
+        [7, 8, 16, 24, 40, whole.len() - 1].map(flipped).into_iter().chain(cut).chain([longer]);
+    let founder = |file| (1, builder(1).found_from_export(file));
+    for bytes in damaged {
+        fs::write(new.path("export"), bytes).expect("there is room");
+        let error =
+            new.try_open(founder(new.path("export")), new.store(1)).await.expect_err("damage");
+        assert!(error.to_string().starts_with("cannot found a cluster from"), "{error}");
+    }
+    let error = new.try_open(founder(old.path("export")), old.store(1)).await.expect_err("in use");
+    assert!(error.to_string().contains("the export would replace its data"), "{error}");
+    assert_eq!(notes(&new.open_with(1, founder(old.path("export")).1).await).await, ["note"]);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_export_keeps_the_level_and_works_right_after_a_restart_without_a_quorum() {
+    let (old, new) = (Place::new("old", 2), Place::new("new", 1));
+    let open = async |id| {
+        old.try_open((id, builder(id).level(3)), Journal::default()).await.expect("it opens")
+    };
+    let (one, two) = (open(1).await, open(2).await);
+    propose(&one, "line").await;
+    eventually("the level rises", || (one.handle().level() == 3).then_some(())).await;
+    read(&one).await;
+    one.handle().snapshot().await.expect("there is room");
+    let compacted = async || one.handle().status().await.ok().filter(|it| it.base.index.0 > 0);
+    let base = eventually_async("the log is compacted", compacted).await.base;
+    one.shutdown().await;
+    two.shutdown().await;
+    let last = open(1).await.handle().export(ReadLevel::Stale, old.path("export")).await;
+    assert_eq!(last.expect("a stale export needs no quorum"), base);
+
+    let journal = Journal::default();
+    let founder = |level| (1, builder(1).level(level).found_from_export(old.path("export")));
+    let error = new.try_open(founder(2), journal.clone()).await.expect_err("the level is unknown");
+    assert!(error.to_string().contains("upgrade this node"), "{error}");
+    let node = new.try_open(founder(3), journal.clone()).await.expect("the level is known");
+    assert_eq!((node.handle().level(), journal.lines().concat()), (3, b"line".to_vec()));
+}
+
+/// `../samples/README.md` describes the sample.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_first_form_of_an_export_founds_a_cluster() {
+    let sample = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/samples/export-1.bin");
+    let place = Place::new("new", 1);
+    let node = place.open_with(1, builder(1).found_from_export(sample)).await;
+    assert_eq!(notes(&node).await, ["milk", "bread"]);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_first_form_of_a_directory_that_began_with_a_state_opens() {
+    let sample = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/samples/sqlite-1.tar.gz");
+    let place = Place::new("notes-b", 1);
+    crate::durable::tar(&place.path(""), &["--no-same-owner", "-xzf", sample]);
+    assert_eq!(notes(&place.open(1).await).await, ["milk", "bread", "tea"]);
+}
+
+type Writer = Box<dyn FnOnce(&mut dyn Write) -> io::Result<()> + Send>;
+
+/// A machine whose snapshots do what the test has queued.
+struct Scripted(Arc<Mutex<Vec<Writer>>>);
+
+impl StateMachine for Scripted {
+    fn apply(&mut self, commands: &[Command<'_>]) -> Vec<Response> {
+        vec![Vec::new(); commands.len()]
+    }
+
+    fn snapshot(&self) -> impl FnOnce(&mut dyn Write) -> io::Result<()> + Send + 'static {
+        self.0.lock().expect("nothing panics").remove(0)
+    }
+
+    fn restore(&mut self, _: &mut dyn Read) -> io::Result<()> {
+        Ok(())
+    }
+}
+
+async fn scripted(writers: Vec<Writer>) -> (Place, TcpNode) {
+    let place = Place::new("shop", 1);
+    let node = place.try_open((1, builder(1)), Scripted(Arc::new(Mutex::new(writers)))).await;
+    (place, node.expect("the node opens"))
+}
+
+fn files(place: &Place) -> usize {
+    fs::read_dir(place.path("")).expect("the folder exists").count()
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_failed_export_leaves_the_earlier_one_and_the_node_goes_on() {
+    let sound = || Box::new(|out: &mut dyn Write| out.write_all(b"state")) as Writer;
+    let fails: Writer =
+        Box::new(|out| out.write_all(b"half").and(Err(io::Error::other("no room"))));
+    let panics: Writer = Box::new(|_| panic!("planted"));
+    let (place, node) = scripted(vec![sound(), fails, panics, sound(), sound(), sound()]).await;
+    let export = async |name| node.handle().export(ReadLevel::Stale, place.path(name)).await;
+    export("export").await.expect("there is room");
+    let before = [fs::read(place.path("export")).ok(), fs::read(place.path("1/identity")).ok()];
+    let cases = [
+        ("export", "no room"),
+        ("export", "has panicked"),
+        ("1/identity", "is no earlier export"),
+        ("no/folder", "No such file"),
+    ];
+    for (name, reason) in cases {
+        let error = export(name).await.expect_err(reason).to_string();
+        assert!(error.contains(reason), "{error}");
+    }
+    assert_eq!(
+        before,
+        [fs::read(place.path("export")).ok(), fs::read(place.path("1/identity")).ok()]
+    );
+    propose(&node, "later").await;
+    export("export").await.expect("it replaces the earlier export");
+    assert_ne!(fs::read(place.path("export")).ok(), before[0]);
+    assert_eq!(files(&place), 2);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_endless_export_delays_no_write_and_ends_with_its_caller_or_its_node() {
+    let (begun, begins) = mpsc::channel();
+    let endless = || {
+        let begun = begun.clone();
+        Box::new(move |out: &mut dyn Write| -> io::Result<()> {
+            begun.send(()).expect("the test waits");
+            loop {
+                out.write_all(&[0; 4096])?;
+                std::thread::sleep(std::time::Duration::from_millis(1));
+            }
+        }) as Writer
+    };
+    let (place, node) = scripted(vec![endless(), endless()]).await;
+    let begin = async || {
+        let (handle, file) = (node.handle().clone(), place.path("export"));
+        let export = tokio::spawn(async move { handle.export(ReadLevel::Stale, file).await });
+        eventually("the export begins", || begins.try_recv().ok()).await;
+        export
+    };
+    begin().await.abort();
+    let second = begin().await;
+    propose(&node, "meanwhile").await;
+    soon("the node stops", node.shutdown()).await;
+    let outcome = second.await.expect("the task ends");
+    assert!(matches!(outcome, Err(ExportError::Read(_))), "{outcome:?}");
+    assert_eq!(files(&place), 1, "only the directory is left");
+}

@@ -1,0 +1,77 @@
+//! A durable store belongs to one directory of one cluster.
+
+use quorate::{Begin, DurableState, Site};
+
+use crate::durable::{self, compact, tar};
+use crate::first_state::{Place, add, notes};
+use crate::rig::{builder, propose, site};
+
+/// A stopped node whose log has the same entries as every other one from here.
+async fn stopped(cluster: &str, note: &str) -> Place {
+    let place = Place::new(cluster, 1);
+    let (node, _) = place.open(1).await;
+    propose(&node, note).await;
+    node.shutdown().await;
+    place
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn production_refuses_the_store_of_staging() {
+    let production = stopped("production", "real").await;
+    for (name, reason) in [("staging", "another cluster"), ("production", "an earlier directory")] {
+        let other = stopped(name, "test").await;
+        let started = production.try_open((1, builder(1)), other.store(1)).await;
+        let salvaged = production.salvage(1).read(other.store(1)).await;
+        for error in [started.expect_err(name).to_string(), salvaged.expect_err(name).to_string()] {
+            assert!(error.contains(reason) && !error.contains("damaged"), "{error}");
+        }
+        assert_eq!(notes(&other.open(1).await).await, ["test"], "the refused store is unchanged");
+    }
+    assert_eq!(notes(&production.open(1).await).await, ["real"]);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_node_refuses_the_store_of_its_peer() {
+    let place = Place::new("shop", 2);
+    let nodes = [place.open(1).await, place.open(2).await];
+    propose(&nodes[0].0, "note").await;
+    notes(&nodes[1]).await;
+    for (node, _) in nodes {
+        node.shutdown().await;
+    }
+    let error = place.try_open((2, builder(2)), place.store(1)).await.expect_err("it is node 1's");
+    assert!(error.to_string().contains("its checkpoint names node 1"), "{error}");
+}
+
+/// A machine of release 3 may have copied its whole file into snapshots, with the checkpoint.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_restore_that_has_brought_the_leaders_checkpoint_is_repeated() {
+    let place = Place::new("shop", 1);
+    let (leader, mut store) = place.open(1).await;
+    propose(&leader, "note").await;
+    compact(&leader).await;
+    let (new, _) = place.open(2).await;
+    add(&leader, &new).await;
+    new.shutdown().await;
+    let checkpoint =
+        store.checkpoint().expect("it works").expect("the snapshot came with a commit");
+    place.store(2).commit(&checkpoint).expect("the database works");
+    assert_eq!(notes(&place.open(2).await).await, ["note"]);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_checkpoint_of_release_3_gets_its_owner_at_the_first_start() {
+    let folder = tempfile::tempdir().expect("a temporary directory can be created");
+    let sample = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/samples/durable-410e320.tar.gz");
+    tar(folder.path(), &["--no-same-owner", "-xzf", sample]);
+    let mut store = durable::store(&folder.path().join("store1"));
+    let before = store.checkpoint().expect("it works").expect("the sample has one");
+    let site = Site { begin: Begin::Resume, ..site(&folder.path().join("1")) };
+    let node = builder(1).open(site, store.clone()).await;
+    let after = store.checkpoint().expect("it works").expect("it has one");
+    node.expect("the node opens").shutdown().await;
+    // Release 3 reads the same bytes as before, and skips the owner.
+    let (old, owner) = after.split_at(before.len() - 8);
+    assert_eq!(old, &before[..old.len()]);
+    assert!(owner.starts_with(b"QOWNER 1"));
+}
