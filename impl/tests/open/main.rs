@@ -7,6 +7,8 @@ mod away;
 mod changes;
 mod clients;
 mod durable;
+mod exports;
+mod first_state;
 mod founding;
 mod full;
 mod interrupted;
@@ -24,6 +26,8 @@ mod skip;
 #[cfg(target_os = "linux")]
 mod small_disk;
 mod snapshots;
+mod sqlite;
+mod store_owner;
 mod stuck;
 mod timeouts;
 #[cfg(target_os = "linux")]
