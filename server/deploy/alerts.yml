@@ -48,6 +48,10 @@ groups:
         expr: increase(quorate_snapshots_failed_total[15m]) > 0
         labels: { severity: warning }
         annotations: { summary: "{{ $labels.instance }} cannot write snapshots, so its log grows" }
+      - alert: QuorateOldCopy
+        expr: quorate_old_copies > 0
+        labels: { severity: critical }
+        annotations: { summary: "A member runs on an old copy of its directory: see quorate status" }
       - alert: QuoratePauses
         expr: increase(quorate_pauses_total[10m]) > 3
         labels: { severity: warning }

@@ -77,6 +77,8 @@ pub mod small;
 mod sound;
 pub mod transition;
 pub mod types;
+#[doc(hidden)]
+pub mod watermark;
 
 #[cfg(feature = "checker")]
 pub use checker::renumber::{Numbers, Renumber};

@@ -32,3 +32,4 @@ mod step_laws;
 mod successor;
 mod transfer;
 mod values;
+mod watermarks;

@@ -129,7 +129,7 @@ impl Handle {
     /// Proposes an entry on this node or on its leader. A node that does not lead refuses the entry
     /// and names the leader, which gets the entry next. Gives up after [`ATTEMPTS`] nodes.
     pub(super) async fn submit_entry(&self, entry: Payload) -> Result<Applied, ProposeError> {
-        if self.proposer.is_closed() || self.is_removed() {
+        if self.proposer.is_closed() || self.is_removed() || self.members.is_old_copy() {
             return Err(ProposeError::Stopped);
         }
         let mut leader = self.view().leader.unwrap_or(self.id);

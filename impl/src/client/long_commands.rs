@@ -71,7 +71,7 @@ impl Handle {
             Some(_) => self.read(ReadLevel::ReadIndex).await.ok(),
             None => None,
         };
-        if self.proposer.is_closed() || self.is_removed() {
+        if self.proposer.is_closed() || self.is_removed() || self.members.is_old_copy() {
             return Err(ProposeError::Stopped);
         }
         read.ok_or(ProposeError::NotLeader { leader: None })?;

@@ -1,6 +1,7 @@
 //! Changes the members at any node. A follower passes the change to its leader, which first reaches each new
 //! member at its address.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -70,6 +71,17 @@ impl Handle {
     pub async fn prepare(&self, change: &MemberChange) -> Result<(), MemberError> {
         let _turn = self.changing.lock().await;
         WeakHandle::of(self).prepare(change).await.map(drop)
+    }
+
+    /// The members that this node has found to run on an old copy of their directories. They have lost
+    /// entries or votes that they acknowledged, so they take no part in the cluster. Put the present
+    /// directory back, or replace such a member under a new id.
+    ///
+    /// If this node is among them, it refuses commands and linearizable reads at once. With a transport of
+    /// your own, only the leader that got the acknowledgements notices an old copy.
+    #[must_use]
+    pub fn old_copies(&self) -> BTreeSet<NodeId> {
+        self.members.old_copies()
     }
 
     /// The address of a node, as far as this node knows. `None` with a transport of your own.
@@ -251,7 +263,8 @@ async fn reach(book: &AddressBook, id: NodeId, address: &str) -> Result<Trial, M
     let outcome = trial.outcome().unwrap_or_else(|| Err(format!("{address} does not answer")));
     outcome.map_err(|reason| MemberError::Unreachable { id, reason })?;
     let _ = timeout(SHORT_PATIENCE, book.wait_until(|book| book.is_introduced(id))).await;
-    book.refusal(id).map_or(Ok(trial), |reason| Err(MemberError::Refused(reason)))
+    let refusal = book.refusal(id).or_else(|| book.objection_to(id));
+    refusal.map_or(Ok(trial), |reason| Err(MemberError::Refused(reason)))
 }
 
 fn not_a_member(id: NodeId) -> MemberError {

@@ -5,6 +5,7 @@
 //! register   the peers that the node has met    log/      the write-ahead log
 //! addresses  where the peers are                states/   snapshots, in chunks
 //! settings   what a restart must not forget
+//! history    how far the peers have come
 //! ```
 //!
 //! **Creation.** The file `identity` gets its name last, after everything else is durable. Until

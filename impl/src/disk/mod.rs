@@ -12,7 +12,7 @@
 //!
 //! **Undetected damage.** After a power failure, the mark may be an older one. If the very end of
 //! the log has rotted since, it looks like a part that the crash tore, although it was
-//! acknowledged. A directory that was replaced by an older copy of itself is not detected either.
+//! acknowledged. Only peers detect an [old copy](crate::Handle::old_copies) of a directory.
 //! Never restore a directory from a backup: the copy has forgotten votes.
 
 pub(crate) mod background_reads;

@@ -11,7 +11,7 @@ use crate::disk::directory::Directory;
 use crate::disk::error::OpenError;
 use crate::disk::identity::DirectoryIdentity;
 use crate::peers::Register;
-use crate::peers::files::{ADDRESSES, REGISTER, SETTINGS, SavedTexts};
+use crate::peers::files::{ADDRESSES, HISTORY, REGISTER, SETTINGS, SavedTexts};
 
 /// The text in a file, or `None` if the file does not exist.
 pub(super) fn text_of(root: &impl DiskFolder, name: &str) -> Result<Option<String>, OpenError> {
@@ -57,6 +57,7 @@ pub(crate) fn open_register(
     let texts = SavedTexts {
         register: text_of(root, REGISTER)?.ok_or_else(missing)?,
         addresses: text_of(root, ADDRESSES)?,
+        history: text_of(root, HISTORY)?,
         settings: text_of(root, SETTINGS)?,
     };
     let folder = root.clone();

@@ -51,10 +51,19 @@ impl PeerAgreement {
         }
     }
 
-    /// Whether this peer would apply other commands than this node.
-    pub(super) fn refuses(&mut self, peer: NodeId) -> bool {
+    /// Whether this peer would apply other commands than this node, or one of the two is an old copy.
+    pub(super) fn refuses(&mut self, me: NodeId, peer: NodeId) -> bool {
         self.refresh();
-        self.standing.other_sessions.contains(&peer)
+        self.standing.other_sessions.contains(&peer) || self.has_old_copy(me, peer)
+    }
+
+    pub(super) fn has_old_copy(&self, me: NodeId, peer: NodeId) -> bool {
+        [me, peer].iter().any(|id| self.standing.old_copies.contains(id))
+    }
+
+    /// Whether that node has lost votes or entries, as far as any member knows.
+    pub(super) fn objects_to(&self, id: NodeId) -> bool {
+        self.book.as_ref().is_some_and(|book| book.objection_to(id).is_some())
     }
 
     /// Whether all members keep the promise that the lease assumes.

@@ -23,10 +23,11 @@ pub enum ChangeError {
     /// Nothing happened. The protocol does not allow this change, or not now.
     #[error("the members were not changed: {0}")]
     Refused(Refusal),
-    /// Nothing happened. This node's transport does not know one of the new members.
+    /// Nothing happened. This node's transport does not know one of the new members, or knows that the
+    /// new member has lost its directory.
     #[error(
         "this node does not know node {0}: add its address on every node first, or choose another \
-         node"
+         node. An id that has lost its directory never returns"
     )]
     Unknown(NodeId),
     /// Another change was requested while this one waited for its new voters to catch up.

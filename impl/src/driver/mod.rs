@@ -12,6 +12,7 @@ pub(crate) mod errors;
 pub(crate) mod followers;
 pub(crate) mod for_peers;
 pub(crate) mod leadership_transfers;
+pub(crate) mod old_copies;
 mod operate;
 pub(crate) mod outbox;
 mod perform;
@@ -38,6 +39,7 @@ use crate::driver::control::Control;
 use crate::driver::errors::StopReason;
 use crate::driver::for_peers::SnapshotsForPeers;
 use crate::driver::leadership_transfers::Transfers;
+use crate::driver::old_copies::OldCopyWatch;
 use crate::driver::outbox::PacketOutbox;
 use crate::driver::reads::{ReadRounds, WaitingReader};
 use crate::driver::removal::RemovalWatch;
@@ -76,6 +78,7 @@ pub(crate) struct Driver<H> {
     pub(crate) transfers: Transfers,
     pub(crate) reads: ReadRounds,
     pub(crate) removal: RemovalWatch,
+    pub(crate) old_copies: OldCopyWatch,
     pub(crate) agreement: PeerAgreement,
     pub(crate) next_stuck_handover: Instant,
     pub(crate) inputs: Inputs,
@@ -383,7 +386,11 @@ impl<H: NodeHost> Driver<H> {
     }
 
     fn receive(&mut self, packet: Packet) -> Result<(), StopReason> {
-        if !packet.is_complete() || self.agreement.refuses(packet.envelope.from) {
+        let (own, envelope) = ((&self.node, &self.protocol.params), &packet.envelope);
+        if !packet.is_complete()
+            || self.agreement.refuses(self.node.id(), envelope.from)
+            || !self.old_copies.admits(own, envelope, || self.clock.now())
+        {
             self.observer.metrics.dropped.inc();
             return Ok(());
         }
@@ -448,7 +455,7 @@ impl<H: NodeHost> Driver<H> {
     /// Passes the waiting reads to the node, without sending anything to the peers yet.
     fn ask_for_reads(&mut self) -> Result<Option<Instant>, StopReason> {
         self.reads.queue(self.inputs.came.drain(..));
-        if self.removal.members.is_removed() {
+        if self.removal.members.is_removed() || self.removal.members.is_old_copy() {
             self.reads.refuse_all(Refusal::NotAVoter);
         }
         let mut asked = None;

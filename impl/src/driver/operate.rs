@@ -53,14 +53,15 @@ impl<H: NodeHost> Driver<H> {
         Ok(())
     }
 
-    /// A new member that this leader has no address for.
+    /// A new member that this leader has no address for, or knows with another directory.
     fn unknown_in(&self, Target { voters, learners }: &Target) -> Option<NodeId> {
         let present = |id: &NodeId| {
             let mut members = self.node.log().configuration().members();
             *id == self.node.id() || members.any(|member| member == *id)
         };
         let mut coming = voters.iter().chain(learners).copied().filter(|id| !present(id));
-        coming.find(|id| self.node.is_leader() && !self.outbox.knows(*id))
+        let is_unknown = |id: NodeId| !self.outbox.knows(id) || self.agreement.objects_to(id);
+        coming.find(|id| self.node.is_leader() && is_unknown(*id))
     }
 
     fn status(&self) -> Status {

@@ -4,7 +4,8 @@
 use quorate_spec::durable::SnapshotWrite;
 use quorate_spec::role::Pace;
 use quorate_spec::{
-    Body, Effects, EntryId, Input, Instant, Moment, NodeId, Outgoing, Persist, ReadView, Refusal,
+    Body, Effects, EntryId, Input, Instant, Limit, Moment, NodeId, Outgoing, Persist, ReadView,
+    Refusal,
 };
 use tracing::trace_span;
 
@@ -43,6 +44,9 @@ impl<H: NodeHost> Driver<H> {
         self.verifier.step(moment, kept, &self.node, &effects)?;
         self.observer.stepped(&self.node, &effects, moment.now);
         self.removal.stepped(&self.node, self.agreement.standing.dismissed_at);
+        let found = (&self.agreement.standing.old_copies, &*self.removal.members);
+        let old = self.old_copies.stepped((&self.node, &self.protocol.params), moment.now, found);
+        self.observer.metrics.old_copies.set(signed(old as u64));
         let performed = self.perform(&mut effects, source, moment.now);
         self.effects = effects;
         performed?;
@@ -194,6 +198,13 @@ impl<H: NodeHost> Driver<H> {
     pub(super) fn transmit(&mut self, now: Instant) -> Result<(), StopReason> {
         self.fetches.release(&self.node);
         for peer in self.protocol.recipients(&self.node) {
+            if self.agreement.has_old_copy(self.node.id(), peer) {
+                // The request is dropped. It must be taken, or it would stay due.
+                let no_room = Limit { entries: 0 };
+                let request = self.protocol.poll_transmit(&mut self.node, peer, now, no_room);
+                self.verifier.poll(now, &self.node, request.as_ref())?;
+                continue;
+            }
             let consumer = Consumer::Peer(peer);
             loop {
                 let in_memory = self.fetches.in_memory(consumer, &*self.storage);

@@ -35,7 +35,8 @@ pub enum ReadLevel {
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Error)]
 pub enum ReadError {
     /// The node lost leadership before it could serve the read. Retry, on this node or another one.
-    /// With [`Refusal::NotAVoter`], the node [was removed](crate::Handle::is_removed).
+    /// With [`Refusal::NotAVoter`], the node [was removed](crate::Handle::is_removed), or runs on an
+    /// [old copy](crate::Handle::old_copies).
     #[error("the read was not served: {}", reason(.0))]
     Refused(Refusal),
     /// Too many reads are waiting on this node. The limit is `Limits::waiting_reads`.

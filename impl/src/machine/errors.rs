@@ -42,7 +42,8 @@ pub enum ProposeError {
         /// The maximum length: `Limits::proposal_bytes`, but never more than 256 MiB.
         limit: usize,
     },
-    /// Nothing happened. The node has stopped, or [was removed](crate::Handle::is_removed).
+    /// Nothing happened. The node has stopped, [was removed](crate::Handle::is_removed), or runs on an
+    /// [old copy](crate::Handle::old_copies).
     #[error(
         "the node has stopped, or was removed from the cluster. The command was not applied: ask another node"
     )]

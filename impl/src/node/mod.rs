@@ -24,6 +24,7 @@ use crate::driver::changes::Changes;
 use crate::driver::control::Control;
 use crate::driver::errors::StopReason;
 use crate::driver::leadership_transfers::Transfers;
+use crate::driver::old_copies::OldCopyWatch;
 use crate::driver::outbox::PacketOutbox;
 use crate::driver::reads::{ReadPath, ReadRounds};
 use crate::driver::removal::RemovalWatch;
@@ -184,6 +185,7 @@ impl Builder {
             limits.held_limit(),
             metrics.dropped.clone(),
         );
+        let run = host.unique();
         let driver = Driver {
             inputs,
             was_lone_proposal: false,
@@ -196,7 +198,7 @@ impl Builder {
             pending: PendingProposals::default(),
             changes: Changes::default(),
             transfers: Transfers::default(),
-            reads: ReadRounds::new(host.unique()),
+            reads: ReadRounds::new(run),
             effects: Effects::default(),
             snapshots_in_flight: BTreeMap::new(),
             wanted: WantedSnapshots::default(),
@@ -205,6 +207,7 @@ impl Builder {
             compacted_padding: 0,
             budget,
             removal: RemovalWatch::new(&node, book.clone()),
+            old_copies: OldCopyWatch::new(&node, run, book.clone()),
             agreement: PeerAgreement::new(book),
             next_stuck_handover: moment.now,
             protocol,

@@ -18,6 +18,8 @@ pub(crate) struct Standing {
     pub(crate) other_sessions: BTreeSet<NodeId>,
     /// The latest committed configuration without this node that a peer has named.
     pub(crate) dismissed_at: Index,
+    /// The nodes on old copies of their directories, which may include this one.
+    pub(crate) old_copies: BTreeSet<NodeId>,
 }
 
 /// The settings of this node and of its peers. The register limits the number of peers.
@@ -39,7 +41,7 @@ impl Agreement {
         is_new
     }
 
-    pub(super) fn standing(&self) -> Standing {
+    pub(super) fn standing(&self, old_copies: BTreeSet<NodeId>) -> Standing {
         let others = |differ: fn(Settings, Settings) -> bool| {
             let peers =
                 self.peers.iter().filter(|(_, it)| self.own.is_some_and(|own| differ(own, **it)));
@@ -50,6 +52,7 @@ impl Agreement {
             other_promises_seen: self.other_promises_seen,
             other_sessions: others(|own, peer| own.sessions() != peer.sessions()),
             dismissed_at: self.dismissed_at,
+            old_copies,
         }
     }
 

@@ -13,8 +13,11 @@ use super::addresses::Addresses;
 use super::agreement::{Agreement, Standing};
 use super::files::ADDRESSES;
 use super::founding::DirectoryMatch;
+use super::ghosts::Ghosts;
+use super::history::PeerHistory;
 use super::introduction::{self, Introduction, SavedBook, is_address};
 use super::register::{DirectoryId, NotNoted, Register};
+use super::relocation;
 use super::routes::Routes;
 use super::settings::Settings;
 use crate::runtime::lock::lock;
@@ -34,9 +37,10 @@ struct SharedBook {
 }
 
 #[derive(Debug)]
-struct BookState {
+pub(super) struct BookState {
     list: watch::Receiver<BTreeMap<NodeId, String>>,
-    routes: Routes,
+    pub(super) routes: Routes,
+    pub(super) ghosts: Ghosts,
     agreement: Agreement,
     /// This node's address, if the list has none.
     listening: Option<String>,
@@ -50,19 +54,41 @@ struct BookState {
 
 impl AddressBook {
     /// The book that the node has saved, together with the program's list.
+    #[cfg(any(test, feature = "testing"))]
     pub(crate) fn open(me: NodeId, register: Register, listed: &Addresses) -> AddressBook {
+        AddressBook::open_at(me, register, listed, None)
+    }
+
+    /// Like [`open`](Self::open), for a node that knows at which address it listens.
+    pub(crate) fn open_at(
+        me: NodeId,
+        register: Register,
+        listed: &Addresses,
+        listening: Option<String>,
+    ) -> AddressBook {
+        let history = register.saved_history().map(PeerHistory::parse);
+        if history == Some(None) {
+            warn!(node = %me, "the file `history` is damaged, so the node writes it anew");
+        }
         let saved = register.saved_addresses().map(introduction::parse);
         if saved == Some(None) {
             warn!(node = %me, "the file `addresses` is damaged, so the node learns the addresses again");
         }
         let (saved, mut list) = (saved.flatten().unwrap_or_default(), listed.watch());
-        let routes = Routes::new(me, saved.nodes.clone(), list.borrow_and_update().clone());
+        let (first_list, mut learned) = (list.borrow_and_update().clone(), saved.nodes.clone());
+        let before = history.flatten().unwrap_or_default();
+        let (own, mut history) = (own_address(me, &first_list, listening.as_ref()), before.clone());
+        if relocation::follow_list((me, own), &first_list, &mut learned, &mut history) {
+            info!(node = %me, "this node and a peer have new addresses, so it drops the saved addresses");
+        }
+        let (routes, ghosts) = (Routes::new(me, learned, first_list), Ghosts::new(before, history));
         let ((agreement, attempts), was_member) = (Default::default(), saved.was_member);
         let state = BookState {
             list,
             routes,
+            ghosts,
             agreement,
-            listening: None,
+            listening,
             settled: None,
             attempts,
             saved,
@@ -84,7 +110,8 @@ impl AddressBook {
 
     /// The nodes to connect to, with their addresses. The most promising address comes first.
     pub(crate) fn wanted(&self) -> BTreeMap<NodeId, Vec<String>> {
-        self.read().routes.wanted()
+        let state = self.read();
+        if state.ghosts.has_original { BTreeMap::new() } else { state.routes.wanted() }
     }
 
     /// The addresses of this node, if it is one to connect to.
@@ -127,6 +154,7 @@ impl AddressBook {
             state.routes.heard.insert(id, None);
             if !introduces_itself {
                 state.agreement.set(id, None);
+                state.ghosts.says_nothing(id);
             }
         });
         Hearing { book: self.clone(), id }
@@ -134,25 +162,35 @@ impl AddressBook {
 
     /// What this node tells its peers.
     pub(crate) fn introduction(&self) -> Introduction {
+        let testimony = self.testimony();
         let state = self.read();
         let (settings, settled) = (state.agreement.own, state.settled.clone());
-        Introduction { settings, settled, nodes: state.routes.shared() }
+        Introduction { settings, settled, nodes: state.routes.shared(), testimony }
     }
 
     /// Takes in the introduction of a verified peer.
     pub(crate) fn learn(
         &self,
         from: NodeId,
-        Introduction { settings, settled, nodes }: Introduction,
+        Introduction { settings, settled, nodes, testimony }: Introduction,
     ) {
+        self.examine(from, testimony);
         let SharedBook { me, register, .. } = &*self.0;
-        let (moved, has_new_settings) = self.change(|BookState { routes, agreement, .. }| {
+        let (moved, has_new_settings) = self.change(|state| {
+            let BookState { routes, agreement, ghosts, .. } = state;
+            if ghosts.is_old_copy(from) {
+                nodes.get(&from).iter().for_each(|told| routes.divert(from, told));
+                return (None, false);
+            }
             let before = routes.addresses(from);
             for (id, told) in nodes {
                 let directory = DirectoryId::new(told.directory);
                 // An imported address has no directory, and never comes with an announcement.
                 let is_imported = directory.is_none() && told.announced.is_none();
                 if is_imported || register.judge(id, directory) != DirectoryMatch::Other {
+                    if told.announced.is_some() {
+                        ghosts.history.left_behind.remove(&id);
+                    }
                     routes.merge(id, told, id == from);
                 }
             }
@@ -201,7 +239,8 @@ impl AddressBook {
     }
 
     pub(crate) fn standing(&self) -> Standing {
-        self.read().agreement.standing()
+        let state = self.read();
+        state.agreement.standing(state.ghosts.old_copies(self.0.me))
     }
 
     /// The latest configuration has these members.
@@ -210,6 +249,12 @@ impl AddressBook {
             // After a failed change too, the next one ends the expectation.
             state.routes.expected.clear();
             state.was_member |= members.contains(&self.0.me);
+            let heard = &state.routes.heard;
+            state
+                .ghosts
+                .history
+                .hearsay
+                .retain(|id, _| members.contains(id) || heard.contains_key(id));
             state.routes.members = Some(members);
         });
     }
@@ -217,6 +262,10 @@ impl AddressBook {
     /// Whether this node was ever a member.
     pub(crate) fn was_member(&self) -> bool {
         self.read().was_member
+    }
+
+    pub(super) fn me(&self) -> NodeId {
+        self.0.me
     }
 
     pub(crate) fn register(&self) -> &Register {
@@ -231,6 +280,9 @@ impl AddressBook {
     /// Stores an address that the program had saved itself. A node that announces its address needs none.
     pub(crate) fn import(&self, id: NodeId, address: &str) {
         self.change(|state| {
+            if state.ghosts.history.left_behind.contains(&id) {
+                return;
+            }
             let location = state.routes.location(id).filter(|it| it.announced.is_none());
             if let Some(location) = location.filter(|_| is_address(address)) {
                 location.added_at = Some(address.to_owned());
@@ -285,7 +337,7 @@ impl AddressBook {
     }
 
     /// The state, with the program's latest list.
-    fn read(&self) -> MutexGuard<'_, BookState> {
+    pub(super) fn read(&self) -> MutexGuard<'_, BookState> {
         let state = lock(&self.0.state);
         if !state.list.has_changed().unwrap_or(false) {
             return state;
@@ -295,19 +347,14 @@ impl AddressBook {
         lock(&self.0.state)
     }
 
-    fn change<T>(&self, change: impl FnOnce(&mut BookState) -> T) -> T {
+    pub(super) fn change<T>(&self, change: impl FnOnce(&mut BookState) -> T) -> T {
         let mut state = lock(&self.0.state);
         let list = state.list.borrow_and_update().clone();
         state.routes.follow(&list);
         let result = change(&mut state);
         let BookState { routes, attempts, .. } = &mut *state;
         attempts.retain(|id, (at, _)| routes.is_wanted(*id) && routes.addresses(*id).contains(at));
-        // No peer can connect to `0.0.0.0`.
-        let is_specific =
-            |it: &&String| !it.parse().is_ok_and(|it: SocketAddr| it.ip().is_unspecified());
-        if let Some(own) =
-            list.get(&self.0.me).filter(is_specific).or(state.listening.as_ref()).cloned()
-        {
+        if let Some(own) = own_address(self.0.me, &list, state.listening.as_ref()).cloned() {
             state.routes.announce(self.0.register.own().map_or(0, |own| own.0.get()), &own);
         }
         self.0.changes.fetch_add(1, Ordering::Release);
@@ -315,6 +362,17 @@ impl AddressBook {
         self.0.changed.send_replace(());
         result
     }
+}
+
+/// The address that a node announces. No peer can connect to `0.0.0.0`.
+fn own_address<'a>(
+    me: NodeId,
+    list: &'a BTreeMap<NodeId, String>,
+    listening: Option<&'a String>,
+) -> Option<&'a String> {
+    let is_specific =
+        |it: &&String| !it.parse().is_ok_and(|it: SocketAddr| it.ip().is_unspecified());
+    list.get(&me).filter(is_specific).or(listening)
 }
 
 /// See [`AddressBook::hear`].
@@ -325,7 +383,11 @@ pub(crate) struct Hearing {
 
 impl Drop for Hearing {
     fn drop(&mut self) {
-        self.book.change(|state| state.routes.heard.remove(&self.id));
+        self.book.change(|BookState { routes, ghosts, .. }| {
+            routes.heard.remove(&self.id);
+            routes.diversions.remove(&self.id);
+            ghosts.disconnected(self.id, routes.is_named(self.id));
+        });
     }
 }
 

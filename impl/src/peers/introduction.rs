@@ -8,6 +8,7 @@ use serde::{Deserialize, Serialize};
 
 use super::files::sealed;
 use super::settings::Settings;
+use super::testimony::Testimony;
 
 /// The first version of the protocol with introductions.
 pub(crate) const FIRST_VERSION: u8 = 5;
@@ -27,6 +28,9 @@ pub(crate) struct Introduction {
     pub(crate) settled: Option<(Index, Vec<NodeId>)>,
     /// The sender, its members, and the nodes that it is adding.
     pub(crate) nodes: Locations,
+    /// Follows the other fields, if there is one.
+    #[serde(skip)]
+    pub(crate) testimony: Option<Testimony>,
 }
 
 pub(crate) type Locations = BTreeMap<NodeId, Location>;
@@ -59,13 +63,18 @@ pub(crate) fn is_address(text: &str) -> bool {
 
 impl Introduction {
     pub(crate) fn to_bytes(&self) -> Vec<u8> {
-        postcard::to_allocvec(self).expect("all lengths are known")
+        let bytes = match &self.testimony {
+            Some(testimony) => postcard::to_allocvec(&(self, testimony)),
+            None => postcard::to_allocvec(self),
+        };
+        bytes.expect("all lengths are known")
     }
 
     /// `None` if no node sends these bytes. Ignores bytes at the end, which later versions may add.
     pub(crate) fn from_bytes(bytes: &[u8]) -> Option<Introduction> {
         let bytes = Some(bytes).filter(|bytes| bytes.len() <= LONGEST)?;
-        let (introduction, _) = postcard::take_from_bytes::<Introduction>(bytes).ok()?;
+        let (mut introduction, rest) = postcard::take_from_bytes::<Introduction>(bytes).ok()?;
+        introduction.testimony = postcard::from_bytes(rest).ok();
         let is_valid = |it: &Location| {
             let announced = it.announced.iter().map(|it| &it.address);
             it.added_at.iter().chain(announced).all(|address| is_address(address))

@@ -53,6 +53,9 @@ impl AddressBook {
             // The peer is not saved: once it is started with the right list, it will have a new directory.
             _ if !register.fits(id, founders) => Meeting::OtherFounders,
             DirectoryMatch::Same => Meeting::Again,
+            DirectoryMatch::No if self.knows_as_lost(id, directory).is_some() => {
+                Meeting::OtherDirectory
+            }
             DirectoryMatch::No if way == OpenedBy::In && self.must_answer_first(id, directory) => {
                 Meeting::NotMet
             }

@@ -18,11 +18,15 @@ mod agreement;
 pub(crate) mod book;
 pub(crate) mod files;
 pub(crate) mod founding;
+pub(crate) mod ghosts;
+mod history;
 pub(crate) mod introduction;
 pub(crate) mod meeting;
 pub(crate) mod register;
+mod relocation;
 mod routes;
 pub(crate) mod settings;
+pub(crate) mod testimony;
 #[cfg(test)]
 mod tests;
 

@@ -9,7 +9,8 @@
 //! again.
 //!
 //! **Limits.** A node that never met the server before its disk was lost accepts the new directory
-//! as the first one. An older copy of a directory is not detected, because it has the same number.
+//! as the first one, unless a member has told it of the old one. An older copy of a directory has the
+//! same number, and is recognised by its contents. `ghosts.rs` does both.
 //!
 //! The register does not prove that the first claim to an id was true. If a node's address is
 //! known, it is first met at that address, and TLS proves its id. If the address is unknown, the
@@ -27,6 +28,7 @@ use thiserror::Error;
 use super::files::{REGISTER, SETTINGS, SaveError, SaveFile, SavedTexts, sealed};
 use super::founding::{DirectoryMatch, PeerRecords};
 use super::settings::Settings;
+use super::testimony::Directories;
 use crate::runtime::lock::lock;
 
 /// The number of a directory: a random number, not zero, that is drawn when the directory is
@@ -66,6 +68,7 @@ struct RegisterState {
     file: Mutex<RegisterFile>,
     /// What the other files of the directory contained when it was opened.
     addresses: Option<String>,
+    history: Option<String>,
     settings: Option<Settings>,
 }
 
@@ -113,7 +116,7 @@ impl Register {
     /// The register of this node and directory, with these files. The error is the name of an invalid file.
     pub(crate) fn open(
         (node, directory): (NodeId, u64),
-        SavedTexts { register, addresses, settings }: SavedTexts,
+        SavedTexts { register, addresses, history, settings }: SavedTexts,
         save: SaveFile,
     ) -> Result<Register, &'static str> {
         let inner = RegisterState {
@@ -121,6 +124,7 @@ impl Register {
             notes: Mutex::new(parse(node, directory, &register).ok_or(REGISTER)?),
             file: Mutex::new(RegisterFile::At(save)),
             addresses,
+            history,
             settings: settings.map(|text| Settings::parse(&text).ok_or(SETTINGS)).transpose()?,
         };
         Ok(Register(Arc::new(inner)))
@@ -136,6 +140,16 @@ impl Register {
     /// The text of the address book, as the directory had it when it was opened.
     pub(super) fn saved_addresses(&self) -> Option<&str> {
         self.0.addresses.as_deref()
+    }
+
+    /// The text of the file `history`, as the directory had it when it was opened.
+    pub(super) fn saved_history(&self) -> Option<&str> {
+        self.0.history.as_deref()
+    }
+
+    /// The directories of all nodes that this node has met.
+    pub(super) fn directories(&self) -> Directories {
+        self.notes().met.iter().map(|(id, it)| (*id, it.map_or(0, |it| it.0.get()))).collect()
     }
 
     /// The settings with which the node last ran. `None` in a new directory, or one of an earlier release.

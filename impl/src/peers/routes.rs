@@ -28,6 +28,8 @@ pub(super) struct Routes {
     pub(super) heard: BTreeMap<NodeId, Option<Announcement>>,
     /// The addresses of new members that this node is trying out.
     pub(super) trials: BTreeMap<NodeId, String>,
+    /// The addresses of old copies, for as long as they have a connection to this node.
+    pub(super) diversions: BTreeMap<NodeId, String>,
     /// The nodes that have passed their trial, until the members change.
     pub(super) expected: BTreeSet<NodeId>,
     /// The members of the latest configuration. `None` while no node runs on the transport.
@@ -44,6 +46,7 @@ impl Routes {
             unlisted: BTreeSet::new(),
             heard: BTreeMap::new(),
             trials: BTreeMap::new(),
+            diversions: BTreeMap::new(),
             expected: BTreeSet::new(),
             members: None,
         }
@@ -64,7 +67,7 @@ impl Routes {
 
     /// The addresses of a node, the most promising first.
     pub(super) fn addresses(&self, id: NodeId) -> Vec<String> {
-        if let Some(tried) = self.trials.get(&id) {
+        if let Some(tried) = self.trials.get(&id).or(self.diversions.get(&id)) {
             return vec![tried.clone()];
         }
         let (listed, announced) = (self.listed.get(&id), self.announced(id));
@@ -163,6 +166,14 @@ impl Routes {
         known.directory = known.directory.max(told.directory);
         known.added_at = known.added_at.take().or(told.added_at);
         known.announced = known.announced.take().max(told.announced);
+    }
+
+    /// An old copy names this location. If that is not the original's, the copy must get its verdict there.
+    pub(super) fn divert(&mut self, id: NodeId, told: &Location) {
+        let address = |it: &Location| Some(it.announced.as_ref()?.address.clone());
+        let original = self.learned.get(&id).and_then(address);
+        let other = address(told).filter(|it| Some(it) != original.as_ref());
+        self.diversions.extend(other.map(|address| (id, address)));
     }
 
     /// The location of this node. A full table first drops a stranger, and returns `None` if it has none.

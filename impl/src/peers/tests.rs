@@ -2,11 +2,14 @@
 
 use std::collections::BTreeSet;
 
-use quorate_spec::{Duration, Index, NodeId, Params};
+use quorate_spec::watermark::Watermark;
+use quorate_spec::{Duration, Index, NodeId, Params, Term};
 
 use super::addresses::Addresses;
+use super::history::{PeerHistory, PeerMark};
 use super::introduction::{self, Announcement, Introduction, Location, MOST_NODES, SavedBook};
 use super::settings::Settings;
+use super::testimony::{NodeRun, Testimony};
 use super::{AddressBook, DirectoryId, Register};
 use crate::runtime::limits::SessionLimits;
 
@@ -192,4 +195,66 @@ fn the_files_keep_their_form_and_any_damage_is_noticed() {
             assert_eq!((introduction::parse(&damaged), Settings::parse(&damaged)), (None, None));
         }
     }
+}
+
+fn run(number: u64, at_start: u64, kept: u64) -> NodeRun {
+    let mark = |index| Watermark { term: Term(1), index: Index(index) };
+    NodeRun { number, at_start: mark(at_start), kept: mark(kept) }
+}
+
+fn testify(book: &AddressBook, testimony: Testimony) {
+    book.register().meet(PEER, DirectoryId::new(7)).expect("the register is in memory");
+    let said = Introduction { testimony: Some(testimony), ..Introduction::default() };
+    book.learn(PEER, Introduction::from_bytes(&said.to_bytes()).expect("it is valid"));
+}
+
+#[test]
+fn only_a_new_run_below_the_watermark_is_an_old_copy() {
+    let (book, _list) = book(&[]);
+    let runs = [run(1, 0, 5), run(1, 0, 9), run(2, 8, 20), run(1, 0, 9), run(3, 9, 0)];
+    let verdicts = runs.map(|run| {
+        testify(&book, Testimony { run, ..Testimony::default() });
+        book.standing().old_copies.contains(&PEER)
+    });
+    assert_eq!(verdicts, [false, false, true, false, false]);
+}
+
+#[test]
+fn a_node_believes_only_a_verdict_on_its_own_run_and_none_of_an_old_copy() {
+    let (book, _list) = book(&[]);
+    book.begin_run(run(50, 0, 0));
+    testify(&book, Testimony { run: run(1, 0, 9), ..Testimony::default() });
+    let verdicts =
+        [(run(2, 0, 0), 50), (run(1, 0, 9), 49), (run(1, 0, 9), 50)].map(|(run, number)| {
+            let old_copies =
+                [(ME, super::testimony::OldRun { number, has_original: false })].into();
+            testify(&book, Testimony { run, old_copies, ..Testimony::default() });
+            book.standing().old_copies.contains(&ME)
+        });
+    assert_eq!(verdicts, [false, false, true]);
+}
+
+#[test]
+fn the_history_and_the_testimony_keep_their_form() {
+    let history = PeerHistory {
+        is_old_copy: true,
+        marks: [(PEER, PeerMark { directory: 7, run: 8, kept: run(0, 0, 9).kept })].into(),
+        hearsay: [(PEER, [(OTHER, 6)].into())].into(),
+        listed: [(PEER, "b:2".to_owned())].into(),
+        left_behind: [OTHER].into(),
+    };
+    let text = history.print();
+    assert_eq!(
+        text.rsplit_once("checksum").expect("it is sealed").0,
+        "quorate history 1\nold copy\n\
+         node 2 directory 0000000000000007 run 0000000000000008 term 1 entry 9\n\
+         peer 2 met 3 directory 0000000000000006\nlisted 2 at b:2\nleft 3\n"
+    );
+    assert_eq!(PeerHistory::parse(&text), Some(history));
+    assert_eq!(PeerHistory::parse(&text.replace("entry 9", "entry 8")), None);
+
+    let testimony =
+        Testimony { run: run(2, 3, 4), met: [(OTHER, 6)].into(), ..Testimony::default() };
+    let said = Introduction { testimony: Some(testimony), ..Introduction::default() };
+    assert_eq!(said.to_bytes(), [0, 0, 0, 2, 1, 3, 1, 4, 0, 0, 1, 3, 6]);
 }

@@ -15,6 +15,9 @@ pub(crate) struct Members {
     ids: Mutex<BTreeSet<NodeId>>,
     /// Whether this node was a member, and no longer is.
     is_removed: AtomicBool,
+    /// The members on old copies of their directories, and whether this node is one of them.
+    old_copies: Mutex<BTreeSet<NodeId>>,
+    is_old_copy: AtomicBool,
 }
 
 impl Members {
@@ -24,6 +27,19 @@ impl Members {
 
     pub(crate) fn contains(&self, id: NodeId) -> bool {
         lock(&self.ids).contains(&id)
+    }
+
+    pub(crate) fn set_old_copies(&self, ids: BTreeSet<NodeId>, me: NodeId) {
+        self.is_old_copy.store(ids.contains(&me), Ordering::Release);
+        *lock(&self.old_copies) = ids;
+    }
+
+    pub(crate) fn old_copies(&self) -> BTreeSet<NodeId> {
+        lock(&self.old_copies).clone()
+    }
+
+    pub(crate) fn is_old_copy(&self) -> bool {
+        self.is_old_copy.load(Ordering::Acquire)
     }
 
     pub(crate) fn set_removed(&self, is_removed: bool) {

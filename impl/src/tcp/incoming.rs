@@ -27,7 +27,7 @@ use super::shared::{Duplex, PeerProcess, Stream, TransportState};
 use super::snapshot;
 use super::tls::{self, Security};
 use super::wire_error::WireError;
-use crate::peers::introduction::FIRST_VERSION;
+use crate::peers::introduction::{FIRST_VERSION, Locations};
 use crate::peers::meeting::OpenedBy;
 use crate::transport::inbox;
 use tokio_rustls::rustls::pki_types::CertificateDer;
@@ -267,10 +267,13 @@ async fn receive_packets(
     from: NodeId,
     life: PeerProcess,
 ) -> Result<Infallible, Fault> {
+    let mut addresses = Locations::new();
     loop {
         match next_frame(shared, &mut frames, from, LongFrame::Packet).await? {
             (FrameKind::Packet, body) => pass_to_inbox(shared, body, from).await?,
-            (FrameKind::Introduction, body) => introductions::receive(shared, from, body).await?,
+            (FrameKind::Introduction, body) => {
+                introductions::receive(shared, from, body, &mut addresses).await?
+            }
             (FrameKind::Ping, _) => {}
             _ => return Err(WireError::OutOfTurn.into()),
         }

@@ -1,16 +1,20 @@
 //! Sends and receives introductions, and saves the addresses that they bring.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use quorate_spec::NodeId;
-use tokio::time::timeout;
+use tokio::time::{sleep, timeout};
 
 use super::fault::Fault;
 use super::frame::{self, FrameKind};
 use super::peer_verification::note;
 use super::shared::TransportState;
 use super::wire_error::WireError;
-use crate::peers::introduction::{FIRST_VERSION, Introduction};
+use crate::peers::introduction::{FIRST_VERSION, Introduction, Locations};
+
+/// The time between two saves of the peers' watermarks, which rise with every write.
+const HISTORY_INTERVAL: Duration = Duration::from_secs(2);
 
 /// Remembers what was said on one connection.
 #[derive(Default)]
@@ -43,14 +47,20 @@ impl Introducer {
 }
 
 /// Takes in a peer's introduction. Returns once its addresses are saved, unless the disk is slow or fails.
+/// `known` has the addresses of the connection's last introduction.
 pub(crate) async fn receive(
     shared: &TransportState,
     from: NodeId,
     body: &[u8],
+    known: &mut Locations,
 ) -> Result<(), Fault> {
-    shared.book.learn(from, Introduction::from_bytes(body).ok_or(WireError::Malformed)?);
-    let saved = shared.book.wait_until(|book| !book.is_unsaved());
-    let _ = timeout(shared.limits.ping_interval, saved).await;
+    let introduction = Introduction::from_bytes(body).ok_or(WireError::Malformed)?;
+    let has_news = std::mem::replace(known, introduction.nodes.clone()) != *known;
+    shared.book.learn(from, introduction);
+    if has_news {
+        let saved = shared.book.wait_until(|book| !book.is_unsaved());
+        let _ = timeout(shared.limits.ping_interval, saved).await;
+    }
     Ok(())
 }
 
@@ -64,10 +74,30 @@ pub(crate) async fn keep_saving(shared: Arc<TransportState>) {
             false => changed.await,
         }
         let book = shared.book.clone();
-        let saved = note(&shared, move |_| book.save()).await;
+        // The history says which saved addresses are void, so it goes first. Its own task reports failures.
+        let saved = note(&shared, move |_| book.save_history().or(Ok(())).and(book.save())).await;
         if let (Err(error), false) = (&saved, has_failed) {
             tracing::warn!(node = %shared.me.id, %error, "cannot save the addresses of the members");
         }
         has_failed = saved.is_err();
+    }
+}
+
+/// Saves the history of the peers after each change, but rising watermarks only now and then.
+pub(crate) async fn keep_saving_history(shared: &TransportState) {
+    let mut has_failed = false;
+    loop {
+        shared.book.wait_until(|book| book.has_unsaved_history(false)).await;
+        let book = shared.book.clone();
+        let saved = note(shared, move |_| book.save_history()).await;
+        if let (Err(error), false) = (&saved, has_failed) {
+            tracing::warn!(node = %shared.me.id, %error, "cannot save how far the peers have come");
+        }
+        has_failed = saved.is_err();
+        if has_failed {
+            sleep(HISTORY_INTERVAL).await;
+        }
+        let urgent = shared.book.wait_until(|book| book.has_unsaved_history(true));
+        let _ = timeout(HISTORY_INTERVAL, urgent).await;
     }
 }

@@ -194,6 +194,7 @@ impl Samples {
             settings: Some(Settings::new(&params, sessions)),
             settled: Some((Index(300), vec![NodeId(1), NodeId(2)])),
             nodes: [(NodeId(1), location)].into(),
+            testimony: None,
         };
         assert_eq!(
             Introduction::from_bytes(&introduction.to_bytes()).as_ref(),

@@ -162,10 +162,8 @@ impl TcpTransport {
         let (inbox, packets) = inbox(limits.inbox, limits.inbox_bytes);
         let (letters_in, letters) =
             crate::transport::inbox::inbox(limits.inbox, limits.inbox_bytes);
-        let book = AddressBook::open(id, register.clone(), &addresses);
-        if !listening.ip().is_unspecified() {
-            book.listens_at(listening.to_string());
-        }
+        let own = (!listening.ip().is_unspecified()).then(|| listening.to_string());
+        let book = AddressBook::open_at(id, register.clone(), &addresses, own);
         let shared = Arc::new(TransportState {
             me,
             listening,
@@ -387,7 +385,8 @@ async fn chores(shared: &Arc<TransportState>) {
         }
     };
     let missing = founding::warn_of_missing(Arc::clone(shared));
-    tokio::join!(introductions::keep_saving(Arc::clone(shared)), missing, expiry);
+    let history = introductions::keep_saving_history(shared);
+    tokio::join!(introductions::keep_saving(Arc::clone(shared)), history, missing, expiry);
 }
 
 /// The tasks that keep a connection to each peer.

@@ -40,6 +40,7 @@ pub(crate) struct Metrics {
     pub(crate) changes_of_role: Family<Label, Counter>,
     /// Dropped messages, incoming and outgoing.
     pub(crate) dropped: Counter,
+    pub(crate) old_copies: Gauge,
     pub(crate) pauses: Counter,
     pub(crate) verified_steps: Counter,
     pub(crate) longest_pause: Seconds,
@@ -102,6 +103,7 @@ impl Metrics {
                 "Messages dropped because their contents were too large or gone, or because too \
                  many waited for a write",
             ),
+            old_copies: add(&mut all, "old_copies", "Members on an old copy of their directory"),
             pauses: add(
                 &mut all,
                 "pauses",

@@ -121,3 +121,33 @@ async fn without_room_for_entries_only_heartbeats_are_sent() {
     }
     assert_eq!(solo.reads(), []);
 }
+
+/// A new request after each denial would keep both nodes busy for good.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_follower_that_denies_its_acknowledgement_gets_no_more_requests_and_is_named() {
+    let mut solo = Solo::start(3, Limits::default(), Recorder::default());
+    solo.be_elected_by(PEER).await;
+    acknowledge(&solo, 1).await;
+    solo.status("it is committed", |status| status.commit_index == Index(1)).await;
+    take(&solo, &[b"1234"]).await;
+    let lacks = |index| {
+        let (prev_index, hint) = (Index(index), EntryId::ZERO);
+        Body::AppendEntriesReply(AppendOutcome::Conflict { prev_index, hint })
+    };
+    solo.say(PEER, 1, lacks(2), Vec::new()).await;
+    solo.settle().await;
+    let reads = solo.reads().len();
+    solo.say(PEER, 1, lacks(1), Vec::new()).await;
+    solo.settle().await;
+    assert_eq!(solo.reads().len(), reads, "the leader does not send entry 2 again");
+    assert!(solo.handle().old_copies().is_empty(), "one denial may be a late answer");
+
+    let accepted = Body::AppendEntriesReply(AppendOutcome::Accepted { match_index: Index(1) });
+    for _ in 0..2 * params().election_timeout.0 / params().heartbeat_interval.0 {
+        solo.say(NodeId(3), 1, accepted.clone(), Vec::new()).await;
+        solo.say(PEER, 1, lacks(1), Vec::new()).await;
+        solo.settle().await;
+        solo.clock.advance(params().heartbeat_interval);
+    }
+    assert_eq!(solo.handle().old_copies(), [PEER].into());
+}

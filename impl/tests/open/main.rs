@@ -9,6 +9,7 @@ mod clients;
 mod durable;
 mod founding;
 mod full;
+mod ghosts;
 mod interrupted;
 mod killed;
 mod members;

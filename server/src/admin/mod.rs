@@ -25,7 +25,7 @@ use tokio::time::timeout;
 
 pub(crate) use self::data::MOST_TRANSFERS;
 use self::report::{NodeReport, Problem};
-use crate::serve::proposals::Proposals;
+use crate::serve::proposals::{OLD_COPY, Proposals};
 use crate::store::entry::LEVEL;
 
 /// What the admin interface works with.
@@ -107,6 +107,9 @@ async fn health(State(admin): State<Arc<Admin>>) -> Result<&'static str, Refused
 
 /// The node can serve clients: it has a leader, and has applied what was acknowledged.
 async fn ready(State(admin): State<Arc<Admin>>) -> Result<&'static str, Refused> {
+    if admin.proposals.is_old_copy() {
+        return Err(Refused::unavailable(OLD_COPY));
+    }
     let read = timeout(PATIENCE, admin.node.read(ReadLevel::ReadIndex)).await;
     let read = read.map_err(|_| Refused::unavailable("the node reaches no leader"))?;
     read.map(|_| "ready\n").map_err(Refused::unavailable)
@@ -162,6 +165,7 @@ impl Admin {
             level: self.node.level(),
             known_level: LEVEL,
             is_removed: self.node.is_removed(),
+            old_copies: numbers(&mut self.node.old_copies().into_iter()),
             followers: followers.iter().map(|it| (it.id.0, it.into())).collect(),
         })
     }

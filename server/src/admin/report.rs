@@ -50,6 +50,8 @@ pub(crate) struct NodeReport {
     /// Whether the node knows that it is no longer a member.
     #[serde(default)]
     pub(crate) is_removed: bool,
+    /// The members that this node has found on an old copy of their directories, perhaps itself.
+    pub(crate) old_copies: BTreeSet<u64>,
     /// What a leader knows of the other members. Older versions report nothing.
     #[serde(default)]
     pub(crate) followers: BTreeMap<u64, FollowerReport>,

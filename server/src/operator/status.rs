@@ -1,6 +1,6 @@
 //! Shows all nodes of a cluster in a table.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use clap::Args;
@@ -58,6 +58,7 @@ fn text(rows: &BTreeMap<u64, MemberReport>) -> String {
         _ => "?".to_owned(),
     };
     let follower = |id: &u64| leader.and_then(|leader| leader.followers.get(id));
+    let old_copies: BTreeSet<&u64> = nodes().flat_map(|node| &node.old_copies).collect();
     let mut table = Table::new();
     table.load_style(presets::NOTHING).set_header([
         "node", "role", "term", "lag", "entries", "snapshot", "disk", "keys", "clients",
@@ -67,6 +68,7 @@ fn text(rows: &BTreeMap<u64, MemberReport>) -> String {
             MemberReport::Node(node) => {
                 let role = match () {
                     () if node.is_removed => "removed",
+                    () if old_copies.contains(id) => "old copy",
                     () if node.learners.contains(id) => "learner",
                     () if node.voters.is_empty() => "not added",
                     () => &node.role,
@@ -107,7 +109,15 @@ fn text(rows: &BTreeMap<u64, MemberReport>) -> String {
             }
         }
     }
-    for (id, follower) in leader.iter().flat_map(|leader| &leader.followers) {
+    for id in &old_copies {
+        text.push_str(&format!(
+            "\nnode {id} runs on an old copy of its directory: entries or votes that it has acknowledged \
+             are gone. Put its present directory back, or replace it under a new id: quorate members \
+             replace {id} ID=HOST:PORT"
+        ));
+    }
+    let followers = leader.iter().flat_map(|leader| &leader.followers);
+    for (id, follower) in followers.filter(|(id, _)| !old_copies.contains(id)) {
         text.extend(concern(follower).map(|concern| format!("\nnode {id} {concern}")));
     }
     let newest = nodes().map(|node| node.known_level).max().unwrap_or(0);

@@ -55,6 +55,7 @@ pub(super) const PAUSE: Duration = Duration::from_millis(5);
 const LOOK: Duration = Duration::from_millis(100);
 
 const REMOVED: &str = "this node was removed from the cluster. Connect to a member";
+pub(crate) const OLD_COPY: &str = "this node runs on an old copy of its directory, and has to be replaced. Connect to another member";
 
 /// Does work whose time grows with `bytes`. If they are many, other tasks move to another thread first.
 pub(super) fn aside<T>(bytes: usize, work: impl FnOnce() -> T) -> T {
@@ -97,7 +98,15 @@ impl Proposals {
     }
 
     pub(super) fn refuse_if_removed(&self) -> Result<(), Unanswered> {
-        if self.node.is_removed() { Err(Unanswered::Refused(REMOVED)) } else { Ok(()) }
+        match () {
+            () if self.node.is_removed() => Err(Unanswered::Refused(REMOVED)),
+            () if self.is_old_copy() => Err(Unanswered::Refused(OLD_COPY)),
+            () => Ok(()),
+        }
+    }
+
+    pub(crate) fn is_old_copy(&self) -> bool {
+        self.node.old_copies().contains(&self.node.id())
     }
 
     /// The time from which a time to live counts, as far as this node knows it.

@@ -8,6 +8,7 @@ mod connections;
 mod differential;
 #[path = "../../../tests/interface/facts.rs"]
 mod facts;
+mod ghosts;
 mod healing;
 mod interface;
 mod keyspace;
