@@ -136,10 +136,10 @@ async fn a_follower_that_denies_its_acknowledgement_gets_no_more_requests_and_is
     };
     solo.say(PEER, 1, lacks(2), Vec::new()).await;
     solo.settle().await;
-    let reads = solo.reads().len();
+    solo.reads();
     solo.say(PEER, 1, lacks(1), Vec::new()).await;
     solo.settle().await;
-    assert_eq!(solo.reads().len(), reads, "the leader does not send entry 2 again");
+    assert_eq!(solo.reads(), [], "the leader does not send entry 2 again");
     assert!(solo.handle().old_copies().is_empty(), "one denial may be a late answer");
 
     let accepted = Body::AppendEntriesReply(AppendOutcome::Accepted { match_index: Index(1) });
