@@ -1,5 +1,6 @@
 //! Runs the scripts of one client on a copy of the data, and records their calls for the log.
 
+use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
 use serde_bytes::Bytes;
@@ -24,6 +25,17 @@ const LONGEST_TRANSACTION: Duration = Duration::from_secs(3);
 /// A pipeline ends after this time or so many bytes, so that other clients get their turn.
 pub(crate) const SLICE: Duration = Duration::from_millis(20);
 pub(crate) const SLICE_BYTES: usize = 48 << 10;
+/// A script runs again if a key has ended before its entry, to which it gave at least so many milliseconds.
+const GUARDED_LIFE: u64 = 50;
+
+/// When an attempt runs, and for which kind of entry.
+#[derive(Clone, Copy)]
+pub(crate) struct AttemptTerms {
+    pub(crate) time: ClusterMillis,
+    pub(crate) level: u32,
+    /// Whether the job has too often met keys that ended: see `store/replay.rs`.
+    pub(crate) is_late: bool,
+}
 
 /// Scripts that a client has sent at once, or a transaction with scripts.
 pub(crate) struct ScriptJob {
@@ -67,16 +79,22 @@ impl ScriptJob {
     pub(crate) fn attempt(
         &self,
         data: &mut Data,
-        time: ClusterMillis,
+        AttemptTerms { time, level, is_late }: AttemptTerms,
         engine: &mut dyn ScriptEngine,
     ) -> JobAttempt {
         data.advance(time);
+        let time = data.time();
         data.set_script_time(Some(time));
         let limit = data.bytes() + MOST_GROWTH;
-        let mut log = CallLog { data, time, limit, calls: Vec::new(), count: 0, work: WORK };
+        let (calls, ending) = Default::default();
+        let mut log = CallLog { data, time, level, limit, calls, count: 0, work: WORK, ending };
         let (replies, answered) = self.run(&mut log, engine);
+        if !is_late {
+            log.guard_ends();
+        }
         log.data.set_script_time(None);
-        let batch = (log.count > 0).then(|| entry::calls(time, log.count, &log.calls));
+        let batch = (log.count > 0)
+            .then(|| entry::calls(time, is_late && level >= 3, log.count, &log.calls));
         JobAttempt { replies, answered, batch }
     }
 
@@ -141,15 +159,32 @@ impl ScriptJob {
 struct CallLog<'a> {
     data: &'a mut Data,
     time: ClusterMillis,
+    level: u32,
     /// The most bytes of the data.
     limit: u64,
     /// Each [`ScriptCall`], encoded.
     calls: Vec<u8>,
     count: usize,
     work: u64,
+    /// The keys that got an end which does not move with the entry, and their databases.
+    ending: BTreeSet<(u8, Vec<u8>)>,
 }
 
 impl CallLog<'_> {
+    /// Adds a call that fails if one of these keys has ended before the entry. Nodes of level 2 know it too.
+    fn guard_ends(&mut self) {
+        let lasts = |(database, key): &(u8, Vec<u8>)| {
+            self.data.end_of(*database, key) >= Some(self.time + GUARDED_LIFE)
+        };
+        let watch = |(database, key)| OwnedWatch { database, key, since: u64::MAX, existed: true };
+        let guarded: Vec<_> =
+            self.ending.iter().filter(|it| lasts(it)).cloned().map(watch).collect();
+        if !guarded.is_empty() {
+            // Past a limit of scripts, their replies still hold.
+            let _ = self.call(&mut 0, RespVersion::Resp2, unchanged(&guarded));
+        }
+    }
+
     /// Returns the reply.
     fn call(
         &mut self,
@@ -159,7 +194,10 @@ impl CallLog<'_> {
     ) -> ScriptEnd {
         let mut room = |length| length <= LONGEST_REPLY;
         let mut run = BatchRun::new(protocol, *database, self.time, &mut room);
-        run.work = self.work;
+        (run.work, run.level) = (self.work, self.level);
+        let stays = |(_, is_relative): &(_, bool)| !is_relative || self.level < 3;
+        self.ending
+            .extend(operation.new_end().filter(stays).map(|(key, _)| (*database, key.to_vec())));
         let seen =
             self.data.call(self.limit, &operation, &mut run).map_err(|error| match error {
                 OUT_OF_MEMORY => exceeded("it adds more than 64 MiB of data"),

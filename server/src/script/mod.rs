@@ -6,6 +6,8 @@
 mod cjson;
 mod convert;
 pub(crate) mod job;
+#[cfg(test)]
+mod level_3_tests;
 mod lua;
 #[cfg(test)]
 mod tests;

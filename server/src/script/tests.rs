@@ -7,7 +7,7 @@ use std::time::Duration;
 use quorate::testing::{Client, Simulation};
 use quorate::{Command, EntryId, Index, StateMachine, Term};
 
-use super::job::{OwnedWatch, ScriptJob, unchanged};
+use super::job::{AttemptTerms, OwnedWatch, ScriptJob, unchanged};
 use super::lua::Interpreter;
 use crate::commands::{self, ParsedCommand};
 use crate::resp::{RespReplies, RespVersion};
@@ -44,38 +44,45 @@ fn batch(operations: Vec<StoreOperation<'_>>, is_transaction: bool) -> Vec<u8> {
     }))
 }
 
-fn plain(text: &str) -> Vec<u8> {
+pub(super) fn plain(text: &str) -> Vec<u8> {
     batch(operations(&requests(text)), false)
 }
 
 fn stamped(time: u64, holder: Option<u64>, batches: &[&[u8]]) -> Vec<u8> {
+    stamped_at(2, time, holder, batches)
+}
+
+pub(super) fn stamped_at(level: u32, time: u64, holder: Option<u64>, batches: &[&[u8]]) -> Vec<u8> {
     let stamp = LeaderStamp { time, wall: time + 1_000, max_memory: 3_000 };
-    [entry::group(7, holder, batches), stamp.to_bytes().into()].concat()
+    [entry::group(level, 7, holder, batches), stamp.to_bytes().into()].concat()
 }
 
 fn shown(replies: &[u8]) -> String {
     String::from_utf8_lossy(replies).replace("\r\n", " ").trim_end().to_owned()
 }
 
-fn apply(store: &mut Store, bytes: &[u8]) -> String {
+pub(super) fn apply(store: &mut Store, bytes: &[u8]) -> String {
     let id = EntryId { term: Term(1), index: Index(1) };
     shown(&kept_replies(&store.apply(&[Command { id, bytes }])[0]).concat())
 }
 
 /// The replies of a job on the data, and its batch.
 fn attempt(data: &Data, time: u64, text: &str) -> (String, Vec<u8>) {
+    attempt_on(&mut data.clone(), AttemptTerms { time, level: 2, is_late: false }, text)
+}
+
+pub(super) fn attempt_on(data: &mut Data, terms: AttemptTerms, text: &str) -> (String, Vec<u8>) {
     let job = ScriptJob {
         requests: requests(text),
         database: 0,
         protocol: RespVersion::Resp2,
         transaction: None,
     };
-    let attempt =
-        job.attempt(&mut data.clone(), time, &mut Interpreter::new().expect("the prelude runs"));
+    let attempt = job.attempt(data, terms, &mut Interpreter::new().expect("the prelude runs"));
     (shown(&attempt.replies), attempt.batch.unwrap_or_default())
 }
 
-fn snapshot_of(store: &Store) -> Vec<u8> {
+pub(super) fn snapshot_of(store: &Store) -> Vec<u8> {
     let mut written = Vec::new();
     store.snapshot()(&mut written).expect("a vector accepts all bytes");
     written
@@ -156,8 +163,12 @@ fn a_script_reaches_neither_the_system_nor_the_next_script() {
         protocol: RespVersion::Resp2,
         transaction: Some(Vec::new()),
     };
-    let attempt =
-        job.attempt(&mut Data::default(), 1, &mut Interpreter::new().expect("the prelude runs"));
+    let terms = AttemptTerms { time: 1, level: 2, is_late: false };
+    let attempt = job.attempt(
+        &mut Data::default(),
+        terms,
+        &mut Interpreter::new().expect("the prelude runs"),
+    );
     assert_eq!(shown(&attempt.replies), "*2 $-1 *1 $8 function");
 }
 
@@ -166,7 +177,7 @@ fn the_work_of_a_transaction_has_a_limit_at_every_node() {
     let (mut store, name) = (Store::default(), "a".repeat(60_000));
     let limitless = |batch: &[u8]| {
         let stamp = LeaderStamp { time: 1, wall: 1, max_memory: u64::MAX };
-        [entry::group(7, None, &[batch]), stamp.to_bytes().into()].concat()
+        [entry::group(2, 7, None, &[batch]), stamp.to_bytes().into()].concat()
     };
     apply(&mut store, &limitless(&plain(&format!("SET {name} 1"))));
     let requests =
@@ -216,7 +227,11 @@ fn replicas_and_restored_snapshots_agree_under_random_commands_and_scripts() {
                 restored.restore(&mut &before[..]).expect("the snapshot opens");
                 assert!(snapshot_of(&restored) == before, "a restored snapshot is another one");
                 let (data, time) = (restored.now(), restored.time() + 1 + client.random(20));
-                let (_, calls) = attempt(&data, time, &draw(&mut client, &SCRIPTS));
+                let (level, is_late) =
+                    (2 + u32::from(client.random(2) == 0), client.random(4) == 0);
+                let terms = AttemptTerms { time: time - client.random(2), level, is_late };
+                let (_, calls) =
+                    attempt_on(&mut Data::clone(&data), terms, &draw(&mut client, &SCRIPTS));
                 let text: Vec<_> = (0..4).map(|_| draw(&mut client, &COMMANDS)).collect();
                 let requests = requests(&text.join(";"));
                 let (mut operations, is_transaction) =
@@ -225,7 +240,7 @@ fn replicas_and_restored_snapshots_agree_under_random_commands_and_scripts() {
                 let (commands, own) = (batch(operations, is_transaction), client.number());
                 let reservation =
                     if client.random(9) == 0 { reserve(own, "a") } else { plain("DBSIZE") };
-                let entry = stamped(time, Some(own), &[&calls, &commands, &reservation]);
+                let entry = stamped_at(level, time, Some(own), &[&calls, &commands, &reservation]);
                 let Some(response) = client.write(&entry).await else { return };
                 let verdict = shown(&kept_replies(&response)[0]);
                 let kinds = ["+OK", CONFLICT, DEFERRED];

@@ -15,16 +15,23 @@ const SLICE: u32 = 1_000;
 const LOOK: Duration = Duration::from_millis(250);
 /// The pause after a removal, so that keys that end one after the other share log entries.
 const PAUSE: Duration = Duration::from_millis(2);
+/// So many milliseconds an ended key stays in memory, because a late script may have seen it.
+const KEPT: u64 = 2_000;
 
 pub(super) async fn remove_expired(proposals: Arc<Proposals>) {
     let mut next_sweep = proposals.store.next_sweep();
     loop {
-        let (now, next) = (proposals.now(), *next_sweep.borrow_and_update());
+        let has_room = proposals.store.now().bytes() < proposals.max_memory / 10 * 9;
+        let (sweep, kept) = match has_room && proposals.node.level() >= 3 {
+            true => (StoreOperation::SweepOlder { most: SLICE, millis: KEPT }, KEPT),
+            false => (StoreOperation::Sweep(SLICE), 0),
+        };
+        let (now, next) = (proposals.now().saturating_sub(kept), *next_sweep.borrow_and_update());
         let leads = proposals.node.view().leader == Some(proposals.node.id());
         match next.filter(|_| leads) {
             Some(end) if end < now => {
                 // After an error the loop tries again.
-                let _ = proposals.write(vec![StoreOperation::Sweep(SLICE)]).await;
+                let _ = proposals.write(vec![sweep]).await;
                 sleep(PAUSE).await;
             }
             next => {

@@ -286,7 +286,7 @@ impl Proposals {
         };
         let bytes = batches.iter().map(|batch| batch.len()).sum();
         self.log_entry(
-            |ticket| aside(bytes, || entry::group(ticket, holder, batches)),
+            |ticket| aside(bytes, || entry::group(self.node.level(), ticket, holder, batches)),
             rooms,
             kept,
             caller,

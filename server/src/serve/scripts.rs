@@ -11,16 +11,20 @@ use tokio::time::{Instant, sleep};
 use super::caller::{Caller, CallerKind, NO_LEADER, NOT_UPGRADED, Unanswered};
 use super::proposals::{PAUSE, Proposals, aside};
 use crate::resp::{REPLY_TOO_LONG, RespReplies};
-use crate::script::job::{JobAttempt, SLICE, SLICE_BYTES, ScriptJob};
+use crate::script::job::{AttemptTerms, JobAttempt, SLICE, SLICE_BYTES, ScriptJob};
 use crate::script::worker::ScriptWorker;
 use crate::store::Data;
-use crate::store::effects::{CONFLICT, DEFERRED, ScriptCall, places_of};
-use crate::store::entry::{ClientBatch, ClusterMillis};
+use crate::store::effects::{CONFLICT, DEFERRED, places_of};
+use crate::store::entry::ClientBatch;
 use crate::store::operation::StoreOperation;
+use crate::store::replay::{EXPIRED, ScriptRun};
 
 /// After so many lost attempts, a job reserves its keys, and then it gives up.
 const BEFORE_RESERVATION: u32 = 2;
 const MOST_ATTEMPTS: u32 = 50;
+/// After so many attempts that met ended keys, a job is late. Before level 3, each lost attempt may be one.
+const BEFORE_LATE: u32 = 2;
+const BEFORE_LATE_AT_LEVEL_2: u32 = 10;
 const MOST_JOBS: usize = 64;
 
 /// The states of a job. Its client may give up in the first two.
@@ -37,6 +41,7 @@ pub(super) struct QueuedJob {
     state: Arc<AtomicU8>,
     answer: oneshot::Sender<JobOutcome>,
     lost: u32,
+    expired: u32,
     /// The keys of its last attempt.
     places: Option<Vec<u64>>,
 }
@@ -55,6 +60,7 @@ impl Proposals {
             state: Arc::clone(&state),
             answer,
             lost: 0,
+            expired: 0,
             places: None,
         };
         // If the node stops, the answer below fails.
@@ -130,7 +136,11 @@ impl Proposals {
             && attempts.len() < MOST_JOBS
             && let Some(queued) = queue.pop_front()
         {
-            let attempt = queued.job.attempt(&mut data, self.clock.guess(), worker);
+            let (time, level) = (self.clock.guess(), self.node.level());
+            let is_late =
+                queued.expired >= BEFORE_LATE || level < 3 && queued.lost >= BEFORE_LATE_AT_LEVEL_2;
+            let attempt =
+                queued.job.attempt(&mut data, AttemptTerms { time, level, is_late }, worker);
             bytes += attempt.batch.as_ref().map_or(0, Vec::len) + attempt.replies.len() / 16;
             match attempt.batch {
                 Some(_) => attempts.push((queued, attempt)),
@@ -157,25 +167,27 @@ impl Proposals {
             attempts.iter().filter_map(|(_, it)| it.batch.as_deref()).collect();
         let bytes = batches.iter().map(|batch| batch.len()).sum();
         let all: Vec<_> = aside(bytes, || batches.iter().map(|batch| calls_of(batch)).collect());
-        let operations = || all.iter().flat_map(|(_, calls)| calls).map(|call| &call.operation);
+        let operations = || all.iter().flat_map(ClientBatch::operations);
         let verdicts = if holder.is_none() && operations().all(StoreOperation::is_read) {
             // Nothing can be applied, so a client that gives up knows the outcome.
             for (job, _) in &attempts {
                 job.change(PROPOSED, WAITING);
             }
             self.current(&operations().cloned().collect::<Vec<_>>(), &caller).await.map(|data| {
-                let verdict =
-                    |(time, calls): &(_, Vec<_>)| data.after_calls(*time, calls, u64::MAX);
+                let verdict = |script: ScriptRun<'_>| match self.node.level() {
+                    ..3 => data.after_calls(script.time, script.calls, u64::MAX),
+                    _ => data.after_script(script, u64::MAX, &mut None),
+                };
                 let verdicts = all
                     .iter()
+                    .filter_map(ClientBatch::script)
                     .map(|it| verdict(it).map_or_else(RespReplies::of_error, |_| b"+".into()));
                 tokio::task::block_in_place(|| verdicts.collect())
             })
         } else {
             self.log_group(&batches, Vec::new(), holder, &caller).await
         };
-        let places: Vec<_> =
-            all.iter().map(|(_, calls)| places_of(calls.iter().map(|it| &it.operation))).collect();
+        let places: Vec<_> = all.iter().map(|batch| places_of(batch.operations())).collect();
         drop(all);
         let mut again = Vec::new();
         for (at, ((mut job, attempt), places)) in attempts.into_iter().zip(places).enumerate() {
@@ -202,6 +214,12 @@ impl Proposals {
         match verdict {
             Ok([b'+', ..]) => job.finish(attempt),
             Ok([]) => drop(job.answer.send(Err(Unanswered::ReplyLost))),
+            Ok([b'-', error @ ..]) if error.starts_with(EXPIRED.as_bytes()) => {
+                self.counters.script_retries.fetch_add(1, SeqCst);
+                job.change(PROPOSED, WAITING);
+                job.expired += 1;
+                return Some(job);
+            }
             Ok(verdict) if is_lost(verdict) && job.lost < MOST_ATTEMPTS => {
                 self.counters.script_retries.fetch_add(1, SeqCst);
                 job.change(PROPOSED, WAITING);
@@ -240,9 +258,6 @@ impl QueuedJob {
     }
 }
 
-fn calls_of(batch: &[u8]) -> (ClusterMillis, Vec<ScriptCall<'_>>) {
-    match postcard::from_bytes(batch) {
-        Ok(ClientBatch::Calls(time, calls)) => (time, calls),
-        _ => unreachable!("a job has encoded these calls"),
-    }
+fn calls_of(batch: &[u8]) -> ClientBatch<'_> {
+    postcard::from_bytes(batch).expect("a job has encoded these calls")
 }

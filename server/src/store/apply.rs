@@ -42,10 +42,10 @@ impl Data {
         stamp.into_iter().for_each(|stamp| self.begin_entry(stamp));
         let (replies, is_whole) = match stamp.map(|stamp| stamp.max_memory) {
             None => (batch.refusal(UNSTAMPED), true),
-            Some(limit) if !is_transaction => self.apply_commands(&batch, limit, client),
+            Some(limit) if !is_transaction => self.apply_commands(&batch, (1, limit), client),
             // At this level, a transaction is refused by an estimate.
             Some(limit) if self.has_room(0, &batch.operations, limit) => {
-                self.apply_commands(&batch, u64::MAX, client)
+                self.apply_commands(&batch, (1, u64::MAX), client)
             }
             Some(_) => (batch.refusal(OUT_OF_MEMORY), true),
         };
@@ -54,7 +54,7 @@ impl Data {
         (replies, response)
     }
 
-    /// Applies an entry of level 2. Returns the replies for the clients at this node, and the response.
+    /// Applies an entry of level 2 or 3. Returns the replies for the clients at this node, and the response.
     pub(super) fn apply_group(
         &mut self,
         group: &BatchGroup<'_>,
@@ -65,6 +65,7 @@ impl Data {
         self.begin_entry(stamp);
         self.reservations.retain(|reservation| Some(reservation.holder) != group.holder);
         let (mut all, limit) = (Vec::with_capacity(group.batches.len()), stamp.max_memory);
+        let mut undelayed = self.undelayed(&group.batches);
         for (place, batch) in group.batches.iter().enumerate() {
             self.generation += 1;
             all.push(match batch {
@@ -72,10 +73,17 @@ impl Data {
                     (RespReplies::of_error(DEFERRED), true)
                 }
                 ClientBatch::Commands(batch) => {
-                    self.apply_commands(batch, limit, clients.get(place))
+                    let replies =
+                        self.apply_commands(batch, (group.level, limit), clients.get(place));
+                    undelayed.iter_mut().for_each(|data| data.clone_from(self));
+                    replies
                 }
-                ClientBatch::Calls(time, calls) => {
-                    let after = self.after_calls(*time, calls, limit).map(|after| *self = after);
+                ClientBatch::Calls(time, calls) | ClientBatch::LateCalls(time, calls) => {
+                    let after = match batch.script().filter(|_| group.level >= 3) {
+                        Some(script) => self.after_script(script, limit, &mut undelayed),
+                        None => self.after_calls(*time, calls, limit),
+                    };
+                    let after = after.map(|after| *self = after);
                     (after.map_or_else(RespReplies::of_error, |()| b"+OK\r\n".into()), true)
                 }
             });
@@ -96,7 +104,7 @@ impl Data {
     fn apply_commands(
         &mut self,
         batch: &CommandBatch<'_>,
-        limit: u64,
+        (level, limit): (u32, u64),
         client: Option<&ClientRoom>,
     ) -> (Vec<u8>, bool) {
         let is_whole = std::cell::Cell::new(true);
@@ -106,6 +114,7 @@ impl Data {
                 || length <= LONGEST_REPLY && client.is_some_and(|it| it(length))
         };
         let mut run = BatchRun::new(batch.protocol, batch.database, self.time(), &mut room);
+        run.level = level;
         let before = batch.is_transaction.then(|| self.clone());
         let operations = match batch.is_transaction {
             true => self.begin_transaction(&batch.operations, &mut run).unwrap_or_default(),

@@ -67,6 +67,11 @@ impl Data {
         self.keys(database).get(key).is_some()
     }
 
+    /// When the key ends, if it exists and has an end.
+    pub(crate) fn end_of(&self, database: u8, key: &[u8]) -> Option<ClusterMillis> {
+        self.keys(database).get(key)?.end()
+    }
+
     pub(super) fn keys(&self, database: u8) -> &Keys {
         &self.databases[usize::from(database) % DATABASES]
     }

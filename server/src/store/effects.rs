@@ -71,7 +71,7 @@ impl Data {
         self.databases.iter_mut().for_each(|keys| keys.script_time = time);
     }
 
-    /// The data after the calls, if each gets the reply that the script saw.
+    /// The data after the calls of an entry of level 2, if each gets the reply that the script saw.
     pub(crate) fn after_calls(
         &self,
         time: ClusterMillis,
@@ -80,6 +80,7 @@ impl Data {
     ) -> StoreResult<Data> {
         let (mut data, mut room) = (self.clone(), |length| length <= LONGEST_REPLY);
         let mut run = BatchRun::new(RespVersion::Resp2, 0, time, &mut room);
+        run.level = 2;
         data.set_script_time(Some(time));
         for call in calls {
             (run.database, run.replies.protocol) = (call.database, call.protocol);

@@ -1,9 +1,10 @@
-//! The three forms of a log entry. The first byte tells them apart.
+//! The four forms of a log entry. The first byte tells them apart.
 //!
 //! ```text
 //!  level 0   0 or 1 (the client's protocol), the operations   [stamp]
 //!  level 1   2, the ticket, the protocol, a flag, the operations   [stamp]
 //!  level 2   3, the ticket, the holder of a reservation, the batches of several clients   [stamp]
+//!  level 3   4, and the rest as at level 2. Some operations have another meaning
 //! ```
 //! Everything but the stamp is in postcard's format. The leader appends the stamp. An entry of level 0
 //! ignores the bytes after its operations, as the release that knows no other form does.
@@ -12,14 +13,16 @@ use serde::{Deserialize, Serialize};
 
 use super::effects::ScriptCall;
 use super::operation::{Batch, StoreOperation, UnixMillis};
+use super::replay::ScriptRun;
 use crate::resp::RespVersion;
 
 /// The newest level that this server knows.
-pub(crate) const LEVEL: u32 = 2;
+pub(crate) const LEVEL: u32 = 3;
 
-/// The first bytes of entries of level 1 and 2.
+/// The first bytes of entries of level 1, 2 and 3.
 const TIMED: u8 = 2;
 const GROUP: u8 = 3;
+const GROUP_3: u8 = 4;
 /// The first byte of a stamp: its version.
 const STAMP: u8 = 1;
 
@@ -39,9 +42,11 @@ pub(crate) struct TimedBatch<'a> {
     pub(crate) operations: Vec<StoreOperation<'a>>,
 }
 
-/// An entry of level 2.
+/// An entry of level 2 or 3.
 #[derive(Deserialize, PartialEq, Eq, Debug)]
 pub(super) struct BatchGroup<'a> {
+    #[serde(skip)]
+    pub(super) level: u32,
     /// As in [`TimedBatch`].
     pub(super) ticket: u64,
     /// The entry ends the reservation of this holder, and so may change its keys.
@@ -56,6 +61,8 @@ pub(crate) enum ClientBatch<'a> {
     Commands(#[serde(borrow)] CommandBatch<'a>),
     /// The time of some scripts, and their calls. The reply is `OK`, or why nothing has changed.
     Calls(ClusterMillis, #[serde(borrow)] Vec<ScriptCall<'a>>),
+    /// The same for late scripts, at level 3: see `replay.rs`.
+    LateCalls(ClusterMillis, #[serde(borrow)] Vec<ScriptCall<'a>>),
 }
 
 /// A pipeline or a transaction.
@@ -88,10 +95,19 @@ pub(super) enum StoreEntry<'a> {
 }
 
 impl<'a> ClientBatch<'a> {
+    pub(crate) fn script(&self) -> Option<ScriptRun<'_>> {
+        let (ClientBatch::Calls(time, calls) | ClientBatch::LateCalls(time, calls)) = self else {
+            return None;
+        };
+        Some(ScriptRun { time: *time, calls, is_late: matches!(self, ClientBatch::LateCalls(..)) })
+    }
+
     pub(crate) fn operations(&self) -> impl Iterator<Item = &StoreOperation<'a>> {
         let (commands, calls) = match self {
             ClientBatch::Commands(batch) => (&batch.operations[..], &[][..]),
-            ClientBatch::Calls(_, calls) => (&[][..], &calls[..]),
+            ClientBatch::Calls(_, calls) | ClientBatch::LateCalls(_, calls) => {
+                (&[][..], &calls[..])
+            }
         };
         commands.iter().chain(calls.iter().map(|call| &call.operation))
     }
@@ -103,14 +119,15 @@ impl TimedBatch<'_> {
     }
 }
 
-/// An entry of level 2, from batches that are encoded already.
-pub(crate) fn group(ticket: u64, holder: Option<u64>, batches: &[&[u8]]) -> Vec<u8> {
-    [&[&encode(&(GROUP, ticket, holder, batches.len()))[..]], batches].concat().concat()
+/// An entry of level 2 or 3, from batches that are encoded already.
+pub(crate) fn group(level: u32, ticket: u64, holder: Option<u64>, batches: &[&[u8]]) -> Vec<u8> {
+    let form = if level >= 3 { GROUP_3 } else { GROUP };
+    [&[&encode(&(form, ticket, holder, batches.len()))[..]], batches].concat().concat()
 }
 
-/// The bytes of [`ClientBatch::Calls`], from so many calls that are encoded already.
-pub(crate) fn calls(time: ClusterMillis, count: usize, calls: &[u8]) -> Vec<u8> {
-    [&encode(&(1_u32, time, count)), calls].concat()
+/// The bytes of [`ClientBatch::Calls`] or its late form, from so many calls that are encoded already.
+pub(crate) fn calls(time: ClusterMillis, is_late: bool, count: usize, calls: &[u8]) -> Vec<u8> {
+    [&encode(&(1 + u32::from(is_late), time, count)), calls].concat()
 }
 
 pub(crate) fn encode(part: &impl Serialize) -> Vec<u8> {
@@ -138,9 +155,10 @@ impl LeaderStamp {
 impl StoreEntry<'_> {
     /// `None` if this version cannot read the entry.
     pub(super) fn from_bytes(bytes: &[u8]) -> Option<StoreEntry<'_>> {
-        if let Some(group) = bytes.strip_prefix(&[GROUP]) {
+        if let [form @ (GROUP | GROUP_3), group @ ..] = bytes {
             // Only a leader that stamps can log at this level.
             let (group, stamp) = postcard::take_from_bytes(group).ok()?;
+            let group = BatchGroup { level: if *form == GROUP { 2 } else { 3 }, ..group };
             return Some(StoreEntry::Group(group, LeaderStamp::from_bytes(stamp)?));
         }
         let Some(timed) = bytes.strip_prefix(&[TIMED]) else {

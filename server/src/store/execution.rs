@@ -1,7 +1,7 @@
 //! What the operations of one command, transaction or script share: their replies, their database, their
 //! time and their budget of work.
 
-use super::entry::ClusterMillis;
+use super::entry::{ClusterMillis, LEVEL};
 use crate::resp::{REPLY_TOO_LONG, RespReplies, RespVersion};
 
 /// Says whether the replies may grow to so many bytes.
@@ -27,6 +27,10 @@ pub(crate) struct BatchRun<'a> {
     pub(crate) database: u8,
     /// A time to live counts from this moment.
     pub(crate) now: ClusterMillis,
+    /// How long ago `now` was. Only a script's calls are executed later, and this is added to their times to live.
+    pub(super) delay: u64,
+    /// The level of the entry, which decides what some operations do.
+    pub(crate) level: u32,
     /// The work that may still be done.
     pub(crate) work: u64,
     room: ReplyRoom<'a>,
@@ -39,7 +43,13 @@ impl<'a> BatchRun<'a> {
         now: ClusterMillis,
         room: ReplyRoom<'a>,
     ) -> BatchRun<'a> {
-        BatchRun { replies: RespReplies::new(protocol), database, now, work: WORK, room }
+        let replies = RespReplies::new(protocol);
+        BatchRun { replies, database, now, delay: 0, level: LEVEL, work: WORK, room }
+    }
+
+    /// The end of a key with this time to live.
+    pub(super) fn end_after(&self, millis: u64) -> ClusterMillis {
+        self.now.saturating_add(millis).saturating_add(if millis > 0 { self.delay } else { 0 })
     }
 
     pub(super) fn spend(&mut self, work: u64) -> StoreResult {

@@ -113,6 +113,12 @@ impl Keys {
         }
     }
 
+    /// Moves the time back, so the keys that have ended since and are still in memory exist again.
+    pub(super) fn rewind(&mut self, to: ClusterMillis) {
+        let before = std::mem::replace(&mut self.time, to);
+        self.ended -= self.coming_ends().take_while(|end| *end < before).count();
+    }
+
     pub(super) fn put(&mut self, record: KeyRecord) {
         self.load(record.with_version(self.generation));
     }

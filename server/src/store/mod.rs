@@ -17,6 +17,7 @@ mod pattern;
 mod properties;
 mod reads;
 mod record;
+pub(crate) mod replay;
 pub(crate) mod restore;
 pub(crate) mod script_cache;
 mod snapshot;

@@ -220,6 +220,11 @@ pub(crate) enum StoreOperation<'a> {
         holder: u64,
         places: Option<Vec<u64>>,
     },
+    /// From here on, operations need level 3. Like `Sweep`, for keys that ended more than `millis` ago.
+    SweepOlder {
+        most: u32,
+        millis: u64,
+    },
 }
 
 /// When a key may get a new end.

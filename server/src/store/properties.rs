@@ -53,6 +53,19 @@ impl<'a> Op<'a> {
         }
     }
 
+    /// The key to which the operation gives an end, and whether that end is a time to live.
+    pub(crate) fn new_end(&self) -> Option<(Text<'a>, bool)> {
+        match self {
+            Op::Set { key, expiry, .. } | Op::GetAndExpire { key, expiry } => match expiry {
+                Expiry::Never | Expiry::Keep => None,
+                _ => Some((*key, matches!(expiry, Expiry::After(_)))),
+            },
+            Op::ExpireAfter { key, .. } => Some((*key, true)),
+            Op::ExpireAt { key, .. } => Some((*key, false)),
+            _ => None,
+        }
+    }
+
     /// The keys that the operation reads or changes for a client. `None` stands for all.
     pub(super) fn keys(&self) -> Option<KeyNames<'a>> {
         Some(match self {
@@ -84,7 +97,7 @@ impl<'a> Op<'a> {
             Op::RemoveExpired(_) | Op::SetNode { .. } | Op::Sweep(_) | Op::Restore { .. } => {
                 smallvec![]
             }
-            Op::Select(_) | Op::Time | Op::Reserve { .. } => smallvec![],
+            Op::Select(_) | Op::Time | Op::Reserve { .. } | Op::SweepOlder { .. } => smallvec![],
             Op::HasScripts(_) | Op::LoadScript(_) | Op::FlushScripts => smallvec![],
         })
     }

@@ -69,7 +69,7 @@ impl Data {
         let end = operation.expiry().and_then(|expiry| match expiry {
             Expiry::Never | Expiry::Keep => None,
             Expiry::At(end) => Some(self.cluster_time(end)),
-            Expiry::After(millis) => Some(run.now.saturating_add(millis)),
+            Expiry::After(millis) => Some(run.end_after(millis)),
         });
         let keys = self.keys_mut(run.database);
         match operation {
@@ -125,7 +125,8 @@ impl Data {
                 changed.into_iter().for_each(|record| keys.put(record));
             }
             StoreOperation::ExpireAfter { key, millis, conditions } => {
-                let end = run.now.saturating_add_signed(*millis);
+                let past = run.now.saturating_add_signed(*millis);
+                let end = u64::try_from(*millis).map_or(past, |millis| run.end_after(millis));
                 run.replies.integer(keys.expire(key, end, run.now, conditions).into());
             }
             StoreOperation::ExpireAt { key, conditions, .. } => {
@@ -159,6 +160,9 @@ impl Data {
                 self.sweep(before, usize::MAX);
             }
             StoreOperation::Sweep(most) => self.sweep(self.time(), *most as usize),
+            StoreOperation::SweepOlder { most, millis } => {
+                self.sweep(self.time().saturating_sub(*millis), *most as usize);
+            }
             StoreOperation::SetNode { id, address } => {
                 let nodes = Arc::make_mut(&mut self.nodes);
                 match address {

@@ -49,7 +49,9 @@ fn the_directory_opens_whole() {
     let mut tar = Command::new("tar");
     tar.args(["--no-same-owner", "-xzf"]).arg(fixture("directory.tar.gz"));
     assert!(tar.current_dir(cluster.folder.path()).status().expect("there is tar").success());
-    cluster.start_all();
+    // The level cannot rise, because the learner is down.
+    cluster.start(1);
+    cluster.wait_until_ready(1);
 
     // The file `clock` says that this key has expired.
     let mut client = Client::new(cluster.port(1));

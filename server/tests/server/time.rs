@@ -149,3 +149,35 @@ fn many_keys_that_end_at_once_are_removed_in_slices() {
     let entries = after["last"].as_u64().zip(before["last"].as_u64()).map(|(it, first)| it - first);
     assert!(entries >= Some(count / 1_000), "{entries:?} entries");
 }
+
+#[test]
+fn a_lock_that_a_script_takes_under_a_frozen_leader_has_its_whole_time() {
+    let cluster = Cluster::found("frozen", &[1, 2, 3]);
+    let leader = cluster.leader(1);
+    let mut client = Client::new(cluster.port(leader % 3 + 1));
+    assert_eq!(client.insist("EVAL return(redis.call('incr','n')) 0"), ":1\r\n");
+    cluster.signal(leader, "STOP");
+    let lock =
+        "redis.call('set', 'lock', 1, 'px', 600000) return redis.call('pexpiretime', 'lock')";
+    let number = |reply: String| reply.trim_matches([':', '\r', '\n']).parse::<i64>().ok();
+    let planned = eventually("the script runs", || number(client.eval(lock, "0")));
+    let end = number(client.insist("PEXPIRETIME lock"));
+    // The script ran before the election, unless this machine was too slow for that.
+    let was_delayed = end > Some(planned + 100);
+    assert!(was_delayed || left(&mut client, "lock") > 599_500, "the wait has shortened the lock");
+}
+
+#[test]
+fn a_script_lists_and_removes_keys_that_end_all_the_time() {
+    let cluster = Cluster::found("reset", &[1]);
+    let mut client = Client::new(cluster.port(1));
+    let set = |key: u32| {
+        request(["SET", &format!("limit:{key}"), "1", "PX", &format!("{}", 9 + 3 * key)])
+    };
+    client.send((0..7_000).flat_map(set).collect::<Vec<_>>());
+    (0..7_000).for_each(|_| drop(client.reply()));
+    let reply = client.eval("return redis.call('del', unpack(redis.call('keys', 'limit:*')))", "0");
+    assert!(reply.starts_with(':'), "{reply}");
+    assert_eq!(client.insist("DBSIZE"), ":0\r\n");
+    assert_eq!(cluster.metric(1, "quorate_script_reservations_total"), Some(0.0));
+}

@@ -1,0 +1,102 @@
+//! Tests of what entries of level 3 do differently, beside what entries of level 2 still do.
+
+use super::job::AttemptTerms;
+use super::tests::{apply, attempt_on, plain, snapshot_of, stamped_at};
+use crate::store::effects::CONFLICT;
+use crate::store::replay::EXPIRED;
+use crate::store::{Data, Store};
+
+const LOCK: &str = "EVAL|return redis.call('set', 'lock', 'a', 'nx', 'px', 1000)|0";
+
+fn terms(level: u32, time: u64) -> AttemptTerms {
+    AttemptTerms { time, level, is_late: false }
+}
+
+fn run(store: &mut Store, level: u32, time: u64, text: &str) -> String {
+    apply(store, &stamped_at(level, time, None, &[&plain(text)]))
+}
+
+/// Runs scripts, and applies their calls in an entry with this time. Returns their replies and the verdict.
+fn script(store: &mut Store, terms: AttemptTerms, entry: u64, text: &str) -> [String; 2] {
+    let (replies, calls) = attempt_on(&mut Data::clone(&store.now()), terms, text);
+    [replies, apply(store, &stamped_at(terms.level, entry, None, &[&calls]))]
+}
+
+fn started() -> Store {
+    let mut store = Store::default();
+    run(&mut store, 3, 1, "DBSIZE");
+    store
+}
+
+#[test]
+fn a_time_to_live_starts_when_the_script_takes_effect() {
+    for write in [
+        "redis.call('set', 'k', 1, 'px', 1000)",
+        "redis.call('psetex', 'k', 1000, 1)",
+        "redis.call('hset', 'k', 1, 1) redis.call('pexpire', 'k', 1000)",
+        "redis.call('set', 'k', 1) redis.call('getex', 'k', 'ex', 1)",
+        "redis.call('set', 'j', 1, 'px', 1000) redis.call('rename', 'j', 'k')",
+    ] {
+        let (mut store, text) =
+            (started(), format!("EVAL|{write} return redis.call('pttl', 'k')|0"));
+        assert_eq!(script(&mut store, terms(3, 100), 1_900, &text), [":1000", "+OK"], "{write}");
+        assert_eq!(run(&mut store, 3, 1_900, "PTTL k"), ":1000", "{write}");
+    }
+}
+
+#[test]
+fn at_level_2_a_lock_that_has_ended_before_its_entry_is_not_granted() {
+    let mut store = started();
+    assert_eq!(script(&mut store, terms(2, 100), 1_900, LOCK)[1], format!("-{CONFLICT}"));
+    assert_eq!(script(&mut store, terms(2, 2_000), 2_400, LOCK), ["+OK", "+OK"]);
+    assert_eq!(run(&mut store, 2, 2_400, "PTTL lock"), ":600");
+}
+
+#[test]
+fn a_script_that_computes_an_end_runs_again_if_its_entry_is_late() {
+    for write in ["'set', 'k', 1, 'pxat', 2000", "'set', 'until', redis.call('time')[1] + 1"] {
+        let (mut store, text) = (started(), format!("EVAL|redis.call({write})|0"));
+        assert_eq!(script(&mut store, terms(3, 100), 1_900, &text)[1], format!("-{EXPIRED}"));
+        assert_eq!(script(&mut store, terms(3, 1_900), 1_950, &text)[1], "+OK");
+    }
+}
+
+#[test]
+fn scripts_of_one_entry_read_the_ends_that_those_before_them_have_set() {
+    let (mut store, slide) = (
+        started(),
+        "EVAL|local left = redis.call('pttl', 'k') redis.call('set', 'k', left, 'px', 500) return left|0",
+    );
+    let mut data = Data::clone(&store.now());
+    let [first, second] = [100, 110].map(|time| attempt_on(&mut data, terms(3, time), slide));
+    assert_eq!([first.0, second.0], [":-2", ":490"]);
+    assert_eq!(apply(&mut store, &stamped_at(3, 300, None, &[&first.1, &second.1])), "+OK +OK");
+    assert_eq!(run(&mut store, 3, 300, "PTTL k"), ":500");
+}
+
+#[test]
+fn only_a_late_script_sees_keys_that_have_ended_since_its_start() {
+    let reset = "EVAL|return redis.call('del', unpack(redis.call('keys', '*')))|0";
+    let (mut store, late) = (started(), AttemptTerms { is_late: true, ..terms(3, 10) });
+    run(&mut store, 3, 1, "SET a 1 PX 20;SET b 1 PX 900");
+    let (_, strict) = attempt_on(&mut Data::clone(&store.now()), terms(3, 10), reset);
+    let (replies, calls) = attempt_on(&mut Data::clone(&store.now()), late, reset);
+    let entry = stamped_at(3, 50, None, &[&strict, &calls, &plain("DBSIZE")]);
+    assert_eq!([replies, apply(&mut store, &entry)], [":2".into(), format!("-{EXPIRED} +OK :0")]);
+}
+
+/// Later versions must apply these bytes in the same way.
+#[test]
+fn the_bytes_of_level_3_never_change() {
+    let mut store = started();
+    let late = AttemptTerms { is_late: true, ..terms(3, 5) };
+    let (_, calls) = attempt_on(&mut Data::clone(&store.now()), late, LOCK);
+    let sweep = crate::store::operation::StoreOperation::SweepOlder { most: 1, millis: 2 };
+    let entry = stamped_at(3, 9, None, &[&calls]);
+    assert_eq!(
+        (&entry[..7], crate::store::entry::encode(&sweep)),
+        (&[4, 7, 0, 1, 2, 5, 2][..], vec![42, 1, 2])
+    );
+    assert_eq!(apply(&mut store, &entry), "+OK");
+    assert!(snapshot_of(&store).starts_with(b"qrt-kv 4"));
+}
