@@ -246,7 +246,12 @@ impl CallLog<'_> {
         let reply = engine.run(&run, &mut |protocol, words| {
             self.answer(&mut database, protocol, words, may_write)
         })?;
-        if is_load || known.is_none() {
+        if is_load && self.level >= 3 {
+            let pinned = self.call(&mut database, protocol, StoreOperation::PinScript(script))?;
+            if pinned.starts_with(b"-") {
+                return Ok(pinned);
+            }
+        } else if is_load || known.is_none() {
             self.call(&mut database, protocol, StoreOperation::LoadScript(script))?;
         }
         Ok(if is_load { format!("$40\r\n{digest}\r\n").into() } else { reply })

@@ -1,5 +1,7 @@
 //! Tests of what entries of level 3 do differently, beside what entries of level 2 still do.
 
+use quorate::StateMachine;
+
 use super::job::AttemptTerms;
 use super::tests::{apply, attempt_on, plain, snapshot_of, stamped_at};
 use crate::store::effects::CONFLICT;
@@ -99,4 +101,22 @@ fn the_bytes_of_level_3_never_change() {
     );
     assert_eq!(apply(&mut store, &entry), "+OK");
     assert!(snapshot_of(&store).starts_with(b"qrt-kv 4"));
+}
+
+#[test]
+fn a_loaded_script_outlasts_other_scripts_and_a_snapshot() {
+    let mut store = started();
+    let [loaded, _] = script(&mut store, terms(3, 1), 1, "SCRIPT|LOAD|return 'kept'");
+    let exists = format!("SCRIPT EXISTS {}", &loaded[4..]);
+    let others: Vec<String> = (0..=1_000).map(|number| format!("EVAL|return {number}|0")).collect();
+    let mut rest = &others[..];
+    while !rest.is_empty() {
+        let [replies, _] = script(&mut store, terms(3, 1), 1, &rest.join(";"));
+        rest = &rest[replies.split(' ').count()..];
+    }
+    let (saved, mut restored) = (snapshot_of(&store), Store::default());
+    restored.restore(&mut &saved[..]).expect("the snapshot opens");
+    assert_eq!(run(&mut restored, 3, 2, &exists), "*1 :1");
+    assert!(saved.starts_with(b"qrt-kv 5") && saved.ends_with(b"\x0dreturn 'kept'\0\0\0\0"));
+    assert_eq!(run(&mut restored, 3, 3, &format!("SCRIPT FLUSH;{exists}")), "+OK *1 :0");
 }

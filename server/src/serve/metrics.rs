@@ -25,7 +25,7 @@ impl Proposals {
             ),
             ("level", "The level of the cluster", self.node.level().into()),
             ("keys", "The number of keys", data.len() as f64),
-            ("scripts", "The scripts that EVALSHA can name", data.scripts().sources().len() as f64),
+            ("scripts", "The scripts that EVALSHA can name", data.scripts().count() as f64),
             ("data_bytes", "The memory that counts against --max-memory", data.bytes() as f64),
             ("max_memory_bytes", "This node's --max-memory, or 0", self.shown_max_memory() as f64),
             ("resident_bytes", "The memory that the process uses", memory::resident() as f64),

@@ -225,6 +225,8 @@ pub(crate) enum StoreOperation<'a> {
         most: u32,
         millis: u64,
     },
+    /// Like `LoadScript`, but no other script pushes this one out.
+    PinScript(#[serde(borrow)] Text<'a>),
 }
 
 /// When a key may get a new end.

@@ -98,7 +98,9 @@ impl<'a> Op<'a> {
                 smallvec![]
             }
             Op::Select(_) | Op::Time | Op::Reserve { .. } | Op::SweepOlder { .. } => smallvec![],
-            Op::HasScripts(_) | Op::LoadScript(_) | Op::FlushScripts => smallvec![],
+            Op::HasScripts(_) | Op::LoadScript(_) | Op::PinScript(_) | Op::FlushScripts => {
+                smallvec![]
+            }
         })
     }
 

@@ -4,17 +4,29 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 
 use ring::digest::{SHA1_FOR_LEGACY_USE_ONLY, digest};
+use rpds::RedBlackTreeMapSync;
 
 /// Beyond these limits, the oldest scripts go. They must be the same in all versions.
 const MOST_SCRIPTS: usize = 1_000;
 const MOST_BYTES: usize = 16 << 20;
+/// Beyond these limits, `SCRIPT LOAD` fails.
+const MOST_PINNED: usize = 10_000;
+const MOST_PINNED_BYTES: usize = 64 << 20;
+const FULL: &str =
+    "ERR too many scripts are loaded: the limits are 10,000 scripts and 64 MiB. Use SCRIPT FLUSH";
 
 /// A digest and its source.
 type CachedScript = Arc<(String, Box<[u8]>)>;
 
-/// The scripts, from the oldest on. A clone costs nothing and does not change any more.
+/// The scripts. A clone costs nothing and does not change any more.
 #[derive(Clone, Default)]
-pub(crate) struct ScriptCache(Arc<VecDeque<CachedScript>>);
+pub(crate) struct ScriptCache {
+    /// From the oldest on.
+    recent: Arc<VecDeque<CachedScript>>,
+    /// What `SCRIPT LOAD` has stored at level 3, by digest. Only `SCRIPT FLUSH` removes it.
+    pinned: RedBlackTreeMapSync<Vec<u8>, Box<[u8]>>,
+    pinned_bytes: usize,
+}
 
 /// The SHA-1 digest in hexadecimal digits, which is the name of a script.
 pub(crate) fn sha1(bytes: &[u8]) -> String {
@@ -25,12 +37,39 @@ pub(crate) fn sha1(bytes: &[u8]) -> String {
 
 impl ScriptCache {
     pub(crate) fn get(&self, digest: &[u8]) -> Option<&[u8]> {
-        let found = self.0.iter().find(|it| it.0.as_bytes().eq_ignore_ascii_case(digest));
+        if let Some(source) = self.pinned.get(&digest.to_ascii_lowercase()) {
+            return Some(source);
+        }
+        let found = self.recent.iter().find(|it| it.0.as_bytes().eq_ignore_ascii_case(digest));
         found.map(|script| &script.1[..])
     }
 
-    pub(crate) fn sources(&self) -> impl ExactSizeIterator<Item = &[u8]> {
-        self.0.iter().map(|script| &script.1[..])
+    pub(crate) fn count(&self) -> usize {
+        self.recent.len() + self.pinned.size()
+    }
+
+    /// The scripts that newer ones may push out.
+    pub(super) fn sources(&self) -> impl Iterator<Item = &[u8]> {
+        self.recent.iter().map(|script| &script.1[..])
+    }
+
+    pub(super) fn pinned(&self) -> Vec<&[u8]> {
+        self.pinned.values().map(|source| &source[..]).collect()
+    }
+
+    pub(super) fn pin(&mut self, source: &[u8]) -> Result<(), &'static str> {
+        let digest = sha1(source).into_bytes();
+        if self.pinned.contains_key(&digest) {
+            return Ok(());
+        }
+        if self.pinned.size() >= MOST_PINNED || self.pinned_bytes + source.len() > MOST_PINNED_BYTES
+        {
+            return Err(FULL);
+        }
+        Arc::make_mut(&mut self.recent).retain(|it| it.0.as_bytes() != digest);
+        self.pinned.insert_mut(digest, source.into());
+        self.pinned_bytes += source.len();
+        Ok(())
     }
 
     pub(super) fn load(&mut self, source: &[u8]) {
@@ -39,7 +78,7 @@ impl ScriptCache {
             return;
         }
         let mut bytes = source.len() + self.sources().map(<[u8]>::len).sum::<usize>();
-        let scripts = Arc::make_mut(&mut self.0);
+        let scripts = Arc::make_mut(&mut self.recent);
         scripts.push_back(Arc::new((digest, source.into())));
         while scripts.len() > MOST_SCRIPTS || bytes > MOST_BYTES {
             bytes -= scripts.pop_front().map_or(bytes, |script| script.1.len());

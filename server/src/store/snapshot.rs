@@ -7,6 +7,7 @@
 //!  afterwards                      "qrt-kv 4"   addresses   parts   time   time of day
 //!                                  0, or 1 and a restore: its id, the time of its last keys, its parts
 //!                                  the length of the rest, and the rest in postcard's format
+//!  with pinned scripts             "qrt-kv 5"   the same, each of these scripts like the rest, and the length 0
 //! ```
 
 use std::io::{self, BufReader, BufWriter, Read, Write};
@@ -28,6 +29,7 @@ use super::restore::StagedRestore;
 
 const TIMED: [u8; 8] = *b"qrt-kv 2";
 const GROUPED: [u8; 8] = *b"qrt-kv 4";
+const PINNED: [u8; 8] = *b"qrt-kv 5";
 
 /// What a snapshot of level 2 holds beside keys, clocks and addresses.
 #[derive(Serialize, Deserialize)]
@@ -69,7 +71,8 @@ pub(super) fn write(data: &Data, out: &mut dyn Write) -> io::Result<()> {
         (0, _) => TIMED,
         _ => GROUPED,
     };
-    out.write_all(&format)?;
+    let pinned: Vec<&Bytes> = data.scripts.pinned().into_iter().map(Bytes::new).collect();
+    out.write_all(if pinned.is_empty() { &format } else { &PINNED })?;
     write_text(&encode(&*data.nodes), &mut out)?;
     put_keys(format, &data.databases, &mut out)?;
     if format != backup::FORMAT {
@@ -90,13 +93,18 @@ pub(super) fn write(data: &Data, out: &mut dyn Write) -> io::Result<()> {
         };
         write_text(&encode(&rest), &mut out)?;
     }
+    if !pinned.is_empty() {
+        pinned.iter().try_for_each(|source| write_text(&encode(source), &mut out))?;
+        write_text(&[], &mut out)?;
+    }
     out.flush()
 }
 
 /// Reads what `write` wrote.
 pub(super) fn read(from: &mut dyn Read) -> io::Result<Data> {
     let from = &mut BufReader::new(from);
-    let format = number(from)?;
+    let named = number(from)?;
+    let format = if named == PINNED { GROUPED } else { named };
     if ![backup::FORMAT, TIMED, GROUPED].contains(&format) {
         return Err(invalid("this is no state of a key-value server, or one of a newer version"));
     }
@@ -120,6 +128,12 @@ pub(super) fn read(from: &mut dyn Read) -> io::Result<Data> {
         for (keys, (restored, removed)) in data.databases.iter_mut().zip(rest.watched) {
             (keys.restored, keys.removed) = (restored, removed.into_iter().collect());
         }
+    }
+    if named == PINNED {
+        read_parts(from, |bytes| {
+            let source: &Bytes = postcard::from_bytes(&bytes).map_err(invalid)?;
+            data.scripts.pin(source).map_err(invalid)
+        })?;
     }
     match from.read(&mut [0])? {
         0 => Ok(data),

@@ -202,6 +202,7 @@ impl Data {
             StoreOperation::Flush { all: false } => self.keys_mut(run.database).clear(),
             StoreOperation::Flush { all: true } => self.databases.iter_mut().for_each(Keys::clear),
             StoreOperation::LoadScript(source) => self.scripts.load(source),
+            StoreOperation::PinScript(source) => self.scripts.pin(source)?,
             StoreOperation::FlushScripts => self.scripts = Default::default(),
             StoreOperation::Reserve { holder, places } => self.reserve(*holder, places.clone())?,
             _ => return self.try_read(operation, run),

@@ -114,3 +114,18 @@ fn a_full_cluster_refuses_only_the_scripts_that_let_the_data_grow() {
     assert_eq!(scripts.map(|_| client.reply()[..4].to_owned()), ["$-1\r", "-OOM", ":1\r\n"]);
     client.check(&[("SETRANGE a 999 x", "-OOM"), ("DBSIZE", ":0")]);
 }
+
+#[test]
+fn a_loaded_script_stays_however_many_others_run() {
+    let cluster = Cluster::found("loaded", &[1]);
+    let mut client = Client::new(cluster.port(1));
+    let loaded = client.insist("SCRIPT LOAD return(7)");
+    client.send(
+        (0..1_001)
+            .flat_map(|it| request(["EVAL", &format!("return {it}"), "0"]))
+            .collect::<Vec<_>>(),
+    );
+    (0..1_001).for_each(|it| assert_eq!(client.reply(), format!(":{it}\r\n")));
+    let digest = loaded.lines().nth(1).expect("it is a digest");
+    assert_eq!(client.insist(&format!("EVALSHA {digest} 0")), ":7\r\n");
+}
