@@ -9,6 +9,8 @@ use super::trie::RecordSet;
 
 /// `WATCH` cannot tell apart absent keys whose places are equal modulo this number.
 const REMOVAL_SLOTS: u64 = 1 << 14;
+/// From level 3 on, a flush visits at most so many keys. The number must be the same in all versions.
+const MOST_VISITED: usize = 4_096;
 
 /// All keys of a database. A clone costs nothing and does not change any more.
 #[derive(Clone, Default)]
@@ -30,7 +32,7 @@ pub(super) struct Keys {
     pub(super) script_time: Option<ClusterMillis>,
     /// For each slot, the highest version of a removed key. So `WATCH` notices a key that came and went.
     pub(super) removed: RedBlackTreeMapSync<u16, u64>,
-    /// The generation of the last restore, which counts as a change of all keys.
+    /// The generation of the last restore or large flush, which counts as a change of all keys.
     pub(super) restored: u64,
 }
 
@@ -143,10 +145,14 @@ impl Keys {
         was_visible
     }
 
-    /// Removes all keys.
-    pub(super) fn clear(&mut self) {
+    /// Removes all keys, for an entry of this level.
+    pub(super) fn clear(&mut self, level: u32) {
         let items = std::mem::take(&mut self.items);
-        items.iter().for_each(|record| self.note_removal(record.place(), record.version()));
+        if level >= 3 && items.len() > MOST_VISITED {
+            self.restored = self.generation;
+        } else {
+            items.iter().for_each(|record| self.note_removal(record.place(), record.version()));
+        }
         (self.ends, self.ended, self.bytes, self.longest) = Default::default();
     }
 

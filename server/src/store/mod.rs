@@ -9,6 +9,7 @@ pub(crate) mod entry;
 pub(crate) mod execution;
 #[cfg(test)]
 mod fixtures;
+mod freeing;
 pub(crate) mod hashes;
 mod keys;
 pub(crate) mod operation;
@@ -98,8 +99,8 @@ impl Store {
 
     fn publish(&self, data: Data) {
         let (next, nodes) = (data.next_sweep(), Arc::clone(&data.nodes));
-        // Frees the state from before on this thread, and outside the lock.
-        drop(self.0.data.send_replace(Arc::new(data)));
+        let bytes = data.bytes();
+        freeing::drop_state(self.0.data.send_replace(Arc::new(data)), bytes);
         self.0.next_sweep.send_if_modified(|known| std::mem::replace(known, next) != next);
         self.0.nodes.send_if_modified(|known| {
             !Arc::ptr_eq(&std::mem::replace(known, Arc::clone(&nodes)), &nodes)

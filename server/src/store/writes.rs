@@ -3,7 +3,7 @@
 
 use std::sync::Arc;
 
-use super::data::Data;
+use super::data::{DATABASES, Data};
 use super::entry::ClusterMillis;
 use super::execution::{BatchRun, StoreResult};
 use super::keys::Keys;
@@ -199,8 +199,10 @@ impl Data {
                 run.replies.integer(is_done.into());
                 return Ok(());
             }
-            StoreOperation::Flush { all: false } => self.keys_mut(run.database).clear(),
-            StoreOperation::Flush { all: true } => self.databases.iter_mut().for_each(Keys::clear),
+            StoreOperation::Flush { all: false } => self.keys_mut(run.database).clear(run.level),
+            StoreOperation::Flush { all: true } => {
+                (0..).take(DATABASES).for_each(|database| self.keys_mut(database).clear(run.level));
+            }
             StoreOperation::LoadScript(source) => self.scripts.load(source),
             StoreOperation::PinScript(source) => self.scripts.pin(source)?,
             StoreOperation::FlushScripts => self.scripts = Default::default(),

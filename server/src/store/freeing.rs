@@ -1,0 +1,57 @@
+//! Frees large amounts of removed data on a thread of its own, so that no client waits for that.
+
+use std::sync::mpsc::{SyncSender, sync_channel};
+use std::sync::{Arc, LazyLock};
+use std::time::Duration;
+
+use super::data::Data;
+
+/// Freeing less takes about as long as a sync.
+const LARGE_BYTES: u64 = 1 << 20;
+/// The most states that wait. The caller frees any further one itself.
+const MOST_WAITING: usize = 16;
+/// How many milliseconds the thread waits for the readers of a state. The last holder frees it.
+const PATIENCE: u32 = 1_000;
+
+static FREEING: LazyLock<SyncSender<Arc<Data>>> = LazyLock::new(|| {
+    let (sender, states) = sync_channel::<Arc<Data>>(MOST_WAITING);
+    // Without a thread, sending fails.
+    let _ = std::thread::Builder::new().name("freeing".to_owned()).spawn(move || {
+        for state in states {
+            let read = (0..PATIENCE).take_while(|_| Arc::strong_count(&state) > 1);
+            read.for_each(|_| std::thread::sleep(Duration::from_millis(1)));
+        }
+    });
+    sender
+});
+
+/// Drops a state whose successor has so many bytes. Returns whether the other thread does that.
+pub(super) fn drop_state(before: Arc<Data>, bytes: u64) -> bool {
+    before.bytes().saturating_sub(bytes) >= LARGE_BYTES && FREEING.try_send(before).is_ok()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::store::record::KeyRecord;
+
+    #[test]
+    fn at_level_3_a_flush_visits_no_key_of_a_large_database_and_watchers_notice_it() {
+        for (level, count, is_visited) in [(2, 5_000, true), (3, 9, true), (3, 5_000_u32, false)] {
+            let mut data = Data { generation: 1, ..Data::default() };
+            let keys = data.keys_mut(0);
+            (0..count).for_each(|key| keys.put(KeyRecord::new(&key.to_le_bytes(), b"", None)));
+            keys.clear(level);
+            assert_eq!((keys.len(), keys.bytes(), !keys.removed.is_empty()), (0, 0, is_visited));
+            assert!(keys.has_changed(&[0; 4], 0, false), "the key came and went");
+        }
+    }
+
+    #[test]
+    fn only_a_large_removal_is_freed_elsewhere() {
+        let mut data = Data::default();
+        data.keys_mut(0).put(KeyRecord::new(b"key", &vec![0; 2 << 20], None));
+        let handed = [data.bytes() - 1_000, 0].map(|left| drop_state(Arc::new(data.clone()), left));
+        assert_eq!(handed, [false, true]);
+    }
+}
