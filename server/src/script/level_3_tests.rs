@@ -3,8 +3,8 @@
 use quorate::StateMachine;
 
 use super::job::AttemptTerms;
-use super::tests::{apply, attempt_on, plain, snapshot_of, stamped_at};
-use crate::store::effects::CONFLICT;
+use super::tests::{apply, attempt_on, plain, reserve_for, snapshot_of, stamped_at};
+use crate::store::effects::{CONFLICT, DEFERRED};
 use crate::store::replay::EXPIRED;
 use crate::store::{Data, Store};
 
@@ -119,4 +119,14 @@ fn a_loaded_script_outlasts_other_scripts_and_a_snapshot() {
     assert_eq!(run(&mut restored, 3, 2, &exists), "*1 :1");
     assert!(saved.starts_with(b"qrt-kv 5") && saved.ends_with(b"\x0dreturn 'kept'\0\0\0\0"));
     assert_eq!(run(&mut restored, 3, 3, &format!("SCRIPT FLUSH;{exists}")), "+OK *1 :0");
+}
+
+#[test]
+fn a_script_that_lists_keys_reserves_only_its_own_database() {
+    let mut store = started();
+    apply(&mut store, &stamped_at(3, 2, None, &[&reserve_for(3, 1, "KEYS *;DEL a")]));
+    assert_eq!(run(&mut store, 3, 3, "SELECT 1;SET a 1"), "+OK +OK");
+    for write in ["SET b 1", "SELECT 1;MOVE a 0", "SELECT 1;FLUSHALL"] {
+        assert_eq!(run(&mut store, 3, 4, write), format!("-{DEFERRED}"), "{write}");
+    }
 }

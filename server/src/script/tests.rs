@@ -116,7 +116,12 @@ fn a_script_keeps_its_own_time_however_late_its_entry_is() {
 }
 
 fn reserve(holder: u64, keys: &str) -> Vec<u8> {
-    let places = places_of(&operations(&requests(&format!("DEL {keys}"))));
+    reserve_for(2, holder, &format!("DEL {keys}"))
+}
+
+/// Reserves what these commands need in database 0.
+pub(super) fn reserve_for(level: u32, holder: u64, text: &str) -> Vec<u8> {
+    let places = places_of(operations(&requests(text)).iter().map(|it| (0, it)), level);
     batch(vec![StoreOperation::Reserve { holder, places }], false)
 }
 

@@ -264,7 +264,7 @@ impl Proposals {
                 }
                 // This node may not have applied the reservation yet, so it waits first.
                 let _ = timeout(PAUSE, changes.changed()).await;
-                if !self.store.now().defers(batch.operations(), self.now()) {
+                if !self.store.now().defers(batch.located(), self.now()) {
                     break;
                 }
             }

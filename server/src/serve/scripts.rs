@@ -15,7 +15,7 @@ use crate::script::job::{AttemptTerms, JobAttempt, SLICE, SLICE_BYTES, ScriptJob
 use crate::script::worker::ScriptWorker;
 use crate::store::Data;
 use crate::store::effects::{CONFLICT, DEFERRED, places_of};
-use crate::store::entry::ClientBatch;
+use crate::store::entry::{ClientBatch, CommandBatch, encode};
 use crate::store::operation::StoreOperation;
 use crate::store::replay::{EXPIRED, ScriptRun};
 
@@ -42,6 +42,8 @@ pub(super) struct QueuedJob {
     answer: oneshot::Sender<JobOutcome>,
     lost: u32,
     expired: u32,
+    /// Whether its last attempt met a reservation.
+    is_deferred: bool,
     /// The keys of its last attempt.
     places: Option<Vec<u64>>,
 }
@@ -61,6 +63,7 @@ impl Proposals {
             answer,
             lost: 0,
             expired: 0,
+            is_deferred: false,
             places: None,
         };
         // If the node stops, the answer below fails.
@@ -94,11 +97,16 @@ pub(super) async fn run(
             sleep(PAUSE).await;
             continue;
         }
+        let reserved = proposals.set_reserved_aside(&mut queue);
+        if queue.is_empty() && !reserved.is_empty() {
+            sleep(PAUSE).await;
+        }
         let holder = proposals.reserve_for(&queue).await;
         let attempts = tokio::task::block_in_place(|| proposals.attempt(&mut queue, &mut worker));
         for job in proposals.settle(attempts, holder).await.into_iter().rev() {
             queue.push_front(job);
         }
+        reserved.into_iter().rev().for_each(|job| queue.push_front(job));
     }
 }
 
@@ -110,6 +118,16 @@ impl Proposals {
             && self.session(&Caller::server()).await.is_ok()
     }
 
+    /// Takes out the jobs that wait for a reservation of another node, so that they delay no other job.
+    fn set_reserved_aside(&self, queue: &mut VecDeque<QueuedJob>) -> VecDeque<QueuedJob> {
+        let (data, now) = (self.store.now(), self.now());
+        let waits =
+            |job: &QueuedJob| job.is_deferred && data.is_reserved(job.places.as_deref(), now);
+        let reserved;
+        (reserved, *queue) = std::mem::take(queue).into_iter().partition(waits);
+        reserved
+    }
+
     /// Reserves the keys of the first jobs if they keep losing. Returns the holder.
     async fn reserve_for(&self, queue: &VecDeque<QueuedJob>) -> Option<u64> {
         let losers = || queue.iter().take_while(|job| job.lost > 0);
@@ -118,8 +136,12 @@ impl Proposals {
         let (holder, places) = (self.store.waiting().unique(), places.map(|it| it.concat()));
         let caller = Caller { kind: CallerKind::Scripts, ..Caller::server() };
         self.counters.reservations.fetch_add(1, SeqCst);
-        // Without the reservation, the jobs may still win.
-        let _ = self.log(vec![StoreOperation::Reserve { holder, places }], &caller).await;
+        let operations = vec![StoreOperation::Reserve { holder, places }];
+        let (database, protocol) = (caller.database, caller.protocol);
+        let batch = CommandBatch { database, protocol, is_transaction: false, operations };
+        // This does not wait for other reservations. Without its own, a job may still win.
+        let batch = encode(&ClientBatch::Commands(batch));
+        let _ = self.log_group(&[&batch], Vec::new(), None, &caller).await;
         Some(holder)
     }
 
@@ -187,7 +209,8 @@ impl Proposals {
         } else {
             self.log_group(&batches, Vec::new(), holder, &caller).await
         };
-        let places: Vec<_> = all.iter().map(|batch| places_of(batch.operations())).collect();
+        let places: Vec<_> =
+            all.iter().map(|batch| places_of(batch.located(), self.node.level())).collect();
         drop(all);
         let mut again = Vec::new();
         for (at, ((mut job, attempt), places)) in attempts.into_iter().zip(places).enumerate() {
@@ -224,6 +247,7 @@ impl Proposals {
                 self.counters.script_retries.fetch_add(1, SeqCst);
                 job.change(PROPOSED, WAITING);
                 job.lost += 1;
+                job.is_deferred = verdict[1..].starts_with(DEFERRED.as_bytes());
                 return Some(job);
             }
             // The error may be due to any one of the scripts, so they run one by one.

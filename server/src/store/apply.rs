@@ -69,7 +69,7 @@ impl Data {
         for (place, batch) in group.batches.iter().enumerate() {
             self.generation += 1;
             all.push(match batch {
-                _ if self.defers(batch.operations(), self.time()) => {
+                _ if self.defers(batch.located(), self.time()) => {
                     (RespReplies::of_error(DEFERRED), true)
                 }
                 ClientBatch::Commands(batch) => {

@@ -7,6 +7,8 @@
 //!
 //! A node whose scripts keep losing *reserves* their keys. Other writes to these keys are then deferred.
 
+use std::collections::BTreeSet;
+
 use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::xxh3_128;
 
@@ -14,7 +16,7 @@ use super::data::Data;
 use super::entry::ClusterMillis;
 use super::execution::{BatchRun, StoreResult};
 use super::operation::StoreOperation;
-use super::record::place;
+use super::record::{PLACES, place};
 use crate::resp::{LONGEST_REPLY, RespVersion};
 
 pub(crate) const OUT_OF_MEMORY: &str = "OOM command not allowed when used memory > 'maxmemory'.";
@@ -45,7 +47,8 @@ pub(crate) struct ScriptCall<'a> {
 pub(super) struct KeyReservation {
     pub(super) holder: u64,
     pub(super) until: ClusterMillis,
-    /// The places of the keys in order, whatever their databases. `None` stands for all keys.
+    /// The places of the keys in order, whatever their databases. `None` stands for all keys. From level 3
+    /// on, a [`whole`] database has a place too.
     places: Option<Vec<u64>>,
 }
 
@@ -110,19 +113,40 @@ impl Data {
     /// Whether one of the operations has to wait for a reservation that still holds at `now`.
     pub(crate) fn defers<'a, 'b: 'a>(
         &self,
-        operations: impl IntoIterator<Item = &'a StoreOperation<'b>>,
+        operations: impl IntoIterator<Item = (u8, &'a StoreOperation<'b>)>,
         now: ClusterMillis,
     ) -> bool {
         let holding = || self.reservations.iter().filter(|it| now <= it.until);
         holding().next().is_some()
-            && operations.into_iter().filter(|it| !it.is_read()).any(|operation| {
-                let places = match operation {
-                    StoreOperation::Reserve { places, .. } => places.clone(),
-                    _ => operation.keys().map(|keys| keys.iter().map(|key| place(key)).collect()),
-                };
-                holding().any(|reservation| reservation.covers(places.as_deref()))
-            })
+            && operations.into_iter().filter(|(_, it)| !it.is_read()).any(
+                |(database, operation)| {
+                    let places = match operation {
+                        StoreOperation::Reserve { places, .. } => places.clone(),
+                        _ => operation.keys().map(|keys| {
+                            let target = match operation {
+                                StoreOperation::Copy { database: Some(target), .. } => *target,
+                                _ => database,
+                            };
+                            let databases =
+                                keys.first().into_iter().flat_map(|_| [database, target]);
+                            keys.iter().map(|key| place(key)).chain(databases.map(whole)).collect()
+                        }),
+                    };
+                    holding().any(|reservation| reservation.covers(places.as_deref()))
+                },
+            )
     }
+
+    /// Whether a reservation that still holds at `now` may cover one of these places.
+    pub(crate) fn is_reserved(&self, places: Option<&[u64]>, now: ClusterMillis) -> bool {
+        let is_wide = |it: &KeyReservation| it.places.iter().flatten().any(|own| *own >= PLACES);
+        self.reservations.iter().any(|it| now <= it.until && (it.covers(places) || is_wide(it)))
+    }
+}
+
+/// The place that stands for all keys of a database. No key has it.
+fn whole(database: u8) -> u64 {
+    PLACES + u64::from(database)
 }
 
 impl KeyReservation {
@@ -133,15 +157,28 @@ impl KeyReservation {
     }
 }
 
-/// What a reservation for these operations has to cover.
+/// What a reservation of this level has to cover, for these operations in their databases.
 pub(crate) fn places_of<'a, 'b: 'a>(
-    operations: impl IntoIterator<Item = &'a StoreOperation<'b>>,
+    operations: impl IntoIterator<Item = (u8, &'a StoreOperation<'b>)>,
+    level: u32,
 ) -> Option<Vec<u64>> {
-    let mut places = Vec::new();
-    for operation in operations {
-        places.extend(operation.keys()?.iter().map(|key| place(key)));
+    let (mut places, mut databases) = (BTreeSet::new(), BTreeSet::new());
+    for (database, operation) in operations {
+        let keys = operation.keys();
+        if keys.is_none() && (level < 3 || *operation == StoreOperation::Flush { all: true }) {
+            return None;
+        }
+        if keys.as_ref().is_none_or(|keys| !keys.is_empty()) {
+            databases.insert(whole(database));
+        }
+        match keys {
+            Some(keys) => places.extend(keys.iter().map(|key| place(key))),
+            None => places.extend([whole(database)]),
+        }
     }
-    places.sort_unstable();
-    places.dedup();
-    (places.len() <= MOST_PLACES).then_some(places)
+    // Places cover their keys in all databases, so they are needless beside whole databases.
+    if places.is_superset(&databases) || places.len() > MOST_PLACES {
+        return (level >= 3 || databases.is_empty()).then(|| databases.into_iter().collect());
+    }
+    Some(places.into_iter().collect())
 }

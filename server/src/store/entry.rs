@@ -103,13 +103,25 @@ impl<'a> ClientBatch<'a> {
     }
 
     pub(crate) fn operations(&self) -> impl Iterator<Item = &StoreOperation<'a>> {
+        self.located().map(|(_, operation)| operation)
+    }
+
+    /// The operations with their databases.
+    pub(crate) fn located(&self) -> impl Iterator<Item = (u8, &StoreOperation<'a>)> {
+        let first = if let ClientBatch::Commands(batch) = self { batch.database } else { 0 };
         let (commands, calls) = match self {
             ClientBatch::Commands(batch) => (&batch.operations[..], &[][..]),
             ClientBatch::Calls(_, calls) | ClientBatch::LateCalls(_, calls) => {
                 (&[][..], &calls[..])
             }
         };
-        commands.iter().chain(calls.iter().map(|call| &call.operation))
+        let commands = commands.iter().scan(first, |database, operation| {
+            if let StoreOperation::Select(chosen) = operation {
+                *database = *chosen;
+            }
+            Some((*database, operation))
+        });
+        commands.chain(calls.iter().map(|call| (call.database, &call.operation)))
     }
 }
 
