@@ -29,6 +29,11 @@ use crate::store::waiting::ClientRoom;
 pub(super) const BATCH_REPLY_BYTES: usize = 1 << 20;
 /// On its way to the log, a request exists so many times.
 const COPIES: usize = 3;
+/// A pipeline runs like scripts once it changes between commands and scripts this often.
+const MIXED: usize = 3;
+/// The most bytes of a command among scripts, and of all requests that one such job looks at.
+const LONGEST_MIXED: usize = 16 << 10;
+const MIXED_BYTES: usize = 256 << 10;
 
 /// The commands of a batch, and where the request of each one ends.
 type RequestEnds = Vec<(&'static CommandSpec, usize)>;
@@ -228,7 +233,7 @@ impl Connection {
     }
 
     /// The operations of the store with which the requests begin. If they begin with scripts, there are ends
-    /// but no operations.
+    /// but no operations. The same holds if they keep changing between commands and scripts.
     fn batch<'a>(&mut self, requests: &'a [u8]) -> (Vec<StoreOperation<'a>>, RequestEnds) {
         let (mut operations, mut ends, mut at) = (Vec::new(), Vec::new(), 0);
         let (data, mut longest, mut cost) = (self.proposals.store.now(), 0, 0_usize);
@@ -247,6 +252,10 @@ impl Connection {
                     }
                     operations.push(operation);
                 }
+                ParsedCommand::Store(_) | ParsedCommand::Script(_) => match self.mixed(requests) {
+                    Some(ends) => return (Vec::new(), ends),
+                    None => break,
+                },
                 _ => break,
             }
             at += request.length;
@@ -256,6 +265,29 @@ impl Connection {
             self.written = longest;
         }
         (operations, ends)
+    }
+
+    /// The first requests, if they keep changing between short commands and scripts.
+    fn mixed(&self, requests: &[u8]) -> Option<RequestEnds> {
+        // Before level 3, a time to live in a job would count from the job's start.
+        if self.proposals.node.level() < 3 {
+            return None;
+        }
+        let (mut ends, mut at, mut changes, mut was_script) = (Vec::new(), 0, 0, None);
+        for request in commands::known(requests) {
+            let is_script = match request.parsed {
+                _ if at >= MIXED_BYTES => break,
+                ParsedCommand::Script(_) => true,
+                ParsedCommand::Store(it) if it.names_keys() && request.length <= LONGEST_MIXED => {
+                    false
+                }
+                _ => break,
+            };
+            changes += usize::from(was_script.replace(is_script) == Some(!is_script));
+            at += request.length;
+            ends.push((request.command, at));
+        }
+        (changes >= MIXED).then_some(ends)
     }
 
     /// Executes the first requests of a batch or all, and replies to them. Returns the number of their bytes.

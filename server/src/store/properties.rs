@@ -53,6 +53,11 @@ impl<'a> Op<'a> {
         }
     }
 
+    /// Whether the operation concerns the keys that it names, and nothing else.
+    pub(crate) fn names_keys(&self) -> bool {
+        self.keys().is_some_and(|keys| !keys.is_empty())
+    }
+
     /// The key to which the operation gives an end, and whether that end is a time to live.
     pub(crate) fn new_end(&self) -> Option<(Text<'a>, bool)> {
         match self {

@@ -129,3 +129,20 @@ fn a_loaded_script_stays_however_many_others_run() {
     let digest = loaded.lines().nth(1).expect("it is a digest");
     assert_eq!(client.insist(&format!("EVALSHA {digest} 0")), ":7\r\n");
 }
+
+#[test]
+fn a_pipeline_that_mixes_commands_and_scripts_shares_its_entries() {
+    let cluster = Cluster::found("mixed", &[1]);
+    let mut client = Client::new(cluster.port(1));
+    let loaded = client.insist("SCRIPT LOAD return(redis.call('incr',KEYS[1]))");
+    let digest = loaded.lines().nth(1).expect("it is a digest");
+    let entries = || cluster.status(1)["last"].as_u64().expect("it is a number");
+    let (before, pair) =
+        (entries(), |key| format!("SET {key} {key} NX\r\nEVALSHA {digest} 1 {key}\r\n"));
+    client.send((0..500).map(pair).collect::<String>());
+    for key in 0..500 {
+        assert_eq!(client.reply() + &client.reply(), format!("+OK\r\n:{}\r\n", key + 1));
+    }
+    // A job ends after 20 ms, so a slow machine needs more entries.
+    assert!(entries() - before < 500, "{} entries", entries() - before);
+}
