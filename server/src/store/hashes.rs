@@ -1,5 +1,7 @@
 //! Hashes: keys whose value is a set of fields.
 
+use std::collections::BTreeSet;
+
 use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
@@ -7,7 +9,7 @@ use super::decimal;
 use super::execution::{BatchRun, StoreResult, VISIT, WRONG_TYPE};
 use super::keys::Keys;
 use super::operation::{ScanPage, Text};
-use super::record::KeyRecord;
+use super::record::{KeyRecord, PLACES};
 use super::trie::RecordSet;
 use crate::resp::request::integer;
 use crate::resp::{REPLY_TOO_LONG, RespVersion};
@@ -16,6 +18,8 @@ use crate::resp::{REPLY_TOO_LONG, RespVersion};
 const SMALL: usize = 128;
 /// The most fields that `HRANDFIELD` repeats.
 const MOST_SAMPLES: u64 = 1 << 20;
+/// A field is drawn among so many that follow a random place. That evens out the gaps between places.
+const NEIGHBOURS: usize = 16;
 
 /// The fields of a hash. A clone costs nothing and does not change any more.
 #[derive(Clone, Default)]
@@ -113,7 +117,11 @@ impl Fields {
         count: i64,
         run: &mut BatchRun<'_>,
     ) -> StoreResult<Vec<&KeyRecord>> {
-        run.spend(VISIT * self.records.len() as u64 + self.bytes)?;
+        let (len, wanted) = (self.records.len() as u64, count.unsigned_abs());
+        if run.level >= 3 && len > SMALL as u64 && wanted <= len / NEIGHBOURS as u64 {
+            return self.draw(seed, count, run);
+        }
+        run.spend(VISIT * len + self.bytes)?;
         let mut fields: Vec<&KeyRecord> = self.records.iter().collect();
         if count >= 0 || fields.is_empty() {
             fields.sort_by_cached_key(|it| xxh3_64_with_seed(it.key(), seed));
@@ -126,6 +134,20 @@ impl Fields {
         run.spend(VISIT * count.unsigned_abs())?;
         let draw = |turn: i64| xxh3_64_with_seed(&turn.to_le_bytes(), seed) % fields.len() as u64;
         Ok((count..0).map(|turn| fields[draw(turn) as usize]).collect())
+    }
+
+    /// Like [`Fields::sample`], for few fields of many.
+    fn draw(&self, seed: u64, count: i64, run: &mut BatchRun<'_>) -> StoreResult<Vec<&KeyRecord>> {
+        let (mut drawn, mut names, mut turn) = (Vec::new(), BTreeSet::new(), 0_u64);
+        while (drawn.len() as u64) < count.unsigned_abs() {
+            run.spend(VISIT * NEIGHBOURS as u64)?;
+            turn += 1;
+            let random = xxh3_64_with_seed(&turn.to_le_bytes(), seed);
+            let mut around = self.records.around(random % PLACES);
+            let field = around.nth((random / PLACES) as usize % NEIGHBOURS);
+            drawn.extend(field.filter(|field| count < 0 || names.insert(field.key())));
+        }
+        Ok(drawn)
     }
 }
 
@@ -236,4 +258,26 @@ impl Keys {
 fn parts<'a>(fields: &[&'a KeyRecord], names: bool, values: bool) -> Vec<Option<&'a [u8]>> {
     let both = |field: &&'a KeyRecord| [names.then(|| field.key()), values.then(|| field.value())];
     fields.iter().flat_map(both).filter(Option::is_some).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::store::execution::WORK;
+
+    #[test]
+    fn a_few_random_fields_cost_little_and_every_field_is_drawn() {
+        let (mut fields, mut room, mut seen) = (Fields::default(), |_| true, BTreeSet::new());
+        (0..2_000_u32).for_each(|name| _ = fields.set(&name.to_le_bytes(), b""));
+        let mut run = BatchRun::new(RespVersion::Resp2, 0, 0, &mut room);
+        let few = fields.sample(1, 3, &mut run).map(|drawn| drawn.len());
+        assert_eq!((few, WORK - run.work < 100 * VISIT), (Ok(3), true));
+        for seed in 0..400 {
+            let drawn = fields.sample(seed, 125, &mut run).expect("the work is within the limit");
+            let names: BTreeSet<&[u8]> = drawn.iter().map(|field| field.key()).collect();
+            assert_eq!(names.len(), 125);
+            seen.extend(names);
+        }
+        assert_eq!(seen.len(), 2_000);
+    }
 }

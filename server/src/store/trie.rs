@@ -55,6 +55,11 @@ impl RecordSet {
         self.from(0).map(|(_, record)| record)
     }
 
+    /// The records from this place on, and then all records.
+    pub(super) fn around(&self, place: u64) -> impl Iterator<Item = &KeyRecord> {
+        self.from(place).map(|(_, record)| record).chain(self.iter())
+    }
+
     /// About `count` records from the place `cursor` on, and the next cursor. That is 0 after the last one.
     pub(super) fn page(&self, cursor: u64, count: usize) -> (Vec<&KeyRecord>, u64) {
         let (mut page, mut last) = (Vec::new(), u64::MAX);
