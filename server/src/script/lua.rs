@@ -39,6 +39,9 @@ impl Interpreter {
         host.set("seed", crate::commands::seed() >> 33)?;
         host.set("sha1", lua.create_function(digest)?)?;
         host.set("line", lua.create_function(|lua, ()| Ok(line(lua)))?)?;
+        // Called by the handler of errors, this returns the function that has failed.
+        let source = |lua: &Lua, ()| Ok(lua.inspect_stack(2, |it| it.function()));
+        host.set("source", lua.create_function(source)?)?;
         host.set("encode", lua.create_function(cjson::encode)?)?;
         host.set("decode", lua.create_function(cjson::decode)?)?;
         let (environment, run) =
@@ -69,7 +72,7 @@ impl Interpreter {
             texts.iter().try_for_each(|it| table.raw_push(lua.create_string(it)?)).map(|()| table)
         };
         let mut stopped = None;
-        let (is_ok, result, version): (bool, Value, u8) = lua.scope(|scope| {
+        let (is_ok, result, version, is_raised): (bool, Value, u8, bool) = lua.scope(|scope| {
             let dispatch =
                 scope.create_function_mut(|lua, (version, count, words): (u8, usize, Table)| {
                     let reply = match convert::words(count, &words)? {
@@ -91,6 +94,7 @@ impl Interpreter {
                 ReplyWriter::reply(&result, script.protocol, protocol(version))?
             }
             (None, false, Value::String(error)) => match error.to_string_lossy() {
+                error if is_raised => Ok(RespReplies::of_error(&error)),
                 error if error.contains("stack overflow") || error == "error in error handling" => {
                     Err(exceeded("stack overflow"))
                 }

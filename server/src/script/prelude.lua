@@ -14,21 +14,39 @@ local function read_only(content)
 end
 
 -- The state of the running script.
-local dispatch, protocol, is_out_of_memory
+local dispatch, protocol, is_out_of_memory, is_raised
 
 -- A script must not go on after it has run out of memory. In Rust, that error is a userdata.
+local function stop_without_memory(problem)
+    is_out_of_memory = is_out_of_memory
+        or type(problem) == "userdata" and problem ~= host.null
+        or problem == "not enough memory"
+    if is_out_of_memory then
+        error("not enough memory", 0)
+    end
+end
+
 local function caught(is_ok, ...)
     if is_ok then
         return true, ...
     end
     local problem = ...
-    is_out_of_memory = is_out_of_memory
-        or type(problem) == "userdata" and problem ~= host.null
-        or type(problem) == "string" and problem:sub(-17) == "not enough memory"
-    if is_out_of_memory then
-        error("not enough memory", 0)
-    end
+    stop_without_memory(problem)
     return false, type(problem) == "table" and rawget(problem, "err") or problem
+end
+
+local function resumed(is_ok, ...)
+    if is_ok then
+        return ...
+    end
+    stop_without_memory(...)
+    error((...), 0)
+end
+
+-- Lua's own `wrap` puts a position in front of each error, which would hide a lack of memory.
+local function wrap(body)
+    local thread = coroutine.create(body)
+    return function(...) return resumed(coroutine.resume(thread, ...)) end
 end
 
 local function raising(host_function)
@@ -107,7 +125,7 @@ globals.redis, globals.server = read_only(redis), read_only(redis)
 globals.cjson = read_only({ encode = raising(host.encode), decode = raising(host.decode), null = host.null })
 globals.coroutine = read_only({
     create = coroutine.create, running = coroutine.running, status = coroutine.status,
-    wrap = coroutine.wrap, yield = coroutine.yield,
+    wrap = wrap, yield = coroutine.yield,
     resume = function(...) return caught(coroutine.resume(...)) end,
 })
 
@@ -129,7 +147,10 @@ end
 
 math.randomseed(host.seed)
 
+-- Lua calls this for every error but a lack of memory. It adds a code, so no other error looks like that.
 local function describe(problem)
+    local source = host.source()
+    is_raised = source == error or source == assert
     local text = "ERR unknown error"
     if type(problem) == "userdata" and problem ~= host.null then
         return problem
@@ -142,9 +163,10 @@ local function describe(problem)
     return line and text .. " script: on @user_script:" .. line .. "." or text
 end
 
--- Returns whether the script has succeeded, its result or its error, and the protocol that it has chosen.
+-- Returns whether the script has succeeded, its result or its error, the protocol that it has chosen, and
+-- whether the script itself has raised the error.
 local function run(script, call, keys, arguments)
-    dispatch, protocol, is_out_of_memory = call, 2, false
+    dispatch, protocol, is_out_of_memory, is_raised = call, 2, false, false
     globals.KEYS, globals.ARGV = keys, arguments
     local is_ok, result = xpcall(script, describe)
     globals.KEYS, globals.ARGV, dispatch = nil, nil, nil
@@ -154,10 +176,10 @@ local function run(script, call, keys, arguments)
             rawset(view, name, nil)
         end
     end
-    if is_out_of_memory or not is_ok and (type(result) ~= "string" or result:find("not enough memory", 1, true)) then
-        return false, nil, protocol
+    if is_out_of_memory or not is_ok and (type(result) ~= "string" or result == "not enough memory") then
+        return false, nil, protocol, false
     end
-    return is_ok, result, protocol
+    return is_ok, result, protocol, is_raised
 end
 
 return environment, run

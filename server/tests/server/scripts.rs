@@ -27,6 +27,10 @@ fn a_script_that_passes_a_limit_gets_an_error_and_changes_nothing() {
             "pcall(function() local s = 'x' while true do s = s .. s end end) return 1",
             "64 MiB of memory",
         ),
+        (
+            "pcall(coroutine.wrap(function() local s = 'x' while true do s = s .. s end end)) return 1",
+            "64 MiB of memory",
+        ),
         ("local function f() return 1 + f() end return f()", "stack overflow"),
         ("local t = {} t[1] = t return t", "100 levels"),
         ("local t, s = {}, ('x'):rep(2^20) for i = 1, 99 do t[i] = s end return t", "its reply"),
@@ -145,4 +149,20 @@ fn a_pipeline_that_mixes_commands_and_scripts_shares_its_entries() {
     }
     // A job ends after 20 ms, so a slow machine needs more entries.
     assert!(entries() - before < 500, "{} entries", entries() - before);
+}
+
+#[test]
+fn an_error_of_a_script_keeps_its_text_and_the_writes_whatever_it_says() {
+    let cluster = Cluster::found("words", &[1]);
+    let mut client = Client::new(cluster.port(1));
+    for (count, (failure, text)) in (1..).zip([
+        ("error('not enough memory for the order')", "not enough memory for the order"),
+        ("error('not enough memory', 0)", "ERR not enough memory"),
+        ("assert(false, 'a stack overflow of orders')", "a stack overflow of orders"),
+        ("pcall(function() error('not enough memory') end) error('later')", "later"),
+    ]) {
+        let reply = insist(&mut client, &format!("redis.call('incr', 'n') {failure}"));
+        assert!(reply.contains(text) && !reply.contains("was stopped"), "{failure}: {reply}");
+        assert_eq!(client.insist("GET n"), format!("$1\r\n{count}\r\n"), "{failure}");
+    }
 }
