@@ -238,7 +238,7 @@ impl CallLog<'_> {
             )?;
         }
         let Some(source) = (if is_digest { known } else { Some(&script[..]) }) else {
-            return Ok(RespReplies::of_error("NOSCRIPT No matching script."));
+            return Ok(RespReplies::of_error("NOSCRIPT No matching script. Please use EVAL."));
         };
         let (body, is_read_only) = without_shebang(source)?;
         let run = ScriptInput { digest: &digest, source: Bytes::new(body), inputs, protocol };

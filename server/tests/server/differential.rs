@@ -186,6 +186,8 @@ impl Script {
             }
             // A script's number of 2^63 overflows in Valkey.
             _ if (ours, theirs) == (":9223372036854775807", ":-9223372036854775808") => true,
+            // Libraries compare this error with the text of Redis 7.2, which Valkey has shortened.
+            _ if ours.strip_suffix(" Please use EVAL.") == Some(theirs) => true,
             // After a tail call, only Valkey knows the line of an error.
             _ => ours == theirs || theirs.split(" script: on @").next() == Some(ours),
         };

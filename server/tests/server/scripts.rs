@@ -100,7 +100,7 @@ fn every_node_knows_a_script_also_after_a_failover_and_from_a_snapshot() {
     let mut client = Client::new(cluster.port(other));
     assert_eq!(client.insist(&call), "$1\r\nx\r\n");
     assert_eq!(Client::new(cluster.port(other % 3 + 1)).insist("SCRIPT FLUSH"), "+OK\r\n");
-    assert!(client.insist(&call).starts_with("-NOSCRIPT"));
+    assert_eq!(client.insist(&call), "-NOSCRIPT No matching script. Please use EVAL.\r\n");
 }
 
 #[test]
