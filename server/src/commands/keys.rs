@@ -56,7 +56,7 @@ pub(super) fn scan<'a>(
     options: &[Text<'a>],
     own: &'static str,
 ) -> Result<(ScanPage<'a>, Option<Text<'a>>), ErrorReply> {
-    let cursor = std::str::from_utf8(cursor).ok().and_then(|cursor| cursor.parse().ok());
+    let cursor = std::str::from_utf8(cursor).ok().and_then(parse_cursor);
     let mut page =
         ScanPage { cursor: cursor.ok_or("ERR invalid cursor")?, count: 10, pattern: None };
     let (mut found, mut options) = (None, options.iter().copied());
@@ -73,4 +73,11 @@ pub(super) fn scan<'a>(
         }
     }
     Ok((page, found))
+}
+
+/// A number, or one of 15 digits as Lua prints it, such as `1.2345678901234e+14`.
+fn parse_cursor(text: &str) -> Option<u64> {
+    let Some(mantissa) = text.strip_suffix("e+14") else { return text.parse().ok() };
+    let (first, rest) = mantissa.split_once('.').unwrap_or((mantissa, ""));
+    format!("{first}{rest:0<14}").parse().ok().filter(|_| first.len() == 1 && rest.len() <= 14)
 }

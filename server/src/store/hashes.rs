@@ -185,7 +185,7 @@ impl Keys {
             HashRead::Scan { page, values } => {
                 let (found, cursor) = match fields.records.len() {
                     ..=SMALL => (fields.in_order(), 0),
-                    _ => fields.records.page(page.cursor, page.count(run)),
+                    _ => fields.records.page(page.cursor, page.count(run), run.level),
                 };
                 let found = page.matching(found, run)?;
                 run.reply_page(cursor, &parts(&found, true, *values))?;

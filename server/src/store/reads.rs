@@ -123,7 +123,7 @@ impl Keys {
         kind: Option<&str>,
         run: &mut BatchRun<'_>,
     ) -> StoreResult<(Vec<Option<&[u8]>>, u64)> {
-        let (found, cursor) = self.items.page(page.cursor, page.count(run));
+        let (found, cursor) = self.items.page(page.cursor, page.count(run), run.level);
         let is_wanted =
             |it: &&KeyRecord| self.is_visible(it) && kind.is_none_or(|kind| kind == it.kind());
         let found = page.matching(found, run)?.into_iter().filter(is_wanted);

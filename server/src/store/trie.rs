@@ -61,12 +61,14 @@ impl RecordSet {
     }
 
     /// About `count` records from the place `cursor` on, and the next cursor. That is 0 after the last one.
-    pub(super) fn page(&self, cursor: u64, count: usize) -> (Vec<&KeyRecord>, u64) {
+    /// From level 3 on, a cursor is a multiple of ten, because Lua prints only 14 digits of a number.
+    pub(super) fn page(&self, cursor: u64, count: usize, level: u32) -> (Vec<&KeyRecord>, u64) {
         let (mut page, mut last) = (Vec::new(), u64::MAX);
         for (place, record) in self.from(cursor).take_while(|_| cursor < PLACES) {
             // A cursor cannot point between two keys of one place.
-            if page.len() >= count && last < *place {
-                return (page, *place);
+            let next = if level >= 3 { place - place % 10 } else { *place };
+            if page.len() >= count && last < next {
+                return (page, next);
             }
             last = *place;
             page.push(record);
@@ -203,7 +205,7 @@ mod tests {
             let (before, expected) = (set.clone(), model.into_values().collect::<Vec<_>>());
             let (mut scanned, mut cursor) = (Vec::new(), Some(0));
             while let Some(from) = cursor {
-                let (page, next) = set.page(from, count);
+                let (page, next) = set.page(from, count, 3);
                 let page = pairs(page);
                 page.iter().for_each(|(key, _)| set.remove(key));
                 scanned.extend(page);
@@ -224,7 +226,7 @@ mod tests {
                 KeyRecord::new(&[key], b"", None)
             ));
         }
-        let (page, next) = set.page(0, 1);
-        assert_eq!((page.len(), next, set.page(8, 1).0.len()), (30, 8, 10));
+        let (page, next) = set.page(0, 1, 2);
+        assert_eq!((page.len(), next, set.page(8, 1, 2).0.len()), (30, 8, 10));
     }
 }

@@ -166,3 +166,20 @@ fn an_error_of_a_script_keeps_its_text_and_the_writes_whatever_it_says() {
         assert_eq!(client.insist("GET n"), format!("$1\r\n{count}\r\n"), "{failure}");
     }
 }
+
+#[test]
+fn a_cursor_survives_its_way_through_a_number_of_lua() {
+    let cluster = Cluster::found("cursors", &[1]);
+    let script = "for i = 1, 300 do redis.call('set', i, 1) redis.call('hset', 'h', i, 1) end
+        local function count(...)
+            local words, cursor, found = {...}, 0, 0
+            repeat
+                words[select('#', ...) + 1] = tostring(tonumber(cursor))
+                local page = redis.call(unpack(words))
+                cursor, found = page[1], found + #page[2]
+            until cursor == '0'
+            return found
+        end
+        return {count('scan'), count('hscan', 'h')}";
+    assert_eq!(insist(&mut Client::new(cluster.port(1)), script), "*2\r\n:301\r\n:600\r\n");
+}
