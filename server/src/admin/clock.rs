@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use axum::http::StatusCode;
-use quorate::NodeId;
+use quorate::{NodeId, ReadLevel};
 use serde::{Deserialize, Serialize};
 use tokio::task::{JoinSet, spawn_blocking};
 use tokio::time::timeout;
@@ -99,7 +99,12 @@ impl Admin {
     /// that the leader does not guess while its voters know better.
     async fn find_time(self: &Arc<Admin>) {
         let Ok(status) = self.node.status().await else { return };
+        // A guess that is not after the last entry comes from a clock that is behind, and says nothing.
+        let Ok(Ok(_)) = timeout(PATIENCE, self.node.read(ReadLevel::ReadIndex)).await else {
+            return;
+        };
         let (clock, own) = (&self.proposals.clock, self.node.id());
+        let logged = self.proposals.store.time();
         let mut questions = JoinSet::new();
         for id in status.configuration.members().filter(|id| *id != own) {
             let admin = Arc::clone(self);
@@ -113,14 +118,18 @@ impl Admin {
                 Some(Some(report)) if !report.is_guess => return clock.hear(report.time, heard),
                 Some(report) => {
                     answered.push(id);
-                    guesses.extend(report.map(|report| report.time.cast_signed() - heard));
+                    let guess = report.map(|report| report.time).filter(|time| *time > logged);
+                    guesses.extend(guess.map(|time| time.cast_signed() - heard));
                 }
                 None => {}
             }
         }
         if status.configuration.is_quorum(|id| answered.contains(&id)) {
             let ticks = clock.ticks();
-            guesses.push(clock.guess().cast_signed() - ticks);
+            let guess = clock.guess();
+            if guess > logged || guesses.is_empty() {
+                guesses.push(guess.cast_signed() - ticks);
+            }
             guesses.sort_unstable();
             // The lower median: a single clock that was set forward ends no key.
             clock.hear((ticks + guesses[(guesses.len() - 1) / 2]).cast_unsigned(), ticks);

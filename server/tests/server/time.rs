@@ -181,3 +181,16 @@ fn a_script_lists_and_removes_keys_that_end_all_the_time() {
     assert_eq!(client.insist("DBSIZE"), ":0\r\n");
     assert_eq!(cluster.metric(1, "quorate_script_reservations_total"), Some(0.0));
 }
+
+#[test]
+fn a_clock_that_is_behind_the_log_does_not_keep_a_lock_through_an_outage() {
+    let Some(mut cluster) = with_clocks("behind", [0, 0, 0]) else { return };
+    assert_eq!(Client::new(cluster.port(1)).insist("SET lock a EX 600"), "+OK\r\n");
+    (1..=3).for_each(|id| cluster.kill(id));
+    for (id, seconds) in [(1, 3_600), (2, -20 * 365 * 86_400)] {
+        cluster.set_clock(id, seconds);
+        cluster.start(id);
+    }
+    cluster.wait_until_ready(1);
+    assert_eq!(left(&mut Client::new(cluster.port(1)), "lock"), -2);
+}
