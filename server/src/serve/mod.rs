@@ -110,6 +110,7 @@ impl KeyValueServer {
             writers,
             readers,
             scripts,
+            script_time: Default::default(),
         });
         let (stopping, stops) = watch::channel(false);
         let network = Arc::clone(node.network());

@@ -2,8 +2,9 @@
 //! conflict with each other, only with writes that come between their run and their entry.
 
 use std::collections::VecDeque;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicU8, Ordering::SeqCst};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
 
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::{Instant, sleep};
@@ -48,6 +49,29 @@ pub(super) struct QueuedJob {
     places: Option<Vec<u64>>,
 }
 
+/// For how long this node has run scripts, and since when it runs the present ones.
+#[derive(Default)]
+pub(super) struct ScriptTime(Mutex<(Duration, Option<Instant>)>);
+
+impl ScriptTime {
+    fn count<T>(&self, scripts: impl FnOnce() -> T) -> T {
+        self.state().1 = Some(Instant::now());
+        let result = scripts();
+        let total = self.total();
+        *self.state() = (total, None);
+        result
+    }
+
+    fn total(&self) -> Duration {
+        let (before, since) = *self.state();
+        before + since.map_or(Duration::ZERO, |since| since.elapsed())
+    }
+
+    fn state(&self) -> MutexGuard<'_, (Duration, Option<Instant>)> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
 impl Proposals {
     /// Runs the job, or the first scripts of it.
     pub(super) async fn run_scripts(&self, job: ScriptJob, caller: &Caller) -> JobOutcome {
@@ -66,15 +90,20 @@ impl Proposals {
             is_deferred: false,
             places: None,
         };
+        let (began, ran) = (Instant::now(), self.script_time.total());
         // If the node stops, the answer below fails.
         let _ = self.scripts.send(queued);
         if let Some(Ok(outcome)) = self.in_time(answered, caller).await {
             return outcome;
         }
+        let has_run = self.script_time.total().saturating_sub(ran) > began.elapsed() / 2;
+        let is_reserved = self.store.now().is_reserved(None, self.now());
         Err(match state.swap(ABANDONED, SeqCst) {
             PROPOSED => Unanswered::Unknown(NO_LEADER),
             _ if self.node.view().leader.is_none() => Unanswered::Refused(NO_LEADER),
-            _ => Unanswered::Refused("the scripts of this node take too long"),
+            _ if has_run => Unanswered::Refused("the scripts of this node take too long"),
+            _ if is_reserved => Unanswered::Refused("scripts keep these keys busy"),
+            _ => Unanswered::Refused(NO_LEADER),
         })
     }
 }
@@ -102,7 +131,9 @@ pub(super) async fn run(
             sleep(PAUSE).await;
         }
         let holder = proposals.reserve_for(&queue).await;
-        let attempts = tokio::task::block_in_place(|| proposals.attempt(&mut queue, &mut worker));
+        let attempts = tokio::task::block_in_place(|| {
+            proposals.script_time.count(|| proposals.attempt(&mut queue, &mut worker))
+        });
         for job in proposals.settle(attempts, holder).await.into_iter().rev() {
             queue.push_front(job);
         }

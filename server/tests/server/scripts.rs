@@ -1,5 +1,7 @@
 //! Scripts on real nodes: their limits, their atomicity, and their cache.
 
+use std::net::{Shutdown, TcpListener, TcpStream};
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 
 use crate::client::{Client, request};
@@ -182,4 +184,47 @@ fn a_cursor_survives_its_way_through_a_number_of_lua() {
         end
         return {count('scan'), count('hscan', 'h')}";
     assert_eq!(insist(&mut Client::new(cluster.port(1)), script), "*2\r\n:301\r\n:600\r\n");
+}
+
+/// Passes connections on to this address, and returns its own. After the cut, it closes them.
+fn proxy(target: String, is_cut: Arc<AtomicBool>) -> String {
+    let listener = TcpListener::bind("127.0.0.1:0").expect("a port is free");
+    let address = listener.local_addr().expect("it listens").to_string();
+    std::thread::spawn(move || {
+        for near in listener.incoming().flatten().map(Arc::new) {
+            let Ok(far) = TcpStream::connect(&target).map(Arc::new) else { continue };
+            for (from, to) in [(Arc::clone(&near), Arc::clone(&far)), (far, near)] {
+                let is_cut = Arc::clone(&is_cut);
+                std::thread::spawn(move || {
+                    let mut bytes = [0; 4_096];
+                    while let Ok(count @ 1..) = std::io::Read::read(&mut &*from, &mut bytes)
+                        && !is_cut.load(Relaxed)
+                        && std::io::Write::write_all(&mut &*to, &bytes[..count]).is_ok()
+                    {
+                    }
+                    to.shutdown(Shutdown::Both).ok();
+                });
+            }
+        }
+    });
+    address
+}
+
+#[test]
+fn a_node_that_is_not_heard_does_not_blame_its_scripts() {
+    let (mut cluster, is_cut) = (Cluster::plan_founding("unheard", &[1, 2, 3]), Arc::default());
+    let route = |member: &str| match member.split_once('=') {
+        Some((id, address)) if id != "3" => {
+            format!("{id}={}", proxy(address.to_owned(), Arc::clone(&is_cut)))
+        }
+        _ => member.to_owned(),
+    };
+    let members: Vec<String> = cluster.members().split(',').map(route).collect();
+    cluster.set_argument(3, "--members", &members.join(","));
+    cluster.start_all();
+    cluster.operate(1, &["transfer", "1"]);
+    cluster.wait_until_ready(3);
+    is_cut.store(true, Relaxed);
+    let reply = Client::new(cluster.port(3)).eval("return redis.call('get', 'a')", "0");
+    assert!(reply.contains("reaches no majority"), "{reply}");
 }
