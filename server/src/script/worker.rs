@@ -39,6 +39,8 @@ const MOST_BYTES: u64 = 512 << 20;
 enum WorkerMessage<'a> {
     Call(RespVersion, #[serde(borrow)] Vec<Text<'a>>),
     End(#[serde(borrow)] Result<Text<'a>, &'a str>),
+    /// A limit that the system has refused.
+    Unlimited(&'a str),
 }
 
 /// Runs scripts in a worker, which it starts when it needs one.
@@ -96,6 +98,12 @@ impl WorkerProcess {
                 WorkerMessage::End(end) => {
                     return Ok(Ok(end.map(|it| it.to_vec()).map_err(str::to_owned)));
                 }
+                WorkerMessage::Unlimited(limit) => {
+                    warn!(
+                        limit,
+                        "the system refuses a limit for the process of scripts, which runs without it"
+                    );
+                }
                 WorkerMessage::Call(_, words) if words.is_empty() => {
                     return Err(io::ErrorKind::InvalidData.into());
                 }
@@ -132,12 +140,8 @@ pub(crate) fn serve() -> Result<(), CommandError> {
     let _ = std::fs::write("/proc/self/oom_score_adj", "1000");
     std::thread::Builder::new().spawn(watch_time)?;
     let mut interpreter = Interpreter::new().map_err(|error| error.to_string())?;
-    // Scripts have no function for files. These limits hold even if the interpreter has a bug.
-    let closed =
-        [Resource::Nofile, Resource::Fsize, Resource::Core, Resource::Nproc].map(|it| (it, 0));
-    for (resource, most) in closed.into_iter().chain([(Resource::Data, MOST_BYTES)]) {
-        let most = Some(getrlimit(resource).current.map_or(most, |before| before.min(most)));
-        setrlimit(resource, Rlimit { current: most, maximum: most })?;
+    for refused in restrict(setrlimit) {
+        send(&mut link, &WorkerMessage::Unlimited(&refused))?;
     }
     while let Ok(request) = receive(&mut link) {
         let script = postcard::from_bytes(&request).map_err(|error| error.to_string())?;
@@ -159,6 +163,19 @@ pub(crate) fn serve() -> Result<(), CommandError> {
         )?;
     }
     Ok(())
+}
+
+/// Sets the limits of this process, and returns those that the system refuses. Scripts have no function for
+/// files, and Lua counts its own memory. These limits hold even if the interpreter has a bug.
+fn restrict(set: impl Fn(Resource, Rlimit) -> rustix::io::Result<()>) -> Vec<String> {
+    let closed =
+        [Resource::Nofile, Resource::Fsize, Resource::Core, Resource::Nproc].map(|it| (it, 0));
+    let refusal = |(resource, most): (Resource, u64)| {
+        let most = Some(getrlimit(resource).current.map_or(most, |before| before.min(most)));
+        let error = set(resource, Rlimit { current: most, maximum: most }).err()?;
+        Some(format!("{resource:?}: {error}"))
+    };
+    closed.into_iter().chain([(Resource::Data, MOST_BYTES)]).filter_map(refusal).collect()
 }
 
 /// Ends the process once a script has used its time up.

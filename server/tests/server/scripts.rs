@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 
 use crate::client::{Client, request};
-use crate::cluster::{Cluster, eventually};
+use crate::cluster::{Cluster, eventually, has};
 
 /// Repeats a script until the cluster has run it.
 fn insist(client: &mut Client, script: &str) -> String {
@@ -227,4 +227,18 @@ fn a_node_that_is_not_heard_does_not_blame_its_scripts() {
     is_cut.store(true, Relaxed);
     let reply = Client::new(cluster.port(3)).eval("return redis.call('get', 'a')", "0");
     assert!(reply.contains("reaches no majority"), "{reply}");
+}
+
+#[test]
+fn scripts_run_where_the_system_refuses_the_limits_of_their_process() {
+    if !has("strace", "strace") {
+        return;
+    }
+    let mut cluster = Cluster::plan_founding("unlimited", &[1]);
+    // A worker's last call of `prlimit64` sets the limit of its data. The node makes fewer calls.
+    let inject = "-e trace=prlimit64 -e inject=prlimit64:error=EINVAL:when=12";
+    cluster.set_shell(1, &format!("set -- strace -D -f -qq -o /dev/null {inject} \"$@\""));
+    cluster.start_all();
+    assert_eq!(insist(&mut Client::new(cluster.port(1)), "return 1"), ":1\r\n");
+    eventually("the log names the limit", || cluster.log(1).contains("Data: ").then_some(()));
 }
