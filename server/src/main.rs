@@ -133,8 +133,13 @@ async fn run(command: ServerCommand) -> Result<(), CommandError> {
                 tracing::warn!(variable, "no flag belongs to this variable: check its spelling");
             }
             let mut hangup = signal(SignalKind::hangup())?;
-            let mut server = KeyValueServer::start(&options).await?;
             let mut stop = pin!(stop_signal());
+            // A start may be interrupted at any moment.
+            let mut server = tokio::select! {
+                biased;
+                stopped = &mut stop => return stopped,
+                started = KeyValueServer::start(&options) => started?,
+            };
             loop {
                 tokio::select! {
                     stopped = &mut stop => break stopped?,

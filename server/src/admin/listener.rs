@@ -3,8 +3,8 @@
 use std::collections::VecDeque;
 use std::io::Write;
 use std::net::{IpAddr, SocketAddr};
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use axum::Router;
@@ -19,6 +19,7 @@ use hyper_util::rt::{TokioIo, TokioTimer};
 use hyper_util::service::TowerToHyperService;
 use quorate::tcp::{ClusterId, Security};
 use tokio::net::{TcpListener, TcpStream};
+use tokio::sync::watch;
 use tokio::task::{AbortHandle, JoinSet};
 use tokio::time::{sleep, timeout};
 use tracing::{debug, warn};
@@ -49,20 +50,48 @@ pub(crate) async fn listen(
     Ok(listener)
 }
 
-pub(crate) async fn serve_operators(listener: TcpListener, admin: Arc<Admin>, most: usize) {
-    serve(listener, router(Arc::clone(&admin)), &admin.security, &admin.cluster, most).await;
+/// The admin interface of a node. `None` while the node starts.
+pub(crate) type StartingAdmin = watch::Receiver<Option<Arc<Admin>>>;
+
+pub(crate) async fn serve_operators(
+    listener: TcpListener,
+    (security, cluster): (Security, ClusterId),
+    admin: StartingAdmin,
+    most: usize,
+) {
+    serve(listener, from_the_start(admin, router), &security, &cluster, most).await;
 }
 
 /// Serves the routes for monitoring to everybody.
-pub(crate) async fn serve_monitors(listener: TcpListener, admin: Arc<Admin>, most: usize) {
-    serve(
-        listener,
-        monitoring().with_state(Arc::clone(&admin)),
-        &Security::Open,
-        &admin.cluster,
-        most,
-    )
-    .await;
+pub(crate) async fn serve_monitors(
+    listener: TcpListener,
+    cluster: ClusterId,
+    admin: StartingAdmin,
+    most: usize,
+) {
+    let routes = from_the_start(admin, |admin| monitoring().with_state(admin));
+    serve(listener, routes, &Security::Open, &cluster, most).await;
+}
+
+/// While the node starts, it is healthy and not ready. Any other request waits for these routes.
+fn from_the_start(admin: StartingAdmin, routes: fn(Arc<Admin>) -> Router) -> Router {
+    let built = Arc::new(OnceLock::new());
+    Router::new().fallback(move |request: Request| {
+        let (mut admin, built) = (admin.clone(), Arc::clone(&built));
+        async move {
+            let starting = || Refused::unavailable("the node is starting").into_response();
+            let is_starting = admin.borrow().is_none();
+            match request.uri().path() {
+                "/health" if is_starting => return "healthy\n".into_response(),
+                "/ready" if is_starting => return starting(),
+                _ => {}
+            }
+            let started = admin.wait_for(Option::is_some).await.ok().and_then(|it| it.clone());
+            let Some(admin) = started else { return starting() };
+            let routes = TowerToHyperService::new(built.get_or_init(|| routes(admin)).clone());
+            routes.call(request).await.into_response()
+        }
+    })
 }
 
 /// Serves at most so many connections at a time, until the task is aborted.

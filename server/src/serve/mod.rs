@@ -23,7 +23,7 @@ mod transaction;
 use std::sync::Arc;
 use std::time::Duration;
 
-use quorate::tcp::Security;
+use quorate::tcp::{ClusterId, Security};
 use quorate::{NodeId, TcpNode};
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use tokio::net::TcpListener;
@@ -66,6 +66,7 @@ impl KeyValueServer {
         let listener = listen_on(&options.clients, "--clients").await?;
         let security = options.tls.security()?;
         let operators = listener::listen(&options.admin, &security).await?;
+        let (clients, admin) = (listener.local_addr()?, operators.local_addr()?);
         let access = Arc::new(ClientAccess::open(&options.access)?);
         let monitors = match &options.monitor {
             Some(address) => Some(listen_on(address, "--monitor").await?),
@@ -77,6 +78,9 @@ impl KeyValueServer {
         addresses::check_founders(&site)?;
         let (cluster, directory) = (site.cluster.clone(), site.directory.clone());
         let peers = site.peers.of(NodeId(options.id)).unwrap_or_default();
+        let (mut tasks, most) = (JoinSet::new(), most_clients());
+        let owner = (security.clone(), cluster.clone());
+        let started = serve_admin(&mut tasks, (operators, monitors), owner, most);
         let store = Store::default();
         let (clock, allowed) =
             (Arc::new(ClusterClock::open(&options.data, store.clone())), memory::allowed());
@@ -87,7 +91,6 @@ impl KeyValueServer {
         };
         let node = options.builder().stamp(stamp).open(site, store.clone()).await?;
 
-        let (clients, admin) = (listener.local_addr()?, operators.local_addr()?);
         if !clients.ip().to_canonical().is_loopback() {
             access.warn_if_open(clients);
         }
@@ -125,7 +128,6 @@ impl KeyValueServer {
             transfers: Arc::new(Semaphore::new(MOST_TRANSFERS)),
         };
         let admin = Arc::new(admin);
-        let mut tasks = JoinSet::new();
         tasks.spawn(addresses::import(remembered, store, network));
         tasks.spawn(addresses::announce(Arc::clone(&proposals), peers));
         tasks.spawn(expiry::remove_expired(Arc::clone(&proposals)));
@@ -134,19 +136,7 @@ impl KeyValueServer {
         tasks.spawn(gathering::share_entries(Arc::clone(&proposals), writing));
         tasks.spawn(gathering::share_reads(Arc::clone(&proposals), reading));
         tasks.spawn(scripts::run(Arc::clone(&proposals), jobs));
-        let most = most_clients();
-        if let Some(monitors) = monitors {
-            tasks.spawn(listener::serve_monitors(
-                monitors,
-                Arc::clone(&admin),
-                (most / 16).clamp(4, MOST_MONITORS),
-            ));
-        }
-        tasks.spawn(listener::serve_operators(
-            operators,
-            admin,
-            (most / 4).clamp(4, MOST_OPERATORS),
-        ));
+        started.send_replace(Some(admin));
         let clients =
             tokio::spawn(clients::accept(listener, proposals, Arc::clone(&access), stops, most));
         Ok(KeyValueServer { node, security, access, clients, tasks, stopping })
@@ -216,6 +206,23 @@ impl KeyValueServer {
         self.node.shutdown().await;
         info!("the node has stopped");
     }
+}
+
+/// Serves operators and monitors from now on. Send the admin interface once the node has started.
+fn serve_admin(
+    tasks: &mut JoinSet<()>,
+    (operators, monitors): (TcpListener, Option<TcpListener>),
+    (security, cluster): (Security, ClusterId),
+    most_clients: usize,
+) -> watch::Sender<Option<Arc<Admin>>> {
+    let (started, admin) = watch::channel(None);
+    if let Some(monitors) = monitors {
+        let most = (most_clients / 16).clamp(4, MOST_MONITORS);
+        tasks.spawn(listener::serve_monitors(monitors, cluster.clone(), admin.clone(), most));
+    }
+    let most = (most_clients / 4).clamp(4, MOST_OPERATORS);
+    tasks.spawn(listener::serve_operators(operators, (security, cluster), admin, most));
+    started
 }
 
 /// Listens on the address of this option.

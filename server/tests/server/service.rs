@@ -5,7 +5,7 @@ use std::process::{Command, Stdio};
 use serde_json::Value;
 
 use crate::client::Client;
-use crate::cluster::{Cluster, QUORATE, has, text};
+use crate::cluster::{Cluster, QUORATE, eventually, has, text};
 
 const DEPLOY: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/deploy");
 
@@ -120,4 +120,23 @@ fn a_command_whose_reader_has_gone_ends_with_success() {
         let output = output.expect("the program runs");
         assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
     }
+}
+
+#[test]
+fn a_node_answers_probes_and_signals_during_a_long_start() {
+    let mut cluster = Cluster::found("starting", &[1]);
+    cluster.stop(1);
+    // Opening a pipe waits for a writer, as a read waits for a slow disk.
+    let file = cluster.directory(1).join("node/addresses");
+    std::fs::remove_file(&file).expect("the node has saved its address");
+    assert!(Command::new("mkfifo").arg(file).status().expect("there is `mkfifo`").success());
+    cluster.start(1);
+    let status = |path| {
+        let mut probe =
+            eventually("the node listens", || Client::try_new(cluster.admin_port(1)).ok());
+        probe.send(format!("GET {path} HTTP/1.1\r\nHost: localhost\r\n\r\n"));
+        probe.reply()[9..12].to_owned()
+    };
+    assert_eq!(["/health", "/ready"].map(status), ["200", "503"]);
+    cluster.stop(1);
 }
