@@ -66,3 +66,11 @@ groups:
         for: 5m
         labels: { severity: warning }
         annotations: { summary: "{{ $labels.instance }} gets many wrong passwords" }
+      - alert: QuorateCertificateExpires
+        expr: quorate_certificate_expiry_timestamp_seconds - time() < 14 * 86400
+        labels: { severity: warning }
+        annotations: { summary: "The certificate of {{ $labels.instance }} expires within two weeks" }
+      - alert: QuorateClientsCertificateExpires
+        expr: quorate_clients_certificate_expiry_timestamp_seconds - time() < 14 * 86400
+        labels: { severity: warning }
+        annotations: { summary: "The certificate for clients at {{ $labels.instance }} expires within two weeks" }

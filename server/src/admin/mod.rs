@@ -25,6 +25,7 @@ use tokio::time::timeout;
 
 pub(crate) use self::data::MOST_TRANSFERS;
 use self::report::{NodeReport, Problem};
+use crate::serve::access::ClientAccess;
 use crate::serve::proposals::{OLD_COPY, Proposals};
 use crate::store::entry::LEVEL;
 
@@ -38,6 +39,7 @@ pub(crate) struct Admin {
     pub(crate) directory: PathBuf,
     /// The address for Redis clients.
     pub(crate) clients: String,
+    pub(crate) access: Arc<ClientAccess>,
     /// A permit for each backup or restore that may run.
     pub(crate) transfers: Arc<Semaphore>,
 }
@@ -119,7 +121,9 @@ async fn metrics(State(admin): State<Arc<Admin>>) -> impl IntoResponse {
     let format = "application/openmetrics-text; version=1.0.0; charset=utf-8";
     (
         [(header::CONTENT_TYPE, format)],
-        admin.proposals.metrics(data::disk_use(&admin.directory).await),
+        admin
+            .proposals
+            .metrics(data::disk_use(&admin.directory).await, admin.access.certificate_expires()),
     )
 }
 

@@ -8,10 +8,11 @@ use std::sync::{Arc, PoisonError, RwLock};
 use clap::Args;
 use tokio_rustls::TlsAcceptor;
 use tokio_rustls::rustls::pki_types::pem::PemObject;
-use tokio_rustls::rustls::pki_types::{CertificateDer, PrivateKeyDer};
+use tokio_rustls::rustls::pki_types::{CertificateDer, PrivateKeyDer, UnixTime};
 use tokio_rustls::rustls::{ServerConfig, crypto};
 use tracing::warn;
 
+use super::certificate;
 use super::options::read_pem;
 use crate::CommandError;
 
@@ -34,13 +35,15 @@ pub(crate) struct AccessFiles {
 }
 
 /// What the files held when they were last read.
-pub(super) struct ClientAccess(RwLock<ClientCredentials>);
+pub(crate) struct ClientAccess(RwLock<ClientCredentials>);
 
 #[derive(Clone)]
 struct ClientCredentials {
     /// Only the digest is kept. Its comparison takes constant time.
     password: Option<blake3::Hash>,
     tls: Option<TlsAcceptor>,
+    /// When the certificate expires, as a Unix time.
+    expires: Option<u64>,
 }
 
 impl ClientAccess {
@@ -79,6 +82,10 @@ impl ClientAccess {
         self.now().tls
     }
 
+    pub(crate) fn certificate_expires(&self) -> Option<u64> {
+        self.now().expires
+    }
+
     fn now(&self) -> ClientCredentials {
         self.0.read().unwrap_or_else(PoisonError::into_inner).clone()
     }
@@ -98,10 +105,8 @@ impl AccessFiles {
             }
         };
         let files = self.clients_certificate.as_deref().zip(self.clients_key.as_deref());
-        Ok(ClientCredentials {
-            password,
-            tls: files.map(|(chain, key)| acceptor(chain, key)).transpose()?,
-        })
+        let (tls, expires) = files.map(|(chain, key)| acceptor(chain, key)).transpose()?.unzip();
+        Ok(ClientCredentials { password, tls, expires: expires.flatten() })
     }
 }
 
@@ -120,12 +125,16 @@ fn digest(text: &[u8], source: &str) -> Result<blake3::Hash, String> {
     }
 }
 
-fn acceptor(chain: &Path, key: &Path) -> Result<TlsAcceptor, CommandError> {
+/// Also returns when the certificate expires.
+fn acceptor(chain: &Path, key: &Path) -> Result<(TlsAcceptor, Option<u64>), CommandError> {
     let certificates: Result<Vec<_>, _> =
         CertificateDer::pem_slice_iter(&read_pem(chain)?).collect();
     let certificates = certificates.ok().filter(|all| !all.is_empty());
     let certificates = certificates
         .ok_or(format!("{} holds no certificate in the PEM format", chain.display()))?;
+    let expires = certificate::expiry(&certificates, UnixTime::now()).map_err(|why| {
+        format!("clients would refuse the certificate {}: {why}", chain.display())
+    })?;
     let private = PrivateKeyDer::from_pem_slice(&read_pem(key)?).map_err(|_| {
         format!("{} holds no unencrypted private key in the PEM format", key.display())
     })?;
@@ -134,5 +143,5 @@ fn acceptor(chain: &Path, key: &Path) -> Result<TlsAcceptor, CommandError> {
     let config = config.with_single_cert(certificates, private).map_err(|error| {
         format!("cannot use {} with {}: {error}", chain.display(), key.display())
     })?;
-    Ok(Arc::new(config).into())
+    Ok((Arc::new(config).into(), expires))
 }

@@ -14,7 +14,11 @@ pub(crate) struct DiskUse {
 
 impl Proposals {
     /// The metrics of the server and of its node. A disk that does not answer has none.
-    pub(crate) fn metrics(&self, disk: Option<DiskUse>) -> String {
+    pub(crate) fn metrics(
+        &self,
+        disk: Option<DiskUse>,
+        certificate_expires: Option<u64>,
+    ) -> String {
         let (data, node, counters) = (self.store.now(), self.node.id(), &self.counters);
         let difference = self.clock.difference() as f64 / 1_000.0;
         let mut gauges = vec![
@@ -40,6 +44,10 @@ impl Proposals {
             gauges.push(("directory_bytes", "The size of the data directory", used as f64));
             gauges.push(("directory_free_bytes", "The free space of its disk", free as f64));
         }
+        gauges.extend(certificate_expires.map(|time| {
+            let help = "When the certificate for clients expires, as a Unix time";
+            ("clients_certificate_expiry_timestamp_seconds", help, time as f64)
+        }));
         let counts = [
             ("connections", "Connections of Redis clients", &counters.connections),
             ("wrong_passwords", "Wrong passwords of Redis clients", &counters.wrong_passwords),

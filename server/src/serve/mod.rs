@@ -5,6 +5,7 @@ pub(crate) mod addresses;
 pub(crate) mod budget;
 mod caller;
 mod catalogue;
+mod certificate;
 mod clients;
 mod connection;
 mod connection_commands;
@@ -125,6 +126,7 @@ impl KeyValueServer {
             proposals: Arc::clone(&proposals),
             directory,
             clients: addresses::reachable(clients, &peers),
+            access: Arc::clone(&access),
             transfers: Arc::new(Semaphore::new(MOST_TRANSFERS)),
         };
         let admin = Arc::new(admin);

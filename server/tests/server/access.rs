@@ -148,3 +148,44 @@ fn the_address_for_monitoring_serves_nothing_else() {
     });
     assert_eq!(statuses, ["200", "200", "200", "404", "404", "404"]);
 }
+
+/// Writes `NAME.pem` and `NAME.key`, which are valid until this year begins. Returns their paths.
+fn certify_until(cluster: &Cluster, name: &str, year: i32) -> [String; 2] {
+    let mut certificate =
+        rcgen::CertificateParams::new([name.to_owned()]).expect("the name is valid");
+    certificate.not_after = rcgen::date_time_ymd(year, 1, 1);
+    let key = rcgen::KeyPair::generate().expect("the system has random numbers");
+    let pem = certificate.self_signed(&key).expect("the dates are valid").pem();
+    [("pem", pem), ("key", key.serialize_pem())].map(|(kind, content)| {
+        let file = cluster.folder.path().join(format!("{name}.{kind}"));
+        std::fs::write(&file, content).expect("the folder is writable");
+        text(&file).to_owned()
+    })
+}
+
+#[test]
+fn an_expired_certificate_for_clients_is_refused_and_each_certificate_has_an_alert() {
+    let (mut cluster, monitor) = (Cluster::plan_founding("expired", &[1]), free_port());
+    let [chain, key] = certify_until(&cluster, "localhost", 2100);
+    cluster.add_arguments(1, &["--clients-certificate", &chain, "--clients-key", &key]);
+    let [own, key] = certify_until(&cluster, "node-1.expired.quorate", 2100);
+    cluster.add_arguments(1, &["--authority", &own, "--certificate", &own, "--key", &key]);
+    cluster.add_arguments(1, &["--monitor", &format!("127.0.0.1:{monitor}")]);
+    cluster.start(1);
+    let client = eventually("the node listens", || Client::try_new(monitor).ok());
+    client.stream().write_all(b"GET /metrics HTTP/1.0\r\n\r\n").expect("the node reads");
+    let metrics = std::io::read_to_string(client.stream()).expect("the node answers");
+    let words = include_str!("../../deploy/alerts.yml").split_whitespace();
+    let expiry =
+        |name| metrics.lines().find(|it| it.starts_with(name))?.rsplit(' ').next()?.parse().ok();
+    let ends: Vec<Option<f64>> =
+        words.filter(|it| it.contains("certificate_")).map(expiry).collect();
+    assert_eq!(ends, [Some(4_102_444_800.0); 2]);
+
+    certify_until(&cluster, "localhost", 2020);
+    cluster.signal(1, "HUP");
+    eventually("the node refuses it", || cluster.log(1).contains("it expired").then_some(()));
+    cluster.stop(1);
+    cluster.start(1);
+    assert!(!cluster.ends(1));
+}

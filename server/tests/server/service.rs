@@ -89,7 +89,9 @@ fn the_example_configuration_runs_a_node_with_every_metric_of_the_alerts() {
     let (metrics, alerts) =
         (cluster.http_get(1, "/metrics").expect("the node answers"), deployed("alerts.yml"));
     let words = alerts.split(|it: char| !it.is_ascii_alphanumeric() && it != '_');
-    for metric in words.filter(|word| word.starts_with("quorate_")) {
+    // This node has no certificates. `access.rs` looks for their metrics.
+    for metric in words.filter(|word| word.starts_with("quorate_") && !word.contains("certificate"))
+    {
         assert!(metrics.contains(&format!("\n{metric}{{")), "the node has no {metric}");
     }
 
