@@ -5,10 +5,11 @@ use std::net::TcpStream;
 use std::sync::Arc;
 
 use tokio_rustls::rustls::pki_types::CertificateDer;
+use tokio_rustls::rustls::pki_types::pem::PemObject;
 use tokio_rustls::rustls::{self, ClientConfig, ClientConnection, RootCertStore, StreamOwned};
 
 use crate::client::{Client, request};
-use crate::cluster::{Cluster, eventually, free_port, text};
+use crate::cluster::{Cluster, eventually, free_port, has_openssl_3, text};
 
 #[test]
 fn a_client_can_do_nothing_before_the_password_which_no_log_shows() {
@@ -90,13 +91,22 @@ fn over_tls(
     trusted: &CertificateDer<'static>,
     requests: &[u8],
 ) -> std::io::Result<String> {
+    over_version(&rustls::version::TLS13, (port, "localhost"), trusted, requests)
+}
+
+fn over_version(
+    version: &'static rustls::SupportedProtocolVersion,
+    (port, name): (u16, &'static str),
+    trusted: &CertificateDer<'static>,
+    requests: &[u8],
+) -> std::io::Result<String> {
     let mut roots = RootCertStore::empty();
     roots.add(trusted.clone()).expect("the certificate is valid");
     let config =
         ClientConfig::builder_with_provider(Arc::new(rustls::crypto::ring::default_provider()));
-    let config = config.with_safe_default_protocol_versions().expect("ring has them");
+    let config = config.with_protocol_versions(&[version]).expect("ring has it");
     let config = Arc::new(config.with_root_certificates(roots).with_no_client_auth());
-    let connection = ClientConnection::new(config, "localhost".try_into().expect("it is a name"));
+    let connection = ClientConnection::new(config, name.try_into().expect("it is a name"));
     let mut stream = StreamOwned::new(
         connection.map_err(std::io::Error::other)?,
         TcpStream::connect(("127.0.0.1", port))?,
@@ -188,4 +198,26 @@ fn an_expired_certificate_for_clients_is_refused_and_each_certificate_has_an_ale
     cluster.stop(1);
     cluster.start(1);
     assert!(!cluster.ends(1));
+}
+
+#[test]
+fn clients_of_both_versions_of_tls_accept_the_certificate_of_the_manual() {
+    if !has_openssl_3() {
+        return;
+    }
+    let mut cluster = Cluster::plan_founding("manual", &[1]);
+    let examples = crate::page::examples(include_str!("../../../docs/operating.md"));
+    let example = examples.iter().find(|it| it.command.contains("-out clients.pem"));
+    let (mut bash, folder) = (std::process::Command::new("bash"), cluster.folder.path().to_owned());
+    bash.args(["-c", &example.expect("the page has it").command]).current_dir(&folder);
+    assert!(bash.output().expect("there is bash").status.success());
+    let (chain, key) = (folder.join("clients.pem"), folder.join("clients.key"));
+    cluster.add_arguments(1, &["--clients-certificate", text(&chain), "--clients-key", text(&key)]);
+    cluster.start_all();
+    let trusted = CertificateDer::from_pem_file(chain).expect("it is a certificate");
+    for version in [&rustls::version::TLS12, &rustls::version::TLS13] {
+        // The client connects to loopback, and only compares this name with the certificate.
+        let replies = over_version(version, (cluster.port(1), "10.0.0.1"), &trusted, b"PING\r\n");
+        assert_eq!(replies.map_err(|it| it.to_string()).as_deref(), Ok("+PONG\r\n+OK\r\n"));
+    }
 }
