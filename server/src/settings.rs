@@ -36,6 +36,7 @@ pub(crate) fn complete(
     let file = given.get_one::<PathBuf>("config").cloned();
     let file = file.or_else(|| variable("config").map(|setting| setting.values[0].clone().into()));
     let mut saved = file.map_or(Ok(BTreeMap::new()), |file| read(&file, &definition))?;
+    name_own_node(command, &mut saved);
     let mut added = Vec::new();
     for (name, flag) in flags(command) {
         if given.value_source(flag.get_id().as_str()) != Some(ValueSource::CommandLine)
@@ -50,6 +51,26 @@ pub(crate) fn complete(
     let end = arguments.iter().position(|word| word == "--").unwrap_or(arguments.len());
     arguments.splice(end..end, added);
     Ok(arguments)
+}
+
+/// In a node's file, `admin` is the address of the node `id`. An operator's command needs both for TLS.
+fn name_own_node(command: &Command, saved: &mut BTreeMap<String, FlagSetting>) {
+    let flag = |wanted| flags(command).find(|(name, _)| *name == wanted).map(|(_, flag)| flag);
+    let (Some(admin), None, Some(id)) = (flag("admin"), flag("id"), saved.get("id")) else {
+        return;
+    };
+    let addresses = saved.get("admin").map_or_else(
+        || admin.get_default_values().iter().map(OsString::from).collect(),
+        |setting| setting.values.clone(),
+    );
+    if let ([id_value], [address]) = (&id.values[..], &addresses[..])
+        && !address.as_encoded_bytes().contains(&b'=')
+    {
+        let id_value = variable("id").map_or(id_value.clone(), |it| it.values[0].clone());
+        let values =
+            vec![[&id_value, &"=".into(), address].into_iter().map(OsString::as_os_str).collect()];
+        saved.insert("admin".to_owned(), FlagSetting { source: id.source.clone(), values });
+    }
 }
 
 fn flags(command: &Command) -> impl Iterator<Item = (&str, &Arg)> {

@@ -8,7 +8,7 @@ use tokio::net::TcpStream;
 
 use super::credentials::has_name;
 use super::identity::ClusterId;
-use super::tls::Tls;
+use super::tls::{Tls, proves};
 
 /// The name that the certificate of an operator must have.
 #[must_use]
@@ -27,10 +27,34 @@ impl Tls {
         stream: TcpStream,
         cluster: &ClusterId,
     ) -> io::Result<impl AsyncRead + AsyncWrite + Send + Unpin + 'static> {
+        self.accept_named(stream, cluster, None).await
+    }
+
+    /// Like [`Tls::accept_operator`], but also accepts the certificate of `node`. Name this node, so that a
+    /// command on its machine can use its files.
+    ///
+    /// # Errors
+    /// The other side has neither certificate, or the connection broke.
+    pub async fn accept_operator_or_node(
+        &self,
+        stream: TcpStream,
+        cluster: &ClusterId,
+        node: NodeId,
+    ) -> io::Result<impl AsyncRead + AsyncWrite + Send + Unpin + 'static> {
+        self.accept_named(stream, cluster, Some(node)).await
+    }
+
+    async fn accept_named(
+        &self,
+        stream: TcpStream,
+        cluster: &ClusterId,
+        node: Option<NodeId>,
+    ) -> io::Result<impl AsyncRead + AsyncWrite + Send + Unpin + 'static> {
         let stream = self.accept(stream).await.map_err(|(error, _)| error)?;
         let certificates = stream.get_ref().1.peer_certificates().unwrap_or_default();
         match certificates.first() {
             Some(own) if has_name(own, &operator_name(cluster)) => Ok(stream),
+            Some(own) if node.is_some_and(|node| proves(own, cluster, node)) => Ok(stream),
             _ => Err(io::Error::new(
                 io::ErrorKind::PermissionDenied,
                 format!(

@@ -17,6 +17,7 @@ use hyper::server::conn::http1;
 use hyper::service::{Service, service_fn};
 use hyper_util::rt::{TokioIo, TokioTimer};
 use hyper_util::service::TowerToHyperService;
+use quorate::NodeId;
 use quorate::tcp::{ClusterId, Security};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::watch;
@@ -50,27 +51,30 @@ pub(crate) async fn listen(
     Ok(listener)
 }
 
+/// The cluster and the node to which an admin interface belongs.
+pub(crate) type AdminOwner = (ClusterId, NodeId);
+
 /// The admin interface of a node. `None` while the node starts.
 pub(crate) type StartingAdmin = watch::Receiver<Option<Arc<Admin>>>;
 
 pub(crate) async fn serve_operators(
     listener: TcpListener,
-    (security, cluster): (Security, ClusterId),
+    (security, owner): (Security, AdminOwner),
     admin: StartingAdmin,
     most: usize,
 ) {
-    serve(listener, from_the_start(admin, router), &security, &cluster, most).await;
+    serve(listener, from_the_start(admin, router), &security, &owner, most).await;
 }
 
 /// Serves the routes for monitoring to everybody.
 pub(crate) async fn serve_monitors(
     listener: TcpListener,
-    cluster: ClusterId,
+    owner: AdminOwner,
     admin: StartingAdmin,
     most: usize,
 ) {
     let routes = from_the_start(admin, |admin| monitoring().with_state(admin));
-    serve(listener, routes, &Security::Open, &cluster, most).await;
+    serve(listener, routes, &Security::Open, &owner, most).await;
 }
 
 /// While the node starts, it is healthy and not ready. Any other request waits for these routes.
@@ -99,7 +103,7 @@ async fn serve(
     listener: TcpListener,
     router: Router,
     security: &Security,
-    cluster: &ClusterId,
+    owner: &AdminOwner,
     most: usize,
 ) {
     let mut tasks = JoinSet::new();
@@ -129,7 +133,7 @@ async fn serve(
         let served = serve_one(
             stream,
             from,
-            (security.clone(), cluster.clone()),
+            (security.clone(), owner.clone()),
             router.clone(),
             Arc::clone(&has_asked),
         );
@@ -149,7 +153,7 @@ fn turn_away(stream: TcpStream, most: usize) {
 async fn serve_one(
     stream: TcpStream,
     from: SocketAddr,
-    (security, cluster): (Security, ClusterId),
+    (security, owner): (Security, AdminOwner),
     router: Router,
     has_asked: Arc<AtomicBool>,
 ) {
@@ -163,7 +167,8 @@ async fn serve_one(
     let served = match &security {
         Security::Open => http.serve_connection(TokioIo::new(stream), service).await,
         Security::Tls(tls) => {
-            let accepted = timeout(PATIENCE, tls.accept_operator(stream, &cluster)).await;
+            let accepted =
+                timeout(PATIENCE, tls.accept_operator_or_node(stream, &owner.0, owner.1)).await;
             match accepted {
                 Ok(Ok(stream)) => http.serve_connection(TokioIo::new(stream), service).await,
                 Ok(Err(error)) => return warn!(%from, %error, "refused an operator"),

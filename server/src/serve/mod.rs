@@ -24,7 +24,7 @@ mod transaction;
 use std::sync::Arc;
 use std::time::Duration;
 
-use quorate::tcp::{ClusterId, Security};
+use quorate::tcp::Security;
 use quorate::{NodeId, TcpNode};
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use tokio::net::TcpListener;
@@ -39,7 +39,7 @@ use self::counters::ClientCounters;
 use self::options::ServeOptions;
 use self::proposals::Proposals;
 use crate::CommandError;
-use crate::admin::listener::{self, MOST_MONITORS, MOST_OPERATORS};
+use crate::admin::listener::{self, AdminOwner, MOST_MONITORS, MOST_OPERATORS};
 use crate::admin::{Admin, MOST_TRANSFERS};
 use crate::store::Store;
 use crate::store::entry::LeaderStamp;
@@ -80,7 +80,7 @@ impl KeyValueServer {
         let (cluster, directory) = (site.cluster.clone(), site.directory.clone());
         let peers = site.peers.of(NodeId(options.id)).unwrap_or_default();
         let (mut tasks, most) = (JoinSet::new(), most_clients());
-        let owner = (security.clone(), cluster.clone());
+        let owner = (security.clone(), (cluster.clone(), NodeId(options.id)));
         let started = serve_admin(&mut tasks, (operators, monitors), owner, most);
         let store = Store::default();
         let (clock, allowed) =
@@ -214,16 +214,16 @@ impl KeyValueServer {
 fn serve_admin(
     tasks: &mut JoinSet<()>,
     (operators, monitors): (TcpListener, Option<TcpListener>),
-    (security, cluster): (Security, ClusterId),
+    (security, owner): (Security, AdminOwner),
     most_clients: usize,
 ) -> watch::Sender<Option<Arc<Admin>>> {
     let (started, admin) = watch::channel(None);
     if let Some(monitors) = monitors {
         let most = (most_clients / 16).clamp(4, MOST_MONITORS);
-        tasks.spawn(listener::serve_monitors(monitors, cluster.clone(), admin.clone(), most));
+        tasks.spawn(listener::serve_monitors(monitors, owner.clone(), admin.clone(), most));
     }
     let most = (most_clients / 4).clamp(4, MOST_OPERATORS);
-    tasks.spawn(listener::serve_operators(operators, (security, cluster), admin, most));
+    tasks.spawn(listener::serve_operators(operators, (security, owner), admin, most));
     started
 }
 

@@ -221,3 +221,22 @@ fn clients_of_both_versions_of_tls_accept_the_certificate_of_the_manual() {
         assert_eq!(replies.map_err(|it| it.to_string()).as_deref(), Ok("+PONG\r\n+OK\r\n"));
     }
 }
+
+#[test]
+fn status_works_with_the_file_of_a_node_that_has_tls() {
+    let mut cluster = Cluster::plan_founding("own", &[1]);
+    let ([own, key], port) =
+        (certify_until(&cluster, "node-1.own.quorate", 2100), cluster.admin_port(1));
+    let file = cluster.folder.path().join("quorate.toml");
+    let settings = format!(
+        "id = 1\ncluster = 'own'\nadmin = '127.0.0.1:{port}'\n\
+         authority = '{own}'\ncertificate = '{own}'\nkey = '{key}'"
+    );
+    std::fs::write(&file, settings).expect("the folder is writable");
+    cluster.add_arguments(1, &["--config", text(&file)]);
+    cluster.start(1);
+    eventually("the node runs", || cluster.log(1).contains("the node runs").then_some(()));
+    let mut status = std::process::Command::new(crate::cluster::QUORATE);
+    let output = status.args(["status", "--config", text(&file)]).output().expect("it runs");
+    assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+}
