@@ -1,8 +1,9 @@
-//! Takes the flags that the command line lacks from `QUORATE_*` variables, and then from a TOML file. This
-//! file knows no single flag: it reads them from the definition of the command line.
+//! Takes the flags that the command line lacks from `QUORATE_*` variables, and then from a TOML file. The
+//! flags come from the definition of the command line.
 
+use std::any::TypeId;
 use std::collections::BTreeMap;
-use std::ffi::OsString;
+use std::ffi::{OsStr, OsString};
 use std::path::{Path, PathBuf};
 
 use clap::parser::ValueSource;
@@ -35,7 +36,15 @@ pub(crate) fn complete(
     }
     let file = given.get_one::<PathBuf>("config").cloned();
     let file = file.or_else(|| variable("config").map(|setting| setting.values[0].clone().into()));
-    let mut saved = file.map_or(Ok(BTreeMap::new()), |file| read(&file, &definition))?;
+    let file = file.map(|file| at_home(file.as_os_str())).transpose()?;
+    let mut saved = file.map_or(Ok(BTreeMap::new()), |file| read(file.as_ref(), &definition))?;
+    if let Some(FlagSetting { source, .. }) =
+        saved.get("port").filter(|_| command.get_name() == "serve")
+    {
+        return Err(format!(
+            "{source}: `port` is only for `quorate dev`. Write for example clients = \"127.0.0.1:6379\""
+        ));
+    }
     name_own_node(command, &mut saved);
     let mut added = Vec::new();
     for (name, flag) in flags(command) {
@@ -50,7 +59,35 @@ pub(crate) fn complete(
     }
     let end = arguments.iter().position(|word| word == "--").unwrap_or(arguments.len());
     arguments.splice(end..end, added);
+    with_homes(command, arguments)
+}
+
+/// Replaces `~` in the paths. No shell does that in a file, in a systemd unit, or after `--data=`.
+fn with_homes(command: &Command, mut arguments: Vec<OsString>) -> Result<Vec<OsString>, String> {
+    let is_path = |flag: &Arg| flag.get_value_parser().type_id() == TypeId::of::<PathBuf>();
+    for (name, _) in flags(command).filter(|(_, flag)| is_path(flag)) {
+        let (alone, joined) = (format!("--{name}"), format!("--{name}="));
+        for at in 1..arguments.len() {
+            if arguments[at - 1] == *alone {
+                arguments[at] = at_home(&arguments[at])?;
+            } else if let Some(path) =
+                arguments[at].to_str().and_then(|it| it.strip_prefix(&joined))
+            {
+                arguments[at] = [joined.as_ref(), &*at_home(path.as_ref())?].into_iter().collect();
+            }
+        }
+    }
     Ok(arguments)
+}
+
+/// A path that exists with the name `~` stays, because an earlier version may have put data there.
+fn at_home(path: &OsStr) -> Result<OsString, String> {
+    let path = Path::new(path);
+    let Some(rest) = path.strip_prefix("~").ok().filter(|_| !path.exists()) else {
+        return Ok(path.into());
+    };
+    let home = std::env::home_dir().map(|home| home.join(rest).into());
+    home.ok_or(format!("{}: this user has no home directory. Write the whole path", path.display()))
 }
 
 /// In a node's file, `admin` is the address of the node `id`. An operator's command needs both for TLS.

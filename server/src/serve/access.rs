@@ -40,7 +40,8 @@ pub(crate) struct ClientAccess(RwLock<ClientCredentials>);
 #[derive(Clone)]
 struct ClientCredentials {
     /// Only the digest is kept. Its comparison takes constant time.
-    password: Option<blake3::Hash>,
+    /// The second digest is that of the password without spaces around it.
+    password: Option<[blake3::Hash; 2]>,
     tls: Option<TlsAcceptor>,
     /// When the certificate expires, as a Unix time.
     expires: Option<u64>,
@@ -73,8 +74,9 @@ impl ClientAccess {
 
     /// As in Redis, there is one user. Without a password, that user may give any.
     pub(super) fn admits(&self, user: &[u8], password: &[u8]) -> bool {
-        let is_right =
-            |known| password.len() <= LONGEST_PASSWORD && known == blake3::hash(password);
+        let is_right = |known: [blake3::Hash; 2]| {
+            password.len() <= LONGEST_PASSWORD && known.contains(&blake3::hash(password))
+        };
         self.now().password.is_none_or(is_right) && user == b"default"
     }
 
@@ -111,14 +113,21 @@ impl AccessFiles {
 }
 
 /// The digest of the password in this text, without what editors add. No error shows the text.
-fn digest(text: &[u8], source: &str) -> Result<blake3::Hash, String> {
+fn digest(text: &[u8], source: &str) -> Result<[blake3::Hash; 2], String> {
     let mut password = text.strip_prefix("\u{feff}".as_bytes()).unwrap_or(text);
     while let [rest @ .., b'\r' | b'\n'] = password {
         password = rest;
     }
     let is_line = !password.iter().any(|byte| b"\0\r\n".contains(byte));
+    let trimmed = Some(password.trim_ascii()).filter(|it| !it.is_empty()).unwrap_or(password);
+    if trimmed != password {
+        warn!(
+            source,
+            "the password begins or ends with a space, so clients may give it with or without that"
+        );
+    }
     match is_line && (1..=LONGEST_PASSWORD).contains(&password.len()) {
-        true => Ok(blake3::hash(password)),
+        true => Ok([password, trimmed].map(blake3::hash)),
         false => Err(format!(
             "{source} holds no valid password: write one line of 1 to {LONGEST_PASSWORD} bytes, in UTF-8"
         )),

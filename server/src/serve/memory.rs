@@ -72,28 +72,33 @@ fn of_groups(groups: &str, root: &Path) -> Option<u64> {
     groups.lines().filter_map(of_line).min()
 }
 
-/// Reads a size such as `512MiB`, `2GB` or `1000000`. The units of Redis's `maxmemory` mean what they
+/// Reads a size such as `512MiB`, `1.5GB`, `512Mi` or `1000000`. The units of Redis's `maxmemory` mean what they
 /// mean there: `k`, `m` and `g` count in thousands, and `kb`, `mb` and `gb` in 1,024.
 pub(super) fn size(text: &str) -> Result<u64, String> {
     let lower = text.trim().to_ascii_lowercase();
-    let (number, unit) =
-        lower.split_at(lower.find(|it: char| !it.is_ascii_digit()).unwrap_or(lower.len()));
+    let (number, unit) = lower
+        .split_at(lower.find(|it: char| !it.is_ascii_digit() && it != '.').unwrap_or(lower.len()));
     let factor: Option<u64> = match unit.trim() {
         "" | "b" => Some(1),
         "k" => Some(1_000),
         "m" => Some(1_000_000),
         "g" => Some(1_000_000_000),
-        "kb" | "kib" => Some(1 << 10),
-        "mb" | "mib" => Some(1 << 20),
-        "gb" | "gib" => Some(GIB),
+        "t" => Some(1_000_000_000_000),
+        "kb" | "ki" | "kib" => Some(1 << 10),
+        "mb" | "mi" | "mib" => Some(1 << 20),
+        "gb" | "gi" | "gib" => Some(GIB),
+        "tb" | "ti" | "tib" => Some(GIB << 10),
         _ => None,
     };
-    match number
-        .parse::<u64>()
-        .ok()
-        .zip(factor)
-        .and_then(|(number, factor)| number.checked_mul(factor))
-    {
+    let (whole, fraction) = number.split_once('.').unwrap_or((number, ""));
+    let bytes = || {
+        let digits: u128 = format!("{whole}{fraction}").parse().ok()?;
+        let scale = 10_u128.checked_pow(fraction.len().try_into().ok()?)?;
+        // A fraction of a byte is a mistake, and must not become 0, which is no limit.
+        let factor = factor.filter(|factor| *factor > 1 || fraction.is_empty())?;
+        u64::try_from(digits.checked_mul(factor.into())?.div_ceil(scale)).ok()
+    };
+    match bytes() {
         Some(0) => Ok(u64::MAX),
         Some(bytes) => Ok(bytes),
         None => Err(format!("`{text}` is no size: write for example 512MiB or 8GiB")),
@@ -117,8 +122,9 @@ mod tests {
 
     #[test]
     fn sizes_have_units() {
-        let sizes = ["12", "2 MiB", "1gb", "3k", "0", "1.5g", "x", ""].map(|text| size(text).ok());
-        let valid = [12, 2 << 20, GIB, 3_000, u64::MAX].map(Some);
+        let sizes = ["12", "2 MiB", "1gb", "3k", "0", "1.5g", "512Mi", "1.5", "x", ""]
+            .map(|text| size(text).ok());
+        let valid = [12, 2 << 20, GIB, 3_000, u64::MAX, 1_500_000_000, 512 << 20].map(Some);
         assert_eq!(sizes[..], [&valid[..], &[None; 3]].concat());
     }
 }

@@ -47,6 +47,7 @@ fn a_wrong_setting_is_named_with_its_line_and_exits_with_2() {
     for (settings, variable, expected) in [
         ("id = 1\n\nmax-memroy = 1", "", "q.toml, line 3: unknown key `max-memroy`"),
         ("id = 1\nclients = 'nowhere'", "", "q.toml, line 2: invalid value 'nowhere'"),
+        ("id = 1\nport = 6380", "", "line 2: `port` is only for `quorate dev`"),
         ("id = [1, 2]", "", "line 1: `id` takes one value"),
         ("\njoin = 'perhaps'", "", "line 2: `join` must be true or false"),
         ("\npassword = s3cret", "", "q.toml, line 2: "),
@@ -141,4 +142,23 @@ fn a_node_answers_probes_and_signals_during_a_long_start() {
     };
     assert_eq!(["/health", "/ready"].map(status), ["200", "503"]);
     cluster.stop(1);
+}
+
+#[test]
+fn paths_sizes_and_passwords_are_taken_as_people_type_them() {
+    let mut cluster = Cluster::plan_founding("typed", &[1]);
+    let home = cluster.folder.path().to_owned();
+    for (name, content) in
+        [("q.toml", "max-memory = '1.5Gi'\npassword-file = '~/word'"), ("word", "s3cret \n")]
+    {
+        std::fs::write(home.join(name), content).expect("the folder is writable");
+    }
+    cluster
+        .set_shell(1, &format!("cd {0}; export HOME={0} QUORATE_CONFIG='~/q.toml'", text(&home)));
+    cluster.set_argument(1, "--data", "~/data");
+    cluster.start_all();
+    assert!(home.join("data/node").exists() && !home.join("~").exists());
+    assert_eq!(cluster.metric(1, "quorate_max_memory_bytes"), Some(1_610_612_736.0));
+    Client::new(cluster.port(1)).check(&[("AUTH s3cret", "+OK"), ("AUTH \"s3cret \"", "+OK")]);
+    assert!(cluster.log(1).contains("ends with a space"));
 }
