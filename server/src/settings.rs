@@ -131,11 +131,12 @@ pub(crate) fn unknown_variables(definition: &Command) -> Vec<String> {
     names.filter(|name| flag(name).is_some_and(is_unknown)).collect()
 }
 
-/// An empty variable counts as unset.
+/// An empty variable counts as unset. So does the URL that Kubernetes puts into `QUORATE_PORT`.
 fn variable(flag: &str) -> Option<FlagSetting> {
     let source = format!("QUORATE_{}", flag.to_uppercase().replace('-', "_"));
     let value = std::env::var_os(&source).filter(|value| !value.is_empty())?;
-    Some(FlagSetting { source, values: vec![value] })
+    let is_url = value.to_str().is_some_and(|text| text.contains("://"));
+    (flag != "port" || !is_url).then(|| FlagSetting { source, values: vec![value] })
 }
 
 /// The words for the command line, if the flag accepts these values.

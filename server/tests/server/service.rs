@@ -162,3 +162,15 @@ fn paths_sizes_and_passwords_are_taken_as_people_type_them() {
     Client::new(cluster.port(1)).check(&[("AUTH s3cret", "+OK"), ("AUTH \"s3cret \"", "+OK")]);
     assert!(cluster.log(1).contains("ends with a space"));
 }
+
+#[test]
+fn dev_ignores_the_port_that_kubernetes_sets_for_a_service() {
+    let folder = tempfile::tempdir().expect("the temporary folder is writable");
+    // The file's port counts instead. It is too high, so the command ends before it listens.
+    std::fs::write(folder.path().join("q.toml"), "port = 65000").expect("the folder is writable");
+    let mut dev = Command::new(QUORATE);
+    dev.args(["dev", "--config", "q.toml"]).env("QUORATE_PORT", "tcp://127.0.0.1:6379");
+    let output = dev.current_dir(&folder).output().expect("the program runs");
+    let error = String::from_utf8_lossy(&output.stderr);
+    assert!(error.contains("the port is too high"), "{error}");
+}
