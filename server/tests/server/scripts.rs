@@ -242,3 +242,22 @@ fn scripts_run_where_the_system_refuses_the_limits_of_their_process() {
     assert_eq!(insist(&mut Client::new(cluster.port(1)), "return 1"), ":1\r\n");
     eventually("the log names the limit", || cluster.log(1).contains("Data: ").then_some(()));
 }
+
+#[test]
+fn the_lock_of_the_manual_gives_each_holder_a_higher_token() {
+    let page = include_str!("../../../docs/commands.md");
+    let script =
+        page.split("```").find_map(|it| it.strip_prefix("lua\n")).expect("the page has it");
+    let cluster = Cluster::found("fencing", &[1]);
+    let mut client = Client::new(cluster.port(1));
+    let take = |client: &mut Client| client.eval(script, "2 printer printer:token 600000");
+    assert_eq!([take(&mut client), take(&mut client)], [":1\r\n", "$-1\r\n"]);
+    client.check(&[("SET printer 1 IFEQ 1 PX 1", "+OK")]);
+    eventually("the lock ends", || (take(&mut client) == ":2\r\n").then_some(()));
+    client.check(&[
+        ("SET printer 1 IFEQ 1 PX 30000", "$-1"),
+        ("DELIFEQ printer 1", ":0"),
+        ("DELIFEQ printer 2", ":1"),
+    ]);
+    assert_eq!(take(&mut client), ":3\r\n");
+}
