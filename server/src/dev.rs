@@ -39,6 +39,7 @@ pub(crate) async fn run(DevOptions { data, port }: DevOptions) -> Result<(), Com
         members: vec![CommaList(members.clone())],
         join: false,
         clients: address(id, 0),
+        advertise_clients: None,
         admin: address(id, ADMIN),
         monitor: None,
         listen: None,

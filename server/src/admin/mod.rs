@@ -3,6 +3,7 @@
 mod change;
 mod clock;
 mod data;
+mod discovery;
 pub(crate) mod listener;
 mod nodes;
 pub(crate) mod report;

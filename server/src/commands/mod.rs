@@ -48,7 +48,7 @@ pub(crate) struct ScriptCommand<'a> {
 /// before it queues a command in a transaction.
 pub(crate) fn find(words: &[&[u8]]) -> Result<&'static CommandSpec, ErrorReply> {
     let mut command = named(words[0]).ok_or_else(|| unknown(words))?;
-    if let (name @ ("CLIENT" | "CONFIG" | "COMMAND" | "SCRIPT"), Some(second)) =
+    if let (name @ ("CLIENT" | "CONFIG" | "COMMAND" | "SCRIPT" | "SENTINEL"), Some(second)) =
         (command.name, words.get(1))
     {
         let sub = |it: &CommandSpec| it.name.strip_prefix(name)?.strip_prefix('|');

@@ -52,7 +52,7 @@ const fn command(
 }
 
 #[rustfmt::skip]
-pub(crate) static COMMANDS: [CommandSpec; 105] = [
+pub(crate) static COMMANDS: [CommandSpec; 112] = [
     command(Strings, "GET", 2, Read, ONE, "key"),
     command(Strings, "SET", -3, Write, ONE, "key value [NX|XX|IFEQ old] [GET] [EX s|PX ms|EXAT time|PXAT time|KEEPTTL]"),
     command(Strings, "MGET", -2, Read, ALL, "key…"),
@@ -141,6 +141,13 @@ pub(crate) static COMMANDS: [CommandSpec; 105] = [
     command(Connection, "READWRITE", 1, Other, NONE, ""),
     command(Connection, "INFO", -1, Other, NONE, "[section…]"),
     command(Connection, "ROLE", 1, Other, NONE, ""),
+    command(Connection, "SENTINEL", -2, Other, NONE, ""),
+    command(Connection, "SENTINEL|GET-MASTER-ADDR-BY-NAME", 3, Other, NONE, "cluster"),
+    command(Connection, "SENTINEL|MASTERS", 2, Other, NONE, ""),
+    command(Connection, "SENTINEL|MASTER", 3, Other, NONE, "cluster"),
+    command(Connection, "SENTINEL|REPLICAS", 3, Other, NONE, "cluster"),
+    command(Connection, "SENTINEL|SLAVES", 3, Other, NONE, "cluster"),
+    command(Connection, "SENTINEL|SENTINELS", 3, Other, NONE, "cluster"),
     command(Connection, "CONFIG", -2, Other, NONE, ""),
     command(Connection, "CONFIG|GET", -3, Other, NONE, "name…"),
     command(Connection, "CLIENT", -2, Other, NONE, ""),

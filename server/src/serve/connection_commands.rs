@@ -25,6 +25,9 @@ impl Connection {
             _ if name.starts_with("COMMAND") => {
                 catalogue::describe(name, arguments.get(1..).unwrap_or_default(), &mut self.replies)
             }
+            _ if name.starts_with("SENTINEL") => {
+                self.proposals.answer_sentinel(name, arguments, &mut self.replies)
+            }
             _ if self.tell(name, arguments) => Ok(()),
             _ => self.change(name, arguments).map(|()| self.replies.ok()),
         };
@@ -47,12 +50,7 @@ impl Connection {
             ("CLIENT|GETNAME", _) => self.replies.bulk(&self.name),
             ("CONFIG|GET", [_, names @ ..]) => self.show_settings(names),
             ("INFO", sections) => self.replies.text(&self.proposals.info(sections)),
-            ("ROLE", _) => {
-                self.replies.array(3);
-                self.replies.bulk("master");
-                self.replies.integer(0);
-                self.replies.array(0);
-            }
+            ("ROLE", _) => self.proposals.answer_role(&mut self.replies),
             _ => return false,
         }
         true

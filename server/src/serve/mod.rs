@@ -18,6 +18,7 @@ pub(crate) mod metrics;
 pub(crate) mod options;
 pub(crate) mod proposals;
 mod scripts;
+pub(crate) mod sentinel;
 mod socket;
 mod transaction;
 
@@ -38,6 +39,7 @@ use self::budget::ClientBudget;
 use self::counters::ClientCounters;
 use self::options::ServeOptions;
 use self::proposals::Proposals;
+use self::sentinel::Discovery;
 use crate::CommandError;
 use crate::admin::listener::{self, AdminOwner, MOST_MONITORS, MOST_OPERATORS};
 use crate::admin::{Admin, MOST_TRANSFERS};
@@ -114,6 +116,7 @@ impl KeyValueServer {
             writers,
             readers,
             scripts,
+            discovery: Discovery { service: cluster.to_string(), members: Default::default() },
             script_time: Default::default(),
         });
         let (stopping, stops) = watch::channel(false);
@@ -125,7 +128,10 @@ impl KeyValueServer {
             network: Arc::clone(&network),
             proposals: Arc::clone(&proposals),
             directory,
-            clients: addresses::reachable(clients, &peers),
+            clients: options
+                .advertise_clients
+                .clone()
+                .unwrap_or(addresses::reachable(clients, &peers)),
             access: Arc::clone(&access),
             transfers: Arc::new(Semaphore::new(MOST_TRANSFERS)),
         };
@@ -135,6 +141,7 @@ impl KeyValueServer {
         tasks.spawn(expiry::remove_expired(Arc::clone(&proposals)));
         tasks.spawn(Arc::clone(&admin).serve_nodes());
         tasks.spawn(Arc::clone(&admin).keep_time());
+        tasks.spawn(Arc::clone(&admin).discover_members());
         tasks.spawn(gathering::share_entries(Arc::clone(&proposals), writing));
         tasks.spawn(gathering::share_reads(Arc::clone(&proposals), reading));
         tasks.spawn(scripts::run(Arc::clone(&proposals), jobs));

@@ -35,6 +35,9 @@ pub(crate) struct ServeOptions {
     /// The address for Redis clients. Without a password, everybody who reaches it can read and write
     #[arg(long, default_value = "127.0.0.1:6379", value_name = "HOST:PORT", value_parser = address)]
     pub(crate) clients: String,
+    /// The address that SENTINEL and `status` give to clients, if they cannot reach this node at `--clients`
+    #[arg(long, value_name = "HOST:PORT", value_parser = address)]
+    pub(crate) advertise_clients: Option<String>,
     /// The address for operators. One that other machines reach needs certificates
     #[arg(long, default_value = "127.0.0.1:8379", value_name = "HOST:PORT", value_parser = address)]
     pub(crate) admin: String,

@@ -16,6 +16,7 @@ use super::connection::BATCH_REPLY_BYTES;
 use super::counters::ClientCounters;
 use super::gathering::{self, GroupQueue, SHARED_BYTES};
 use super::scripts::{QueuedJob, ScriptTime};
+use super::sentinel::Discovery;
 use crate::resp::{LONGEST_REPLY, RespReplies};
 use crate::store::effects::DEFERRED;
 use crate::store::entry::{self, ClientBatch, ClusterMillis, CommandBatch, TimedBatch};
@@ -44,6 +45,7 @@ pub(crate) struct Proposals {
     pub(super) writers: GroupQueue<Vec<u8>>,
     pub(super) readers: GroupQueue<()>,
     pub(super) scripts: mpsc::UnboundedSender<QueuedJob>,
+    pub(crate) discovery: Discovery,
     pub(super) script_time: ScriptTime,
 }
 

@@ -77,3 +77,25 @@ fn a_lock_and_a_rate_limit_hold_while_leaders_are_killed() {
     lines.for_each(|line| println!("{line}"));
     assert!(program.0.wait().expect("it is our process").success());
 }
+
+/// Each program prints a line after each write.
+#[test]
+fn sentinel_clients_write_again_after_their_node_is_killed() {
+    let Some(libraries) = installed() else { return };
+    for name in ["sentinel.py", "sentinel.test.cjs"] {
+        let (mut cluster, mut command) = prepare(&libraries, name);
+        let spawned = command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn();
+        let mut program = Process(spawned.expect("the program runs"));
+        let mut input = program.0.stdin.take().expect("it is piped");
+        let mut lines = BufReader::new(program.0.stdout.take().expect("it is piped")).lines();
+        let mut write = || {
+            std::io::Write::write_all(&mut input, b"\n").expect("the program reads");
+            assert_eq!(lines.next().and_then(Result::ok).as_deref(), Some("written"), "{name}");
+        };
+        write();
+        cluster.kill(cluster.leader(1));
+        let killed = std::time::Instant::now();
+        write();
+        println!("{name} wrote again after {:?}", killed.elapsed());
+    }
+}

@@ -23,6 +23,7 @@ mod page;
 mod released;
 mod requests;
 mod scripts;
+mod sentinel;
 mod service;
 mod time;
 mod tools;

@@ -1,0 +1,57 @@
+//! Learns where clients reach the other members, for `serve/sentinel.rs`.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use quorate::NodeId;
+use quorate::tcp::{Incarnation, LinkState};
+use tokio::task::JoinSet;
+use tokio::time::{sleep, timeout};
+
+use super::nodes::AdminRequest;
+use super::report::NodeReport;
+use super::{Admin, PATIENCE};
+use crate::serve::sentinel::ClientAddress;
+
+/// The time between two looks at the members and their connections.
+const LOOK: Duration = Duration::from_millis(250);
+
+impl Admin {
+    /// Runs until the node stops. A member's address changes only at its start, so each run is asked once.
+    pub(crate) async fn discover_members(self: Arc<Admin>) {
+        let mut known = BTreeMap::<NodeId, (Incarnation, String)>::new();
+        let (mut asked, mut questions) = (BTreeMap::new(), JoinSet::new());
+        while let Ok(status) = self.node.status().await {
+            while let Some(Ok((id, answer))) = questions.try_join_next() {
+                known.extend(asked.remove(&id).zip(answer).map(|it| (id, it)));
+            }
+            known.retain(|id, _| status.configuration.is_member(*id));
+            let (peers, old_copies) = (self.network.status().peers, self.node.old_copies());
+            let own = ClientAddress { address: self.clients.clone(), is_up: true };
+            let mut members = BTreeMap::from([(status.id, own)]);
+            for id in status.configuration.members().filter(|id| *id != status.id) {
+                let run = peers.get(&id).and_then(|peer| match peer.link {
+                    LinkState::Connected(run) => Some(run),
+                    _ => None,
+                });
+                let is_current = known.get(&id).is_some_and(|(known, _)| Some(*known) == run);
+                if let Some(run) = run.filter(|_| !is_current && !asked.contains_key(&id)) {
+                    asked.insert(id, run);
+                    questions.spawn(Arc::clone(&self).ask_address(id));
+                }
+                let is_up = is_current && !old_copies.contains(&id);
+                let address = known.get(&id).map(|(_, address)| address.clone());
+                members.extend(address.map(|address| (id, ClientAddress { address, is_up })));
+            }
+            self.proposals.discovery.members.send_replace(members);
+            sleep(LOOK).await;
+        }
+    }
+
+    async fn ask_address(self: Arc<Admin>, id: NodeId) -> (NodeId, Option<String>) {
+        let report =
+            timeout(PATIENCE, self.ask_other::<NodeReport>(id, &AdminRequest::Report)).await;
+        (id, report.ok().and_then(Result::ok).map(|report| report.clients))
+    }
+}

@@ -1,0 +1,116 @@
+//! Answers `ROLE`, and the commands of Redis Sentinel with which clients find a node. The leader is the
+//! master, and every other member is both a replica and a sentinel.
+
+use std::collections::BTreeMap;
+
+use quorate::NodeId;
+use tokio::sync::watch;
+
+use super::proposals::Proposals;
+use crate::commands::ErrorReply;
+use crate::resp::RespReplies;
+
+/// Where clients reach the members. `admin/discovery.rs` keeps it up to date.
+pub(crate) struct Discovery {
+    /// The name of the only master: that of the cluster.
+    pub(super) service: String,
+    pub(crate) members: watch::Sender<BTreeMap<NodeId, ClientAddress>>,
+}
+
+#[derive(Clone)]
+pub(crate) struct ClientAddress {
+    /// `HOST:PORT`.
+    pub(crate) address: String,
+    /// Whether this node has a connection to the member.
+    pub(crate) is_up: bool,
+}
+
+impl ClientAddress {
+    fn host_and_port(&self) -> [&str; 2] {
+        let (host, port) = self.address.rsplit_once(':').unwrap_or_default();
+        [host.trim_matches(['[', ']']), port]
+    }
+
+    /// Replies what Sentinel knows of a server with this role.
+    fn describe(&self, [name, role]: [&str; 2], more: &[[&str; 2]], replies: &mut RespReplies) {
+        let [host, port] = self.host_and_port();
+        let flags =
+            if self.is_up { role.to_owned() } else { format!("s_down,{role},disconnected") };
+        let fields = [["name", name], ["ip", host], ["port", port], ["flags", &flags]];
+        replies.map(fields.len() + more.len());
+        fields.iter().chain(more).flatten().for_each(|text| replies.bulk(text));
+    }
+}
+
+impl Proposals {
+    /// `arguments` begin with the subcommand.
+    pub(super) fn answer_sentinel(
+        &self,
+        name: &str,
+        arguments: &[&[u8]],
+        replies: &mut RespReplies,
+    ) -> Result<(), ErrorReply> {
+        let (service, members) = (&self.discovery.service, self.discovery.members.borrow().clone());
+        let leader = self.node.view().leader;
+        let master = leader.and_then(|id| members.get(&id)).filter(|it| it.is_up);
+        let is_known = arguments.get(1).is_none_or(|asked| *asked == service.as_bytes());
+        let others = members.len().saturating_sub(1).to_string();
+        let counts = [["num-slaves", &*others], ["num-other-sentinels", &*others]];
+        match (name.trim_start_matches("SENTINEL|"), master.filter(|_| is_known)) {
+            ("GET-MASTER-ADDR-BY-NAME", None) => replies.null_array(),
+            ("GET-MASTER-ADDR-BY-NAME", Some(master)) => {
+                replies.array(2);
+                master.host_and_port().iter().for_each(|part| replies.bulk(part));
+            }
+            _ if !is_known => {
+                return Err(format!(
+                    "ERR No such master with that name: use the cluster's, {service}"
+                ));
+            }
+            ("MASTERS", master) => {
+                replies.array(master.iter().len());
+                master.iter().for_each(|it| it.describe([service, "master"], &counts, replies));
+            }
+            ("MASTER", master) => {
+                let master = master.ok_or("TRYAGAIN this node knows no leader: ask another one")?;
+                master.describe([service, "master"], &counts, replies);
+            }
+            (list, _) => {
+                let (role, except) = match list {
+                    "SENTINELS" => ("sentinel", Some(self.node.id())),
+                    _ => ("slave", leader),
+                };
+                let listed = || members.iter().filter(|(id, _)| Some(**id) != except);
+                replies.array(listed().count());
+                listed().for_each(|(_, it)| it.describe([&it.address, role], &[], replies));
+            }
+        }
+        Ok(())
+    }
+
+    /// `ROLE`. All offsets are this node's last applied entry, or 0 for other nodes.
+    pub(super) fn answer_role(&self, replies: &mut RespReplies) {
+        let (members, leader) = (self.discovery.members.borrow().clone(), self.node.view().leader);
+        let applied = self.node.vitals().now().applied.0.cast_signed();
+        if leader == Some(self.node.id()) {
+            let followers = || members.iter().filter(|(id, it)| Some(**id) != leader && it.is_up);
+            replies.array(3);
+            replies.bulk("master");
+            replies.integer(applied);
+            replies.array(followers().count());
+            for (_, follower) in followers() {
+                replies.array(3);
+                follower.host_and_port().iter().chain(&["0"]).for_each(|part| replies.bulk(part));
+            }
+            return;
+        }
+        let master = leader.and_then(|id| members.get(&id)).filter(|it| it.is_up);
+        let [host, port] = master.map_or(["?", "0"], ClientAddress::host_and_port);
+        replies.array(5);
+        replies.bulk("slave");
+        replies.bulk(host);
+        replies.integer(port.parse().unwrap_or(0));
+        replies.bulk(if master.is_some() { "connected" } else { "connect" });
+        replies.integer(applied);
+    }
+}

@@ -1,0 +1,26 @@
+"""Writes through redis-py's Sentinel client after each line of its input. NODES has the URLs of three nodes."""
+
+import os
+import sys
+import time
+from urllib.parse import urlparse
+
+import redis
+
+nodes = [("127.0.0.1", urlparse(url).port) for url in os.environ["NODES"].split()]
+sentinel = redis.Sentinel(  # type: ignore[no-untyped-call]
+    nodes, sentinel_kwargs={"password": "word", "retry": None}, password="word"
+)
+client = sentinel.master_for("libraries")  # type: ignore[no-untyped-call]
+for _ in sys.stdin:
+    deadline = time.monotonic() + 120
+    while time.monotonic() < deadline:
+        try:
+            client.set("written", 1)
+        except redis.RedisError:
+            time.sleep(0.05)
+        else:
+            print("written", flush=True)
+            break
+    else:
+        sys.exit("no write succeeds")
