@@ -152,8 +152,10 @@ impl Proposals {
     /// Takes out the jobs that wait for a reservation of another node, so that they delay no other job.
     fn set_reserved_aside(&self, queue: &mut VecDeque<QueuedJob>) -> VecDeque<QueuedJob> {
         let (data, now) = (self.store.now(), self.now());
-        let waits =
-            |job: &QueuedJob| job.is_deferred && data.is_reserved(job.places.as_deref(), now);
+        let waits = |job: &QueuedJob| {
+            (job.is_deferred || job.lost >= BEFORE_RESERVATION)
+                && data.is_reserved(job.places.as_deref(), now)
+        };
         let reserved;
         (reserved, *queue) = std::mem::take(queue).into_iter().partition(waits);
         reserved
