@@ -63,6 +63,10 @@ groups:
         expr: increase(quorate_snapshots_failed_total[15m]) > 0
         labels: { severity: warning }
         annotations: { summary: "{{ $labels.instance }} cannot write snapshots, so its log grows" }
+      - alert: QuorateOldCopy
+        expr: quorate_old_copies > 0
+        labels: { severity: critical }
+        annotations: { summary: "A member runs on an old copy of its directory: see quorate status" }
       - alert: QuoratePauses
         expr: increase(quorate_pauses_total[10m]) > 3
         labels: { severity: warning }
@@ -77,3 +81,11 @@ groups:
         for: 5m
         labels: { severity: warning }
         annotations: { summary: "{{ $labels.instance }} gets many wrong passwords" }
+      - alert: QuorateCertificateExpires
+        expr: quorate_certificate_expiry_timestamp_seconds - time() < 14 * 86400
+        labels: { severity: warning }
+        annotations: { summary: "The certificate of {{ $labels.instance }} expires within two weeks" }
+      - alert: QuorateClientsCertificateExpires
+        expr: quorate_clients_certificate_expiry_timestamp_seconds - time() < 14 * 86400
+        labels: { severity: warning }
+        annotations: { summary: "The certificate for clients at {{ $labels.instance }} expires within two weeks" }

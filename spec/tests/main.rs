@@ -34,3 +34,4 @@ mod step_laws;
 mod successor;
 mod transfer;
 mod values;
+mod watermarks;

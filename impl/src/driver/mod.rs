@@ -14,6 +14,7 @@ pub(crate) mod for_peers;
 pub(crate) mod leadership_transfers;
 mod log_room;
 pub(crate) mod lost_snapshot;
+pub(crate) mod old_copies;
 mod operate;
 pub(crate) mod outbox;
 mod perform;
@@ -45,6 +46,7 @@ use crate::driver::control::Control;
 use crate::driver::errors::StopReason;
 use crate::driver::for_peers::SnapshotsForPeers;
 use crate::driver::leadership_transfers::Transfers;
+use crate::driver::old_copies::OldCopyWatch;
 use crate::driver::outbox::PacketOutbox;
 use crate::driver::reads::{ReadRounds, WaitingReader};
 use crate::driver::removal::RemovalWatch;
@@ -84,6 +86,7 @@ pub(crate) struct Driver<H> {
     pub(crate) transfers: Transfers,
     pub(crate) reads: ReadRounds,
     pub(crate) removal: RemovalWatch,
+    pub(crate) old_copies: OldCopyWatch,
     pub(crate) agreement: PeerAgreement,
     pub(crate) next_stuck_handover: Instant,
     pub(crate) inputs: Inputs,
@@ -447,7 +450,7 @@ impl<H: NodeHost> Driver<H> {
     /// Passes the waiting reads to the node, without sending anything to the peers yet.
     fn ask_for_reads(&mut self) -> Result<Option<Instant>, StopReason> {
         self.reads.queue(self.inputs.came.drain(..));
-        if self.removal.members.is_removed() {
+        if self.removal.members.is_removed() || self.removal.members.is_old_copy() {
             self.reads.refuse_all(Refusal::NotAVoter);
         }
         let mut asked = None;

@@ -10,7 +10,11 @@ use crate::transport::Packet;
 
 impl<H: NodeHost> Driver<H> {
     pub(super) fn receive(&mut self, packet: Packet) -> Result<(), StopReason> {
-        if !packet.is_complete() || self.agreement.refuses(packet.envelope.from) {
+        let (own, envelope) = ((&self.node, &self.protocol.params), &packet.envelope);
+        if !packet.is_complete()
+            || self.agreement.refuses(self.node.id(), envelope.from)
+            || !self.old_copies.admits(own, envelope, || self.clock.now())
+        {
             self.observer.metrics.dropped.inc();
             return Ok(());
         }

@@ -27,6 +27,7 @@ use crate::driver::changes::Changes;
 use crate::driver::control::Control;
 use crate::driver::errors::StopReason;
 use crate::driver::leadership_transfers::Transfers;
+use crate::driver::old_copies::OldCopyWatch;
 use crate::driver::outbox::PacketOutbox;
 use crate::driver::reads::{ReadPath, ReadRounds};
 use crate::driver::removal::RemovalWatch;
@@ -196,6 +197,7 @@ impl Builder {
             stopped,
         };
         let (progress, taken, came) = (storage.progress(), vec![], vec![]);
+        let run = host.unique();
         let (held, dropped) = (limits.held_limit(), metrics.dropped.clone());
         let driver = Driver {
             inputs: Inputs {
@@ -218,7 +220,7 @@ impl Builder {
             pending: PendingProposals::default(),
             changes: Changes::default(),
             transfers: Transfers::default(),
-            reads: ReadRounds::new(host.unique()),
+            reads: ReadRounds::new(run),
             effects: Effects::default(),
             snapshots_in_flight: BTreeMap::new(),
             wanted: WantedSnapshots::default(),
@@ -228,6 +230,7 @@ impl Builder {
             budget,
             upkeep,
             removal: RemovalWatch::new(&node, book.clone()),
+            old_copies: OldCopyWatch::new(&node, run, book.clone()),
             agreement: PeerAgreement::new(book),
             next_stuck_handover: moment.now,
             protocol,

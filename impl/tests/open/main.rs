@@ -11,6 +11,7 @@ mod exports;
 mod first_state;
 mod founding;
 mod full;
+mod ghosts;
 mod interrupted;
 mod killed;
 mod members;

@@ -3,8 +3,8 @@
 use std::collections::VecDeque;
 use std::io::Write;
 use std::net::{IpAddr, SocketAddr};
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use axum::Router;
@@ -17,8 +17,10 @@ use hyper::server::conn::http1;
 use hyper::service::{Service, service_fn};
 use hyper_util::rt::{TokioIo, TokioTimer};
 use hyper_util::service::TowerToHyperService;
+use quorate::NodeId;
 use quorate::tcp::{ClusterId, Security};
 use tokio::net::{TcpListener, TcpStream};
+use tokio::sync::watch;
 use tokio::task::{AbortHandle, JoinSet};
 use tokio::time::{sleep, timeout};
 use tracing::{debug, warn};
@@ -49,20 +51,51 @@ pub(crate) async fn listen(
     Ok(listener)
 }
 
-pub(crate) async fn serve_operators(listener: TcpListener, admin: Arc<Admin>, most: usize) {
-    serve(listener, router(Arc::clone(&admin)), &admin.security, &admin.cluster, most).await;
+/// The cluster and the node to which an admin interface belongs.
+pub(crate) type AdminOwner = (ClusterId, NodeId);
+
+/// The admin interface of a node. `None` while the node starts.
+pub(crate) type StartingAdmin = watch::Receiver<Option<Arc<Admin>>>;
+
+pub(crate) async fn serve_operators(
+    listener: TcpListener,
+    (security, owner): (Security, AdminOwner),
+    admin: StartingAdmin,
+    most: usize,
+) {
+    serve(listener, from_the_start(admin, router), &security, &owner, most).await;
 }
 
 /// Serves the routes for monitoring to everybody.
-pub(crate) async fn serve_monitors(listener: TcpListener, admin: Arc<Admin>, most: usize) {
-    serve(
-        listener,
-        monitoring().with_state(Arc::clone(&admin)),
-        &Security::Open,
-        &admin.cluster,
-        most,
-    )
-    .await;
+pub(crate) async fn serve_monitors(
+    listener: TcpListener,
+    owner: AdminOwner,
+    admin: StartingAdmin,
+    most: usize,
+) {
+    let routes = from_the_start(admin, |admin| monitoring().with_state(admin));
+    serve(listener, routes, &Security::Open, &owner, most).await;
+}
+
+/// While the node starts, it is healthy and not ready. Any other request waits for these routes.
+fn from_the_start(admin: StartingAdmin, routes: fn(Arc<Admin>) -> Router) -> Router {
+    let built = Arc::new(OnceLock::new());
+    Router::new().fallback(move |request: Request| {
+        let (mut admin, built) = (admin.clone(), Arc::clone(&built));
+        async move {
+            let starting = || Refused::unavailable("the node is starting").into_response();
+            let is_starting = admin.borrow().is_none();
+            match request.uri().path() {
+                "/health" if is_starting => return "healthy\n".into_response(),
+                "/ready" if is_starting => return starting(),
+                _ => {}
+            }
+            let started = admin.wait_for(Option::is_some).await.ok().and_then(|it| it.clone());
+            let Some(admin) = started else { return starting() };
+            let routes = TowerToHyperService::new(built.get_or_init(|| routes(admin)).clone());
+            routes.call(request).await.into_response()
+        }
+    })
 }
 
 /// Serves at most so many connections at a time, until the task is aborted.
@@ -70,7 +103,7 @@ async fn serve(
     listener: TcpListener,
     router: Router,
     security: &Security,
-    cluster: &ClusterId,
+    owner: &AdminOwner,
     most: usize,
 ) {
     let mut tasks = JoinSet::new();
@@ -100,7 +133,7 @@ async fn serve(
         let served = serve_one(
             stream,
             from,
-            (security.clone(), cluster.clone()),
+            (security.clone(), owner.clone()),
             router.clone(),
             Arc::clone(&has_asked),
         );
@@ -120,7 +153,7 @@ fn turn_away(stream: TcpStream, most: usize) {
 async fn serve_one(
     stream: TcpStream,
     from: SocketAddr,
-    (security, cluster): (Security, ClusterId),
+    (security, owner): (Security, AdminOwner),
     router: Router,
     has_asked: Arc<AtomicBool>,
 ) {
@@ -134,7 +167,8 @@ async fn serve_one(
     let served = match &security {
         Security::Open => http.serve_connection(TokioIo::new(stream), service).await,
         Security::Tls(tls) => {
-            let accepted = timeout(PATIENCE, tls.accept_operator(stream, &cluster)).await;
+            let accepted =
+                timeout(PATIENCE, tls.accept_operator_or_node(stream, &owner.0, owner.1)).await;
             match accepted {
                 Ok(Ok(stream)) => http.serve_connection(TokioIo::new(stream), service).await,
                 Ok(Err(error)) => return warn!(%from, %error, "refused an operator"),

@@ -3,6 +3,7 @@
 mod change;
 mod clock;
 mod data;
+mod discovery;
 pub(crate) mod listener;
 mod nodes;
 pub(crate) mod report;
@@ -25,7 +26,8 @@ use tokio::time::timeout;
 
 pub(crate) use self::data::MOST_TRANSFERS;
 use self::report::{NodeReport, Problem};
-use crate::serve::proposals::Proposals;
+use crate::serve::access::ClientAccess;
+use crate::serve::proposals::{OLD_COPY, Proposals};
 use crate::store::entry::LEVEL;
 
 /// What the admin interface works with.
@@ -38,6 +40,7 @@ pub(crate) struct Admin {
     pub(crate) directory: PathBuf,
     /// The address for Redis clients.
     pub(crate) clients: String,
+    pub(crate) access: Arc<ClientAccess>,
     /// A permit for each backup or restore that may run.
     pub(crate) transfers: Arc<Semaphore>,
 }
@@ -107,6 +110,9 @@ async fn health(State(admin): State<Arc<Admin>>) -> Result<&'static str, Refused
 
 /// The node can serve clients: it has a leader, and has applied what was acknowledged.
 async fn ready(State(admin): State<Arc<Admin>>) -> Result<&'static str, Refused> {
+    if admin.proposals.is_old_copy() {
+        return Err(Refused::unavailable(OLD_COPY));
+    }
     let read = timeout(PATIENCE, admin.node.read(ReadLevel::ReadIndex)).await;
     let read = read.map_err(|_| Refused::unavailable("the node reaches no leader"))?;
     read.map(|_| "ready\n").map_err(Refused::unavailable)
@@ -116,7 +122,9 @@ async fn metrics(State(admin): State<Arc<Admin>>) -> impl IntoResponse {
     let format = "application/openmetrics-text; version=1.0.0; charset=utf-8";
     (
         [(header::CONTENT_TYPE, format)],
-        admin.proposals.metrics(data::disk_use(&admin.directory).await),
+        admin
+            .proposals
+            .metrics(data::disk_use(&admin.directory).await, admin.access.certificate_expires()),
     )
 }
 
@@ -162,6 +170,7 @@ impl Admin {
             level: self.node.level(),
             known_level: LEVEL,
             is_removed: self.node.is_removed(),
+            old_copies: numbers(&mut self.node.old_copies().into_iter()),
             followers: followers.iter().map(|it| (it.id.0, it.into())).collect(),
         })
     }

@@ -8,10 +8,11 @@ use std::sync::{Arc, PoisonError, RwLock};
 use clap::Args;
 use tokio_rustls::TlsAcceptor;
 use tokio_rustls::rustls::pki_types::pem::PemObject;
-use tokio_rustls::rustls::pki_types::{CertificateDer, PrivateKeyDer};
+use tokio_rustls::rustls::pki_types::{CertificateDer, PrivateKeyDer, UnixTime};
 use tokio_rustls::rustls::{ServerConfig, crypto};
 use tracing::warn;
 
+use super::certificate;
 use super::options::read_pem;
 use crate::CommandError;
 
@@ -34,13 +35,16 @@ pub(crate) struct AccessFiles {
 }
 
 /// What the files held when they were last read.
-pub(super) struct ClientAccess(RwLock<ClientCredentials>);
+pub(crate) struct ClientAccess(RwLock<ClientCredentials>);
 
 #[derive(Clone)]
 struct ClientCredentials {
     /// Only the digest is kept. Its comparison takes constant time.
-    password: Option<blake3::Hash>,
+    /// The second digest is that of the password without spaces around it.
+    password: Option<[blake3::Hash; 2]>,
     tls: Option<TlsAcceptor>,
+    /// When the certificate expires, as a Unix time.
+    expires: Option<u64>,
 }
 
 impl ClientAccess {
@@ -70,13 +74,18 @@ impl ClientAccess {
 
     /// As in Redis, there is one user. Without a password, that user may give any.
     pub(super) fn admits(&self, user: &[u8], password: &[u8]) -> bool {
-        let is_right =
-            |known| password.len() <= LONGEST_PASSWORD && known == blake3::hash(password);
+        let is_right = |known: [blake3::Hash; 2]| {
+            password.len() <= LONGEST_PASSWORD && known.contains(&blake3::hash(password))
+        };
         self.now().password.is_none_or(is_right) && user == b"default"
     }
 
     pub(super) fn tls(&self) -> Option<TlsAcceptor> {
         self.now().tls
+    }
+
+    pub(crate) fn certificate_expires(&self) -> Option<u64> {
+        self.now().expires
     }
 
     fn now(&self) -> ClientCredentials {
@@ -98,34 +107,43 @@ impl AccessFiles {
             }
         };
         let files = self.clients_certificate.as_deref().zip(self.clients_key.as_deref());
-        Ok(ClientCredentials {
-            password,
-            tls: files.map(|(chain, key)| acceptor(chain, key)).transpose()?,
-        })
+        let (tls, expires) = files.map(|(chain, key)| acceptor(chain, key)).transpose()?.unzip();
+        Ok(ClientCredentials { password, tls, expires: expires.flatten() })
     }
 }
 
 /// The digest of the password in this text, without what editors add. No error shows the text.
-fn digest(text: &[u8], source: &str) -> Result<blake3::Hash, String> {
+fn digest(text: &[u8], source: &str) -> Result<[blake3::Hash; 2], String> {
     let mut password = text.strip_prefix("\u{feff}".as_bytes()).unwrap_or(text);
     while let [rest @ .., b'\r' | b'\n'] = password {
         password = rest;
     }
     let is_line = !password.iter().any(|byte| b"\0\r\n".contains(byte));
+    let trimmed = Some(password.trim_ascii()).filter(|it| !it.is_empty()).unwrap_or(password);
+    if trimmed != password {
+        warn!(
+            source,
+            "the password begins or ends with a space, so clients may give it with or without that"
+        );
+    }
     match is_line && (1..=LONGEST_PASSWORD).contains(&password.len()) {
-        true => Ok(blake3::hash(password)),
+        true => Ok([password, trimmed].map(blake3::hash)),
         false => Err(format!(
             "{source} holds no valid password: write one line of 1 to {LONGEST_PASSWORD} bytes, in UTF-8"
         )),
     }
 }
 
-fn acceptor(chain: &Path, key: &Path) -> Result<TlsAcceptor, CommandError> {
+/// Also returns when the certificate expires.
+fn acceptor(chain: &Path, key: &Path) -> Result<(TlsAcceptor, Option<u64>), CommandError> {
     let certificates: Result<Vec<_>, _> =
         CertificateDer::pem_slice_iter(&read_pem(chain)?).collect();
     let certificates = certificates.ok().filter(|all| !all.is_empty());
     let certificates = certificates
         .ok_or(format!("{} holds no certificate in the PEM format", chain.display()))?;
+    let expires = certificate::expiry(&certificates, UnixTime::now()).map_err(|why| {
+        format!("clients would refuse the certificate {}: {why}", chain.display())
+    })?;
     let private = PrivateKeyDer::from_pem_slice(&read_pem(key)?).map_err(|_| {
         format!("{} holds no unencrypted private key in the PEM format", key.display())
     })?;
@@ -134,5 +152,5 @@ fn acceptor(chain: &Path, key: &Path) -> Result<TlsAcceptor, CommandError> {
     let config = config.with_single_cert(certificates, private).map_err(|error| {
         format!("cannot use {} with {}: {error}", chain.display(), key.display())
     })?;
-    Ok(Arc::new(config).into())
+    Ok((Arc::new(config).into(), expires))
 }

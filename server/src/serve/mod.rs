@@ -5,6 +5,7 @@ pub(crate) mod addresses;
 pub(crate) mod budget;
 mod caller;
 mod catalogue;
+mod certificate;
 mod clients;
 mod connection;
 mod connection_commands;
@@ -17,6 +18,7 @@ pub(crate) mod metrics;
 pub(crate) mod options;
 pub(crate) mod proposals;
 mod scripts;
+pub(crate) mod sentinel;
 mod socket;
 mod transaction;
 
@@ -37,8 +39,9 @@ use self::budget::ClientBudget;
 use self::counters::ClientCounters;
 use self::options::ServeOptions;
 use self::proposals::Proposals;
+use self::sentinel::Discovery;
 use crate::CommandError;
-use crate::admin::listener::{self, MOST_MONITORS, MOST_OPERATORS};
+use crate::admin::listener::{self, AdminOwner, MOST_MONITORS, MOST_OPERATORS};
 use crate::admin::{Admin, MOST_TRANSFERS};
 use crate::store::Store;
 use crate::store::entry::LeaderStamp;
@@ -66,6 +69,7 @@ impl KeyValueServer {
         let listener = listen_on(&options.clients, "--clients").await?;
         let security = options.tls.security()?;
         let operators = listener::listen(&options.admin, &security).await?;
+        let (clients, admin) = (listener.local_addr()?, operators.local_addr()?);
         let access = Arc::new(ClientAccess::open(&options.access)?);
         let monitors = match &options.monitor {
             Some(address) => Some(listen_on(address, "--monitor").await?),
@@ -77,6 +81,9 @@ impl KeyValueServer {
         addresses::check_founders(&site)?;
         let (cluster, directory) = (site.cluster.clone(), site.directory.clone());
         let peers = site.peers.of(NodeId(options.id)).unwrap_or_default();
+        let (mut tasks, most) = (JoinSet::new(), most_clients());
+        let owner = (security.clone(), (cluster.clone(), NodeId(options.id)));
+        let started = serve_admin(&mut tasks, (operators, monitors), owner, most);
         let store = Store::default();
         let (clock, allowed) =
             (Arc::new(ClusterClock::open(&options.data, store.clone())), memory::allowed());
@@ -87,7 +94,6 @@ impl KeyValueServer {
         };
         let node = options.builder().stamp(stamp).open(site, store.clone()).await?;
 
-        let (clients, admin) = (listener.local_addr()?, operators.local_addr()?);
         if !clients.ip().to_canonical().is_loopback() {
             access.warn_if_open(clients);
         }
@@ -110,6 +116,8 @@ impl KeyValueServer {
             writers,
             readers,
             scripts,
+            discovery: Discovery { service: cluster.to_string(), members: Default::default() },
+            script_time: Default::default(),
         });
         let (stopping, stops) = watch::channel(false);
         let network = Arc::clone(node.network());
@@ -120,32 +128,24 @@ impl KeyValueServer {
             network: Arc::clone(&network),
             proposals: Arc::clone(&proposals),
             directory,
-            clients: addresses::reachable(clients, &peers),
+            clients: options
+                .advertise_clients
+                .clone()
+                .unwrap_or(addresses::reachable(clients, &peers)),
+            access: Arc::clone(&access),
             transfers: Arc::new(Semaphore::new(MOST_TRANSFERS)),
         };
         let admin = Arc::new(admin);
-        let mut tasks = JoinSet::new();
         tasks.spawn(addresses::import(remembered, store, network));
         tasks.spawn(addresses::announce(Arc::clone(&proposals), peers));
         tasks.spawn(expiry::remove_expired(Arc::clone(&proposals)));
         tasks.spawn(Arc::clone(&admin).serve_nodes());
         tasks.spawn(Arc::clone(&admin).keep_time());
+        tasks.spawn(Arc::clone(&admin).discover_members());
         tasks.spawn(gathering::share_entries(Arc::clone(&proposals), writing));
         tasks.spawn(gathering::share_reads(Arc::clone(&proposals), reading));
         tasks.spawn(scripts::run(Arc::clone(&proposals), jobs));
-        let most = most_clients();
-        if let Some(monitors) = monitors {
-            tasks.spawn(listener::serve_monitors(
-                monitors,
-                Arc::clone(&admin),
-                (most / 16).clamp(4, MOST_MONITORS),
-            ));
-        }
-        tasks.spawn(listener::serve_operators(
-            operators,
-            admin,
-            (most / 4).clamp(4, MOST_OPERATORS),
-        ));
+        started.send_replace(Some(admin));
         let clients =
             tokio::spawn(clients::accept(listener, proposals, Arc::clone(&access), stops, most));
         Ok(KeyValueServer { node, security, access, clients, tasks, stopping })
@@ -215,6 +215,23 @@ impl KeyValueServer {
         self.node.shutdown().await;
         info!("the node has stopped");
     }
+}
+
+/// Serves operators and monitors from now on. Send the admin interface once the node has started.
+fn serve_admin(
+    tasks: &mut JoinSet<()>,
+    (operators, monitors): (TcpListener, Option<TcpListener>),
+    (security, owner): (Security, AdminOwner),
+    most_clients: usize,
+) -> watch::Sender<Option<Arc<Admin>>> {
+    let (started, admin) = watch::channel(None);
+    if let Some(monitors) = monitors {
+        let most = (most_clients / 16).clamp(4, MOST_MONITORS);
+        tasks.spawn(listener::serve_monitors(monitors, owner.clone(), admin.clone(), most));
+    }
+    let most = (most_clients / 4).clamp(4, MOST_OPERATORS);
+    tasks.spawn(listener::serve_operators(operators, (security, owner), admin, most));
+    started
 }
 
 /// Listens on the address of this option.

@@ -15,7 +15,8 @@ use super::caller::{CallerKind, NO_LEADER};
 use super::connection::BATCH_REPLY_BYTES;
 use super::counters::ClientCounters;
 use super::gathering::{self, GroupQueue, SHARED_BYTES};
-use super::scripts::QueuedJob;
+use super::scripts::{QueuedJob, ScriptTime};
+use super::sentinel::Discovery;
 use crate::resp::{LONGEST_REPLY, RespReplies};
 use crate::store::effects::DEFERRED;
 use crate::store::entry::{self, ClientBatch, ClusterMillis, CommandBatch, TimedBatch};
@@ -44,6 +45,8 @@ pub(crate) struct Proposals {
     pub(super) writers: GroupQueue<Vec<u8>>,
     pub(super) readers: GroupQueue<()>,
     pub(super) scripts: mpsc::UnboundedSender<QueuedJob>,
+    pub(crate) discovery: Discovery,
+    pub(super) script_time: ScriptTime,
 }
 
 /// How long a command may take while the cluster does commit.
@@ -55,6 +58,7 @@ pub(super) const PAUSE: Duration = Duration::from_millis(5);
 const LOOK: Duration = Duration::from_millis(100);
 
 const REMOVED: &str = "this node was removed from the cluster. Connect to a member";
+pub(crate) const OLD_COPY: &str = "this node runs on an old copy of its directory, and has to be replaced. Connect to another member";
 
 /// Does work whose time grows with `bytes`. If they are many, other tasks move to another thread first.
 pub(super) fn aside<T>(bytes: usize, work: impl FnOnce() -> T) -> T {
@@ -97,7 +101,15 @@ impl Proposals {
     }
 
     pub(super) fn refuse_if_removed(&self) -> Result<(), Unanswered> {
-        if self.node.is_removed() { Err(Unanswered::Refused(REMOVED)) } else { Ok(()) }
+        match () {
+            () if self.node.is_removed() => Err(Unanswered::Refused(REMOVED)),
+            () if self.is_old_copy() => Err(Unanswered::Refused(OLD_COPY)),
+            () => Ok(()),
+        }
+    }
+
+    pub(crate) fn is_old_copy(&self) -> bool {
+        self.node.old_copies().contains(&self.node.id())
     }
 
     /// The time from which a time to live counts, as far as this node knows it.
@@ -255,7 +267,7 @@ impl Proposals {
                 }
                 // This node may not have applied the reservation yet, so it waits first.
                 let _ = timeout(PAUSE, changes.changed()).await;
-                if !self.store.now().defers(batch.operations(), self.now()) {
+                if !self.store.now().defers(batch.located(), self.now()) {
                     break;
                 }
             }
@@ -277,7 +289,7 @@ impl Proposals {
         };
         let bytes = batches.iter().map(|batch| batch.len()).sum();
         self.log_entry(
-            |ticket| aside(bytes, || entry::group(ticket, holder, batches)),
+            |ticket| aside(bytes, || entry::group(self.node.level(), ticket, holder, batches)),
             rooms,
             kept,
             caller,

@@ -2,8 +2,9 @@
 //! conflict with each other, only with writes that come between their run and their entry.
 
 use std::collections::VecDeque;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicU8, Ordering::SeqCst};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
 
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::{Instant, sleep};
@@ -11,16 +12,20 @@ use tokio::time::{Instant, sleep};
 use super::caller::{Caller, CallerKind, NO_LEADER, NOT_UPGRADED, Unanswered};
 use super::proposals::{PAUSE, Proposals, aside};
 use crate::resp::{REPLY_TOO_LONG, RespReplies};
-use crate::script::job::{JobAttempt, SLICE, SLICE_BYTES, ScriptJob};
+use crate::script::job::{AttemptTerms, JobAttempt, SLICE, SLICE_BYTES, ScriptJob};
 use crate::script::worker::ScriptWorker;
 use crate::store::Data;
-use crate::store::effects::{CONFLICT, DEFERRED, ScriptCall, places_of};
-use crate::store::entry::{ClientBatch, ClusterMillis};
+use crate::store::effects::{CONFLICT, DEFERRED, places_of};
+use crate::store::entry::{ClientBatch, CommandBatch, encode};
 use crate::store::operation::StoreOperation;
+use crate::store::replay::{EXPIRED, ScriptRun};
 
 /// After so many lost attempts, a job reserves its keys, and then it gives up.
 const BEFORE_RESERVATION: u32 = 2;
 const MOST_ATTEMPTS: u32 = 50;
+/// After so many attempts that met ended keys, a job is late. Before level 3, each lost attempt may be one.
+const BEFORE_LATE: u32 = 2;
+const BEFORE_LATE_AT_LEVEL_2: u32 = 10;
 const MOST_JOBS: usize = 64;
 
 /// The states of a job. Its client may give up in the first two.
@@ -37,8 +42,34 @@ pub(super) struct QueuedJob {
     state: Arc<AtomicU8>,
     answer: oneshot::Sender<JobOutcome>,
     lost: u32,
+    expired: u32,
+    /// Whether its last attempt met a reservation.
+    is_deferred: bool,
     /// The keys of its last attempt.
     places: Option<Vec<u64>>,
+}
+
+/// For how long this node has run scripts, and since when it runs the present ones.
+#[derive(Default)]
+pub(super) struct ScriptTime(Mutex<(Duration, Option<Instant>)>);
+
+impl ScriptTime {
+    fn count<T>(&self, scripts: impl FnOnce() -> T) -> T {
+        self.state().1 = Some(Instant::now());
+        let result = scripts();
+        let total = self.total();
+        *self.state() = (total, None);
+        result
+    }
+
+    fn total(&self) -> Duration {
+        let (before, since) = *self.state();
+        before + since.map_or(Duration::ZERO, |since| since.elapsed())
+    }
+
+    fn state(&self) -> MutexGuard<'_, (Duration, Option<Instant>)> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
 }
 
 impl Proposals {
@@ -55,17 +86,24 @@ impl Proposals {
             state: Arc::clone(&state),
             answer,
             lost: 0,
+            expired: 0,
+            is_deferred: false,
             places: None,
         };
+        let (began, ran) = (Instant::now(), self.script_time.total());
         // If the node stops, the answer below fails.
         let _ = self.scripts.send(queued);
         if let Some(Ok(outcome)) = self.in_time(answered, caller).await {
             return outcome;
         }
+        let has_run = self.script_time.total().saturating_sub(ran) > began.elapsed() / 2;
+        let is_reserved = self.store.now().is_reserved(None, self.now());
         Err(match state.swap(ABANDONED, SeqCst) {
             PROPOSED => Unanswered::Unknown(NO_LEADER),
             _ if self.node.view().leader.is_none() => Unanswered::Refused(NO_LEADER),
-            _ => Unanswered::Refused("the scripts of this node take too long"),
+            _ if has_run => Unanswered::Refused("the scripts of this node take too long"),
+            _ if is_reserved => Unanswered::Refused("scripts keep these keys busy"),
+            _ => Unanswered::Refused(NO_LEADER),
         })
     }
 }
@@ -88,11 +126,18 @@ pub(super) async fn run(
             sleep(PAUSE).await;
             continue;
         }
+        let reserved = proposals.set_reserved_aside(&mut queue);
+        if queue.is_empty() && !reserved.is_empty() {
+            sleep(PAUSE).await;
+        }
         let holder = proposals.reserve_for(&queue).await;
-        let attempts = tokio::task::block_in_place(|| proposals.attempt(&mut queue, &mut worker));
+        let attempts = tokio::task::block_in_place(|| {
+            proposals.script_time.count(|| proposals.attempt(&mut queue, &mut worker))
+        });
         for job in proposals.settle(attempts, holder).await.into_iter().rev() {
             queue.push_front(job);
         }
+        reserved.into_iter().rev().for_each(|job| queue.push_front(job));
     }
 }
 
@@ -104,6 +149,18 @@ impl Proposals {
             && self.session(&Caller::server()).await.is_ok()
     }
 
+    /// Takes out the jobs that wait for a reservation of another node, so that they delay no other job.
+    fn set_reserved_aside(&self, queue: &mut VecDeque<QueuedJob>) -> VecDeque<QueuedJob> {
+        let (data, now) = (self.store.now(), self.now());
+        let waits = |job: &QueuedJob| {
+            (job.is_deferred || job.lost >= BEFORE_RESERVATION)
+                && data.is_reserved(job.places.as_deref(), now)
+        };
+        let reserved;
+        (reserved, *queue) = std::mem::take(queue).into_iter().partition(waits);
+        reserved
+    }
+
     /// Reserves the keys of the first jobs if they keep losing. Returns the holder.
     async fn reserve_for(&self, queue: &VecDeque<QueuedJob>) -> Option<u64> {
         let losers = || queue.iter().take_while(|job| job.lost > 0);
@@ -112,8 +169,12 @@ impl Proposals {
         let (holder, places) = (self.store.waiting().unique(), places.map(|it| it.concat()));
         let caller = Caller { kind: CallerKind::Scripts, ..Caller::server() };
         self.counters.reservations.fetch_add(1, SeqCst);
-        // Without the reservation, the jobs may still win.
-        let _ = self.log(vec![StoreOperation::Reserve { holder, places }], &caller).await;
+        let operations = vec![StoreOperation::Reserve { holder, places }];
+        let (database, protocol) = (caller.database, caller.protocol);
+        let batch = CommandBatch { database, protocol, is_transaction: false, operations };
+        // This does not wait for other reservations. Without its own, a job may still win.
+        let batch = encode(&ClientBatch::Commands(batch));
+        let _ = self.log_group(&[&batch], Vec::new(), None, &caller).await;
         Some(holder)
     }
 
@@ -130,7 +191,11 @@ impl Proposals {
             && attempts.len() < MOST_JOBS
             && let Some(queued) = queue.pop_front()
         {
-            let attempt = queued.job.attempt(&mut data, self.clock.guess(), worker);
+            let (time, level) = (self.clock.guess(), self.node.level());
+            let is_late =
+                queued.expired >= BEFORE_LATE || level < 3 && queued.lost >= BEFORE_LATE_AT_LEVEL_2;
+            let attempt =
+                queued.job.attempt(&mut data, AttemptTerms { time, level, is_late }, worker);
             bytes += attempt.batch.as_ref().map_or(0, Vec::len) + attempt.replies.len() / 16;
             match attempt.batch {
                 Some(_) => attempts.push((queued, attempt)),
@@ -157,17 +222,20 @@ impl Proposals {
             attempts.iter().filter_map(|(_, it)| it.batch.as_deref()).collect();
         let bytes = batches.iter().map(|batch| batch.len()).sum();
         let all: Vec<_> = aside(bytes, || batches.iter().map(|batch| calls_of(batch)).collect());
-        let operations = || all.iter().flat_map(|(_, calls)| calls).map(|call| &call.operation);
+        let operations = || all.iter().flat_map(ClientBatch::operations);
         let verdicts = if holder.is_none() && operations().all(StoreOperation::is_read) {
             // Nothing can be applied, so a client that gives up knows the outcome.
             for (job, _) in &attempts {
                 job.change(PROPOSED, WAITING);
             }
             self.current(&operations().cloned().collect::<Vec<_>>(), &caller).await.map(|data| {
-                let verdict =
-                    |(time, calls): &(_, Vec<_>)| data.after_calls(*time, calls, u64::MAX);
+                let verdict = |script: ScriptRun<'_>| match self.node.level() {
+                    ..3 => data.after_calls(script.time, script.calls, u64::MAX),
+                    _ => data.after_script(script, u64::MAX, &mut None),
+                };
                 let verdicts = all
                     .iter()
+                    .filter_map(ClientBatch::script)
                     .map(|it| verdict(it).map_or_else(RespReplies::of_error, |_| b"+".into()));
                 tokio::task::block_in_place(|| verdicts.collect())
             })
@@ -175,7 +243,7 @@ impl Proposals {
             self.log_group(&batches, Vec::new(), holder, &caller).await
         };
         let places: Vec<_> =
-            all.iter().map(|(_, calls)| places_of(calls.iter().map(|it| &it.operation))).collect();
+            all.iter().map(|batch| places_of(batch.located(), self.node.level())).collect();
         drop(all);
         let mut again = Vec::new();
         for (at, ((mut job, attempt), places)) in attempts.into_iter().zip(places).enumerate() {
@@ -202,10 +270,17 @@ impl Proposals {
         match verdict {
             Ok([b'+', ..]) => job.finish(attempt),
             Ok([]) => drop(job.answer.send(Err(Unanswered::ReplyLost))),
+            Ok([b'-', error @ ..]) if error.starts_with(EXPIRED.as_bytes()) => {
+                self.counters.script_retries.fetch_add(1, SeqCst);
+                job.change(PROPOSED, WAITING);
+                job.expired += 1;
+                return Some(job);
+            }
             Ok(verdict) if is_lost(verdict) && job.lost < MOST_ATTEMPTS => {
                 self.counters.script_retries.fetch_add(1, SeqCst);
                 job.change(PROPOSED, WAITING);
                 job.lost += 1;
+                job.is_deferred = verdict[1..].starts_with(DEFERRED.as_bytes());
                 return Some(job);
             }
             // The error may be due to any one of the scripts, so they run one by one.
@@ -240,9 +315,6 @@ impl QueuedJob {
     }
 }
 
-fn calls_of(batch: &[u8]) -> (ClusterMillis, Vec<ScriptCall<'_>>) {
-    match postcard::from_bytes(batch) {
-        Ok(ClientBatch::Calls(time, calls)) => (time, calls),
-        _ => unreachable!("a job has encoded these calls"),
-    }
+fn calls_of(batch: &[u8]) -> ClientBatch<'_> {
+    postcard::from_bytes(batch).expect("a job has encoded these calls")
 }

@@ -220,6 +220,13 @@ pub(crate) enum StoreOperation<'a> {
         holder: u64,
         places: Option<Vec<u64>>,
     },
+    /// From here on, operations need level 3. Like `Sweep`, for keys that ended more than `millis` ago.
+    SweepOlder {
+        most: u32,
+        millis: u64,
+    },
+    /// Like `LoadScript`, but no other script pushes this one out.
+    PinScript(#[serde(borrow)] Text<'a>),
 }
 
 /// When a key may get a new end.

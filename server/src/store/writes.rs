@@ -3,7 +3,7 @@
 
 use std::sync::Arc;
 
-use super::data::Data;
+use super::data::{DATABASES, Data};
 use super::entry::ClusterMillis;
 use super::execution::{BatchRun, StoreResult};
 use super::keys::Keys;
@@ -69,7 +69,7 @@ impl Data {
         let end = operation.expiry().and_then(|expiry| match expiry {
             Expiry::Never | Expiry::Keep => None,
             Expiry::At(end) => Some(self.cluster_time(end)),
-            Expiry::After(millis) => Some(run.now.saturating_add(millis)),
+            Expiry::After(millis) => Some(run.end_after(millis)),
         });
         let keys = self.keys_mut(run.database);
         match operation {
@@ -125,7 +125,8 @@ impl Data {
                 changed.into_iter().for_each(|record| keys.put(record));
             }
             StoreOperation::ExpireAfter { key, millis, conditions } => {
-                let end = run.now.saturating_add_signed(*millis);
+                let past = run.now.saturating_add_signed(*millis);
+                let end = u64::try_from(*millis).map_or(past, |millis| run.end_after(millis));
                 run.replies.integer(keys.expire(key, end, run.now, conditions).into());
             }
             StoreOperation::ExpireAt { key, conditions, .. } => {
@@ -159,6 +160,9 @@ impl Data {
                 self.sweep(before, usize::MAX);
             }
             StoreOperation::Sweep(most) => self.sweep(self.time(), *most as usize),
+            StoreOperation::SweepOlder { most, millis } => {
+                self.sweep(self.time().saturating_sub(*millis), *most as usize);
+            }
             StoreOperation::SetNode { id, address } => {
                 let nodes = Arc::make_mut(&mut self.nodes);
                 match address {
@@ -195,9 +199,12 @@ impl Data {
                 run.replies.integer(is_done.into());
                 return Ok(());
             }
-            StoreOperation::Flush { all: false } => self.keys_mut(run.database).clear(),
-            StoreOperation::Flush { all: true } => self.databases.iter_mut().for_each(Keys::clear),
+            StoreOperation::Flush { all: false } => self.keys_mut(run.database).clear(run.level),
+            StoreOperation::Flush { all: true } => {
+                (0..).take(DATABASES).for_each(|database| self.keys_mut(database).clear(run.level));
+            }
             StoreOperation::LoadScript(source) => self.scripts.load(source),
+            StoreOperation::PinScript(source) => self.scripts.pin(source)?,
             StoreOperation::FlushScripts => self.scripts = Default::default(),
             StoreOperation::Reserve { holder, places } => self.reserve(*holder, places.clone())?,
             _ => return self.try_read(operation, run),

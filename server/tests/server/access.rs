@@ -5,10 +5,11 @@ use std::net::TcpStream;
 use std::sync::Arc;
 
 use tokio_rustls::rustls::pki_types::CertificateDer;
+use tokio_rustls::rustls::pki_types::pem::PemObject;
 use tokio_rustls::rustls::{self, ClientConfig, ClientConnection, RootCertStore, StreamOwned};
 
 use crate::client::{Client, request};
-use crate::cluster::{Cluster, eventually, free_port, text};
+use crate::cluster::{Cluster, eventually, free_port, has_openssl_3, text};
 
 #[test]
 fn a_client_can_do_nothing_before_the_password_which_no_log_shows() {
@@ -90,13 +91,22 @@ fn over_tls(
     trusted: &CertificateDer<'static>,
     requests: &[u8],
 ) -> std::io::Result<String> {
+    over_version(&rustls::version::TLS13, (port, "localhost"), trusted, requests)
+}
+
+fn over_version(
+    version: &'static rustls::SupportedProtocolVersion,
+    (port, name): (u16, &'static str),
+    trusted: &CertificateDer<'static>,
+    requests: &[u8],
+) -> std::io::Result<String> {
     let mut roots = RootCertStore::empty();
     roots.add(trusted.clone()).expect("the certificate is valid");
     let config =
         ClientConfig::builder_with_provider(Arc::new(rustls::crypto::ring::default_provider()));
-    let config = config.with_safe_default_protocol_versions().expect("ring has them");
+    let config = config.with_protocol_versions(&[version]).expect("ring has it");
     let config = Arc::new(config.with_root_certificates(roots).with_no_client_auth());
-    let connection = ClientConnection::new(config, "localhost".try_into().expect("it is a name"));
+    let connection = ClientConnection::new(config, name.try_into().expect("it is a name"));
     let mut stream = StreamOwned::new(
         connection.map_err(std::io::Error::other)?,
         TcpStream::connect(("127.0.0.1", port))?,
@@ -147,4 +157,86 @@ fn the_address_for_monitoring_serves_nothing_else() {
         String::from_utf8_lossy(&head[9..]).into_owned()
     });
     assert_eq!(statuses, ["200", "200", "200", "404", "404", "404"]);
+}
+
+/// Writes `NAME.pem` and `NAME.key`, which are valid until this year begins. Returns their paths.
+fn certify_until(cluster: &Cluster, name: &str, year: i32) -> [String; 2] {
+    let mut certificate =
+        rcgen::CertificateParams::new([name.to_owned()]).expect("the name is valid");
+    certificate.not_after = rcgen::date_time_ymd(year, 1, 1);
+    let key = rcgen::KeyPair::generate().expect("the system has random numbers");
+    let pem = certificate.self_signed(&key).expect("the dates are valid").pem();
+    [("pem", pem), ("key", key.serialize_pem())].map(|(kind, content)| {
+        let file = cluster.folder.path().join(format!("{name}.{kind}"));
+        std::fs::write(&file, content).expect("the folder is writable");
+        text(&file).to_owned()
+    })
+}
+
+#[test]
+fn an_expired_certificate_for_clients_is_refused_and_each_certificate_has_an_alert() {
+    let (mut cluster, monitor) = (Cluster::plan_founding("expired", &[1]), free_port());
+    let [chain, key] = certify_until(&cluster, "localhost", 2100);
+    cluster.add_arguments(1, &["--clients-certificate", &chain, "--clients-key", &key]);
+    let [own, key] = certify_until(&cluster, "node-1.expired.quorate", 2100);
+    cluster.add_arguments(1, &["--authority", &own, "--certificate", &own, "--key", &key]);
+    cluster.add_arguments(1, &["--monitor", &format!("127.0.0.1:{monitor}")]);
+    cluster.start(1);
+    let client = eventually("the node listens", || Client::try_new(monitor).ok());
+    client.stream().write_all(b"GET /metrics HTTP/1.0\r\n\r\n").expect("the node reads");
+    let metrics = std::io::read_to_string(client.stream()).expect("the node answers");
+    let words = include_str!("../../deploy/alerts.yml").split_whitespace();
+    let expiry =
+        |name| metrics.lines().find(|it| it.starts_with(name))?.rsplit(' ').next()?.parse().ok();
+    let ends: Vec<Option<f64>> =
+        words.filter(|it| it.contains("certificate_")).map(expiry).collect();
+    assert_eq!(ends, [Some(4_102_444_800.0); 2]);
+
+    certify_until(&cluster, "localhost", 2020);
+    cluster.signal(1, "HUP");
+    eventually("the node refuses it", || cluster.log(1).contains("it expired").then_some(()));
+    cluster.stop(1);
+    cluster.start(1);
+    assert!(!cluster.ends(1));
+}
+
+#[test]
+fn clients_of_both_versions_of_tls_accept_the_certificate_of_the_manual() {
+    if !has_openssl_3() {
+        return;
+    }
+    let mut cluster = Cluster::plan_founding("manual", &[1]);
+    let examples = crate::page::examples(include_str!("../../../docs/operating.md"));
+    let example = examples.iter().find(|it| it.command.contains("-out clients.pem"));
+    let (mut bash, folder) = (std::process::Command::new("bash"), cluster.folder.path().to_owned());
+    bash.args(["-c", &example.expect("the page has it").command]).current_dir(&folder);
+    assert!(bash.output().expect("there is bash").status.success());
+    let (chain, key) = (folder.join("clients.pem"), folder.join("clients.key"));
+    cluster.add_arguments(1, &["--clients-certificate", text(&chain), "--clients-key", text(&key)]);
+    cluster.start_all();
+    let trusted = CertificateDer::from_pem_file(chain).expect("it is a certificate");
+    for version in [&rustls::version::TLS12, &rustls::version::TLS13] {
+        // The client connects to loopback, and only compares this name with the certificate.
+        let replies = over_version(version, (cluster.port(1), "10.0.0.1"), &trusted, b"PING\r\n");
+        assert_eq!(replies.map_err(|it| it.to_string()).as_deref(), Ok("+PONG\r\n+OK\r\n"));
+    }
+}
+
+#[test]
+fn status_works_with_the_file_of_a_node_that_has_tls() {
+    let mut cluster = Cluster::plan_founding("own", &[1]);
+    let ([own, key], port) =
+        (certify_until(&cluster, "node-1.own.quorate", 2100), cluster.admin_port(1));
+    let file = cluster.folder.path().join("quorate.toml");
+    let settings = format!(
+        "id = 1\ncluster = 'own'\nadmin = '127.0.0.1:{port}'\n\
+         authority = '{own}'\ncertificate = '{own}'\nkey = '{key}'"
+    );
+    std::fs::write(&file, settings).expect("the folder is writable");
+    cluster.add_arguments(1, &["--config", text(&file)]);
+    cluster.start(1);
+    eventually("the node runs", || cluster.log(1).contains("the node runs").then_some(()));
+    let mut status = std::process::Command::new(crate::cluster::QUORATE);
+    let output = status.args(["status", "--config", text(&file)]).output().expect("it runs");
+    assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
 }

@@ -8,6 +8,7 @@ mod connections;
 mod differential;
 #[path = "../../../tests/interface/facts.rs"]
 mod facts;
+mod ghosts;
 mod healing;
 mod interface;
 mod keyspace;
@@ -22,6 +23,7 @@ mod page;
 mod released;
 mod requests;
 mod scripts;
+mod sentinel;
 mod service;
 mod time;
 mod tools;

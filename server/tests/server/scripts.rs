@@ -1,9 +1,11 @@
 //! Scripts on real nodes: their limits, their atomicity, and their cache.
 
+use std::net::{Shutdown, TcpListener, TcpStream};
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 
 use crate::client::{Client, request};
-use crate::cluster::{Cluster, eventually};
+use crate::cluster::{Cluster, eventually, has};
 
 /// Repeats a script until the cluster has run it.
 fn insist(client: &mut Client, script: &str) -> String {
@@ -25,6 +27,10 @@ fn a_script_that_passes_a_limit_gets_an_error_and_changes_nothing() {
         ("local s = 'x' for _ = 1, 30 do s = s .. s end", "64 MiB of memory"),
         (
             "pcall(function() local s = 'x' while true do s = s .. s end end) return 1",
+            "64 MiB of memory",
+        ),
+        (
+            "pcall(coroutine.wrap(function() local s = 'x' while true do s = s .. s end end)) return 1",
             "64 MiB of memory",
         ),
         ("local function f() return 1 + f() end return f()", "stack overflow"),
@@ -96,7 +102,7 @@ fn every_node_knows_a_script_also_after_a_failover_and_from_a_snapshot() {
     let mut client = Client::new(cluster.port(other));
     assert_eq!(client.insist(&call), "$1\r\nx\r\n");
     assert_eq!(Client::new(cluster.port(other % 3 + 1)).insist("SCRIPT FLUSH"), "+OK\r\n");
-    assert!(client.insist(&call).starts_with("-NOSCRIPT"));
+    assert_eq!(client.insist(&call), "-NOSCRIPT No matching script. Please use EVAL.\r\n");
 }
 
 #[test]
@@ -113,4 +119,145 @@ fn a_full_cluster_refuses_only_the_scripts_that_let_the_data_grow() {
     client.send(scripts.map(|script| request(["EVAL", script, "0"])).concat());
     assert_eq!(scripts.map(|_| client.reply()[..4].to_owned()), ["$-1\r", "-OOM", ":1\r\n"]);
     client.check(&[("SETRANGE a 999 x", "-OOM"), ("DBSIZE", ":0")]);
+}
+
+#[test]
+fn a_loaded_script_stays_however_many_others_run() {
+    let cluster = Cluster::found("loaded", &[1]);
+    let mut client = Client::new(cluster.port(1));
+    let loaded = client.insist("SCRIPT LOAD return(7)");
+    client.send(
+        (0..1_001)
+            .flat_map(|it| request(["EVAL", &format!("return {it}"), "0"]))
+            .collect::<Vec<_>>(),
+    );
+    (0..1_001).for_each(|it| assert_eq!(client.reply(), format!(":{it}\r\n")));
+    let digest = loaded.lines().nth(1).expect("it is a digest");
+    assert_eq!(client.insist(&format!("EVALSHA {digest} 0")), ":7\r\n");
+}
+
+#[test]
+fn a_pipeline_that_mixes_commands_and_scripts_shares_its_entries() {
+    let cluster = Cluster::found("mixed", &[1]);
+    let mut client = Client::new(cluster.port(1));
+    let loaded = client.insist("SCRIPT LOAD return(redis.call('incr',KEYS[1]))");
+    let digest = loaded.lines().nth(1).expect("it is a digest");
+    let entries = || cluster.status(1)["last"].as_u64().expect("it is a number");
+    let (before, pair) =
+        (entries(), |key| format!("SET {key} {key} NX\r\nEVALSHA {digest} 1 {key}\r\n"));
+    client.send((0..500).map(pair).collect::<String>());
+    for key in 0..500 {
+        assert_eq!(client.reply() + &client.reply(), format!("+OK\r\n:{}\r\n", key + 1));
+    }
+    // A job ends after 20 ms, so a slow machine needs more entries.
+    assert!(entries() - before < 500, "{} entries", entries() - before);
+}
+
+#[test]
+fn an_error_of_a_script_keeps_its_text_and_the_writes_whatever_it_says() {
+    let cluster = Cluster::found("words", &[1]);
+    let mut client = Client::new(cluster.port(1));
+    for (count, (failure, text)) in (1..).zip([
+        ("error('not enough memory for the order')", "not enough memory for the order"),
+        ("error('not enough memory', 0)", "ERR not enough memory"),
+        ("assert(false, 'a stack overflow of orders')", "a stack overflow of orders"),
+        ("pcall(function() error('not enough memory') end) error('later')", "later"),
+    ]) {
+        let reply = insist(&mut client, &format!("redis.call('incr', 'n') {failure}"));
+        assert!(reply.contains(text) && !reply.contains("was stopped"), "{failure}: {reply}");
+        assert_eq!(client.insist("GET n"), format!("$1\r\n{count}\r\n"), "{failure}");
+    }
+}
+
+#[test]
+fn a_cursor_survives_its_way_through_a_number_of_lua() {
+    let cluster = Cluster::found("cursors", &[1]);
+    let script = "for i = 1, 300 do redis.call('set', i, 1) redis.call('hset', 'h', i, 1) end
+        local function count(...)
+            local words, cursor, found = {...}, 0, 0
+            repeat
+                words[select('#', ...) + 1] = tostring(tonumber(cursor))
+                local page = redis.call(unpack(words))
+                cursor, found = page[1], found + #page[2]
+            until cursor == '0'
+            return found
+        end
+        return {count('scan'), count('hscan', 'h')}";
+    assert_eq!(insist(&mut Client::new(cluster.port(1)), script), "*2\r\n:301\r\n:600\r\n");
+}
+
+/// Passes connections on to this address, and returns its own. After the cut, it closes them.
+fn proxy(target: String, is_cut: Arc<AtomicBool>) -> String {
+    let listener = TcpListener::bind("127.0.0.1:0").expect("a port is free");
+    let address = listener.local_addr().expect("it listens").to_string();
+    std::thread::spawn(move || {
+        for near in listener.incoming().flatten().map(Arc::new) {
+            let Ok(far) = TcpStream::connect(&target).map(Arc::new) else { continue };
+            for (from, to) in [(Arc::clone(&near), Arc::clone(&far)), (far, near)] {
+                let is_cut = Arc::clone(&is_cut);
+                std::thread::spawn(move || {
+                    let mut bytes = [0; 4_096];
+                    while let Ok(count @ 1..) = std::io::Read::read(&mut &*from, &mut bytes)
+                        && !is_cut.load(Relaxed)
+                        && std::io::Write::write_all(&mut &*to, &bytes[..count]).is_ok()
+                    {
+                    }
+                    to.shutdown(Shutdown::Both).ok();
+                });
+            }
+        }
+    });
+    address
+}
+
+#[test]
+fn a_node_that_is_not_heard_does_not_blame_its_scripts() {
+    let (mut cluster, is_cut) = (Cluster::plan_founding("unheard", &[1, 2, 3]), Arc::default());
+    let route = |member: &str| match member.split_once('=') {
+        Some((id, address)) if id != "3" => {
+            format!("{id}={}", proxy(address.to_owned(), Arc::clone(&is_cut)))
+        }
+        _ => member.to_owned(),
+    };
+    let members: Vec<String> = cluster.members().split(',').map(route).collect();
+    cluster.set_argument(3, "--members", &members.join(","));
+    cluster.start_all();
+    cluster.operate(1, &["transfer", "1"]);
+    cluster.wait_until_ready(3);
+    is_cut.store(true, Relaxed);
+    let reply = Client::new(cluster.port(3)).eval("return redis.call('get', 'a')", "0");
+    assert!(reply.contains("reaches no majority"), "{reply}");
+}
+
+#[test]
+fn scripts_run_where_the_system_refuses_the_limits_of_their_process() {
+    if !has("strace", "strace") {
+        return;
+    }
+    let mut cluster = Cluster::plan_founding("unlimited", &[1]);
+    // A worker's last call of `prlimit64` sets the limit of its data. The node makes fewer calls.
+    let inject = "-e trace=prlimit64 -e inject=prlimit64:error=EINVAL:when=12";
+    cluster.set_shell(1, &format!("set -- strace -D -f -qq -o /dev/null {inject} \"$@\""));
+    cluster.start_all();
+    assert_eq!(insist(&mut Client::new(cluster.port(1)), "return 1"), ":1\r\n");
+    eventually("the log names the limit", || cluster.log(1).contains("Data: ").then_some(()));
+}
+
+#[test]
+fn the_lock_of_the_manual_gives_each_holder_a_higher_token() {
+    let page = include_str!("../../../docs/commands.md");
+    let script =
+        page.split("```").find_map(|it| it.strip_prefix("lua\n")).expect("the page has it");
+    let cluster = Cluster::found("fencing", &[1]);
+    let mut client = Client::new(cluster.port(1));
+    let take = |client: &mut Client| client.eval(script, "2 printer printer:token 600000");
+    assert_eq!([take(&mut client), take(&mut client)], [":1\r\n", "$-1\r\n"]);
+    client.check(&[("SET printer 1 IFEQ 1 PX 1", "+OK")]);
+    eventually("the lock ends", || (take(&mut client) == ":2\r\n").then_some(()));
+    client.check(&[
+        ("SET printer 1 IFEQ 1 PX 30000", "$-1"),
+        ("DELIFEQ printer 1", ":0"),
+        ("DELIFEQ printer 2", ":1"),
+    ]);
+    assert_eq!(take(&mut client), ":3\r\n");
 }

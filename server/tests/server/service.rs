@@ -5,7 +5,7 @@ use std::process::{Command, Stdio};
 use serde_json::Value;
 
 use crate::client::Client;
-use crate::cluster::{Cluster, QUORATE, has, text};
+use crate::cluster::{Cluster, QUORATE, eventually, has, text};
 
 const DEPLOY: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/deploy");
 
@@ -47,6 +47,7 @@ fn a_wrong_setting_is_named_with_its_line_and_exits_with_2() {
     for (settings, variable, expected) in [
         ("id = 1\n\nmax-memroy = 1", "", "q.toml, line 3: unknown key `max-memroy`"),
         ("id = 1\nclients = 'nowhere'", "", "q.toml, line 2: invalid value 'nowhere'"),
+        ("id = 1\nport = 6380", "", "line 2: `port` is only for `quorate dev`"),
         ("id = [1, 2]", "", "line 1: `id` takes one value"),
         ("\njoin = 'perhaps'", "", "line 2: `join` must be true or false"),
         ("\npassword = s3cret", "", "q.toml, line 2: "),
@@ -89,7 +90,9 @@ fn the_example_configuration_runs_a_node_with_every_metric_of_the_alerts() {
     let (metrics, alerts) =
         (cluster.http_get(1, "/metrics").expect("the node answers"), deployed("alerts.yml"));
     let words = alerts.split(|it: char| !it.is_ascii_alphanumeric() && it != '_');
-    for metric in words.filter(|word| word.starts_with("quorate_")) {
+    // This node has no certificates. `access.rs` looks for their metrics.
+    for metric in words.filter(|word| word.starts_with("quorate_") && !word.contains("certificate"))
+    {
         assert!(metrics.contains(&format!("\n{metric}{{")), "the node has no {metric}");
     }
 
@@ -120,4 +123,54 @@ fn a_command_whose_reader_has_gone_ends_with_success() {
         let output = output.expect("the program runs");
         assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
     }
+}
+
+#[test]
+fn a_node_answers_probes_and_signals_during_a_long_start() {
+    let mut cluster = Cluster::found("starting", &[1]);
+    cluster.stop(1);
+    // Opening a pipe waits for a writer, as a read waits for a slow disk.
+    let file = cluster.directory(1).join("node/addresses");
+    std::fs::remove_file(&file).expect("the node has saved its address");
+    assert!(Command::new("mkfifo").arg(file).status().expect("there is `mkfifo`").success());
+    cluster.start(1);
+    let status = |path| {
+        let mut probe =
+            eventually("the node listens", || Client::try_new(cluster.admin_port(1)).ok());
+        probe.send(format!("GET {path} HTTP/1.1\r\nHost: localhost\r\n\r\n"));
+        probe.reply()[9..12].to_owned()
+    };
+    assert_eq!(["/health", "/ready"].map(status), ["200", "503"]);
+    cluster.stop(1);
+}
+
+#[test]
+fn paths_sizes_and_passwords_are_taken_as_people_type_them() {
+    let mut cluster = Cluster::plan_founding("typed", &[1]);
+    let home = cluster.folder.path().to_owned();
+    for (name, content) in
+        [("q.toml", "max-memory = '1.5Gi'\npassword-file = '~/word'"), ("word", "s3cret \n")]
+    {
+        std::fs::write(home.join(name), content).expect("the folder is writable");
+    }
+    cluster
+        .set_shell(1, &format!("cd {0}; export HOME={0} QUORATE_CONFIG='~/q.toml'", text(&home)));
+    cluster.set_argument(1, "--data", "~/data");
+    cluster.start_all();
+    assert!(home.join("data/node").exists() && !home.join("~").exists());
+    assert_eq!(cluster.metric(1, "quorate_max_memory_bytes"), Some(1_610_612_736.0));
+    Client::new(cluster.port(1)).check(&[("AUTH s3cret", "+OK"), ("AUTH \"s3cret \"", "+OK")]);
+    assert!(cluster.log(1).contains("ends with a space"));
+}
+
+#[test]
+fn dev_ignores_the_port_that_kubernetes_sets_for_a_service() {
+    let folder = tempfile::tempdir().expect("the temporary folder is writable");
+    // The file's port counts instead. It is too high, so the command ends before it listens.
+    std::fs::write(folder.path().join("q.toml"), "port = 65000").expect("the folder is writable");
+    let mut dev = Command::new(QUORATE);
+    dev.args(["dev", "--config", "q.toml"]).env("QUORATE_PORT", "tcp://127.0.0.1:6379");
+    let output = dev.current_dir(&folder).output().expect("the program runs");
+    let error = String::from_utf8_lossy(&output.stderr);
+    assert!(error.contains("the port is too high"), "{error}");
 }
