@@ -156,6 +156,14 @@ impl<D: DiskFolder> Opened<D> {
         &self.log.durable
     }
 
+    /// Fails if a file of the snapshot is missing.
+    pub(super) fn require_snapshot(&self) -> Result<(), OpenError> {
+        self.snapshots
+            .loss
+            .as_ref()
+            .map_or(Ok(()), |(path, what)| Err(OpenError::damaged(path, what)))
+    }
+
     /// Has the scrub read these files too.
     pub(crate) fn with(self, texts: TextFiles<D>) -> Opened<D> {
         Opened { texts: Some(texts), ..self }

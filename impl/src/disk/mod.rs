@@ -115,6 +115,18 @@ impl DiskStorage {
         DiskStorage::open_as(path, options, None)
     }
 
+    /// Like [`open`](Self::open), but also accepts a directory that has lost files of its snapshot. A node that
+    /// starts on it asks its peers for a snapshot. [`TcpNode::open`](crate::TcpNode::open) uses this.
+    ///
+    /// # Errors
+    /// [`OpenError`] says what else is wrong with the directory, and what to do next.
+    pub fn open_repairable(
+        path: impl AsRef<Path>,
+        options: DiskOptions,
+    ) -> Result<DiskStorage, OpenError> {
+        DiskStorage::open_with(path, options, None, false)
+    }
+
     /// Like [`open`](Self::open), but a new directory gets this id. It is for `quorate-upgrade`, which
     /// then copies the votes and the log. Any other use lets a node vote twice.
     #[doc(hidden)]
@@ -122,6 +134,15 @@ impl DiskStorage {
         path: impl AsRef<Path>,
         options: DiskOptions,
         id: Option<DirectoryId>,
+    ) -> Result<DiskStorage, OpenError> {
+        DiskStorage::open_with(path, options, id, true)
+    }
+
+    fn open_with(
+        path: impl AsRef<Path>,
+        options: DiskOptions,
+        id: Option<DirectoryId>,
+        needs_snapshot: bool,
     ) -> Result<DiskStorage, OpenError> {
         let DiskOptions { cluster, node, configuration, recent_bytes } = options;
         let path_shown = path.as_ref().display();
@@ -140,6 +161,9 @@ impl DiskStorage {
         let texts = small_files::TextFiles::new(directory.root(), &identity);
         let register = texts.open_register(&identity)?;
         let opened = log_storage::read(&log, states, format, recent_bytes)?.with(texts);
+        if needs_snapshot {
+            opened.require_snapshot()?;
+        }
         let held =
             Arc::new(OpenDirectory { _register: OnDisk(register.clone()), _directory: directory });
         let (log, writers) = opened.start(held);

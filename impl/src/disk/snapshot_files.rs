@@ -8,6 +8,7 @@ use std::any::Any;
 use std::collections::{BTreeMap, BTreeSet};
 use std::convert::Infallible;
 use std::io;
+use std::path::PathBuf;
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::{Arc, Mutex, MutexGuard, mpsc};
 use std::thread;
@@ -26,7 +27,6 @@ use crate::storage::chunks::{ChunkFiles, ChunkName, ChunkStore, SnapshotChunk};
 use crate::storage::record::MachineState;
 use crate::storage::space::Space;
 use crate::storage::state::StateBytes;
-use crate::storage::stored_files::is_damage;
 
 /// The names of files that are still being written.
 const UNFINISHED: &str = "list.part";
@@ -39,6 +39,8 @@ pub(crate) struct SnapshotFiles<D> {
     pub(super) space: Arc<Space>,
     /// Locked while a list is written or checked.
     listing: Mutex<()>,
+    /// Why the snapshot with which the log begins was not found.
+    pub(super) loss: Option<(PathBuf, String)>,
     pub(crate) chunks: ChunkStore,
     states: Mutex<SnapshotIndex>,
 }
@@ -81,12 +83,14 @@ impl<D: DiskFolder> SnapshotFiles<D> {
             there,
         );
         let (states, listing) = (Mutex::default(), Mutex::default());
-        let snapshots = SnapshotFiles { disk, seed, space, listing, chunks, states };
+        let mut snapshots =
+            SnapshotFiles { disk, seed, space, listing, loss: None, chunks, states };
         if let Some(list) = list {
             let path = snapshots.disk.path(&list);
             let bytes = match snapshots.load(base) {
                 Ok(bytes) => bytes,
-                Err(error) if is_damage(&error) => {
+                Err(error) if is_loss(&error) => {
+                    snapshots.loss = Some((path.clone(), error.to_string()));
                     StateBytes::lost(format!("{} is damaged: {error}", path.display()))
                 }
                 Err(error) => return Err(OpenError::io("read", &path)(error)),
@@ -387,6 +391,13 @@ impl Drop for PanicReporter<'_> {
 /// The name of the list of a snapshot's chunks.
 pub(super) fn name(last: EntryId) -> String {
     format!("{:020}-{}", last.index.0, last.term.0)
+}
+
+/// Whether another start would not find the snapshot either. A missing permission, for example, is no loss.
+fn is_loss(error: &io::Error) -> bool {
+    const EIO: i32 = 5;
+    matches!(error.kind(), io::ErrorKind::InvalidData | io::ErrorKind::NotFound)
+        || cfg!(unix) && error.raw_os_error() == Some(EIO)
 }
 
 /// Whether this is a list or an unfinished file. A volume may add files of its own to any folder.

@@ -19,6 +19,8 @@ pub(crate) struct Lack {
     pub(super) lost: EntryId,
     /// The last entry of the node's log.
     pub(super) last: Index,
+    /// Differs with each start of the node. What a helper has sent to an earlier one is of no use.
+    pub(super) life: u64,
 }
 
 impl<H: NodeHost> Driver<H> {
@@ -42,7 +44,10 @@ impl<H: NodeHost> Driver<H> {
         let (log, leader) = (self.node.log(), self.node.leader());
         let others =
             log.configuration().members().filter(|id| *id != self.node.id() && Some(*id) != leader);
-        Some((Lack { lost, last: log.last().index }, leader.into_iter().chain(others).collect()))
+        Some((
+            Lack { lost, last: log.last().index, life: self.upkeep.life },
+            leader.into_iter().chain(others).collect(),
+        ))
     }
 
     /// A snapshot has arrived that the protocol has not installed. It may replace the lost one.

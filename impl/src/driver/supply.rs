@@ -52,7 +52,8 @@ impl<H: NodeHost> Driver<H> {
         let progress = self.node.leadership().and_then(|it| it.peers.get(&peer));
         let is_on_its_way = progress
             .is_some_and(|it| matches!(it.pace, Pace::Snapshot(last) if last >= lack.lost.index));
-        let stage = match self.upkeep.supplies.remove(&peer).map(|supply| supply.stage) {
+        let known = self.upkeep.supplies.remove(&peer).filter(|it| it.lack.life == lack.life);
+        let stage = match known.map(|supply| supply.stage) {
             None if is_on_its_way => SupplyStage::Sent { moved, until },
             None => {
                 info!(%peer, "a peer has lost its snapshot, so the node takes one for it");

@@ -34,6 +34,8 @@ pub(crate) struct Upkeep {
     scrub_rate: u64,
     /// The last entry of the node's snapshot, while that is lost and no other one is durable.
     pub(super) lost: Option<EntryId>,
+    /// See [`Lack`].
+    pub(super) life: u64,
     pub(super) repairs: Repairs,
     /// The peers that have lost their snapshot.
     pub(super) supplies: BTreeMap<NodeId, Supply>,
@@ -73,7 +75,16 @@ impl Upkeep {
             .and_then(Weak::upgrade)
             .map(|files| LogRoom::new(files.space()));
         let repairs = Repairs::default();
-        Upkeep { chunks, control, scrub_rate, lost, repairs, supplies: BTreeMap::new(), room }
+        Upkeep {
+            chunks,
+            control,
+            scrub_rate,
+            lost,
+            life: 0,
+            repairs,
+            supplies: BTreeMap::new(),
+            room,
+        }
     }
 
     /// The last entry of the lost snapshot.
@@ -84,7 +95,9 @@ impl Upkeep {
 
 impl<H: NodeHost> Driver<H> {
     pub(super) fn start_upkeep(&mut self) {
-        self.delivery.lacks_state = self.upkeep.lost.is_some();
+        if self.upkeep.lost.is_some() {
+            (self.delivery.lacks_state, self.upkeep.life) = (true, self.host.unique());
+        }
         let Upkeep { chunks, control, scrub_rate, .. } = &self.upkeep;
         if let Some(files) = chunks.owner().filter(|_| *scrub_rate > 0) {
             let (host, metrics) = (self.host.clone(), self.observer.metrics.clone());

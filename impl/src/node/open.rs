@@ -284,7 +284,7 @@ impl Builder {
 
 /// Opens the directory.
 async fn open_storage(options: DiskOptions, directory: PathBuf) -> Result<DiskStorage, OpenError> {
-    on_a_thread(|| DiskStorage::open(directory, options)).await
+    on_a_thread(|| DiskStorage::open_repairable(directory, options)).await
 }
 
 /// Does the work on a thread that may wait for the disk.

@@ -194,7 +194,7 @@ fn chunks(disk: &Copies) -> Vec<PathBuf> {
 }
 
 #[tokio::test]
-async fn a_snapshot_with_a_missing_or_damaged_chunk_cannot_be_read() {
+async fn a_missing_chunk_is_refused_and_a_damaged_one_cannot_be_read() {
     let actions = [ScriptAction::Append(vec![1; 30]), ScriptAction::Keep(0), ScriptAction::Compact];
     let (disk, script) = written(&actions).await;
     let base = script.contents().durable.log.base();
@@ -209,11 +209,8 @@ async fn a_snapshot_with_a_missing_or_damaged_chunk_cannot_be_read() {
     assert!(said.contains(&format!("chunk {name} of the snapshot is damaged")), "{said}");
     storage.close().await;
     fs::remove_file(&chunk).expect("the file exists");
-    let storage = disk.open().expect("a peer may replace the snapshot");
-    let state = storage.state(base).expect("the log begins with a snapshot");
-    let said = state.bytes.to_vec().expect_err("the chunk is missing").to_string();
+    let said = refusal(&disk, options());
     assert!(said.contains(&format!("its chunk {name} is missing")), "{said}");
-    storage.close().await;
 }
 
 #[tokio::test]

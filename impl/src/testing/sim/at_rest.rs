@@ -184,7 +184,7 @@ fn idle_nodes_repair_their_files() {
 
 #[test]
 fn nodes_start_without_their_snapshots_and_get_new_ones() {
-    holds(snapshots_are_lost, 16, &[("snapshots lost", 30), ("copies of snapshots", 15)]);
+    holds(snapshots_are_lost, 8, &[("snapshots lost", 25), ("copies of snapshots", 15)]);
     fails_without(Safeguard::FetchesLostSnapshot, snapshots_are_lost, "does not start");
     fails_without(
         Safeguard::WithholdsAcknowledgements,

@@ -10,7 +10,7 @@ use super::members::Operated;
 use super::tools::Failure;
 
 /// A node answers this only when it has a whole snapshot.
-const SNAPSHOT: &str = "snapshot --timeout 20";
+const SNAPSHOT: &str = "snapshot";
 
 impl Cluster {
     /// First harms the snapshots of all nodes while they run, and restarts all after their next snapshot. Then
