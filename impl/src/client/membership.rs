@@ -233,7 +233,7 @@ impl WeakHandle {
             trials.into_iter().for_each(Trial::accept);
             let _ = timeout(SHORT_PATIENCE, book.wait_until(|book| !book.is_unsaved())).await;
         }
-        self.compact_for(change.add.iter().map(|(id, _)| *id).collect()).await;
+        self.compact_for(change.add.keys().copied().collect()).await;
         // Meanwhile, another leader may have changed the members.
         self.plan(change).await
     }

@@ -209,14 +209,15 @@ async fn an_endless_export_delays_no_write_and_ends_with_its_caller_or_its_node(
         }) as Writer
     };
     let (place, node) = scripted(vec![endless(), endless()]).await;
-    let begin = async || {
+    let begin = || {
         let (handle, file) = (node.handle().clone(), place.path("export"));
-        let export = tokio::spawn(async move { handle.export(ReadLevel::Stale, file).await });
-        eventually("the export begins", || begins.try_recv().ok()).await;
-        export
+        tokio::spawn(async move { handle.export(ReadLevel::Stale, file).await })
     };
-    begin().await.abort();
-    let second = begin().await;
+    let first = begin();
+    eventually("the export begins", || begins.try_recv().ok()).await;
+    let second = begin();
+    first.abort();
+    eventually("the next export begins", || begins.try_recv().ok()).await;
     propose(&node, "meanwhile").await;
     soon("the node stops", node.shutdown()).await;
     let outcome = second.await.expect("the task ends");

@@ -52,9 +52,13 @@ async fn a_restore_that_has_brought_the_leaders_checkpoint_is_repeated() {
     compact(&leader).await;
     let (new, _) = place.open(2).await;
     add(&leader, &new).await;
+    let base = new.handle().status().await.expect("the node runs").base;
     new.shutdown().await;
-    let checkpoint =
-        store.checkpoint().expect("it works").expect("the snapshot came with a commit");
+    // The leader may have committed again since its snapshot, so this puts that entry back.
+    let mut checkpoint = store.checkpoint().expect("it works").expect("the leader has committed");
+    checkpoint.splice(8..24, [base.term.0, base.index.0].map(u64::to_le_bytes).concat());
+    checkpoint.truncate(checkpoint.len() - 8);
+    checkpoint.extend(xxhash_rust::xxh3::xxh3_64(&checkpoint).to_le_bytes());
     place.store(2).commit(&checkpoint).expect("the database works");
     assert_eq!(notes(&place.open(2).await).await, ["note"]);
 }

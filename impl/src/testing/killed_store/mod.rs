@@ -211,6 +211,7 @@ impl<'a, M: StateMachine, T: PartialEq + Debug> StoreCheck<'a, M, T> {
     /// Does what a node does at its start, and checks the data before and after.
     fn continues(&self, what: &str, mut machine: M, allowed: RangeInclusive<u64>) {
         let found = store(&mut machine).checkpoint().expect("the store can be read");
+        let is_restored = allowed == (SNAPSHOT..=SNAPSHOT);
         let is_found = |count: &u64| found == (*count > 0).then(|| checkpoint(*count));
         let Some(count) = allowed.into_iter().find(is_found) else {
             panic!(
@@ -218,8 +219,8 @@ impl<'a, M: StateMachine, T: PartialEq + Debug> StoreCheck<'a, M, T> {
                  must store those very bytes before it returns"
             );
         };
-        self.holds(what, &machine, count);
-        if count == SNAPSHOT {
+        self.holds(what, &machine, count, is_restored);
+        if is_restored {
             let mut snapshot = Vec::new();
             machine.snapshot()(&mut snapshot).expect("the snapshot is written");
             assert!(
@@ -237,18 +238,18 @@ impl<'a, M: StateMachine, T: PartialEq + Debug> StoreCheck<'a, M, T> {
         );
     }
 
-    fn holds(&self, what: &str, machine: &M, count: u64) {
+    fn holds(&self, what: &str, machine: &M, count: u64, is_restored: bool) {
         let (found, expected) = ((self.read)(machine), &self.states[count as usize]);
         let held = match self.states.iter().position(|state| *state == found) {
             Some(held) if held as u64 == count => return,
             Some(held) => format!("the data of {held}"),
             None => format!("{found:?} instead of {expected:?}"),
         };
-        let advice = match count {
-            SNAPSHOT if what.contains("restore") => {
+        let advice = match is_restored {
+            true => {
                 "`snapshot` must capture all data at its call, and `restore` must replace all data"
             }
-            _ => {
+            false => {
                 "Data and checkpoint must become visible in one atomic step: keep the writes of `apply` in a \
                  transaction that only `commit` ends"
             }
