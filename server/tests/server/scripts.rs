@@ -223,9 +223,11 @@ fn a_node_that_is_not_heard_does_not_blame_its_scripts() {
     cluster.set_argument(3, "--members", &members.join(","));
     cluster.start_all();
     cluster.operate(1, &["transfer", "1"]);
-    cluster.wait_until_ready(3);
+    // The first run stores the script, so the second one only reads.
+    let (mut client, script) = (Client::new(cluster.port(3)), "return redis.call('get', 'a')");
+    assert_eq!(insist(&mut client, script), "$-1\r\n");
     is_cut.store(true, Relaxed);
-    let reply = Client::new(cluster.port(3)).eval("return redis.call('get', 'a')", "0");
+    let reply = client.eval(script, "0");
     assert!(reply.contains("reaches no majority"), "{reply}");
 }
 

@@ -127,12 +127,13 @@ fn a_command_whose_reader_has_gone_ends_with_success() {
 
 #[test]
 fn a_node_answers_probes_and_signals_during_a_long_start() {
-    let mut cluster = Cluster::found("starting", &[1]);
+    let mut cluster = Cluster::plan_founding("starting", &[1]);
+    cluster.add_arguments(1, &["--clock-drift", "500", "--election-timeout", "60s"]);
+    cluster.start(1);
+    eventually("the node runs", || cluster.log(1).contains("the node runs").then_some(()));
     cluster.stop(1);
-    // Opening a pipe waits for a writer, as a read waits for a slow disk.
-    let file = cluster.directory(1).join("node/addresses");
-    std::fs::remove_file(&file).expect("the node has saved its address");
-    assert!(Command::new("mkfifo").arg(file).status().expect("there is `mkfifo`").success());
+    // With leases and a shorter timeout, a node first waits until its last promise has ended.
+    cluster.set_argument(1, "--election-timeout", "1s");
     cluster.start(1);
     let status = |path| {
         let mut probe =
@@ -142,6 +143,7 @@ fn a_node_answers_probes_and_signals_during_a_long_start() {
     };
     assert_eq!(["/health", "/ready"].map(status), ["200", "503"]);
     cluster.stop(1);
+    assert_eq!(cluster.log(1).matches("the node runs").count(), 1, "the start has ended first");
 }
 
 #[test]
