@@ -58,7 +58,8 @@ pub const PROVED: [Proved; 10] = [
         Claim::NonDisruption,
         "NonDisruption",
         "a leader that steps down by check-quorum, and a returning server whose configuration is two or \
-         more changes old. The theorem says only that no term rises while a quorum hears the leader",
+         more changes old. The theorem says only that no term rises without a handover while a quorum \
+         hears the leader",
     ),
 ];
 
