@@ -5,10 +5,11 @@
 
 use std::io::{self, Write};
 use std::path::Path;
+use std::sync::Arc;
 
 use quorate_spec::{Durable, EntryId, HardState, Log, Snapshot};
 
-use crate::disk::device::Folder;
+use crate::disk::device::{DiskFolder, Folder};
 use crate::disk::directory::Directory;
 use crate::disk::format::Format;
 use crate::disk::log_writer::Job;
@@ -17,6 +18,7 @@ use crate::disk::{DirectoryIdentity, DiskOptions, OpenError, identity, log_stora
 use crate::peers::Register;
 use crate::peers::files::REGISTER;
 use crate::storage::record::MachineState;
+use crate::storage::space::Space;
 use crate::storage::state::Cutter;
 
 /// Describes the state with which a cluster begins.
@@ -43,7 +45,8 @@ pub(crate) fn create<E: From<OpenError>>(
     let (own, root) = (directory.identity, directory.root());
     let folder = |path: &Path| Folder::open(path).map_err(OpenError::io("create", path));
     let (log, states) = (folder(&directory.log())?, folder(&directory.states())?);
-    let snapshots = SnapshotFiles::open(states, own.incarnation, EntryId::default())?;
+    let space = Arc::new(Space::new(Folder::SEGMENT, states.usage()));
+    let snapshots = SnapshotFiles::open(states, own.incarnation, EntryId::default(), space)?;
     let mut cutter = Cutter::new(&snapshots.chunks);
     let Some(FirstSnapshot { last, digest }) = write(own, &mut cutter)? else {
         return Ok(own.complete((&root, &log), configuration)?);
