@@ -4,6 +4,7 @@ use std::io::{self, Read, Write};
 use std::path::Path;
 use std::process::Command as Program;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 
 use quorate::tcp::Addresses;
 use quorate::{Begin, Builder, Command, NodeId, Response, Site, StateMachine, TcpNode};
@@ -16,21 +17,26 @@ const DISKS: &str = "QUORATE_TEST_DISKS";
 const SLOTS: usize = 512;
 const LENGTH: usize = 32 << 10;
 
-/// Keeps the last commands.
-struct Ring(Vec<Arc<[u8]>>);
+/// Keeps the last commands, and counts its batches.
+#[derive(Default)]
+struct Ring(Vec<Arc<[u8]>>, Arc<AtomicU64>);
 
 impl StateMachine for Ring {
     fn apply(&mut self, commands: &[Command<'_>]) -> Vec<Response> {
         self.0.extend(commands.iter().map(|command| command.bytes.into()));
         self.0.drain(..self.0.len().saturating_sub(SLOTS));
+        self.1.fetch_add(1, Relaxed);
         vec![Vec::new(); commands.len()]
     }
 
     fn snapshot(&self) -> impl FnOnce(&mut dyn Write) -> io::Result<()> + Send + 'static {
-        let slots = self.0.clone();
+        let (slots, batches) = (self.0.clone(), Arc::clone(&self.1));
         move |out: &mut dyn Write| {
-            // The log is faster than any snapshot, on every machine.
-            std::thread::sleep(std::time::Duration::from_millis(500));
+            // The snapshot waits for as long as commands come. So the log is faster, on every machine.
+            let mut seen = None;
+            while seen.replace(batches.load(Relaxed)) != seen {
+                std::thread::sleep(std::time::Duration::from_millis(500));
+            }
             slots.iter().try_for_each(|slot| out.write_all(slot))
         }
     }
@@ -52,7 +58,7 @@ async fn overwrites_its_data() {
     for id in ids {
         let directory = Path::new(&disks).join(id.to_string());
         let site = Site { peers: peers.clone(), begin: Begin::found(ids), ..site(&directory) };
-        nodes.push(Builder::new(id).open(site, Ring(Vec::new())).await.expect("the disk is empty"));
+        nodes.push(Builder::new(id).open(site, Ring::default()).await.expect("the disk is empty"));
         peers.set(id, nodes[nodes.len() - 1].network().listening().to_string());
     }
     let (mut clients, here) = (tokio::task::JoinSet::new(), tokio::task::LocalSet::new());
