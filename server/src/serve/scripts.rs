@@ -18,7 +18,7 @@ use crate::store::Data;
 use crate::store::effects::{CONFLICT, DEFERRED, places_of};
 use crate::store::entry::{ClientBatch, CommandBatch, encode};
 use crate::store::operation::StoreOperation;
-use crate::store::replay::{EXPIRED, ScriptRun};
+use crate::store::replay::{EXPIRED, ScriptBatch};
 
 /// After so many lost attempts, a job reserves its keys, and then it gives up.
 const BEFORE_RESERVATION: u32 = 2;
@@ -229,7 +229,7 @@ impl Proposals {
                 job.change(PROPOSED, WAITING);
             }
             self.current(&operations().cloned().collect::<Vec<_>>(), &caller).await.map(|data| {
-                let verdict = |script: ScriptRun<'_>| match self.node.level() {
+                let verdict = |script: ScriptBatch<'_>| match self.node.level() {
                     ..3 => data.after_calls(script.time, script.calls, u64::MAX),
                     _ => data.after_script(script, u64::MAX, &mut None),
                 };

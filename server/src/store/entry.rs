@@ -13,7 +13,7 @@ use serde::{Deserialize, Serialize};
 
 use super::effects::ScriptCall;
 use super::operation::{Batch, StoreOperation, UnixMillis};
-use super::replay::ScriptRun;
+use super::replay::ScriptBatch;
 use crate::resp::RespVersion;
 
 /// The newest level that this server knows.
@@ -95,11 +95,15 @@ pub(super) enum StoreEntry<'a> {
 }
 
 impl<'a> ClientBatch<'a> {
-    pub(crate) fn script(&self) -> Option<ScriptRun<'_>> {
+    pub(crate) fn script(&self) -> Option<ScriptBatch<'_>> {
         let (ClientBatch::Calls(time, calls) | ClientBatch::LateCalls(time, calls)) = self else {
             return None;
         };
-        Some(ScriptRun { time: *time, calls, is_late: matches!(self, ClientBatch::LateCalls(..)) })
+        Some(ScriptBatch {
+            time: *time,
+            calls,
+            is_late: matches!(self, ClientBatch::LateCalls(..)),
+        })
     }
 
     pub(crate) fn operations(&self) -> impl Iterator<Item = &StoreOperation<'a>> {

@@ -22,7 +22,7 @@ const FRESH_TIME: u64 = 250;
 
 /// The calls of the scripts of one client.
 #[derive(Clone, Copy)]
-pub(crate) struct ScriptRun<'a> {
+pub(crate) struct ScriptBatch<'a> {
     pub(crate) time: ClusterMillis,
     pub(crate) calls: &'a [ScriptCall<'a>],
     pub(crate) is_late: bool,
@@ -52,7 +52,7 @@ impl Data {
     /// The data after the calls, if each gets the reply that the script saw.
     pub(crate) fn after_script(
         &self,
-        script: ScriptRun<'_>,
+        script: ScriptBatch<'_>,
         limit: u64,
         undelayed: &mut Option<Data>,
     ) -> StoreResult<Data> {
@@ -81,7 +81,7 @@ impl Data {
         }
     }
 
-    fn replay(&self, script: ScriptRun<'_>, rules: ReplayRules) -> StoreResult<Data> {
+    fn replay(&self, script: ScriptBatch<'_>, rules: ReplayRules) -> StoreResult<Data> {
         let (mut data, mut room) = (self.clone(), |length| length <= LONGEST_REPLY);
         if rules.rewinds && script.time < self.time() {
             data.wall = self.wall_time(script.time);

@@ -8,10 +8,10 @@ from urllib.parse import urlparse
 import redis
 
 nodes = [("127.0.0.1", urlparse(url).port) for url in os.environ["NODES"].split()]
-sentinel = redis.Sentinel(  # type: ignore[no-untyped-call]
+sentinel = redis.Sentinel(
     nodes, sentinel_kwargs={"password": "word", "retry": None}, password="word"
 )
-client = sentinel.master_for("libraries")  # type: ignore[no-untyped-call]
+client = sentinel.master_for("libraries")
 for _ in sys.stdin:
     deadline = time.monotonic() + 120
     while time.monotonic() < deadline:

@@ -49,7 +49,7 @@ const VALKEY: &[&str] = &[
 ];
 /// Their replies describe the server or the connection, or are random. Other tests cover them.
 const UNCOMPARED: &str =
-    "info role config command client quit reset readonly readwrite time randomkey";
+    "info role sentinel config command client quit reset readonly readwrite time randomkey";
 /// Each matches at most one key, because the order of keys differs.
 const PATTERNS: [&str; 7] = ["a", "a?b", "*c", "[^a-b]", "\\a", "a*b", "[b-b"];
 #[rustfmt::skip]
