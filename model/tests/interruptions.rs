@@ -96,6 +96,6 @@ fn each_kind_of_limit_bounds_the_usable_memory() {
     assert_eq!(usable(&[slurm, ("sys/fs/cgroup/memory/memory.limit_in_bytes", limit)]), 300);
     let limits =
         "Max data size unlimited unlimited bytes\nMax address space 314572800 unlimited bytes";
-    assert_eq!(usable(&[("proc/self/limits", limits)]), 150);
+    assert_eq!(usable(&[("proc/self/limits", limits)]), 75);
     assert_eq!(usable(&[("proc/sys/vm/overcommit_memory", "2\n")]), 513);
 }

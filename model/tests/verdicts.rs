@@ -8,7 +8,7 @@ use quorate_checker::slices::{self, custom::ClusterSettings};
 use quorate_checker::state_space::model::SliceModel;
 use quorate_checker::state_space::stakes::is_at_stake;
 use quorate_spec::property::Claim;
-use quorate_spec::{Index, Rules};
+use quorate_spec::{Index, Node, NodeId, Rules};
 use quorate_testbed::draws::Draws;
 use quorate_testbed::rules::guards::Guards;
 use quorate_testbed::rules::mutants::Mutation;
@@ -161,8 +161,9 @@ fn in_seeded_clusters_every_pass_of_a_mutant_without_new_states_says_so() {
             "--change 0+3",
         ];
         let mut pick = |all: &[&'static str]| all[draws.below(all.len() as u64) as usize];
-        let settings =
-            ClusterSettings::parse(&format!("{} {}", pick(&starts), pick(&extras))).unwrap();
+        // Which votes can be forgotten depends on the rules, even on those that never apply.
+        let line = format!("{} {} --no-forget-votes", pick(&starts), pick(&extras));
+        let settings = ClusterSettings::parse(&line).unwrap();
         let check = ClusterCheck::of(settings.clone(), Some(*mutation)).threads(1);
         let Some(outcome) = check.run().ok().filter(|it| it.holds()) else { continue };
         let sound =
@@ -293,9 +294,12 @@ fn a_leader_is_incomplete_also_if_an_earlier_one_commits_after_its_election() {
         "a client proposes",
     ] {
         assert!(model.holds(&state, Claim::LeaderCompleteness), "before {words}");
-        let mut steps = model.plain_steps(&state).into_iter();
-        state = steps.find(|(action, _)| action.to_string().starts_with(words)).expect(words).1;
+        let steps = model.plain_steps(&state).into_iter();
+        let told = steps.filter(|(action, _)| action.to_string().starts_with(words));
+        let progress = |node: &Node| (node.current_term(), node.is_leader());
+        state = told.max_by_key(|(_, it)| progress(&it.server(NodeId(1)).node)).expect(words).1;
     }
+    assert!(state.server(NodeId(1)).node.is_leader());
     assert!(!model.holds(&state, Claim::LeaderCompleteness));
 }
 

@@ -87,7 +87,10 @@ pub(super) fn print(run: &SliceResult, mutation: Option<Mutation>) {
     let ClaimViolation { claim, steps, .. } = **first;
     let opening =
         || ClusterCheck::of(ClusterSettings::of_slice(&run.slice), mutation).opening(claim);
-    if let Some(found) = (steps == 0).then(opening).flatten() {
+    let model = SliceModel::new(run.slice, Guards::of(mutation));
+    // Stateright may report a later state, in which the claim is still false.
+    let is_early = steps == 0 || !model.holds(&model.plain_initial(), claim);
+    if let Some(found) = is_early.then(opening).flatten() {
         say_folded!("\n{claim} fails in {name}. {found}\n\nSee it in a browser:");
         return ClaimRoute::found(&found, mutation).into_iter().for_each(|it| say!("{it}\n"));
     }
@@ -95,7 +98,6 @@ pub(super) fn print(run: &SliceResult, mutation: Option<Mutation>) {
     if !first.shortest {
         say!("There may be a shorter trace, because Stateright searches depth-first.");
     }
-    let model = SliceModel::new(run.slice, Guards::of(mutation));
     match &first.trace {
         Some(_) if steps > SHOWN => say!("   the trace has {steps} steps, too many to print"),
         Some(trace) => say!("{}", folded(&narrate::trace(&model, trace, claim))),

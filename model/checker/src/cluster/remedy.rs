@@ -78,6 +78,10 @@ fn wider(slice: &Slice, name: &'static str) -> Option<Change> {
     let value = match name {
         "terms" => (slice.max_term + 1).to_string(),
         "commands" => (slice.commands + 1).to_string(),
+        // Only a crash ends the term of a lone voter.
+        "crashes" if slice.voters() == 1 => {
+            (u64::from(slice.crashes) + 1).max(slice.max_term - 1).to_string()
+        }
         "crashes" => (slice.crashes + 1).to_string(),
         "reads" => first(slice.reads)?,
         "snapshots" => first(slice.snapshots)?,

@@ -50,8 +50,8 @@ impl Shortfall<'_> {
         if !self.guards.coverage().has_difference() && model.plain_initial() == start() {
             return false;
         }
-        if self.guards.mutation().is_none() || self.ending != Ending::Exhausted || states > COMPARED
-        {
+        let is_comparable = self.ending == Ending::Exhausted && !self.slice.actors;
+        if self.guards.mutation().is_none() || !is_comparable || states > COMPARED {
             return true;
         }
         let (limit, hook) = (states as usize, |_: &SearchResult| interrupted().is_none());
@@ -120,7 +120,11 @@ impl Shortfall<'_> {
         };
         let is_early = matches!(self.ending, Ending::Limit(_));
         let text = if is_early { format!("so far, {text}") } else { text };
-        self.warning(text, event.remedies, &|_, seen| event.is_in(seen))
+        let warning = self.warning(text.clone(), event.remedies, &|_, seen| event.is_in(seen));
+        if is_unopposed && warning.flag.is_none() {
+            return self.warning(text, event.remedies, &|_, seen| ELECTION.is_in(seen));
+        }
+        warning
     }
 
     /// The settings that are unsafe, although the check has shown no harm.

@@ -12,6 +12,9 @@ const GROUPS: [(&str, &str, &[&str], &str); 2] = [
     ("memory", "sys/fs/cgroup/memory", &["memory.limit_in_bytes"], "total_rss "),
 ];
 
+/// The addresses that even a small check takes without using them.
+const RESERVED: u64 = 256 << 20;
+
 /// The most that the process could have in memory. Only Linux reports it.
 #[must_use]
 pub fn usable_memory() -> Option<u64> {
@@ -27,7 +30,8 @@ pub fn usable_memory_under(root: &Path) -> Option<u64> {
     let uncommitted =
         || Some(bytes(&info, "CommitLimit:")?.saturating_sub(bytes(&info, "Committed_AS:")?));
     // These limits count addresses. An allocator and the threads' stacks reserve more than they touch.
-    let addresses = address_limit_under(root).map(|limit| limit / 2);
+    let touched = |limit: u64| (limit - RESERVED.min(limit / 2)) / 2;
+    let addresses = address_limit_under(root).map(touched);
     let committed = is_strict.then(uncommitted).flatten().map(|left| own + left / 2);
     Some(groups(root, own).into_iter().chain(addresses).chain(committed).fold(machine, u64::min))
 }

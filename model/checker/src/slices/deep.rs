@@ -142,6 +142,7 @@ pub(super) fn slices(catalogue: &[Slice]) -> Vec<Slice> {
         },
         Slice {
             name: "deep-five-grow",
+            pinned: Some(20_352_141),
             about: "grow-to-five with pre-vote, and with a first leader that may be replaced during the change; safety only",
             led: true,
             election: Protections::PRE_VOTE,

@@ -47,9 +47,19 @@ fn compute(
     Interned::new(machine.perform(&server, operation, delivery))
 }
 
-/// Computes a step of the explored graph, and records whether the sound rules would take another one.
 fn explore(machine: &ServerModel<Guards>, key: OperationKey) -> Interned<Reaction> {
-    let (reaction, Protocol { rules, params }) = (compute(machine, key), &machine.protocol);
+    Interned::new(explored(machine, &key.0, key.1, key.2))
+}
+
+/// Computes a step of the explored graph, and records whether the sound rules would take another one.
+pub(crate) fn explored(
+    machine: &ServerModel<Guards>,
+    server: &Server,
+    operation: Operation,
+    delivery: Pacing,
+) -> Reaction {
+    let Protocol { rules, params } = &machine.protocol;
+    let reaction = machine.perform(server, operation, delivery);
     if !machine.coverage.has_difference()
         && let Some(rules) = rules.repaired()
     {
@@ -59,7 +69,8 @@ fn explore(machine: &ServerModel<Guards>, key: OperationKey) -> Interned<Reactio
         let reads = |it: &ServerModel<Guards>| {
             it.protocol.read_view(&reaction.server.node).lease_read(PRESENT).ok()
         };
-        if sound.perform(&key.0, key.1, key.2) != *reaction || reads(&sound) != reads(machine) {
+        if sound.perform(server, operation, delivery) != reaction || reads(&sound) != reads(machine)
+        {
             machine.coverage.saw_difference();
         }
     }

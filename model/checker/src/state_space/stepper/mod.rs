@@ -31,6 +31,7 @@ use crate::server::fingerprint::Fingerprint;
 use crate::server::intern::{internable, interned_list};
 use crate::server::{Operation, Pacing};
 use crate::state_space::action::{Action, Fates, RequestContent};
+use crate::state_space::cache::explored;
 use crate::state_space::model::SliceModel;
 use crate::state_space::slice::{Cutting, NetworkModel};
 use crate::state_space::state::{MAX_SERVERS, State};
@@ -334,7 +335,12 @@ impl<'a> Stepper<'a> {
         self.steps.arrivals.of(&mut self.parts, key, |parts, (server, message, sync)| {
             let delivery = Pacing { sync, eager: parts.model.slice.network == NetworkModel::Async };
             let receive = Operation::Receive(*parts.messages.value(message));
-            parts.step(&parts.model.machine.perform(parts.servers.value(server), receive, delivery))
+            parts.step(&explored(
+                &parts.model.machine,
+                parts.servers.value(server),
+                receive,
+                delivery,
+            ))
         })
     }
 
