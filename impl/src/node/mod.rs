@@ -197,19 +197,12 @@ impl Builder {
             stopped,
         };
         let (progress, taken, came) = (storage.progress(), vec![], vec![]);
+        let inputs =
+            Inputs { control, progress, packets, proposals, readers, snapshots, taken, came };
         let run = host.unique();
         let (held, dropped) = (limits.held_limit(), metrics.dropped.clone());
         let driver = Driver {
-            inputs: Inputs {
-                control,
-                progress,
-                packets,
-                proposals,
-                readers,
-                snapshots,
-                taken,
-                came,
-            },
+            inputs,
             was_lone_proposal: false,
             snapshot_durable: base.index,
             snapshot_compacted: base.index,

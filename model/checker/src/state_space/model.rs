@@ -343,7 +343,7 @@ impl SliceModel {
         // The verdicts also record the witnesses of a state, so some claim has to ask for them.
         let asks = Verdicts::DECIDES.contains(claim)
             || self.slice.claims.intersection(Verdicts::DECIDES).is_empty();
-        !state.broken.contains(claim) && !(asks && self.verdicts.of(self, state).contains(claim))
+        !(state.broken.contains(claim) || asks && self.verdicts.of(self, state).contains(claim))
     }
 
     /// The initial states under the servers' original names, as traces show them. In a timed slice,
