@@ -159,7 +159,7 @@ async fn an_interrupted_founding_takes_its_database_again() {
     [1, 2].into_iter().for_each(|id| place.has_database(id, &["old"]));
     place.open(1).await.0.shutdown().await;
     std::fs::rename(place.path("1/identity"), place.path("1/identity.new")).expect("it exists");
-    for later in ["1/settings", "1/addresses"] {
+    for later in ["1/settings", "1/addresses", "1/history"] {
         std::fs::remove_file(place.path(later)).ok();
     }
     let (one, _two) = (place.open(1).await, place.open(2).await);
