@@ -109,7 +109,7 @@ fn each_setting_changes_the_search_or_is_refused_by_name() {
         let simulated = |flag| {
             let (code, report, _) =
                 checked(&format!("{cluster} {flag} --simulate --runs 1 --time-limit 0"));
-            (code, report["cluster"]["bounds"].clone(), report["cluster"]["claims"].clone())
+            (code == 2, report["cluster"]["bounds"].clone(), report["cluster"]["claims"].clone())
         };
         let is_off = ["symmetry", "forget-votes"].contains(&row.name);
         assert_eq!(simulated(flag) == simulated(""), is_off, "{flag}");

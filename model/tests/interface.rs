@@ -28,7 +28,7 @@ fn nothing_that_a_release_offered_is_removed_or_renamed() {
 }
 
 /// The name under which the fields of a JSON document are recorded, and a command that writes one.
-const DOCUMENTS: [(&str, &str); 19] = [
+const DOCUMENTS: [(&str, &str); 20] = [
     ("check", "check single links/one-link --json -"),
     ("check", "check election-two --mutant HalfIsAQuorum --stateright --json -"),
     ("check", "check election --time-limit 0 --json -"),
@@ -36,6 +36,7 @@ const DOCUMENTS: [(&str, &str); 19] = [
     ("check", "check --voters 2 --quorum 1 --json -"),
     ("check", "check --voters 3 --max-steps 1 --json -"),
     ("check", "check --voters 3 --crashes 1 --commands 1 --max-states 3000 --json -"),
+    ("check", "check --voters 3 --crashes 1 --commands 2 --terms 3 --max-states 3000 --json -"),
     ("check", "check --voters 1 --simulate --runs 1 --json -"),
     ("mutants", "mutants HalfIsAQuorum --json -"),
     ("coverage", "coverage --json -"),

@@ -86,6 +86,7 @@ fn the_flag_of_each_warning_makes_its_event_happen() {
         ("--voters 1 --terms 1 --joiners 1", "no change names n1"),
         ("--voters 2 --terms 1 --no-late-votes", "--no-late-votes has no effect"),
         ("--led --terms 1 --only ElectionSafety", "nothing here put ElectionSafety at stake"),
+        ("--led --terms 1", "no election happened"),
         ("--terms 1 --flaky 2", "no flaky server campaigned"),
     ] {
         let (code, report, text) = checked(line);
@@ -110,6 +111,17 @@ fn a_bound_or_a_short_simulation_says_what_it_has_not_reached() {
             "{report}"
         );
         assert!(strings(&report["cluster"]["happened"]).is_empty(), "{report}");
+    }
+}
+
+#[test]
+fn a_pass_with_a_cut_says_which_disruption_it_leaves_open() {
+    for (line, says) in [
+        ("--led --cut 0-2,1-2 --no-pre-vote", "the cut never heals. --cutting heals asks"),
+        ("--led --cut 2:0", "says nothing about a server that disturbs a working leader"),
+    ] {
+        let (code, _, text) = checked(line);
+        assert!(code == 0 && text.contains(says), "{line}: {text}");
     }
 }
 

@@ -4,6 +4,7 @@
 use quorate_spec::{Duration, Instant, Node, NodeId};
 
 use crate::peers::{AddressBook, Standing};
+use crate::runtime::safeguards::Safeguard;
 
 /// The driver's copy of what the peers have said. A peer names its settings before its first packet.
 pub(crate) struct PeerAgreement {
@@ -59,6 +60,7 @@ impl PeerAgreement {
 
     pub(super) fn has_old_copy(&self, me: NodeId, peer: NodeId) -> bool {
         [me, peer].iter().any(|id| self.standing.old_copies.contains(id))
+            && Safeguard::RefusesOldCopies.is_on()
     }
 
     /// Whether that node has lost votes or entries, as far as any member knows.

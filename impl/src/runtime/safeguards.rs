@@ -13,6 +13,8 @@ pub(crate) enum Safeguard {
     WithholdsAcknowledgements,
     /// The log waits while it would take the room of the next snapshot.
     HoldsLog,
+    /// No packet passes between a node and an old copy.
+    RefusesOldCopies,
 }
 
 #[cfg(test)]

@@ -33,7 +33,7 @@ pub(super) struct ResourceArguments {
     #[arg(long, value_name = "I", requires = "hosts", conflicts_with = "processes")]
     pub(super) index: Option<usize>,
     /// End as INCOMPLETE if another process is unreachable or silent for this long
-    /// (default: 60)
+    /// [default: 60]
     #[arg(long, value_name = "SECONDS", value_parser = timeout)]
     pub(super) worker_timeout: Option<Duration>,
     /// The number of a process that --processes has started

@@ -28,6 +28,10 @@ impl Proved {
 /// What neither covers, for most claims.
 const LARGER: &str = "the code in larger clusters and longer runs than those checked or simulated";
 
+/// What the theorems leave out of their claims.
+const WEAKER: &str = "Two parts of these claims are only checked: that a read sees only committed entries, and \
+                      that a server never returns to an earlier term.";
+
 /// The claims that are proved of the algorithm. All others are only checked.
 pub const PROVED: [Proved; 10] = [
     Proved::new(Claim::ElectionSafety, "ElectionSafety", LARGER),
@@ -57,9 +61,9 @@ pub const PROVED: [Proved; 10] = [
     Proved::new(
         Claim::NonDisruption,
         "NonDisruption",
-        "a leader that steps down by check-quorum, and a returning server whose configuration is two or \
-         more changes old. The theorem says only that no term rises without a handover while a quorum \
-         hears the leader",
+        "a leader that steps down by check-quorum, and a returning server that has missed a whole \
+         change of voters. The theorem says only that no term rises without a handover while a quorum \
+         grants no pre-vote",
     ),
 ];
 
@@ -87,7 +91,7 @@ servers, terms, entries, membership changes, restarts and transfers. Lean's kern
 argument from the proof's axioms. We know of no other machine-checked proof of Raft's leases across joint changes, restarts and transfers. Grove (SOSP 2023) has one for primary/backup.
 
 The claim Refines checks that each step of the code is a sequence of steps of that machine: in the slices, in random runs of larger clusters, and in a node with [`--verify`](docs/verify.md).
-{broken} mutants of other claims break it too, and [a list](model/src/ledger/unrefined.rs) says why the rest do not. Claims that this table lacks are only checked.
+{broken} mutants of other safety claims break it too, and [a list](model/src/ledger/unrefined.rs) says why the rest of those do not. Claims that this table lacks are only checked. {WEAKER}
 
 | claim | theorem | checked by | what remains open |
 |---|---|---|---|

@@ -59,6 +59,7 @@ pub(crate) const NOT_CLAIMED: &str = "
   damage. Add the server under a new id.
 - **That pre-vote stops removed servers.** The promise not to vote protects the leader from them. A removed server that
   cannot hear of its removal campaigns forever.
+- **Founding a cluster from data, and the repair of a lost snapshot.** Neither the proof nor a slice covers them. They are only tested.
 - **Your state machine.** It must give the same result on every node, and its snapshot must match its state.
 ";
 

@@ -17,7 +17,7 @@ use super::{clients, faults, happen, run_scene};
 use crate::runtime::safeguards::{REMOVED, Safeguard};
 
 /// A run that fails prints its last `QUORATE_LINES` lines.
-fn plan(seed: u64) -> Plan {
+pub(super) fn plan(seed: u64) -> Plan {
     let lines = std::env::var("QUORATE_LINES").ok().and_then(|it| it.parse().ok()).unwrap_or(0);
     Plan { lines, ..Plan::random(seed) }
 }
@@ -147,7 +147,7 @@ fn disks_are_small(seed: u64) -> Journal {
 }
 
 /// `QUORATE_SCALE` multiplies the number of runs.
-fn holds(run: fn(u64) -> Journal, runs: u64, least: &[(&'static str, u64)]) {
+pub(super) fn holds(run: fn(u64) -> Journal, runs: u64, least: &[(&'static str, u64)]) {
     let scale = std::env::var("QUORATE_SCALE").ok().and_then(|it| it.parse().ok()).unwrap_or(1);
     let mut counts = EventCounts::default();
     for seed in 0..runs * scale {
@@ -162,7 +162,7 @@ fn holds(run: fn(u64) -> Journal, runs: u64, least: &[(&'static str, u64)]) {
     }
 }
 
-fn fails_without(safeguard: Safeguard, run: fn(u64) -> Journal, why: &str) {
+pub(super) fn fails_without(safeguard: Safeguard, run: fn(u64) -> Journal, why: &str) {
     REMOVED.set(Some(safeguard));
     let found = (0..4).find_map(|seed| run(seed).wrong.into_iter().find(|it| it.contains(why)));
     REMOVED.set(None);

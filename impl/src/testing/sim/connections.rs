@@ -91,6 +91,12 @@ impl SimConnections {
         }
     }
 
+    /// Each running node saves what it remembers of its peers' disks.
+    #[cfg(test)]
+    pub(super) fn save_histories(&self) {
+        self.lock().running.values().for_each(|book| _ = book.save_history());
+    }
+
     fn lock(&self) -> MutexGuard<'_, Links> {
         lock(&self.0)
     }

@@ -46,6 +46,7 @@ struct SharedSimDisk {
     changed: Notify,
 }
 
+#[derive(Clone)]
 struct SimDiskState {
     /// What the log certainly holds.
     durable: Arc<Durable>,
@@ -94,6 +95,13 @@ impl SimDisk {
             dice,
         };
         SimDisk(Arc::new(SharedSimDisk { files, state: Mutex::new(state), changed: Notify::new() }))
+    }
+
+    /// Another disk with the same contents. The node must be down.
+    #[cfg(test)]
+    pub(super) fn copy(&self) -> SimDisk {
+        let (files, state) = (self.0.files.copy(), Mutex::new(self.lock().clone()));
+        SimDisk(Arc::new(SharedSimDisk { files, state, changed: Notify::new() }))
     }
 
     /// Opens the disk for a starting node. `hook` is called at each boundary that the disk passes.

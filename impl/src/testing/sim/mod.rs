@@ -52,6 +52,8 @@ mod machine;
 mod narration;
 mod network;
 mod nodes;
+#[cfg(test)]
+mod old_copies;
 mod operations;
 mod plan;
 #[cfg(test)]

@@ -89,7 +89,7 @@ pub(super) struct SimServer {
     pub(super) was_member: bool,
     last_vote: Option<SentVote>,
     /// The node when it went down, and what its disk certainly had. None after its next step.
-    before: Option<(Node, Arc<Durable>)>,
+    pub(super) before: Option<(Node, Arc<Durable>)>,
 }
 
 /// Crashes a node after `left` more boundaries of the kind `at`, or of any kind.

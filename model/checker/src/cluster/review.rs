@@ -180,7 +180,7 @@ impl fmt::Display for Review {
             let (risked, others) = (self.at_stake.len(), self.not_at_stake.len());
             write!(
                 f,
-                "\nClaims at stake: {risked}. Claims that nothing put to the test: {others}."
+                "\nClaims at stake: {risked}. Further claims, which nothing put to the test: {others}."
             )?;
         }
         self.notes.iter().try_for_each(|note| write!(f, "\n{note}"))

@@ -12,7 +12,7 @@ use super::warnings::UNASKED_DISRUPTION;
 use crate::search::resources::Resources;
 use crate::slices::custom::{ClusterSettings, quorums};
 use crate::state_space::progress::Benign;
-use crate::state_space::slice::Slice;
+use crate::state_space::slice::{Cutting, Slice};
 
 /// A violation in the first election is near the start.
 const OPENING_STATES: usize = 1_000_000;
@@ -55,7 +55,7 @@ impl ClusterCheck {
             && let Some((deaf, second)) = self.disruption(check)
             && let Ok(prepared) = second.prepare()
         {
-            outcome.add_disruption(&deaf, search(&second, &prepared));
+            outcome.add_disruption(&deaf, check.slice.cutting, search(&second, &prepared));
         }
         outcome
     }
@@ -122,7 +122,7 @@ impl ClusterCheck {
 }
 
 impl CheckOutcome {
-    fn add_disruption(&mut self, deaf: &str, second: CheckOutcome) {
+    fn add_disruption(&mut self, deaf: &str, cutting: Cutting, second: CheckOutcome) {
         let arguments = second.details().0.name;
         if let Some(violation) = second.violation {
             let preface = format!(
@@ -140,8 +140,12 @@ impl CheckOutcome {
         } else if other.at_stake.contains(&Claim::NonDisruption.name()) {
             review.notes.retain(|note| note != UNASKED_DISRUPTION);
             review.at_stake.push(Claim::NonDisruption.name());
+            let lasts = match cutting {
+                Cutting::Always => " But the cut never heals. --cutting heals asks about a return.",
+                _ => "",
+            };
             review.notes.push(format!(
-                "NonDisruption holds too: {deaf} cannot depose n0 while the others hear it."
+                "NonDisruption holds too: {deaf} cannot depose n0 while the others hear it.{lasts}"
             ));
         }
     }

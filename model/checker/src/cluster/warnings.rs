@@ -16,7 +16,7 @@ use crate::search::breadth_first::{Search, SearchResult};
 use crate::search::interrupt::interrupted;
 use crate::slices::custom::{ClusterSettings, quorums};
 use crate::state_space::model::SliceModel;
-use crate::state_space::slice::{Cutting, NetworkModel, Protections, Slice};
+use crate::state_space::slice::{NetworkModel, Protections, Slice};
 
 /// Up to this many states, a mutant's pass is compared with a search under the sound rules.
 const COMPARED: u64 = 1_000_000;
@@ -83,6 +83,10 @@ impl Shortfall<'_> {
                 slice.claims.iter().any(|claim| is_risked(claim, slice, seen))
             };
             all.push(self.warning("no claim was at stake.".to_owned(), ANY, &is_risked));
+        }
+        if all.is_empty() && review.happened.is_empty() && self.slice.established.is_none() {
+            let elects = |_: &Slice, seen: &Coverage| ELECTION.is_in(seen);
+            all.push(self.warning(format!("{}.", ELECTION.never), &["terms"], &elects));
         }
         if review.rule_made_a_difference == Some(false) {
             all.push(match self.guards.mutation() {
@@ -183,7 +187,7 @@ impl Shortfall<'_> {
                  under its old id, and --change replaces it by a new one."
             ));
         }
-        let suggests = slice.election != Protections::FULL || slice.cutting == Cutting::Heals;
+        let suggests = slice.election != Protections::FULL || !slice.cuts.is_empty();
         if suggests && slice.established.is_none() && slice.voters() > 1 {
             notes.push(UNASKED_DISRUPTION.to_owned());
         }
@@ -193,7 +197,8 @@ impl Shortfall<'_> {
 
 /// The note of a check in which a server could disturb the leader, and no claim says that it must not.
 pub(super) const UNASKED_DISRUPTION: &str = "Any leader may be deposed here, so this check says nothing about \
-    a server that disturbs a working leader. --flaky 1 in place of --led asks that of n1.";
+    a server that disturbs a working leader. A check of its own asks that of n1: --flaky 1, with your flags for \
+    the election.";
 
 /// A sentence for each of the settings that Raft is not safe under, if the slice has it.
 pub(super) fn hazards(slice: &Slice, rules: &impl quorate_spec::Rules) -> [Option<String>; 3] {

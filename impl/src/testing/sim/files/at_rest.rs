@@ -17,6 +17,12 @@ impl Files {
         self.lock().size = size;
     }
 
+    /// Another file system with the same contents.
+    #[cfg(test)]
+    pub(in crate::testing::sim) fn copy(&self) -> Files {
+        Files(std::sync::Arc::new(self.lock().clone().into()))
+    }
+
     /// The files with such names.
     #[cfg(test)]
     pub(in crate::testing::sim) fn find(&self, is: impl Fn(&str) -> bool) -> Vec<NamedFile> {

@@ -65,7 +65,9 @@ fn leader_may_stay(slice: &Slice, premise: Established) -> Checked<()> {
     let of = |to: &TargetMembers| first.enter_joint(&to.target()).leave();
     let start = premise.members.as_ref().map_or(first.clone(), of);
     let elect = slice.changes.iter().map(of).chain([start]).any(|it| it.is_quorum(is_flaky));
-    require(!elect, "flaky", "these servers are a majority, and may elect a leader: name fewer")
+    // While an operator asks for campaigns, no time passes and no promise ends.
+    let message = "these servers are a majority, and may elect a leader: name fewer";
+    require(!elect || slice.campaigns, "flaky", message)
 }
 
 fn servers_exist(slice: &Slice) -> Checked<()> {

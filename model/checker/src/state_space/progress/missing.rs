@@ -38,7 +38,8 @@ impl BenignRun<'_> {
         let any = |test: fn(&Node) -> bool| self.servers.iter().any(|it| test(&it.node));
         let changes = any(|node| {
             let (at, latest) = node.log().latest_configuration();
-            latest.is_joint() || latest.target.is_some() || at > node.commit_index()
+            let must_leave = node.is_leader() && !latest.is_voter(node.id());
+            latest.is_joint() || latest.target.is_some() || at > node.commit_index() || must_leave
         });
         let transfers = any(|node| node.leadership().is_some_and(|it| it.transfer.is_some()));
         let idle = [
