@@ -273,7 +273,7 @@ fn a_violation_is_told_in_sentences_and_opens_in_the_explorer() {
 #[test]
 fn options_without_an_effect_are_refused_by_name() {
     for (arguments, says) in [
-        ("check one-server --voters 7", "leave out the settings of a cluster"),
+        ("check one-server --voters 7", "leave out --voters"),
         ("check one-server --stateright", "leave out --stateright"),
         ("check one-server --memory 1GiB", "leave out --memory"),
         ("check one-server --simulate", "leave out --simulate"),

@@ -171,7 +171,7 @@ fn a_limit_names_the_steps_within_which_nothing_fails() {
     assert_eq!(check(&format!("{broken} --max-steps {steps}")).0, 12);
 
     let folder = tempfile::tempdir().unwrap();
-    let large = format!("--file {}", file(folder.path(), "voters = 4\ncrashes = 1"));
+    let large = format!("--file {}", file(folder.path(), "voters = 5"));
     let (code, report, text) = check(&format!("{large} --max-states 2000"));
     let within = format!("no violation within {} steps", report["checked_steps"]);
     assert!(code == 3 && text.contains(&within), "{text}");

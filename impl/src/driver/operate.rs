@@ -52,7 +52,7 @@ impl<H: NodeHost> Driver<H> {
             }
             Control::Snapshot(answer) => self.operator_wants_snapshot(answer),
             Control::Upkeep(event) => self.upkeep_event(event),
-            Control::Shutdown => return Err(StopReason::Shutdown),
+            Control::Shutdown => self.shut_down()?,
         }
         Ok(())
     }

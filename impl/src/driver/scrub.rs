@@ -5,9 +5,9 @@ use std::collections::BTreeSet;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
-use tokio::sync::mpsc;
-use tokio::time::{Instant, sleep};
-use tracing::{info, warn};
+use tokio::sync::{mpsc, oneshot};
+use tokio::time::{Instant, sleep, timeout};
+use tracing::{error, info, warn};
 
 use super::control::Control;
 use super::upkeep::{UpkeepEvent, on_files, tell};
@@ -20,6 +20,9 @@ use crate::telemetry::metrics::{Metrics, signed};
 /// The scrub rests for this many election timeouts before each pass. During a long pass, it looks at the small
 /// files and for missing ones just as often.
 const REST: u32 = 5;
+
+/// A shutdown waits for repairs for at most this many election timeouts.
+const LAST_REPAIRS: u32 = 20;
 
 /// The log names this many damaged files at a time. A cleaner may have removed thousands.
 const MOST_NAMED: usize = 8;
@@ -49,8 +52,43 @@ impl<H: NodeHost> Scrub<H> {
         Scrub { host, files, control, metrics, bytes_per_second, election_timeout, damaged }
     }
 
-    /// Runs until the storage is closed.
-    pub(super) async fn run(mut self) {
+    /// Runs until the storage is closed. After `shutdown`, it makes the last repairs, and then stops the node.
+    pub(super) async fn run(mut self, shutdown: oneshot::Receiver<()>) {
+        tokio::select! {
+            biased;
+            asked = shutdown => if asked.is_err() { return },
+            () = self.passes() => return,
+        }
+        let patience = self.election_timeout.saturating_mul(LAST_REPAIRS);
+        panics("scrubbing", async { drop(timeout(patience, self.last_repairs()).await) }).await;
+        if !self.damaged.is_empty() {
+            error!(
+                files = self.damaged.len(),
+                "the node stops with damaged files, and may not start again"
+            );
+        }
+        if let Some(control) = self.control.upgrade() {
+            let _ = control.send(Control::Shutdown).await;
+        }
+    }
+
+    /// The state machine may have the only copy of what a damaged or missing file held.
+    async fn last_repairs(&mut self) -> Option<()> {
+        loop {
+            self.check_quickly().await?;
+            if self.damaged.is_empty() {
+                return Some(());
+            }
+            sleep(self.election_timeout / 10).await;
+        }
+    }
+
+    async fn check_quickly(&mut self) -> Option<()> {
+        let quick = self.list(true).await?.into_iter().chain(self.damaged.clone());
+        self.check_all(BTreeSet::from_iter(quick)).await
+    }
+
+    async fn passes(&mut self) {
         while self.files.strong_count() > 0 {
             panics("scrubbing", async {
                 self.rest_and_pass().await;
@@ -69,8 +107,7 @@ impl<H: NodeHost> Scrub<H> {
         let mut looked = Instant::now();
         for file in self.list(false).await? {
             if looked.elapsed() >= self.election_timeout.saturating_mul(REST) {
-                let quick = self.list(true).await?.into_iter().chain(self.damaged.clone());
-                self.check_all(BTreeSet::from_iter(quick)).await?;
+                self.check_quickly().await?;
                 looked = Instant::now();
             }
             self.check(file).await?;

@@ -32,6 +32,8 @@ pub(crate) struct Upkeep {
     control: mpsc::WeakSender<Control>,
     /// In bytes per second.
     scrub_rate: u64,
+    /// Tells the scrub of a shutdown.
+    scrub: Option<oneshot::Sender<()>>,
     /// The last entry of the node's snapshot, while that is lost and no other one is durable.
     pub(super) lost: Option<EntryId>,
     /// See [`Lack`].
@@ -79,6 +81,7 @@ impl Upkeep {
             chunks,
             control,
             scrub_rate,
+            scrub: None,
             lost,
             life: 0,
             repairs,
@@ -102,10 +105,17 @@ impl<H: NodeHost> Driver<H> {
         if let Some(files) = chunks.owner().filter(|_| *scrub_rate > 0) {
             let (host, metrics) = (self.host.clone(), self.observer.metrics.clone());
             let pace = (*scrub_rate, self.protocol.params.election_timeout);
-            tokio::spawn(
-                Scrub::new(host, files, control.clone(), metrics, pace).run().in_current_span(),
-            );
+            let scrub = Scrub::new(host, files, control.clone(), metrics, pace);
+            let (tells, shutdown) = oneshot::channel();
+            self.upkeep.scrub = Some(tells);
+            tokio::spawn(scrub.run(shutdown).in_current_span());
         }
+    }
+
+    /// Lets the scrub make its last repairs, after which it asks for the shutdown again.
+    pub(super) fn shut_down(&mut self) -> Result<(), StopReason> {
+        let scrub = self.upkeep.scrub.take().filter(|_| !self.delivery.lacks_state);
+        scrub.and_then(|it| it.send(()).ok()).ok_or(StopReason::Shutdown)
     }
 
     /// Does what is due after an event.

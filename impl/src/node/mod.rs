@@ -382,8 +382,8 @@ impl RunningNode {
     }
 
     /// Shuts the node down. Its clients get their answers, its writes become durable, and its state
-    /// machine applies everything that it was given. Dropping the future does not stop the
-    /// shutdown.
+    /// machine applies everything that it was given. Before that, it repairs the files that are missing or
+    /// known to be damaged. Dropping the future does not stop the shutdown.
     pub async fn shutdown(self) -> StopReason {
         // Fails if the node has already stopped.
         let _ = self.handle.control.send(Control::Shutdown).await;

@@ -139,6 +139,21 @@ async fn the_scrub_repairs_every_file_that_a_restart_needs() {
     here.run_until(nodes.join_all()).await;
 }
 
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_shutdown_first_replaces_the_files_that_are_missing() {
+    for part in ["log/0000000001", "states", "identity"] {
+        let (folder, journal) = (TempDir::new().expect("it is writable"), Journal::default());
+        let node = quiet(1).open(site(folder.path()), journal.clone()).await;
+        let node = node.expect("the directory is new");
+        propose(&node, "in the snapshot").await;
+        compact(&node).await;
+        let path = folder.path().join(part);
+        fs::remove_file(&path).or_else(|_| fs::remove_dir_all(&path)).expect("it exists");
+        propose(&node, "after the damage").await;
+        restarts_whole(node, folder.path(), &journal).await;
+    }
+}
+
 /// A journal that survives the end of its node, if it has a store.
 #[derive(Clone, Default)]
 struct Stored {
