@@ -172,11 +172,16 @@ fn in_seeded_clusters_every_pass_of_a_mutant_without_new_states_says_so() {
             "--snapshots 1",
             "--change 0+3",
         ];
+        // With a single claim, a mutant can make a difference and still pass.
+        let claims = ["", "--only CommitBound"];
         let mut pick = |all: &[&'static str]| all[draws.below(all.len() as u64) as usize];
         // Which votes can be forgotten depends on the rules, even on those that never apply.
-        let line = format!("{} {} --no-forget-votes", pick(&starts), pick(&extras));
+        let line =
+            format!("{} {} {} --no-forget-votes", pick(&starts), pick(&extras), pick(&claims));
         let settings = ClusterSettings::parse(&line).unwrap();
-        let check = ClusterCheck::of(settings.clone(), Some(*mutation)).threads(1);
+        // Some mutants have no end of states.
+        let check =
+            ClusterCheck::of(settings.clone(), Some(*mutation)).threads(1).max_states(10_000);
         let Some(outcome) = check.run().ok().filter(|it| it.holds()) else { continue };
         let sound =
             Search::default().run(&SliceModel::new(settings.slice().unwrap(), Guards::sound()));
@@ -293,7 +298,7 @@ fn no_claim_fails_where_its_sentence_is_true() {
 #[test]
 fn a_leader_is_incomplete_also_if_an_earlier_one_commits_after_its_election() {
     let model = SliceModel::new(
-        slices::named("--led --commands 1 --commit-quorum 1").unwrap(),
+        slices::named("--led --commands 2 --commit-quorum 1").unwrap(),
         Guards::sound(),
     );
     let mut state = model.plain_initial();
@@ -303,7 +308,9 @@ fn a_leader_is_incomplete_also_if_an_earlier_one_commits_after_its_election() {
         "n1's election timeout",
         "n1 sends its request to n2",
         "n1 sends its request to n2",
-        "a client proposes",
+        // n1 has committed another entry at this index, but has none at the next.
+        "a client proposes a command to n0",
+        "a client proposes a command to n0",
     ] {
         assert!(model.holds(&state, Claim::LeaderCompleteness), "before {words}");
         let steps = model.plain_steps(&state).into_iter();

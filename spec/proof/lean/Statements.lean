@@ -382,10 +382,11 @@ structure Theorems (C : Cluster) (s : State) : Prop where
   membership changes. -/
   QuorumIntersection : ∀ (a b : Log) (t : Term), s.created a ∧ s.created b ∧ last a ≺ t ∧ last b ≺ t
     ∧ complete C s a t ∧ complete C s b t → C.meet (config a) (config b)
-  /-- A server votes for at most one candidate a term, across restarts too. -/
+  /-- A server votes for at most one candidate a term. The machine never forgets a vote: Refines and
+  VoteDurability check that the code does not. -/
   OneVote : ∀ (n : Server) (t : Term) (c d : Server), s.voted n t c ∧ s.voted n t d → c = d
-  /-- With pre-vote, no server gets beyond a term while a quorum leads or hears a leader, unless the term's
-  leader hands over. -/
+  /-- With pre-vote, no server gets beyond a term if some quorum has granted no pre-vote since each round
+  began, unless the term's leader hands over. A leader grants none, nor does a server in its promise. -/
   NonDisruption : ∀ (t : Term) (n : Server), C.polling ∧ defended C s t ∧ ¬s.told t → s.term n ≤ t
 
 -- The part from the page ends here.
