@@ -16,18 +16,19 @@ use crate::runtime::safeguards::Safeguard;
 
 /// Cuts the node's power, and keeps it down until [`start`].
 fn stop(world: &SimWorld, id: NodeId) {
-    world.lock().servers.get_mut(&id).unwrap().down_until = Instant::now() + E * 1_000;
+    world.lock().servers.get_mut(&id).expect("it is a server").down_until =
+        Instant::now() + E * 1_000;
     world.lose_power(id);
 }
 
 fn start(world: &SimWorld, id: NodeId) {
-    world.lock().servers.get_mut(&id).unwrap().down_until = Instant::now();
+    world.lock().servers.get_mut(&id).expect("it is a server").down_until = Instant::now();
 }
 
 /// Gives a stopped node another disk, and returns the one that it had.
 fn swap_disk(world: &SimWorld, id: NodeId, disk: SimDisk) -> SimDisk {
     let mut state = world.lock();
-    let server = state.servers.get_mut(&id).unwrap();
+    let server = state.servers.get_mut(&id).expect("it is a server");
     // The next start is not compared with the last crash.
     server.before = None;
     std::mem::replace(&mut server.disk, disk)
