@@ -175,7 +175,7 @@ fn write_rows(view: &Connection, out: &mut dyn Write) -> Result<(), Failure> {
     Ok(())
 }
 
-/// Replaces all rows by those of `write_rows`. Triggers would fire again here, so use none.
+/// Replaces all rows by the rows that `write_rows` wrote. Triggers would fire again here, so use none.
 fn read_rows(database: &Connection, state: &mut dyn Read) -> Result<(), Failure> {
     database.execute_batch("PRAGMA defer_foreign_keys = ON")?;
     for (table, _) in TABLES {

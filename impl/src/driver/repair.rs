@@ -180,7 +180,7 @@ impl<H: NodeHost> Driver<H> {
         self.end_loss();
     }
 
-    /// Gives up for now. The scrub and the lack of room ask again.
+    /// Ends this attempt. The scrub or a lack of room starts the next one.
     fn repair_failed(&mut self, why: &str) {
         let (now, repairs) = (self.clock.now(), &mut self.upkeep.repairs);
         repairs.failed = Some((repairs.failed.map_or(now, |(first, _)| first), now));

@@ -129,7 +129,7 @@ impl<H: NodeHost> Driver<H> {
         self.continue_supplies()
     }
 
-    /// The next deadline, given that of the protocol. A node without its snapshot takes no ticks, and a log
+    /// The next deadline, given the protocol's deadline. A node without its snapshot takes no ticks, and a log
     /// that waits for room needs them to try again.
     pub(super) fn deadline_with_upkeep(&self, protocol: Instant) -> Instant {
         let soon = || self.clock.now().after(self.protocol.params.heartbeat_interval);

@@ -127,7 +127,7 @@ impl<M: StateMachine> Sessions<M> {
         }
     }
 
-    /// Loads the store's checkpoint, and refuses that of another directory. `restorable` is the last entry of
+    /// Loads the store's checkpoint, and refuses another directory's checkpoint. `restorable` is the last entry of
     /// a real snapshot with which the log begins.
     fn own_checkpoint(
         &mut self,

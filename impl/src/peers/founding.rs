@@ -325,7 +325,7 @@ mod tests {
         // With one fingerprint of 16 bits, about four of these would pass.
         assert_eq!((8..300_000).find(|other| accept_each_other(Some(7), Some(*other))), None);
         assert!(with(one, Some(7)).fits(NodeId(3), None));
-        // Without a state, the fingerprint is that of the releases, whoever sends it.
+        // Without a state, the fingerprint is the same in all releases.
         let released = xxh3_64(&[1_u64, 2].map(u64::to_le_bytes).concat()) % 65_535 + 1;
         assert_eq!(with(one, None).fingerprint(two).map(|it| u64::from(it.get())), Some(released));
     }
