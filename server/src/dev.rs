@@ -9,6 +9,7 @@ use tokio::task::JoinSet;
 use crate::operator::print;
 use crate::serve::options::{self, CommaList, MemberAddress, TlsFiles};
 use crate::serve::{KeyValueServer, memory};
+use crate::store::keyspace_events::KeyspaceEvents;
 use crate::{CommandError, stop_signal};
 
 /// The options of `quorate dev`.
@@ -20,13 +21,18 @@ pub(crate) struct DevOptions {
     /// Node 1 serves Redis clients on this port, and nodes 2 and 3 on the next two
     #[arg(long, default_value_t = 6379)]
     port: u16,
+    /// The keyspace notifications, in the letters of Redis: KEA for all, Ex for keys that expire
+    #[arg(long, value_name = "LETTERS")]
+    notify_keyspace_events: Option<KeyspaceEvents>,
 }
 
 /// The ports for the other nodes and for operators are this far above those for clients.
 const PEERS: u16 = 1_000;
 const ADMIN: u16 = 2_000;
 
-pub(crate) async fn run(DevOptions { data, port }: DevOptions) -> Result<(), CommandError> {
+pub(crate) async fn run(
+    DevOptions { data, port, notify_keyspace_events }: DevOptions,
+) -> Result<(), CommandError> {
     let highest = port.checked_add(2 + ADMIN);
     highest.ok_or("the port is too high: choose one below 63,000")?;
     let address = |id: u16, distance| format!("127.0.0.1:{}", port + id - 1 + distance);
@@ -50,6 +56,7 @@ pub(crate) async fn run(DevOptions { data, port }: DevOptions) -> Result<(), Com
         verify: false,
         election_timeout: Duration::from_secs(1),
         heartbeat: None,
+        notify_keyspace_events,
         access: Default::default(),
         tls: TlsFiles::default(),
     };

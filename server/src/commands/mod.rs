@@ -48,8 +48,10 @@ pub(crate) struct ScriptCommand<'a> {
 /// before it queues a command in a transaction.
 pub(crate) fn find(words: &[&[u8]]) -> Result<&'static CommandSpec, ErrorReply> {
     let mut command = named(words[0]).ok_or_else(|| unknown(words))?;
-    if let (name @ ("CLIENT" | "CONFIG" | "COMMAND" | "SCRIPT" | "SENTINEL"), Some(second)) =
-        (command.name, words.get(1))
+    if let (
+        name @ ("CLIENT" | "CONFIG" | "COMMAND" | "SCRIPT" | "SENTINEL" | "PUBSUB"),
+        Some(second),
+    ) = (command.name, words.get(1))
     {
         let sub = |it: &CommandSpec| it.name.strip_prefix(name)?.strip_prefix('|');
         let is_it = |it: &&CommandSpec| sub(it).is_some_and(|it| is(it, second));
@@ -98,7 +100,13 @@ pub(crate) fn parse<'a>(command: &CommandSpec, arguments: &[&'a [u8]]) -> Parsed
         (CommandGroup::Keys, name) => keys::parse(name, texts()).map(ParsedCommand::Store),
         (CommandGroup::Hashes, name) => hashes::parse(name, texts()).map(ParsedCommand::Store),
         (CommandGroup::Scripts, name) => parse_script(name, texts()),
-        (CommandGroup::Transactions | CommandGroup::Connection, _) => Ok(ParsedCommand::Connection),
+        (CommandGroup::Messages, "PUBLISH") => {
+            let (channel, payload) = (Bytes::new(arguments[0]), Bytes::new(arguments[1]));
+            Ok(ParsedCommand::Store(StoreOperation::Publish { channel, payload }))
+        }
+        (CommandGroup::Transactions | CommandGroup::Messages | CommandGroup::Connection, _) => {
+            Ok(ParsedCommand::Connection)
+        }
     };
     parsed.unwrap_or_else(ParsedCommand::Wrong)
 }

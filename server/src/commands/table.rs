@@ -1,7 +1,9 @@
 //! The one table of all commands. The server, `COMMAND`, the metrics and `docs/commands.md` follow it.
 
 use self::CommandAccess::{Other, Read, Write};
-use self::CommandGroup::{Connection, Expiry, Hashes, Keys, Scripts, Strings, Transactions};
+use self::CommandGroup::{
+    Connection, Expiry, Hashes, Keys, Messages, Scripts, Strings, Transactions,
+};
 
 /// A command, or a subcommand such as `SCRIPT|LOAD`.
 pub(crate) struct CommandSpec {
@@ -24,6 +26,7 @@ pub(crate) enum CommandGroup {
     Hashes,
     Scripts,
     Transactions,
+    Messages,
     Connection,
 }
 
@@ -52,7 +55,7 @@ const fn command(
 }
 
 #[rustfmt::skip]
-pub(crate) static COMMANDS: [CommandSpec; 112] = [
+pub(crate) static COMMANDS: [CommandSpec; 121] = [
     command(Strings, "GET", 2, Read, ONE, "key"),
     command(Strings, "SET", -3, Write, ONE, "key value [NX|XX|IFEQ old] [GET] [EX s|PX ms|EXAT time|PXAT time|KEEPTTL]"),
     command(Strings, "MGET", -2, Read, ALL, "key…"),
@@ -131,6 +134,15 @@ pub(crate) static COMMANDS: [CommandSpec; 112] = [
     command(Transactions, "DISCARD", 1, Other, NONE, ""),
     command(Transactions, "WATCH", -2, Other, ALL, "key…"),
     command(Transactions, "UNWATCH", 1, Other, NONE, ""),
+    command(Messages, "PUBLISH", 3, Other, NONE, "channel message"),
+    command(Messages, "SUBSCRIBE", -2, Other, NONE, "channel…"),
+    command(Messages, "PSUBSCRIBE", -2, Other, NONE, "pattern…"),
+    command(Messages, "UNSUBSCRIBE", -1, Other, NONE, "[channel…]"),
+    command(Messages, "PUNSUBSCRIBE", -1, Other, NONE, "[pattern…]"),
+    command(Messages, "PUBSUB", -2, Other, NONE, ""),
+    command(Messages, "PUBSUB|CHANNELS", -2, Other, NONE, "[pattern]"),
+    command(Messages, "PUBSUB|NUMSUB", -2, Other, NONE, "[channel…]"),
+    command(Messages, "PUBSUB|NUMPAT", 2, Other, NONE, ""),
     command(Connection, "AUTH", -2, Other, NONE, "[default] password"),
     command(Connection, "HELLO", -1, Other, NONE, "[2|3 [AUTH default password] [SETNAME name]]"),
     command(Connection, "PING", -1, Other, NONE, "[text]"),
@@ -179,7 +191,7 @@ pub(super) const ABSENT: [(&str, &str); 6] = [
                      ZRANGEBYSCORE ZRANGESTORE ZRANK ZREM ZREMRANGEBYLEX ZREMRANGEBYRANK ZREMRANGEBYSCORE ZREVRANGE \
                      ZREVRANGEBYLEX ZREVRANGEBYSCORE ZREVRANK ZSCAN ZSCORE ZUNION ZUNIONSTORE"),
     ("streams", "XACK XADD XAUTOCLAIM XCLAIM XDEL XGROUP XINFO XLEN XPENDING XRANGE XREAD XREADGROUP XREVRANGE XTRIM"),
-    ("pub/sub", "PSUBSCRIBE PUBLISH PUBSUB PUNSUBSCRIBE SPUBLISH SSUBSCRIBE SUBSCRIBE SUNSUBSCRIBE UNSUBSCRIBE"),
+    ("sharded pub/sub", "SPUBLISH SSUBSCRIBE SUNSUBSCRIBE"),
     ("Redis Cluster", "ASKING CLUSTER"),
 ];
 

@@ -104,6 +104,11 @@ impl RespReplies {
         self.line('*', length);
     }
 
+    /// Begins a message or a confirmation for a subscriber, of so many parts.
+    pub(crate) fn push(&mut self, length: usize) {
+        self.line(if self.protocol == RespVersion::Resp3 { '>' } else { '*' }, length);
+    }
+
     /// Begins a map of so many pairs of replies.
     pub(crate) fn map(&mut self, length: usize) {
         match self.protocol {

@@ -98,6 +98,12 @@ impl ScriptJob {
         JobAttempt { replies, answered, batch }
     }
 
+    /// Whether one of the commands beside the scripts is `PUBLISH`.
+    pub(crate) fn publishes(&self) -> bool {
+        let is_publish = |it| matches!(it, ParsedCommand::Store(StoreOperation::Publish { .. }));
+        commands::known(&self.requests).any(|request| is_publish(request.parsed))
+    }
+
     /// Drops all requests but the first.
     pub(crate) fn keep_first(&mut self) {
         let length = commands::known(&self.requests).next().map_or(0, |first| first.length);
@@ -192,6 +198,11 @@ impl CallLog<'_> {
         protocol: RespVersion,
         operation: StoreOperation<'_>,
     ) -> ScriptEnd {
+        if self.level < 3 && operation.is_publish() {
+            return Err(
+                "TRYAGAIN nothing was changed: PUBLISH works once all members are upgraded".into(),
+            );
+        }
         let mut room = |length| length <= LONGEST_REPLY;
         let mut run = BatchRun::new(protocol, *database, self.time, &mut room);
         (run.work, run.level) = (self.work, self.level);

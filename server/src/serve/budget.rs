@@ -26,6 +26,8 @@ pub(super) enum Holding {
     Requests,
     /// Replies that are being built.
     Replies,
+    /// Messages that wait for a subscriber.
+    Messages,
 }
 
 /// The memory of one client.
@@ -33,7 +35,7 @@ pub(super) struct ClientAccount {
     pub(super) id: u64,
     budget: Arc<ClientBudget>,
     /// The bytes for each [`Holding`]. `None` once the account is closed.
-    held: Mutex<Option<[usize; 3]>>,
+    held: Mutex<Option<[usize; 4]>>,
     evicted: Notify,
 }
 
@@ -52,7 +54,7 @@ impl ClientBudget {
 
     /// The caller must [close](ClientAccount::close) the account.
     pub(super) fn open(self: &Arc<Self>, id: u64) -> Arc<ClientAccount> {
-        let (budget, held) = (Arc::clone(self), Mutex::new(Some([0; 3])));
+        let (budget, held) = (Arc::clone(self), Mutex::new(Some([0; 4])));
         let account = Arc::new(ClientAccount { id, budget, held, evicted: Notify::new() });
         lock(&self.accounts).insert(id, Arc::clone(&account));
         account

@@ -99,6 +99,7 @@ fn category(command: &CommandSpec) -> &'static str {
         CommandGroup::Hashes => "hash",
         CommandGroup::Scripts => "scripting",
         CommandGroup::Transactions => "transactions",
+        CommandGroup::Messages => "pubsub",
         CommandGroup::Connection => "connection",
     }
 }

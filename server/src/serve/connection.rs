@@ -16,6 +16,7 @@ use super::caller::{Caller, CallerKind, NO_LEADER, Unanswered};
 use super::clients::NewClient;
 use super::proposals::{Proposals, aside};
 use super::socket::{ClientSocket, TOO_MUCH};
+use super::subscriptions::{SUBSCRIBING, Subscriptions};
 use super::transaction::{Transaction, WatchList};
 use crate::commands::table::CommandSpec;
 use crate::commands::{self, ParsedCommand};
@@ -23,6 +24,7 @@ use crate::resp::RespReplies;
 use crate::resp::request::{self, Malformed};
 use crate::script::job::ScriptJob;
 use crate::store::operation::StoreOperation;
+use crate::store::subscribers::Inbox;
 use crate::store::waiting::ClientRoom;
 
 /// A batch ends once its replies may have this many bytes.
@@ -49,6 +51,7 @@ pub(super) struct Connection {
     pub(super) access: Arc<ClientAccess>,
     pub(super) is_admitted: Arc<AtomicBool>,
     pub(super) watched: WatchList,
+    pub(super) subscriptions: Subscriptions,
     /// The requests since `MULTI`.
     pub(super) transaction: Option<Transaction>,
     pub(super) is_over: bool,
@@ -69,9 +72,11 @@ pub(super) async fn serve(
     account: &Arc<ClientAccount>,
     NewClient { id, proposals, access, stopping, is_admitted }: NewClient,
 ) -> io::Result<()> {
-    let for_replies = Arc::clone(account);
+    let (for_replies, for_messages) = (Arc::clone(account), Arc::clone(account));
+    let inbox = Inbox::new(id, Arc::new(move |bytes| for_messages.hold(Holding::Messages, bytes)));
     let connection = Connection {
         id,
+        subscriptions: Subscriptions::new(Arc::clone(proposals.store.subscribers()), inbox),
         level: proposals.reads,
         proposals,
         database: 0,
@@ -127,11 +132,18 @@ impl Connection {
                     }
                 }
             }
+            let is_subscriber = self.subscriptions.len() > 0;
+            if is_subscriber {
+                self.take_messages(if socket.is_congested() { 0 } else { BATCH_REPLY_BYTES });
+                socket.send(std::mem::take(&mut self.replies.bytes))?;
+                if self.is_over {
+                    break;
+                }
+            }
             let queued =
                 self.transaction.as_ref().map_or(0, Transaction::bytes) + self.watched.bytes;
-            if socket.has_overflowed
-                || !account.hold(Holding::Requests, COPIES * (requests.len() + queued))
-            {
+            let held = COPIES * (requests.len() + queued) + self.subscriptions.bytes;
+            if socket.has_overflowed || !account.hold(Holding::Requests, held) {
                 account.hold(Holding::Requests, 0);
                 return socket.send(RespReplies::of_error(TOO_MUCH));
             }
@@ -160,6 +172,7 @@ impl Connection {
             } else {
                 tokio::select! {
                     exchanged = socket.exchange() => exchanged?,
+                    () = self.subscriptions.inbox.changed(), if is_subscriber => {}
                     _ = stopping.wait_for(|stopping| *stopping), if !is_stopping => {}
                 }
             }
@@ -176,7 +189,7 @@ impl Connection {
         let mut at = 0;
         while !self.is_over && self.replies.bytes.len() < BATCH_REPLY_BYTES {
             let (rest, is_admitted) = (&requests[at..], self.is_admitted.load(Relaxed));
-            if self.transaction.is_none() && is_admitted {
+            if self.transaction.is_none() && is_admitted && !self.only_listens() {
                 let (operations, ends) = aside(rest.len(), || self.batch(rest));
                 if !ends.is_empty() {
                     // Sends the replies before the next batch begins to wait.
@@ -195,6 +208,7 @@ impl Connection {
                 }
             };
             self.proposals.counters.count(command);
+            let only_listens = self.only_listens();
             match (&mut self.transaction, command.name) {
                 (_, name)
                     if !is_admitted && !["AUTH", "HELLO", "QUIT", "RESET"].contains(&name) =>
@@ -205,6 +219,17 @@ impl Connection {
                     if !["EXEC", "DISCARD", "QUIT", "RESET"].contains(&name) =>
                 {
                     transaction.add(name, &rest[..length], &mut self.replies);
+                }
+                (None, name) if SUBSCRIBING.contains(&name) => {
+                    Box::pin(self.change_subscriptions(name, &words[1..])).await;
+                    break;
+                }
+                (_, name) if only_listens && !["PING", "QUIT", "RESET"].contains(&name) => {
+                    self.replies.error(&format!(
+                        "ERR Can't execute '{}': only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / \
+                         RESET are allowed in this context",
+                        name.to_lowercase()
+                    ));
                 }
                 (Some(_), "EXEC") => {
                     Box::pin(self.execute_transaction()).await;
@@ -278,7 +303,9 @@ impl Connection {
             let is_script = match request.parsed {
                 _ if at >= MIXED_BYTES => break,
                 ParsedCommand::Script(_) => true,
-                ParsedCommand::Store(it) if it.names_keys() && request.length <= LONGEST_MIXED => {
+                ParsedCommand::Store(it)
+                    if (it.names_keys() || it.is_publish()) && request.length <= LONGEST_MIXED =>
+                {
                     false
                 }
                 _ => break,

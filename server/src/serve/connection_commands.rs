@@ -28,6 +28,7 @@ impl Connection {
             _ if name.starts_with("SENTINEL") => {
                 self.proposals.answer_sentinel(name, arguments, &mut self.replies)
             }
+            _ if name.starts_with("PUBSUB") => self.describe_subscribers(name, &arguments[1..]),
             _ if self.tell(name, arguments) => Ok(()),
             _ => self.change(name, arguments).map(|()| self.replies.ok()),
         };
@@ -37,9 +38,16 @@ impl Connection {
     /// Answers a command whose reply is not `OK`. Returns false for any other.
     fn tell(&mut self, name: &str, arguments: &[&[u8]]) -> bool {
         match (name, arguments) {
+            ("PING", text) if self.only_listens() => {
+                self.replies.array(2);
+                self.replies
+                    .values(&[Some(b"pong"), Some(text.first().copied().unwrap_or_default())]);
+            }
             ("PING", []) => self.replies.simple("PONG"),
             ("PING" | "ECHO", [text]) => self.replies.bulk(text),
             ("RESET", _) => {
+                self.subscriptions.clear();
+                self.take_messages(usize::MAX);
                 (self.transaction, self.watched, self.name, self.database) = Default::default();
                 self.is_admitted.store(!self.access.has_password(), Relaxed);
                 (self.level, self.replies.protocol) = (self.proposals.reads, RespVersion::Resp2);
@@ -153,6 +161,7 @@ impl Connection {
     /// `CONFIG GET`: `redis-benchmark` asks how the server saves its data. A name may end with `*`.
     fn show_settings(&mut self, names: &[&[u8]]) {
         let most = self.proposals.shown_max_memory().to_string();
+        let events = self.proposals.store.subscribers().events.to_string();
         let settings = [
             ("appendonly", "yes"),
             ("appendfsync", "always"),
@@ -160,6 +169,7 @@ impl Connection {
             ("maxmemory", &most),
             ("maxmemory-policy", "noeviction"),
             ("databases", "16"),
+            ("notify-keyspace-events", &events),
         ];
         let is = |name: &[u8], asked: &[u8]| match asked.strip_suffix(b"*") {
             Some(start) => name.get(..start.len()).is_some_and(|it| it.eq_ignore_ascii_case(start)),

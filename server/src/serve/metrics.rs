@@ -21,7 +21,10 @@ impl Proposals {
     ) -> String {
         let (data, node, counters) = (self.store.now(), self.node.id(), &self.counters);
         let difference = self.clock.difference() as f64 / 1_000.0;
+        let subscribers = self.store.subscribers();
+        let topics = subscribers.counts().iter().sum::<usize>() as f64;
         let mut gauges = vec![
+            ("subscribed_topics", "The channels and patterns that have a subscriber", topics),
             (
                 "clock_difference_seconds",
                 "How far this node's clock is ahead of the leader's",
@@ -55,6 +58,11 @@ impl Proposals {
                 "failed_handshakes",
                 "Failed TLS handshakes of Redis clients",
                 &counters.refused_handshakes,
+            ),
+            (
+                "closed_subscribers",
+                "Subscribers that would have missed a message",
+                &subscribers.closed,
             ),
             ("unanswered_commands", "Commands that got TRYAGAIN or UNKNOWN", &counters.unanswered),
             (

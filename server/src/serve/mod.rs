@@ -20,6 +20,8 @@ pub(crate) mod proposals;
 mod scripts;
 pub(crate) mod sentinel;
 mod socket;
+mod subscriber_care;
+mod subscriptions;
 mod transaction;
 
 use std::sync::Arc;
@@ -84,7 +86,7 @@ impl KeyValueServer {
         let (mut tasks, most) = (JoinSet::new(), most_clients());
         let owner = (security.clone(), (cluster.clone(), NodeId(options.id)));
         let started = serve_admin(&mut tasks, (operators, monitors), owner, most);
-        let store = Store::default();
+        let store = Store::new(options.notify_keyspace_events.unwrap_or_default());
         let (clock, allowed) =
             (Arc::new(ClusterClock::open(&options.data, store.clone())), memory::allowed());
         let (max_memory, leaders) =
@@ -139,6 +141,8 @@ impl KeyValueServer {
         tasks.spawn(addresses::import(remembered, store, network));
         tasks.spawn(addresses::announce(Arc::clone(&proposals), peers));
         tasks.spawn(expiry::remove_expired(Arc::clone(&proposals)));
+        tasks.spawn(subscriber_care::close_if_cut_off(Arc::clone(&proposals)));
+        tasks.spawn(subscriber_care::hasten_expiry(Arc::clone(&proposals)));
         tasks.spawn(Arc::clone(&admin).serve_nodes());
         tasks.spawn(Arc::clone(&admin).keep_time());
         tasks.spawn(Arc::clone(&admin).discover_members());

@@ -16,6 +16,7 @@ use super::memory;
 use crate::CommandError;
 use crate::store::SHORT_REPLIES;
 use crate::store::entry::LEVEL;
+use crate::store::keyspace_events::KeyspaceEvents;
 
 /// The options of `quorate serve`.
 #[derive(Args, Clone, Debug)]
@@ -69,6 +70,10 @@ pub(crate) struct ServeOptions {
     /// The time between two heartbeats of a leader. The default is a tenth of the election timeout
     #[arg(long, value_name = "TIME", value_parser = duration)]
     pub(crate) heartbeat: Option<Duration>,
+    /// The keyspace notifications that this node sends to its subscribers, in the letters of Redis:
+    /// KEA for all, Ex for keys that expire
+    #[arg(long, value_name = "LETTERS")]
+    pub(crate) notify_keyspace_events: Option<KeyspaceEvents>,
     #[command(flatten)]
     pub(crate) access: AccessFiles,
     #[command(flatten)]

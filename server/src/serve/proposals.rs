@@ -202,6 +202,7 @@ impl Proposals {
         let (level, is_empty) = (self.level(caller).await?, operations.is_empty());
         if level < 2
             && (caller.database > 0 || !operations.iter().all(StoreOperation::is_of_level_one))
+            || level < 3 && operations.iter().any(StoreOperation::is_publish)
         {
             return Err(Unanswered::Refused(NOT_UPGRADED));
         }

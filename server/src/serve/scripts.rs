@@ -14,7 +14,6 @@ use super::proposals::{PAUSE, Proposals, aside};
 use crate::resp::{REPLY_TOO_LONG, RespReplies};
 use crate::script::job::{AttemptTerms, JobAttempt, SLICE, SLICE_BYTES, ScriptJob};
 use crate::script::worker::ScriptWorker;
-use crate::store::Data;
 use crate::store::effects::{CONFLICT, DEFERRED, places_of};
 use crate::store::entry::{ClientBatch, CommandBatch, encode};
 use crate::store::operation::StoreOperation;
@@ -76,7 +75,8 @@ impl Proposals {
     /// Runs the job, or the first scripts of it.
     pub(super) async fn run_scripts(&self, job: ScriptJob, caller: &Caller) -> JobOutcome {
         self.refuse_if_removed()?;
-        if self.level(caller).await? < 2 {
+        let level = self.level(caller).await?;
+        if level < 2 || level < 3 && job.publishes() {
             return Err(Unanswered::Refused(NOT_UPGRADED));
         }
         let (state, (answer, answered)) = (Arc::new(AtomicU8::new(WAITING)), oneshot::channel());
@@ -184,7 +184,7 @@ impl Proposals {
         queue: &mut VecDeque<QueuedJob>,
         worker: &mut ScriptWorker,
     ) -> Vec<(QueuedJob, JobAttempt)> {
-        let (mut data, mut attempts) = (Data::clone(&self.store.now()), Vec::new());
+        let (mut data, mut attempts) = (self.store.draft(), Vec::new());
         let (began, mut bytes) = (Instant::now(), 0);
         while began.elapsed() < SLICE
             && bytes < SLICE_BYTES

@@ -5,6 +5,7 @@ use serde_bytes::Bytes;
 
 use super::connection::Connection;
 use super::proposals::aside;
+use super::subscriptions::SUBSCRIBING;
 use crate::commands::{self, KnownRequest, ParsedCommand};
 use crate::resp::request::LONGEST_REQUEST;
 use crate::resp::{LONGEST_REPLY, REPLY_TOO_LONG, RespReplies, reply_length};
@@ -37,7 +38,7 @@ impl Transaction {
 
     /// Queues a request. As in Redis, a wrong option shows only when the command runs.
     pub(super) fn add(&mut self, name: &str, request: &[u8], replies: &mut RespReplies) {
-        if name == "MULTI" || name == "WATCH" {
+        if name == "MULTI" || name == "WATCH" || SUBSCRIBING.contains(&name) {
             let name = name.to_lowercase();
             replies.error(&format!("ERR Command '{name}' not allowed inside a transaction"));
         } else if self.requests.len() + request.len() > LONGEST_REQUEST {

@@ -83,7 +83,10 @@ impl Data {
                         Some(script) => self.after_script(script, limit, &mut undelayed),
                         None => self.after_calls(*time, calls, limit),
                     };
-                    let after = after.map(|after| *self = after);
+                    let after = after.map(|after| {
+                        *self = after;
+                        batch.script().into_iter().for_each(|it| self.notify_expired_in(it));
+                    });
                     (after.map_or_else(RespReplies::of_error, |()| b"+OK\r\n".into()), true)
                 }
             });
@@ -107,7 +110,7 @@ impl Data {
         (level, limit): (u32, u64),
         client: Option<&ClientRoom>,
     ) -> (Vec<u8>, bool) {
-        let is_whole = std::cell::Cell::new(true);
+        let is_whole = std::cell::Cell::new(!batch.operations.iter().any(|it| it.is_publish()));
         let mut room = |length| {
             is_whole.set(is_whole.get() && length <= SHORT_REPLIES);
             length <= SHORT_REPLIES

@@ -8,6 +8,7 @@ use super::entry::{ClusterMillis, LeaderStamp};
 use super::execution::FRAMING;
 use super::keys::Keys;
 use super::operation::{StoreOperation, Text, UnixMillis};
+use super::outbox::Outbox;
 use super::record::KeyRecord;
 use super::restore::StagedRestore;
 use super::script_cache::ScriptCache;
@@ -31,6 +32,7 @@ pub(crate) struct Data {
     pub(super) generation: u64,
     pub(super) scripts: ScriptCache,
     pub(super) reservations: Vec<KeyReservation>,
+    pub(super) outbox: Outbox,
 }
 
 impl Data {
@@ -102,6 +104,7 @@ impl Data {
 
     /// Moves both clocks to the time of an entry, and drops what has waited for too long.
     pub(super) fn begin_entry(&mut self, stamp: LeaderStamp) {
+        self.notify_expired(stamp.time);
         self.advance(stamp.time);
         let time = self.time();
         let wall = stamp.wall.saturating_add(time - stamp.time);
@@ -116,6 +119,11 @@ impl Data {
     pub(super) fn next_sweep(&self) -> Option<ClusterMillis> {
         let restore = self.restore.as_ref().map(|restore| restore.deadline());
         self.databases.iter().filter_map(Keys::first_end).chain(restore).min()
+    }
+
+    /// The moment after which the next key expires.
+    pub(crate) fn next_expiry(&self) -> Option<ClusterMillis> {
+        self.databases.iter().filter_map(|keys| keys.coming_ends().next()).min()
     }
 
     pub(crate) fn has_ends(&self) -> bool {

@@ -64,8 +64,10 @@ impl Data {
         if !self.execute_within(limit, operation, run) {
             return Err(OUT_OF_MEMORY);
         }
-        run.spend(run.replies.bytes.len() as u64 + 1)?;
-        Ok(xxh3_128(&run.replies.bytes).to_le_bytes())
+        let agreed = if operation.is_publish() { &[][..] } else { &run.replies.bytes };
+        let (length, digest) = (agreed.len(), xxh3_128(agreed));
+        run.spend(length as u64 + 1)?;
+        Ok(digest.to_le_bytes())
     }
 
     /// Begins or ends the calls of a script with this time.

@@ -4,6 +4,7 @@
 use rpds::{RedBlackTreeMapSync, RedBlackTreeSetSync};
 
 use super::entry::ClusterMillis;
+use super::keyspace_events::{KeyChange, KeyJournal};
 use super::record::{KeyRecord, place};
 use super::trie::RecordSet;
 
@@ -34,6 +35,8 @@ pub(super) struct Keys {
     pub(super) removed: RedBlackTreeMapSync<u16, u64>,
     /// The generation of the last restore or large flush, which counts as a change of all keys.
     pub(super) restored: u64,
+    /// While an operation runs whose events a subscriber may wait for: its changes.
+    pub(super) journal: Option<KeyJournal>,
 }
 
 impl Keys {
@@ -105,6 +108,12 @@ impl Keys {
         self.ends.range((self.time, Box::default())..).map(|(end, _)| *end)
     }
 
+    /// The keys that expire when the time moves on to this moment, in that order.
+    pub(super) fn expiring_before(&self, until: ClusterMillis) -> impl Iterator<Item = &[u8]> {
+        let coming = self.ends.range((self.time, Box::default())..);
+        coming.take_while(move |(end, _)| *end < until).map(|(_, key)| &key[..])
+    }
+
     /// Moves the time forward, never back.
     pub(super) fn advance(&mut self, to: ClusterMillis) {
         if to > self.time {
@@ -122,7 +131,15 @@ impl Keys {
     }
 
     pub(super) fn put(&mut self, record: KeyRecord) {
+        if self.journal.is_some() && self.get(record.key()).is_none() {
+            self.note(record.key(), KeyChange::Created);
+        }
+        self.note(record.key(), KeyChange::Written);
         self.load(record.with_version(self.generation));
+    }
+
+    fn note(&mut self, key: &[u8], change: KeyChange) {
+        self.journal.iter_mut().for_each(|journal| journal.push((key.into(), change)));
     }
 
     /// Like [`Keys::put`], but the record keeps its version.
@@ -142,6 +159,9 @@ impl Keys {
         let Some((was_visible, version)) = self.forget(key) else { return false };
         self.items.remove(key);
         self.note_removal(place(key), version);
+        if was_visible {
+            self.note(key, KeyChange::Removed);
+        }
         was_visible
     }
 

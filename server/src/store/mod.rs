@@ -12,9 +12,11 @@ mod fixtures;
 mod freeing;
 pub(crate) mod hashes;
 mod keys;
+pub(crate) mod keyspace_events;
 pub(crate) mod operation;
+mod outbox;
 pub(crate) mod part;
-mod pattern;
+pub(crate) mod pattern;
 mod properties;
 mod reads;
 mod record;
@@ -23,6 +25,7 @@ pub(crate) mod restore;
 pub(crate) mod script_cache;
 mod snapshot;
 pub(crate) mod strings;
+pub(crate) mod subscribers;
 #[cfg(test)]
 mod tests;
 mod trie;
@@ -39,6 +42,9 @@ use tokio::sync::watch;
 pub(crate) use self::apply::kept_replies;
 pub(crate) use self::data::{DATABASES, Data};
 use self::entry::{ClusterMillis, StoreEntry};
+use self::keyspace_events::KeyspaceEvents;
+use self::outbox::Outbox;
+use self::subscribers::Subscribers;
 use self::waiting::WaitingClients;
 use crate::resp::LONGEST_REPLY;
 
@@ -60,9 +66,27 @@ struct SharedStore {
     next_sweep: watch::Sender<Option<ClusterMillis>>,
     nodes: watch::Sender<Arc<Nodes>>,
     waiting: WaitingClients,
+    subscribers: Arc<Subscribers>,
 }
 
 impl Store {
+    /// An empty store whose subscribers can get these events.
+    pub(crate) fn new(events: KeyspaceEvents) -> Store {
+        let subscribers = Arc::new(Subscribers::new(events));
+        Store(Arc::new(SharedStore { subscribers, ..SharedStore::default() }))
+    }
+
+    /// A copy of the present state to write to, which knows the subscribers.
+    pub(crate) fn draft(&self) -> Data {
+        let mut data = Data::clone(&self.now());
+        data.outbox = Outbox::new(&self.0.subscribers);
+        data
+    }
+
+    pub(crate) fn subscribers(&self) -> &Arc<Subscribers> {
+        &self.0.subscribers
+    }
+
     /// The present state, which does not change any more.
     pub(crate) fn now(&self) -> Arc<Data> {
         self.0.data.borrow().clone()
@@ -115,7 +139,7 @@ pub(crate) fn count(keys: u64) -> String {
 
 impl StateMachine for Store {
     fn apply(&mut self, commands: &[Command<'_>]) -> Vec<Response> {
-        let (mut data, mut answered) = (Data::clone(&self.now()), Vec::new());
+        let (mut data, mut answered) = (self.draft(), Vec::new());
         // Entries of level 0 return their replies as responses. All of those exist at the same time.
         let mut left = 2 * LONGEST_REPLY;
         let perform = |command: &Command<'_>| match StoreEntry::from_bytes(command.bytes) {
@@ -142,7 +166,10 @@ impl StateMachine for Store {
             None => panic!("a newer version wrote entry {}: upgrade this node", command.id.index),
         };
         let responses = commands.iter().map(perform).collect();
+        let outbox = std::mem::take(&mut data.outbox);
         self.publish(data);
+        // A subscriber that reads a key after its event finds the change.
+        outbox.deliver();
         for (client, replies) in answered {
             // The client may have gone.
             let _ = client.send(replies);
@@ -157,6 +184,7 @@ impl StateMachine for Store {
 
     fn restore(&mut self, state: &mut dyn Read) -> io::Result<()> {
         self.publish(snapshot::read(state)?);
+        self.0.subscribers.close_all("this node has skipped entries by a snapshot");
         Ok(())
     }
 }

@@ -227,6 +227,13 @@ pub(crate) enum StoreOperation<'a> {
     },
     /// Like `LoadScript`, but no other script pushes this one out.
     PinScript(#[serde(borrow)] Text<'a>),
+    /// Sends a message to the subscribers at all nodes. Its reply counts those at the replying node.
+    Publish {
+        #[serde(borrow)]
+        channel: Text<'a>,
+        #[serde(borrow)]
+        payload: Text<'a>,
+    },
 }
 
 /// When a key may get a new end.

@@ -1,9 +1,28 @@
-//! Matches names against the patterns of `KEYS` and `SCAN`: `*`, `?`, `[a-c]`, `[^a]` and `\`.
+//! Matches names against the patterns of `KEYS`, `SCAN` and `PSUBSCRIBE`: `*`, `?`, `[a-c]`, `[^a]` and `\`.
 
 use super::execution::{BatchRun, StoreResult, VISIT};
+use super::subscribers::Topic;
+use crate::resp::RespVersion;
 
 /// The work of comparing one byte.
 const STEP: u64 = 4;
+
+/// Whether a subscriber's pattern matches the channel. `None` if that takes more steps than 65,536 and eight
+/// for each byte of the channel.
+pub(super) fn covers(pattern: &[u8], channel: &[u8]) -> Option<bool> {
+    let mut room = |_| false;
+    let mut run = BatchRun::new(RespVersion::Resp2, 0, 0, &mut room);
+    run.work = STEP * ((1 << 16) + 8 * channel.len() as u64);
+    run.matches(Some(pattern), channel).ok()
+}
+
+/// The channels that match, within the work of one command.
+pub(crate) fn among(pattern: Option<&[u8]>, channels: Vec<Topic>) -> StoreResult<Vec<Topic>> {
+    let mut room = |_| false;
+    let mut run = BatchRun::new(RespVersion::Resp2, 0, 0, &mut room);
+    let kept = |it: Topic| run.matches(pattern, &it).map(|is| is.then_some(it)).transpose();
+    channels.into_iter().filter_map(kept).collect()
+}
 
 impl BatchRun<'_> {
     /// Whether the name matches. Every name matches if there is no pattern.

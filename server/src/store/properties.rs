@@ -34,6 +34,11 @@ impl<'a> Op<'a> {
             || matches!(self, Restore { step, .. } if !matches!(step, RestoreStep::Parts(_)))
     }
 
+    /// Whether the operation is `PUBLISH`, which needs level 3, and whose reply differs from node to node.
+    pub(crate) fn is_publish(&self) -> bool {
+        matches!(self, Op::Publish { .. })
+    }
+
     /// Whether only the execution shows by how much the operation lets the data grow.
     pub(super) fn has_unknown_growth(&self) -> bool {
         match self {
@@ -103,6 +108,7 @@ impl<'a> Op<'a> {
                 smallvec![]
             }
             Op::Select(_) | Op::Time | Op::Reserve { .. } | Op::SweepOlder { .. } => smallvec![],
+            Op::Publish { .. } => smallvec![],
             Op::HasScripts(_) | Op::LoadScript(_) | Op::PinScript(_) | Op::FlushScripts => {
                 smallvec![]
             }
@@ -138,7 +144,7 @@ impl<'a> Op<'a> {
             | Op::WriteHash { write: HashWrite::Set { pairs, .. }, .. } => {
                 pairs.iter().map(|(_, value)| of(value)).sum()
             }
-            Op::Set { value, .. } => value.len(),
+            Op::Set { value, .. } | Op::Publish { payload: value, .. } => value.len(),
             _ => 0,
         }
     }

@@ -86,7 +86,33 @@ impl Data {
                     run.replies.integer(self.scripts.get(digest).is_some().into());
                 }
             }
-            _ => {}
+            // `writes.rs` passes on what it does not execute. No `_` here, so a new operation needs a place.
+            StoreOperation::Set { .. }
+            | StoreOperation::SetAll(_)
+            | StoreOperation::SetAllIfAbsent(_)
+            | StoreOperation::Delete(_)
+            | StoreOperation::DeleteIfEqual { .. }
+            | StoreOperation::Add { .. }
+            | StoreOperation::Increment { .. }
+            | StoreOperation::Expire { .. }
+            | StoreOperation::ExpireAfter { .. }
+            | StoreOperation::ExpireAt { .. }
+            | StoreOperation::GetAndExpire { .. }
+            | StoreOperation::WriteString { .. }
+            | StoreOperation::WriteHash { .. }
+            | StoreOperation::RemoveExpired(_)
+            | StoreOperation::Sweep(_)
+            | StoreOperation::SweepOlder { .. }
+            | StoreOperation::SetNode { .. }
+            | StoreOperation::Restore { .. }
+            | StoreOperation::Rename { .. }
+            | StoreOperation::Copy { .. }
+            | StoreOperation::Flush { .. }
+            | StoreOperation::LoadScript(_)
+            | StoreOperation::PinScript(_)
+            | StoreOperation::FlushScripts
+            | StoreOperation::Reserve { .. }
+            | StoreOperation::Publish { .. } => {}
         }
         Ok(())
     }

@@ -57,7 +57,13 @@ impl Data {
 
     /// Executes an operation, and replies to it.
     pub(crate) fn execute(&mut self, operation: &StoreOperation<'_>, run: &mut BatchRun<'_>) {
-        self.write_keys(operation, run).unwrap_or_else(|error| run.replies.error(error));
+        let write = |data: &mut Data, run: &mut BatchRun<'_>| {
+            data.write_keys(operation, run).unwrap_or_else(|error| run.replies.error(error));
+        };
+        match self.outbox.events().is_on() && !operation.is_read() && operation.names_keys() {
+            true => self.with_events(operation, run, write),
+            false => write(self, run),
+        }
     }
 
     /// Executes an operation on keys of one database, and passes any other on.
@@ -207,6 +213,10 @@ impl Data {
             StoreOperation::PinScript(source) => self.scripts.pin(source)?,
             StoreOperation::FlushScripts => self.scripts = Default::default(),
             StoreOperation::Reserve { holder, places } => self.reserve(*holder, places.clone())?,
+            StoreOperation::Publish { channel, payload } => {
+                run.reply_count(self.outbox.publish(channel, payload));
+                return Ok(());
+            }
             _ => return self.try_read(operation, run),
         }
         run.replies.ok();

@@ -77,7 +77,7 @@ impl Client {
                 (b'$' | b'=', Ok(length)) => {
                     (&mut self.0).take(length + 2).read_to_end(&mut reply)?;
                 }
-                (b'*' | b'~', Ok(count)) => missing += count,
+                (b'*' | b'~' | b'>', Ok(count)) => missing += count,
                 (b'%', Ok(count)) => missing += 2 * count,
                 _ => {}
             }

@@ -33,6 +33,7 @@ const COMMON: &[&str] = &[
     "HSCAN k 0 MATCH p", "HRANDFIELD k 0", "HRANDFIELD none", "UNWATCH", "EVAL e 2 k k v", "EVAL e 2 k k v",
     "EVAL e 2 k k v", "EVAL e 2 k k v", "EVAL_RO e 2 k k v", "EVAL e n", "SCRIPT LOAD return(1)",
     "EVALSHA h 0", "EVALSHA_RO h 0", "SCRIPT EXISTS h k", "SCRIPT FLUSH",
+    "PUBLISH k v", "PUBLISH k v", "PUBSUB NUMPAT", "PUBSUB NUMSUB k k", "PUBSUB CHANNELS p",
 ];
 /// In these, Valkey 9 differs from Redis 7.
 const VALKEY: &[&str] = &[
@@ -47,13 +48,19 @@ const VALKEY: &[&str] = &[
     "SCAN 0 COUNT 1000 MATCH c TYPE hash",
     "HSCAN k 0 NOVALUES",
 ];
+/// The commands of [`Script::subscriber`]. Valkey leaves several channels in an order of its own.
+#[rustfmt::skip]
+const SUBSCRIBING: &[&str] = &[
+    "SUBSCRIBE k", "SUBSCRIBE k k", "UNSUBSCRIBE k", "UNSUBSCRIBE k k", "PSUBSCRIBE a*", "PSUBSCRIBE [b-c]",
+    "PUNSUBSCRIBE a*", "PUNSUBSCRIBE [b-c] k", "PING", "PING v", "GET k", "SUBSCRIBE", "NOSUCH",
+];
 /// Their replies describe the server or the connection, or are random. Other tests cover them.
 const UNCOMPARED: &str =
     "info role sentinel config command client quit reset readonly readwrite time randomkey";
 /// Each matches at most one key, because the order of keys differs.
 const PATTERNS: [&str; 7] = ["a", "a?b", "*c", "[^a-b]", "\\a", "a*b", "[b-b"];
 #[rustfmt::skip]
-const SCRIPTS: [&str; 20] = [
+const SCRIPTS: [&str; 21] = [
     "return redis.call('get', KEYS[1])",
     "return {redis.call('set', KEYS[1], ARGV[1]), redis.call('mget', KEYS[1], KEYS[2]), redis.pcall('incr', KEYS[2])}",
     "redis.call('del', KEYS[2]) redis.call('hset', KEYS[2], 'n', 0.5, 'm', 1e15) return redis.call('hgetall', KEYS[1])",
@@ -69,6 +76,7 @@ const SCRIPTS: [&str; 20] = [
     "return cjson.decode(' {\"a\": [1e2, \"\\\\u00e9\\\\ud83d\\\\ude00\\\\n\", null, true]} ').a",
     "return {pcall(cjson.decode, '[1,') == false, pcall(cjson.encode, {[20] = 1}) == false}",
     "return {string.format('%5.1f', 2.25), table.concat({ARGV[1]:find('%d+')}, '-'), math.floor(7 / 2)}",
+    "return {redis.call('publish', KEYS[1], ARGV[1]), redis.pcall('subscribe', 'a').err ~= nil}",
     "error('failed')",
     "x = 1",
     "return (",
@@ -195,6 +203,17 @@ impl Script {
             && ours.lines().zip(theirs.lines()).all(is_same)
     }
 
+    /// Sends a command of a subscriber to both servers, and compares all that they have sent since.
+    fn subscriber(&mut self, ours: &mut Client, theirs: &mut Client) {
+        let pattern = self.pick(SUBSCRIBING);
+        let words = self.words(pattern);
+        let [ours, theirs] = [ours, theirs].map(|client| {
+            client.send([request(&words), request(["UNSUBSCRIBE", "end"])].concat());
+            until_end(client)
+        });
+        assert!(self.is_same(&ours, &theirs), "{ours:?} is not {theirs:?}, after {words:?}");
+    }
+
     /// Sends the requests to both servers. Returns false if the cluster had no leader for some of them.
     fn compare(&self, requests: &[Vec<u8>], ours: &mut Client, theirs: &mut Client) -> bool {
         let [ours, theirs] = [ours, theirs].map(|client| {
@@ -212,15 +231,40 @@ impl Script {
     }
 }
 
+/// All replies and messages, up to one that names the channel `end`.
+fn until_end(client: &mut Client) -> String {
+    let mut all = String::new();
+    while !all.contains("\r\nend\r\n") {
+        all += &client.reply();
+    }
+    all
+}
+
+/// Compares the keyspace notifications since the last call.
+fn compare_events(ours: [&mut Client; 2], theirs: [&mut Client; 2], requests: &[Vec<u8>]) {
+    let [ours, theirs] = [ours, theirs].map(|[publisher, listener]| {
+        publisher.call("PUBLISH __key end");
+        let all = until_end(listener);
+        all.lines().filter(|it| !it.starts_with(['*', '$'])).collect::<Vec<_>>().join(" ")
+    });
+    let sent = String::from_utf8_lossy(&requests.concat()).replace("\r\n", " ");
+    let [ours, theirs] = [ours, theirs].map(|it| it.replace("pmessage __key* ", "\n"));
+    assert!(ours == theirs, "{ours}\nis not{theirs}\nafter {sent}");
+}
+
 #[test]
 fn a_cluster_answers_as_valkey_does_also_after_a_restart() {
     let program = if is_installed("valkey-server") { "valkey-server" } else { "redis-server" };
     if !has(program, "valkey-server or redis-server") {
         return;
     }
-    let (mut cluster, port) = (Cluster::found("differential", &[1, 2, 3]), free_port());
+    let (mut cluster, port) = (Cluster::plan_founding("differential", &[1, 2, 3]), free_port());
+    let events = ["--notify-keyspace-events", "KEAn"];
+    (1..=3).for_each(|id| cluster.add_arguments(id, &events));
+    cluster.start_all();
+    cluster.wait_for_level(1);
     let mut reference = Command::new(program);
-    reference.args(["--bind", "127.0.0.1", "--port", &port.to_string(), "--save", ""]);
+    reference.args(["--bind", "127.0.0.1", "--port", &port.to_string(), "--save", ""]).args(events);
     let reference = reference.current_dir(cluster.folder.path()).stdout(Stdio::null()).spawn();
     let _reference = Process(reference.expect("the program runs"));
     let connect = || eventually("the reference listens", || Client::try_new(port).ok());
@@ -242,20 +286,40 @@ fn a_cluster_answers_as_valkey_does_also_after_a_restart() {
             format!("{pattern} ").to_lowercase().starts_with(&(name.replace('|', " ") + " "))
         };
         let is_exempt = UNCOMPARED.split(' ').any(|it| name.split('|').next() == Some(it));
-        assert!(is_exempt || COMMON.iter().chain(VALKEY).any(is_sent), "no pattern has {name}");
+        assert!(
+            is_exempt || [COMMON, VALKEY, SUBSCRIBING].concat().iter().any(is_sent),
+            "no pattern has {name}"
+        );
     }
     for round in 0..rounds {
-        let [mut ours, mut theirs] = [Client::new(cluster.port(round % 3 + 1)), connect()];
-        for client in [&mut ours, &mut theirs] {
+        let ours = [(); 4].map(|()| Client::new(cluster.port(round % 3 + 1)));
+        let [mut ours, mut theirs] = [ours, [(); 4].map(|()| connect())];
+        for [client, subscriber, _, listener] in [&mut ours, &mut theirs] {
             client.call(if round % 2 == 0 { "HELLO 2" } else { "HELLO 3" });
+            subscriber.call(if round % 4 < 2 { "HELLO 2" } else { "HELLO 3" });
             client.insist("FLUSHALL");
             client.insist("SCRIPT FLUSH");
+            listener.insist("PSUBSCRIBE __key*");
         }
         let is_whole = (0..20).all(|_| {
-            let batch = script.batch();
+            let (batch, [client, subscriber, publisher, listener]) = (script.batch(), &mut ours);
+            let [their_client, their_subscriber, their_publisher, their_listener] = &mut theirs;
             compared += batch.len();
-            script.compare(&batch, &mut ours, &mut theirs)
+            if !script.compare(&batch, client, their_client) {
+                return false;
+            }
+            script.subscriber(subscriber, their_subscriber);
+            if is_valkey {
+                compare_events([publisher, listener], [their_publisher, their_listener], &batch);
+            }
+            true
         });
+        for [_, subscriber, _, listener] in [&mut ours, &mut theirs] {
+            for client in [subscriber, listener] {
+                client.send(request(["RESET"]));
+                while client.try_reply().is_ok_and(|reply| reply != "+RESET\r\n") {}
+            }
+        }
         if round % 30 == 29 {
             // Node 1 starts from a snapshot, and the others from their logs.
             cluster.operate(1, &["snapshot"]);

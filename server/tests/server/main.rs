@@ -17,6 +17,7 @@ mod limits;
 mod load;
 mod members;
 mod memory;
+mod messages;
 mod operating;
 mod operations;
 mod page;

@@ -1,0 +1,194 @@
+//! The commands of a subscriber, and the messages on its connection.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use super::connection::Connection;
+use super::proposals::aside;
+use crate::commands::ErrorReply;
+use crate::resp::{REPLY_TOO_LONG, RespReplies, RespVersion};
+use crate::store::pattern;
+use crate::store::subscribers::{Inbox, MOST_PATTERNS, Subscribers, Topic, TopicKind};
+
+/// The most bytes of a connection's subscriptions. Each counts as its name and [`OVERHEAD`].
+const SUBSCRIBED_BYTES: usize = 16 << 20;
+const OVERHEAD: usize = 512;
+const LONGEST_PATTERN: usize = 1 << 10;
+
+/// The commands that change subscriptions.
+pub(super) const SUBSCRIBING: [&str; 4] =
+    ["SUBSCRIBE", "PSUBSCRIBE", "UNSUBSCRIBE", "PUNSUBSCRIBE"];
+
+/// What one connection has subscribed to.
+pub(super) struct Subscriptions {
+    all: Arc<Subscribers>,
+    pub(super) inbox: Arc<Inbox>,
+    /// For each [`TopicKind`].
+    topics: [BTreeSet<Topic>; 2],
+    pub(super) bytes: usize,
+}
+
+impl Subscriptions {
+    pub(super) fn new(all: Arc<Subscribers>, inbox: Arc<Inbox>) -> Subscriptions {
+        Subscriptions { all, inbox, topics: Default::default(), bytes: 0 }
+    }
+
+    pub(super) fn len(&self) -> usize {
+        self.topics.iter().map(BTreeSet::len).sum()
+    }
+
+    fn remove(&mut self, kind: TopicKind, topic: &[u8]) {
+        if self.topics[kind as usize].remove(topic) {
+            self.bytes -= topic.len() + OVERHEAD;
+            self.all.remove(kind, topic, &self.inbox);
+        }
+    }
+
+    pub(super) fn clear(&mut self) {
+        for kind in [TopicKind::Channel, TopicKind::Pattern] {
+            let topics = std::mem::take(&mut self.topics[kind as usize]);
+            topics.iter().for_each(|topic| self.all.remove(kind, topic, &self.inbox));
+        }
+        self.bytes = 0;
+    }
+}
+
+impl Drop for Subscriptions {
+    fn drop(&mut self) {
+        self.clear();
+    }
+}
+
+impl Connection {
+    /// In RESP2, a client cannot tell a message from a reply. So a subscriber may send only a few commands.
+    pub(super) fn only_listens(&self) -> bool {
+        self.replies.protocol == RespVersion::Resp2 && self.subscriptions.len() > 0
+    }
+
+    /// Adds about `most` bytes of waiting messages to the replies. Ends the connection if it has missed one.
+    pub(super) fn take_messages(&mut self, most: usize) {
+        let Some(deliveries) = self.subscriptions.inbox.take(most) else {
+            self.is_over = true;
+            return;
+        };
+        for (message, pattern) in deliveries {
+            self.replies.push(3 + usize::from(pattern.is_some()));
+            self.replies.bulk(if pattern.is_some() { "pmessage" } else { "message" });
+            pattern.iter().for_each(|pattern| self.replies.bulk(pattern));
+            self.replies.bulk(&message.channel);
+            self.replies.bulk(&message.payload);
+        }
+    }
+
+    /// Executes one of [`SUBSCRIBING`].
+    pub(super) async fn change_subscriptions(&mut self, name: &str, topics: &[&[u8]]) {
+        let kind = if name.starts_with('P') { TopicKind::Pattern } else { TopicKind::Channel };
+        let (topics, reply) = (topics.iter().map(|it| Topic::from(*it)), name.to_lowercase());
+        if name.ends_with("UNSUBSCRIBE") {
+            self.unsubscribe(&reply, kind, topics.collect());
+        } else if let Err(error) = self.subscribe(&reply, kind, topics.collect()).await {
+            self.replies.error(&error);
+        }
+    }
+
+    async fn subscribe(
+        &mut self,
+        reply: &str,
+        kind: TopicKind,
+        topics: Vec<Topic>,
+    ) -> Result<(), ErrorReply> {
+        let known = &self.subscriptions.topics[kind as usize];
+        let new = topics.iter().filter(|topic| !known.contains(*topic));
+        let bytes: usize = new.map(|topic| topic.len() + OVERHEAD).sum();
+        if self.subscriptions.bytes + bytes > SUBSCRIBED_BYTES {
+            return Err(
+                "ERR this connection has too many subscriptions: the limit is 16 MiB".into()
+            );
+        }
+        if kind == TopicKind::Pattern && topics.iter().any(|it| it.len() > LONGEST_PATTERN) {
+            return Err(format!(
+                "ERR the pattern is too long: the limit is {LONGEST_PATTERN} bytes"
+            ));
+        }
+        // A node that lags, or replays its log, must not deliver what was published before this command.
+        let caught_up = match self.caller(false, false) {
+            Ok(caller) => self.proposals.current(&[], &caller).await.map(drop),
+            Err(overdue) => Err(overdue),
+        };
+        self.heed(caught_up, 1).map_err(|error| error.to_string())?;
+        self.take_messages(usize::MAX);
+        if self.is_over {
+            return Ok(());
+        }
+        if !self.subscriptions.all.add(kind, &topics, &self.subscriptions.inbox) {
+            return Err(format!(
+                "ERR this node has too many patterns: the limit is {MOST_PATTERNS}"
+            ));
+        }
+        for topic in topics {
+            if self.subscriptions.topics[kind as usize].insert(Arc::clone(&topic)) {
+                self.subscriptions.bytes += topic.len() + OVERHEAD;
+            }
+            self.confirm(reply, Some(&topic));
+        }
+        Ok(())
+    }
+
+    fn unsubscribe(&mut self, reply: &str, kind: TopicKind, mut topics: Vec<Topic>) {
+        if topics.is_empty() {
+            topics.extend(self.subscriptions.topics[kind as usize].iter().cloned());
+        }
+        if topics.is_empty() {
+            return self.confirm(reply, None);
+        }
+        for topic in topics {
+            self.subscriptions.remove(kind, &topic);
+            // No message may follow the confirmation.
+            self.take_messages(usize::MAX);
+            if self.is_over {
+                return;
+            }
+            self.confirm(reply, Some(&topic));
+        }
+    }
+
+    fn confirm(&mut self, reply: &str, topic: Option<&[u8]>) {
+        self.replies.push(3);
+        self.replies.values(&[Some(reply.as_bytes()), topic]);
+        self.replies.integer(self.subscriptions.len() as i64);
+    }
+
+    /// `PUBSUB`, which describes the subscribers of this node. `arguments` follow the subcommand.
+    pub(super) fn describe_subscribers(
+        &mut self,
+        name: &str,
+        arguments: &[&[u8]],
+    ) -> Result<(), ErrorReply> {
+        let (all, mut reply) = (&self.subscriptions.all, RespReplies::new(self.replies.protocol));
+        match (name, arguments) {
+            ("PUBSUB|NUMPAT", _) => reply.integer(all.counts()[1] as i64),
+            ("PUBSUB|NUMSUB", channels) => {
+                reply.array(2 * channels.len());
+                for channel in channels {
+                    reply.bulk(channel);
+                    reply.integer(all.of_channel(channel) as i64);
+                }
+            }
+            (_, [] | [_]) => {
+                let (channels, pattern) = (all.channels(), arguments.first().copied());
+                let found = aside(OVERHEAD * channels.len(), || pattern::among(pattern, channels))?;
+                if !self.has_room(found.iter().map(|it| it.len()).sum()) {
+                    return Err(REPLY_TOO_LONG.into());
+                }
+                reply.array(found.len());
+                found.iter().for_each(|channel| reply.bulk(channel));
+            }
+            _ => {
+                let what = "unknown subcommand or wrong number of arguments for 'CHANNELS'";
+                return Err(format!("ERR {what}. Try PUBSUB HELP."));
+            }
+        }
+        self.add_replies(reply.bytes);
+        Ok(())
+    }
+}

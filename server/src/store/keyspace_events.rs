@@ -1,0 +1,187 @@
+//! Keyspace notifications: the messages that say which key has changed, and how. The names of the events
+//! and the letters of the setting are those of Redis.
+
+use std::collections::BTreeSet;
+use std::fmt;
+use std::str::FromStr;
+
+use super::data::Data;
+use super::entry::ClusterMillis;
+use super::execution::BatchRun;
+use super::hashes::HashWrite;
+use super::operation::{Expiry, StoreOperation as Op, Text};
+use super::replay::ScriptBatch;
+use super::strings::StringWrite;
+
+/// Each letter has one bit. Some stand for kinds of keys that this server does not have.
+const LETTERS: &str = "g$lshzxetdnKE";
+/// The letters that `A` stands for.
+const ALL: u16 = (1 << 10) - 1;
+
+/// A value of `--notify-keyspace-events`.
+#[derive(Clone, Copy, Default, PartialEq, Eq, Debug)]
+pub(crate) struct KeyspaceEvents(u16);
+
+/// An event, after the letter of its class.
+type KeyEvent = (char, &'static str);
+
+const EXPIRED: KeyEvent = ('x', "expired");
+const EXPIRE: KeyEvent = ('g', "expire");
+const DELETE: KeyEvent = ('g', "del");
+
+/// What an operation has done to a key.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum KeyChange {
+    /// A key that is created is also written.
+    Created,
+    Removed,
+    Written,
+}
+
+/// The changes of one operation in one database.
+pub(super) type KeyJournal = Vec<(Box<[u8]>, KeyChange)>;
+
+impl KeyspaceEvents {
+    fn has(self, letter: char) -> bool {
+        LETTERS.find(letter).is_some_and(|bit| self.0 >> bit & 1 == 1)
+    }
+
+    pub(super) fn is_on(self) -> bool {
+        self.0 != 0
+    }
+
+    pub(crate) fn has_expiry(self) -> bool {
+        self.has(EXPIRED.0)
+    }
+}
+
+impl FromStr for KeyspaceEvents {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<KeyspaceEvents, String> {
+        let bits = |letter| match (letter, LETTERS.find(letter)) {
+            ('A', _) => Ok(ALL),
+            (_, Some(bit)) => Ok(1 << bit),
+            ('m', _) => Err("there are no events for missed keys: remove `m`".to_owned()),
+            _ => Err(format!("{letter:?} is no class of events: write for example KEA or Ex")),
+        };
+        let events = text.trim().chars().try_fold(0, |all, it| bits(it).map(|bits| all | bits));
+        let events = KeyspaceEvents(events?);
+        let has_channel = events.has('K') || events.has('E');
+        match !events.is_on() || has_channel && (events.0 & ALL != 0 || events.has('n')) {
+            true => Ok(events),
+            false => Err("this sends nothing: write K or E with a class, such as KEA or Ex".into()),
+        }
+    }
+}
+
+impl fmt::Display for KeyspaceEvents {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let (all, rest) =
+            if self.0 & ALL == ALL { ("A", KeyspaceEvents(self.0 & !ALL)) } else { ("", *self) };
+        write!(out, "{all}{}", LETTERS.chars().filter(|it| rest.has(*it)).collect::<String>())
+    }
+}
+
+impl Data {
+    /// Runs `write`, and notes the events of its changes.
+    pub(super) fn with_events(
+        &mut self,
+        operation: &Op<'_>,
+        run: &mut BatchRun<'_>,
+        write: impl FnOnce(&mut Data, &mut BatchRun<'_>),
+    ) {
+        let target = if let Op::Copy { database, .. } = operation { *database } else { None };
+        let databases = [run.database, target.unwrap_or(run.database)];
+        databases.iter().for_each(|it| self.keys_mut(*it).journal = Some(KeyJournal::new()));
+        write(self, run);
+        let mut changes = Vec::new();
+        for database in databases {
+            let journal = self.keys_mut(database).journal.take().unwrap_or_default();
+            changes.extend(journal.into_iter().map(|(key, change)| (database, key, change)));
+        }
+        // A key that moves is new, then leaves its old name, and then has its new one.
+        if matches!(operation, Op::Rename { .. } | Op::Copy { .. }) {
+            changes.sort_by_key(|(.., change)| *change);
+        }
+        for (database, key, change) in changes {
+            events_of(operation, change).iter().for_each(|it| self.notify(database, &key, *it));
+            if change == KeyChange::Written && !self.has(database, &key) {
+                self.notify(database, &key, EXPIRED);
+            }
+        }
+    }
+
+    /// Notes the keys that expire when the time moves on to `until`.
+    pub(super) fn notify_expired(&mut self, until: ClusterMillis) {
+        if !self.outbox.events().has_expiry() {
+            return;
+        }
+        for (database, keys) in (0..).zip(self.databases.clone()) {
+            for key in keys.expiring_before(until) {
+                if self.outbox.has_overflowed() {
+                    return;
+                }
+                self.notify(database, key, EXPIRED);
+            }
+        }
+    }
+
+    /// Notes the keys to which a script has given a moment of expiry that has passed before its entry.
+    pub(super) fn notify_expired_in(&mut self, script: ScriptBatch<'_>) {
+        let calls = script.calls.iter().filter(|_| self.outbox.events().has_expiry());
+        let keys = calls.filter_map(|call| Some((call.database, call.operation.new_end()?.0)));
+        let is_expired = |(database, key): &(u8, Text<'_>)| {
+            let stored = self.keys(*database).items.get(key);
+            stored.is_some_and(|it| it.version() == self.generation) && !self.has(*database, key)
+        };
+        let expired: BTreeSet<_> = keys.filter(is_expired).collect();
+        expired.into_iter().for_each(|(database, key)| self.notify(database, key, EXPIRED));
+    }
+
+    fn notify(&mut self, database: u8, key: &[u8], (class, name): KeyEvent) {
+        let events = self.outbox.events();
+        if events.has(class) && events.has('K') {
+            let channel = [format!("__keyspace@{database}__:").as_bytes(), key].concat();
+            self.outbox.add(&channel, name.as_bytes());
+        }
+        if events.has(class) && events.has('E') {
+            self.outbox.add(format!("__keyevent@{database}__:{name}").as_bytes(), key);
+        }
+    }
+}
+
+fn events_of(operation: &Op<'_>, change: KeyChange) -> &'static [KeyEvent] {
+    match (change, operation) {
+        (KeyChange::Created, _) => &[('n', "new")],
+        (KeyChange::Removed, Op::WriteHash { .. }) => &[('h', "hdel"), DELETE],
+        (KeyChange::Removed, Op::Rename { .. }) => &[('g', "rename_from")],
+        (KeyChange::Removed, Op::Copy { .. }) => &[('g', "move_from")],
+        (KeyChange::Removed, Op::ExpireAfter { .. } | Op::ExpireAt { .. }) => &[EXPIRED],
+        (KeyChange::Removed, Op::GetAndExpire { .. }) => &[EXPIRED],
+        (KeyChange::Removed, _) => &[DELETE],
+        (_, Op::Set { expiry: Expiry::At(_) | Expiry::After(_), .. }) => &[('$', "set"), EXPIRE],
+        (_, Op::Set { .. } | Op::SetAll(_) | Op::SetAllIfAbsent(_)) => &[('$', "set")],
+        (_, Op::Add { .. } | Op::Increment { .. }) => &[('$', "incrby")],
+        (_, Op::WriteString { write, .. }) => match write {
+            StringWrite::Append(_) => &[('$', "append")],
+            StringWrite::SetRange(..) => &[('$', "setrange")],
+            StringWrite::IncrementFloat(_) => &[('$', "incrbyfloat")],
+            StringWrite::Take => &[DELETE],
+        },
+        (_, Op::WriteHash { write, .. }) => match write {
+            HashWrite::Set { .. } | HashWrite::SetIfAbsent(..) => &[('h', "hset")],
+            HashWrite::Delete(_) => &[('h', "hdel")],
+            HashWrite::Increment(..) => &[('h', "hincrby")],
+            HashWrite::IncrementFloat(..) => &[('h', "hincrbyfloat")],
+        },
+        (_, Op::Rename { .. }) => &[('g', "rename_to")],
+        (_, Op::Copy { is_move: true, .. }) => &[('g', "move_to")],
+        (_, Op::Copy { .. }) => &[('g', "copy_to")],
+        (_, Op::Expire { at: None, .. } | Op::GetAndExpire { expiry: Expiry::Never, .. }) => {
+            &[('g', "persist")]
+        }
+        (_, _) if operation.expiry().is_some() || operation.new_end().is_some() => &[EXPIRE],
+        (_, _) => &[],
+    }
+}
