@@ -138,6 +138,13 @@ impl Keys {
         self.load(record.with_version(self.generation));
     }
 
+    /// A key that another one replaces counts as new.
+    pub(super) fn note_replacement(&mut self, key: &[u8]) {
+        if self.journal.is_some() && self.get(key).is_some() {
+            self.note(key, KeyChange::Created);
+        }
+    }
+
     fn note(&mut self, key: &[u8], change: KeyChange) {
         self.journal.iter_mut().for_each(|journal| journal.push((key.into(), change)));
     }

@@ -104,11 +104,17 @@ impl Data {
         if matches!(operation, Op::Rename { .. } | Op::Copy { .. }) {
             changes.sort_by_key(|(.., change)| *change);
         }
-        for (database, key, change) in changes {
-            events_of(operation, change).iter().for_each(|it| self.notify(database, &key, *it));
-            if change == KeyChange::Written && !self.has(database, &key) {
-                self.notify(database, &key, EXPIRED);
+        match &changes[..] {
+            // `SET` with a moment in the past creates nothing, and ends a key that exists.
+            [(database, key, KeyChange::Created), _] if !self.has(*database, key) => {}
+            [(database, key, KeyChange::Written)] if !self.has(*database, key) => {
+                self.notify(*database, key, EXPIRED);
             }
+            changes => changes.iter().for_each(|(database, key, change)| {
+                events_of(operation, *change)
+                    .iter()
+                    .for_each(|it| self.notify(*database, key, *it));
+            }),
         }
     }
 
@@ -133,7 +139,8 @@ impl Data {
         let keys = calls.filter_map(|call| Some((call.database, call.operation.new_end()?.0)));
         let is_expired = |(database, key): &(u8, Text<'_>)| {
             let stored = self.keys(*database).items.get(key);
-            stored.is_some_and(|it| it.version() == self.generation) && !self.has(*database, key)
+            let end = stored.filter(|it| it.version() == self.generation).and_then(|it| it.end());
+            end.is_some_and(|end| (script.time..self.time()).contains(&end))
         };
         let expired: BTreeSet<_> = keys.filter(is_expired).collect();
         expired.into_iter().for_each(|(database, key)| self.notify(database, key, EXPIRED));

@@ -243,6 +243,7 @@ impl Data {
             return Err("ERR the new name is too long: a key and its value have 32 MiB");
         }
         let record = record.with_key(to);
+        self.keys_mut(database).note_replacement(to);
         self.keys_mut(database).put(record);
         Ok(true)
     }

@@ -124,8 +124,11 @@ impl Script {
         let pattern = self.pick(patterns);
         let mut words = self.words(pattern);
         match self.below(30) {
-            // Valkey looks at the keys of these commands before their options. One field alone is random.
-            _ if ["LCS", "HSCAN", "HRANDFIELD"].iter().any(|name| pattern.starts_with(name)) => {}
+            // Valkey looks at the keys of these commands before their options. One field alone is random,
+            // and so is the order of all channels.
+            _ if ["LCS", "HSCAN", "HRANDFIELD", "PUBSUB C"]
+                .iter()
+                .any(|name| pattern.starts_with(name)) => {}
             // `HELLO` alone describes the server.
             0 if words.len() > 1 && !pattern.starts_with("HELLO") => drop(words.pop()),
             1 if !pattern.starts_with("AUTH") => words.push("x".to_owned()),

@@ -1,73 +1,90 @@
-//! Measures what the scrub costs. A new cluster with it and a new one without take turns. Only one of them
-//! exists at a time, because an idle cluster scrubs too.
+//! Measures what the scrub costs. New clusters take turns: without it, at its default rate, and at a high rate.
+//! Only one of them exists at a time, because an idle cluster scrubs too.
 
 use std::path::Path;
 use std::time::{Duration, Instant};
 
 use quorate::clock::span;
 use quorate::{Builder, Params};
+use serde_json::{Value, json};
 
 use crate::load::{Kind, Measured, measure};
 use crate::verify::CLIENTS;
 use crate::{Failure, machine};
 use quorate_bench::cluster::Cluster;
 
-const TURNS: u32 = 12;
+const TURNS: usize = 15;
 
 const ELECTION_TIMEOUT: Duration = Duration::from_millis(300);
 
 /// The scrub begins after five election timeouts. Until then the clients fill the log for it.
 const WARM_UP: Duration = ELECTION_TIMEOUT.saturating_mul(5);
 
+/// The default of `Builder::scrub_rate`, in MiB a second.
+const DEFAULT_RATE: f64 = 4.0;
+/// A rate whose cost exceeds the noise of a run, in bytes a second.
+const HIGH_RATE: u64 = 64 << 20;
+
 /// Prints the writes with the scrub, relative to those without. Each run lasts for `length`.
 pub(crate) async fn print_cost(folder: &Path, length: Duration, json: bool) -> Result<(), Failure> {
-    let (mut rates, mut processor, mut scrubbed) = (Vec::new(), Vec::new(), Vec::new());
+    let (mut figures, rates) = (<[Vec<f64>; 6]>::default(), [Some(0), None, Some(HIGH_RATE)]);
     for turn in 0..TURNS {
-        let first = run(folder, turn.is_multiple_of(2), length).await?;
-        let second = run(folder, !turn.is_multiple_of(2), length).await?;
-        let ((with, read), (without, _)) =
-            if turn.is_multiple_of(2) { (first, second) } else { (second, first) };
-        rates.push(with.rate / without.rate);
-        processor.push(with.processor.as_secs_f64() / without.processor.as_secs_f64());
-        scrubbed.push(read);
+        let mut runs = Vec::new();
+        for at in 0..3 {
+            runs.push(run(folder, rates[(turn + at) % 3], length).await?);
+        }
+        runs.rotate_right(turn % 3);
+        let [(without, _), (with, read), (fast, read_fast)] = &runs[..] else { continue };
+        if *read == 0.0 || *read_fast == 0.0 {
+            return Err(
+                "the scrub has read nothing, so its cost is unknown: measure for longer".into()
+            );
+        }
+        let processor = with.processor.as_secs_f64() / without.processor.as_secs_f64();
+        let (usual, high) = (with.rate / without.rate, fast.rate / without.rate);
+        let share = 100.0 * (1.0 - high) * DEFAULT_RATE / read_fast;
+        let all = [usual, processor, *read, high, *read_fast, share];
+        figures.iter_mut().zip(all).for_each(|(list, figure)| list.push(figure));
         eprintln!("{} of {TURNS} turns finished", turn + 1);
     }
-    let [rates, processor, scrubbed] = [rates, processor, scrubbed].map(|mut all| {
+    let figures = figures.map(|mut all| {
         all.sort_by(f64::total_cmp);
         [1, 2, 3].map(|quarter| all[quarter * all.len() / 4])
     });
-    if scrubbed[1] == 0.0 {
-        return Err("the scrub has read nothing, so its cost is unknown: measure for longer".into());
-    }
+    let names = [
+        ("writes_ratio", "writes a second"),
+        ("cpu_ratio", "CPU time a write"),
+        ("mib_per_second", "MiB/s that the leader has scrubbed"),
+        ("high_writes_ratio", "at a high rate: writes a second"),
+        ("high_mib_per_second", "at a high rate: MiB/s that the leader has scrubbed"),
+        ("percent_of_writes", "from that, the % of the writes that 4 MiB/s cost"),
+    ];
     if json {
-        let figures = serde_json::json!({
-            "scrub_writes_ratio_quartiles": rates,
-            "scrub_cpu_ratio_quartiles": processor,
-            "scrub_mib_per_second_quartiles": scrubbed,
-        });
-        println!("{figures}");
+        let field = |((name, _), figure)| (format!("scrub_{name}_quartiles"), json!(figure));
+        println!("{}", Value::Object(names.into_iter().zip(figures).map(field).collect()));
         return Ok(());
     }
-    let shown = |[low, median, high]: [f64; 3]| format!("{median:.3} ({low:.3} to {high:.3})");
     println!(
         "with the scrub, relative to without, at {CLIENTS} clients (median and quartiles of {TURNS} turns)"
     );
-    println!("writes a second: {}\nCPU time a write: {}", shown(rates), shown(processor));
-    println!(
-        "MiB/s that the leader has scrubbed: {}\nload {:.1}",
-        shown(scrubbed),
-        machine::load()
-    );
+    for ((_, name), [low, median, high]) in names.into_iter().zip(figures) {
+        println!("{name}: {median:.3} ({low:.3} to {high:.3})");
+    }
+    println!("load {:.1}", machine::load());
     Ok(())
 }
 
 /// The writes of a new cluster, and the MiB a second that its leader has scrubbed meanwhile.
-async fn run(folder: &Path, scrubs: bool, length: Duration) -> Result<(Measured, f64), Failure> {
+async fn run(
+    folder: &Path,
+    rate: Option<u64>,
+    length: Duration,
+) -> Result<(Measured, f64), Failure> {
     let (folder, began) = (tempfile::tempdir_in(folder)?, Instant::now());
     let build = |id| {
         let builder = Builder::new(id)
             .params(Params::new(span(ELECTION_TIMEOUT), span(ELECTION_TIMEOUT / 10)));
-        if scrubs { builder } else { builder.scrub_rate(0) }
+        rate.into_iter().fold(builder, Builder::scrub_rate)
     };
     let cluster = Cluster::open(folder.path(), build).await?;
     let leader = cluster.leader().await?;
