@@ -70,6 +70,5 @@ pub(crate) async fn run(DevOptions { data, port }: DevOptions) -> Result<(), Com
     for server in servers {
         stopped.spawn(server.stop());
     }
-    while stopped.join_next().await.is_some() {}
-    Ok(())
+    Ok(stopped.join_all().await.into_iter().collect::<Result<(), _>>()?)
 }

@@ -148,8 +148,7 @@ async fn run(command: ServerCommand) -> Result<(), CommandError> {
                 }
             }
             server.hand_over().await;
-            server.stop().await;
-            Ok(())
+            Ok(server.stop().await?)
         }
         ServerCommand::Dev(options) => dev::run(options).await,
         ServerCommand::Status(status) => status.run().await,

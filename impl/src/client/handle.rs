@@ -220,6 +220,13 @@ impl Handle {
         self.vitals.clone()
     }
 
+    /// Whether the node has started without its snapshot, and no peer has replaced it yet. Until then, the node
+    /// does not lead, serves no reads, and counts for no quorum of writes.
+    #[must_use]
+    pub fn has_lost_snapshot(&self) -> bool {
+        self.metrics.stored.snapshot_lost.get() > 0
+    }
+
     /// The node's metrics, as text for Prometheus. Serve it as
     /// `application/openmetrics-text; version=1.0.0; charset=utf-8`.
     #[must_use]

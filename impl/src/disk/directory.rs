@@ -25,7 +25,9 @@ use crate::disk::error::OpenError;
 use crate::disk::identity::{DRAFT, DirectoryIdentity, IDENTITY};
 use crate::disk::read_only::ReadOnly;
 use crate::disk::volume::is_of_volume;
-use crate::peers::DirectoryId;
+use crate::disk::{durable_marker, small_files};
+use crate::peers::files::REGISTER;
+use crate::peers::{DirectoryId, register};
 
 const LOCK: &str = "lock";
 
@@ -66,6 +68,7 @@ impl Directory {
         make(path, &private_folders()).map_err(OpenError::io("create", path))?;
         // This check comes before locking, because the lock is a file in the directory.
         if !exists(path) {
+            refuse_lost_identity(path)?;
             refuse_foreign(path)?;
         }
         let lock = lock(path)?;
@@ -97,8 +100,27 @@ impl Directory {
         let missing = || OpenError::damaged(&path.join(IDENTITY), "it is missing");
         let identity = DirectoryIdentity::read(&read_only(path))?.ok_or_else(missing)?;
         check_owner(path, &identity, cluster, node)?;
+        Directory::shared(path, identity)
+    }
+
+    /// Like [`Directory::read_only`], if the file `identity` is lost. The register names the directory's id too,
+    /// but the owner cannot be checked. `None` if the register is lost as well.
+    pub(super) fn without_identity(
+        path: &Path,
+        cluster: u64,
+        node: NodeId,
+    ) -> Result<Option<Directory>, OpenError> {
+        let register = small_files::text_of(&read_only(path), REGISTER)?;
+        let incarnation = register.and_then(|text| register::owner_of(node, &text));
+        let identity =
+            incarnation.map(|incarnation| DirectoryIdentity { cluster, node, incarnation });
+        identity.map(|identity| Directory::shared(path, identity)).transpose()
+    }
+
+    fn shared(path: &Path, identity: DirectoryIdentity) -> Result<Directory, OpenError> {
         // A copy of the directory may lack the empty file. No node has that copy open then.
-        let file = if path.join(LOCK).exists() { path.join(LOCK) } else { path.join(IDENTITY) };
+        let file = [LOCK, IDENTITY].map(|it| path.join(it)).into_iter().find(|it| it.exists());
+        let file = file.unwrap_or_else(|| path.join(REGISTER));
         // On NFS, an exclusive lock needs a writable file. A shared one keeps a node out just as well.
         let lock = File::open(&file).map_err(OpenError::io("open", &file))?;
         let lock = hold(lock, File::try_lock_shared, path)?;
@@ -147,6 +169,18 @@ pub(super) fn exists(path: &Path) -> bool {
 /// Whether there is an incomplete directory at this path.
 pub(super) fn is_unfinished(path: &Path) -> bool {
     path.join(DRAFT).exists() && !exists(path)
+}
+
+/// Refuses a directory that has the files of a node, but no identity. It may hold the only copy of the data.
+pub(super) fn refuse_lost_identity(path: &Path) -> Result<(), OpenError> {
+    let register = small_files::text_of(&read_only(path), REGISTER).ok().flatten();
+    let is_ours = register.is_some_and(|text| text.starts_with("quorate "))
+        || path.join("log").join(durable_marker::NAME).is_file();
+    // In this order, because another process may be giving the draft its name.
+    match is_ours && !path.join(DRAFT).exists() && !exists(path) {
+        true => Err(OpenError::damaged(&path.join(IDENTITY), "it is missing")),
+        false => Ok(()),
+    }
 }
 
 /// Creates the directory and its parents. Their names are durable before anything is in them.

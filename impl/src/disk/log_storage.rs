@@ -19,7 +19,7 @@ use crate::disk::error::OpenError;
 use crate::disk::format::Format;
 use crate::disk::log_writer::{GroupEncoder, Job, LogWriter};
 use crate::disk::recent_entries::RecentEntries;
-use crate::disk::recovery::{OnDamage, Recovered, recover};
+use crate::disk::recovery::{Recovered, recover};
 use crate::disk::scrubbed_files::ScrubbedFiles;
 use crate::disk::segments::LogEnd;
 use crate::disk::small_files::TextFiles;
@@ -87,47 +87,16 @@ pub(crate) fn read<D: DiskFolder>(
     format: Format,
     recent: usize,
 ) -> Result<Opened<D>, OpenError> {
-    read_with(disk, states, format, recent, &mut Err)
-}
-
-/// Like [`read`], but the log ends before its first damage, which is returned too. No node may run on it.
-pub(super) fn read_intact<D: DiskFolder>(
-    disk: &D,
-    states: D,
-    format: Format,
-) -> Result<(Opened<D>, Option<OpenError>), OpenError> {
-    let mut found = None;
-    let opened = read_with(disk, states, format, 0, &mut |damage| {
-        found = Some(damage);
-        Ok(())
-    });
-    match opened {
-        Ok(opened) => Ok((opened, found)),
-        // The damage explains why the rest is of no use.
-        Err(error) => Err(found.unwrap_or(error)),
-    }
-}
-
-fn read_with<D: DiskFolder>(
-    disk: &D,
-    states: D,
-    format: Format,
-    recent: usize,
-    on_damage: OnDamage<'_>,
-) -> Result<Opened<D>, OpenError> {
     let path = disk.path(durable_marker::NAME);
     let mark = DurableMarker::open(disk, format.seed).map_err(|error| match error.kind() {
         io::ErrorKind::NotFound => OpenError::damaged(&path, "it is missing"),
         _ => OpenError::io("open", &path)(error),
     })?;
     let marked = mark.read().map_err(OpenError::io("read", &path))?;
-    if marked.is_none() {
-        on_damage(OpenError::damaged(
-            &path,
-            "all copies of the last durable write group are damaged",
-        ))?;
-    }
-    let log = recover(disk, format, marked.unwrap_or(0), recent, on_damage)?;
+    let marked = marked.ok_or_else(|| {
+        OpenError::damaged(&path, "all copies of the last durable write group are damaged")
+    })?;
+    let log = recover(disk, format, marked, recent)?;
     let base = log.durable.log.base();
     let snapshots =
         Arc::new(SnapshotFiles::open(states, format.seed, base, Arc::clone(&log.end.space))?);
@@ -138,9 +107,9 @@ fn read_with<D: DiskFolder>(
 pub(crate) struct Opened<D: DiskFolder> {
     format: Format,
     mark: DurableMarker<D::File>,
-    log: Recovered<D>,
+    pub(super) log: Recovered<D>,
     recent: usize,
-    snapshots: Arc<SnapshotFiles<D>>,
+    pub(super) snapshots: Arc<SnapshotFiles<D>>,
     texts: Option<TextFiles<D>>,
 }
 

@@ -31,7 +31,7 @@ pub(crate) enum Job {
     Abandoned(EntryId, StorageError),
     /// A snapshot could not be written.
     Failed(StorageError),
-    /// This segment is damaged. Later groups go into another one.
+    /// This segment is damaged. Later groups go into another one. A removed one is written again.
     AbandonSegment(u32),
     /// The mark is damaged.
     RenewMark,
@@ -142,7 +142,11 @@ impl<D: DiskFolder> quorate_sync::GroupWriter for LogWriter<D> {
                 self.report.send_modify(|it| it.kept = it.kept.max(last.index));
             }
             Job::Failed(error) => return Err(error),
-            Job::AbandonSegment(segment) => self.end.abandon(segment),
+            Job::AbandonSegment(segment) => {
+                self.end.abandon(segment);
+                // After an error, the scrub finds the segment again.
+                drop(self.end.restore(segment));
+            }
             // After an error, the scrub finds the mark again.
             Job::RenewMark => drop(self.renew_mark()),
             #[cfg(test)]
@@ -162,8 +166,16 @@ impl<D: DiskFolder> quorate_sync::GroupWriter for LogWriter<D> {
         self.syncs.count(begun.elapsed());
         self.syncs.count_padding(group.padding as u64);
         written.and_then(|()| self.mark.advance(self.log.group)).map_err(|error| {
-            let what = format!("write {}", group.persisted);
-            StorageError::Disk { what, reason: error.to_string() }
+            let what = format!("the log in {}", self.end.disk.path("").display());
+            let reason = match error.kind() {
+                // `DiskFolder::create` would have replaced the folder of the log alone.
+                std::io::ErrorKind::NotFound => format!(
+                    "{error}. The node's directory was removed or unmounted: put it back first, or \
+                     replace the node under a new id"
+                ),
+                _ => error.to_string(),
+            };
+            StorageError::Disk { what, reason }
         })
     }
 
@@ -183,7 +195,10 @@ impl<D: DiskFolder> quorate_sync::GroupWriter for LogWriter<D> {
 
     fn tidy(&mut self) -> Result<bool, StorageError> {
         self.end.retire_first().map_err(|error| StorageError::Disk {
-            what: "the deletion of compacted entries".to_owned(),
+            what: format!(
+                "the deletion of compacted entries in {}",
+                self.end.disk.path("").display()
+            ),
             reason: error.to_string(),
         })
     }

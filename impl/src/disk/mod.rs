@@ -28,11 +28,12 @@ pub(crate) mod log_writer;
 #[cfg(test)]
 mod panics;
 pub(crate) mod partial_file;
-pub(crate) mod read_only;
+mod read_only;
 mod recent_entries;
 mod recovery;
 #[cfg(test)]
 mod register_tests;
+pub(crate) mod remains;
 #[cfg(unix)]
 mod removed_files;
 mod scrubbed_files;
@@ -193,6 +194,11 @@ impl DiskStorage {
     /// Whether the creation of a directory at this path was interrupted.
     pub(crate) fn is_unfinished_at(path: impl AsRef<Path>) -> bool {
         directory::is_unfinished(path.as_ref())
+    }
+
+    /// Fails if there are the files of a node at this path, but its identity is gone.
+    pub(crate) fn refuse_lost_identity(path: &Path) -> Result<(), OpenError> {
+        directory::refuse_lost_identity(path)
     }
 
     pub(crate) fn path(&self) -> &Path {

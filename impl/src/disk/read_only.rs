@@ -2,32 +2,9 @@
 
 use std::fs::File;
 use std::io;
-use std::path::{Path, PathBuf};
-use std::sync::Arc;
-
-use quorate_spec::NodeId;
+use std::path::PathBuf;
 
 use crate::disk::device::{DiskFile, DiskFolder, Folder};
-use crate::disk::directory::Directory;
-use crate::disk::error::OpenError;
-use crate::disk::format::Format;
-use crate::disk::identity::DirectoryIdentity;
-use crate::disk::log_storage::{self, LogStorage};
-
-/// Opens the intact part of a log. Also returns the damage after that part, if there is any, and the
-/// directory's owner. The storage has no writer.
-pub(crate) fn open_intact(
-    path: &Path,
-    cluster: u64,
-    node: NodeId,
-) -> Result<(LogStorage<ReadOnly>, Option<OpenError>, DirectoryIdentity), OpenError> {
-    let directory = Directory::read_only(path, cluster, node)?;
-    let format = Format { seed: directory.identity.incarnation };
-    let [log, states] = [directory.log(), directory.states()].map(|it| ReadOnly(Folder::at(it)));
-    let (opened, damage) = log_storage::read_intact(&log, states, format)?;
-    let identity = directory.identity;
-    Ok((opened.start(Arc::new(directory)).0, damage, identity))
-}
 
 /// A folder that skips the repairs and the cleanup of a recovery. Nothing that is read depends on them.
 #[derive(Clone)]
@@ -47,7 +24,10 @@ impl DiskFolder for ReadOnly {
     }
 
     fn list(&self) -> io::Result<Vec<String>> {
-        self.0.list()
+        match self.0.list() {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(Vec::new()),
+            names => names,
+        }
     }
 
     fn rename(&self, _: &str, _: &str) -> io::Result<()> {

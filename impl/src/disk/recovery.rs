@@ -31,9 +31,6 @@ pub(super) struct Recovered<D: DiskFolder> {
     pub(super) recent: usize,
 }
 
-/// Gets the damage before which the log is intact. If it returns no error, the log ends there.
-pub(super) type OnDamage<'a> = &'a mut dyn FnMut(OpenError) -> Result<(), OpenError>;
-
 /// Recovers the log. `marked` is the last group that is known to have been durable. The entries that
 /// stay in memory have at most `recent` bytes.
 pub(super) fn recover<D: DiskFolder>(
@@ -41,11 +38,11 @@ pub(super) fn recover<D: DiskFolder>(
     format: Format,
     marked: u64,
     recent: usize,
-    on_damage: OnDamage<'_>,
 ) -> Result<Recovered<D>, OpenError> {
     let numbers = segments::list(disk).map_err(OpenError::io("list", &disk.path("")))?;
     if numbers.is_empty() {
-        return Err(OpenError::damaged(&disk.path(&segments::name(1)), "it is missing"));
+        let what = "it is missing, and the log has no later segment";
+        return Err(OpenError::damaged(&disk.path(&segments::name(1)), what));
     }
     // This comes first, because a repair may need the room.
     segments::remove_spares(disk).map_err(OpenError::io("remove a file in", &disk.path("")))?;
@@ -57,8 +54,7 @@ pub(super) fn recover<D: DiskFolder>(
         if position > 0 && segment != end.segment + 1 {
             let missing = disk.path(&segments::name(end.segment + 1));
             let what = format!("it is missing; {}", replay.describe_intact_part());
-            on_damage(OpenError::damaged(&missing, what))?;
-            break;
+            return Err(OpenError::damaged(&missing, what));
         }
         let io = |error| OpenError::io("read", &path)(error);
         let file = Arc::new(disk.open(&segments::name(segment)).map_err(io)?);
@@ -101,14 +97,8 @@ pub(super) fn recover<D: DiskFolder>(
         if let Some(why) = was_durable {
             let what =
                 format!("group {} at byte {offset} cannot be read, and {why}", replay.group + 1);
-            on_damage(OpenError::damaged(
-                &path,
-                format!("{what}; {}", replay.describe_intact_part()),
-            ))?;
-            files.insert(segment, file);
-            ends.insert(segment, offset);
-            end = here;
-            break;
+            let intact = replay.describe_intact_part();
+            return Err(OpenError::damaged(&path, format!("{what}; {intact}")));
         }
         if is_last && position > 0 && offset == 0 {
             // The node crashed after it had created this segment, but before it wrote a group. Otherwise
@@ -125,11 +115,9 @@ pub(super) fn recover<D: DiskFolder>(
     let file = files.get(&end.segment).map(Arc::clone);
     let length = file.as_ref().map_or(Ok(0), |file| file.length());
     let length = length.map_err(OpenError::io("read", &disk.path("")))?;
-    let (group, whole, recent) =
-        (replay.group, replay.describe_intact_part(), replay.recent(recent));
-    let (durable, first, entries) = replay
-        .finish()
-        .map_err(|what| OpenError::damaged(&disk.path(""), format!("{what}; {whole}")))?;
+    let (group, recent) = (replay.group, replay.recent(recent));
+    let (durable, first, entries) =
+        replay.finish().map_err(|what| OpenError::damaged(&disk.path(""), what))?;
     let end =
         LogEnd::new(disk.clone(), RecordPlaces::new(first, entries, files), (file, length), ends);
     Ok(Recovered { durable, group, end, recent })
@@ -328,14 +316,12 @@ impl Replay {
 
     /// The recovered state, the first entry, and the places of all entries.
     fn finish(self) -> Result<(Durable, Index, VecDeque<RecordPlace>), String> {
+        let missing = self.missing_until();
         let Head { hard_state, base, last } = self.head.ok_or("it has no complete group")?;
         let mut log = Log::from_snapshot(base);
         let first = log.base().index.next();
-        if !self.entries.is_empty() && self.first != first {
-            return Err(format!(
-                "the entries from {first} to {} are missing",
-                self.first.previous()
-            ));
+        if let Some(until) = missing {
+            return Err(format!("the entries from {first} to {until} are missing"));
         }
         let configurations = self.configurations.into_iter().collect();
         let mut entries = Entries { runs: Vec::new(), configurations };
@@ -347,7 +333,11 @@ impl Replay {
         }
         log.append(&entries);
         if log.last() != last {
-            return Err(format!("it should end with entry {} of term {}", last.index, last.term));
+            let EntryId { term, index } = log.last();
+            return Err(format!(
+                "it should end with entry {} of term {}, but ends with entry {index} of term {term}",
+                last.index, last.term
+            ));
         }
         if hard_state.current_term < last.term {
             let (term, last) = (hard_state.current_term, last.term);
@@ -360,8 +350,18 @@ impl Replay {
         ))
     }
 
+    /// The last of the entries that are missing between the snapshot and the entries that were read.
+    fn missing_until(&self) -> Option<Index> {
+        let Head { base, last, .. } = self.head.as_ref()?;
+        let until = if self.entries.is_empty() { last.index } else { self.first.previous() };
+        (until > base.last.index).then_some(until)
+    }
+
     /// Says up to where the log is intact.
     fn describe_intact_part(&self) -> String {
+        if let Some(until) = self.missing_until() {
+            return format!("the entries up to {until} are not in the log either");
+        }
         match &self.head {
             Some(Head { last: EntryId { term, index }, .. }) => {
                 format!("the log is intact up to entry {index} of term {term}")

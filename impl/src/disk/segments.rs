@@ -112,6 +112,33 @@ impl<D: DiskFolder> LogEnd<D> {
         self.is_abandoned = true;
     }
 
+    /// Writes an [abandoned](LogEnd::abandon) or complete segment again from its open file, if somebody has removed
+    /// its name. A compaction alone would not do: it cannot cover entries that are not known to be committed.
+    pub(super) fn restore(&mut self, segment: u32) -> io::Result<()> {
+        let end = lock(&self.ends).get(&segment).copied();
+        let Some((open, end)) = self.places.file(segment).zip(end) else { return Ok(()) };
+        if was_there(self.disk.open(&name(segment)).map(drop))? {
+            return Ok(());
+        }
+        // The next start deletes a spare.
+        let (draft, end) = (format!("{SPARE_PREFIX}copy"), u64::from(end));
+        let write = || {
+            let (copy, mut window) = (self.disk.create(&draft)?, Window::new(open));
+            for at in (0..end).step_by(READ_AHEAD) {
+                copy.write_at(at, window.get(at, READ_AHEAD.min((end - at) as usize))?)?;
+            }
+            copy.sync()?;
+            self.disk.rename(&draft, &name(segment)).map(|()| Arc::new(copy))
+        };
+        let copy = write().inspect_err(|_| drop(self.disk.remove(&draft)))?;
+        // The file without a name must never become a spare.
+        self.places.add(segment, Arc::clone(&copy));
+        if segment == self.place.segment {
+            (self.file, self.length) = (Some(copy), end);
+        }
+        self.disk.sync_names()
+    }
+
     /// The place of the next group. A full segment ends before it. So does a segment of an earlier
     /// release that ends inside a page, because no group may share a page with a durable one.
     pub(super) fn next(&self) -> RecordPlace {

@@ -13,7 +13,7 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::sync::{Arc, Mutex, MutexGuard, mpsc};
 use std::thread;
 
-use quorate_spec::{EntryId, Index};
+use quorate_spec::{EntryId, Index, Term};
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use crate::disk::device::{DiskFile, DiskFolder};
@@ -106,7 +106,8 @@ impl<D: DiskFolder> SnapshotFiles<D> {
     pub(crate) fn keep(&self, state: MachineState) -> Job {
         let MachineState { last, bytes } = state;
         let Err(error) = self.write(last, &bytes) else { return Job::Kept(last) };
-        let what = format!("the snapshot up to entry {}", last.index);
+        let folder = self.disk.path("");
+        let what = format!("the snapshot up to entry {} to {}", last.index, folder.display());
         let failure = StorageError::Disk { what, reason: error.to_string() };
         // The disk is full, or a chunk has vanished. The log is none the worse for that.
         let is_harmless = matches!(
@@ -393,8 +394,14 @@ pub(super) fn name(last: EntryId) -> String {
     format!("{:020}-{}", last.index.0, last.term.0)
 }
 
+/// The last entry of the snapshot whose list has this name.
+pub(super) fn last_of(file: &str) -> Option<EntryId> {
+    let term = Term(file.split_once('-')?.1.parse().ok()?);
+    Some(EntryId { term, index: index_of(file)? })
+}
+
 /// Whether another start would not find the snapshot either. A missing permission, for example, is no loss.
-fn is_loss(error: &io::Error) -> bool {
+pub(super) fn is_loss(error: &io::Error) -> bool {
     const EIO: i32 = 5;
     matches!(error.kind(), io::ErrorKind::InvalidData | io::ErrorKind::NotFound)
         || cfg!(unix) && error.raw_os_error() == Some(EIO)

@@ -218,6 +218,7 @@ impl Builder {
         }
         longest.validate_with(&limits).map_err(StartError::Limits)?;
         let Site { cluster, directory, listen, peers: addresses, security, begin } = site;
+        DiskStorage::refuse_lost_identity(&directory)?;
         let is_new = !DiskStorage::is_at(&directory);
         let configuration = match &begin {
             // The node continues with what it has.

@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use quorate_spec::{EntryId, Index, NodeId};
 use thiserror::Error;
 
-use crate::disk::read_only::open_intact;
+use crate::disk::remains::Remains;
 use crate::disk::{DiskStorage, OpenError};
 use crate::machine::StateMachine;
 use crate::machine::checkpoint::{StoreOwner, StoreStage};
@@ -15,7 +15,7 @@ use crate::node::StartError;
 use crate::node::open::on_a_thread;
 use crate::runtime::limits::SessionLimits;
 use crate::storage::record::Content;
-use crate::storage::{Storage, StorageError, Stretch};
+use crate::storage::{StorageError, Stretch};
 use crate::tcp::ClusterId;
 
 /// A directory whose data is wanted, and to whom it belonged.
@@ -37,8 +37,11 @@ pub struct Salvage {
 pub struct Salvaged {
     /// The last entry.
     pub last: EntryId,
-    /// The damage after that entry. `None` if the whole log is intact.
+    /// The damage that was found. `None` if the snapshot and the whole log are intact.
     pub damage: Option<String>,
+    /// Whether a peer has told the node that this directory is an [old copy](crate::Handle::old_copies). Prefer
+    /// any other directory then, whatever its last entry.
+    pub is_old_copy: bool,
 }
 
 /// Why the data of a directory is unusable.
@@ -77,14 +80,14 @@ impl Salvage {
     /// [`Builder::found_from_machine`](crate::Builder::found_from_machine). The old one must never run again.
     ///
     /// # Errors
-    /// [`SalvageError`] says what is wrong with the directory. After damage in the log,
+    /// [`SalvageError`] says what is wrong with the directory. After damage,
     /// [`Salvage::read_intact`] may still save a part.
     pub async fn read<M: StateMachine>(self, machine: M) -> Result<EntryId, SalvageError> {
         self.apply(machine, false).await.map(|salvaged| salvaged.last)
     }
 
-    /// Like [`Salvage::read`], but applies a damaged log up to the damage. Writes that this node has
-    /// acknowledged are missing then.
+    /// Like [`Salvage::read`], but accepts damaged and missing files. It applies an intact snapshot, and the
+    /// intact entries that follow it without a gap. Writes that this node has acknowledged may be missing then.
     ///
     /// # Errors
     /// [`SalvageError`] says why no part of the directory is usable.
@@ -98,24 +101,24 @@ impl Salvage {
         accepts_damage: bool,
     ) -> Result<Salvaged, SalvageError> {
         let Salvage { directory, cluster, id, sessions } = self;
-        if !DiskStorage::is_at(&directory) {
+        if !DiskStorage::is_at(&directory) && DiskStorage::refuse_lost_identity(&directory).is_ok()
+        {
             return Err(SalvageError::NothingThere(directory));
         }
-        let opened = on_a_thread(move || open_intact(&directory, cluster.number(), id)).await?;
-        let (storage, damage, directory) = match opened {
-            (_, Some(damage), _) if !accepts_damage => return Err(damage.into()),
-            opened => opened,
-        };
-        let log = storage.recovered().log;
-        let owner = StoreOwner { directory, stage: StoreStage::Salvaged };
+        let read = move || Remains::read(&directory, (cluster.number(), id), accepts_damage);
+        let mut remains = on_a_thread(read).await?;
+        let (snapshot, damage) = (remains.snapshot.take(), remains.damage.take());
+        let log = &remains.log;
+        let owner = StoreOwner { directory: remains.owner, stage: StoreStage::Salvaged };
         let mut machine = Sessions::new(machine, sessions).owned_by(Some(owner));
-        let mut done = super::resume(&mut machine, &log, &storage)?;
+        let resumed = machine.resume(log, snapshot);
+        let mut done = resumed.map_err(|why| StartError::NotRestored { last: log.base(), why })?;
         while done.index < log.last().index {
             let index = done.index.next();
             let term = log.term_at(index).expect("the log has every entry up to its last one");
             let first = EntryId { term, index };
             let stretch = Stretch { first, entries: 1024, bytes: 4 << 20 };
-            let records = storage.fetch(stretch).await?;
+            let records = remains.fetch(stretch).await?;
             let commands = records.iter().filter_map(|record| match &record.content {
                 Content::NoOp | Content::Configuration => None,
                 Content::Command(payload) => Some((record.id, &payload[..])),
@@ -127,13 +130,24 @@ impl Salvage {
                 machine.commit(done).map_err(|why| SalvageError::NotApplied(done.index, why))?;
             }
         }
+        let damage = match damage {
+            Some(damage) if done.index == Index::ZERO => return Err(damage.into()),
+            damage => damage.map(|damage| describe(damage, done)),
+        };
         machine.commit(done).map_err(|why| SalvageError::NotApplied(done.index, why))?;
-        storage.close().await;
-        let damage = damage.map(|error| match error {
-            // Without the advice for a node that should start.
-            OpenError::Damaged { path, what } => format!("{} is damaged: {what}", path.display()),
-            other => other.to_string(),
-        });
-        Ok(Salvaged { last: done, damage })
+        Ok(Salvaged { last: done, damage, is_old_copy: remains.is_old_copy })
     }
+}
+
+/// Names the damage, without the advice for a node that should start. A salvage may also get further than
+/// the error says after its semicolon.
+fn describe(damage: OpenError, EntryId { term, index }: EntryId) -> String {
+    let cause = match damage {
+        OpenError::Damaged { path, what } => {
+            let what = what.split_once("; ").map_or(&*what, |(what, _)| what);
+            format!("{} is damaged: {what}", path.display())
+        }
+        other => other.to_string(),
+    };
+    format!("{cause}; the data is intact up to entry {index} of term {term}")
 }

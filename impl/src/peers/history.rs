@@ -32,6 +32,11 @@ pub(super) struct PeerMark {
     pub(super) kept: Watermark,
 }
 
+/// Whether the file `history` with this text says that its directory is an old copy.
+pub(crate) fn says_old_copy(text: &str) -> bool {
+    PeerHistory::parse(text).is_some_and(|history| history.is_old_copy)
+}
+
 impl PeerHistory {
     pub(super) fn print(&self) -> String {
         let mut text = "quorate history 1\n".to_owned();

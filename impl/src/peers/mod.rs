@@ -32,4 +32,5 @@ mod tests;
 
 pub(crate) use self::agreement::Standing;
 pub(crate) use self::book::AddressBook;
+pub(crate) use self::history::says_old_copy;
 pub use self::register::{DirectoryId, Register};

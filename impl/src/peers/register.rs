@@ -307,6 +307,12 @@ fn print(own: u64, notes: &PeerRecords) -> String {
     sealed(text)
 }
 
+/// The id of the directory to which the text of a register belongs. `None` if the text is damaged.
+pub(crate) fn owner_of(node: NodeId, text: &str) -> Option<u64> {
+    let directory = u64::from_str_radix(text.lines().next()?.rsplit(' ').next()?, 16).ok()?;
+    parse(node, directory, text).map(|_| directory)
+}
+
 fn parse(node: NodeId, directory: u64, text: &str) -> Option<PeerRecords> {
     let mut notes = PeerRecords::default();
     for line in text.lines().skip(1) {

@@ -55,7 +55,13 @@ impl<F> RecordPlaces<F> {
         RecordPlaces { state: Mutex::new(SegmentLayout { first, entries, segments }) }
     }
 
-    /// Adds a new segment.
+    /// The file of this segment.
+    #[must_use]
+    pub fn file(&self, segment: u32) -> Option<Arc<F>> {
+        lock(&self.state).segments.get(&segment).cloned()
+    }
+
+    /// Adds a new segment, or replaces the file of one.
     pub fn add(&self, segment: u32, file: Arc<F>) {
         lock(&self.state).segments.insert(segment, file);
     }

@@ -116,6 +116,18 @@ async fn a_missing_file_is_named_in_the_error() {
 }
 
 #[tokio::test]
+async fn a_log_without_its_first_segment_is_not_called_intact() {
+    let (disk, _) = written(&[ScriptAction::Append(vec![60_000; 300])]).await;
+    let mut storage = disk.open().expect("the directory is whole");
+    let mut script = Script::new(storage.recovered(), 1);
+    perform(&mut storage, &mut script, &[ScriptAction::Vote]).await;
+    storage.close().await;
+    fs::remove_file(disk.segment()).expect("the file existed");
+    let said = refusal(&disk, options());
+    assert!(said.contains("the entries from 1 to 300 are missing. A node"), "{said}");
+}
+
+#[tokio::test]
 async fn an_older_format_is_refused_with_advice() {
     let disk = Copies::new();
     for (format, advice) in [(1, "run the older program"), (2, "convert it with `quorate-upgrade")]

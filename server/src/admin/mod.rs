@@ -27,7 +27,7 @@ use tokio::time::timeout;
 pub(crate) use self::data::MOST_TRANSFERS;
 use self::report::{NodeReport, Problem};
 use crate::serve::access::ClientAccess;
-use crate::serve::proposals::{OLD_COPY, Proposals};
+use crate::serve::proposals::{LOST_SNAPSHOT, OLD_COPY, Proposals};
 use crate::store::entry::LEVEL;
 
 /// What the admin interface works with.
@@ -113,6 +113,9 @@ async fn ready(State(admin): State<Arc<Admin>>) -> Result<&'static str, Refused>
     if admin.proposals.is_old_copy() {
         return Err(Refused::unavailable(OLD_COPY));
     }
+    if admin.node.has_lost_snapshot() {
+        return Err(Refused::unavailable(LOST_SNAPSHOT));
+    }
     let read = timeout(PATIENCE, admin.node.read(ReadLevel::ReadIndex)).await;
     let read = read.map_err(|_| Refused::unavailable("the node reaches no leader"))?;
     read.map(|_| "ready\n").map_err(Refused::unavailable)
@@ -171,6 +174,7 @@ impl Admin {
             known_level: LEVEL,
             is_removed: self.node.is_removed(),
             old_copies: numbers(&mut self.node.old_copies().into_iter()),
+            has_lost_snapshot: self.node.has_lost_snapshot(),
             followers: followers.iter().map(|it| (it.id.0, it.into())).collect(),
         })
     }

@@ -52,6 +52,8 @@ pub(crate) struct NodeReport {
     pub(crate) is_removed: bool,
     /// The members that this node has found on an old copy of their directories, perhaps itself.
     pub(crate) old_copies: BTreeSet<u64>,
+    /// Whether the node has lost its snapshot, and waits for that of a peer.
+    pub(crate) has_lost_snapshot: bool,
     /// What a leader knows of the other members. Older versions report nothing.
     #[serde(default)]
     pub(crate) followers: BTreeMap<u64, FollowerReport>,

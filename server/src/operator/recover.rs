@@ -28,7 +28,7 @@ pub(crate) struct Recover {
     /// The name of the cluster
     #[arg(long, default_value = "quorate", value_name = "NAME")]
     cluster: String,
-    /// Saves the part before the damage, if the log is damaged
+    /// Saves what is intact, if a file is damaged or missing
     #[arg(long)]
     intact_part: bool,
     /// Fails if the file exists. Without this flag, the new backup replaces it once it is complete
@@ -48,6 +48,7 @@ struct RecoveryResult {
     keys: u64,
     term: u64,
     index: u64,
+    is_old_copy: bool,
 }
 
 const WARNING: &str = "\
@@ -57,9 +58,14 @@ start it, and nothing is lost.
   * Writes that were acknowledged may be missing: those that this node had not received.
   * Writes that were never acknowledged may be included.
   * If several nodes are left, recover each of them into a file of its own. Keep the file of the highest
-    term, and among those the one of the highest index.
+    term, and among those the one of the highest index. Leave out old copies of a directory.
   * Never start the old nodes again. Start a new cluster with new directories and another --cluster
     name, and load the file with `quorate restore`.
+";
+
+const OLD_COPY: &str = "\
+This directory is an old copy: entries or votes that its node has acknowledged are gone. Prefer the file of
+any node that is no old copy, whatever its term and index.
 ";
 
 impl Recover {
@@ -77,7 +83,7 @@ impl Recover {
         let (directory, cluster) = (data.join("node"), ClusterId::new(cluster)?);
         let salvage = Salvage { directory, cluster, id: NodeId(id), sessions };
         let mut draft = begin(&file, keep_existing)?;
-        let Salvaged { last, damage, .. } = salvage.read_intact(store.clone()).await?;
+        let Salvaged { last, damage, is_old_copy, .. } = salvage.read_intact(store.clone()).await?;
         match damage {
             Some(damage) if intact_part => logging::say(&format!("{damage}\n")),
             Some(damage) => {
@@ -85,11 +91,18 @@ impl Recover {
             }
             None => {}
         }
+        if is_old_copy {
+            logging::say(OLD_COPY);
+        }
         let found = store.now();
         found.write_backup(&mut draft.file).map_err(|error| unwritable(&file, &error))?;
         finish(draft, &file)?;
-        let result =
-            RecoveryResult { keys: found.len() as u64, term: last.term.0, index: last.index.0 };
+        let result = RecoveryResult {
+            keys: found.len() as u64,
+            term: last.term.0,
+            index: last.index.0,
+            is_old_copy,
+        };
         print(&match json {
             true => serde_json::to_string(&result)?,
             false => format!(

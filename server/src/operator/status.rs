@@ -10,7 +10,7 @@ use tokio::time::sleep;
 use super::client::{AdminClient, AdminTarget};
 use super::print;
 use crate::CommandError;
-use crate::admin::report::{FollowerReport, MemberReport};
+use crate::admin::report::{FollowerReport, MemberReport, NodeReport};
 
 /// Shows all nodes: who leads, and how far each one is
 #[derive(Args, Debug)]
@@ -69,6 +69,7 @@ fn text(rows: &BTreeMap<u64, MemberReport>) -> String {
                 let role = match () {
                     () if node.is_removed => "removed",
                     () if old_copies.contains(id) => "old copy",
+                    () if node.has_lost_snapshot => "no snapshot",
                     () if node.learners.contains(id) => "learner",
                     () if node.voters.is_empty() => "not added",
                     () => &node.role,
@@ -109,13 +110,7 @@ fn text(rows: &BTreeMap<u64, MemberReport>) -> String {
             }
         }
     }
-    for id in &old_copies {
-        text.push_str(&format!(
-            "\nnode {id} runs on an old copy of its directory: entries or votes that it has acknowledged \
-             are gone. Put its present directory back, or replace it under a new id: quorate members \
-             replace {id} ID=HOST:PORT"
-        ));
-    }
+    text.push_str(&losses(&nodes().map(Box::as_ref).collect::<Vec<_>>(), &old_copies));
     let followers = leader.iter().flat_map(|leader| &leader.followers);
     for (id, follower) in followers.filter(|(id, _)| !old_copies.contains(id)) {
         text.extend(concern(follower).map(|concern| format!("\nnode {id} {concern}")));
@@ -128,6 +123,50 @@ fn text(rows: &BTreeMap<u64, MemberReport>) -> String {
         text.push_str(
             "\nA change of the members is in progress. To give it up, remove its new nodes.",
         );
+    }
+    text
+}
+
+/// Names the nodes that have lost data, and what helps. `nodes` are those that have answered.
+fn losses(nodes: &[&NodeReport], old_copies: &BTreeSet<&u64>) -> String {
+    let is_present = |id: &u64| !old_copies.contains(id);
+    let latest = nodes.iter().max_by_key(|node| (is_present(&node.id), node.term, node.last));
+    let voters = latest.map(|node| node.voters.clone()).unwrap_or_default();
+    let are_majority = |counts: &dyn Fn(&u64) -> bool| {
+        voters.iter().filter(|id| is_present(id) && counts(id)).count() > voters.len() / 2
+    };
+    let has_data = |node: &NodeReport| is_present(&node.id) && !node.has_lost_snapshot;
+    let runs = |id: &u64| nodes.iter().any(|node| node.id == *id && has_data(node));
+    let mut text = String::new();
+    for id in old_copies {
+        let remedy = match (are_majority(&runs), are_majority(&|_| true)) {
+            (true, _) => {
+                format!("replace it under a new id: quorate members replace {id} ID=HOST:PORT")
+            }
+            (false, true) => "start the other members: only a majority can replace it".to_owned(),
+            (false, false) => {
+                "run `quorate recover` at a node that is no old copy: no majority is \
+                               left to replace it"
+                    .to_owned()
+            }
+        };
+        text.push_str(&format!(
+            "\nnode {id} runs on an old copy of its directory: entries or votes that it has acknowledged \
+             are gone. Put its present directory back, or {remedy}"
+        ));
+    }
+    let outlook = match nodes.iter().any(|node| has_data(node) && !node.voters.is_empty()) {
+        true => "It waits for that of another member",
+        false => {
+            "No member that answers has one. Start one that has, or else stop the nodes and run \
+             `quorate recover --intact-part` at each"
+        }
+    };
+    for node in nodes.iter().filter(|node| node.has_lost_snapshot) {
+        text.push_str(&format!(
+            "\nnode {} has lost its snapshot: check its disk. {outlook}",
+            node.id
+        ));
     }
     text
 }

@@ -352,11 +352,12 @@ impl Connection {
         outcome: Result<T, Unanswered>,
         count: usize,
     ) -> Result<T, Unanswered> {
-        outcome.inspect_err(|error| {
+        outcome.map_err(|error| {
             self.proposals.counters.unanswered.fetch_add(count as u64, Relaxed);
             if let Unanswered::Refused(NO_LEADER) | Unanswered::Unknown(NO_LEADER) = error {
                 (self.has_given_up, self.is_overdue) = (true, true);
             }
+            self.proposals.explain(error)
         })
     }
 

@@ -26,7 +26,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use quorate::tcp::Security;
-use quorate::{NodeId, TcpNode};
+use quorate::{NodeId, StopReason, TcpNode};
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use tokio::net::TcpListener;
 use tokio::sync::{Semaphore, mpsc, watch};
@@ -206,14 +206,17 @@ impl KeyValueServer {
         }
     }
 
-    /// Answers what clients have asked, and stops.
-    pub(crate) async fn stop(self) {
+    /// Answers what clients have asked, and stops. The node may still fail meanwhile.
+    pub(crate) async fn stop(self) -> Result<(), StopReason> {
         self.stopping.send_replace(true);
         if timeout(FAREWELL, self.clients).await.is_err() {
             warn!("some clients did not read their last replies");
         }
-        self.node.shutdown().await;
-        info!("the node has stopped");
+        match self.node.shutdown().await {
+            StopReason::Shutdown => info!("the node has stopped"),
+            failure => return Err(failure),
+        }
+        Ok(())
     }
 }
 

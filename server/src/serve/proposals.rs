@@ -59,6 +59,8 @@ const LOOK: Duration = Duration::from_millis(100);
 
 const REMOVED: &str = "this node was removed from the cluster. Connect to a member";
 pub(crate) const OLD_COPY: &str = "this node runs on an old copy of its directory, and has to be replaced. Connect to another member";
+pub(crate) const LOST_SNAPSHOT: &str =
+    "this node has lost its snapshot, and waits for that of another member";
 
 /// Does work whose time grows with `bytes`. If they are many, other tasks move to another thread first.
 pub(super) fn aside<T>(bytes: usize, work: impl FnOnce() -> T) -> T {
@@ -105,6 +107,16 @@ impl Proposals {
             () if self.node.is_removed() => Err(Unanswered::Refused(REMOVED)),
             () if self.is_old_copy() => Err(Unanswered::Refused(OLD_COPY)),
             () => Ok(()),
+        }
+    }
+
+    /// Names the true cause, if the cluster only seems to be out of reach.
+    pub(super) fn explain(&self, error: Unanswered) -> Unanswered {
+        match error {
+            _ if !self.node.has_lost_snapshot() => error,
+            Unanswered::Refused(NO_LEADER) => Unanswered::Refused(LOST_SNAPSHOT),
+            Unanswered::Unknown(NO_LEADER) => Unanswered::Unknown(LOST_SNAPSHOT),
+            _ => error,
         }
     }
 

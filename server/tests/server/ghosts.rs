@@ -9,6 +9,7 @@ use serde_json::json;
 
 use crate::client::Client;
 use crate::cluster::{Cluster, eventually, free_port};
+use crate::damage::recover;
 
 const ALL: [u64; 3] = [1, 2, 3];
 
@@ -109,6 +110,9 @@ fn a_majority_on_old_copies_does_not_overwrite_the_node_that_has_the_data() {
     [1, 2].into_iter().for_each(|id| exchange(&cluster, id));
     [3, 1, 2].into_iter().for_each(|id| cluster.start(id));
     [1, 2].into_iter().for_each(|id| is_named(&cluster, id, 3));
+    let table = cluster.command(3, &["status"]).output().expect("the program runs").stdout;
+    let table = String::from_utf8_lossy(&table);
+    assert!(table.contains("quorate recover") && !table.contains("members replace"), "{table}");
 
     // The copies remember the verdict without their witness.
     cluster.stop(3);
@@ -118,6 +122,10 @@ fn a_majority_on_old_copies_does_not_overwrite_the_node_that_has_the_data() {
             || std::fs::read_to_string(&history).ok().filter(|it| it.contains("old copy"));
         eventually("the verdict is saved", is_saved);
         cluster.kill(id);
+    }
+    for id in ALL {
+        let (is_saved, said) = recover(&cluster, id, "majority", &[]);
+        assert!(is_saved && said.contains("is an old copy") == (id != 3), "{said}");
     }
     [1, 2].into_iter().for_each(|id| cluster.start(id));
     eventually("each copy tells the other", || {

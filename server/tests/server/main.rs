@@ -5,6 +5,7 @@ mod access;
 mod client;
 mod cluster;
 mod connections;
+mod damage;
 mod differential;
 #[path = "../../../tests/interface/facts.rs"]
 mod facts;
