@@ -243,3 +243,25 @@ impl IntactEntries {
         })
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn entries_of_two_logs_are_never_joined() {
+        // Another leader has replaced entry 2, but that record is damaged.
+        let entries =
+            [(1, 1, 0), (2, 1, 1), (3, 2, 2), (5, 2, 2)].map(|(index, term, previous)| {
+                let place = RecordPlace::default();
+                (Index(index), IntactEntry { term: Term(term), previous: Term(previous), place })
+            });
+        let found = IntactEntries(entries.into());
+        let after = |term, index| {
+            let base = EntryId { term: Term(term), index: Index(index) };
+            found.after(base).map(|(id, _)| id.index.0).collect::<Vec<_>>()
+        };
+        assert_eq!(after(0, 0), [1, 2]);
+        assert_eq!(after(2, 2), [3], "entry 4 is missing");
+    }
+}
