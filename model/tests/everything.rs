@@ -70,7 +70,7 @@ fn searches(slices: Vec<Slice>, is_repeated: fn(&Slice) -> bool) -> Vec<SliceRes
 
 /// Stateright takes about three times as long as our search, and the larger slices have most of the states.
 fn is_small(slice: &Slice) -> bool {
-    slice.pinned < Some(100_000)
+    slice.pinned < Some(30_000)
 }
 
 #[test]

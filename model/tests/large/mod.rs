@@ -22,7 +22,7 @@ const VARIED: [&str; 8] = [
     "node-five-crash",
     "node-lease-transfer",
     "node-join-unreachable",
-    "reads-async",
+    "reads-restart",
     "snapshots-two",
     "lease-smallest",
     "isolated-naive",

@@ -138,9 +138,9 @@ fn a_full_disk_ends_a_check_as_incomplete_and_keeps_its_checkpoint() {
 fn the_peak_of_memory_stays_below_the_limit() {
     let folder = tempdir().unwrap();
     let peak = |line: &str| report(folder.path(), line)["peak_memory"].as_u64().unwrap() >> 20;
-    let (free, limited) =
-        (peak("node-crash --threads 2"), peak("node-crash --threads 64 --memory 160MiB"));
-    assert!(limited <= 160 && free > 160, "{limited} MiB with the limit, {free} MiB without");
+    let free = peak("node-five-split-crash --threads 2");
+    let limited = peak("node-five-split-crash --threads 64 --memory 100MiB");
+    assert!(limited <= 100 && free > 100, "{limited} MiB with the limit, {free} MiB without");
 }
 
 #[test]

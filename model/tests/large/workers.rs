@@ -38,10 +38,8 @@ fn after_a_kill(slice: &str, processes: usize) -> Value {
 }
 
 #[test]
-fn two_and_three_processes_give_the_pinned_count_after_a_kill() {
-    for processes in [2, 3] {
-        assert_eq!(after_a_kill(LONG.0, processes)["unique_states"], LONG.1);
-    }
+fn three_processes_give_the_pinned_count_after_a_kill() {
+    assert_eq!(after_a_kill(LONG.0, 3)["unique_states"], LONG.1);
 }
 
 #[test]

@@ -1,11 +1,14 @@
 //! Tests of what entries of level 3 do differently, beside what entries of level 2 still do.
 
+use std::sync::Arc;
+
 use quorate::StateMachine;
 
 use super::job::AttemptTerms;
 use super::tests::{apply, attempt_on, plain, reserve_for, snapshot_of, stamped_at};
 use crate::store::effects::{CONFLICT, DEFERRED};
 use crate::store::replay::EXPIRED;
+use crate::store::subscribers::{Inbox, TopicKind};
 use crate::store::{Data, Store};
 
 const LOCK: &str = "EVAL|return redis.call('set', 'lock', 'a', 'nx', 'px', 1000)|0";
@@ -129,4 +132,53 @@ fn a_script_that_lists_keys_reserves_only_its_own_database() {
     for write in ["SET b 1", "SELECT 1;MOVE a 0", "SELECT 1;FLUSHALL"] {
         assert_eq!(run(&mut store, 3, 4, write), format!("-{DEFERRED}"), "{write}");
     }
+}
+
+/// A store with one subscriber of all channels.
+fn subscribed(events: &str) -> (Store, Arc<Inbox>) {
+    let mut store = Store::new(events.parse().expect("these are classes of events"));
+    let inbox = Inbox::new(1, Arc::new(|_| true));
+    run(&mut store, 3, 1, "DBSIZE");
+    assert!(store.subscribers().add(TopicKind::Pattern, &[b"*"[..].into()], &inbox));
+    (store, inbox)
+}
+
+fn payloads(inbox: &Inbox) -> Option<String> {
+    let taken = inbox.take(usize::MAX)?;
+    let payloads: Vec<_> = taken.iter().map(|it| String::from_utf8_lossy(&it.0.payload)).collect();
+    Some(payloads.join(" "))
+}
+
+#[test]
+fn nodes_with_different_subscribers_agree_on_a_script_that_publishes() {
+    let ((mut with, inbox), mut without) = (subscribed(""), started());
+    let text = "EVAL|return redis.call('set', 'k', redis.call('publish', 'news', 'hello'))|0";
+    let (_, calls) = attempt_on(&mut with.draft(), terms(3, 100), text);
+    assert_eq!(payloads(&inbox).as_deref(), Some(""), "only the entry publishes");
+    for store in [&mut with, &mut without] {
+        assert_eq!(apply(store, &stamped_at(3, 100, None, &[&calls])), "+OK");
+        assert_eq!(run(store, 3, 100, "GET k"), "$1 1");
+    }
+    assert_eq!(payloads(&inbox).as_deref(), Some("hello"));
+    assert_eq!(snapshot_of(&with), snapshot_of(&without));
+}
+
+#[test]
+fn a_key_expires_once_also_if_a_script_has_set_it_too_late() {
+    let (mut store, inbox) = subscribed("Kx");
+    run(&mut store, 3, 100, "SET k 1 PX 10");
+    run(&mut store, 3, 200, "SET k 2");
+    assert_eq!(payloads(&inbox).as_deref(), Some("expired"));
+    let text = "EVAL|redis.call('set', 'j', 1, 'pxat', redis.call('time')[1] * 1000 + 2000)|0";
+    let late = AttemptTerms { is_late: true, ..terms(3, 300) };
+    assert_eq!(script(&mut store, late, 5_000, text)[1], "+OK");
+    run(&mut store, 3, 9_000, "DEL j");
+    assert_eq!(payloads(&inbox).as_deref(), Some("expired"));
+}
+
+#[test]
+fn a_node_that_skips_entries_closes_its_subscribers() {
+    let (mut store, inbox) = subscribed("");
+    store.restore(&mut &snapshot_of(&started())[..]).expect("the snapshot is whole");
+    assert_eq!(payloads(&inbox), None);
 }

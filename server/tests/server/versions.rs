@@ -83,6 +83,12 @@ fn a_rolling_upgrade_under_load_loses_no_write() {
     if old_level == 0 {
         newer_commands_are_refused(&cluster);
     }
+    // The old node could not read these entries.
+    Client::new(cluster.port(2)).check(&[
+        ("PUBLISH a b", "-TRYAGAIN"),
+        ("EVAL \"return redis.call('publish', 'a', 'b')\" 0", "-TRYAGAIN"),
+        ("MULTI\nPUBLISH a b\nEVAL return(1) 0\nEXEC", "+OK\r\n+QUEUED\r\n+QUEUED\r\n-TRYAGAIN"),
+    ]);
     assert_eq!(cluster.status(2)["level"], old_level);
     replace(&mut cluster, 4, new);
     [1, 2, 4].into_iter().for_each(|id| cluster.wait_for_level(id));
@@ -90,6 +96,7 @@ fn a_rolling_upgrade_under_load_loses_no_write() {
         ("EXPIRE n 9 GT", ":0"),
         ("EVAL return(1) 0", ":1"),
         ("HSET h a 1", ":1"),
+        ("PUBLISH a b", ":0"),
     ]);
     exercise(&cluster, &[1, 2, 4]);
 
