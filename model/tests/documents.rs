@@ -6,7 +6,7 @@
 //! - After `<!-- broken by MUTANT -->`, the reader has broken a rule by hand. The mutant does the same.
 //! - `sed` and `git` run in a copy of the rules. So does the checker, and it writes its files there.
 //! - After `<!-- saved as NAME -->`, the next block is a file in that folder.
-//! - The commands of `docs/operating.md` have a test of their own, in `server/tests`.
+//! - The commands of `operating.md`, `kubernetes.md` and `tutorial.md` have tests of their own, in `server/tests`.
 
 #![allow(missing_docs)]
 
@@ -169,7 +169,9 @@ fn documents() -> Vec<PathBuf> {
     let entries = std::fs::read_dir(root().join("docs")).expect("the folder exists");
     let paths = entries.map(|entry| entry.expect("the entry can be read").path());
     let pages = paths.filter(|path| path.extension().is_some_and(|extension| extension == "md"));
-    pages.filter(|path| !path.ends_with("operating.md")).chain([root().join("README.md")]).collect()
+    let of_nodes = ["operating.md", "kubernetes.md", "tutorial.md"];
+    let pages = pages.filter(|path| !of_nodes.iter().any(|page| path.ends_with(page)));
+    pages.chain([root().join("README.md")]).collect()
 }
 
 #[test]

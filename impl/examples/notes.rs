@@ -1,0 +1,140 @@
+//! A list of notes that three processes replicate. `docs/tutorial.md` explains it.
+
+use std::error::Error;
+use std::io::{self, Read, Write};
+use std::process::ExitCode;
+use std::sync::{Arc, Mutex, MutexGuard};
+use std::time::{Duration, Instant};
+
+use quorate::tcp::{Addresses, ClusterId, Security};
+use quorate::{Begin, Command, Handle, NodeId, ReadLevel, Response, Site, StateMachine, TcpNode};
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::net::{TcpListener, TcpStream};
+use tokio::time::{sleep, timeout};
+
+type Outcome<T> = Result<T, Box<dyn Error + Send + Sync>>;
+
+const USAGE: &str = "usage: notes ID serve | notes ID add TEXT | notes ID list | notes ID leader";
+const PATIENCE: Duration = Duration::from_secs(30);
+const LONGEST_REQUEST: u64 = 4_096;
+
+/// The replicated state: one note a line. Every node has a copy.
+#[derive(Clone, Default)]
+struct Notes(Arc<Mutex<String>>);
+
+impl Notes {
+    fn text(&self) -> MutexGuard<'_, String> {
+        self.0.lock().expect("no other thread panics")
+    }
+}
+
+impl StateMachine for Notes {
+    fn apply(&mut self, commands: &[Command<'_>]) -> Vec<Response> {
+        let mut text = self.text();
+        let add = |command: &Command<'_>| {
+            text.extend([&*String::from_utf8_lossy(command.bytes), "\n"]);
+            format!("note {}", text.lines().count()).into_bytes()
+        };
+        commands.iter().map(add).collect()
+    }
+
+    fn snapshot(&self) -> impl FnOnce(&mut dyn Write) -> io::Result<()> + Send + 'static {
+        let text = self.text().clone();
+        move |out| out.write_all(text.as_bytes())
+    }
+
+    fn restore(&mut self, state: &mut dyn Read) -> io::Result<()> {
+        *self.text() = io::read_to_string(state)?;
+        Ok(())
+    }
+}
+
+#[tokio::main]
+async fn main() -> ExitCode {
+    let words: Vec<String> = std::env::args().skip(1).collect();
+    let outcome = match (words.first().map(|id| id.parse()), words.get(1..)) {
+        (Some(Ok(id @ 1..=3)), Some([verb])) if verb == "serve" => serve(id).await,
+        (Some(Ok(id @ 1..=3)), Some(request)) => ask(id, &request.join(" ")).await,
+        _ => Err(USAGE.into()),
+    };
+    let Err(error) = outcome else { return ExitCode::SUCCESS };
+    eprintln!("error: {error}");
+    ExitCode::FAILURE
+}
+
+/// Node 1 has the port 7101 for nodes, and 7201 for clients.
+fn address(ports: u64, id: u64) -> String {
+    let host = std::env::var("NOTES_HOST").unwrap_or_else(|_| "127.0.0.1".to_owned());
+    format!("{host}:{}", ports + id)
+}
+
+/// Runs a node, and answers its clients one after the other: with `+` and a text, or `-` and an error.
+async fn serve(id: u64) -> Outcome<()> {
+    let clients = TcpListener::bind(address(7200, id)).await?;
+    let site = Site {
+        cluster: ClusterId::new("notes")?,
+        directory: format!("data/{id}").into(),
+        listen: address(7100, id),
+        peers: Addresses::new([1, 2, 3].map(|id| (NodeId(id), address(7100, id)))),
+        security: Security::Open,
+        begin: Begin::found([1, 2, 3].map(NodeId)),
+    };
+    let notes = Notes::default();
+    let node = TcpNode::open(NodeId(id), site, notes.clone()).await?;
+    loop {
+        let (mut client, _) = tokio::select! {
+            accepted = clients.accept() => accepted?,
+            reason = node.handle().stopped() => return Err(reason.into()),
+        };
+        let answer = timeout(PATIENCE, answer(node.handle(), &notes, &mut client)).await;
+        let answer = answer.unwrap_or_else(|_| Err("no majority answered in time".into()));
+        let answer = answer.map_or_else(|error| format!("-{error}"), |text| format!("+{text}"));
+        // A client that has left needs no answer.
+        let _ = timeout(PATIENCE, client.write_all(answer.as_bytes())).await;
+    }
+}
+
+async fn answer(node: &Handle, notes: &Notes, client: &mut TcpStream) -> Outcome<String> {
+    let mut request = String::new();
+    if client.take(LONGEST_REQUEST).read_to_string(&mut request).await? as u64 == LONGEST_REQUEST {
+        return Err("the note is too long".into());
+    }
+    if let Some(note) = request.strip_prefix("add ") {
+        // A session retries across elections, and the note is still added only once.
+        let deadline = Instant::now() + PATIENCE;
+        let session = node.open_session_until(deadline).await?;
+        let applied = session.propose_until(node, note, deadline).await?;
+        return Ok(String::from_utf8(applied.response)?);
+    }
+    if request != "list" && request != "leader" {
+        return Err(USAGE.into());
+    }
+    // After this read, the node's copy has every note that was acknowledged before.
+    while node.read(ReadLevel::ReadIndex).await.is_err() {
+        sleep(Duration::from_millis(100)).await;
+    }
+    match &*request {
+        "list" => Ok(notes.text().trim_end().to_owned()),
+        _ => Ok(node.view().leader.ok_or("an election has begun")?.0.to_string()),
+    }
+}
+
+/// Sends a request to a node, and prints the answer. The node may still be starting.
+async fn ask(id: u64, request: &str) -> Outcome<()> {
+    let (began, mut answer) = (Instant::now(), String::new());
+    let mut node = loop {
+        match TcpStream::connect(address(7200, id)).await {
+            Ok(node) => break node,
+            Err(_) if began.elapsed() < PATIENCE => sleep(Duration::from_millis(100)).await,
+            Err(error) => return Err(format!("node {id} does not run: {error}").into()),
+        }
+    };
+    node.write_all(request.as_bytes()).await?;
+    node.shutdown().await?;
+    node.read_to_string(&mut answer).await?;
+    match answer.split_at_checked(1) {
+        Some(("+", text)) => Ok(writeln!(io::stdout(), "{text}")?),
+        Some((_, error)) => Err(error.into()),
+        None => Err("the node ended before it answered".into()),
+    }
+}

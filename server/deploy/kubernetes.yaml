@@ -1,0 +1,142 @@
+# Three nodes on Kubernetes. docs/kubernetes.md says how to start them, and how to replace a lost one.
+apiVersion: apps/v1
+kind: StatefulSet
+metadata:
+  name: quorate
+spec:
+  serviceName: quorate-peers
+  replicas: 3
+  # No founder is ready before all run, so a start in order would never end.
+  podManagementPolicy: Parallel
+  selector:
+    matchLabels: {app: quorate}
+  template:
+    metadata:
+      labels: {app: quorate}
+    spec:
+      # The variables of the service `quorate` would look like settings.
+      enableServiceLinks: false
+      automountServiceAccountToken: false
+      terminationGracePeriodSeconds: 30
+      securityContext:
+        runAsNonRoot: true
+        fsGroup: 10001
+        fsGroupChangePolicy: OnRootMismatch
+        seccompProfile: {type: RuntimeDefault}
+      affinity:
+        podAntiAffinity:
+          requiredDuringSchedulingIgnoredDuringExecution:
+            - topologyKey: kubernetes.io/hostname
+              labelSelector:
+                matchLabels: {app: quorate}
+      containers:
+        - name: quorate
+          # Write the name under which your cluster finds the image.
+          image: quorate:local
+          command: [quorate-pod, serve]
+          env:
+            - name: POD_NAME
+              valueFrom: {fieldRef: {fieldPath: metadata.name}}
+            - name: POD_NAMESPACE
+              valueFrom: {fieldRef: {fieldPath: metadata.namespace}}
+            - name: POD_DOMAIN
+              value: quorate-peers.$(POD_NAMESPACE).svc
+            - name: POD_HOST
+              value: $(POD_NAME).$(POD_DOMAIN)
+            # Keep this list as it is once the cluster has begun.
+            - name: POD_FOUNDERS
+              value: quorate-0.$(POD_DOMAIN) quorate-1.$(POD_DOMAIN) quorate-2.$(POD_DOMAIN)
+            - {name: QUORATE_CLUSTER, value: shop-4f1c09}
+            - {name: QUORATE_LISTEN, value: "0.0.0.0:7000"}
+            - {name: QUORATE_CLIENTS, value: "0.0.0.0:6379"}
+            - {name: QUORATE_MONITOR, value: "0.0.0.0:9379"}
+            - {name: QUORATE_ADMIN, value: "127.0.0.1:8379"}
+            - {name: QUORATE_LOG_FORMAT, value: json}
+            - name: QUORATE_PASSWORD
+              valueFrom: {secretKeyRef: {name: quorate, key: password}}
+          ports:
+            - {name: redis, containerPort: 6379}
+            - {name: peers, containerPort: 7000}
+            - {name: monitor, containerPort: 9379}
+          startupProbe:
+            httpGet: {path: /health, port: monitor}
+            periodSeconds: 2
+            failureThreshold: 150
+          # Not /ready: a restart does not bring a lost majority back.
+          livenessProbe:
+            httpGet: {path: /health, port: monitor}
+            periodSeconds: 10
+            timeoutSeconds: 5
+            failureThreshold: 6
+          readinessProbe:
+            httpGet: {path: /ready, port: monitor}
+            periodSeconds: 2
+            timeoutSeconds: 5
+            failureThreshold: 3
+          resources:
+            requests: {cpu: 500m, memory: 2Gi}
+            limits: {memory: 2Gi}
+          securityContext:
+            allowPrivilegeEscalation: false
+            readOnlyRootFilesystem: true
+            capabilities: {drop: [ALL]}
+          volumeMounts:
+            - {name: data, mountPath: /var/lib/quorate}
+            - {name: tmp, mountPath: /tmp}
+      volumes:
+        - {name: tmp, emptyDir: {}}
+  volumeClaimTemplates:
+    - metadata:
+        name: data
+      spec:
+        accessModes: [ReadWriteOnce]
+        resources:
+          requests: {storage: 4Gi}
+---
+# Gives each pod a name. Founders and new nodes must be found before they are ready.
+apiVersion: v1
+kind: Service
+metadata:
+  name: quorate-peers
+spec:
+  clusterIP: None
+  publishNotReadyAddresses: true
+  selector: {app: quorate}
+  ports:
+    - {name: peers, port: 7000, targetPort: peers}
+    - {name: monitor, port: 9379, targetPort: monitor}
+---
+# Sends each client to a node that is ready.
+apiVersion: v1
+kind: Service
+metadata:
+  name: quorate
+spec:
+  selector: {app: quorate}
+  ports:
+    - {name: redis, port: 6379, targetPort: redis}
+---
+apiVersion: policy/v1
+kind: PodDisruptionBudget
+metadata:
+  name: quorate
+spec:
+  maxUnavailable: 1
+  selector:
+    matchLabels: {app: quorate}
+---
+# The port for nodes has no password, so only nodes may reach it.
+apiVersion: networking.k8s.io/v1
+kind: NetworkPolicy
+metadata:
+  name: quorate
+spec:
+  podSelector:
+    matchLabels: {app: quorate}
+  policyTypes: [Ingress]
+  ingress:
+    - ports: [{port: redis}, {port: monitor}]
+    - ports: [{port: peers}]
+      from:
+        - podSelector:
+            matchLabels: {app: quorate}
