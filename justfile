@@ -1,23 +1,12 @@
 # The commands that people type. `just` alone lists them.
 
+[private]
 default:
-    @just --list
+    @just --list --unsorted
 
 # Check the specification exhaustively (`--all` takes more slices, `--deep` also the larger ones)
 check *SLICES:
     cargo run --release -p quorate-model -- check {{SLICES}}
-
-# How the search uses threads, memory and processes (25 minutes; `just search replication` takes six)
-search *ARGUMENTS:
-    cargo bench -p quorate-model --features distributed --bench search --locked -- {{ARGUMENTS}}
-
-# Break the guards one by one and see the claims fail
-mutants *NAMES:
-    cargo run --release -p quorate-model -- mutants {{NAMES}}
-
-# Plant bugs in the code of the specification, and see each one caught (`just planted --help`)
-planted *ARGUMENTS:
-    model/planted/run {{ARGUMENTS}}
 
 # Walk through a slice or a mutant's counterexample in a browser
 explore *ARGUMENTS:
@@ -27,79 +16,67 @@ explore *ARGUMENTS:
 lab *ARGUMENTS:
     cargo run --release -p quorate-model -- lab {{ARGUMENTS}}
 
-# Write the lab as static files for any web host (needs `rustup target add wasm32-wasip1`)
-site FOLDER="target/site":
-    cargo run --release -p quorate-model -- lab --site {{FOLDER}}
-
-# Record the lab for the README, and take the picture of the Explorer anew
-pictures:
-    cargo test -p quorate-tests -F browser --test lab -- --ignored recording
-    cargo test -p quorate-tests -F browser --test browser -- --ignored screenshots
-
 # All tests, also those in a browser (`just claims` checks all slices but the larger ones)
 test:
     cargo test --features browser,distributed
 
+# Format, and the lints with warnings denied
+lint:
+    cargo fmt --all
+    cargo clippy --workspace --all-targets -- -D warnings
+
+# What CI runs
+ci:
+    bash .ci/run
+
+# Break the guards one by one and see the claims fail
+[group('the protocol')]
+mutants *NAMES:
+    cargo run --release -p quorate-model -- mutants {{NAMES}}
+
+# Plant bugs in the code of the specification, and see each one caught (`just planted --help`)
+[group('the protocol')]
+planted *ARGUMENTS:
+    model/planted/run {{ARGUMENTS}}
+
+# Run all checks, and write CLAIMS.md and model/results.json
+[group('the protocol')]
+claims:
+    cargo run --release -p quorate-model -- claims
+
+# The mathematics: dangerous splits, election timeouts, commit latency (`just math quorum`)
+[group('the protocol')]
+math *ARGUMENTS:
+    cargo run --release -p quorate-model -- math {{ARGUMENTS}}
+
+# The stages that are too slow for `ci` (`just long planted` runs one)
+[group('more tests')]
+long *STAGES:
+    .ci/long {{STAGES}}
+
 # The tests of nodes, random runs and pages, many times in a row: none may depend on the machine's speed
+[group('more tests')]
 repeat TIMES="50":
     for run in $(seq {{TIMES}}); do cargo test -p quorate -p quorate-unit-tests -p quorate-tests -F quorate-tests/browser --tests || exit; done
 
 # Try the interleavings of the threads of a node (`cargo test` does it too)
+[group('more tests')]
 loom *ARGUMENTS:
     cargo test -p quorate-sync --test loom -- {{ARGUMENTS}}
 
 # Whole nodes in a simulated world: so many times as many runs as in the tests
+[group('more tests')]
 simulate SCALE="10":
     QUORATE_SCALE={{SCALE}} cargo test --release -p quorate --lib sim:: -- --nocapture
 
 # Test real nodes under kills, power cuts, broken links and bad disks (two minutes, as root)
+[group('more tests')]
 campaign *ARGUMENTS:
     cargo build -p quorate-server -p quorate-campaign --locked
     target/debug/campaign {{ARGUMENTS}}
 
-# Measure the key-value server's time and memory, from 100,000 to 1,000,000 keys
-scale *ARGUMENTS:
-    cargo bench -p quorate-server --bench scale --locked -- {{ARGUMENTS}}
-
-# Run all checks, and write CLAIMS.md and model/results.json
-claims:
-    cargo run --release -p quorate-model -- claims
-
-# Three nodes on this machine's disk and loopback: rates, latencies, costs (half a minute)
-bench *ARGUMENTS:
-    cargo run --release -p quorate-bench --bin bench -- {{ARGUMENTS}}
-
-# How long clients wait when the leader dies, fifty times (two minutes)
-failover:
-    cargo run --release -p quorate-bench --bin failover
-
-# A new node catches up by 256 MiB under 5,000 writes a second (two minutes, 2 GiB of disk)
-catch-up *ARGUMENTS:
-    cargo run --release -p quorate-bench --bin catch_up -- {{ARGUMENTS}}
-
-# A node with a durable state machine restarts with 256 MiB and with 8 GiB (five minutes, 16 GiB of disk)
-restart *ARGUMENTS:
-    cargo run --release -p quorate-bench --bin restart -- {{ARGUMENTS}}
-
-# A snapshot moves over a link with a round trip of 100 ms (half a minute)
-far *ARGUMENTS:
-    cargo run --release -p quorate-bench --bin far -- {{ARGUMENTS}}
-
-# The key-value server, etcd and Valkey in one run, by turns (a minute; needs etcd, and valkey-server or redis-server)
-compare *ARGUMENTS:
-    cargo bench -p quorate-server --bench compare -- {{ARGUMENTS}}
-
-# Quorate and openraft in one run, by turns (three minutes; see peers/README.md)
-peers *ARGUMENTS:
-    cargo run --release --locked --manifest-path peers/Cargo.toml -- {{ARGUMENTS}}
-
-# The benchmarks of docs/measurements.md, except `restart` and `search`, one after the other
-measure: (bench "--seconds" "1") failover catch-up far (scale "100000" "1000000") compare peers
-    cargo bench -p quorate-spec --bench round
-    cargo run --release -p quorate-bench --bin append
-    cargo run --release -p quorate-bench --bin transport
-
 # Hostile bytes for a minute each: from the network, and on the disk (nightly, and `cargo install cargo-fuzz`)
+[group('more tests')]
 fuzz:
     cargo +nightly fuzz run packet -- -max_total_time=60
     cargo +nightly fuzz run strangers -- -max_total_time=60
@@ -108,27 +85,75 @@ fuzz:
     cargo +nightly fuzz run backup -- -max_total_time=60
 
 # Undefined behaviour in what reads bytes and in what threads share (nightly, with miri): some minutes
+[group('more tests')]
 miri:
     MIRIFLAGS=-Zmiri-many-seeds=0..16 cargo +nightly miri test -p quorate-sync --lib --target-dir target/miri
     QUICKCHECK_TESTS=3 PROPTEST_CASES=3 MIRIFLAGS=-Zmiri-disable-isolation cargo +nightly miri test -p quorate --lib --target-dir target/miri -- codec disk::format:: durable_marker:: record:: envelope letter laws:: tcp::frame
 
-# The mathematics: dangerous splits, election timeouts, commit latency (`just math quorum`)
-math *ARGUMENTS:
-    cargo run --release -p quorate-model -- math {{ARGUMENTS}}
+# The benchmarks of docs/measurements.md, except `restart` and `search`, one after the other
+[group('benchmarks')]
+measure: (bench "--seconds" "1") failover catch-up far (scale "100000" "1000000") compare peers
+    cargo bench -p quorate-spec --bench round
+    cargo run --release -p quorate-bench --bin append
+    cargo run --release -p quorate-bench --bin transport
+
+# Three nodes on this machine's disk and loopback: rates, latencies, costs (half a minute)
+[group('benchmarks')]
+bench *ARGUMENTS:
+    cargo run --release -p quorate-bench --bin bench -- {{ARGUMENTS}}
+
+# How long clients wait when the leader dies, fifty times (two minutes)
+[group('benchmarks')]
+failover:
+    cargo run --release -p quorate-bench --bin failover
+
+# A new node catches up by 256 MiB under 5,000 writes a second (two minutes, 2 GiB of disk)
+[group('benchmarks')]
+catch-up *ARGUMENTS:
+    cargo run --release -p quorate-bench --bin catch_up -- {{ARGUMENTS}}
+
+# A node with a durable state machine restarts with 256 MiB and with 8 GiB (five minutes, 16 GiB of disk)
+[group('benchmarks')]
+restart *ARGUMENTS:
+    cargo run --release -p quorate-bench --bin restart -- {{ARGUMENTS}}
+
+# A snapshot moves over a link with a round trip of 100 ms (half a minute)
+[group('benchmarks')]
+far *ARGUMENTS:
+    cargo run --release -p quorate-bench --bin far -- {{ARGUMENTS}}
+
+# Measure the key-value server's time and memory, from 100,000 to 1,000,000 keys
+[group('benchmarks')]
+scale *ARGUMENTS:
+    cargo bench -p quorate-server --bench scale --locked -- {{ARGUMENTS}}
+
+# The key-value server, etcd and Valkey in one run, by turns (a minute; needs etcd, and valkey-server or redis-server)
+[group('benchmarks')]
+compare *ARGUMENTS:
+    cargo bench -p quorate-server --bench compare -- {{ARGUMENTS}}
+
+# Quorate and openraft in one run, by turns (three minutes; see peers/README.md)
+[group('benchmarks')]
+peers *ARGUMENTS:
+    cargo run --release --locked --manifest-path peers/Cargo.toml -- {{ARGUMENTS}}
+
+# How the search uses threads, memory and processes (25 minutes; `just search replication` takes six)
+[group('benchmarks')]
+search *ARGUMENTS:
+    cargo bench -p quorate-model --features distributed --bench search --locked -- {{ARGUMENTS}}
+
+# Write the lab as static files for any web host (needs `rustup target add wasm32-wasip1`)
+[group('pages and pictures')]
+site FOLDER="target/site":
+    cargo run --release -p quorate-model -- lab --site {{FOLDER}}
+
+# Record the lab, and take the picture of the Explorer anew
+[group('pages and pictures')]
+pictures:
+    cargo test -p quorate-tests -F browser --test lab -- --ignored recording
+    cargo test -p quorate-tests -F browser --test browser -- --ignored screenshots
 
 # Write the figures of docs/math.md anew
+[group('pages and pictures')]
 figures:
     cargo run --release -p quorate-model -- math plots --out docs/math
-
-# What CI runs
-ci:
-    bash .ci/run
-
-# The slow stages, before an issue is closed (`just long planted` runs one)
-long *STAGES:
-    .ci/long {{STAGES}}
-
-# Format, and the lints with warnings denied
-lint:
-    cargo fmt --all
-    cargo clippy --workspace --all-targets -- -D warnings

@@ -19,7 +19,6 @@ mod load;
 mod ours;
 mod report;
 mod roads;
-mod stable;
 mod wal;
 
 use std::path::PathBuf;
@@ -29,13 +28,12 @@ use self::alpha::Alpha;
 use self::contender::Operation;
 use self::ours::Ours;
 use self::report::{Line, Report, Side};
-use self::stable::Stable;
 use quorate_bench::machine::Limit;
 use quorate_bench::{Failure, cluster, latencies, machine};
 
 const ALL: [u64; 3] = [1, 2, 3];
 const CLIENTS: [usize; 4] = [1, 16, 64, 256];
-const NAMES: [&str; 3] = ["quorate", "openraft 0.9.24", "openraft 0.10.0-alpha.37"];
+const NAMES: [&str; 2] = ["quorate", "openraft 0.10.0-alpha.37"];
 
 /// The command line arguments.
 struct Arguments {
@@ -51,24 +49,21 @@ async fn main() -> Result<(), Failure> {
     let folder = tempfile::Builder::new().prefix("peers-").tempdir_in(folder)?;
     let before = Limit::measured(folder.path(), span)?;
     let ours = Ours::open(folder.path()).await?;
-    let stable = Stable::open(folder.path()).await?;
     let alpha = Alpha::open(folder.path()).await?;
     let mut lines = Vec::new();
     for operation in [Operation::Proposal, Operation::Read] {
         for clients in CLIENTS {
             let mut sides = NAMES.map(|name| Side { name, rounds: Vec::new() });
             for _ in 0..rounds {
-                let [first, second, third] = &mut sides;
+                let [first, second] = &mut sides;
                 first.rounds.push(load::measure(&ours, operation, clients, span).await?);
-                second.rounds.push(load::measure(&stable, operation, clients, span).await?);
-                third.rounds.push(load::measure(&alpha, operation, clients, span).await?);
+                second.rounds.push(load::measure(&alpha, operation, clients, span).await?);
             }
             lines.push(Line { operation, clients, sides: sides.into() });
             eprintln!("{} of 8 lines", lines.len());
         }
     }
     ours.close().await;
-    stable.close().await?;
     alpha.close().await?;
     let after = Limit::measured(folder.path(), span)?;
     let (load, peak) = (machine::load(), machine::peak_memory());

@@ -2,6 +2,8 @@
 
 use std::time::Duration;
 
+use quorate_bench::median;
+
 use crate::contender::Operation;
 use crate::load::Measured;
 use crate::machine::Limit;
@@ -32,9 +34,7 @@ pub(crate) struct Report {
 impl Side {
     /// The median over the rounds. A single round may be slow because of another program.
     fn median(&self, of: impl Fn(&Measured) -> f64) -> f64 {
-        let mut all: Vec<f64> = self.rounds.iter().map(of).collect();
-        all.sort_by(f64::total_cmp);
-        all.get(all.len() / 2).copied().unwrap_or(0.0)
+        median(self.rounds.iter().map(of).collect())
     }
 
     fn rate(&self) -> f64 {
@@ -51,9 +51,7 @@ impl Line {
     /// rounds.
     fn ratio(&self, side: usize) -> f64 {
         let pairs = self.sides[0].rounds.iter().zip(&self.sides[side].rounds);
-        let mut ratios: Vec<f64> = pairs.map(|(ours, other)| ours.rate / other.rate).collect();
-        ratios.sort_by(f64::total_cmp);
-        ratios.get(ratios.len() / 2).copied().unwrap_or(0.0)
+        median(pairs.map(|(ours, other)| ours.rate / other.rate).collect())
     }
 }
 

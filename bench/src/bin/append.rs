@@ -32,6 +32,7 @@ use quorate::spec::{
     Configuration, Entries, EntryId, Index, NodeId, Persist, Snapshot, Term, WriteId,
 };
 use quorate::storage::{Content, MachineState, Record, Storage, WriteProgress};
+use quorate_bench::median;
 use tokio::sync::watch;
 
 const LENGTH: usize = 256;
@@ -123,11 +124,6 @@ async fn main() -> Result<(), Box<dyn Error>> {
         beside.owner.as_secs_f64() * 1e6,
     );
     Ok(())
-}
-
-fn median(mut rates: Vec<f64>) -> f64 {
-    rates.sort_by(f64::total_cmp);
-    rates.get(rates.len() / 2).copied().unwrap_or(0.0)
 }
 
 /// A file that is written and synced without growing.
