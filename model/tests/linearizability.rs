@@ -5,6 +5,7 @@ use quorate_testbed::rules::guards::Guards;
 use quorate_testbed::rules::mutants::Mutation;
 
 #[test]
+#[ignore = "a minute: .ci/long stateright"]
 fn both_checkers_accept_every_history_under_the_sound_rules() {
     let (claim_fails, tester_fails, histories) = compare(Guards::sound());
     assert!(!claim_fails && !tester_fails);

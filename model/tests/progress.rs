@@ -35,15 +35,25 @@ fn compare(slice: Slice, mutation: Mutation, most: usize) -> usize {
     stuck
 }
 
+/// Compares every mutant in so many of three slices. Returns the number of states without progress.
+fn compare_mutants(slices_each: usize) -> usize {
+    let all = ["replication", "pre-vote", "step-down"]
+        .map(|name| slices::named(name).expect("the slice exists"));
+    let turns = Mutation::ALL.iter().enumerate().flat_map(|(at, mutation)| {
+        (at..at + slices_each).map(move |turn| compare(all[turn % 3], *mutation, 400))
+    });
+    turns.sum()
+}
+
 #[test]
 fn the_progress_verdict_does_not_depend_on_server_names() {
-    let named = |name| slices::named(name).expect("the slice exists");
-    let mut stuck = 0;
-    for mutation in Mutation::ALL {
-        for name in ["replication", "pre-vote", "step-down"] {
-            stuck += compare(named(name), *mutation, 400);
-        }
-    }
+    assert!(compare_mutants(1) > 0, "no state without progress was compared");
+}
+
+#[test]
+#[ignore = "a minute: .ci/long reductions"]
+fn the_progress_verdict_does_not_depend_on_server_names_in_any_of_three_slices() {
+    let stuck = compare_mutants(3);
     assert!(stuck >= 1000, "only {stuck} states were compared");
 }
 

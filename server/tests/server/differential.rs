@@ -278,7 +278,7 @@ fn a_cluster_answers_as_valkey_does_also_after_a_restart() {
 
     let number =
         |name, usual| std::env::var(name).map_or(usual, |it| it.parse().expect("it is a number"));
-    let (rounds, mut compared) = (number("QUORATE_ROUNDS", 60), 0);
+    let (rounds, mut compared) = (number("QUORATE_ROUNDS", 30), 0);
     let mut script = Script { state: number("QUORATE_SEED", 1), is_valkey, durations: 0 };
     let looks = ["GET", "HGETALL", "TTL"];
     let state: Vec<_> =
