@@ -61,6 +61,10 @@ campaign *ARGUMENTS:
 scale *ARGUMENTS:
     cargo bench -p quorate-server --bench scale --locked -- {{ARGUMENTS}}
 
+# Measure how long other clients wait during each command, with 1,000,000 keys and fields
+waits *ARGUMENTS:
+    cargo bench -p quorate-server --bench waits --locked -- {{ARGUMENTS}}
+
 # Run all checks, and write CLAIMS.md and model/results.json
 claims:
     cargo run --release -p quorate-model -- claims
