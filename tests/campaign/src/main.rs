@@ -19,6 +19,7 @@
 //! * The history of a key is not linearizable. That includes a stale read, an acknowledged write that is
 //!   lost, a write that happens twice, and a write that happened although the node said that nothing did.
 //! * Two clients hold the lock at the same time, or it passes on less than every ten seconds on average.
+//! * The life of a lock that a script takes at any node begins before the script takes effect.
 //! * A node ends by itself, except on a full disk. Every node runs with `--verify`, so a step that
 //!   breaks the proof ends it.
 //! * A node acknowledges no write in time after a fault: within a minute if processes had to start again,

@@ -46,7 +46,7 @@ impl Connection {
         commands.iter().try_fold(Reply::Null, |_, _| self.reply())
     }
 
-    fn reply(&mut self) -> io::Result<Reply> {
+    pub(crate) fn reply(&mut self) -> io::Result<Reply> {
         let mut line = String::new();
         self.0.read_line(&mut line)?;
         let parts = line.strip_suffix("\r\n").and_then(|line| line.split_at_checked(1));

@@ -22,6 +22,8 @@ pub(crate) enum Fault {
     PowerCut,
     /// Processes are stopped, and go on later
     Pause,
+    /// The process of the leader is stopped for longer than an election takes
+    FrozenLeader,
     /// Nodes are cut off from all others
     Isolate,
     /// What a node sends to another one is lost; the other direction works
@@ -90,18 +92,18 @@ impl Schedule {
                 [one, one, one, two][self.random.below(4)]
             }
             Fault::OneWay | Fault::SilentConnections | Fault::LostDisk => one,
-            Fault::Move | Fault::Exchange => one,
+            Fault::Move | Fault::Exchange | Fault::FrozenLeader => one,
             Fault::LongValues | Fault::Rot => 0,
         };
         let milliseconds = match fault {
             // The process or machine starts again at once, or after some elections.
             Fault::Kill | Fault::PowerCut => self.random.below(4_000),
             Fault::LongValues => 8_000,
-            Fault::SilentConnections => 4_000,
+            Fault::SilentConnections | Fault::FrozenLeader => 4_000,
             Fault::Rot => 0,
             _ => 1_000 + self.random.below(5_000),
         };
-        let offset = self.random.below(self.size);
+        let offset = if fault == Fault::FrozenLeader { 0 } else { self.random.below(self.size) };
         let compacts = self.random.below(2) == 0;
         Plan { fault, nodes, offset, compacts, lasts: Duration::from_millis(milliseconds as u64) }
     }
@@ -173,7 +175,7 @@ impl Fault {
     ) -> Result<(), Failure> {
         for node in on {
             match self {
-                Fault::Pause => cluster.pause(*node, is_on)?,
+                Fault::Pause | Fault::FrozenLeader => cluster.pause(*node, is_on)?,
                 Fault::Isolate | Fault::SilentConnections => cluster.network.cut(*node, is_on)?,
                 Fault::OneWay => cluster.network.lose(*node, *node % cluster.size() + 1, is_on)?,
                 Fault::FrozenDisk => cluster.disk(*node).freeze(is_on)?,

@@ -17,6 +17,7 @@ const LIFE: u64 = 3_000;
 const MARGIN: u64 = 100;
 const MILLISECOND: u64 = 1_000_000;
 const PATIENCE: Duration = Duration::from_secs(8);
+const TAKE: &str = "return(redis.call('set',KEYS[1],ARGV[1],'nx','px',ARGV[2]))";
 
 /// Takes the lock again and again, until the campaign ends.
 pub(crate) fn compete(client: usize, pulse: &Pulse, seed: u64) -> Vec<LockHold> {
@@ -27,7 +28,10 @@ pub(crate) fn compete(client: usize, pulse: &Pulse, seed: u64) -> Vec<LockHold> 
         let Ok(mut connection) = Connection::open(node, PATIENCE) else { continue };
         let asked = pulse.now();
         let token = format!("{client}-{asked}");
-        let taken = connection.ask(&[&format!("SET lock {token} NX PX {LIFE}")]);
+        let taken = connection.ask(&[&match random.below(2) {
+            0 => format!("SET lock {token} NX PX {LIFE}"),
+            _ => format!("EVAL {TAKE} 1 lock {token} {LIFE}"),
+        }]);
         if !matches!(taken, Ok(Reply::Text(_))) {
             continue;
         }

@@ -10,6 +10,7 @@ mod members;
 mod network;
 mod pulse;
 mod random;
+mod renewer;
 mod report;
 mod rot;
 mod run;

@@ -57,6 +57,7 @@ impl Report {
             Some(Halt::Anomaly(_)) => FAILED,
             Some(Halt::Failure(_)) => INCOMPLETE,
             Some(Halt::Interrupted) => INTERRUPTED,
+            None if self.seen.grants.is_err() => FAILED,
             None => 0,
         }
     }
@@ -86,6 +87,12 @@ impl Report {
             "{done} operations done, {refused} refused, {unknown} with an unknown outcome, in {seconds:.0} s"
         );
         println!("The lock was taken {} times", self.seen.holds.len());
+        match &self.seen.grants {
+            Ok(grants) => {
+                println!("Scripts took other locks {grants} times, each for its whole life")
+            }
+            Err(wrong) => println!("LOCKS OF SCRIPTS: {wrong}"),
+        }
         for LockHold { client, from, until } in self.both.iter().flatten() {
             let [from, until] = [*from, *until].map(Duration::from_nanos);
             println!(
@@ -187,6 +194,7 @@ impl Report {
             "operations": { "done": done, "refused": refused, "unknown": unknown },
             "not_linearizable": self.wrong.iter().map(|(key, _)| *key).collect::<Vec<_>>(),
             "lock": { "taken": self.seen.holds.len(), "held_twice": self.both.is_some() },
+            "script_locks": { "taken": self.seen.grants.as_ref().ok(), "wrong": self.seen.grants.as_ref().err() },
             "halted": why,
             "passed": self.exit_code() == 0,
         })

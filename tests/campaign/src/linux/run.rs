@@ -11,9 +11,9 @@ use super::Options;
 use super::client::{Client, Histories, watch_leader};
 use super::cluster::Cluster;
 use super::fault::{Fault, Plan, Schedule};
-use super::locker;
 use super::pulse::{Pulse, Stopper};
 use super::tools::Failure;
+use super::{locker, renewer};
 
 /// Clients that read and write short values.
 const CLIENTS: usize = 12;
@@ -66,6 +66,8 @@ pub(crate) struct Seen {
     pub(crate) rounds: Vec<Round>,
     pub(crate) histories: Histories,
     pub(crate) holds: Vec<LockHold>,
+    /// How often scripts took a lock of their own, or what is wrong with these locks.
+    pub(crate) grants: Result<u64, String>,
     pub(crate) took: Duration,
     pub(crate) halt: Option<Halt>,
 }
@@ -97,6 +99,10 @@ pub(crate) fn run(options: &Options, seed: u64, folder: &Path) -> Result<Seen, F
         let lockers: Vec<_> = (0..LOCKERS)
             .map(|number| scope.spawn(move || locker::compete(number, pulse, seed)))
             .collect();
+        let renewers: Vec<_> = (1..=options.nodes)
+            .flat_map(|node| [(node, true), (node, false)])
+            .map(|(node, takes)| scope.spawn(move || renewer::attend(node, takes, pulse)))
+            .collect();
         let mut clients: Vec<_> =
             (0..CLIENTS).map(|number| scope.spawn(move || client(number).work())).collect();
         clients.push(scope.spawn(move || client(CLIENTS).work_on_long_values()));
@@ -123,17 +129,19 @@ pub(crate) fn run(options: &Options, seed: u64, folder: &Path) -> Result<Seen, F
         for client in clients {
             append(&mut histories, client.join().map_err(|_| "a client panicked")?);
         }
-        let mut holds = Vec::new();
-        for locker in lockers {
-            holds.extend(locker.join().map_err(|_| "a client panicked")?);
-        }
+        let holds = joined(lockers)?.concat();
+        let grants = renewer::judge(&joined(renewers)?.concat(), options.nodes);
         if pulse.is_garbled.load(Relaxed) {
             halt = Some(Halt::Anomaly("a long value came back with other bytes".into()));
         } else if halt.is_none() && TURN * (holds.len() as u32) < took {
             halt = Some(Halt::Anomaly("the lock has stayed with its holders for too long".into()));
         }
-        Ok(Seen { rounds, histories, holds, took, halt })
+        Ok(Seen { rounds, histories, holds, grants, took, halt })
     })
+}
+
+fn joined<T>(clients: Vec<thread::ScopedJoinHandle<'_, T>>) -> Result<Vec<T>, Failure> {
+    clients.into_iter().map(|it| it.join().map_err(|_| "a client panicked".into())).collect()
 }
 
 fn append(all: &mut Histories, more: Histories) {
