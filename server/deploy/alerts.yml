@@ -85,6 +85,10 @@ groups:
         expr: quorate_certificate_expiry_timestamp_seconds - time() < 14 * 86400
         labels: { severity: warning }
         annotations: { summary: "The certificate of {{ $labels.instance }} expires within two weeks" }
+      - alert: QuorateAuthorityExpires
+        expr: quorate_authority_certificate_expiry_timestamp_seconds - time() < 60 * 86400
+        labels: { severity: warning }
+        annotations: { summary: "A certificate of the authority at {{ $labels.instance }} expires within 60 days" }
       - alert: QuorateClientsCertificateExpires
         expr: quorate_clients_certificate_expiry_timestamp_seconds - time() < 14 * 86400
         labels: { severity: warning }

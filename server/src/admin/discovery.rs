@@ -1,4 +1,5 @@
-//! Learns where clients reach the other members, for `serve/sentinel.rs`.
+//! Learns where clients reach the other members, for `serve/sentinel.rs`, and passes on what
+//! `serve/seekers.rs` needs.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -46,6 +47,23 @@ impl Admin {
             }
             self.proposals.discovery.members.send_replace(members);
             sleep(LOOK).await;
+        }
+    }
+
+    /// Tells each leader where Sentinel clients are, because they connect to it. Runs until the node stops.
+    pub(crate) async fn report_seekers(self: Arc<Admin>) {
+        let mut told = None;
+        loop {
+            sleep(LOOK).await;
+            let (view, seekers) = (self.node.view(), &self.proposals.discovery.seekers);
+            let Some(leader) = view.leader.filter(|id| *id != self.node.id()) else { continue };
+            let news = seekers.addresses().back().map(|newest| (view.term, *newest));
+            if news != told {
+                let request = AdminRequest::Seekers(seekers.addresses().clone().into());
+                if let Ok(Ok(())) = timeout(PATIENCE, self.ask_other(leader, &request)).await {
+                    told = news;
+                }
+            }
         }
     }
 

@@ -2,6 +2,7 @@
 //! operator needs to reach only one of them.
 
 use std::collections::BTreeMap;
+use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -27,6 +28,8 @@ pub(super) enum AdminRequest {
     ChangeMembers(MembersRequest),
     Transfer(TransferRequest),
     Clock,
+    /// From these addresses, Sentinel clients have asked for the leader.
+    Seekers(Vec<IpAddr>),
 }
 
 /// What the other node answers, as JSON. An error has an HTTP status and a text.
@@ -134,6 +137,10 @@ impl Admin {
             AdminRequest::ChangeMembers(change) => json(self.change_members(change).await),
             AdminRequest::Transfer(transfer) => json(self.transfer(transfer).await),
             AdminRequest::Clock => json(Ok(self.clock_report())),
+            AdminRequest::Seekers(addresses) => {
+                addresses.iter().for_each(|it| self.proposals.discovery.seekers.add(*it));
+                json(Ok(()))
+            }
         }
     }
 

@@ -22,6 +22,8 @@ const MOST_CALLS: usize = 100_000;
 const MOST_GROWTH: u64 = 64 << 20;
 /// A transaction begins no further script after this time.
 const LONGEST_TRANSACTION: Duration = Duration::from_secs(3);
+/// A transaction of a pipeline with more bytes of replies runs by itself.
+const LONGEST_SHARED_REPLY: usize = 1 << 20;
 /// A pipeline ends after this time or so many bytes, so that other clients get their turn.
 pub(crate) const SLICE: Duration = Duration::from_millis(20);
 pub(crate) const SLICE_BYTES: usize = 48 << 10;
@@ -37,7 +39,8 @@ pub(crate) struct AttemptTerms {
     pub(crate) is_late: bool,
 }
 
-/// Scripts that a client has sent at once, or a transaction with scripts.
+/// Scripts that a client has sent at once, or a transaction with scripts. Among the former may be commands and
+/// whole transactions. A job that answers no request gives its first transaction back to the connection.
 pub(crate) struct ScriptJob {
     pub(crate) requests: Vec<u8>,
     pub(crate) database: u8,
@@ -98,6 +101,10 @@ impl ScriptJob {
         JobAttempt { replies, answered, batch }
     }
 
+    pub(crate) fn begins_with_multi(&self) -> bool {
+        commands::known(&self.requests).next().is_some_and(|first| first.command.name == "MULTI")
+    }
+
     /// Drops all requests but the first.
     pub(crate) fn keep_first(&mut self) {
         let length = commands::known(&self.requests).next().map_or(0, |first| first.length);
@@ -114,20 +121,35 @@ impl ScriptJob {
             return (replies.bytes, 0);
         }
         let (began, mut answered) = (Instant::now(), 0);
-        for request in commands::known(&self.requests) {
+        let mut requests = commands::known(&self.requests);
+        while let Some(request) = requests.next() {
             let before = (log.data.clone(), log.calls.len(), log.count, log.work);
-            let reply = match request.parsed {
+            let mut perform = |parsed| match parsed {
                 ParsedCommand::Store(operation) => {
-                    log.call(&mut database, self.protocol, operation)
+                    Some(log.call(&mut database, self.protocol, operation))
                 }
                 ParsedCommand::Script(_) if began.elapsed() > LONGEST_TRANSACTION => {
-                    Err(exceeded("its transaction has run for 3 s"))
+                    Some(Err(exceeded("its transaction has run for 3 s")))
                 }
                 ParsedCommand::Script(script) => {
-                    log.script(script, database, self.protocol, engine)
+                    Some(log.script(script, database, self.protocol, engine))
                 }
                 // The connection answers these.
-                ParsedCommand::Connection | ParsedCommand::Wrong(_) => continue,
+                ParsedCommand::Connection | ParsedCommand::Wrong(_) => None,
+            };
+            let reply = if request.command.name == "MULTI" {
+                let queued = requests.by_ref().take_while(|it| it.command.name != "EXEC");
+                let Some((reply, count)) = executed(queued.filter_map(|it| perform(it.parsed)))
+                else {
+                    log.calls.truncate(before.1);
+                    (*log.data, _, log.count, log.work) = before;
+                    break;
+                };
+                answered += count + 1;
+                Ok(reply)
+            } else {
+                let Some(reply) = perform(request.parsed) else { continue };
+                reply
             };
             let is_failed = reply.is_err();
             match reply {
@@ -153,6 +175,18 @@ impl ScriptJob {
         }
         (replies.bytes, answered)
     }
+}
+
+/// The replies from `MULTI` to `EXEC` for commands with these ends, and the number of the commands. `None` if
+/// the transaction passes a limit of jobs.
+fn executed(ends: impl Iterator<Item = ScriptEnd>) -> Option<(Vec<u8>, usize)> {
+    let (mut elements, mut count) = (Vec::new(), 0);
+    for end in ends {
+        elements.extend(end.ok().filter(|it| elements.len() + it.len() <= LONGEST_SHARED_REPLY)?);
+        count += 1;
+    }
+    let head = format!("+OK\r\n{}*{count}\r\n", "+QUEUED\r\n".repeat(count));
+    Some(([head.into_bytes(), elements].concat(), count))
 }
 
 /// Executes and records calls.

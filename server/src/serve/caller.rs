@@ -59,6 +59,9 @@ pub(crate) enum Unanswered {
     Unknown(&'static str),
     #[error("UNKNOWN the command was applied, but its reply was lost when this node caught up")]
     ReplyLost,
+    /// For Sentinel clients, which then look for another node.
+    #[error("READONLY nothing was changed: {NO_LEADER}. Connect to another node")]
+    Deserted,
 }
 
 impl Caller {

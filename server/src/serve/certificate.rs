@@ -1,9 +1,32 @@
-//! Reads when the certificates for clients are valid.
+//! Reads when the certificates for clients, and those of the authority, are valid.
 
+use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
+use tokio_rustls::rustls::pki_types::pem::PemObject;
 use tokio_rustls::rustls::pki_types::{CertificateDer, UnixTime};
+use tracing::warn;
 use webpki::{EndEntityCert, Error, KeyUsage};
+
+/// When the first of the authority's certificates expires, as a Unix time. Clones share it.
+#[derive(Clone, Default)]
+pub(super) struct AuthorityExpiry(Arc<Mutex<Option<u64>>>);
+
+impl AuthorityExpiry {
+    /// Takes the dates from the authority's file. Nodes trust an authority whatever its dates, so a wrong one
+    /// stops no node.
+    pub(super) fn read(&self, pem: &[u8]) {
+        let all: Vec<_> = CertificateDer::pem_slice_iter(pem).flatten().collect();
+        for why in all.chunks(1).filter_map(|one| expiry(one, UnixTime::now()).err()) {
+            warn!("nodes accept a certificate in --authority that other programs refuse: {why}");
+        }
+        *self.0.lock().unwrap_or_else(PoisonError::into_inner) = all.iter().filter_map(end).min();
+    }
+
+    pub(super) fn get(&self) -> Option<u64> {
+        *self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
 
 /// When the chain expires, as a Unix time, or why clients would refuse it at `now`. Only the first certificate
 /// must be valid: clients may know another way to their authority than the rest of the chain.

@@ -2,6 +2,7 @@
 
 use std::collections::VecDeque;
 use std::io::{self, Write};
+use std::net::IpAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::time::Duration;
@@ -27,6 +28,7 @@ const KEEPALIVE: TcpKeepalive =
 /// What a new connection needs.
 pub(super) struct NewClient {
     pub(super) id: u64,
+    pub(super) address: IpAddr,
     pub(super) proposals: Arc<Proposals>,
     pub(super) access: Arc<ClientAccess>,
     pub(super) stopping: watch::Receiver<bool>,
@@ -52,7 +54,7 @@ pub(super) async fn accept(
             Some(_) = served.join_next() => continue,
             accepted = listener.accept() => accepted,
         };
-        let Ok((stream, _)) =
+        let Ok((stream, from)) =
             accepted.inspect_err(|error| warn!(%error, "cannot accept a client, trying again"))
         else {
             sleep(Duration::from_millis(100)).await;
@@ -79,6 +81,7 @@ pub(super) async fn accept(
             Arc::new(AtomicBool::new(!access.has_password() && access.tls().is_none()));
         let client = NewClient {
             id,
+            address: from.ip().to_canonical(),
             proposals: Arc::clone(&proposals),
             access: Arc::clone(&access),
             stopping: stops.clone(),

@@ -1,6 +1,7 @@
 //! Serves one client: executes the requests that came together in one batch, and replies in their order.
 
 use std::io;
+use std::net::IpAddr;
 use std::pin::pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
@@ -14,6 +15,7 @@ use super::access::ClientAccess;
 use super::budget::{ClientAccount, Holding};
 use super::caller::{Caller, CallerKind, NO_LEADER, Unanswered};
 use super::clients::NewClient;
+use super::mixing;
 use super::proposals::{Proposals, aside};
 use super::socket::{ClientSocket, TOO_MUCH};
 use super::transaction::{Transaction, WatchList};
@@ -29,18 +31,14 @@ use crate::store::waiting::ClientRoom;
 pub(super) const BATCH_REPLY_BYTES: usize = 1 << 20;
 /// On its way to the log, a request exists so many times.
 const COPIES: usize = 3;
-/// A pipeline runs like scripts once it changes between commands and scripts this often.
-const MIXED: usize = 3;
-/// The most bytes of a command among scripts, and of all requests that one such job looks at.
-const LONGEST_MIXED: usize = 16 << 10;
-const MIXED_BYTES: usize = 256 << 10;
 
 /// The commands of a batch, and where the request of each one ends.
-type RequestEnds = Vec<(&'static CommandSpec, usize)>;
+pub(super) type RequestEnds = Vec<(&'static CommandSpec, usize)>;
 
 /// A client, and what it has chosen for its connection.
 pub(super) struct Connection {
     pub(super) id: u64,
+    pub(super) address: IpAddr,
     pub(super) proposals: Arc<Proposals>,
     pub(super) replies: RespReplies,
     pub(super) level: ReadLevel,
@@ -60,6 +58,8 @@ pub(super) struct Connection {
     has_given_up: bool,
     /// The requests at hand have waited behind such a request, so they get their error at once.
     is_overdue: bool,
+    /// The connection ends once the requests at hand are answered: see `seekers.rs`.
+    is_sent_away: bool,
 }
 
 /// Serves the client until it leaves, or until the server stops. A stopping server still answers the
@@ -67,11 +67,12 @@ pub(super) struct Connection {
 pub(super) async fn serve(
     mut socket: ClientSocket,
     account: &Arc<ClientAccount>,
-    NewClient { id, proposals, access, stopping, is_admitted }: NewClient,
+    NewClient { id, address, proposals, access, stopping, is_admitted }: NewClient,
 ) -> io::Result<()> {
     let for_replies = Arc::clone(account);
     let connection = Connection {
         id,
+        address,
         level: proposals.reads,
         proposals,
         database: 0,
@@ -87,6 +88,7 @@ pub(super) async fn serve(
         written: 0,
         has_given_up: false,
         is_overdue: false,
+        is_sent_away: false,
     };
     let served = async {
         connection.converse(&mut socket, account, stopping).await?;
@@ -112,6 +114,9 @@ impl Connection {
         let (mut requests, mut done, mut is_stopping) = (Vec::new(), 0, false);
         while !self.is_over {
             if done == requests.len() {
+                if self.is_sent_away {
+                    break;
+                }
                 (requests, done) = (Vec::new(), 0);
                 self.is_overdue = std::mem::take(&mut self.has_given_up);
                 match socket.take_requests(&mut requests) {
@@ -233,7 +238,7 @@ impl Connection {
     }
 
     /// The operations of the store with which the requests begin. If they begin with scripts, there are ends
-    /// but no operations. The same holds if they keep changing between commands and scripts.
+    /// but no operations. The same holds if they keep changing between commands, scripts and transactions.
     fn batch<'a>(&mut self, requests: &'a [u8]) -> (Vec<StoreOperation<'a>>, RequestEnds) {
         let (mut operations, mut ends, mut at) = (Vec::new(), Vec::new(), 0);
         let (data, mut longest, mut cost) = (self.proposals.store.now(), 0, 0_usize);
@@ -256,6 +261,10 @@ impl Connection {
                     Some(ends) => return (Vec::new(), ends),
                     None => break,
                 },
+                _ if request.command.name == "MULTI" => match self.mixed(requests) {
+                    Some(ends) => return (Vec::new(), ends),
+                    None => break,
+                },
                 _ => break,
             }
             at += request.length;
@@ -265,29 +274,6 @@ impl Connection {
             self.written = longest;
         }
         (operations, ends)
-    }
-
-    /// The first requests, if they keep changing between short commands and scripts.
-    fn mixed(&self, requests: &[u8]) -> Option<RequestEnds> {
-        // Before level 3, a time to live in a job would count from the job's start.
-        if self.proposals.node.level() < 3 {
-            return None;
-        }
-        let (mut ends, mut at, mut changes, mut was_script) = (Vec::new(), 0, 0, None);
-        for request in commands::known(requests) {
-            let is_script = match request.parsed {
-                _ if at >= MIXED_BYTES => break,
-                ParsedCommand::Script(_) => true,
-                ParsedCommand::Store(it) if it.names_keys() && request.length <= LONGEST_MIXED => {
-                    false
-                }
-                _ => break,
-            };
-            changes += usize::from(was_script.replace(is_script) == Some(!is_script));
-            at += request.length;
-            ends.push((request.command, at));
-        }
-        (changes >= MIXED).then_some(ends)
     }
 
     /// Executes the first requests of a batch or all, and replies to them. Returns the number of their bytes.
@@ -308,9 +294,14 @@ impl Connection {
         let (replies, count) = outcome.unwrap_or_else(|error| {
             // A client that has left must not find its later requests applied.
             self.is_over |= self.has_left.load(Relaxed);
-            (RespReplies::of_error(&error.to_string()).repeat(ends.len()), ends.len())
+            (mixing::failures(ends, &error.to_string()), ends.len())
         });
         self.add_replies(replies);
+        if count == 0 {
+            // The job has given back its first transaction, which then runs by itself.
+            self.answer_alone(ends[0].0, &[]);
+        }
+        let count = count.max(1);
         ends[..count].iter().for_each(|(command, _)| self.proposals.counters.count(command));
         ends[count - 1].1
     }
@@ -326,8 +317,11 @@ impl Connection {
                 .iter()
                 .all(|it| it.is_read() && !matches!(it, StoreOperation::Unchanged(_)));
         let count = if is_transaction { 1 } else { operations.len() };
+        let may_write = !operations.iter().all(StoreOperation::is_read);
         let outcome = match self.caller(is_transaction, is_local) {
-            Ok(caller) => self.proposals.execute(operations, &caller).await,
+            Ok(caller) => {
+                self.unless_lost(self.proposals.execute(operations, &caller), may_write).await
+            }
             Err(overdue) => Err(overdue),
         };
         self.heed(outcome, count)
@@ -340,7 +334,7 @@ impl Connection {
         count: usize,
     ) -> Result<(Vec<u8>, usize), Unanswered> {
         let outcome = match self.caller(false, false) {
-            Ok(caller) => self.proposals.run_scripts(job, &caller).await,
+            Ok(caller) => self.unless_lost(self.proposals.run_scripts(job, &caller), true).await,
             Err(overdue) => Err(overdue),
         };
         self.heed(outcome, count)
@@ -354,6 +348,7 @@ impl Connection {
     ) -> Result<T, Unanswered> {
         outcome.inspect_err(|error| {
             self.proposals.counters.unanswered.fetch_add(count as u64, Relaxed);
+            self.is_sent_away |= self.is_sent_away_by(error);
             if let Unanswered::Refused(NO_LEADER) | Unanswered::Unknown(NO_LEADER) = error {
                 (self.has_given_up, self.is_overdue) = (true, true);
             }
@@ -373,6 +368,9 @@ impl Connection {
         is_transaction: bool,
         is_local: bool,
     ) -> Result<Caller, Unanswered> {
+        if self.must_leave() {
+            return Err(Unanswered::Deserted);
+        }
         if self.is_overdue && !is_local {
             return Err(Unanswered::Refused(NO_LEADER));
         }

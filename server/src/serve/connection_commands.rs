@@ -26,6 +26,9 @@ impl Connection {
                 catalogue::describe(name, arguments.get(1..).unwrap_or_default(), &mut self.replies)
             }
             _ if name.starts_with("SENTINEL") => {
+                if name.contains("MASTER") {
+                    self.proposals.discovery.seekers.add(self.address);
+                }
                 self.proposals.answer_sentinel(name, arguments, &mut self.replies)
             }
             _ if self.tell(name, arguments) => Ok(()),

@@ -48,6 +48,10 @@ impl Proposals {
             let help = "When the certificate for clients expires, as a Unix time";
             ("clients_certificate_expiry_timestamp_seconds", help, time as f64)
         }));
+        gauges.extend(self.authority.get().map(|time| {
+            let help = "When the first certificate of the authority expires, as a Unix time";
+            ("authority_certificate_expiry_timestamp_seconds", help, time as f64)
+        }));
         let counts = [
             ("connections", "Connections of Redis clients", &counters.connections),
             ("wrong_passwords", "Wrong passwords of Redis clients", &counters.wrong_passwords),

@@ -15,9 +15,11 @@ mod gathering;
 mod info;
 pub(crate) mod memory;
 pub(crate) mod metrics;
+mod mixing;
 pub(crate) mod options;
 pub(crate) mod proposals;
 mod scripts;
+mod seekers;
 pub(crate) mod sentinel;
 mod socket;
 mod transaction;
@@ -36,6 +38,7 @@ use tracing::{info, warn};
 
 use self::access::ClientAccess;
 use self::budget::ClientBudget;
+use self::certificate::AuthorityExpiry;
 use self::counters::ClientCounters;
 use self::options::ServeOptions;
 use self::proposals::Proposals;
@@ -57,6 +60,7 @@ pub(crate) struct KeyValueServer {
     node: TcpNode,
     security: Security,
     access: Arc<ClientAccess>,
+    authority: AuthorityExpiry,
     clients: JoinHandle<()>,
     /// Everything else, which ends with this value.
     tasks: JoinSet<()>,
@@ -68,6 +72,8 @@ impl KeyValueServer {
     pub(crate) async fn start(options: &ServeOptions) -> Result<KeyValueServer, CommandError> {
         let listener = listen_on(&options.clients, "--clients").await?;
         let security = options.tls.security()?;
+        let authority = AuthorityExpiry::default();
+        authority.read(&options.tls.authority().unwrap_or_default());
         let operators = listener::listen(&options.admin, &security).await?;
         let (clients, admin) = (listener.local_addr()?, operators.local_addr()?);
         let access = Arc::new(ClientAccess::open(&options.access)?);
@@ -116,7 +122,8 @@ impl KeyValueServer {
             writers,
             readers,
             scripts,
-            discovery: Discovery { service: cluster.to_string(), members: Default::default() },
+            discovery: Discovery::new(cluster.to_string()),
+            authority: authority.clone(),
             script_time: Default::default(),
         });
         let (stopping, stops) = watch::channel(false);
@@ -142,13 +149,15 @@ impl KeyValueServer {
         tasks.spawn(Arc::clone(&admin).serve_nodes());
         tasks.spawn(Arc::clone(&admin).keep_time());
         tasks.spawn(Arc::clone(&admin).discover_members());
+        tasks.spawn(Arc::clone(&admin).report_seekers());
+        tasks.spawn(seekers::watch_cluster(Arc::clone(&proposals), options.election_timeout));
         tasks.spawn(gathering::share_entries(Arc::clone(&proposals), writing));
         tasks.spawn(gathering::share_reads(Arc::clone(&proposals), reading));
         tasks.spawn(scripts::run(Arc::clone(&proposals), jobs));
         started.send_replace(Some(admin));
         let clients =
             tokio::spawn(clients::accept(listener, proposals, Arc::clone(&access), stops, most));
-        Ok(KeyValueServer { node, security, access, clients, tasks, stopping })
+        Ok(KeyValueServer { node, security, access, authority, clients, tasks, stopping })
     }
 
     /// Reads the password and the certificates again. New connections use them. After an error, the old ones stay.
@@ -163,7 +172,10 @@ impl KeyValueServer {
         }
         let Security::Tls(used) = &self.security else { return };
         match options.tls.reload(used) {
-            Ok(()) => info!("reloaded the certificates"),
+            Ok(()) => {
+                options.tls.authority().inspect(|pem| self.authority.read(pem));
+                info!("reloaded the certificates");
+            }
             Err(error) => warn!(%error, "cannot reload the certificates, so the old ones stay"),
         }
     }

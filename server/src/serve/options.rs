@@ -223,6 +223,11 @@ impl TlsFiles {
         Ok(used.reload(&authority, &chain, &key)?)
     }
 
+    /// The file of the authority, if there is one.
+    pub(super) fn authority(&self) -> Option<Vec<u8>> {
+        read_pem(self.authority.as_ref()?).ok()
+    }
+
     fn read(&self) -> Result<Option<[Vec<u8>; 3]>, String> {
         let TlsFiles { authority: Some(authority), certificate: Some(certificate), key: Some(key) } =
             self

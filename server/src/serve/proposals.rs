@@ -12,6 +12,7 @@ use tokio::time::{Instant, sleep, timeout};
 use super::budget::ClientBudget;
 pub(crate) use super::caller::{Caller, NOT_UPGRADED, Unanswered};
 use super::caller::{CallerKind, NO_LEADER};
+use super::certificate::AuthorityExpiry;
 use super::connection::BATCH_REPLY_BYTES;
 use super::counters::ClientCounters;
 use super::gathering::{self, GroupQueue, SHARED_BYTES};
@@ -46,6 +47,7 @@ pub(crate) struct Proposals {
     pub(super) readers: GroupQueue<()>,
     pub(super) scripts: mpsc::UnboundedSender<QueuedJob>,
     pub(crate) discovery: Discovery,
+    pub(super) authority: AuthorityExpiry,
     pub(super) script_time: ScriptTime,
 }
 

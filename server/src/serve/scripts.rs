@@ -283,6 +283,7 @@ impl Proposals {
                 job.is_deferred = verdict[1..].starts_with(DEFERRED.as_bytes());
                 return Some(job);
             }
+            Ok(_) if job.job.begins_with_multi() => drop(job.answer.send(Ok((Vec::new(), 0)))),
             // The error may be due to any one of the scripts, so they run one by one.
             Ok(_) if attempt.answered > 1 && job.job.transaction.is_none() => {
                 job.job.keep_first();

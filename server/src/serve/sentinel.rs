@@ -7,6 +7,7 @@ use quorate::NodeId;
 use tokio::sync::watch;
 
 use super::proposals::Proposals;
+use super::seekers::Seekers;
 use crate::commands::ErrorReply;
 use crate::resp::RespReplies;
 
@@ -15,6 +16,13 @@ pub(crate) struct Discovery {
     /// The name of the only master: that of the cluster.
     pub(super) service: String,
     pub(crate) members: watch::Sender<BTreeMap<NodeId, ClientAddress>>,
+    pub(crate) seekers: Seekers,
+}
+
+impl Discovery {
+    pub(super) fn new(service: String) -> Discovery {
+        Discovery { service, members: Default::default(), seekers: Seekers::default() }
+    }
 }
 
 #[derive(Clone)]

@@ -30,6 +30,13 @@ pub(super) struct WatchList {
     is_broken: bool,
 }
 
+impl WatchList {
+    /// Whether the next transaction has no condition.
+    pub(super) fn is_empty(&self) -> bool {
+        self.keys.is_empty() && !self.is_broken
+    }
+}
+
 impl Transaction {
     pub(super) fn bytes(&self) -> usize {
         self.requests.len()
@@ -91,7 +98,7 @@ impl Connection {
         }
         let reads = [StoreOperation::Exists(keys.iter().map(|key| Bytes::new(key)).collect())];
         let data = match self.caller(false, false) {
-            Ok(caller) => self.proposals.versioned(&reads, &caller).await,
+            Ok(caller) => self.unless_lost(self.proposals.versioned(&reads, &caller), false).await,
             Err(overdue) => Err(overdue),
         };
         match self.heed(data, 1) {

@@ -25,9 +25,13 @@ static FREEING: LazyLock<SyncSender<Arc<Data>>> = LazyLock::new(|| {
     sender
 });
 
-/// Drops a state whose successor has so many bytes. Returns whether the other thread does that.
-pub(super) fn drop_state(before: Arc<Data>, bytes: u64) -> bool {
-    before.bytes().saturating_sub(bytes) >= LARGE_BYTES && FREEING.try_send(before).is_ok()
+/// Drops a state that has this successor. Returns whether the other thread does that.
+pub(super) fn drop_state(before: Arc<Data>, after: &Data) -> bool {
+    // A copy may take the place of what was removed, so the total need not shrink.
+    let mut databases = before.databases.iter().zip(&after.databases);
+    let is_large = before.bytes().saturating_sub(after.bytes()) >= LARGE_BYTES
+        || databases.any(|(old, new)| new.discarded.wrapping_sub(old.discarded) >= LARGE_BYTES);
+    is_large && FREEING.try_send(before).is_ok()
 }
 
 #[cfg(test)]
@@ -51,7 +55,12 @@ mod tests {
     fn only_a_large_removal_is_freed_elsewhere() {
         let mut data = Data::default();
         data.keys_mut(0).put(KeyRecord::new(b"key", &vec![0; 2 << 20], None));
-        let handed = [data.bytes() - 1_000, 0].map(|left| drop_state(Arc::new(data.clone()), left));
-        assert_eq!(handed, [false, true]);
+        let after = |key: &[u8], bytes| {
+            let mut after = data.clone();
+            after.keys_mut(0).put(KeyRecord::new(key, &vec![1; bytes], None));
+            after
+        };
+        let states = [after(b"other", 9), after(b"key", 2 << 20), Data::default()];
+        assert_eq!(states.map(|it| drop_state(Arc::new(data.clone()), &it)), [false, true, true]);
     }
 }

@@ -249,7 +249,10 @@ impl Keys {
         if fields.records.len() == 0 {
             self.remove(key);
         } else if is_changed {
+            // The new record shares its fields with the old one.
+            let discarded = self.discarded;
             self.put(KeyRecord::hash(key, fields, self.get(key).and_then(KeyRecord::end)));
+            self.discarded = discarded;
         }
         Ok(())
     }

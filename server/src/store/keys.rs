@@ -24,6 +24,8 @@ pub(super) struct Keys {
     ended: usize,
     /// The memory that all keys count as.
     bytes: u64,
+    /// The memory of all keys that were removed or replaced, modulo 2^64. It may differ from node to node.
+    pub(super) discarded: u64,
     /// No content is longer. It may differ from node to node.
     longest: usize,
     /// The version of the keys that are written next.
@@ -153,6 +155,7 @@ impl Keys {
         } else {
             items.iter().for_each(|record| self.note_removal(record.place(), record.version()));
         }
+        self.discarded = self.discarded.wrapping_add(self.bytes);
         (self.ends, self.ended, self.bytes, self.longest) = Default::default();
     }
 
@@ -200,6 +203,7 @@ impl Keys {
         }
         self.ended -= usize::from(has_ended);
         self.bytes -= weight;
+        self.discarded = self.discarded.wrapping_add(weight);
         Some(found)
     }
 }

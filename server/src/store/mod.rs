@@ -99,8 +99,8 @@ impl Store {
 
     fn publish(&self, data: Data) {
         let (next, nodes) = (data.next_sweep(), Arc::clone(&data.nodes));
-        let bytes = data.bytes();
-        freeing::drop_state(self.0.data.send_replace(Arc::new(data)), bytes);
+        let data = Arc::new(data);
+        freeing::drop_state(self.0.data.send_replace(Arc::clone(&data)), &data);
         self.0.next_sweep.send_if_modified(|known| std::mem::replace(known, next) != next);
         self.0.nodes.send_if_modified(|known| {
             !Arc::ptr_eq(&std::mem::replace(known, Arc::clone(&nodes)), &nodes)

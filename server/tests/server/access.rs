@@ -179,22 +179,40 @@ fn an_expired_certificate_for_clients_is_refused_and_each_certificate_has_an_ale
     let [chain, key] = certify_until(&cluster, "localhost", 2100);
     cluster.add_arguments(1, &["--clients-certificate", &chain, "--clients-key", &key]);
     let [own, key] = certify_until(&cluster, "node-1.expired.quorate", 2100);
-    cluster.add_arguments(1, &["--authority", &own, "--certificate", &own, "--key", &key]);
+    let [authority, _] = certify_until(&cluster, "authority", 2090);
+    let trust = |year| {
+        let [other, _] = certify_until(&cluster, "other", year);
+        [&own, &other].map(|file| std::fs::read_to_string(file).expect("it was written")).concat()
+    };
+    let (valid, expired) = (trust(2090), trust(2020));
+    std::fs::write(&authority, valid).expect("the folder is writable");
+    cluster.add_arguments(1, &["--authority", &authority, "--certificate", &own, "--key", &key]);
     cluster.add_arguments(1, &["--monitor", &format!("127.0.0.1:{monitor}")]);
     cluster.start(1);
-    let client = eventually("the node listens", || Client::try_new(monitor).ok());
-    client.stream().write_all(b"GET /metrics HTTP/1.0\r\n\r\n").expect("the node reads");
-    let metrics = std::io::read_to_string(client.stream()).expect("the node answers");
+    let scrape = || {
+        let client = Client::try_new(monitor).ok()?;
+        client.stream().write_all(b"GET /metrics HTTP/1.0\r\n\r\n").expect("the node reads");
+        std::io::read_to_string(client.stream()).ok().filter(|it| it.contains("quorate_keys"))
+    };
+    let metrics = eventually("the node has metrics", scrape);
     let words = include_str!("../../deploy/alerts.yml").split_whitespace();
     let expiry =
         |name| metrics.lines().find(|it| it.starts_with(name))?.rsplit(' ').next()?.parse().ok();
     let ends: Vec<Option<f64>> =
         words.filter(|it| it.contains("certificate_")).map(expiry).collect();
-    assert_eq!(ends, [Some(4_102_444_800.0); 2]);
+    assert_eq!(ends, [4_102_444_800.0, 3_786_912_000.0, 4_102_444_800.0].map(Some));
+
+    std::fs::write(&authority, expired).expect("the folder is writable");
+    cluster.signal(1, "HUP");
+    eventually("the metric follows", || scrape().filter(|it| it.contains("} 1577836800\n")));
+    eventually("the node warns", || cluster.log(1).contains("other programs refuse").then_some(()));
 
     certify_until(&cluster, "localhost", 2020);
     cluster.signal(1, "HUP");
-    eventually("the node refuses it", || cluster.log(1).contains("it expired").then_some(()));
+    eventually("the node refuses it", || {
+        cluster.log(1).contains("clients would refuse").then_some(())
+    });
+    assert!(cluster.log(1).contains("localhost.pem: it expired"));
     cluster.stop(1);
     cluster.start(1);
     assert!(!cluster.ends(1));

@@ -154,6 +154,40 @@ fn a_pipeline_that_mixes_commands_and_scripts_shares_its_entries() {
 }
 
 #[test]
+fn transactions_in_a_pipeline_share_their_entries_and_keep_their_replies() {
+    let cluster = Cluster::found("transactions", &[1]);
+    let mut client = Client::new(cluster.port(1));
+    client.insist("SET text a");
+    let entries = || cluster.status(1)["last"].as_u64().expect("it is a number");
+    let (before, transaction) = (entries(), "MULTI\r\nINCR n\r\nINCR text\r\nEXEC\r\nINCR n\r\n");
+    client.send(transaction.repeat(500));
+    for n in (1..1_000).step_by(2) {
+        let wrong = "-ERR value is not an integer or out of range";
+        let expected = format!("+OK +QUEUED +QUEUED *2 :{n} {wrong} :{} ", n + 1);
+        assert_eq!(
+            (0..5).map(|_| client.reply()).collect::<String>().replace("\r\n", " "),
+            expected
+        );
+    }
+    assert!(entries() - before < 500, "{} entries", entries() - before);
+
+    // A long reply, a wrong command and a condition each take a transaction out of the shared job.
+    client.call("SETRANGE long 2000000 a");
+    for (number, (before, odd, end)) in (1..).zip([
+        ("PING", "GET long", "*2\r\n:1\r\n$2000001"),
+        ("PING", "GET", "-EXECABORT"),
+        ("WATCH n\r\nINCR n", "GET n", "*-1"),
+    ]) {
+        let first = format!("{before}\r\nMULTI\r\nINCR once\r\n{odd}\r\nEXEC\r\n");
+        client.send(first.clone() + &"MULTI\r\nINCR later\r\nEXEC\r\n".repeat(5));
+        assert!(first.lines().fold(String::new(), |_, _| client.reply()).starts_with(end), "{odd}");
+        let last = (0..15).fold(String::new(), |_, _| client.reply());
+        assert_eq!(last, format!("*1\r\n:{}\r\n", 5 * number));
+    }
+    assert_eq!(client.call("GET once"), "$1\r\n1\r\n");
+}
+
+#[test]
 fn an_error_of_a_script_keeps_its_text_and_the_writes_whatever_it_says() {
     let cluster = Cluster::found("words", &[1]);
     let mut client = Client::new(cluster.port(1));

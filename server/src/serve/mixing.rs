@@ -1,0 +1,74 @@
+//! Lets a pipeline share its rounds if it mixes commands, scripts and transactions: all of it runs as one job
+//! of scripts.
+
+use quorate::ReadLevel;
+
+use super::connection::{Connection, RequestEnds};
+use crate::commands::{self, ParsedCommand};
+use crate::resp::RespReplies;
+
+/// A pipeline runs as a job once it would otherwise need so many further rounds.
+const MIXED: usize = 3;
+/// The most bytes of a command in such a job, and of all requests that it looks at.
+const LONGEST_MIXED: usize = 16 << 10;
+const MIXED_BYTES: usize = 256 << 10;
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Stretch {
+    Commands,
+    Scripts,
+    /// The transaction that begins at this byte.
+    Transaction(usize),
+}
+
+impl Connection {
+    /// The first requests, if they keep changing between short commands, scripts and whole transactions.
+    pub(super) fn mixed(&self, requests: &[u8]) -> Option<RequestEnds> {
+        // Before level 3, a time to live in a job would count from the job's start.
+        if self.proposals.node.level() < 3 {
+            return None;
+        }
+        let takes_transactions = self.watched.is_empty() && self.level != ReadLevel::Stale;
+        let (mut ends, mut at, mut whole) = (Vec::new(), 0, 0);
+        let (mut changes, mut last, mut open) = (0, None, None);
+        for request in commands::known(requests) {
+            let stretch = match (request.parsed, request.command.name, open) {
+                _ if at >= MIXED_BYTES => break,
+                (_, "MULTI", None) if takes_transactions => *open.insert(Stretch::Transaction(at)),
+                (_, "EXEC", Some(transaction)) => {
+                    open = None;
+                    transaction
+                }
+                (ParsedCommand::Script(_), ..) => Stretch::Scripts,
+                (ParsedCommand::Store(it), ..)
+                    if it.names_keys() && request.length <= LONGEST_MIXED =>
+                {
+                    Stretch::Commands
+                }
+                _ => break,
+            };
+            at += request.length;
+            ends.push((request.command, at));
+            if open.is_none() {
+                changes += usize::from(last.replace(stretch).is_some_and(|last| last != stretch));
+                whole = ends.len();
+            }
+        }
+        ends.truncate(whole);
+        (changes >= MIXED).then_some(ends)
+    }
+}
+
+/// The replies to these requests if none of them gets an answer. A transaction has its error at `EXEC`.
+pub(super) fn failures(ends: &RequestEnds, error: &str) -> Vec<u8> {
+    let (mut replies, mut is_open) = (RespReplies::default(), false);
+    for (command, _) in ends {
+        is_open = command.name == "MULTI" || is_open && command.name != "EXEC";
+        match command.name {
+            "MULTI" => replies.ok(),
+            _ if is_open => replies.simple("QUEUED"),
+            _ => replies.error(error),
+        }
+    }
+    replies.bytes
+}
