@@ -22,7 +22,7 @@ impl Admin {
     /// Runs until the node stops. A member's address changes only at its start, so each run is asked once.
     pub(crate) async fn discover_members(self: Arc<Admin>) {
         let mut known = BTreeMap::<NodeId, (Incarnation, String)>::new();
-        let (mut asked, mut questions) = (BTreeMap::new(), JoinSet::new());
+        let (mut asked, mut questions, mut master) = (BTreeMap::new(), JoinSet::new(), None);
         while let Ok(status) = self.node.status().await {
             while let Some(Ok((id, answer))) = questions.try_join_next() {
                 known.extend(asked.remove(&id).zip(answer).map(|it| (id, it)));
@@ -46,6 +46,7 @@ impl Admin {
                 members.extend(address.map(|address| (id, ClientAddress { address, is_up })));
             }
             self.proposals.discovery.members.send_replace(members);
+            self.proposals.announce_master(&mut master);
             sleep(LOOK).await;
         }
     }

@@ -41,7 +41,7 @@ impl Connection {
                 }
                 (ParsedCommand::Script(_), ..) => Stretch::Scripts,
                 (ParsedCommand::Store(it), ..)
-                    if it.names_keys() && request.length <= LONGEST_MIXED =>
+                    if (it.names_keys() || it.is_publish()) && request.length <= LONGEST_MIXED =>
                 {
                     Stretch::Commands
                 }

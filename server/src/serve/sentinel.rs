@@ -51,6 +51,28 @@ impl ClientAddress {
 }
 
 impl Proposals {
+    /// Tells this node's subscribers, in the events of Sentinel, what has changed since the master was `last`.
+    pub(crate) fn announce_master(&self, last: &mut Option<ClientAddress>) {
+        let (Discovery { service, members, .. }, leader) =
+            (&self.discovery, self.node.view().leader);
+        let master = leader.and_then(|id| members.borrow().get(&id).cloned()).filter(|it| it.is_up);
+        let Some(old) = last else { return *last = master };
+        let new = master.unwrap_or_else(|| ClientAddress { is_up: false, ..old.clone() });
+        let (from, to) = (old.host_and_port().join(" "), new.host_and_port().join(" "));
+        let subscribers = self.store.subscribers();
+        if old.is_up && (!new.is_up || from != to) {
+            subscribers.deliver_local("+sdown", &format!("master {service} {from}"));
+        }
+        if from != to {
+            subscribers.deliver_local("+switch-master", &format!("{service} {from} {to}"));
+        }
+        // node-redis looks for the master after this event, but not after `+switch-master`.
+        if new.is_up && (!old.is_up || from != to) {
+            subscribers.deliver_local("-sdown", &format!("master {service} {to}"));
+        }
+        *old = new;
+    }
+
     /// `arguments` begin with the subcommand.
     pub(super) fn answer_sentinel(
         &self,

@@ -1,8 +1,14 @@
-"""Writes through redis-py's Sentinel client after each line of its input. NODES has the URLs of three nodes."""
+"""Uses redis-py's Sentinel client. NODES has the URLs of three nodes.
 
+After each line of its input, it writes, and then publishes until its subscriber hears that line.
+"""
+
+import contextlib
 import os
 import sys
 import time
+from collections.abc import Callable
+from functools import partial
 from urllib.parse import urlparse
 
 import redis
@@ -12,15 +18,29 @@ sentinel = redis.Sentinel(
     nodes, sentinel_kwargs={"password": "word", "retry": None}, password="word"
 )
 client = sentinel.master_for("libraries")
-for _ in sys.stdin:
+subscriber = client.pubsub(ignore_subscribe_messages=True)
+
+
+def insist(attempt: Callable[[], object]) -> None:
     deadline = time.monotonic() + 120
     while time.monotonic() < deadline:
-        try:
-            client.set("written", 1)
-        except redis.RedisError:
-            time.sleep(0.05)
-        else:
-            print("written", flush=True)
-            break
-    else:
-        sys.exit("no write succeeds")
+        with contextlib.suppress(redis.RedisError):
+            if attempt():
+                return
+        time.sleep(0.05)
+    sys.exit("no attempt succeeds")
+
+
+def is_heard(text: bytes) -> bool:
+    if not subscriber.subscribed:
+        subscriber.subscribe("python")
+    client.publish("python", text)
+    messages = iter(partial(subscriber.get_message, timeout=0.05), None)
+    return any(message["data"] == text for message in messages)
+
+
+for line in sys.stdin:
+    insist(partial(client.set, "written", 1))
+    print("written", flush=True)
+    insist(partial(is_heard, line.encode()))
+    print("heard", flush=True)

@@ -1,11 +1,12 @@
 //! Runs the programs in `server/tests/libraries`, which use unmodified client libraries, against three nodes.
 //! `.ci/client-libraries` installs the libraries.
 
-use std::io::{BufRead, BufReader};
+use std::io::{BufRead, BufReader, Write};
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
 use crate::cluster::{Cluster, Process, skipped};
+use crate::links::Links;
 
 const PROGRAMS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/libraries");
 
@@ -20,16 +21,26 @@ fn installed() -> Option<PathBuf> {
 
 /// Three nodes with a password, and the command for a program that uses them.
 fn prepare(libraries: &Path, program: &str) -> (Cluster, Command) {
+    let mut cluster = planned();
+    cluster.start_all();
+    let command = command_for(&cluster, libraries, program);
+    (cluster, command)
+}
+
+fn planned() -> Cluster {
     let mut cluster = Cluster::plan_founding("libraries", &[1, 2, 3]);
     (1..=3).for_each(|id| cluster.set_shell(id, "export QUORATE_PASSWORD=word"));
-    cluster.start_all();
+    cluster
+}
+
+fn command_for(cluster: &Cluster, libraries: &Path, program: &str) -> Command {
     let python = libraries.join("python/bin/python");
     let mut command =
         Command::new(if program.ends_with(".py") { python.as_path() } else { Path::new("node") });
     command.arg(format!("{PROGRAMS}/{program}")).env("NODE_PATH", libraries.join("node_modules"));
     let urls = [1, 2, 3].map(|id| format!("redis://:word@127.0.0.1:{}", cluster.port(id)));
     command.env("NODES", urls.join(" ")).env("PYTHONDONTWRITEBYTECODE", "1");
-    (cluster, command)
+    command
 }
 
 fn passes(program: &str) {
@@ -70,7 +81,7 @@ fn a_lock_and_a_rate_limit_hold_while_leaders_are_killed() {
             cluster.start(leader);
             (1..=3).for_each(|id| cluster.wait_until_ready(id));
         }
-        std::io::Write::write_all(&mut input, b"\n").expect("the program reads");
+        input.write_all(b"\n").expect("the program reads");
         assert_eq!(lines.next().as_deref(), Some("progress"));
     }
     drop(input);
@@ -78,24 +89,56 @@ fn a_lock_and_a_rate_limit_hold_while_leaders_are_killed() {
     assert!(program.0.wait().expect("it is our process").success());
 }
 
-/// Each program prints a line after each write.
 #[test]
-fn sentinel_clients_write_again_after_their_node_is_killed() {
+fn celery_gets_its_results() {
+    passes("test_celery.py");
+}
+
+/// Each Sentinel client writes, and its subscriber hears a message, before and after a fault of the leader.
+fn sentinel_clients_survive(fault: impl Fn(&mut Cluster, &Links, u64)) {
     let Some(libraries) = installed() else { return };
-    for name in ["sentinel.py", "sentinel.test.cjs"] {
-        let (mut cluster, mut command) = prepare(&libraries, name);
-        let spawned = command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn();
+    let mut cluster = planned();
+    let links = Links::between(&mut cluster);
+    cluster.start_all();
+    let mut programs = ["redis-py", "ioredis", "node-redis"].map(|name| {
+        let file = if name == "redis-py" { "sentinel.py" } else { "sentinel.test.cjs" };
+        let mut command = command_for(&cluster, &libraries, file);
+        let spawned =
+            command.env("LIBRARY", name).stdin(Stdio::piped()).stdout(Stdio::piped()).spawn();
         let mut program = Process(spawned.expect("the program runs"));
-        let mut input = program.0.stdin.take().expect("it is piped");
-        let mut lines = BufReader::new(program.0.stdout.take().expect("it is piped")).lines();
-        let mut write = || {
-            std::io::Write::write_all(&mut input, b"\n").expect("the program reads");
-            assert_eq!(lines.next().and_then(Result::ok).as_deref(), Some("written"), "{name}");
-        };
-        write();
-        cluster.kill(cluster.leader(1));
-        let killed = std::time::Instant::now();
-        write();
-        println!("{name} wrote again after {:?}", killed.elapsed());
-    }
+        (name, BufReader::new(program.0.stdout.take().expect("it is piped")).lines(), program)
+    });
+    let mut all_work = |when: &str| {
+        let began = std::time::Instant::now();
+        std::thread::scope(|scope| {
+            for (name, lines, program) in &mut programs {
+                scope.spawn(move || {
+                    let input = program.0.stdin.as_mut().expect("it is piped");
+                    writeln!(input, "{when}").expect("the program reads");
+                    for step in ["written", "heard"] {
+                        assert_eq!(
+                            lines.next().and_then(Result::ok).as_deref(),
+                            Some(step),
+                            "{name}"
+                        );
+                        println!("{when} the fault, {name} has {step} in {:.1?}", began.elapsed());
+                    }
+                });
+            }
+        });
+    };
+    all_work("before");
+    let leader = cluster.leader(1);
+    fault(&mut cluster, &links, leader);
+    all_work("after");
+}
+
+#[test]
+fn sentinel_clients_work_again_after_their_node_is_killed() {
+    sentinel_clients_survive(|cluster, _, leader| cluster.kill(leader));
+}
+
+#[test]
+fn sentinel_clients_work_again_after_their_node_is_cut_off() {
+    sentinel_clients_survive(|_, links, leader| links.cut_off(leader));
 }

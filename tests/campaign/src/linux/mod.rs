@@ -15,6 +15,7 @@ mod report;
 mod rot;
 mod run;
 mod silent;
+mod subscriber;
 mod tools;
 
 use std::fs;

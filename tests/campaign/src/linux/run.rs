@@ -13,7 +13,7 @@ use super::cluster::Cluster;
 use super::fault::{Fault, Plan, Schedule};
 use super::pulse::{Pulse, Stopper};
 use super::tools::Failure;
-use super::{locker, renewer};
+use super::{locker, renewer, subscriber};
 
 /// Clients that read and write short values.
 const CLIENTS: usize = 12;
@@ -68,6 +68,8 @@ pub(crate) struct Seen {
     pub(crate) holds: Vec<LockHold>,
     /// How often scripts took a lock of their own, or what is wrong with these locks.
     pub(crate) grants: Result<u64, String>,
+    /// How many messages the subscribers heard, or what is wrong with them.
+    pub(crate) messages: Result<usize, String>,
     pub(crate) took: Duration,
     pub(crate) halt: Option<Halt>,
 }
@@ -103,6 +105,12 @@ pub(crate) fn run(options: &Options, seed: u64, folder: &Path) -> Result<Seen, F
             .flat_map(|node| [(node, true), (node, false)])
             .map(|(node, takes)| scope.spawn(move || renewer::attend(node, takes, pulse)))
             .collect();
+        let subscribers: Vec<_> = (1..=options.nodes)
+            .map(|node| {
+                scope.spawn(move || subscriber::publish(node, pulse));
+                scope.spawn(move || subscriber::listen(node, pulse))
+            })
+            .collect();
         let mut clients: Vec<_> =
             (0..CLIENTS).map(|number| scope.spawn(move || client(number).work())).collect();
         clients.push(scope.spawn(move || client(CLIENTS).work_on_long_values()));
@@ -131,12 +139,13 @@ pub(crate) fn run(options: &Options, seed: u64, folder: &Path) -> Result<Seen, F
         }
         let holds = joined(lockers)?.concat();
         let grants = renewer::judge(&joined(renewers)?.concat(), options.nodes);
+        let messages = subscriber::judge(&joined(subscribers)?);
         if pulse.is_garbled.load(Relaxed) {
             halt = Some(Halt::Anomaly("a long value came back with other bytes".into()));
         } else if halt.is_none() && TURN * (holds.len() as u32) < took {
             halt = Some(Halt::Anomaly("the lock has stayed with its holders for too long".into()));
         }
-        Ok(Seen { rounds, histories, holds, grants, took, halt })
+        Ok(Seen { rounds, histories, holds, grants, messages, took, halt })
     })
 }
 

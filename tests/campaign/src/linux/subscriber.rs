@@ -12,7 +12,8 @@ use super::pulse::Pulse;
 const PAUSE: Duration = Duration::from_millis(50);
 /// It outlasts a pause of the node, so that the node has to decide whether the connection goes on.
 const PATIENCE: Duration = Duration::from_secs(30);
-const NUMBERED: &str = "return(redis.call('publish','news',redis.call('incr','news')..':'..ARGV[1]))";
+const NUMBERED: &str =
+    "return(redis.call('publish','news',redis.call('incr','news')..':'..ARGV[1]))";
 
 /// Publishes until the campaign ends, by script and without one.
 pub(crate) fn publish(node: usize, pulse: &Pulse) {
@@ -49,7 +50,8 @@ pub(crate) fn listen(node: usize, pulse: &Pulse) -> Vec<Vec<String>> {
 
 /// How many messages the subscribers of all nodes have heard, or what is wrong.
 pub(crate) fn judge(by_node: &[Vec<Vec<String>>]) -> Result<usize, String> {
-    if let Some(deaf) = by_node.iter().position(|connections| connections.iter().all(Vec::is_empty)) {
+    if let Some(deaf) = by_node.iter().position(|connections| connections.iter().all(Vec::is_empty))
+    {
         return Err(format!("the subscriber at node {} has heard nothing", deaf + 1));
     }
     let connections = by_node.concat();
