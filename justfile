@@ -127,6 +127,11 @@ far *ARGUMENTS:
 scale *ARGUMENTS:
     cargo bench -p quorate-server --bench scale --locked -- {{ARGUMENTS}}
 
+# How long other clients wait during each command, with 1,000,000 keys and fields
+[group('benchmarks')]
+waits *ARGUMENTS:
+    cargo bench -p quorate-server --bench waits --locked -- {{ARGUMENTS}}
+
 # The key-value server, etcd and Valkey in one run, by turns (a minute; needs etcd, and valkey-server or redis-server)
 [group('benchmarks')]
 compare *ARGUMENTS:

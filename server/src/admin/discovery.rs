@@ -1,4 +1,5 @@
-//! Learns where clients reach the other members, for `serve/sentinel.rs`.
+//! Learns where clients reach the other members, for `serve/sentinel.rs`, and passes on what
+//! `serve/seekers.rs` needs.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -21,7 +22,7 @@ impl Admin {
     /// Runs until the node stops. A member's address changes only at its start, so each run is asked once.
     pub(crate) async fn discover_members(self: Arc<Admin>) {
         let mut known = BTreeMap::<NodeId, (Incarnation, String)>::new();
-        let (mut asked, mut questions) = (BTreeMap::new(), JoinSet::new());
+        let (mut asked, mut questions, mut master) = (BTreeMap::new(), JoinSet::new(), None);
         while let Ok(status) = self.node.status().await {
             while let Some(Ok((id, answer))) = questions.try_join_next() {
                 known.extend(asked.remove(&id).zip(answer).map(|it| (id, it)));
@@ -45,7 +46,25 @@ impl Admin {
                 members.extend(address.map(|address| (id, ClientAddress { address, is_up })));
             }
             self.proposals.discovery.members.send_replace(members);
+            self.proposals.announce_master(&mut master);
             sleep(LOOK).await;
+        }
+    }
+
+    /// Tells each leader where Sentinel clients are, because they connect to it. Runs until the node stops.
+    pub(crate) async fn report_seekers(self: Arc<Admin>) {
+        let mut told = None;
+        loop {
+            sleep(LOOK).await;
+            let (view, seekers) = (self.node.view(), &self.proposals.discovery.seekers);
+            let Some(leader) = view.leader.filter(|id| *id != self.node.id()) else { continue };
+            let news = seekers.addresses().back().map(|newest| (view.term, *newest));
+            if news != told {
+                let request = AdminRequest::Seekers(seekers.addresses().clone().into());
+                if let Ok(Ok(())) = timeout(PATIENCE, self.ask_other(leader, &request)).await {
+                    told = news;
+                }
+            }
         }
     }
 

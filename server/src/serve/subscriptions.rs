@@ -112,7 +112,9 @@ impl Connection {
         }
         // A node that lags, or replays its log, must not deliver what was published before this command.
         let caught_up = match self.caller(false, false) {
-            Ok(caller) => self.proposals.current(&[], &caller).await.map(drop),
+            Ok(caller) => {
+                self.unless_lost(self.proposals.current(&[], &caller), false).await.map(drop)
+            }
             Err(overdue) => Err(overdue),
         };
         self.heed(caught_up, 1).map_err(|error| error.to_string())?;

@@ -16,6 +16,7 @@ mod keyspace;
 mod kubernetes;
 mod libraries;
 mod limits;
+mod links;
 mod load;
 mod members;
 mod memory;

@@ -2,6 +2,7 @@
 
 use crate::client::Client;
 use crate::cluster::{Cluster, eventually};
+use crate::links::Links;
 
 /// The texts and numbers of a reply, without its lengths.
 fn words(cluster: &Cluster, id: u64, request: &str) -> String {
@@ -47,4 +48,26 @@ fn every_node_names_the_leader_and_then_its_successor() {
     eventually("a lone node names no leader", || {
         words(&cluster, 3, "SENTINEL GET-MASTER-ADDR-BY-NAME shop").is_empty().then_some(())
     });
+}
+
+#[test]
+fn a_node_that_is_cut_off_sends_away_only_the_machines_that_have_asked_for_the_master() {
+    let mut cluster = Cluster::plan_founding("shop", &[1, 2, 3]);
+    let links = Links::between(&mut cluster);
+    cluster.start_all();
+    cluster.operate(1, &["transfer", "1"]);
+    let [mut writer, mut reader, mut listener] = [1, 1, 2].map(|id| Client::new(cluster.port(id)));
+    writer.insist("SET a 1");
+    reader.check(&[("READONLY", "+OK")]);
+    says(&cluster, 2, "ROLE", &format!("{} connected", cluster.port(1)));
+    listener.insist("SUBSCRIBE +switch-master");
+    links.cut_off(1);
+    let event = listener.reply();
+    assert!(event.contains("\nshop 127.0.0.1 "), "{event}");
+    writer.check(&[("GET a", "-TRYAGAIN"), ("PING", "+PONG")]);
+
+    words(&cluster, 1, "SENTINEL MASTERS");
+    writer.check(&[("PING\r\nSET a 2", "+PONG\r\n-READONLY nothing was changed")]);
+    assert!(writer.try_reply().is_err_and(|it| it.kind() == std::io::ErrorKind::UnexpectedEof));
+    reader.check(&[("GET a", "$1\r\n1")]);
 }

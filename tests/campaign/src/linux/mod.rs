@@ -10,10 +10,12 @@ mod members;
 mod network;
 mod pulse;
 mod random;
+mod renewer;
 mod report;
 mod rot;
 mod run;
 mod silent;
+mod subscriber;
 mod tools;
 
 use std::fs;
