@@ -174,6 +174,10 @@ fn a_key_expires_once_also_if_a_script_has_set_it_too_late() {
     assert_eq!(script(&mut store, late, 5_000, text)[1], "+OK");
     run(&mut store, 3, 9_000, "DEL j");
     assert_eq!(payloads(&inbox).as_deref(), Some("expired"));
+    let moves = "redis.call('rename', 'j', 'i') redis.call('move', 'i', 1)|0";
+    let late = AttemptTerms { is_late: true, ..terms(3, 9_000) };
+    assert_eq!(script(&mut store, late, 15_000, &text.replace("|0", moves))[1], "+OK");
+    assert_eq!(payloads(&inbox).as_deref(), Some("expired"));
 }
 
 #[test]

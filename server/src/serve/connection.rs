@@ -373,7 +373,7 @@ impl Connection {
     ) -> Result<T, Unanswered> {
         outcome.map_err(|error| {
             self.proposals.counters.unanswered.fetch_add(count as u64, Relaxed);
-            self.is_sent_away |= self.is_sent_away_by(error);
+            self.is_sent_away |= self.is_sent_away_by(&error);
             if let Unanswered::Refused(NO_LEADER) | Unanswered::Unknown(NO_LEADER) = error {
                 (self.has_given_up, self.is_overdue) = (true, true);
             }

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use tokio::time::sleep;
 
-use super::caller::Caller;
+use super::caller::{Caller, Unanswered};
 use super::proposals::Proposals;
 
 /// How often a node asks whether it still has its cluster.
@@ -20,8 +20,10 @@ pub(super) async fn close_if_cut_off(proposals: Arc<Proposals>) {
         sleep(PROBE).await;
         // Longer than an election takes, which costs no message.
         let caller = Caller { patience: proposals.patience * 3 / 4, ..Caller::server() };
-        if !subscribers.is_empty() && proposals.catch_up(&caller).await.is_err() {
-            subscribers.close_all("this node has lost its cluster");
+        if !subscribers.is_empty()
+            && let Err(Unanswered::Refused(why)) = proposals.catch_up(&caller).await
+        {
+            subscribers.close_all(why);
         }
     }
 }

@@ -7,6 +7,7 @@ use super::connection::Connection;
 use super::proposals::aside;
 use crate::commands::ErrorReply;
 use crate::resp::{REPLY_TOO_LONG, RespReplies, RespVersion};
+use crate::store::operation::StoreOperation;
 use crate::store::pattern;
 use crate::store::subscribers::{Inbox, MOST_PATTERNS, Subscribers, Topic, TopicKind};
 
@@ -111,13 +112,17 @@ impl Connection {
             ));
         }
         // A node that lags, or replays its log, must not deliver what was published before this command.
+        // A read of all keys also lets those expire whose time is over.
+        let reads = [StoreOperation::Size];
         let caught_up = match self.caller(false, false) {
-            Ok(caller) => {
-                self.unless_lost(self.proposals.current(&[], &caller), false).await.map(drop)
-            }
+            Ok(caller) => self.unless_lost(self.proposals.current(&reads, &caller), false).await,
             Err(overdue) => Err(overdue),
         };
-        self.heed(caught_up, 1).map_err(|error| error.to_string())?;
+        if let Err(error) = self.heed(caught_up, 1) {
+            // Libraries subscribe again on a new connection, but not after an error.
+            self.is_over = true;
+            return self.proposals.refuse_if_removed().map_err(|_| error.to_string());
+        }
         self.take_messages(usize::MAX);
         if self.is_over {
             return Ok(());

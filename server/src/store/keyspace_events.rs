@@ -68,7 +68,7 @@ impl FromStr for KeyspaceEvents {
         let events = text.trim().chars().try_fold(0, |all, it| bits(it).map(|bits| all | bits));
         let events = KeyspaceEvents(events?);
         let has_channel = events.has('K') || events.has('E');
-        match !events.is_on() || has_channel && (events.0 & ALL != 0 || events.has('n')) {
+        match !events.is_on() || has_channel && "g$hxn".chars().any(|it| events.has(it)) {
             true => Ok(events),
             false => Err("this sends nothing: write K or E with a class, such as KEA or Ex".into()),
         }
@@ -91,8 +91,7 @@ impl Data {
         run: &mut BatchRun<'_>,
         write: impl FnOnce(&mut Data, &mut BatchRun<'_>),
     ) {
-        let target = if let Op::Copy { database, .. } = operation { *database } else { None };
-        let databases = [run.database, target.unwrap_or(run.database)];
+        let databases = databases_of(operation, run.database);
         databases.iter().for_each(|it| self.keys_mut(*it).journal = Some(KeyJournal::new()));
         write(self, run);
         let mut changes = Vec::new();
@@ -133,10 +132,14 @@ impl Data {
         }
     }
 
-    /// Notes the keys to which a script has given a moment of expiry that has passed before its entry.
+    /// Notes the keys that a script has written, and whose moment of expiry has passed before its entry.
     pub(super) fn notify_expired_in(&mut self, script: ScriptBatch<'_>) {
         let calls = script.calls.iter().filter(|_| self.outbox.events().has_expiry());
-        let keys = calls.filter_map(|call| Some((call.database, call.operation.new_end()?.0)));
+        let keys = calls.filter(|call| !call.operation.is_read()).flat_map(|call| {
+            let databases = databases_of(&call.operation, call.database);
+            let keys = call.operation.keys().unwrap_or_default().into_iter();
+            keys.flat_map(move |key| databases.map(|database| (database, key)))
+        });
         let is_expired = |(database, key): &(u8, Text<'_>)| {
             let stored = self.keys(*database).items.get(key);
             let end = stored.filter(|it| it.version() == self.generation).and_then(|it| it.end());
@@ -156,6 +159,12 @@ impl Data {
             self.outbox.add(format!("__keyevent@{database}__:{name}").as_bytes(), key);
         }
     }
+}
+
+/// The databases that an operation in this one may change.
+fn databases_of(operation: &Op<'_>, database: u8) -> [u8; 2] {
+    let target = if let Op::Copy { database, .. } = operation { *database } else { None };
+    [database, target.unwrap_or(database)]
 }
 
 fn events_of(operation: &Op<'_>, change: KeyChange) -> &'static [KeyEvent] {

@@ -7,12 +7,11 @@ use crate::resp::RespVersion;
 /// The work of comparing one byte.
 const STEP: u64 = 4;
 
-/// Whether a subscriber's pattern matches the channel. `None` if that takes more steps than 65,536 and eight
-/// for each byte of the channel.
-pub(super) fn covers(pattern: &[u8], channel: &[u8]) -> Option<bool> {
+/// Whether a subscriber's pattern matches the channel. `None` if that takes more steps.
+pub(super) fn covers(pattern: &[u8], channel: &[u8], steps: u64) -> Option<bool> {
     let mut room = |_| false;
     let mut run = BatchRun::new(RespVersion::Resp2, 0, 0, &mut room);
-    run.work = STEP * ((1 << 16) + 8 * channel.len() as u64);
+    run.work = VISIT + STEP * steps;
     run.matches(Some(pattern), channel).ok()
 }
 

@@ -3,7 +3,7 @@
 //! A subscriber gets every message for its channels, in the order of the log. Where it would miss one, its
 //! inbox is closed instead.
 
-use std::collections::{BTreeMap, HashMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, HashMap, VecDeque};
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
@@ -15,10 +15,12 @@ use super::outbox::ChannelMessage;
 use super::pattern;
 use super::waiting::ClientRoom;
 
-/// The most bytes that wait in an inbox. One message always fits.
+/// An inbox with more bytes takes no further message.
 const INBOX_BYTES: usize = 32 << 20;
 /// The most different patterns at a node. Every message is compared with each of them.
 pub(crate) const MOST_PATTERNS: usize = 4_096;
+/// The most steps of these comparisons for one message. Each pattern gets an equal share.
+const MATCHING_STEPS: u64 = 1 << 22;
 
 /// What a subscription names.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -87,7 +89,8 @@ impl Subscribers {
     /// Subscribes to all topics, or to none if the node might then have too many patterns.
     pub(crate) fn add(&self, kind: TopicKind, new: &[Topic], inbox: &Arc<Inbox>) -> bool {
         let Topics { channels, patterns } = &mut *lock(&self.topics);
-        let unknown = || new.iter().filter(|topic| !patterns.contains_key(*topic)).count();
+        let unknown =
+            || BTreeSet::from_iter(new.iter().filter(|it| !patterns.contains_key(*it))).len();
         if kind == TopicKind::Pattern && patterns.len() + unknown() > MOST_PATTERNS {
             return false;
         }
@@ -122,7 +125,7 @@ impl Subscribers {
     pub(super) fn receivers(&self, channel: &[u8]) -> usize {
         let topics = lock(&self.topics);
         let matching =
-            topics.patterns.iter().filter(|(it, _)| pattern::covers(it, channel) == Some(true));
+            topics.patterns.iter().filter(|(it, _)| topics.covers(it, channel) == Some(true));
         matching.map(|(_, it)| it).chain(topics.channels.get(channel)).map(Inboxes::len).sum()
     }
 
@@ -143,7 +146,7 @@ impl Subscribers {
         let exact = topics.channels.get(&message.channel[..]).into_iter().flat_map(Inboxes::values);
         exact.for_each(|inbox| self.push(inbox, (Arc::clone(message), None)));
         for (pattern, inboxes) in topics.patterns.iter().filter(|(it, _)| may_match(it)) {
-            let Some(is_match) = pattern::covers(pattern, &message.channel) else {
+            let Some(is_match) = topics.covers(pattern, &message.channel) else {
                 self.close(inboxes.values(), "their pattern takes too long to match");
                 continue;
             };
@@ -154,8 +157,8 @@ impl Subscribers {
     }
 
     fn push(&self, inbox: &Arc<Inbox>, delivery: Delivery) {
-        if !inbox.push(delivery) {
-            self.close([inbox], "they read their messages too slowly");
+        if let Err(why) = inbox.push(delivery) {
+            self.close([inbox], why);
         }
     }
 
@@ -172,6 +175,12 @@ impl Subscribers {
             self.closed.fetch_add(subscribers as u64, Relaxed);
             warn!(subscribers, "closed the connections of subscribers, because {why}");
         }
+    }
+}
+
+impl Topics {
+    fn covers(&self, pattern: &[u8], channel: &[u8]) -> Option<bool> {
+        pattern::covers(pattern, channel, MATCHING_STEPS / self.patterns.len() as u64)
     }
 }
 
@@ -208,13 +217,18 @@ impl Inbox {
         Some(taken)
     }
 
-    /// Returns false if the inbox is now too full.
-    fn push(&self, delivery: Delivery) -> bool {
-        let Some((queue, bytes)) = &mut *lock(&self.waiting) else { return true };
+    /// After an error, the caller must close the inbox.
+    fn push(&self, delivery: Delivery) -> Result<(), &'static str> {
+        let Some((queue, bytes)) = &mut *lock(&self.waiting) else { return Ok(()) };
+        let was_full = *bytes > INBOX_BYTES;
         *bytes += weight(&delivery);
         queue.push_back(delivery);
         self.changed.notify_one();
-        (queue.len() == 1 || *bytes <= INBOX_BYTES) && (self.room)(*bytes)
+        match () {
+            () if was_full => Err("they read their messages too slowly"),
+            () if !(self.room)(*bytes) => Err("the memory for clients is used up"),
+            () => Ok(()),
+        }
     }
 
     /// Returns whether the inbox was open.

@@ -13,9 +13,11 @@ fn next(client: &mut Client) -> String {
 }
 
 fn subscriber(cluster: &Cluster, id: u64, command: &str) -> Client {
-    let mut client = Client::new(cluster.port(id));
-    assert!(client.insist(command).ends_with(":1\r\n"), "{command} is confirmed");
-    client
+    eventually("the subscription is confirmed", || {
+        let mut client = Client::new(cluster.port(id));
+        client.send(request(command.split(' ')));
+        client.try_reply().ok()?.ends_with(":1\r\n").then_some(client)
+    })
 }
 
 fn cluster(ids: &[u64], arguments: &[&str]) -> Cluster {
@@ -99,8 +101,8 @@ fn a_node_that_replays_its_log_publishes_nothing_again() {
     let mut early = eventually("node 3 listens", || Client::try_new(cluster.port(3)).ok());
     early.send(request(["SUBSCRIBE", "news"]));
     [1, 2].into_iter().for_each(|id| cluster.start(id));
-    if early.reply().starts_with("-TRYAGAIN") {
-        early.insist("SUBSCRIBE news");
+    if early.try_reply().is_err() {
+        early = subscriber(&cluster, 3, "SUBSCRIBE news");
     }
     cluster.wait_until_ready(1);
     Client::new(cluster.port(1)).insist("PUBLISH news new");
@@ -114,7 +116,12 @@ fn a_node_that_loses_its_cluster_closes_its_subscribers() {
     [1, 2].into_iter().for_each(|id| cluster.kill(id));
     assert_eq!(until_closed(&mut listener), [""; 0]);
     assert_eq!(cluster.metric(3, "quorate_closed_subscribers_total"), Some(1.0));
-    eventually("the log says why", || cluster.log(3).find("this node has lost its cluster"));
+    eventually("the log says why", || {
+        cluster.log(3).find("subscribers, because this node reaches no")
+    });
+    let mut again = Client::new(cluster.port(3));
+    again.send(request(["SUBSCRIBE", "news"]));
+    assert_eq!(until_closed(&mut again), [""; 0], "after an error, a library would not try again");
 }
 
 #[test]
