@@ -90,7 +90,7 @@ miri:
     MIRIFLAGS=-Zmiri-many-seeds=0..16 cargo +nightly miri test -p quorate-sync --lib --target-dir target/miri
     QUICKCHECK_TESTS=3 PROPTEST_CASES=3 MIRIFLAGS=-Zmiri-disable-isolation cargo +nightly miri test -p quorate --lib --target-dir target/miri -- codec disk::format:: durable_marker:: record:: envelope letter laws:: tcp::frame
 
-# The benchmarks of docs/measurements.md, except `restart` and `search`, one after the other
+# The benchmarks of docs/measurements.md, except `restart`, `waits` and `search`, one after the other
 [group('benchmarks')]
 measure: (bench "--seconds" "1") failover catch-up far (scale "100000" "1000000") compare peers
     cargo bench -p quorate-spec --bench round

@@ -16,7 +16,7 @@ use std::thread::{sleep, spawn};
 use std::time::{Duration, Instant};
 
 use clap::Parser;
-use comfy_table::{Table, presets};
+use comfy_table::{ContentArrangement, Table, presets};
 use serde_json::{Value, json};
 
 use self::client::{Client, request};
@@ -69,6 +69,7 @@ fn main() -> ExitCode {
     } else {
         let mut table = Table::new();
         table.load_style(presets::NOTHING).set_header(["case", "itself", "a reader", "a writer"]);
+        table.set_content_arrangement(ContentArrangement::Dynamic).set_width(100);
         for (case, times) in &rows {
             table.add_row(
                 [(*case).to_owned()].into_iter().chain(times.map(|it| format!("{it:.1}"))),

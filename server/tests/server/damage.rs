@@ -113,7 +113,8 @@ fn refusal(cluster: &mut Cluster) -> String {
 fn recover_saves_an_intact_snapshot_and_the_intact_entries_after_it() {
     use Harm::{CutAtValue, Empty, FlipByte, FlipValue, Remove};
     let (cluster, whole) = stopped("remains");
-    let cases: &[(&[(&str, Harm)], Option<u8>)] = &[
+    type Harms<'a> = &'a [(&'a str, Harm)];
+    let cases: &[(Harms<'_>, Option<u8>)] = &[
         (&[(SEGMENT, FlipByte(40))], Some(6)),
         (&[(SEGMENT, FlipValue(1))], Some(6)),
         (&[(SEGMENT, FlipValue(3))], Some(3)),

@@ -1,5 +1,5 @@
 //! Tests of the server and of the operator's commands, on real processes.
-#![allow(missing_docs)]
+#![allow(clippy::unwrap_used, missing_docs)]
 
 mod access;
 mod client;
