@@ -76,7 +76,7 @@ fn main() -> ExitCode {
             );
         }
         println!(
-            "{table}\nTimes are in ms: that of the case, and the longest waits of other clients."
+            "{table}\nIn ms: the time of the case itself, and the longest wait of each other client."
         );
     }
     let listed = Client::new(port).call("COMMAND LIST").replace('|', " ");

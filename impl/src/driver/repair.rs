@@ -41,7 +41,7 @@ impl<H: NodeHost> Driver<H> {
     pub(super) fn operator_wants_snapshot(&mut self, answer: SnapshotAnswer) {
         let (applied, durable) = (self.published.last_applied(), self.snapshot_durable);
         if self.delivery.lacks_state {
-            let why = "the node has lost its snapshot, and waits for that of a peer";
+            let why = "the node has lost its snapshot, and waits for a peer to send one";
             let _ = answer.send(Err(SnapshotError::Failed(why.to_owned())));
         } else if applied <= durable && durable > Index::ZERO && self.upkeep.room.is_some() {
             let repairs = &mut self.upkeep.repairs;

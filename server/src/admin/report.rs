@@ -52,7 +52,7 @@ pub(crate) struct NodeReport {
     pub(crate) is_removed: bool,
     /// The members that this node has found on an old copy of their directories, perhaps itself.
     pub(crate) old_copies: BTreeSet<u64>,
-    /// Whether the node has lost its snapshot, and waits for that of a peer.
+    /// Whether the node has lost its snapshot, and waits for a peer to send one.
     pub(crate) has_lost_snapshot: bool,
     /// What a leader knows of the other members. Older versions report nothing.
     #[serde(default)]

@@ -156,7 +156,7 @@ fn losses(nodes: &[&NodeReport], old_copies: &BTreeSet<&u64>) -> String {
         ));
     }
     let outlook = match nodes.iter().any(|node| has_data(node) && !node.voters.is_empty()) {
-        true => "It waits for that of another member",
+        true => "It waits for another member to send one",
         false => {
             "No member that answers has one. Start one that has, or else stop the nodes and run \
              `quorate recover --intact-part` at each"

@@ -1,4 +1,4 @@
-//! Reads when the certificates for clients, and those of the authority, are valid.
+//! Reads when a certificate is valid: the one for clients, or one of the authority.
 
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;

@@ -62,7 +62,7 @@ const LOOK: Duration = Duration::from_millis(100);
 const REMOVED: &str = "this node was removed from the cluster. Connect to a member";
 pub(crate) const OLD_COPY: &str = "this node runs on an old copy of its directory, and has to be replaced. Connect to another member";
 pub(crate) const LOST_SNAPSHOT: &str =
-    "this node has lost its snapshot, and waits for that of another member";
+    "this node has lost its snapshot, and waits for another member to send one";
 
 /// Does work whose time grows with `bytes`. If they are many, other tasks move to another thread first.
 pub(super) fn aside<T>(bytes: usize, work: impl FnOnce() -> T) -> T {

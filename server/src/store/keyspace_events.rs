@@ -1,5 +1,5 @@
 //! Keyspace notifications: the messages that say which key has changed, and how. The names of the events
-//! and the letters of the setting are those of Redis.
+//! and the letters of the setting are the same as in Redis.
 
 use std::collections::BTreeSet;
 use std::fmt;
