@@ -38,6 +38,9 @@ pub(super) struct Ghosts {
     /// The peers whose latest introduction had a testimony, and whether it came from an old copy.
     speakers: BTreeMap<NodeId, bool>,
     old_runs: BTreeMap<NodeId, OldRun>,
+    /// For each peer, the accepted run before the latest one. If it speaks again, two processes run side by
+    /// side. It began below the present watermark, but has lost nothing.
+    earlier_runs: BTreeMap<NodeId, u64>,
     /// Whether this node is an old copy whose original runs. It then connects to no peer, because each
     /// connection would displace one of the original.
     pub(super) has_original: bool,
@@ -78,9 +81,13 @@ impl Ghosts {
         if mark.directory != directory {
             *mark = PeerMark { directory, ..PeerMark::default() };
         }
-        let is_old = said.is_old_copy || mark.run != number && at_start.is_below(mark.kept);
+        let is_known = mark.run == number || self.earlier_runs.get(&peer) == Some(&number);
+        let is_old = said.is_old_copy || !is_known && at_start.is_below(mark.kept);
         self.speakers.insert(peer, is_old);
         if !is_old {
+            if mark.run != number {
+                self.earlier_runs.insert(peer, mark.run);
+            }
             (mark.run, mark.kept) = (number, mark.kept.raised_to(kept));
             self.old_runs.entry(peer).and_modify(|old| old.has_original = true);
             return None;
@@ -226,5 +233,28 @@ impl AddressBook {
         self.register().save(HISTORY, &history.print())?;
         self.read().ghosts.saved = history;
         Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use quorate_spec::{Index, Term};
+
+    use super::*;
+
+    #[test]
+    fn a_copy_that_passes_for_new_does_not_make_its_running_original_old() {
+        let mut ghosts = Ghosts::default();
+        let mut is_old = |number, at_start, kept| {
+            let [at_start, kept] =
+                [at_start, kept].map(|index| Watermark { term: Term(1), index: Index(index) });
+            let (run, (old_copies, met)) = (NodeRun { number, at_start, kept }, Default::default());
+            ghosts.judge(NodeId(3), 7, &Testimony { run, is_old_copy: false, old_copies, met });
+            ghosts.is_old_copy(NodeId(3))
+        };
+        assert!(!is_old(1, 0, 8));
+        assert!(!is_old(2, 9, 9), "the copy has all that this node has heard of");
+        assert!(!is_old(1, 0, 18), "the original still runs");
+        assert!(is_old(3, 9, 9), "the copy starts again");
     }
 }
