@@ -17,17 +17,17 @@ impl<H: NodeHost> Driver<H> {
     /// clients write. So the leader keeps the entries for active followers until the log reaches
     /// `entries_kept_for_peers`, or its budget of bytes.
     pub(super) fn compact(&mut self) -> Result<(), StopReason> {
-        if self.snapshot_durable <= self.snapshot_compacted
+        if self.snapshots.durable <= self.snapshots.compacted
             // After a restart, a durable machine may be ahead of what the node knows to be committed.
-            || self.snapshot_durable > self.node.commit_index()
-            || self.upkeep.repairs.damaged == Some(self.snapshot_durable)
-            || self.snapshot_compacted >= self.upkeep.repairs.urgent && self.is_needed(self.snapshot_durable, self.clock.now())
+            || self.snapshots.durable > self.node.commit_index()
+            || self.upkeep.repairs.damaged == Some(self.snapshots.durable)
+            || self.snapshots.compacted >= self.upkeep.repairs.urgent && self.is_needed(self.snapshots.durable, self.clock.now())
         {
             return Ok(());
         }
-        (self.snapshot_compacted, self.logged_bytes) = (self.snapshot_durable, 0);
+        (self.snapshots.compacted, self.logged_bytes) = (self.snapshots.durable, 0);
         self.compacted_padding = self.budget.padding();
-        self.step(Input::SnapshotTaken { index: self.snapshot_durable }, ContentSource::Protocol)
+        self.step(Input::SnapshotTaken { index: self.snapshots.durable }, ContentSource::Protocol)
     }
 
     /// Whether an active peer still needs entries up to `index` and the log is short enough to keep

@@ -28,8 +28,7 @@ impl<H: NodeHost> Driver<H> {
             return Ok(());
         }
         let (base, failed) = (self.node.log().base().index, self.for_peers.failed);
-        let is_coming =
-            self.snapshot_durable > base || self.snapshot_submitted > self.snapshot_finished;
+        let is_coming = self.snapshots.durable > base || self.snapshots.is_writing();
         if is_coming || failed.is_some_and(|(_, next)| self.clock.now() < next) {
             return Ok(());
         }
@@ -38,7 +37,7 @@ impl<H: NodeHost> Driver<H> {
             return Ok(());
         }
         let after =
-            base.max(self.snapshot_submitted).max(failed.map_or(Index::ZERO, |(last, _)| last));
+            base.max(self.snapshots.submitted).max(failed.map_or(Index::ZERO, |(last, _)| last));
         self.propose_nothing_after(after)?;
         self.delivery.snapshot_for_peer(after);
         self.deliver()

@@ -88,7 +88,7 @@ impl<H: NodeHost> Driver<H> {
         let Some(room) = &mut self.upkeep.room else { return };
         let state = if self.delivery.is_durable() { 0 } else { self.budget.state() };
         room.space.state.store(state, Relaxed);
-        let (compacted, commit) = (self.snapshot_compacted, self.node.commit_index());
+        let (compacted, commit) = (self.snapshots.compacted, self.node.commit_index());
         let is_due = room.measure(compacted, self.upkeep.chunks.bytes());
         let due = (is_due && commit > compacted).then(|| *room.due.get_or_insert(commit));
         let is_full = room.left == 0;
@@ -118,7 +118,7 @@ impl<H: NodeHost> Driver<H> {
         let end = if node.is_leader() { node.log().last().index } else { node.commit_index() };
         let is_hopeless =
             |(first, _): (Instant, _)| self.clock.now() >= first.after(self.patience());
-        end > self.snapshot_compacted
+        end > self.snapshots.compacted
             && self.limits.entries_per_snapshot != u64::MAX
             && !self.delivery.lacks_state
             && !self.upkeep.repairs.failed.is_some_and(is_hopeless)

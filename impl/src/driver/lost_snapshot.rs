@@ -68,16 +68,16 @@ impl<H: NodeHost> Driver<H> {
 
     /// Ends the loss if a later snapshot is durable.
     pub(super) fn end_loss_if_replaced(&mut self) {
-        let is_kept = self.snapshot_submitted <= self.snapshot_finished;
-        if is_kept && self.upkeep.lost.is_some_and(|lost| lost.index < self.snapshot_durable) {
-            self.upkeep.repairs.urgent = self.snapshot_durable;
+        let is_kept = !self.snapshots.is_writing();
+        if is_kept && self.upkeep.lost.is_some_and(|lost| lost.index < self.snapshots.durable) {
+            self.upkeep.repairs.urgent = self.snapshots.durable;
             self.end_loss();
         }
     }
 
     pub(super) fn end_loss(&mut self) {
         if self.upkeep.lost.take().is_some() {
-            info!(index = self.snapshot_durable.0, "a peer's snapshot has replaced the lost one");
+            info!(index = self.snapshots.durable.0, "a peer's snapshot has replaced the lost one");
             self.observer.metrics.stored.snapshot_lost.set(0);
             self.observer.metrics.stored.repairs.inc();
         }

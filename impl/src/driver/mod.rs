@@ -50,7 +50,7 @@ use crate::driver::old_copies::OldCopyWatch;
 use crate::driver::outbox::PacketOutbox;
 use crate::driver::reads::{ReadRounds, WaitingReader};
 use crate::driver::removal::RemovalWatch;
-use crate::driver::snapshots::WantedSnapshots;
+use crate::driver::snapshots::{SnapshotIndices, WantedSnapshots};
 use crate::driver::upkeep::Upkeep;
 use crate::driver::verifier::Verifier;
 use crate::machine::apply::ApplyQueue;
@@ -95,14 +95,7 @@ pub(crate) struct Driver<H> {
     pub(crate) published: Arc<Published>,
     pub(crate) view: watch::Sender<ReadView>,
     pub(crate) effects: Effects,
-    /// The last entry covered by the latest snapshot that is durable or being installed.
-    pub(crate) snapshot_durable: Index,
-    /// The last entries covered by the latest snapshot handed to the storage, and by the latest one
-    /// that the storage reported durable or abandoned. While they differ, a snapshot is being written.
-    pub(crate) snapshot_submitted: Index,
-    pub(crate) snapshot_finished: Index,
-    /// The last snapshot index that was reported to the node.
-    pub(crate) snapshot_compacted: Index,
+    pub(crate) snapshots: SnapshotIndices,
     /// Snapshots being sent, by receiving peer.
     pub(crate) snapshots_in_flight: BTreeMap<NodeId, SnapshotInFlight>,
     pub(crate) wanted: WantedSnapshots,
@@ -252,7 +245,7 @@ impl<H: NodeHost> Driver<H> {
         let most = self.limits.waiting_reads.max(1);
         // Takes the next snapshot only when the previous one is durable. Otherwise a state machine
         // that is faster than the disk would fill the disk with snapshots.
-        let is_kept = self.snapshot_submitted <= self.snapshot_finished;
+        let is_kept = !self.snapshots.is_writing();
         tokio::select! {
             biased;
             // The last handle was dropped: nobody can use this node any more.
@@ -353,8 +346,8 @@ impl<H: NodeHost> Driver<H> {
             self.transmit(now)?;
         }
         // `run` reports this to the node through `compact`.
-        self.snapshot_durable = self.snapshot_durable.max(kept);
-        if abandoned > self.snapshot_finished {
+        self.snapshots.durable = self.snapshots.durable.max(kept);
+        if abandoned > self.snapshots.finished {
             self.observer.metrics.snapshots_failed.inc();
             self.snapshot_has_failed(abandoned);
             warn!(
@@ -362,14 +355,14 @@ impl<H: NodeHost> Driver<H> {
                 "the disk has no room for the snapshot, or has lost a part of it, so the log was not compacted"
             );
         }
-        self.snapshot_finished = self.snapshot_finished.max(kept).max(abandoned);
+        self.snapshots.finished = self.snapshots.finished.max(kept).max(abandoned);
         failed.map_or(Ok(()), |error| Err(StopReason::Storage(error)))
     }
 
     /// Hands a snapshot to the storage. At most one of the node's own snapshots is written at a
     /// time.
     fn submit_snapshot(&mut self, state: MachineState) {
-        self.snapshot_submitted = self.snapshot_submitted.max(state.last.index);
+        self.snapshots.submitted = self.snapshots.submitted.max(state.last.index);
         if !state.bytes.is_stub() {
             self.budget.set_state(state.bytes.len());
         }

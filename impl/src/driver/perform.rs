@@ -160,7 +160,7 @@ impl<H: NodeHost> Driver<H> {
             let ContentSource::Snapshot(bytes) = source else {
                 return Err(StopReason::ContentMissing(last.index));
             };
-            (self.snapshot_durable, self.snapshot_compacted) = (last.index, last.index);
+            (self.snapshots.durable, self.snapshots.compacted) = (last.index, last.index);
             (self.logged_bytes, self.compacted_padding) = (0, self.budget.padding());
             let state = MachineState { last, bytes };
             self.submit_snapshot(state.clone());

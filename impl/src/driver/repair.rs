@@ -39,7 +39,7 @@ impl<H: NodeHost> Driver<H> {
     /// An operator asks for a snapshot. If the machine has applied nothing new, the last one is written again:
     /// its files may have rotted.
     pub(super) fn operator_wants_snapshot(&mut self, answer: SnapshotAnswer) {
-        let (applied, durable) = (self.published.last_applied(), self.snapshot_durable);
+        let (applied, durable) = (self.published.last_applied(), self.snapshots.durable);
         if self.delivery.lacks_state {
             let why = "the node has lost its snapshot, and waits for a peer to send one";
             let _ = answer.send(Err(SnapshotError::Failed(why.to_owned())));
@@ -54,7 +54,7 @@ impl<H: NodeHost> Driver<H> {
     }
 
     pub(super) fn damage_found(&mut self, remedy: Remedy) {
-        let (durable, may_try) = (self.snapshot_durable, self.may_try_snapshot());
+        let (durable, may_try) = (self.snapshots.durable, self.may_try_snapshot());
         let repairs = &mut self.upkeep.repairs;
         match remedy {
             Remedy::Snapshot(last) if last < durable => {
@@ -110,10 +110,10 @@ impl<H: NodeHost> Driver<H> {
             self.observer.metrics.stored.damages.inc_by(healed);
             self.observer.metrics.stored.repairs.inc_by(healed);
         }
-        if self.snapshot_submitted > self.snapshot_finished || self.delivery.lacks_state {
+        if self.snapshots.is_writing() || self.delivery.lacks_state {
             return Ok(());
         }
-        let (durable, end) = (self.snapshot_durable, self.node.log().last().index);
+        let (durable, end) = (self.snapshots.durable, self.node.log().last().index);
         if self.upkeep.repairs.renew.is_some_and(|last| last < durable) {
             self.renewed(&Ok(durable));
         }
@@ -134,7 +134,7 @@ impl<H: NodeHost> Driver<H> {
 
     /// A snapshot with a new last entry goes to the storage like any other. This handles the rest.
     pub(super) fn repair_with(&mut self, taken: &TakenSnapshot) {
-        let (durable, repairs) = (self.snapshot_durable, &mut self.upkeep.repairs);
+        let (durable, repairs) = (self.snapshots.durable, &mut self.upkeep.repairs);
         match taken {
             Ok(state)
                 if state.last.index == durable && repairs.needs_data && state.bytes.is_stub() => {}
@@ -143,7 +143,9 @@ impl<H: NodeHost> Driver<H> {
             }
             Ok(state) if state.last.index <= durable => {}
             // The storage has abandoned this snapshot, and never takes it again.
-            Ok(state) if state.last.index <= self.snapshot_submitted => self.repair_failed(NO_ROOM),
+            Ok(state) if state.last.index <= self.snapshots.submitted => {
+                self.repair_failed(NO_ROOM)
+            }
             Ok(_) => repairs.failed = None,
             Err((_, why)) => self.repair_failed(why),
         }

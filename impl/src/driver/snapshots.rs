@@ -30,6 +30,33 @@ const NO_SNAPSHOT: &str = "it has no intact snapshot for its peers";
 pub(super) const NO_ROOM: &str =
     "the disk has no room for it. Make room, and try again after the next write";
 
+/// The last entries of the node's snapshots, in the order of their steps.
+///
+/// `compacted <= durable` always holds. `finished < submitted` holds while the storage writes a snapshot.
+/// An abandoned snapshot raises `finished`, and not `durable`.
+pub(crate) struct SnapshotIndices {
+    /// The latest snapshot that was handed to the storage since the start.
+    pub(super) submitted: Index,
+    /// The latest one that the storage reported durable or abandoned.
+    pub(super) finished: Index,
+    /// The latest one that is durable or being installed.
+    pub(super) durable: Index,
+    /// The latest one that was reported to the node.
+    pub(super) compacted: Index,
+}
+
+impl SnapshotIndices {
+    /// The indices of a node whose log begins after `base`.
+    pub(crate) fn new(base: Index) -> SnapshotIndices {
+        let (submitted, finished) = (Index::ZERO, Index::ZERO);
+        SnapshotIndices { submitted, finished, durable: base, compacted: base }
+    }
+
+    pub(super) fn is_writing(&self) -> bool {
+        self.finished < self.submitted
+    }
+}
+
 /// The snapshots that are wanted out of turn.
 #[derive(Debug, Default)]
 pub(crate) struct WantedSnapshots {
@@ -60,19 +87,19 @@ impl WantedSnapshots {
 impl<H: NodeHost> Driver<H> {
     /// Answers the operators whose snapshot is durable, and asks the state machine for the next one.
     pub(super) fn serve_wanted_snapshots(&mut self) -> Result<(), StopReason> {
-        let (wanted, durable) = (&mut self.wanted, self.snapshot_durable);
+        let (wanted, durable) = (&mut self.wanted, self.snapshots.durable);
         if wanted.operators.is_empty() && wanted.damaged.is_none() {
             return Ok(());
         }
         wanted.answer(durable, || Ok(durable));
         wanted.damaged.take_if(|damaged| *damaged < durable);
         // Any other finished snapshot was abandoned, and the storage never takes it again.
-        wanted.answer(self.snapshot_finished, || Err(SnapshotError::Failed(NO_ROOM.to_owned())));
-        if self.snapshot_finished > durable && wanted.damaged.take().is_some() {
+        wanted.answer(self.snapshots.finished, || Err(SnapshotError::Failed(NO_ROOM.to_owned())));
+        if self.snapshots.finished > durable && wanted.damaged.take().is_some() {
             return self.hand_over(NO_SNAPSHOT);
         }
         let applied = self.published.last_applied();
-        let is_new = |last: Index| last > self.snapshot_submitted && last <= applied;
+        let is_new = |last: Index| last > self.snapshots.submitted && last <= applied;
         let mut asked =
             wanted.operators.iter().map(|(last, _)| *last).chain(wanted.damaged.map(Index::next));
         if !wanted.is_asked && asked.any(is_new) {
@@ -89,8 +116,8 @@ impl<H: NodeHost> Driver<H> {
         self.upkeep_snapshot(&taken);
         match taken {
             // The machine may answer a request with a snapshot that it had just taken by itself.
-            Ok(state) if state.last.index <= self.snapshot_submitted.max(self.snapshot_durable) => {
-            }
+            Ok(state)
+                if state.last.index <= self.snapshots.submitted.max(self.snapshots.durable) => {}
             Ok(state) => {
                 if !state.bytes.is_stub() {
                     self.for_peers.failures = 0;
@@ -118,7 +145,7 @@ impl<H: NodeHost> Driver<H> {
     /// the new one, and the transfer starts again.
     pub(super) fn replace_damaged_snapshot(&mut self, now: Instant) -> Result<(), StopReason> {
         let base = self.node.log().base().index;
-        if !self.is_base_damaged() || self.wanted.damaged.is_some() || self.snapshot_durable > base
+        if !self.is_base_damaged() || self.wanted.damaged.is_some() || self.snapshots.durable > base
         {
             return Ok(());
         }

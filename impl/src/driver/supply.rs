@@ -112,7 +112,7 @@ impl<H: NodeHost> Driver<H> {
         let installs = next.is_some_and(|next| next <= last);
         if installs {
             self.upkeep.repairs.urgent = self.upkeep.repairs.urgent.max(last);
-            if last == self.snapshot_durable {
+            if last == self.snapshots.durable {
                 // The stored one may be a stub.
                 self.rewrite(state.clone());
             }

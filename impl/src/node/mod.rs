@@ -31,7 +31,7 @@ use crate::driver::old_copies::OldCopyWatch;
 use crate::driver::outbox::PacketOutbox;
 use crate::driver::reads::{ReadPath, ReadRounds};
 use crate::driver::removal::RemovalWatch;
-use crate::driver::snapshots::WantedSnapshots;
+use crate::driver::snapshots::{SnapshotIndices, WantedSnapshots};
 use crate::driver::upkeep::Upkeep;
 use crate::driver::verifier::Verifier;
 use crate::driver::{Drive, Driver, Driving, Inputs};
@@ -204,10 +204,7 @@ impl Builder {
         let driver = Driver {
             inputs,
             was_lone_proposal: false,
-            snapshot_durable: base.index,
-            snapshot_compacted: base.index,
-            snapshot_submitted: Index::ZERO,
-            snapshot_finished: Index::ZERO,
+            snapshots: SnapshotIndices::new(base.index),
             fetches: Fetches::new(&limits),
             outbox: PacketOutbox::new(id, Arc::clone(&transport), held, dropped),
             pending: PendingProposals::default(),
