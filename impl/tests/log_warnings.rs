@@ -3,15 +3,16 @@
 
 #[path = "common/patience.rs"]
 mod patience;
+#[path = "common/tcp.rs"]
+mod settings;
 
 use std::fmt::Debug;
 use std::path::Path;
 use std::sync::{Arc, Mutex, PoisonError};
 
 use quorate::disk::Register;
-use quorate::storage::ChunkStore;
 use quorate::tcp::tls::certificate_name;
-use quorate::tcp::{Addresses, ClusterId, NetLimits, Security, TcpOptions, TcpTransport, Tls};
+use quorate::tcp::{Addresses, NetLimits, Security, TcpOptions, TcpTransport, Tls};
 use quorate::testing::NoState;
 use quorate::transport::{Packet, Transport};
 use quorate::{Begin, Builder, Site, TcpNode};
@@ -70,16 +71,7 @@ impl Visit for Text {
 }
 
 fn options(security: Security) -> TcpOptions {
-    TcpOptions {
-        cluster: ClusterId::new("test-7f").expect("the name of the cluster is valid"),
-        id: NodeId(1),
-        listen: "127.0.0.1:0".to_owned(),
-        addresses: Addresses::new([] as [(NodeId, String); 0]),
-        security,
-        limits: NetLimits::default(),
-        register: Register::default(),
-        chunks: ChunkStore::default(),
-    }
+    settings::options(1, security, NetLimits::default())
 }
 
 /// A self-signed certificate, which is enough to start a node.

@@ -7,12 +7,9 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use peak_alloc::PeakAlloc;
-use quorate::disk::Register;
-use quorate::storage::{ChunkStore, Content, Record};
+use quorate::storage::{Content, Record};
 use quorate::tcp::codec::{VERSION, encode};
-use quorate::tcp::{
-    Addresses, Arrivals, ClusterId, LinkState, NetLimits, Security, TcpOptions, TcpTransport,
-};
+use quorate::tcp::{Arrivals, LinkState, NetLimits, Security, TcpTransport};
 use quorate::transport::{Packet, Transport};
 use quorate_spec::{Body, Entries, EntryId, Envelope, Index, Message, NodeId, Term};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -23,6 +20,8 @@ use tokio::time::Instant;
 
 #[path = "common/patience.rs"]
 mod patience;
+#[path = "common/tcp.rs"]
+mod settings;
 
 use patience::{PATIENCE, soon};
 
@@ -107,16 +106,7 @@ async fn stand_still(taken: &[Arc<AtomicUsize>]) {
 }
 
 async fn start(id: NodeId, limits: NetLimits) -> (TcpTransport, Arrivals) {
-    let options = TcpOptions {
-        cluster: ClusterId::new("test").expect("the name of the cluster is valid"),
-        id,
-        listen: "127.0.0.1:0".to_owned(),
-        addresses: Addresses::new([] as [(NodeId, String); 0]),
-        security: Security::Open,
-        limits,
-        register: Register::default(),
-        chunks: ChunkStore::default(),
-    };
+    let options = settings::options(id.0, Security::Open, limits);
     TcpTransport::start(options).await.expect("the transport can listen")
 }
 

@@ -5,6 +5,8 @@ mod codec;
 mod conformance;
 mod directories;
 mod far;
+#[path = "../common/journal.rs"]
+mod journal;
 mod letters;
 mod nodes;
 #[path = "../common/patience.rs"]
@@ -12,6 +14,8 @@ mod patience;
 mod proxy;
 mod released;
 mod rig;
+#[path = "../common/tcp.rs"]
+mod settings;
 mod snapshots;
 mod strangers;
 mod tcp;

@@ -1,55 +1,21 @@
 //! Complete nodes over TCP: elections, replication, network failures and crashes.
 
 use std::collections::BTreeMap;
-use std::io::{self, Read, Write};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use quorate::clock::span;
 use quorate::memory::MemoryDisk;
 use quorate::tcp::{Addresses, NetLimits, Security, TcpOptions, TcpTransport};
 use quorate::transport::{Transport, Wire};
-use quorate::{Builder, Command, Handle, Limits, ReadLevel, Response, RunningNode, StateMachine};
+use quorate::{Builder, Handle, Limits, ReadLevel, RunningNode};
 use quorate_spec::{Configuration, Index, NodeId, Params};
 
+use crate::journal::Journal;
 use crate::proxy::{Proxy, Weather};
 use crate::rig::{Authority, eventually, eventually_async, options, soon};
 
 const ALL: [NodeId; 3] = [NodeId(1), NodeId(2), NodeId(3)];
-
-/// A state machine that stores all commands.
-#[derive(Clone, Default)]
-struct Journal(Arc<Mutex<Vec<u8>>>);
-
-impl Journal {
-    fn lines(&self) -> Vec<u8> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner).clone()
-    }
-}
-
-impl StateMachine for Journal {
-    fn apply(&mut self, commands: &[Command<'_>]) -> Vec<Response> {
-        let mut lines = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        let one = |command: &Command<'_>| {
-            lines.extend_from_slice(command.bytes);
-            lines.push(b'\n');
-            lines.len().to_string().into_bytes()
-        };
-        commands.iter().map(one).collect()
-    }
-
-    fn snapshot(&self) -> impl FnOnce(&mut dyn Write) -> io::Result<()> + Send + 'static {
-        let lines = self.lines();
-        move |out: &mut dyn Write| out.write_all(&lines)
-    }
-
-    fn restore(&mut self, state: &mut dyn Read) -> io::Result<()> {
-        let mut lines = Vec::new();
-        state.read_to_end(&mut lines)?;
-        *self.0.lock().unwrap_or_else(PoisonError::into_inner) = lines;
-        Ok(())
-    }
-}
 
 /// A running node with its transport and its state machine.
 struct Running {
@@ -183,8 +149,9 @@ impl Cluster {
     /// Waits until this is the last command of all nodes and all have the same commands before it.
     async fn all_have(&self, command: &str) {
         eventually("all state machines are equal", || {
-            let lines: Vec<Vec<u8>> = self.running.values().map(|it| it.journal.lines()).collect();
-            let has = |lines: &Vec<u8>| lines.ends_with(format!("{command}\n").as_bytes());
+            let lines = Vec::from_iter(self.running.values().map(|it| it.journal.lines().clone()));
+            let has =
+                |lines: &Vec<Vec<u8>>| lines.last().is_some_and(|it| it == command.as_bytes());
             lines.iter().all(|other| has(other) && *other == lines[0]).then_some(())
         })
         .await;
@@ -214,7 +181,7 @@ async fn life(authority: Option<Authority>) {
     let applied = soon("the command is answered", session.propose(follower, "forwarded")).await;
     let length = applied.expect("the session retries the command").response;
     cluster.all_have("forwarded").await;
-    let lines = cluster.running[&leader].journal.lines();
+    let lines = cluster.running[&leader].journal.lines().clone();
     assert_eq!(
         length,
         lines.len().to_string().into_bytes(),
@@ -306,7 +273,7 @@ async fn a_follower_that_returns_on_a_slow_link_does_not_fill_the_leaders_queue(
     eventually("the follower applies a command", || {
         let peers = cluster.running[&leader].transport.status().peers;
         longest = longest.max(peers[&follower].queued_bytes);
-        cluster.running[&follower].journal.lines().pop()
+        cluster.running[&follower].journal.lines().last().map(drop)
     })
     .await;
     assert!(longest < NetLimits::default().queued_bytes / 4, "{longest} bytes were queued");

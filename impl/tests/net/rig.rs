@@ -3,12 +3,10 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use quorate::disk::Register;
-use quorate::storage::{ChunkStore, Payload};
+use quorate::storage::Payload;
 use quorate::tcp::tls::certificate_name;
 use quorate::tcp::{
-    Addresses, Arrivals, ClusterId, Fault, LinkState, NetLimits, Security, TcpOptions,
-    TcpTransport, Tls,
+    Arrivals, Fault, LinkState, NetLimits, Security, TcpOptions, TcpTransport, Tls,
 };
 use quorate::transport::{Inbox, Packet, Transport};
 use quorate_spec::{Body, EntryId, Envelope, Index, Instant, Message, NodeId, Term};
@@ -16,10 +14,8 @@ use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, IsCa, KeyPair,
 
 use crate::patience::PATIENCE;
 pub(crate) use crate::patience::{eventually, eventually_async, soon};
-
-pub(crate) fn cluster() -> ClusterId {
-    ClusterId::new("test-7f").expect("the name of the cluster is valid")
-}
+use crate::settings;
+pub(crate) use crate::settings::cluster;
 
 /// Limits with short pauses between attempts to connect.
 pub(crate) fn limits() -> NetLimits {
@@ -32,16 +28,7 @@ pub(crate) fn limits() -> NetLimits {
 }
 
 pub(crate) fn options(id: u64, security: Security) -> TcpOptions {
-    TcpOptions {
-        cluster: cluster(),
-        id: NodeId(id),
-        listen: "127.0.0.1:0".to_owned(),
-        addresses: Addresses::new([] as [(NodeId, String); 0]),
-        security,
-        limits: limits(),
-        register: Register::default(),
-        chunks: ChunkStore::default(),
-    }
+    settings::options(id, security, limits())
 }
 
 /// A transport with its inboxes.

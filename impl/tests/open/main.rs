@@ -13,6 +13,8 @@ mod founding;
 mod full;
 mod ghosts;
 mod interrupted;
+#[path = "../common/journal.rs"]
+mod journal;
 mod killed;
 mod members;
 #[path = "../common/patience.rs"]

@@ -1,59 +1,16 @@
 //! Starts nodes on real directories and on addresses of this machine.
 
-use std::io::{self, Read, Write};
 use std::path::Path;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use quorate::clock::span;
 use quorate::tcp::{Addresses, ClusterId, NetLimits, Security};
-use quorate::{Begin, Builder, Command, Limits, NodeError, Response, Site, StateMachine, TcpNode};
+use quorate::{Begin, Builder, Limits, NodeError, Site, TcpNode};
 use quorate_spec::{NodeId, Params};
 
 use crate::changes::are_voters;
+pub(crate) use crate::journal::Journal;
 pub(crate) use crate::patience::{eventually, eventually_async, soon};
-
-/// A state machine that stores all commands.
-#[derive(Clone, Default)]
-pub(crate) struct Journal(Arc<Mutex<Vec<Vec<u8>>>>);
-
-impl Journal {
-    pub(crate) fn lines(&self) -> MutexGuard<'_, Vec<Vec<u8>>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-}
-
-impl StateMachine for Journal {
-    fn apply(&mut self, commands: &[Command<'_>]) -> Vec<Response> {
-        self.lines().extend(commands.iter().map(|command| command.bytes.to_vec()));
-        commands.iter().map(|_| Vec::new()).collect()
-    }
-
-    fn snapshot(&self) -> impl FnOnce(&mut dyn Write) -> io::Result<()> + Send + 'static {
-        let lines = self.lines().clone();
-        move |out: &mut dyn Write| {
-            lines.iter().try_for_each(|line| {
-                out.write_all(&(line.len() as u64).to_le_bytes())?;
-                out.write_all(line)
-            })
-        }
-    }
-
-    fn restore(&mut self, state: &mut dyn Read) -> io::Result<()> {
-        let (mut bytes, mut lines) = (Vec::new(), Vec::new());
-        state.read_to_end(&mut bytes)?;
-        let mut rest = &bytes[..];
-        while let Some((length, after)) = rest.split_first_chunk() {
-            let length = usize::try_from(u64::from_le_bytes(*length))
-                .expect("the length fits into the type");
-            let (line, after) = after.split_at_checked(length).ok_or(io::ErrorKind::InvalidData)?;
-            lines.push(line.to_vec());
-            rest = after;
-        }
-        *self.lines() = lines;
-        Ok(())
-    }
-}
 
 pub(crate) fn cluster() -> ClusterId {
     ClusterId::new("test-7f").expect("the name of the cluster is valid")
