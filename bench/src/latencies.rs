@@ -22,7 +22,6 @@ impl Latencies {
         self.all += 1;
     }
 
-    #[allow(dead_code, reason = "catch_up shares this file and merges nothing")]
     pub fn merge(&mut self, others: &Latencies) {
         self.counts.iter_mut().zip(&others.counts).for_each(|(count, more)| *count += more);
         self.all += others.all;

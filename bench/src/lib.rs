@@ -10,15 +10,13 @@
 
 pub mod cluster;
 pub mod latencies;
+pub mod load;
 pub mod machine;
+mod median;
 #[cfg(feature = "programs")]
 pub mod store;
 
+pub use self::median::median;
+
 /// Any error of a task.
 pub type Failure = Box<dyn std::error::Error + Send + Sync>;
-
-/// The middle figure, or 0 if there is none.
-pub fn median(mut figures: Vec<f64>) -> f64 {
-    figures.sort_by(f64::total_cmp);
-    figures.get(figures.len() / 2).copied().unwrap_or(0.0)
-}

@@ -17,7 +17,6 @@ pub struct Limit {
     pub syncs: f64,
     /// The median time of a commit: 256 bytes go to another thread over TCP, both threads write and
     /// sync them at the same time, and the other one answers.
-    #[allow(dead_code, reason = "catch_up shares this file and needs only the syncs")]
     pub commit: Duration,
 }
 

@@ -29,7 +29,7 @@ use self::contender::Operation;
 use self::ours::Ours;
 use self::report::{Line, Report, Side};
 use quorate_bench::machine::Limit;
-use quorate_bench::{Failure, cluster, latencies, machine};
+use quorate_bench::{Failure, cluster, machine};
 
 const ALL: [u64; 3] = [1, 2, 3];
 const CLIENTS: [usize; 4] = [1, 16, 64, 256];

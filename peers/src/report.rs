@@ -2,16 +2,16 @@
 
 use std::time::Duration;
 
+use quorate_bench::load::Load;
 use quorate_bench::median;
 
 use crate::contender::Operation;
-use crate::load::Measured;
 use crate::machine::Limit;
 
 /// The results of one cluster for one line, from all rounds.
 pub(crate) struct Side {
     pub(crate) name: &'static str,
-    pub(crate) rounds: Vec<Measured>,
+    pub(crate) rounds: Vec<Load>,
 }
 
 /// One operation and number of clients. Quorate's side comes first.
@@ -33,7 +33,7 @@ pub(crate) struct Report {
 
 impl Side {
     /// The median over the rounds. A single round may be slow because of another program.
-    fn median(&self, of: impl Fn(&Measured) -> f64) -> f64 {
+    fn median(&self, of: impl Fn(&Load) -> f64) -> f64 {
         median(self.rounds.iter().map(of).collect())
     }
 

@@ -1,18 +1,12 @@
-//! Clients that run one operation after another, and their measurements.
+//! The operations of this benchmark.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use quorate::{Handle, ReadLevel};
-
-use crate::{Failure, machine};
 use quorate_bench::cluster::Cluster;
-use quorate_bench::latencies::Latencies;
+use quorate_bench::load::{self, COMMAND, Load, LoadClient};
 
-/// The length of a command in bytes.
-const LENGTH: usize = 256;
-
-/// After this many operations that never waited, a client yields to others.
-const TURN: u64 = 64;
+use crate::Failure;
 
 /// The operation that the clients repeat.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -33,14 +27,23 @@ impl Kind {
             Kind::ReadIndex => "read-index reads",
         }
     }
+}
 
-    async fn perform(self, leader: &Handle, command: &[u8]) -> Result<(), Failure> {
+#[derive(Clone)]
+struct Repeating(Handle, Kind);
+
+impl LoadClient for Repeating {
+    async fn perform(&self) -> Result<(), Failure> {
         match self {
-            Kind::Proposal => drop(leader.propose(command).await?),
-            Kind::LeaseRead => drop(leader.read(ReadLevel::Lease).await?),
-            Kind::ReadIndex => drop(leader.read(ReadLevel::ReadIndex).await?),
+            Repeating(leader, Kind::Proposal) => drop(leader.propose(COMMAND).await?),
+            Repeating(leader, Kind::LeaseRead) => drop(leader.read(ReadLevel::Lease).await?),
+            Repeating(leader, Kind::ReadIndex) => drop(leader.read(ReadLevel::ReadIndex).await?),
         }
         Ok(())
+    }
+
+    fn never_waits(&self) -> bool {
+        self.1 == Kind::LeaseRead
     }
 }
 
@@ -66,42 +69,8 @@ pub(crate) async fn measure(
     clients: usize,
     span: Duration,
 ) -> Result<Measured, Failure> {
-    let handle = cluster.handle(leader)?;
-    let (syncs, used, begun) = (cluster.syncs(leader), machine::processor_time(), Instant::now());
-    let until = begun + span;
-    let running: Vec<_> =
-        (0..clients).map(|_| tokio::spawn(client(handle.clone(), kind, until))).collect();
-    let mut took = Latencies::new();
-    for client in running {
-        took.merge(&client.await??);
-    }
-    let (elapsed, used) = (begun.elapsed(), machine::processor_time().saturating_sub(used));
-    let count = took.len().max(1) as f64;
-    Ok(Measured {
-        kind,
-        clients,
-        rate: took.len() as f64 / elapsed.as_secs_f64(),
-        p50: took.at(0.50),
-        p99: took.at(0.99),
-        processor: used.div_f64(count),
-        syncs: (cluster.syncs(leader) - syncs) as f64 / count,
-    })
-}
-
-/// Runs one client and returns the latencies of its operations.
-async fn client(leader: Handle, kind: Kind, until: Instant) -> Result<Latencies, Failure> {
-    let command = [7; LENGTH];
-    let (mut took, mut before) = (Latencies::new(), Instant::now());
-    while before < until {
-        kind.perform(&leader, &command).await?;
-        let now = Instant::now();
-        took.add(now - before);
-        before = now;
-        if kind == Kind::LeaseRead && took.len().is_multiple_of(TURN) {
-            tokio::task::yield_now().await;
-            // The time spent yielding does not count as part of a read.
-            before = Instant::now();
-        }
-    }
-    Ok(took)
+    let client = Repeating(cluster.handle(leader)?, kind);
+    let Load { rate, took, processor, syncs } =
+        load::measure(client, clients, span, || cluster.syncs(leader)).await?;
+    Ok(Measured { kind, clients, rate, p50: took.at(0.50), p99: took.at(0.99), processor, syncs })
 }
