@@ -1,4 +1,4 @@
-//! Compares three nodes with three etcd and with one Valkey that syncs every write: `just compare [--json]`.
+//! Compares three nodes with three etcd and with one Valkey that syncs every write: `just compare`.
 //!
 //! All run as processes on this machine. One client loads them by turns, and talks to the leaders. It speaks
 //! just enough of both protocols, so it costs each server about the same share of the processors.
@@ -9,9 +9,12 @@ mod client;
 #[path = "../tests/server/cluster.rs"]
 #[allow(dead_code, reason = "the tests use the rest")]
 mod cluster;
+#[path = "../../bench/src/median.rs"]
+#[allow(unreachable_pub, reason = "its own crate exports it")]
+mod median;
 
 use std::io;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 
@@ -24,6 +27,7 @@ use tokio::task::JoinSet;
 
 use self::client::Client;
 use self::cluster::{Cluster, Process, eventually, free_port, is_installed};
+use self::median::median;
 
 const KEYS: u64 = 10_000;
 const VALUE: [u8; 256] = [b'x'; 256];
@@ -34,17 +38,25 @@ struct CompareOptions {
     #[arg(long, default_value_t = 64, value_parser = clap::value_parser!(u64).range(1..))]
     clients: u64,
     /// The length of a turn
-    #[arg(long, default_value_t = 2, value_parser = clap::value_parser!(u64).range(1..))]
-    seconds: u64,
+    #[arg(long, default_value = "2", value_parser = length_of_turn)]
+    seconds: Duration,
     /// The turns of each server, for writes and for reads. The figures are their medians
     #[arg(long, default_value_t = 5, value_parser = clap::value_parser!(u64).range(1..))]
     rounds: u64,
+    /// Another build of `quorate`, whose three nodes take turns too
+    #[arg(long, value_name = "PROGRAM")]
+    against: Vec<PathBuf>,
     /// Prints JSON
     #[arg(long)]
     json: bool,
     /// Cargo passes this
     #[arg(long, hide = true)]
     bench: bool,
+}
+
+fn length_of_turn(text: &str) -> Result<Duration, &'static str> {
+    let seconds = text.parse().ok().filter(|it| (0.25..=86_400.0).contains(it));
+    seconds.map(Duration::from_secs_f64).ok_or("give 0.25 to 86,400 seconds")
 }
 
 struct Contender {
@@ -54,71 +66,93 @@ struct Contender {
     processes: Vec<u32>,
 }
 
+impl Contender {
+    fn of(name: String, cluster: &Cluster) -> Contender {
+        let processes = [1, 2, 3].map(|id| cluster.process_id(id)).into();
+        Contender { name, is_etcd: false, port: cluster.port(cluster.leader(1)), processes }
+    }
+}
+
+/// The kind of request, the server, its figures from [`turn`], and Quorate's rate and CPU time against its own.
+type Row<'a> = (&'a str, &'a str, [f64; 6]);
+
 fn main() -> io::Result<()> {
     let options = CompareOptions::parse();
     let redis = if is_installed("valkey-server") { "valkey-server" } else { "redis-server" };
-    if !is_installed("etcd") || !is_installed(redis) {
-        return Err(io::Error::other("install etcd, and valkey-server or redis-server"));
+    if !is_installed(redis) {
+        return Err(io::Error::other("install valkey-server or redis-server"));
+    }
+    if let Some(missing) = options.against.iter().find(|program| !program.is_file()) {
+        let advice = "give --against an absolute path";
+        return Err(io::Error::other(format!("{} is no file: {advice}", missing.display())));
     }
     let (cluster, mut running) = (Cluster::found("compare", &[1, 2, 3]), Vec::new());
-    let (port, processes) =
-        (cluster.port(cluster.leader(1)), [1, 2, 3].map(|id| cluster.process_id(id)).into());
-    let contenders = [
-        Contender { name: "three Quorate".to_owned(), is_etcd: false, port, processes },
-        start_etcd(cluster.folder.path(), &mut running)?,
-        start_redis(redis, cluster.folder.path(), &mut running)?,
-    ];
+    let mut contenders = vec![Contender::of("three Quorate".to_owned(), &cluster)];
+    let found = |program: &PathBuf| Cluster::found_with(program, "compare", &[1, 2, 3]);
+    let others: Vec<Cluster> = options.against.iter().map(found).collect();
+    for (program, other) in options.against.iter().zip(&others) {
+        let name = program.file_name().unwrap_or_default().display();
+        contenders.push(Contender::of(format!("three {name}"), other));
+    }
+    match is_installed("etcd") {
+        true => contenders.push(start_etcd(cluster.folder.path(), &mut running)?),
+        false => eprintln!("etcd is not installed, so it is left out"),
+    }
+    contenders.push(start_redis(redis, cluster.folder.path(), &mut running)?);
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
-    let mut rows = Vec::new();
+    let mut rows: Vec<Row<'_>> = Vec::new();
     for (kind, writes) in [("writes", true), ("reads", false)] {
         let mut rounds = Vec::new();
         for round in 1..=options.rounds {
             eprintln!("{kind}: round {round} of {}", options.rounds);
-            let turns = contenders.iter().map(|it| runtime.block_on(turn(it, writes, &options)));
-            rounds.push(turns.collect::<io::Result<Vec<_>>>()?);
+            // Another server begins each round, because the one before a turn may still be busy.
+            let mut figures = vec![[0.0; 4]; contenders.len()];
+            for at in (0..contenders.len()).map(|at| (at + round as usize) % contenders.len()) {
+                figures[at] = runtime.block_on(turn(&contenders[at], writes, &options))?;
+            }
+            rounds.push(figures);
         }
         for (at, contender) in contenders.iter().enumerate() {
             let [rate, p50, p99, cpu] =
-                [0, 1, 2, 3].map(|figure| median(rounds.iter().map(|it| it[at][figure])));
-            let ratio = median(rounds.iter().map(|round| round[0][0] / round[at][0]));
-            rows.push((kind, &contender.name, [rate, p50, p99, cpu, ratio]));
+                [0, 1, 2, 3].map(|figure| median(rounds.iter().map(|it| it[at][figure]).collect()));
+            let [ratio, cpu_ratio] = [0, 3].map(|figure| {
+                median(rounds.iter().map(|round| round[0][figure] / round[at][figure]).collect())
+            });
+            rows.push((kind, &contender.name, [rate, p50, p99, cpu, ratio, cpu_ratio]));
         }
     }
-    let mut table = Table::new();
-    table.load_style(presets::NOTHING).set_header([
-        "",
-        "server",
-        "a second",
-        "p50 ms",
-        "p99 ms",
-        "CPU µs",
-        "Quorate/it",
-    ]);
-    for (kind, name, [rate, p50, p99, cpu, ratio]) in rows {
-        if options.json {
-            let times = json!({"p50": p50, "p99": p99});
-            println!(
-                "{}",
-                json!({"kind": kind, "server": name, "rate": rate, "ms": times, "cpu_us": cpu, "ratio": ratio})
-            );
-        }
-        let figures = [(rate, 0), (p50, 1), (p99, 1), (cpu, 0), (ratio, 2)]
-            .map(|(it, digits)| format!("{it:.digits$}"));
-        table.add_row([kind.to_owned(), name.clone()].into_iter().chain(figures));
-    }
-    if !options.json {
-        println!(
-            "{table}\nload: {}",
-            std::fs::read_to_string("/proc/loadavg").unwrap_or_default().trim()
-        );
+    if options.json {
+        print_json(&rows)
+    } else {
+        print_table(&rows)
     }
     Ok(())
 }
 
-fn median(figures: impl Iterator<Item = f64>) -> f64 {
-    let mut figures: Vec<f64> = figures.collect();
-    figures.sort_by(f64::total_cmp);
-    figures[figures.len() / 2]
+fn print_json(rows: &[Row<'_>]) {
+    for (kind, server, [rate, p50, p99, cpu, ratio, cpu_ratio]) in rows {
+        let row = json!({
+            "kind": kind, "server": server, "rate": rate, "ms": {"p50": p50, "p99": p99},
+            "cpu_us": cpu, "ratio": ratio, "cpu_ratio": cpu_ratio,
+        });
+        println!("{row}");
+    }
+}
+
+fn print_table(rows: &[Row<'_>]) {
+    let mut table = Table::new();
+    let header = ["", "server", "a second", "p50 ms", "p99 ms", "CPU µs", "rate*", "CPU*"];
+    table.load_style(presets::NOTHING).set_header(header);
+    for (kind, name, figures) in rows {
+        let figures =
+            figures.iter().zip([0, 1, 1, 1, 2, 2]).map(|(it, digits)| format!("{it:.digits$}"));
+        table.add_row([kind.to_string(), name.to_string()].into_iter().chain(figures));
+    }
+    let load = std::fs::read_to_string("/proc/loadavg").unwrap_or_default();
+    println!(
+        "{table}\n* Quorate's, divided by this server's in the same round\nload: {}",
+        load.trim()
+    );
 }
 
 fn spawn(
@@ -197,7 +231,7 @@ async fn turn(
         links.push(BenchLink::open(contender).await?);
     }
     let (began, before, mut clients) = (Instant::now(), ticks(contender), JoinSet::new());
-    let end = began + Duration::from_secs(options.seconds);
+    let end = began + options.seconds;
     for (mut key, mut link) in (0..).step_by(157).zip(links) {
         clients.spawn(async move {
             let (mut times, mut asked) = (Vec::new(), Instant::now());

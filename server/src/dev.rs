@@ -6,9 +6,10 @@ use std::time::Duration;
 use clap::Args;
 use tokio::task::JoinSet;
 
+use crate::node::KeyValueServer;
 use crate::operator::print;
+use crate::serve::memory;
 use crate::serve::options::{self, CommaList, MemberAddress, TlsFiles};
-use crate::serve::{KeyValueServer, memory};
 use crate::store::keyspace_events::KeyspaceEvents;
 use crate::{CommandError, stop_signal};
 

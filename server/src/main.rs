@@ -15,6 +15,7 @@ mod commands;
 mod dev;
 mod files;
 mod logging;
+mod node;
 mod operator;
 mod resp;
 mod script;
@@ -30,12 +31,13 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use clap::{CommandFactory, Parser, Subcommand};
+use tokio::runtime::Runtime;
 use tokio::signal::unix::{SignalKind, signal};
 use tracing::level_filters::LevelFilter;
 
 use crate::logging::LogFormat;
+use crate::node::KeyValueServer;
 use crate::operator::ClosedOutput;
-use crate::serve::KeyValueServer;
 
 /// What a command reports when it fails: what happened, and what to do next.
 type CommandError = Box<dyn std::error::Error + Send + Sync>;
@@ -104,7 +106,7 @@ fn main() -> ExitCode {
         _ => LevelFilter::WARN,
     };
     logging::start(log.unwrap_or(usual), log_format);
-    let runtime = tokio::runtime::Runtime::new().expect("the system has threads");
+    let runtime = runtime_for(&command).expect("the system has threads");
     // The message of a panic is in the queue too.
     let outcome = catch_unwind(AssertUnwindSafe(|| runtime.block_on(run(command))))
         .map(|outcome| outcome.or_else(|error| error.downcast::<ClosedOutput>().map(drop)));
@@ -119,6 +121,19 @@ fn main() -> ExitCode {
         Ok(Err(_)) => ExitCode::FAILURE,
         Err(panic) => resume_unwind(panic),
     }
+}
+
+/// A node's tasks get half of the cores, because its log and its state machine have threads of their own.
+/// Fewer threads also wake each other less often.
+fn runtime_for(command: &ServerCommand) -> std::io::Result<Runtime> {
+    let mut builder = tokio::runtime::Builder::new_multi_thread();
+    if matches!(command, ServerCommand::Serve(_))
+        && std::env::var_os("TOKIO_WORKER_THREADS").is_none()
+    {
+        let cores = std::thread::available_parallelism().map_or(1, usize::from);
+        builder.worker_threads(cores.div_ceil(2));
+    }
+    builder.enable_all().build()
 }
 
 /// Exits as clap does after a wrong flag.

@@ -1,4 +1,4 @@
-//! A folder of `impl` or of the crates in `model` may import the folders below it, and none above.
+//! A folder of `impl`, of `server` or of the crates in `model` may import the folders below it, and none above.
 //! `cargo test --workspace --test runs folder -- --nocapture` prints which folder imports which.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -9,8 +9,8 @@ use proc_macro2::{TokenStream, TokenTree};
 use quote::ToTokens;
 use syn::{Attribute, Item};
 
-/// The folders of each crate, from top to bottom.
-const CRATES: [(&str, &[&str]); 5] = [
+/// The folders of each crate, from top to bottom. A file beside them counts as a folder.
+const CRATES: [(&str, &[&str]); 6] = [
     (
         "impl",
         &[
@@ -26,6 +26,13 @@ const CRATES: [(&str, &[&str]); 5] = [
             "storage",
             "telemetry",
             "runtime",
+        ],
+    ),
+    (
+        "server",
+        &[
+            "dev", "node", "operator", "admin", "serve", "script", "commands", "time", "store",
+            "resp", "settings", "files", "logging",
         ],
     ),
     ("model", &["lab", "explorer", "ledger", "plot"]),
@@ -48,10 +55,12 @@ fn each_folder_imports_only_folders_below_it() {
     for (name, folders) in CRATES {
         let source = Path::new(env!("CARGO_MANIFEST_DIR")).join("..").join(name).join("src");
         let mut imports = Imports::new();
-        read(&source.join("lib.rs"), &source, &[], &mut imports);
+        let root = if name == "server" { "main.rs" } else { "lib.rs" };
+        read(&source.join(root), &source, &[], &mut imports);
         let found: BTreeSet<&str> = imports.keys().map(String::as_str).collect();
         assert_eq!(found, folders.iter().copied().collect(), "the folders of {name}");
-        assert!(folders.len() <= MOST_FOLDERS, "{name} has {} folders", folders.len());
+        let count = folders.iter().filter(|it| !source.join(format!("{it}.rs")).exists()).count();
+        assert!(count <= MOST_FOLDERS, "{name} has {count} folders");
         println!("{name}");
         for (place, folder) in folders.iter().enumerate() {
             let below = &folders[place + 1..];

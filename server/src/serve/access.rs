@@ -48,19 +48,19 @@ struct ClientCredentials {
 }
 
 impl ClientAccess {
-    pub(super) fn open(files: &AccessFiles) -> Result<ClientAccess, CommandError> {
+    pub(crate) fn open(files: &AccessFiles) -> Result<ClientAccess, CommandError> {
         Ok(ClientAccess(RwLock::new(files.read()?)))
     }
 
     /// Clients that are connected stay. After an error, the old password and certificate stay too.
-    pub(super) fn reload(&self, files: &AccessFiles) -> Result<(), CommandError> {
+    pub(crate) fn reload(&self, files: &AccessFiles) -> Result<(), CommandError> {
         let read = files.read()?;
         *self.0.write().unwrap_or_else(PoisonError::into_inner) = read;
         Ok(())
     }
 
     /// Says what a port that other machines reach lacks.
-    pub(super) fn warn_if_open(&self, clients: SocketAddr) {
+    pub(crate) fn warn_if_open(&self, clients: SocketAddr) {
         if !self.has_password() {
             warn!(%clients, "clients need no password, so everybody who reaches this address can read and write: use --password-file");
         } else if self.tls().is_none() {

@@ -25,7 +25,7 @@ pub(crate) fn are_logged(node: &Handle) -> bool {
 
 /// Refuses to found a cluster in which two nodes have one address. Later, the list may name a node and
 /// its successor.
-pub(super) fn check_founders(site: &Site) -> Result<(), CommandError> {
+pub(crate) fn check_founders(site: &Site) -> Result<(), CommandError> {
     let Begin::Found(founders) = &site.begin else { return Ok(()) };
     let address = |id: &NodeId| site.peers.of(*id).map(|it| it.to_ascii_lowercase());
     let pairs =
@@ -40,7 +40,7 @@ pub(super) fn check_founders(site: &Site) -> Result<(), CommandError> {
 }
 
 /// The addresses in the file of an earlier version.
-pub(super) fn remembered(data: &Path) -> Result<Vec<MemberAddress>, CommandError> {
+pub(crate) fn remembered(data: &Path) -> Result<Vec<MemberAddress>, CommandError> {
     let file = data.join("members");
     let text = match std::fs::read_to_string(&file) {
         Err(error) if error.kind() == std::io::ErrorKind::NotFound => return Ok(Vec::new()),
@@ -52,7 +52,7 @@ pub(super) fn remembered(data: &Path) -> Result<Vec<MemberAddress>, CommandError
 }
 
 /// Gives the library these addresses, and then each one that the log names.
-pub(super) async fn import(
+pub(crate) async fn import(
     remembered: Vec<MemberAddress>,
     store: Store,
     network: Arc<TcpTransport>,
@@ -69,7 +69,7 @@ pub(super) async fn import(
 }
 
 /// Writes this node's address to the log, unless it is there or no member needs it.
-pub(super) async fn announce(proposals: Arc<Proposals>, own: String) {
+pub(crate) async fn announce(proposals: Arc<Proposals>, own: String) {
     let id = proposals.node.id().0;
     let is_missing =
         || are_logged(&proposals.node) && proposals.store.nodes().get(&id) != Some(&own);
@@ -87,7 +87,7 @@ pub(super) async fn announce(proposals: Arc<Proposals>, own: String) {
 
 /// The address under which others reach this listener. If it listens on all addresses of the machine,
 /// that is the host under which the other nodes know this one.
-pub(super) fn reachable(listening: SocketAddr, peers: &str) -> String {
+pub(crate) fn reachable(listening: SocketAddr, peers: &str) -> String {
     match peers.rsplit_once(':') {
         Some((host, _)) if listening.ip().is_unspecified() => {
             format!("{host}:{}", listening.port())

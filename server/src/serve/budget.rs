@@ -78,6 +78,9 @@ impl ClientAccount {
             let mut guard = lock(&self.held);
             let Some(held) = &mut *guard else { return false };
             let before = held[purpose as usize];
+            if bytes == before {
+                return true;
+            }
             let total = held.iter().sum::<usize>() - before + bytes;
             let fits = |used: usize| {
                 let used = used - before + bytes;

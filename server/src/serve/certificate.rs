@@ -10,12 +10,12 @@ use webpki::{EndEntityCert, Error, KeyUsage};
 
 /// When the first of the authority's certificates expires, as a Unix time. Clones share it.
 #[derive(Clone, Default)]
-pub(super) struct AuthorityExpiry(Arc<Mutex<Option<u64>>>);
+pub(crate) struct AuthorityExpiry(Arc<Mutex<Option<u64>>>);
 
 impl AuthorityExpiry {
     /// Takes the dates from the authority's file. Nodes trust an authority whatever its dates, so a wrong one
     /// stops no node.
-    pub(super) fn read(&self, pem: &[u8]) {
+    pub(crate) fn read(&self, pem: &[u8]) {
         let all: Vec<_> = CertificateDer::pem_slice_iter(pem).flatten().collect();
         for why in all.chunks(1).filter_map(|one| expiry(one, UnixTime::now()).err()) {
             warn!("nodes accept a certificate in --authority that other programs refuse: {why}");

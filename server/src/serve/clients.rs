@@ -37,7 +37,7 @@ pub(super) struct NewClient {
 }
 
 /// Accepts clients until the server stops, then waits for their last replies.
-pub(super) async fn accept(
+pub(crate) async fn accept(
     listener: TcpListener,
     proposals: Arc<Proposals>,
     access: Arc<ClientAccess>,

@@ -17,6 +17,7 @@ use super::caller::{Caller, CallerKind, NO_LEADER, Unanswered};
 use super::clients::NewClient;
 use super::mixing;
 use super::proposals::{Proposals, aside};
+use super::seekers::LookTimer;
 use super::socket::{ClientSocket, TOO_MUCH};
 use super::subscriptions::{SUBSCRIBING, Subscriptions};
 use super::transaction::{Transaction, WatchList};
@@ -31,6 +32,8 @@ use crate::store::waiting::ClientRoom;
 
 /// A batch ends once its replies may have this many bytes.
 pub(super) const BATCH_REPLY_BYTES: usize = 1 << 20;
+/// A connection keeps a buffer of up to so many bytes for its next requests.
+const KEPT_REQUEST_BYTES: usize = 1 << 10;
 /// On its way to the log, a request exists so many times.
 const COPIES: usize = 3;
 
@@ -53,6 +56,7 @@ pub(super) struct Connection {
     /// The requests since `MULTI`.
     pub(super) transaction: Option<Transaction>,
     pub(super) is_over: bool,
+    pub(super) look: LookTimer,
     room: ClientRoom,
     has_left: Arc<AtomicBool>,
     /// The longest request of the last batch. This node may not have applied that batch yet.
@@ -88,6 +92,7 @@ pub(super) async fn serve(
         name: Vec::new(),
         transaction: None,
         is_over: false,
+        look: LookTimer::new(),
         room: Arc::new(move |bytes| for_replies.hold(Holding::Replies, bytes)),
         has_left: Arc::clone(&socket.has_left),
         written: 0,
@@ -114,15 +119,21 @@ impl Connection {
         mut self,
         socket: &mut ClientSocket,
         account: &ClientAccount,
-        mut stopping: watch::Receiver<bool>,
+        stopping: watch::Receiver<bool>,
     ) -> io::Result<()> {
+        let mut watching = stopping.clone();
+        let mut stop = pin!(async { drop(watching.wait_for(|stopping| *stopping).await) });
         let (mut requests, mut done, mut is_stopping) = (Vec::new(), 0, false);
         while !self.is_over {
             if done == requests.len() {
                 if self.is_sent_away {
                     break;
                 }
-                (requests, done) = (Vec::new(), 0);
+                if requests.capacity() > KEPT_REQUEST_BYTES {
+                    requests = Vec::new();
+                }
+                requests.clear();
+                done = 0;
                 self.is_overdue = std::mem::take(&mut self.has_given_up);
                 match socket.take_requests(&mut requests) {
                     Ok(()) => {}
@@ -178,7 +189,7 @@ impl Connection {
                 tokio::select! {
                     exchanged = socket.exchange() => exchanged?,
                     () = self.subscriptions.inbox.changed(), if is_subscriber => {}
-                    _ = stopping.wait_for(|stopping| *stopping), if !is_stopping => {}
+                    () = &mut stop, if !is_stopping => {}
                 }
             }
             if *stopping.borrow() || stopping.has_changed().is_err() {

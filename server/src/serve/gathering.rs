@@ -8,19 +8,16 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use tokio::sync::{Mutex, mpsc, oneshot};
+use tokio::sync::Mutex;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, timeout_at};
 
-use super::caller::{Caller, Unanswered};
+use super::caller::Caller;
+use super::group_queue::{GroupArrivals, GroupMember};
 use super::proposals::Proposals;
 
-/// The bytes of a full group. With one more batch, it still needs only one round of replication.
-const GROUP_BYTES: usize = 44 << 10;
 /// A longer batch gets an entry of its own.
 pub(super) const SHARED_BYTES: usize = 16 << 10;
-/// Bounds the number of batches in a group, so that its response has room for their replies.
-const LEAST_BYTES: usize = 176;
 /// The longest wait for the group before. That one may be far from its quorum, or have none.
 const LONGEST_WAIT: Duration = Duration::from_millis(10);
 /// The least clients of a large group, and the longest wait for them. It is never longer than their round.
@@ -34,30 +31,8 @@ struct EndedGroup {
     ended: Instant,
 }
 
-/// A client that waits with others. Its batch is empty if it reads.
-pub(super) struct GroupMember<T> {
-    pub(super) batch: Vec<u8>,
-    pub(super) caller: Caller,
-    pub(super) answer: oneshot::Sender<Result<T, Unanswered>>,
-}
-
-/// Each client has at most one place in such a queue.
-pub(super) type GroupQueue<T> = mpsc::UnboundedSender<GroupMember<T>>;
-type GroupArrivals<T> = mpsc::UnboundedReceiver<GroupMember<T>>;
-
-/// Joins the next group, and waits for its outcome. `None` if the node stops.
-pub(super) async fn join<T>(
-    queue: &GroupQueue<T>,
-    batch: Vec<u8>,
-    caller: &Caller,
-) -> Option<Result<T, Unanswered>> {
-    let (answer, answered) = oneshot::channel();
-    queue.send(GroupMember { batch, caller: caller.clone(), answer }).ok()?;
-    answered.await.ok()
-}
-
-pub(super) async fn share_entries(proposals: Arc<Proposals>, arrivals: GroupArrivals<Vec<u8>>) {
-    gather(arrivals, move |members| {
+pub(super) async fn share_entries(proposals: Arc<Proposals>) {
+    gather(GroupArrivals(&proposals.writers), |members| {
         let proposals = Arc::clone(&proposals);
         async move {
             let caller = Caller::group(members.iter().map(|member| &member.caller));
@@ -75,8 +50,8 @@ pub(super) async fn share_entries(proposals: Arc<Proposals>, arrivals: GroupArri
     .await;
 }
 
-pub(super) async fn share_reads(proposals: Arc<Proposals>, arrivals: GroupArrivals<()>) {
-    gather(arrivals, move |members| {
+pub(super) async fn share_reads(proposals: Arc<Proposals>) {
+    gather(GroupArrivals(&proposals.readers), |members| {
         let proposals = Arc::clone(&proposals);
         async move {
             let outcome =
@@ -88,45 +63,28 @@ pub(super) async fn share_reads(proposals: Arc<Proposals>, arrivals: GroupArriva
 }
 
 async fn gather<T, F: Future<Output = ()> + Send + 'static>(
-    mut arrivals: GroupArrivals<T>,
+    mut arrivals: GroupArrivals<'_, T>,
     work: impl Fn(Vec<GroupMember<T>>) -> F,
 ) {
     let last = EndedGroup { members: 0, began: Instant::now(), ended: Instant::now() };
     // A group holds this lock while it is on its way.
     let (lane, mut running) = (Arc::new(Mutex::new(last)), JoinSet::new());
-    let weight = |member: &GroupMember<T>| member.batch.len().max(LEAST_BYTES);
-    while let Some(first) = arrivals.recv().await {
-        let (mut bytes, mut members) = (weight(&first), vec![first]);
-        let (mut turn, mut overdue) =
-            (std::pin::pin!(Arc::clone(&lane).lock_owned()), std::pin::pin!(sleep(LONGEST_WAIT)));
-        let last = loop {
-            tokio::select! {
-                biased;
-                () = async {}, if bytes >= GROUP_BYTES => break None,
-                Some(member) = arrivals.recv() => {
-                    bytes += weight(&member);
-                    members.push(member);
-                }
-                last = &mut turn => break Some(last),
-                () = &mut overdue => break None,
-            }
+    loop {
+        arrivals.reach(1).await;
+        let last = tokio::select! {
+            biased;
+            () = arrivals.reach(usize::MAX) => None,
+            last = Arc::clone(&lane).lock_owned() => Some(last),
+            () = sleep(LONGEST_WAIT) => None,
         };
         if let Some(last) = last.as_ref().filter(|last| last.members >= LARGE_GROUP) {
             let until = last.ended + LONGEST_LINGER.min(last.ended - last.began);
-            let waited = members.iter().filter(|member| member.caller.began < last.ended).count();
-            let linger = async {
-                while members.len() < waited + last.members
-                    && bytes < GROUP_BYTES
-                    && let Some(member) = arrivals.recv().await
-                {
-                    bytes += weight(&member);
-                    members.push(member);
-                }
-            };
             if Instant::now() < until {
-                let _ = timeout_at(until, linger).await;
+                let count = arrivals.count_before(last.ended) + last.members;
+                let _ = timeout_at(until, arrivals.reach(count)).await;
             }
         }
+        let members = arrivals.take();
         let (count, began, work) = (members.len(), Instant::now(), work(members));
         running.spawn(async move {
             work.await;

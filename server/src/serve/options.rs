@@ -223,13 +223,13 @@ impl TlsFiles {
     }
 
     /// Gives a running node what the files contain now.
-    pub(super) fn reload(&self, used: &Tls) -> Result<(), CommandError> {
+    pub(crate) fn reload(&self, used: &Tls) -> Result<(), CommandError> {
         let Some([authority, chain, key]) = self.read()? else { return Ok(()) };
         Ok(used.reload(&authority, &chain, &key)?)
     }
 
     /// The file of the authority, if there is one.
-    pub(super) fn authority(&self) -> Option<Vec<u8>> {
+    pub(crate) fn authority(&self) -> Option<Vec<u8>> {
         read_pem(self.authority.as_ref()?).ok()
     }
 

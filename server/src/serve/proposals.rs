@@ -15,7 +15,8 @@ use super::caller::{CallerKind, NO_LEADER};
 use super::certificate::AuthorityExpiry;
 use super::connection::BATCH_REPLY_BYTES;
 use super::counters::ClientCounters;
-use super::gathering::{self, GroupQueue, SHARED_BYTES};
+use super::gathering::SHARED_BYTES;
+use super::group_queue::GroupQueue;
 use super::scripts::{QueuedJob, ScriptTime};
 use super::sentinel::Discovery;
 use crate::resp::{LONGEST_REPLY, RespReplies};
@@ -139,7 +140,7 @@ impl Proposals {
     ) -> Result<Arc<Data>, Unanswered> {
         let shared = match caller.kind == CallerKind::Client && caller.level == ReadLevel::ReadIndex
         {
-            true => gathering::join(&self.readers, Vec::new(), caller).await,
+            true => self.readers.join(Vec::new(), caller).await,
             false => None,
         };
         match shared {
@@ -258,9 +259,9 @@ impl Proposals {
         let batch = ClientBatch::Commands(batch);
         let mut may_share = caller.kind == CallerKind::Client;
         loop {
-            let encoded = aside(bytes, || entry::encode(&batch));
+            let encoded = aside(bytes, || entry::encode_about(bytes, &batch));
             let replies = if may_share && encoded.len() <= SHARED_BYTES {
-                match gathering::join(&self.writers, encoded, caller).await {
+                match self.writers.join(encoded, caller).await {
                     Some(Err(Unanswered::Refused(_))) => {
                         may_share = false;
                         continue;

@@ -5,13 +5,16 @@
 //! Clients from other addresses keep their connections, and wait for the cluster.
 
 use std::collections::VecDeque;
+use std::future::poll_fn;
 use std::net::IpAddr;
+use std::pin::Pin;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::task::{Poll, ready};
 use std::time::Duration;
 
 use quorate::ReadLevel;
-use tokio::time::{sleep, timeout};
+use tokio::time::{Instant, Sleep, sleep, timeout};
 
 use super::caller::{NO_LEADER, Unanswered};
 use super::connection::Connection;
@@ -47,6 +50,25 @@ impl Seekers {
 
     fn must_leave(&self, address: IpAddr) -> bool {
         self.is_lost.load(Relaxed) && self.addresses().contains(&address)
+    }
+}
+
+/// One timer for all requests of a connection. To set and cancel a timer costs more than to read a key.
+pub(super) struct LookTimer(Mutex<Pin<Box<Sleep>>>);
+
+impl LookTimer {
+    pub(super) fn new() -> LookTimer {
+        LookTimer(Mutex::new(Box::pin(sleep(LOOK))))
+    }
+
+    /// Waits for at most [`LOOK`].
+    fn next(&self) -> impl Future<Output = ()> {
+        poll_fn(|context| {
+            let mut timer = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+            ready!(timer.as_mut().poll(context));
+            timer.as_mut().reset(Instant::now() + LOOK);
+            Poll::Ready(())
+        })
     }
 }
 
@@ -91,7 +113,7 @@ impl Connection {
     ) -> Result<T, Unanswered> {
         let lost = async {
             while !self.must_leave() {
-                sleep(LOOK).await;
+                self.look.next().await;
             }
         };
         tokio::select! {

@@ -147,7 +147,12 @@ pub(crate) fn calls(time: ClusterMillis, is_late: bool, count: usize, calls: &[u
 }
 
 pub(crate) fn encode(part: &impl Serialize) -> Vec<u8> {
-    postcard::to_allocvec(part).expect("an operation is plain data")
+    encode_about(0, part)
+}
+
+/// Like [`encode`], for a part whose texts have so many bytes.
+pub(crate) fn encode_about(bytes: usize, part: &impl Serialize) -> Vec<u8> {
+    postcard::to_extend(part, Vec::with_capacity(bytes + 32)).expect("an operation is plain data")
 }
 
 impl LeaderStamp {
