@@ -6,6 +6,9 @@
 
 #![allow(missing_docs)]
 
+#[path = "common/reachable.rs"]
+mod reachable;
+
 use std::collections::{BTreeSet, HashSet};
 use std::time::Duration;
 
@@ -14,7 +17,6 @@ use quorate_checker::search::actors::{shortest, shortest_to};
 use quorate_checker::search::check::{CheckOptions, Verdict, check, check_under};
 use quorate_checker::search::narrate;
 use quorate_checker::search::parallel::in_parallel;
-use quorate_checker::search::reachable::reachable;
 use quorate_checker::server::members::TargetMembers;
 use quorate_checker::slices;
 use quorate_checker::state_space::model::SliceModel;
@@ -26,6 +28,8 @@ use quorate_spec::{EntryId, Index, Node, RoleName, Term};
 use quorate_testbed::rules::guards::Guards;
 use quorate_testbed::rules::mutants::Mutation;
 use stateright::{Checker, Expectation, HasDiscoveries, Model};
+
+use self::reachable::reachable;
 
 fn named(name: &str) -> Slice {
     slices::named(name).expect("the slice exists")

@@ -4,7 +4,6 @@ use std::collections::HashSet;
 
 use quorate_checker::ClusterCheck;
 use quorate_checker::search::narrate;
-use quorate_checker::search::reachable::reachable;
 use quorate_checker::slices::named;
 use quorate_checker::state_space::action::{Action, Fate, Fates};
 use quorate_checker::state_space::model::SliceModel;
@@ -13,6 +12,8 @@ use quorate_checker::state_space::stepper::Stepper;
 use quorate_spec::{Kind, NodeId};
 use quorate_testbed::rules::guards::Guards;
 use stateright::Model;
+
+use crate::common::reachable::reachable;
 
 fn model(arguments: &str) -> SliceModel {
     SliceModel::new(named(arguments).expect("the settings are valid"), Guards::sound())

@@ -1,6 +1,5 @@
 //! The verdict of the fault-free run does not depend on the names of the servers.
 
-use quorate_checker::search::reachable::reachable;
 use quorate_checker::server::permutations;
 use quorate_checker::slices;
 use quorate_checker::state_space::model::SliceModel;
@@ -9,6 +8,8 @@ use quorate_checker::state_space::state::State;
 use quorate_testbed::rules::guards::Guards;
 use quorate_testbed::rules::mutants::Mutation;
 use stateright::Model;
+
+use crate::common::reachable::reachable;
 
 /// The state under other server names. The verdict depends only on the servers.
 fn renamed(state: &State, names: &[usize]) -> State {

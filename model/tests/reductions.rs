@@ -9,7 +9,6 @@ use std::hash::Hash;
 use quorate_checker::search::breadth_first::Search;
 use quorate_checker::search::check::{CheckOptions, check};
 use quorate_checker::search::parallel::in_parallel;
-use quorate_checker::search::reachable::reachable;
 use quorate_checker::server::intern::Interned;
 use quorate_checker::slices;
 use quorate_checker::state_space::model::SliceModel;
@@ -20,6 +19,7 @@ use quorate_testbed::rules::mutants::Mutation;
 use stateright::Model;
 
 use crate::common::WATCH;
+use crate::common::reachable::reachable;
 
 fn small() -> Vec<Slice> {
     let named = |name| slices::named(name).expect("the slice exists");

@@ -1,6 +1,5 @@
 //! The tables give the steps that the model takes without them, in every slice and for every mutant.
 
-use quorate_checker::search::reachable::reachable;
 use quorate_checker::slices;
 use quorate_checker::state_space::model::SliceModel;
 use quorate_checker::state_space::progress::Benign;
@@ -13,6 +12,8 @@ use quorate_testbed::rules::guards::Guards;
 use quorate_testbed::rules::mutants::Mutation;
 use quorate_testbed::rules::witness::Witness;
 use stateright::Model;
+
+use crate::common::reachable::reachable;
 
 /// Whether the tables give the same successors as the model itself, in the same order.
 fn agrees(model: &SliceModel, stepper: &mut Stepper<'_>, state: &State) -> bool {

@@ -289,21 +289,8 @@ fn unknown(what: &str, name: &str, known: &[&str]) -> Usage {
 /// Asks whether the most similar known name was meant, if there is one.
 fn suggestion(name: &str, known: &[&str]) -> String {
     let length = name.chars().count();
-    let near = known.iter().min_by_key(|other| distance(name, other));
-    let near = near.filter(|near| 3 * distance(name, near) <= length.max(near.chars().count()));
+    let distance = |other: &str| strsim::levenshtein(&name.to_lowercase(), &other.to_lowercase());
+    let near = known.iter().min_by_key(|other| distance(other));
+    let near = near.filter(|near| 3 * distance(near) <= length.max(near.chars().count()));
     near.map_or(String::new(), |near| format!("did you mean {near}? "))
-}
-
-/// The edit distance between two names.
-fn distance(a: &str, b: &str) -> usize {
-    let (a, b) = (a.to_lowercase(), b.to_lowercase());
-    let mut row: Vec<usize> = (0..=b.chars().count()).collect();
-    for (i, x) in a.chars().enumerate() {
-        let mut diagonal = std::mem::replace(&mut row[0], i + 1);
-        for (j, y) in b.chars().enumerate() {
-            let edit = (row[j] + 1).min(row[j + 1] + 1).min(diagonal + usize::from(x != y));
-            diagonal = std::mem::replace(&mut row[j + 1], edit);
-        }
-    }
-    row.last().copied().unwrap_or(0)
 }

@@ -2,6 +2,7 @@
 
 pub(crate) mod connections;
 pub(crate) mod mutants;
+pub(crate) mod reachable;
 
 use std::process::{Command, Output};
 

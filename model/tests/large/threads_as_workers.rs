@@ -68,6 +68,13 @@ fn three_workers_find_what_one_finds() {
     }
 }
 
+/// Most states of this slice have the same logs.
+#[test]
+fn four_workers_get_even_shares_of_a_slice_with_few_logs() {
+    let run = team(4, |_, resources| checked("election-async", 1, &resources)).remove(0);
+    assert!(run.shares.iter().all(|it| *it < run.unique / 3), "{:?}", run.shares);
+}
+
 #[test]
 fn workers_find_the_shortest_trace_of_a_mutant() {
     for mutation in [Mutation::VotesForEveryone, Mutation::AppendsWithoutMatch] {

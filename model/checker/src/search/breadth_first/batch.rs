@@ -1,11 +1,11 @@
-//! Successors on their way to the worker that owns them.
+//! Successors on their way to the worker that checks them.
 
 use serde::{Deserialize, Serialize};
 
 use crate::server::fingerprint::Fingerprint;
 use crate::state_space::stepper::{NumberedState, Parts};
 
-/// A state: its position among the states of its owner, in the order in which they were found.
+/// A state: its position among the states of its worker, in the order in which they were found.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
 pub(super) struct StateId {
     pub(super) number: u64,

@@ -7,10 +7,11 @@ use quorate_spec::property::{Claim, ClaimSet};
 
 use super::Rejects;
 use super::batch::{Batch, StateId, Way};
+use super::division::Division;
 use super::store::CHUNK;
 use super::threads::on_each;
 use crate::server::fingerprint::Fingerprint;
-use crate::state_space::stepper::{NumberedState, Parts, Stepper};
+use crate::state_space::stepper::{NumberedState, Stepper};
 
 /// How many of its latest successors a thread remembers. Most duplicates are among them.
 const RECENT: usize = 1 << 15;
@@ -35,6 +36,8 @@ pub(super) struct Task<'a> {
     pub(super) goes_on: bool,
     /// This worker, and the number of all workers.
     pub(super) position: (usize, usize),
+    /// The division of the next level.
+    pub(super) division: &'a Division,
 }
 
 /// What a thread found in one chunk of states.
@@ -49,12 +52,6 @@ pub(super) struct Expanded {
     pub(super) violations: Vec<(Claim, StateId)>,
     /// The first rejected state. The chunk ends there.
     pub(super) rejected: Option<StateId>,
-}
-
-/// The worker that owns a state. States with the same servers and history share their verdict, so they
-/// have one owner, and only that worker computes the verdict.
-pub(super) fn owner(parts: &Parts, state: &NumberedState, workers: usize) -> usize {
-    if workers == 1 { 0 } else { parts.core_fingerprint(state).place(1, workers) }
 }
 
 /// Expands the chunks, which begin at state `first`. Returns the results in order, and whether `hook`
@@ -166,21 +163,21 @@ impl<'a> Expander<'a> {
                 found.violations.extend(broken.iter().map(|claim| (claim, id)));
             }
             let goes_on = task.goes_on && failing.intersection(task.fatal).is_empty();
-            let count =
-                if goes_on { self.step((state, upcoming), id, &mut found.batches) } else { 0 };
+            let batches = (&mut found.batches[..], task.division);
+            let count = if goes_on { self.step((state, upcoming), id, batches) } else { 0 };
             found.successors.push(count as u32);
         }
         self.states = states;
         found
     }
 
-    /// Adds the state's successors to their owners' batches, and returns their number. A thread takes
+    /// Adds the state's successors to their workers' batches, and returns their number. A thread takes
     /// chunks in order, so a successor that it leaves out has an earlier way.
     fn step(
         &mut self,
         (state, upcoming): (&NumberedState, &[NumberedState]),
         id: StateId,
-        batches: &mut [Batch],
+        (batches, division): (&mut [Batch], &Division),
     ) -> usize {
         self.stepper.step_from(state);
         for (fingerprint, _) in &self.stepper.found {
@@ -193,7 +190,7 @@ impl<'a> Expander<'a> {
             let recent = &mut self.recent[fingerprint.place(0, RECENT)];
             if std::mem::replace(recent, *fingerprint) != *fingerprint {
                 parts.sort_net(next);
-                let batch = &mut batches[owner(parts, next, batches.len())];
+                let batch = &mut batches[division.worker(parts, next)];
                 batch.push(parts, (*fingerprint, Way::new(Some(id), at)), next);
             }
         }

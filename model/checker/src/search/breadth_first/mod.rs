@@ -6,8 +6,10 @@
 //! ```text
 //!  level ──▶ expand ──▶ batches ──▶ team ──▶ store ──▶ next level
 //!            threads check          to their   keeps the states whose
-//!            and step               owners     fingerprints are not `seen`
+//!            and step               workers    fingerprints are not `seen`
 //! ```
+//!
+//! `division` chooses the worker of a state. That worker asks the *owner* of the state's fingerprint whether it is new.
 //!
 //! Candidates keep the order of their predecessors, and the first of equal ones wins. So one process
 //! numbers states as a single thread would, and its counts and traces are the same in every run. Several
@@ -15,6 +17,7 @@
 
 mod batch;
 mod checkpoint;
+mod division;
 mod expand;
 mod identity;
 mod memory;

@@ -10,6 +10,7 @@ use stateright::Model;
 
 use super::batch::{StateId, Way};
 use super::checkpoint::Checkpoint;
+use super::division::{Division, Sample};
 use super::expand::{Expanded, Expander, Task, expand_all};
 use super::memory::MemoryPlan;
 use super::spool::Spool;
@@ -36,6 +37,8 @@ pub(super) struct Position {
     pub(super) first: u64,
     pub(super) generated: usize,
     pub(super) widths: (usize, usize),
+    /// The division of the level after this one.
+    pub(super) division: Division,
     /// The first state in which each claim is false.
     pub(super) violations: Vec<(Claim, StateId)>,
     pub(super) coverage: SavedCoverage,
@@ -53,6 +56,8 @@ struct Tally {
     rejected: Option<StateId>,
     stopped: bool,
     coverage: SavedCoverage,
+    /// The keys of a sample of the next level.
+    keys: Vec<u64>,
 }
 
 pub(super) struct Run<'a> {
@@ -101,7 +106,9 @@ impl<'a> Run<'a> {
             found.stopped = found.unique > limit;
             let open = found.false_claims.iter().fold(wanted, ClaimSet::without);
             let goes_on = at.depth < self.search.depth && !found.stopped;
-            let task = Task { open, fatal, rejects, goes_on, position: self.team.position };
+            let position = self.team.position;
+            let task = Task { open, fatal, rejects, goes_on, position, division: &at.division };
+            self.store.sample = Sample::new(at.widths.1, position.1);
             let tally = self.check_level(&mut level, at.first, task)?;
             let mut tallies = self.team.gather(tally)?;
             if let Some(state) = tallies.iter().filter_map(|it| it.rejected).min() {
@@ -113,6 +120,8 @@ impl<'a> Run<'a> {
                 at.generated += tally.generated;
                 self.model.coverage().absorb_saved(std::mem::take(&mut tally.coverage));
             }
+            let keys = tallies.iter().flat_map(|it| &it.keys);
+            at.division = Division::of(keys.copied().collect(), position.1);
             let (found, stopped) = (&mut self.found, tallies.iter().any(|it| it.stopped));
             at.shares = tallies.iter().map(|it| it.states).collect();
             let width = at.shares.iter().sum::<u64>() as usize - found.unique;
@@ -184,7 +193,10 @@ impl<'a> Run<'a> {
             let hook = || self.search.hook.is_none_or(|hook| hook(&progress));
             // Other threads begin this round, while the first one admits the states of the last round.
             let (mut admitted, helpers) = (Ok(()), self.admitting_threads());
-            let admit = || admitted = self.store.admit(&std::mem::take(&mut candidates), helpers);
+            let admit = || {
+                let candidates = std::mem::take(&mut candidates);
+                admitted = self.store.admit(&candidates, &mut self.team, helpers);
+            };
             let (mut expanded, stopped) =
                 expand_all(&mut self.expanders, (&chunks, first), task, (admit, &hook));
             admitted?;
@@ -205,10 +217,11 @@ impl<'a> Run<'a> {
                 self.team.deliver(own, batches, &mut self.expanders[0].stepper.parts)?;
             candidates = mine;
             if all.iter().any(|(_, ends)| *ends) || all.iter().all(|(has_more, _)| !has_more) {
-                self.store.admit(&candidates, self.expanders.len())?;
+                self.store.admit(&candidates, &mut self.team, self.expanders.len())?;
                 return Ok(Tally {
                     states: self.store.len(),
                     coverage: self.model.coverage().saved(),
+                    keys: self.store.sample.keys(&self.expanders[0].stepper.parts),
                     ..tally
                 });
             }
@@ -227,7 +240,7 @@ impl<'a> Run<'a> {
         while let Some(StateId { number, worker }) = at {
             let own =
                 (worker == self.team.position.0).then(|| self.store.way(number)).transpose()?;
-            let way: Way = self.team.gather(own)?[worker].expect("the owner knows the way");
+            let way: Way = self.team.gather(own)?[worker].expect("its worker knows the way");
             choices.push(way.successor());
             at = way.predecessor();
         }

@@ -1,4 +1,4 @@
-//! The fingerprints of all states that a worker has found.
+//! The fingerprints that a worker owns.
 //!
 //! They are split into shards. Each shard grows by itself, so growing needs little extra memory, and
 //! threads insert into different shards without locks. A shard that may not grow moves to the disk.
@@ -14,7 +14,7 @@ use crate::server::fingerprint::Fingerprint;
 
 const SHARDS: usize = 64;
 
-/// The word of a fingerprint that chooses its shard. Word 0 chooses the slot.
+/// The word of a fingerprint that chooses its shard. Word 0 chooses the slot, and word 1 the owner.
 const SHARD_WORD: usize = 2;
 
 /// Each inserting thread reads all fingerprints of a round, so more threads would gain nothing.

@@ -6,7 +6,6 @@ use stateright::Model;
 
 use super::batch::{Batch, Way};
 use super::checkpoint::CheckpointDirectory;
-use super::expand::owner;
 use super::identity::Identity;
 use super::run::{Position, Run};
 use super::store::Store;
@@ -110,16 +109,15 @@ impl Run<'_> {
     }
 
     fn admit_initial_states(&mut self) -> Result<Position, SearchError> {
-        let (me, workers) = self.team.position;
         let (parts, mut mine) = (&mut self.expanders[0].stepper.parts, Batch::default());
         let initial = self.model.init_states();
-        for (at, state) in initial.iter().enumerate() {
-            let state = parts.numbers(state);
-            if owner(parts, &state, workers) == me {
+        if self.team.position.0 == 0 {
+            for (at, state) in initial.iter().enumerate() {
+                let state = parts.numbers(state);
                 mine.push(parts, (parts.fingerprint(&state), Way::new(None, at)), &state);
             }
         }
-        self.store.admit(&[mine], 1)?;
+        self.store.admit(&[mine], &mut self.team, 1)?;
         let shares = self.team.gather(self.store.len())?;
         let count = initial.len();
         Ok(Position { shares, generated: count, widths: (0, count), ..Position::default() })

@@ -10,6 +10,7 @@ use serde::de::DeserializeOwned;
 
 use super::batch::Batch;
 use crate::search::resources::{Exchange, SearchError};
+use crate::server::fingerprint::Fingerprint;
 use crate::state_space::stepper::portable::{PartReader, PartWriter};
 use crate::state_space::stepper::{NumberedState, Parts};
 
@@ -79,6 +80,33 @@ impl Team {
         let all = incoming.into_iter().enumerate().map(read).collect::<Result<_, _>>()?;
         self.exchange = Some(exchange);
         Ok(all)
+    }
+
+    /// Returns for each fingerprint whether its owner finds it new. `insert` decides that for the
+    /// fingerprints that this worker owns, in the order of their senders.
+    pub(super) fn ask_owners(
+        &mut self,
+        fingerprints: &[Fingerprint],
+        insert: impl FnOnce(&[Fingerprint]) -> Result<Vec<bool>, SearchError>,
+    ) -> Result<Vec<bool>, SearchError> {
+        let workers = self.position.1;
+        if workers == 1 {
+            return insert(fingerprints);
+        }
+        let owner = |fingerprint: &Fingerprint| fingerprint.place(1, workers);
+        let mut questions = vec![Vec::new(); workers];
+        fingerprints.iter().for_each(|it| questions[owner(it)].extend(it.to_bytes()));
+        let asked = self.swap((), |to, message| message.extend_from_slice(&questions[to]))?;
+        let owned = asked.iter().flat_map(|(_, bytes)| bytes.chunks_exact(Fingerprint::BYTES));
+        let mut is_new = insert(&Vec::from_iter(owned.map(Fingerprint::from_bytes)))?.into_iter();
+        let answers = self.swap((), |to, message| {
+            let count = asked[to].1.len() / Fingerprint::BYTES;
+            message.extend(is_new.by_ref().take(count).map(u8::from));
+        })?;
+        let mut answers = Vec::from_iter(answers.into_iter().map(|(_, bytes)| bytes.into_iter()));
+        let answer =
+            |from: usize| answers[from].next().map(|it| it == 1).ok_or_else(|| garbled(from));
+        fingerprints.iter().map(owner).map(answer).collect()
     }
 
     /// Gives each worker its batches, with a value. Returns the values, and the batches for this worker.

@@ -15,7 +15,7 @@ use smallvec::SmallVec;
 use super::numbering::{Id, Numbering, UNKNOWN};
 use crate::server::clocks::{Leeway, TimeShift};
 use crate::server::fingerprint::Fingerprint;
-use crate::server::intern::Interned;
+use crate::server::intern::{Interned, content_hash};
 use crate::server::{Reaction, in_order};
 use crate::state_space::model::SliceModel;
 use crate::state_space::reduce::symmetry::keys_of_message;
@@ -97,6 +97,9 @@ pub(super) struct ServerPart {
     pub(super) sync: [bool; 2],
     /// The term on its disk.
     pub(super) term: u8,
+    is_leader: bool,
+    /// A hash of its term and its log, and in the lowest byte its commit index.
+    log_key: u32,
     pub(super) renamed: Renamed,
     /// The server without its old vote, and also without its present one.
     pub(super) without_votes: [Id; 2],
@@ -233,6 +236,9 @@ impl<'a> Parts<'a> {
                 has_room: model.has_room(&it),
                 sync: [sync(0), sync(1)],
                 term: u8::try_from(term.0).expect("a slice has few terms"),
+                is_leader: node.is_leader(),
+                log_key: (content_hash(&(node.current_term(), node.log())) as u32) << 8
+                    | u32::from(node.commit_index().0 as u8),
                 renamed: [UNKNOWN; _],
                 without_votes: [UNKNOWN; _],
             }
@@ -324,6 +330,16 @@ impl<'a> Parts<'a> {
                     .fold(history, |sum, id| sum + self.servers[*id].fingerprint)
             },
         )
+    }
+
+    /// Orders states by the log of the leader, or of another server in the latest term. Few steps change
+    /// that log, and it decides most of the other logs. States that share their verdict have one key.
+    #[inline]
+    pub(crate) fn order_key(&self, state: &NumberedState) -> u64 {
+        let servers = state.servers[..self.model.slice.servers].iter().map(|id| &self.servers[*id]);
+        let (_, _, log_key) =
+            servers.map(|it| (it.term, it.is_leader, it.log_key)).max().unwrap_or_default();
+        u64::from(log_key) << u32::BITS | u64::from(self.core_fingerprint(state).0[1])
     }
 
     /// The fingerprint of the whole state.

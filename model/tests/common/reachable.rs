@@ -2,16 +2,16 @@
 
 use std::collections::HashSet;
 
-use crate::state_space::state::State;
+use quorate_checker::state_space::state::State;
 
 /// The states that `next` reaches from the initial ones, nearest first. The search stops once it has
 /// `limit` of them.
-pub fn reachable(
+pub(crate) fn reachable(
     initial: Vec<State>,
     next: &dyn Fn(&State) -> Vec<State>,
     limit: usize,
 ) -> Vec<State> {
-    let mut seen: HashSet<State, foldhash::fast::FixedState> = HashSet::default();
+    let mut seen: HashSet<State> = HashSet::new();
     let mut states = initial;
     states.retain(|state| seen.insert(state.clone()));
     let mut at = 0;
