@@ -73,7 +73,7 @@ impl Contender {
     }
 }
 
-/// The kind of request, the server, its figures from [`turn`], and Quorate's rate and CPU time against its own.
+/// The kind of request, the server, its figures from [`turn`], and Quorate's rate and CPU time divided by this server's.
 type Row<'a> = (&'a str, &'a str, [f64; 6]);
 
 fn main() -> io::Result<()> {
@@ -105,9 +105,10 @@ fn main() -> io::Result<()> {
         let mut rounds = Vec::new();
         for round in 1..=options.rounds {
             eprintln!("{kind}: round {round} of {}", options.rounds);
-            // Another server begins each round, because the one before a turn may still be busy.
+            // The previous server may still be busy, so every other round has the reverse order.
             let mut figures = vec![[0.0; 4]; contenders.len()];
-            for at in (0..contenders.len()).map(|at| (at + round as usize) % contenders.len()) {
+            let last = contenders.len() - 1;
+            for at in (0..=last).map(|at| if round % 2 == 0 { last - at } else { at }) {
                 figures[at] = runtime.block_on(turn(&contenders[at], writes, &options))?;
             }
             rounds.push(figures);

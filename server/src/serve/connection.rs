@@ -356,7 +356,9 @@ impl Connection {
         let may_write = !operations.iter().all(StoreOperation::is_read);
         let outcome = match self.caller(is_transaction, is_local) {
             Ok(caller) => {
-                self.unless_lost(self.proposals.execute(operations, &caller), may_write).await
+                // The future is large, so it is not moved.
+                let answer = pin!(self.proposals.execute(operations, &caller));
+                self.unless_lost(answer, may_write).await
             }
             Err(overdue) => Err(overdue),
         };

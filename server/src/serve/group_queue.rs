@@ -37,7 +37,7 @@ struct WaitingMembers<T> {
     is_closed: bool,
 }
 
-/// The gathering task's end of a queue. Dropping it sends all members away, also later ones.
+/// The gathering task's end of a queue. After it is dropped, every `join` returns `None`.
 pub(super) struct GroupArrivals<'a, T>(pub(super) &'a GroupQueue<T>);
 
 impl<T> GroupQueue<T> {
@@ -72,7 +72,7 @@ impl<T> GroupQueue<T> {
 }
 
 impl<T> GroupArrivals<'_, T> {
-    /// Waits until so many members wait, or fewer fill a group. Safe to cancel.
+    /// Waits until the queue has `count` members or a full group. Safe to cancel.
     pub(super) async fn reach(&mut self, count: usize) {
         self.0.waiting().wanted = count;
         while !self.0.waiting().is_enough() {

@@ -191,6 +191,8 @@ impl Proposals {
             data.cost(caller.database, read, 0).saturating_add(read.bytes())
         };
         let count = aside(reads.iter().map(cost).fold(0, usize::saturating_add), || {
+            // After a long read, this may be the last holder of many removed keys.
+            let data = data;
             if caller.is_transaction {
                 let commands = data.begin_transaction(reads, &mut run).unwrap_or_default();
                 commands.iter().for_each(|read| data.read(read, &mut run));

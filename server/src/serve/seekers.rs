@@ -53,7 +53,7 @@ impl Seekers {
     }
 }
 
-/// One timer for all requests of a connection. To set and cancel a timer costs more than to read a key.
+/// One timer for all requests of a connection. Each request would otherwise set and cancel one.
 pub(super) struct LookTimer(Mutex<Pin<Box<Sleep>>>);
 
 impl LookTimer {

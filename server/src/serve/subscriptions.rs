@@ -183,7 +183,9 @@ impl Connection {
             }
             (_, [] | [_]) => {
                 let (channels, pattern) = (all.channels(), arguments.first().copied());
-                let found = aside(OVERHEAD * channels.len(), || pattern::among(pattern, channels))?;
+                // Even one channel can take long to match.
+                let cost = pattern.map_or(OVERHEAD * channels.len(), |_| usize::MAX);
+                let found = aside(cost, || pattern::among(pattern, channels))?;
                 if !self.has_room(found.iter().map(|it| it.len()).sum()) {
                     return Err(REPLY_TOO_LONG.into());
                 }

@@ -150,7 +150,7 @@ pub(crate) fn encode(part: &impl Serialize) -> Vec<u8> {
     encode_about(0, part)
 }
 
-/// Like [`encode`], for a part whose texts have so many bytes.
+/// Like [`encode`], but reserves about `bytes` first.
 pub(crate) fn encode_about(bytes: usize, part: &impl Serialize) -> Vec<u8> {
     postcard::to_extend(part, Vec::with_capacity(bytes + 32)).expect("an operation is plain data")
 }

@@ -11,6 +11,7 @@ pub(crate) mod execution;
 mod fixtures;
 mod freeing;
 pub(crate) mod hashes;
+mod in_place;
 mod keys;
 pub(crate) mod keyspace_events;
 pub(crate) mod operation;
@@ -45,7 +46,7 @@ use self::entry::{ClusterMillis, StoreEntry};
 use self::keyspace_events::KeyspaceEvents;
 use self::outbox::Outbox;
 use self::subscribers::Subscribers;
-use self::waiting::WaitingClients;
+use self::waiting::{ReplySender, WaitingClients};
 use crate::resp::LONGEST_REPLY;
 
 /// The address of each node for the others, as `host:port`. It is part of the replicated state, so every
@@ -56,7 +57,7 @@ pub(crate) type Nodes = BTreeMap<u64, String>;
 pub(crate) const SHORT_REPLIES: usize = 4_096;
 
 /// The data of this node, shared between its state machine and its readers. The state machine changes a
-/// clone of the data, and then publishes it. So no reader waits for a write.
+/// clone of the data, and then publishes it. So a reader waits only for the small changes of `in_place.rs`.
 #[derive(Clone, Default)]
 pub(crate) struct Store(Arc<SharedStore>);
 
@@ -122,14 +123,66 @@ impl Store {
     }
 
     fn publish(&self, data: Data) {
-        let (next, nodes) = (data.next_sweep(), Arc::clone(&data.nodes));
         let data = Arc::new(data);
         freeing::drop_state(self.0.data.send_replace(Arc::clone(&data)), &data);
+        self.announce(&data);
+    }
+
+    /// Wakes those who follow a part of the data, if that part has changed.
+    fn announce(&self, data: &Data) {
+        let next = data.next_sweep();
         self.0.next_sweep.send_if_modified(|known| std::mem::replace(known, next) != next);
         self.0.nodes.send_if_modified(|known| {
-            !Arc::ptr_eq(&std::mem::replace(known, Arc::clone(&nodes)), &nodes)
+            !Arc::ptr_eq(&std::mem::replace(known, Arc::clone(&data.nodes)), &data.nodes)
         });
     }
+
+    fn apply_to<'a>(
+        &self,
+        data: &mut Data,
+        entries: impl Iterator<Item = StoreEntry<'a>>,
+    ) -> AppliedEntries {
+        // Entries of level 0 return their replies as responses. All of those exist at the same time.
+        let (mut left, mut answered) = (2 * LONGEST_REPLY, Vec::new());
+        let perform = |entry| match entry {
+            StoreEntry::Untimed(batch) => {
+                let replies = data.apply_untimed(&batch, left.clamp(SHORT_REPLIES, LONGEST_REPLY));
+                left = left.saturating_sub(replies.len());
+                replies
+            }
+            StoreEntry::Timed(batch, stamp) => {
+                let client = self.0.waiting.take(batch.ticket);
+                let room = client.as_ref().and_then(|client| client.rooms.first());
+                let (replies, response) = data.apply_timed(batch, stamp, room);
+                answered.extend(client.map(|client| (client.replies, vec![replies])));
+                response
+            }
+            StoreEntry::Group(group, stamp) => {
+                let client = self.0.waiting.take(group.ticket);
+                let rooms = client.as_ref().map_or(&[][..], |client| &client.rooms);
+                let (replies, response) = data.apply_group(&group, stamp, rooms);
+                answered.extend(client.map(|client| (client.replies, replies)));
+                response
+            }
+        };
+        let responses = entries.map(perform).collect();
+        AppliedEntries { responses, answered, outbox: std::mem::take(&mut data.outbox) }
+    }
+}
+
+/// What entries leave to hand out, once their changes are published.
+#[derive(Default)]
+struct AppliedEntries {
+    responses: Vec<Response>,
+    answered: Vec<(ReplySender, Vec<Vec<u8>>)>,
+    outbox: Outbox,
+}
+
+fn decode<'a>(command: &Command<'a>) -> StoreEntry<'a> {
+    // To skip what other nodes execute would make this node another one. So it stops.
+    StoreEntry::from_bytes(command.bytes).unwrap_or_else(|| {
+        panic!("a newer version wrote entry {}: upgrade this node", command.id.index)
+    })
 }
 
 /// A number of keys, for people.
@@ -139,42 +192,35 @@ pub(crate) fn count(keys: u64) -> String {
 
 impl StateMachine for Store {
     fn apply(&mut self, commands: &[Command<'_>]) -> Vec<Response> {
-        let (mut data, mut answered) = (self.draft(), Vec::new());
-        // Entries of level 0 return their replies as responses. All of those exist at the same time.
-        let mut left = 2 * LONGEST_REPLY;
-        let perform = |command: &Command<'_>| match StoreEntry::from_bytes(command.bytes) {
-            Some(StoreEntry::Untimed(batch)) => {
-                let replies = data.apply_untimed(&batch, left.clamp(SHORT_REPLIES, LONGEST_REPLY));
-                left = left.saturating_sub(replies.len());
-                replies
+        let (entries, bytes) =
+            (commands.iter().map(decode), commands.iter().map(|it| it.bytes.len()));
+        let mut applied = AppliedEntries::default();
+        let few =
+            (bytes.sum::<usize>() <= in_place::MOST_BYTES).then(|| Vec::from_iter(entries.clone()));
+        match few.filter(|few| self.now().is_small_change(few)) {
+            Some(few) => {
+                let outbox = Outbox::new(&self.0.subscribers);
+                self.0.data.send_modify(|published| {
+                    // This clones what a reader or a snapshot still holds.
+                    let data = Arc::make_mut(published);
+                    data.outbox = outbox;
+                    applied = self.apply_to(data, few.into_iter());
+                });
+                self.announce(&self.now());
             }
-            Some(StoreEntry::Timed(batch, stamp)) => {
-                let client = self.0.waiting.take(batch.ticket);
-                let room = client.as_ref().and_then(|client| client.rooms.first());
-                let (replies, response) = data.apply_timed(batch, stamp, room);
-                answered.extend(client.map(|client| (client.replies, vec![replies])));
-                response
+            None => {
+                let mut data = self.draft();
+                applied = self.apply_to(&mut data, entries);
+                self.publish(data);
             }
-            Some(StoreEntry::Group(group, stamp)) => {
-                let client = self.0.waiting.take(group.ticket);
-                let rooms = client.as_ref().map_or(&[][..], |client| &client.rooms);
-                let (replies, response) = data.apply_group(&group, stamp, rooms);
-                answered.extend(client.map(|client| (client.replies, replies)));
-                response
-            }
-            // To skip what other nodes execute would make this node another one. So it stops.
-            None => panic!("a newer version wrote entry {}: upgrade this node", command.id.index),
-        };
-        let responses = commands.iter().map(perform).collect();
-        let outbox = std::mem::take(&mut data.outbox);
-        self.publish(data);
+        }
         // A subscriber that reads a key after its event finds the change.
-        outbox.deliver();
-        for (client, replies) in answered {
+        applied.outbox.deliver();
+        for (client, replies) in applied.answered {
             // The client may have gone.
             let _ = client.send(replies);
         }
-        responses
+        applied.responses
     }
 
     fn snapshot(&self) -> impl FnOnce(&mut dyn Write) -> io::Result<()> + Send + 'static {

@@ -13,6 +13,9 @@ use tokio::sync::oneshot;
 /// Says whether the client's replies may grow to so many bytes.
 pub(crate) type ClientRoom = Arc<dyn Fn(usize) -> bool + Send + Sync>;
 
+/// Takes the replies to each batch of an entry.
+pub(super) type ReplySender = oneshot::Sender<Vec<Vec<u8>>>;
+
 /// The clients of this node that wait for an entry, by their tickets.
 pub(crate) struct WaitingClients {
     /// Begins at a random number, so no other process has the same tickets.
@@ -23,7 +26,7 @@ pub(crate) struct WaitingClients {
 pub(super) struct WaitingClient {
     /// One for each batch of the entry.
     pub(super) rooms: Vec<ClientRoom>,
-    pub(super) replies: oneshot::Sender<Vec<Vec<u8>>>,
+    pub(super) replies: ReplySender,
 }
 
 /// A client's place among those that wait. Dropping it gives the place up.

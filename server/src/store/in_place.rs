@@ -1,0 +1,121 @@
+//! Decides whether entries may change the published data in place. That saves copying a path of the trie for
+//! each key, but new readers wait meanwhile. So the work must be small, whatever the data holds.
+
+use super::data::Data;
+use super::entry::{ClientBatch, StoreEntry};
+use super::operation::{StoreOperation, Text};
+
+/// The most bytes of all entries together.
+pub(super) const MOST_BYTES: usize = 64 << 10;
+/// The most keys that the operations name, and the most that expire.
+const MOST_KEYS: usize = 256;
+/// The most bytes that each named key holds before.
+const LONGEST_CONTENT: usize = 4 << 10;
+
+impl Data {
+    /// Whether these entries only do simple things to a few small keys.
+    pub(super) fn is_small_change(&self, entries: &[StoreEntry<'_>]) -> bool {
+        let mut keys = 0;
+        let mut is_small_batch = |batch: &ClientBatch<'_>| {
+            let ClientBatch::Commands(batch) = batch else { return false };
+            let mut is_small = |key: &Text<'_>| {
+                keys += 1;
+                keys <= MOST_KEYS && self.is_small_key(batch.database, key)
+            };
+            let is_simple = |it| simple_keys(it).is_some_and(|keys| keys.iter().all(&mut is_small));
+            !batch.is_transaction && batch.operations.iter().all(is_simple)
+        };
+        let is_small_entry = |entry: &StoreEntry<'_>| {
+            let StoreEntry::Group(group, stamp) = entry else { return false };
+            let mut expiring = self.databases.iter().flat_map(|it| it.expiring_before(stamp.time));
+            expiring.nth(MOST_KEYS).is_none() && group.batches.iter().all(&mut is_small_batch)
+        };
+        // An entry drops a restore that has waited for too long.
+        self.restore.is_none() && entries.iter().all(is_small_entry)
+    }
+
+    /// A key that has expired counts too, because a write frees it.
+    fn is_small_key(&self, database: u8, key: &[u8]) -> bool {
+        let keys = self.keys(database);
+        keys.longest() <= LONGEST_CONTENT
+            || keys.items.get(key).is_none_or(|it| it.content_bytes() <= LONGEST_CONTENT)
+    }
+}
+
+/// The keys of an operation that looks at nothing else.
+fn simple_keys<'a, 'b>(operation: &'a StoreOperation<'b>) -> Option<&'a [Text<'b>]> {
+    match operation {
+        StoreOperation::Get(key)
+        | StoreOperation::Set { key, .. }
+        | StoreOperation::Increment { key, .. }
+        | StoreOperation::DeleteIfEqual { key, .. } => Some(std::slice::from_ref(key)),
+        StoreOperation::Delete(keys) => Some(keys),
+        _ => None,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+
+    use quorate::{Command, EntryId, StateMachine};
+    use serde_bytes::Bytes;
+
+    use super::*;
+    use crate::resp::RespVersion;
+    use crate::store::Store;
+    use crate::store::entry::{self, CommandBatch, LeaderStamp};
+    use crate::store::operation::{Expiry, SetCondition, SetReply};
+    use crate::store::record::KeyRecord;
+
+    fn set<'a>(key: &'a [u8], value: &'a [u8]) -> StoreOperation<'a> {
+        let (key, value) = (Bytes::new(key), Bytes::new(value));
+        let (condition, expiry, reply) = (SetCondition::Always, Expiry::Never, SetReply::Done);
+        StoreOperation::Set { key, value, condition, expiry, reply }
+    }
+
+    /// Applies the operations at time 10. Returns whether the data has stayed in its place.
+    fn stays(store: &mut Store, operations: Vec<StoreOperation<'_>>) -> bool {
+        let protocol = RespVersion::Resp2;
+        let batch = CommandBatch { database: 0, protocol, is_transaction: false, operations };
+        let mut bytes = entry::group(3, 7, None, &[&entry::encode(&ClientBatch::Commands(batch))]);
+        bytes.extend(LeaderStamp { time: 10, wall: 10, max_memory: u64::MAX }.to_bytes());
+        let before = Arc::as_ptr(&store.now());
+        store.apply(&[Command { id: EntryId::default(), bytes: &bytes }]);
+        Arc::as_ptr(&store.now()) == before
+    }
+
+    #[test]
+    fn only_a_small_change_makes_readers_wait() {
+        let (store, long) = (&mut Store::default(), vec![0; MOST_BYTES]);
+        assert!(stays(store, vec![set(b"key", b"short"); MOST_KEYS]));
+        assert!(!stays(store, vec![set(b"key", b"short"); MOST_KEYS + 1]));
+        assert!(!stays(store, vec![StoreOperation::Flush { all: true }]));
+        assert!(!stays(store, vec![set(b"long", &long)]));
+        assert!(stays(store, vec![set(b"key", b"short")]));
+        assert!(!stays(store, vec![set(b"long", b"short")]), "this frees the long value");
+    }
+
+    #[test]
+    fn readers_do_not_wait_while_many_keys_expire() {
+        for (count, is_small) in [(MOST_KEYS, true), (MOST_KEYS + 1, false)] {
+            let (mut store, mut data) = (Store::default(), Data::default());
+            let expiring = |key: usize| KeyRecord::new(&key.to_le_bytes(), b"", Some(5));
+            (0..count).for_each(|key| data.keys_mut(0).put(expiring(key)));
+            store.publish(data);
+            assert_eq!(stays(&mut store, vec![set(b"key", b"short")]), is_small);
+        }
+    }
+
+    #[test]
+    fn a_reader_keeps_the_data_that_it_holds() {
+        let store = &mut Store::default();
+        let value = |data: &Data| data.keys(0).get(b"key").map(|it| it.value().to_vec());
+        stays(store, vec![set(b"key", b"old")]);
+        let held = store.now();
+        assert!(!stays(store, vec![set(b"key", b"new")]));
+        assert!(stays(store, vec![set(b"key", b"newest")]));
+        assert_eq!(value(&held).as_deref(), Some(&b"old"[..]));
+        assert_eq!(value(&store.now()).as_deref(), Some(&b"newest"[..]));
+    }
+}
