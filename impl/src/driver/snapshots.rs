@@ -30,7 +30,7 @@ const NO_SNAPSHOT: &str = "it has no intact snapshot for its peers";
 pub(super) const NO_ROOM: &str =
     "the disk has no room for it. Make room, and try again after the next write";
 
-/// The last entries of the node's snapshots, in the order of their steps.
+/// The last index of the latest snapshot at each stage.
 ///
 /// `compacted <= durable` always holds. `finished < submitted` holds while the storage writes a snapshot.
 /// An abandoned snapshot raises `finished`, and not `durable`.

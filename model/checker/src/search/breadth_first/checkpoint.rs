@@ -3,7 +3,7 @@
 //! | file in `worker-I` | content |
 //! |---|---|
 //! | `parts` | each server, message, history and budget, in the order of their numbers |
-//! | `fingerprints`, `ways` | 12 bytes for each fingerprint that it owns, and 8 for each state that it checks |
+//! | `fingerprints`, `ways` | 12 bytes for each fingerprint that the worker owns, and 8 for each of its states |
 //! | `level-D` | the packed states at depth D |
 //! | `manifest-D` | the counts before level D, and the length and checksum of each other file |
 //!

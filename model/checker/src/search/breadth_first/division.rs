@@ -1,8 +1,8 @@
 //! Divides a level among the workers, so that each one meets few distinct servers.
 //!
 //! A worker computes the steps of every server that it meets. So states are ordered by
-//! [`Parts::order_key`], and each worker gets a range of that order. The ranges would have had equal shares
-//! of the level before. They decide no count and no verdict: a fingerprint has one owner for the whole search.
+//! [`Parts::order_key`], and each worker gets a range of that order. The ranges split a sample of the previous
+//! level evenly. No division loses or repeats a state, because a fingerprint has one owner for the whole search.
 
 use serde::{Deserialize, Serialize};
 

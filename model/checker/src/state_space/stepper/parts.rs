@@ -332,8 +332,8 @@ impl<'a> Parts<'a> {
         )
     }
 
-    /// Orders states by the log of the leader, or of another server in the latest term. Few steps change
-    /// that log, and it decides most of the other logs. States that share their verdict have one key.
+    /// Groups states by the log of the leader, or of another server in the latest term. Few steps change
+    /// that log. States with the same servers and history have the same key, because they share a verdict.
     #[inline]
     pub(crate) fn order_key(&self, state: &NumberedState) -> u64 {
         let servers = state.servers[..self.model.slice.servers].iter().map(|id| &self.servers[*id]);
