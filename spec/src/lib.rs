@@ -76,7 +76,6 @@ mod refusal;
 pub mod role;
 pub mod rules;
 pub mod small;
-mod sound;
 pub mod transition;
 pub mod types;
 #[doc(hidden)]

@@ -10,7 +10,7 @@
 use crate::effects::Input;
 use crate::log::{Log, Snapshot};
 use crate::message::{AppendOutcome, Body, Message, Stamp};
-use crate::sound::Sound;
+use crate::rules::Sound;
 use crate::types::EntryId;
 
 /// The guards for a lost snapshot. [`Sound`] uses the default bodies.

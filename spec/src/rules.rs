@@ -8,7 +8,6 @@ use crate::durable::HardState;
 use crate::message::Kind;
 pub use crate::pledge::{Pledge, Unwritten};
 use crate::refusal::{Refusal, in_this_term, promise_is_over};
-pub use crate::sound::Sound;
 use crate::types::{Duration, EntryId, Index, Instant, NodeId, Term, WriteId};
 
 /// The rules. Each function returns a value, or the reason for a refusal.
@@ -498,3 +497,13 @@ pub trait Rules {
         acknowledged >= snapshot
     }
 }
+
+/// The correct rules, unchanged.
+///
+/// Two kinds of checks are not among the [`Rules`]. Some only a dishonest peer can fail:
+/// `Refusal::Malformed`, `TermTooHigh`, `Effects::fatal`. Others only save work: they drop outdated
+/// messages, limit the log, and refuse duplicate reads and impossible transfer targets.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, Debug, Default)]
+pub struct Sound;
+
+impl Rules for Sound {}

@@ -87,7 +87,7 @@ pub(super) fn section() -> String {
 ## What is proved, and what is checked
 
 **The algorithm is proved without bounds; the code is checked against it within bounds.** The [proof](spec/proof/README.md) is about an abstract machine, for any number of
-servers, terms, entries, membership changes, restarts and transfers. Lean's kernel checks every theorem, with real lists and joint majorities. cvc5 re-proves each step of the
+servers, terms, entries, membership changes, restarts and transfers. The machine assumes that consecutive configurations have intersecting quorums. Lean's kernel checks every theorem with real lists, and proves that assumption for joint consensus. cvc5 re-proves each step of the
 argument from the proof's axioms. We know of no other machine-checked proof of Raft's leases across joint changes, restarts and transfers. Grove (SOSP 2023) has one for primary/backup.
 
 The claim Refines checks that each step of the code is a sequence of steps of that machine: in the slices, in random runs of larger clusters, and in a node with [`--verify`](docs/verify.md).
