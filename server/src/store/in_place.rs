@@ -9,7 +9,7 @@ use super::operation::{StoreOperation, Text};
 pub(super) const MOST_BYTES: usize = 64 << 10;
 /// The most keys that the operations name, and the most that expire.
 const MOST_KEYS: usize = 256;
-/// The most bytes that each named key holds before.
+/// The most bytes that each named key holds before, and in the name of each expiring key, which events copy.
 const LONGEST_CONTENT: usize = 4 << 10;
 
 impl Data {
@@ -28,7 +28,9 @@ impl Data {
         let is_small_entry = |entry: &StoreEntry<'_>| {
             let StoreEntry::Group(group, stamp) = entry else { return false };
             let mut expiring = self.databases.iter().flat_map(|it| it.expiring_before(stamp.time));
-            expiring.nth(MOST_KEYS).is_none() && group.batches.iter().all(&mut is_small_batch)
+            expiring.by_ref().take(MOST_KEYS).all(|name| name.len() <= LONGEST_CONTENT)
+                && expiring.next().is_none()
+                && group.batches.iter().all(&mut is_small_batch)
         };
         // An entry drops a restore that has waited for too long.
         self.restore.is_none() && entries.iter().all(is_small_entry)
@@ -97,10 +99,12 @@ mod tests {
     }
 
     #[test]
-    fn readers_do_not_wait_while_many_keys_expire() {
-        for (count, is_small) in [(MOST_KEYS, true), (MOST_KEYS + 1, false)] {
+    fn readers_do_not_wait_while_many_or_long_keys_expire() {
+        let cases = [(MOST_KEYS, 1, true), (MOST_KEYS + 1, 1, false), (1, LONGEST_CONTENT, false)];
+        for (count, repeats, is_small) in cases {
             let (mut store, mut data) = (Store::default(), Data::default());
-            let expiring = |key: usize| KeyRecord::new(&key.to_le_bytes(), b"", Some(5));
+            let expiring =
+                |key: usize| KeyRecord::new(&key.to_le_bytes().repeat(repeats), b"", Some(5));
             (0..count).for_each(|key| data.keys_mut(0).put(expiring(key)));
             store.publish(data);
             assert_eq!(stays(&mut store, vec![set(b"key", b"short")]), is_small);
