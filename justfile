@@ -132,7 +132,7 @@ scale *ARGUMENTS:
 waits *ARGUMENTS:
     cargo bench -p quorate-server --bench waits --locked -- {{ARGUMENTS}}
 
-# The key-value server, etcd and Valkey in one run, by turns (a minute; needs etcd, and valkey-server or redis-server)
+# The key-value server, etcd and Valkey in one run, by turns (a minute; needs valkey-server or redis-server, and takes etcd if it is there)
 [group('benchmarks')]
 compare *ARGUMENTS:
     cargo bench -p quorate-server --bench compare -- {{ARGUMENTS}}
@@ -142,7 +142,7 @@ compare *ARGUMENTS:
 peers *ARGUMENTS:
     cargo run --release --locked --manifest-path peers/Cargo.toml -- {{ARGUMENTS}}
 
-# How the search uses threads, memory and processes (25 minutes; `just search replication` takes six)
+# How the search uses threads, memory and processes (40 minutes; `just search replication` takes ten)
 [group('benchmarks')]
 search *ARGUMENTS:
     cargo bench -p quorate-model --features distributed --bench search --locked -- {{ARGUMENTS}}
