@@ -34,6 +34,12 @@ pub(super) fn drop_state(before: Arc<Data>, after: &Data) -> bool {
     is_large && FREEING.try_send(before).is_ok()
 }
 
+/// Has glibc merge the small blocks that were freed since the last call, as it does before a large allocation.
+/// After a flush, it would otherwise merge millions at once, while a write in place keeps readers waiting.
+pub(super) fn merge_freed_blocks() {
+    std::hint::black_box(Vec::<u8>::with_capacity(4 << 10));
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -200,6 +200,7 @@ impl StateMachine for Store {
         match few.filter(|few| self.now().is_small_change(few)) {
             Some(few) => {
                 let outbox = Outbox::new(&self.0.subscribers);
+                freeing::merge_freed_blocks();
                 self.0.data.send_modify(|published| {
                     // This clones what a reader or a snapshot still holds.
                     let data = Arc::make_mut(published);
