@@ -70,6 +70,8 @@ async fn unread_letters_are_bounded_and_delay_no_packet() {
     })
     .await;
     one.reaches(&mut two).await;
+    // Otherwise a letter that is still on its way could take a place that the count has freed.
+    two.transport.shutdown().await;
     let mut waiting = 0;
     while two.letters.try_recv().is_some() {
         waiting += 1;
