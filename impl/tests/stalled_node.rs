@@ -68,7 +68,7 @@ async fn connect(to: &TcpTransport, from: u64) -> TcpStream {
     for number in [from, 77, 0, ME.0] {
         hello.extend(number.to_le_bytes());
     }
-    hello.extend(b"\x04test");
+    hello.extend(b"\x07test-7f");
     hello.resize(110, 0);
     hello.extend(crc32c::crc32c(&hello).to_le_bytes());
     let mut stream = TcpStream::connect(to.listening()).await.expect("the node listens");
