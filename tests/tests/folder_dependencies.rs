@@ -6,8 +6,8 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use proc_macro2::{TokenStream, TokenTree};
-use quote::ToTokens;
-use syn::{Attribute, Item};
+use quote::{ToTokens, quote};
+use syn::{Attribute, Item, UseTree};
 
 /// The folders of each crate, from top to bottom. A file beside them counts as a folder.
 const CRATES: [(&str, &[&str]); 6] = [
@@ -105,7 +105,7 @@ fn read(file: &Path, folder: &Path, module: &[String], imports: &mut Imports) {
             }
             item => {
                 let Some(top) = module.first() else { continue };
-                for other in named(item.to_token_stream(), module.len(), file) {
+                for other in named(one_by_one(item), module.len(), file) {
                     if other != *top {
                         let imported = imports.entry(top.clone()).or_default();
                         imported.entry(other).or_insert_with(|| file.to_owned());
@@ -114,6 +114,18 @@ fn read(file: &Path, folder: &Path, module: &[String], imports: &mut Imports) {
             }
         }
     }
+}
+
+/// The item's tokens, with `use crate::{a, b}` as `crate::a crate::b`.
+fn one_by_one(item: &Item) -> TokenStream {
+    if let Item::Use(import) = item
+        && let UseTree::Path(path) = &import.tree
+        && let UseTree::Group(group) = &*path.tree
+    {
+        let root = &path.ident;
+        return group.items.iter().map(|it| quote!(#root::#it)).collect();
+    }
+    item.to_token_stream()
 }
 
 fn is_for_tests(attributes: &[Attribute]) -> bool {
@@ -127,8 +139,8 @@ fn is_for_tests(attributes: &[Attribute]) -> bool {
 /// The folders that these tokens name, as in `crate::folder`.
 fn named(tokens: TokenStream, depth: usize, file: &Path) -> Vec<String> {
     let words: Vec<String> = flat(tokens).iter().map(ToString::to_string).collect();
-    let leaves =
-        |at: usize| (0..depth).all(|up| words.get(at + 3 * up).is_some_and(|it| it == "super"));
+    let goes_up = |at: usize| words.get(at..at + 2).is_some_and(|it| it == ["super", ":"]);
+    let leaves = |at: usize| (0..depth).all(|up| goes_up(at + 3 * up));
     assert!(!(0..words.len()).any(leaves), "{} leaves its folder by `super`", file.display());
     let path = |part: &[String]| {
         let is_path = part[0] == "crate" && part[1] == ":" && part[2] == ":";
