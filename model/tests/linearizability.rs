@@ -154,7 +154,7 @@ fn compare(guards: Guards) -> (bool, bool, usize) {
     let first = registers.number(Watched::begin());
     let initial = model.init_states().into_iter().map(|state| (state, first));
     let mut queue: VecDeque<_> = initial.collect();
-    let mut seen: HashSet<_> = queue.iter().cloned().collect();
+    let mut seen: HashSet<_, foldhash::fast::FixedState> = queue.iter().cloned().collect();
     let (mut claim_fails, mut tester_fails) = (false, false);
     let mut actions = Vec::new();
     while let Some((state, watched)) = queue.pop_front() {

@@ -11,7 +11,7 @@ pub(crate) fn reachable(
     next: &dyn Fn(&State) -> Vec<State>,
     limit: usize,
 ) -> Vec<State> {
-    let mut seen: HashSet<State> = HashSet::new();
+    let mut seen: HashSet<State, foldhash::fast::FixedState> = HashSet::default();
     let mut states = initial;
     states.retain(|state| seen.insert(state.clone()));
     let mut at = 0;
