@@ -9,7 +9,7 @@ use super::operation::{StoreOperation, Text};
 pub(super) const MOST_BYTES: usize = 64 << 10;
 /// The most keys that the operations name, and the most that expire.
 const MOST_KEYS: usize = 256;
-/// The most bytes that each named key holds before, and in the name of each expiring key, which events copy.
+/// The longest value that an operation may replace, and the longest name of a key that expires.
 const LONGEST_CONTENT: usize = 4 << 10;
 
 impl Data {
