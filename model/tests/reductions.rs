@@ -108,7 +108,8 @@ fn ever_false(slice: Slice, guards: Guards) -> ClaimSet {
     let search =
         Search { wanted: all, declared: all, fatal, limit: 1_000_000, ..Search::default() };
     let found = search.run(&model(slice, guards));
-    assert!(!found.stopped, "{} is too large for this test", slice.name);
+    assert_eq!(found.error, None, "{}", slice.bounds());
+    assert!(!found.stopped, "too many states for this test: {}", slice.bounds());
     found.false_claims
 }
 
@@ -166,7 +167,7 @@ fn late() -> Vec<Slice> {
 }
 
 #[test]
-#[ignore = "three minutes: cargo test --workspace --test model reductions::dropping -- --ignored"]
+#[ignore = "minutes: .ci/long reductions"]
 fn dropping_late_messages_and_spent_votes_changes_no_verdict() {
     let failing = assert_exact(late());
     assert!(failing.len() >= 20, "only {} mutants were seen to fail: {failing:?}", failing.len());
@@ -218,7 +219,7 @@ fn an_acknowledgement_that_is_late_for_a_later_state_is_kept() {
 }
 
 #[test]
-#[ignore = "three minutes: cargo test --workspace --test model reductions::the -- --ignored"]
+#[ignore = "minutes: .ci/long reductions"]
 fn the_reductions_change_no_verdict() {
     let mut seen = ClaimSet::NONE;
     let mut mutants = HashSet::new();

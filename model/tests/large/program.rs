@@ -143,6 +143,18 @@ fn the_peak_of_memory_stays_below_the_limit() {
     assert!(limited <= 100 && free > 100, "{limited} MiB with the limit, {free} MiB without");
 }
 
+/// This mutant writes again for each repeated request, and a stalled disk completes no write.
+#[test]
+#[cfg(target_os = "linux")]
+fn writes_that_wait_for_a_stalled_disk_do_not_fill_the_memory() {
+    let line =
+        "replication --mutant TruncatesAlways --claim CommitProgress --memory 100MiB --json -";
+    let output = start(PROGRAM, Path::new("."), line).wait_with_output().unwrap();
+    let run = serde_json::from_slice::<Value>(&output.stdout).unwrap()["slices"][0].take();
+    assert_eq!(run["verdict"], "VIOLATED CommitProgress");
+    assert!(run["peak_memory"].as_u64().unwrap() <= 100 << 20, "{}", run["peak_memory"]);
+}
+
 #[test]
 #[cfg(target_os = "linux")]
 #[ignore = "minutes: .ci/long memory"]

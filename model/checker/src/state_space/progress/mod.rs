@@ -237,7 +237,9 @@ impl<'a> BenignRun<'a> {
     fn ask(&mut self, from: NodeId, to: NodeId) {
         let (i, j) = (from.0 as usize, to.0 as usize);
         let node = &self.servers[i].node;
-        if matches!(node.role(), Role::Follower { .. }) && node.forwards().is_empty() {
+        let has_no_request =
+            matches!(node.role(), Role::Follower { .. }) && node.forwards().is_empty();
+        if has_no_request || self.has_full_queue(to) {
             return;
         }
         let open = [self.links.is_open(from, to), self.links.is_open(to, from)];

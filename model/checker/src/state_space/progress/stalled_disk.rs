@@ -19,6 +19,10 @@ const CLAIMS: ClaimSet =
 /// No client of a slice has this token.
 const READ: Token = Token(u64::MAX);
 
+/// A follower with so many waiting writes gets no more requests. Sound rules write once for each new entry or
+/// term, and stay far below this. A rule that writes again for a repeated request would fill the memory.
+const QUEUE: usize = 32;
+
 /// The claims that fail if the disk of some follower stalls now. Beside cut links, the cluster may need
 /// any server.
 pub(super) fn broken(model: &SliceModel, servers: Servers, cut: u64, order: usize) -> ClaimSet {
@@ -34,6 +38,10 @@ pub(super) fn broken(model: &SliceModel, servers: Servers, cut: u64, order: usiz
 }
 
 impl BenignRun<'_> {
+    pub(super) fn has_full_queue(&self, id: NodeId) -> bool {
+        self.stalled == Some(id) && self.servers[id.0 as usize].disk.pending.len() >= QUEUE
+    }
+
     /// Whether the others are a quorum of all members that may yet decide, and this server cannot lead
     /// without another write. A candidate has written its vote already.
     fn can_spare(&self, id: NodeId) -> bool {
