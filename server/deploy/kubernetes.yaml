@@ -17,7 +17,8 @@ spec:
       # The variables of the service `quorate` would look like settings.
       enableServiceLinks: false
       automountServiceAccountToken: false
-      terminationGracePeriodSeconds: 30
+      # A node that stops may repair files for 20 election timeouts.
+      terminationGracePeriodSeconds: 60
       securityContext:
         runAsNonRoot: true
         fsGroup: 10001
@@ -58,6 +59,10 @@ spec:
             - {name: redis, containerPort: 6379}
             - {name: peers, containerPort: 7000}
             - {name: monitor, containerPort: 9379}
+          # The service may send new clients for a moment after the pod's deletion.
+          lifecycle:
+            preStop:
+              exec: {command: [sleep, "5"]}
           startupProbe:
             httpGet: {path: /health, port: monitor}
             periodSeconds: 2

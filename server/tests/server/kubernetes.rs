@@ -43,6 +43,31 @@ fn the_page_founds_a_cluster_replaces_a_lost_pod_and_grows() {
         pods.wait_for(pod, "readinessProbe");
         assert_eq!(pods.redis(pod, &["get", "colour"]), "blue");
     }
+
+    // Without their volumes, the first three pods found no empty cluster beside the other two.
+    pods.running.retain(|pod, _| *pod >= 3);
+    (0..3).for_each(|pod| fs::remove_dir_all(pods.volume(pod)).unwrap());
+    pods.scale(MOST_PODS);
+    for pod in 0..3 {
+        assert!(pods.id(pod) > 3, "pod {pod} has a founder's id");
+    }
+}
+
+#[test]
+fn a_pod_without_its_volume_waits_for_a_founder_that_is_starting() {
+    let Some(mut pods) = Pods::new() else { return };
+    pods.start(0);
+    // After a run with these settings, the next start waits a minute for the node's last promise.
+    pods.start_with(1, &[("QUORATE_CLOCK_DRIFT", "500"), ("QUORATE_ELECTION_TIMEOUT", "60s")]);
+    pods.wait_until_it_runs(1);
+    pods.running.clear();
+    pods.start_with(1, &[("QUORATE_CLOCK_DRIFT", "500")]);
+    pods.wait_for(1, "startupProbe");
+
+    fs::remove_dir_all(pods.volume(0)).unwrap();
+    pods.start(0);
+    pods.wait_for_log(0, "The volume is empty");
+    assert!(!pods.volume(0).join("node").exists());
 }
 
 #[test]
@@ -127,7 +152,22 @@ impl Pods {
         let process = std::process::id();
         let network = format!("127.{}.{}.", 1 + process / 250 % 250, 1 + process % 250);
         let first_address = NEXT_ADDRESS.fetch_add(10, Ordering::Relaxed);
-        Some(Pods { running: BTreeMap::new(), objects: objects(), folder, network, first_address })
+        let pods =
+            Pods { running: BTreeMap::new(), objects: objects(), folder, network, first_address };
+        pods.install_getent();
+        Some(pods)
+    }
+
+    /// Plays the DNS, in which the headless service has the addresses of all pods.
+    fn install_getent(&self) {
+        let service = text(&self.objects[0]["spec"]["serviceName"]);
+        let addresses: Vec<_> = (0..MOST_PODS).map(|pod| self.address(pod)).collect();
+        let script = format!(
+            "#!/bin/sh\n[ \"$*\" = 'ahostsv4 {service}.{NAMESPACE}.svc' ] && printf '%s STREAM\\n' {}\n",
+            addresses.join(" ")
+        );
+        fs::write(self.folder.path().join("getent"), script).unwrap();
+        self.shell("chmod +x getent");
     }
 
     /// Does what Kubernetes does after this command.
@@ -144,6 +184,13 @@ impl Pods {
             ["apply", "--filename", "server/deploy/kubernetes.yaml"] => self.scale(replicas),
             ["wait", ..] => (0..replicas).for_each(|pod| self.wait_for(pod, "readinessProbe")),
             ["delete", "pvc", claim, "--wait=false"] => {
+                let hook = &container(&self.objects)["lifecycle"]["preStop"]["exec"]["command"];
+                let hook: Vec<_> = hook.as_vec().unwrap().iter().map(text).collect();
+                self.shell(&format!(
+                    "kubectl exec {} -- {}",
+                    self.name(ordinal(claim)),
+                    hook.join(" ")
+                ));
                 // The volume goes once its pod has ended.
                 self.terminate(ordinal(claim));
                 fs::remove_dir_all(self.folder.path().join(claim)).unwrap();
@@ -175,6 +222,10 @@ impl Pods {
     }
 
     fn start(&mut self, pod: usize) {
+        self.start_with(pod, &[]);
+    }
+
+    fn start_with(&mut self, pod: usize, settings: &[(&str, &str)]) {
         fs::create_dir_all(self.volume(pod).join("lost+found")).unwrap();
         let (variables, name) = (self.variables(pod), self.name(pod));
         let exports: Vec<_> =
@@ -183,6 +234,7 @@ impl Pods {
         let words = container(&self.objects)["command"].as_vec().unwrap();
         let mut command = Command::new(self.folder.path().join(text(&words[0])));
         command.args(words[1..].iter().map(text)).env_clear().envs(variables);
+        command.envs(settings.iter().copied());
         let log = File::create(self.folder.path().join(format!("{name}.log"))).unwrap();
         self.running.insert(pod, Process(command.stderr(log).spawn().unwrap()));
     }
