@@ -38,6 +38,7 @@ use tracing::level_filters::LevelFilter;
 use crate::logging::LogFormat;
 use crate::node::KeyValueServer;
 use crate::operator::ClosedOutput;
+use crate::settings::WrongSetting;
 
 /// What a command reports when it fails: what happened, and what to do next.
 type CommandError = Box<dyn std::error::Error + Send + Sync>;
@@ -118,6 +119,7 @@ fn main() -> ExitCode {
     logging::finish();
     match outcome {
         Ok(Ok(())) => ExitCode::SUCCESS,
+        Ok(Err(error)) if error.is::<WrongSetting>() => ExitCode::from(2),
         Ok(Err(_)) => ExitCode::FAILURE,
         Err(panic) => resume_unwind(panic),
     }

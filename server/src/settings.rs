@@ -10,6 +10,11 @@ use clap::parser::ValueSource;
 use clap::{Arg, ArgAction, Command};
 use toml::de::{DeTable, DeValue};
 
+/// A wrong setting that shows only during the start. The program exits with 2, because a restart cannot help.
+#[derive(Debug, thiserror::Error)]
+#[error("{0}")]
+pub(crate) struct WrongSetting(pub(crate) String);
+
 /// The values of a flag, and where they come from.
 struct FlagSetting {
     source: String,

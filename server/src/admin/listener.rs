@@ -28,6 +28,7 @@ use tracing::{debug, warn};
 use super::{Admin, PATIENCE, Refused, monitoring, router};
 use crate::CommandError;
 use crate::serve::listen_on;
+use crate::settings::WrongSetting;
 
 /// The most connections at a time, if the system allows as many files.
 pub(crate) const MOST_OPERATORS: usize = 128;
@@ -46,7 +47,7 @@ pub(crate) async fn listen(
         let error = "without certificates, everybody who reaches the admin interface could change \
                      the cluster: choose an address like 127.0.0.1:8379, or use --authority, \
                      --certificate and --key";
-        return Err(error.into());
+        return Err(WrongSetting(error.to_owned()).into());
     }
     Ok(listener)
 }

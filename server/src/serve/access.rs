@@ -15,6 +15,7 @@ use tracing::warn;
 use super::certificate;
 use super::options::read_pem;
 use crate::CommandError;
+use crate::settings::WrongSetting;
 
 /// The password has no flag, because every user of the machine can read a command line.
 const VARIABLE: &str = "QUORATE_PASSWORD";
@@ -102,9 +103,9 @@ impl AccessFiles {
                 })?;
                 Some(digest(&text, &file.display().to_string())?)
             }
-            None => {
-                std::env::var_os(VARIABLE).map(|it| digest(&it.into_vec(), VARIABLE)).transpose()?
-            }
+            None => std::env::var_os(VARIABLE)
+                .map(|it| digest(&it.into_vec(), VARIABLE).map_err(WrongSetting))
+                .transpose()?,
         };
         let files = self.clients_certificate.as_deref().zip(self.clients_key.as_deref());
         let (tls, expires) = files.map(|(chain, key)| acceptor(chain, key)).transpose()?.unzip();

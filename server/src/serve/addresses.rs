@@ -15,6 +15,7 @@ use tracing::info;
 use super::options::MemberAddress;
 use super::proposals::{Caller, Proposals};
 use crate::CommandError;
+use crate::settings::WrongSetting;
 use crate::store::Store;
 use crate::store::operation::StoreOperation;
 
@@ -31,9 +32,9 @@ pub(crate) fn check_founders(site: &Site) -> Result<(), CommandError> {
     let pairs =
         founders.iter().flat_map(|one| founders.range(..one).map(move |other| (other, one)));
     match pairs.into_iter().find(|(one, other)| address(one) == address(other)) {
-        Some((one, other)) if !DiskStorage::is_at(&site.directory) => Err(format!(
+        Some((one, other)) if !DiskStorage::is_at(&site.directory) => Err(WrongSetting(format!(
             "nodes {one} and {other} have the same address in --members: give each node its own"
-        )
+        ))
         .into()),
         _ => Ok(()),
     }

@@ -161,10 +161,15 @@ impl ServeOptions {
     /// What is wrong with the flags, beyond what their parsers see.
     pub(crate) fn check(&self) -> Result<(), String> {
         ClusterId::new(&self.cluster).map_err(|error| error.to_string())?;
-        match self.heartbeat.is_some_and(|heartbeat| 2 * heartbeat > self.election_timeout) {
-            true => Err("--heartbeat may be at most half of --election-timeout".to_owned()),
-            false => self.members().map(drop),
+        if self.heartbeat.is_some_and(|heartbeat| 2 * heartbeat > self.election_timeout) {
+            return Err("--heartbeat may be at most half of --election-timeout".to_owned());
         }
+        self.params().validate().map_err(|error| {
+            format!(
+                "--clock-drift, --election-timeout and --heartbeat do not fit together: {error}"
+            )
+        })?;
+        self.members().map(drop)
     }
 
     /// The address of each member. This node is one of them.
@@ -183,16 +188,20 @@ impl ServeOptions {
 
     /// The configuration of the node.
     pub(crate) fn builder(&self) -> Builder {
-        let heartbeat = self.heartbeat.unwrap_or(self.election_timeout / 10);
-        let params = Params::new(span(self.election_timeout), span(heartbeat));
-        let uncertainty = span(Duration::from_millis(1));
         let limits = Limits { sessions: SESSIONS, ..Limits::default() };
         let node = Builder::new(NodeId(self.id));
         let node = if self.verify { node.verify(&self.data) } else { node };
-        node.level(LEVEL).limits(limits).params(match self.clock_drift {
+        node.level(LEVEL).limits(limits).params(self.params())
+    }
+
+    fn params(&self) -> Params {
+        let heartbeat = self.heartbeat.unwrap_or(self.election_timeout / 10);
+        let params = Params::new(span(self.election_timeout), span(heartbeat));
+        let uncertainty = span(Duration::from_millis(1));
+        match self.clock_drift {
             Some(drift) => params.with_lease(drift, uncertainty),
             None => params,
-        })
+        }
     }
 
     /// How linearizable reads are served.

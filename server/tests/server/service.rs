@@ -73,6 +73,29 @@ fn a_wrong_setting_is_named_with_its_line_and_exits_with_2() {
     }
 }
 
+/// The unit in `deploy` restarts a node after any other failure. A missing file may still be mounted.
+#[test]
+fn a_start_that_no_restart_can_repair_exits_with_2() {
+    let folder = tempfile::tempdir().expect("the temporary folder is writable");
+    for (variable, value, code, expected) in [
+        ("QUORATE_ADMIN", "0.0.0.0:0", 2, "without certificates"),
+        ("QUORATE_MEMBERS", "1=127.0.0.1:0,2=127.0.0.1:0", 2, "the same address"),
+        ("QUORATE_CLOCK_DRIFT", "999999", 2, "--clock-drift"),
+        ("QUORATE_PASSWORD", "two\nlines", 2, "no valid password"),
+        ("QUORATE_PASSWORD_FILE", "missing", 1, "cannot read the password file"),
+    ] {
+        let mut command = Command::new(QUORATE);
+        command.args("serve --id 1 --data data --clients 127.0.0.1:0".split(' '));
+        command.env("QUORATE_ADMIN", "127.0.0.1:0").env("QUORATE_MEMBERS", "1=127.0.0.1:0");
+        let output = command.env(variable, value).current_dir(&folder).output();
+        let output = output.expect("the program runs");
+        let error = String::from_utf8_lossy(&output.stderr);
+        assert_eq!(output.status.code(), Some(code), "{variable}: {error}");
+        assert!(error.contains(expected), "{variable}: {error}");
+        assert!(!folder.path().join("data").exists(), "{variable} has left a directory");
+    }
+}
+
 #[test]
 fn the_example_configuration_runs_a_node_with_every_metric_of_the_alerts() {
     let mut cluster = Cluster::plan_founding("example", &[1]);
