@@ -92,10 +92,11 @@ miri:
 
 # The benchmarks of docs/measurements.md, except `restart`, `waits` and `search`, one after the other
 [group('benchmarks')]
-measure: (bench "--seconds" "1") failover catch-up far (scale "100000" "1000000") compare peers
+measure: (bench "--seconds" "1") (bench "--scrub") failover catch-up far (scale "100000" "1000000") compare peers
     cargo bench -p quorate-spec --bench round
     cargo run --release -p quorate-bench --bin append
     cargo run --release -p quorate-bench --bin transport
+    cargo run --release -p quorate-bench --bin transport -- tls
 
 # Three nodes on this machine's disk and loopback: rates, latencies, costs (half a minute)
 [group('benchmarks')]

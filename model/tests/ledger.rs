@@ -153,7 +153,7 @@ fn an_explained_claim_names_its_slices_mutants_and_commands() {
 /// Only mutants and cut links refute the claims of progress.
 #[test]
 fn only_claims_with_a_hand_made_counterexample_mention_one() {
-    let promises = |claim| plain(claim).contains("A hand-made case");
+    let promises = |claim| plain(claim).contains("A constructed case");
     assert!(promises(Claim::LeaderAppendOnly) && promises(Claim::CommitRule));
     for claim in [Claim::StableLeader, Claim::ElectionProgress, Claim::NoDeadlock] {
         assert!(!promises(claim), "{claim}");

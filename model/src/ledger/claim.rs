@@ -182,6 +182,6 @@ fn mutants(claim: Claim) -> String {
             "model/tests/links.rs breaks rules under cut links, and the claim fails.".to_owned()
         }
         true if Benign::CLAIMS.contains(claim) => none.to_owned(),
-        true => format!("{none} A hand-made case in spec/tests/refuted shows that it can fail."),
+        true => format!("{none} A constructed case in spec/tests/refuted shows that it can fail."),
     }
 }

@@ -116,10 +116,10 @@ fn row(text: &mut String, server: &Server, times: Vec<String>) {
         "   n{} {:<13} {:<4} {:<4} {:<22} {:<6} {}",
         node.id(),
         node.role().name(),
-        node.current_term(),
+        node.current_term().0,
         vote,
         log(node.log()),
-        node.commit_index(),
+        node.commit_index().0,
         notes.join(", ")
     );
 }
