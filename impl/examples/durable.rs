@@ -199,6 +199,10 @@ impl DurableState for Store {
         Ok(())
     }
 
+    fn has_canonical_snapshots(&self) -> bool {
+        true
+    }
+
     fn wants_commit(&self) -> bool {
         self.uncommitted_bytes >= BYTES_PER_COMMIT
     }

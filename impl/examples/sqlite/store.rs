@@ -146,6 +146,10 @@ impl DurableState for Store {
         stored.and_then(|_| database.execute_batch("COMMIT")).map_err(io::Error::other)
     }
 
+    fn has_canonical_snapshots(&self) -> bool {
+        true
+    }
+
     fn wants_commit(&self) -> bool {
         self.uncommitted_bytes >= BYTES_PER_COMMIT
     }

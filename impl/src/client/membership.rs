@@ -127,7 +127,9 @@ pub(super) struct WeakHandle {
 /// Starts the tasks that do the errands of other nodes and look for a preferred leader. They end with the node.
 pub(crate) fn serve(handle: &Handle, election_timeout: Duration) {
     let (node, proposer) = (WeakHandle::of(handle), handle.proposer.clone());
-    if node.reads.lost.is_some() {
+    if node.reads.lost.is_some()
+        || node.book.as_ref().is_some_and(|it| it.register().may_lack_state())
+    {
         tokio::spawn(tracing::Instrument::in_current_span(
             node.clone().ask_for_snapshot(election_timeout),
         ));

@@ -24,13 +24,13 @@ impl WeakHandle {
         while let Some((lack, mut members)) = self.lack().await {
             members.sort_by_key(|id| Some(*id) != helper);
             helper = None;
-            for id in members {
+            for &id in &members {
                 if timeout(election_timeout, self.is_helped_by(id, lack)).await == Ok(true) {
                     helper = Some(id);
                     break;
                 }
             }
-            in_vain = if helper.is_some() { 0 } else { in_vain + 1 };
+            in_vain = if helper.is_some() || members.is_empty() { 0 } else { in_vain + 1 };
             if in_vain % ROUNDS_PER_WARNING == 10 {
                 warn!("no member can replace the lost snapshot: start one that has the data");
             }

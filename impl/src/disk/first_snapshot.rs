@@ -28,6 +28,8 @@ pub(crate) struct FirstSnapshot {
     pub(crate) last: EntryId,
     /// A hash of the state and of `last`, which the founders compare.
     pub(crate) digest: u64,
+    /// The length of what the machine has written.
+    pub(crate) bytes: u64,
 }
 
 /// Creates the directory, unless it is complete already. `write` writes the snapshot, or returns `None` for
@@ -48,7 +50,7 @@ pub(crate) fn create<E: From<OpenError>>(
     let space = Arc::new(Space::new(Folder::SEGMENT, states.usage()));
     let snapshots = SnapshotFiles::open(states, own.incarnation, EntryId::default(), space)?;
     let mut cutter = Cutter::new(&snapshots.chunks);
-    let Some(FirstSnapshot { last, digest }) = write(own, &mut cutter)? else {
+    let Some(FirstSnapshot { last, digest, .. }) = write(own, &mut cutter)? else {
         return Ok(own.complete((&root, &log), configuration)?);
     };
     let kept =

@@ -74,14 +74,17 @@ fn a_founder_needs_all_confirmations_again_after_a_restart()
     fs::write(&path, Register::fresh(OWN.node, OWN.incarnation, [ONE, TWO, OWN.node].into()))?;
     let register = open(&path, &OWN)?;
     assert_eq!(register.missing_founders(), [ONE, TWO].into());
-    assert!(!register.confirmed_by(ONE)?);
+    assert!(!register.confirmed_by(ONE, register.founders())?);
     assert_eq!(register.missing_founders(), [TWO].into());
 
     let register = open(&path, &OWN)?;
     assert_eq!(register.missing_founders(), [ONE, TWO].into(), "the founders must confirm again");
-    assert!(!register.confirmed_by(TWO)?);
-    assert!(!register.confirmed_by(TWO)?, "the same confirmation does not count twice");
-    assert!(register.confirmed_by(ONE)?);
+    assert!(!register.confirmed_by(TWO, register.founders())?);
+    assert!(
+        !register.confirmed_by(TWO, register.founders())?,
+        "the same confirmation does not count twice"
+    );
+    assert!(register.confirmed_by(ONE, register.founders())?);
     assert_eq!(open(&path, &OWN)?.missing_founders(), BTreeSet::new());
     assert_eq!(open(&path, &OWN)?.founders(), register.founders());
     Ok(())

@@ -24,7 +24,8 @@ use crate::disk::read_only::{ReadOnly, ReadOnlyFile};
 use crate::disk::segments::{self, Window};
 use crate::disk::snapshot_files::{self, SnapshotFiles, is_loss};
 use crate::disk::{log_storage, small_files};
-use crate::peers::files::HISTORY;
+use crate::peers::files::{HISTORY, REGISTER};
+use crate::peers::register::says_borrowed;
 use crate::peers::says_old_copy;
 use crate::storage::record::Record;
 use crate::storage::space::Space;
@@ -41,6 +42,8 @@ pub(crate) struct Remains {
     /// The first damage that was found.
     pub(crate) damage: Option<OpenError>,
     pub(crate) is_old_copy: bool,
+    /// Whether the node is a founder whose store never got the first state of the cluster.
+    pub(crate) is_borrowed: bool,
     reader: SegmentReader<ReadOnly>,
 }
 
@@ -75,6 +78,8 @@ impl Remains {
         };
         let history = small_files::text_of(&root, HISTORY).ok().flatten();
         let is_old_copy = history.is_some_and(|text| says_old_copy(&text));
+        let register = small_files::text_of(&root, REGISTER).ok().flatten();
+        let is_borrowed = register.is_some_and(|text| says_borrowed(&text));
         let reader = SegmentReader {
             places,
             format,
@@ -82,7 +87,7 @@ impl Remains {
             _directory: Arc::new(directory),
             _busy: mpsc::channel(1).0,
         };
-        Ok(Remains { owner, log, snapshot, damage, is_old_copy, reader })
+        Ok(Remains { owner, log, snapshot, damage, is_old_copy, is_borrowed, reader })
     }
 
     pub(crate) async fn fetch(&self, stretch: Stretch) -> Result<Vec<Record>, StorageError> {

@@ -8,7 +8,7 @@ use crate::runtime::safeguards::Safeguard;
 
 /// The driver's copy of what the peers have said. A peer names its settings before its first packet.
 pub(crate) struct PeerAgreement {
-    book: Option<AddressBook>,
+    pub(super) book: Option<AddressBook>,
     /// See [`AddressBook::changes`].
     changes: u64,
     pub(super) standing: Standing,

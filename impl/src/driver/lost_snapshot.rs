@@ -13,7 +13,7 @@ use crate::runtime::safeguards::Safeguard;
 use crate::storage::record::MachineState;
 
 /// What a node without its snapshot tells its peers.
-#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
 pub(crate) struct Lack {
     /// The last entry of the lost snapshot.
     pub(super) lost: EntryId,
@@ -24,9 +24,28 @@ pub(crate) struct Lack {
 }
 
 impl<H: NodeHost> Driver<H> {
+    pub(super) fn begin_loss(&mut self) {
+        self.upkeep.lost = Some(self.node.log().base());
+        (self.delivery.lacks_state, self.upkeep.life) = (true, self.host.unique());
+        self.observer.metrics.stored.snapshot_lost.set(1);
+    }
+
+    /// Once the founders have chosen their first state, a founder that has borrowed it lacks its snapshot. No
+    /// packet or letter arrives before that choice.
+    pub(super) fn follow_founders(&mut self) {
+        let chosen = self.upkeep.choosing.take_if(|register| !register.choice().is_open());
+        if chosen.is_some_and(|register| register.choice().is_borrowed) {
+            self.begin_loss();
+        }
+    }
+
+    pub(super) fn may_lack_state(&self) -> bool {
+        self.upkeep.lost.is_some() || self.upkeep.choosing.is_some()
+    }
+
     /// Whether the protocol gets this input.
     pub(super) fn takes(&self, input: &Input) -> bool {
-        self.upkeep.lost.is_none() || self.protocol.rules.takes_without_snapshot(input)
+        !self.may_lack_state() || self.protocol.rules.takes_without_snapshot(input)
     }
 
     /// The message that leaves in the place of this one.
@@ -38,8 +57,12 @@ impl<H: NodeHost> Driver<H> {
         outgoing
     }
 
-    /// What to ask for, and the members to ask, the leader first. `None` once the machine has a state.
+    /// What to ask for, and the members to ask, the leader first. `None` once the machine has a state. There is
+    /// nobody to ask while the founders choose.
     pub(super) fn lack(&self) -> Option<(Lack, Vec<NodeId>)> {
+        if self.upkeep.choosing.is_some() {
+            return Some((Lack::default(), Vec::new()));
+        }
         let lost = self.upkeep.lost.filter(|_| self.delivery.lacks_state)?;
         let (log, leader) = (self.node.log(), self.node.leader());
         let others =
@@ -76,7 +99,7 @@ impl<H: NodeHost> Driver<H> {
     }
 
     pub(super) fn end_loss(&mut self) {
-        if self.upkeep.lost.take().is_some() {
+        if self.upkeep.lost.take_if(|_| !self.delivery.lacks_state).is_some() {
             info!(index = self.snapshots.durable.0, "a peer's snapshot has replaced the lost one");
             self.observer.metrics.stored.snapshot_lost.set(0);
             self.observer.metrics.stored.repairs.inc();

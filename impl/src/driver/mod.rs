@@ -270,6 +270,7 @@ impl<H: NodeHost> Driver<H> {
     }
 
     fn handle(&mut self, event: DriverEvent) -> Result<(), StopReason> {
+        self.follow_founders();
         match event {
             DriverEvent::Control(asked) => self.asked(asked),
             DriverEvent::Written(progress) => self.written(progress),

@@ -21,6 +21,10 @@ impl<H: NodeHost> Driver<H> {
             Control::Followers(answer) => {
                 let _ = answer.send(super::followers::of(&self.node, self.clock.now()));
             }
+            // No request for a vote could leave yet.
+            Control::Campaign(answer) if self.upkeep.choosing.is_some() => {
+                let _ = answer.send(None);
+            }
             Control::Campaign(answer) if !self.takes(&Input::Campaign) => {
                 let _ = answer.send(Some(Refusal::CannotLead(self.node.id())));
             }

@@ -10,6 +10,7 @@ use crate::transport::Packet;
 
 impl<H: NodeHost> Driver<H> {
     pub(super) fn receive(&mut self, packet: Packet) -> Result<(), StopReason> {
+        self.follow_founders();
         let (own, envelope) = ((&self.node, &self.protocol.params), &packet.envelope);
         if !packet.is_complete()
             || self.agreement.refuses(self.node.id(), envelope.from)

@@ -21,6 +21,7 @@ use super::repair::Repairs;
 use super::scrub::Scrub;
 use super::supply::Supply;
 use crate::machine::snapshots::TakenSnapshot;
+use crate::peers::Register;
 use crate::runtime::host::NodeHost;
 use crate::storage::chunks::ChunkStore;
 use crate::storage::stored_files::{Remedy, StoredFiles};
@@ -36,6 +37,8 @@ pub(crate) struct Upkeep {
     scrub: Option<oneshot::Sender<()>>,
     /// The last entry of the node's snapshot, while that is lost and no other one is durable.
     pub(super) lost: Option<EntryId>,
+    /// The register of a founder that may still borrow its first state.
+    pub(super) choosing: Option<Register>,
     /// See [`Lack`].
     pub(super) life: u64,
     pub(super) repairs: Repairs,
@@ -83,6 +86,7 @@ impl Upkeep {
             scrub_rate,
             scrub: None,
             lost,
+            choosing: None,
             life: 0,
             repairs,
             supplies: BTreeMap::new(),
@@ -98,8 +102,10 @@ impl Upkeep {
 
 impl<H: NodeHost> Driver<H> {
     pub(super) fn start_upkeep(&mut self) {
+        let register = self.agreement.book.as_ref().map(|book| book.register());
+        self.upkeep.choosing = register.filter(|it| it.may_lack_state()).cloned();
         if self.upkeep.lost.is_some() {
-            (self.delivery.lacks_state, self.upkeep.life) = (true, self.host.unique());
+            self.begin_loss();
         }
         let Upkeep { chunks, control, scrub_rate, .. } = &self.upkeep;
         if let Some(files) = chunks.owner().filter(|_| *scrub_rate > 0) {
@@ -133,10 +139,10 @@ impl<H: NodeHost> Driver<H> {
     /// that waits for room needs them to try again.
     pub(super) fn deadline_with_upkeep(&self, protocol: Instant) -> Instant {
         let soon = || self.clock.now().after(self.protocol.params.heartbeat_interval);
-        match (&self.upkeep.lost, self.is_log_held()) {
-            (Some(_), _) => soon(),
-            (None, true) => protocol.min(soon()),
-            (None, false) => protocol,
+        match (self.may_lack_state(), self.is_log_held()) {
+            (true, _) => soon(),
+            (false, true) => protocol.min(soon()),
+            (false, false) => protocol,
         }
     }
 

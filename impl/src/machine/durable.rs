@@ -36,12 +36,13 @@ use crate::storage::state::{STUB, StateBytes};
 /// * **Closing the store keeps nothing after the last commit.** The node commits when it stops, unless the
 ///   machine has failed. redb syncs when it is closed, so go back to the savepoint first.
 /// * **A snapshot has all data, and no checkpoint.** The node commits before it calls
-///   [`StateMachine::snapshot`], so a new read transaction sees every applied command. The same data must
-///   give the same bytes, because founders compare them.
+///   [`StateMachine::snapshot`], so a new read transaction sees every applied command.
 /// * **[`StateMachine::restore`] replaces all data, and leaves the checkpoint alone.** It may sync as it
 ///   goes, because the node repeats an interrupted restore.
 ///
-/// If a founder's store has data and no checkpoint, the new cluster begins with that data.
+/// If a founder's store has data and no checkpoint, the new cluster begins with that data. If the founders'
+/// snapshots differ, it begins with the longest one. Each other founder first saves its own data as
+/// `replaced.export` in its directory, and logs a warning.
 pub trait DurableState {
     /// The checkpoint of the last commit, or `None` if there was none. The node calls this only at its
     /// start.
@@ -63,6 +64,12 @@ pub trait DurableState {
     fn wants_commit(&self) -> bool {
         false
     }
+
+    /// Whether the same data always gives the same snapshot bytes, on every node. Founders with different
+    /// snapshots then refuse each other, so you notice a wrong store before the cluster begins.
+    fn has_canonical_snapshots(&self) -> bool {
+        false
+    }
 }
 
 impl<M: StateMachine> Sessions<M> {
@@ -72,6 +79,11 @@ impl<M: StateMachine> Sessions<M> {
 
     pub(crate) fn wants_commit(&mut self) -> bool {
         self.machine.durable_state().is_some_and(|store| store.wants_commit())
+    }
+
+    /// Whether the machine is durable, and its snapshots may differ although the data is the same.
+    pub(crate) fn has_varying_snapshots(&mut self) -> bool {
+        self.machine.durable_state().is_some_and(|store| !store.has_canonical_snapshots())
     }
 
     /// Commits the state after `last`, if the machine is durable.
@@ -87,7 +99,7 @@ impl<M: StateMachine> Sessions<M> {
     }
 
     /// Brings the machine to an entry from which this log continues, and returns that entry. `snapshot` is
-    /// the one with which the log begins.
+    /// the one with which the log begins. A founder that still awaits its first state has no entry.
     pub(crate) fn resume(
         &mut self,
         log: &Log,
@@ -95,6 +107,14 @@ impl<M: StateMachine> Sessions<M> {
     ) -> Result<EntryId, String> {
         let (base, end) = (log.base(), log.last().index);
         let is_real = snapshot.as_ref().is_some_and(|it| !it.is_stub());
+        if let Some(replaced) = self.awaited_replacement() {
+            // An interrupted restore may have left a peer's checkpoint.
+            if !replaced.is_saved() {
+                self.own_checkpoint(None)?;
+            }
+            let snapshot = snapshot.filter(|_| is_real);
+            return snapshot.map_or(Ok(EntryId::ZERO), |it| self.resume_from(base, &it));
+        }
         let checkpoint = self.own_checkpoint(is_real.then_some(base))?;
         let is_salvage = self.owner.is_some_and(|it| it.stage == StoreStage::Salvaged);
         match (checkpoint.map(|it| (it.last, it.owner)), snapshot) {
@@ -119,12 +139,15 @@ impl<M: StateMachine> Sessions<M> {
                     base.index
                 ))
             }
-            (_, Some(snapshot)) => {
-                self.restore(snapshot.reader()).map_err(|error| error.to_string())?;
-                self.commit(base).map(|()| base)
-            }
+            (_, Some(snapshot)) => self.resume_from(base, &snapshot),
             (_, None) => Ok(base),
         }
+    }
+
+    fn resume_from(&mut self, last: EntryId, snapshot: &StateBytes) -> Result<EntryId, String> {
+        self.save_replaced_state(|| ())?;
+        self.restore(snapshot.reader()).map_err(|error| error.to_string())?;
+        self.commit_restored(last).map(|()| last)
     }
 
     /// Loads the store's checkpoint, and refuses another directory's checkpoint. `restorable` is the last entry of

@@ -55,11 +55,11 @@ impl<W: Write> HashedState<W> {
         HashedState { out, hasher, has_failed: false }
     }
 
-    /// Lets a machine write its captured state. Returns the hash, and whether the state has no bytes.
+    /// Lets a machine write its captured state. Returns the hash, and the length of the state.
     pub(super) fn take(
         mut self,
         write: impl FnOnce(&mut dyn Write) -> io::Result<()>,
-    ) -> io::Result<(Hash, bool)> {
+    ) -> io::Result<(Hash, u64)> {
         let mut buffered = BufWriter::with_capacity(BYTES_PER_PAUSE, &mut self);
         write(&mut buffered).and_then(|()| buffered.flush())?;
         drop(buffered);
@@ -67,7 +67,7 @@ impl<W: Write> HashedState<W> {
         if self.has_failed {
             return Err(io::Error::other("an earlier part could not be written"));
         }
-        Ok((self.hasher.finalize(), self.hasher.count() == HEAD as u64))
+        Ok((self.hasher.finalize(), self.hasher.count() - HEAD as u64))
     }
 }
 
@@ -89,7 +89,7 @@ impl<W: Write> Write for HashedState<W> {
 pub(super) struct ExportReader {
     pub(super) head: ExportHead,
     file: BufReader<File>,
-    length: u64,
+    pub(super) length: u64,
 }
 
 impl ExportReader {
@@ -183,7 +183,7 @@ impl<M: StateMachine, H: NodeHost> MachineThread<M, H> {
     }
 }
 
-fn save(
+pub(super) fn save(
     path: &Path,
     head: ExportHead,
     write: impl FnOnce(&mut dyn Write) -> io::Result<()>,

@@ -1,10 +1,12 @@
 //! Turns an export, or the data that a machine already has, into the first snapshot of a new cluster.
 
 use std::io::{self, Write};
+use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::{Path, PathBuf};
 
 use blake3::Hash;
 use quorate_spec::{EntryId, Index, Term};
+use tracing::warn;
 
 use crate::disk::DirectoryIdentity;
 use crate::disk::first_snapshot::FirstSnapshot;
@@ -39,9 +41,13 @@ fn continuing(last: EntryId) -> EntryId {
     if last.index == Index::ZERO { FIRST } else { last }
 }
 
-fn described(last: EntryId, hash: Hash) -> FirstSnapshot {
+fn described(last: EntryId, hash: Hash, bytes: u64) -> FirstSnapshot {
     let [a, b, c, d, e, f, g, h, ..] = *hash.as_bytes();
-    FirstSnapshot { last: continuing(last), digest: u64::from_le_bytes([a, b, c, d, e, f, g, h]) }
+    FirstSnapshot {
+        last: continuing(last),
+        digest: u64::from_le_bytes([a, b, c, d, e, f, g, h]),
+        bytes,
+    }
 }
 
 impl<M: StateMachine> Sessions<M> {
@@ -67,7 +73,7 @@ impl<M: StateMachine> Sessions<M> {
                  directory, or with an empty store. To found a new cluster on this data, use \
                  `Builder::found_from_machine`"
             }
-            _ => return self.adopt(checkpoint, own, out).map_err(FirstStateError::Machine),
+            _ => return self.adopt(source, checkpoint, own, out).map_err(FirstStateError::Machine),
         };
         Err(FirstStateError::Machine(refusal.to_owned()))
     }
@@ -82,7 +88,8 @@ impl<M: StateMachine> Sessions<M> {
             let ExportHead { last, level } = export.head;
             self.raise(level).map_err(io::Error::other)?;
             self.capture()(out)?;
-            Ok(described(last, export.copy(out)?))
+            let bytes = export.length;
+            Ok(described(last, export.copy(out)?, bytes))
         };
         copy().map_err(|error| FirstStateError::Export(path.to_path_buf(), error))
     }
@@ -90,6 +97,7 @@ impl<M: StateMachine> Sessions<M> {
     /// A durable machine keeps its data where it is, and its log begins with a stub.
     fn adopt(
         &mut self,
+        source: &FirstState,
         checkpoint: Option<StoreCheckpoint>,
         own: DirectoryIdentity,
         out: &mut dyn Write,
@@ -100,17 +108,39 @@ impl<M: StateMachine> Sessions<M> {
         if !self.is_durable() {
             self.capture()(out).map_err(unreadable)?;
             let taken = HashedState::new(head, out).take(self.machine.snapshot());
-            return Ok(Some(described(last, taken.map_err(unreadable)?.0)));
+            let (hash, bytes) = taken.map_err(unreadable)?;
+            return Ok(Some(described(last, hash, bytes)));
         }
-        let taken = HashedState::new(head, io::sink()).take(self.machine.snapshot());
-        let (hash, is_empty) = taken.map_err(unreadable)?;
-        if is_empty && checkpoint.is_none() {
+        // Release 3 took no snapshot before the first commit, so a store need not be able to write one.
+        let may_fail = *source == FirstState::UnownedStore
+            && checkpoint.is_none()
+            && self.has_varying_snapshots();
+        let (hash, bytes) = match self.measure(last) {
+            Err(error) if may_fail => {
+                warn!(
+                    node = %own.node, %error,
+                    "the new store cannot write a snapshot, so it counts as empty. If it has data, the \
+                     other nodes will lack that data"
+                );
+                return Ok(None);
+            }
+            measured => measured.map_err(unreadable)?,
+        };
+        if bytes == 0 && checkpoint.is_none() {
             return Ok(None);
         }
         out.write_all(&STUB).map_err(unreadable)?;
         self.owner = Some(StoreOwner { directory: own, stage: StoreStage::Founding });
         self.commit(last)?;
-        Ok(Some(described(last, hash)))
+        Ok(Some(described(last, hash, bytes)))
+    }
+
+    /// The hash and the length of the machine's snapshot.
+    pub(crate) fn measure(&self, last: EntryId) -> io::Result<(Hash, u64)> {
+        let head = ExportHead { last, level: *self.level().borrow() };
+        let take = || HashedState::new(head, io::sink()).take(self.machine.snapshot());
+        catch_unwind(AssertUnwindSafe(take))
+            .unwrap_or_else(|_| Err(io::Error::other("the state machine has panicked")))
     }
 }
 

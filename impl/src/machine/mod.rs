@@ -9,6 +9,7 @@ pub(crate) mod first_state;
 pub(crate) mod level;
 pub(crate) mod outcomes;
 pub(crate) mod pending;
+pub(crate) mod replaced_state;
 pub(crate) mod schedule;
 pub(crate) mod sessions;
 pub(crate) mod snapshots;

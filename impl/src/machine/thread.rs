@@ -63,11 +63,12 @@ impl<M: StateMachine, H: NodeHost> MachineThread<M, H> {
             MachineWork::Restore(state) => {
                 let last = state.last.index;
                 self.can_commit = false;
+                self.machine.save_replaced_state(|| self.progress.advance())?;
                 let restored = self.machine.restore(Counted(state.bytes.reader(), &self.progress));
                 restored.map_err(|error| {
                     format!("it cannot read the snapshot up to entry {last}: {error}")
                 })?;
-                self.machine.commit(state.last)?;
+                self.machine.commit_restored(state.last)?;
                 self.schedule.covered(last);
                 self.applied(state.last);
                 Ok(())

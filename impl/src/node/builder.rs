@@ -11,6 +11,7 @@ use crate::driver::verifier::Verify;
 use crate::machine::checkpoint::StoreOwner;
 use crate::machine::first_state::FirstState;
 use crate::machine::pending::{LONGEST_STAMP, Stamper};
+use crate::machine::replaced_state::ReplacedState;
 use crate::runtime::clock::{Clock, MonotonicClock, span};
 use crate::runtime::host::{NodeHost, Process};
 use crate::runtime::limits::Limits;
@@ -52,6 +53,7 @@ pub struct Builder {
     pub(super) first_state: FirstState,
     /// The owner of a durable machine's store, once the directory is open.
     pub(super) owner: Option<StoreOwner>,
+    pub(super) replaced: Option<ReplacedState>,
 }
 
 /// An election timeout that disks and networks within one site meet easily.
@@ -83,6 +85,7 @@ impl Builder {
             verify: Verify::Off,
             first_state: FirstState::UnownedStore,
             owner: None,
+            replaced: None,
         }
     }
 

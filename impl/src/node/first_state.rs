@@ -1,6 +1,6 @@
 //! Founds a cluster that begins with data: from an export, or from what the state machine already holds.
 
-use std::io::Write;
+use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 
 use quorate_spec::EntryId;
@@ -9,11 +9,14 @@ use tracing::info;
 use super::StartError;
 use super::builder::Builder;
 use super::open::{NodeError, on_a_thread};
-use crate::disk::{DiskOptions, OpenError, first_snapshot};
+use crate::disk::{DiskOptions, DiskStorage, OpenError, first_snapshot};
 use crate::machine::StateMachine;
 use crate::machine::first_state::{FirstState, FirstStateError};
 use crate::machine::level::ClusterLevel;
 use crate::machine::sessions::Sessions;
+use crate::peers::files::REGISTER;
+use crate::peers::first_state::{ChoiceEvent, StateExtent};
+use crate::storage::Storage;
 
 impl Builder {
     /// Lets a new cluster begin with the state in this file, which [`Handle::export`](crate::Handle::export)
@@ -39,16 +42,17 @@ impl Builder {
         Builder { first_state: FirstState::Machine, ..self }
     }
 
-    /// Creates a founder's directory, if its cluster may begin with data. Returns the machine again.
+    /// Creates a founder's directory, if its cluster may begin with data. Returns the machine again, and the
+    /// length of its state.
     pub(super) async fn create_with_state<M: StateMachine>(
         &self,
         directory: &Path,
         options: DiskOptions,
         mut machine: M,
-    ) -> Result<M, NodeError> {
+    ) -> Result<(M, Option<u64>), NodeError> {
         let source = self.first_state.clone();
         if source == FirstState::UnownedStore && machine.durable_state().is_none() {
-            return Ok(machine);
+            return Ok((machine, None));
         }
         // The store must stay as it is if the node cannot start.
         self.validate()?;
@@ -56,13 +60,60 @@ impl Builder {
         let mut machine = Sessions::new(machine, self.limits.sessions).knowing(known);
         let (node, directory) = (self.id, directory.to_path_buf());
         on_a_thread(move || {
+            let mut bytes = None;
             first_snapshot::create(&directory, options, |own, out: &mut dyn Write| {
                 let first = machine.write_first_state(&source, own, out).map_err(explain)?;
                 if let Some(first) = first {
+bytes = Some(first.bytes);
                     let (index, state) = (first.last.index.0, format!("{:016x}", first.digest));
                     info!(%node, index, state, "the new cluster begins with a state, which all founders need");
                 }
                 Ok::<_, NodeError>(first)
+            })?;
+            Ok((machine.into_machine(), bytes))
+        })
+        .await
+    }
+
+    /// Lets a durable founder take part in the choice of the first state, also on a directory of an earlier release.
+    /// `bytes` is the length of its state, if this start has read it. Returns the machine again.
+    pub(super) async fn open_choice<M: StateMachine>(
+        &self,
+        storage: &DiskStorage,
+        machine: M,
+        bytes: Option<u64>,
+    ) -> Result<M, NodeError> {
+        let (register, mut machine) =
+            (storage.register(), Sessions::new(machine, self.limits.sessions));
+        let is_due = !register.missing_founders().is_empty() && !register.choice().is_open();
+        if !is_due
+            || self.first_state != FirstState::UnownedStore
+            || !machine.has_varying_snapshots()
+        {
+            return Ok(machine.into_machine());
+        }
+        let (last, path) = (storage.recovered().log.base(), storage.path().join(REGISTER));
+        let is_from_export =
+            last != EntryId::ZERO && storage.state(last).is_some_and(|it| !it.bytes.is_stub());
+        if is_from_export {
+            return Ok(machine.into_machine());
+        }
+        on_a_thread(move || {
+            let bytes = match bytes {
+                Some(bytes) => bytes,
+                None if last == EntryId::ZERO => 0,
+                None => {
+                    machine
+                        .measure(last)
+                        .map_err(|error| explain(FirstStateError::Machine(error.to_string())))?
+                        .1
+                }
+            };
+            let noted = register.choose(ChoiceEvent::Measured(StateExtent { last, bytes }));
+            noted.map_err(|error| OpenError::Io {
+                action: "write",
+                path,
+                source: io::Error::other(error),
             })?;
             Ok(machine.into_machine())
         })

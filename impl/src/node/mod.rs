@@ -40,6 +40,7 @@ use crate::machine::apply::Applier;
 use crate::machine::checkpoint::{StoreOwner, StoreStage, WRONG_STORE};
 use crate::machine::level::ClusterLevel;
 use crate::machine::pending::{PendingProposals, Proposer};
+use crate::machine::replaced_state::ReplacedState;
 use crate::machine::schedule::{LogBudget, SnapshotSchedule};
 use crate::machine::sessions::Sessions;
 use crate::machine::sessions::pieces::UnfinishedCommands;
@@ -132,7 +133,9 @@ impl Builder {
         machine: M,
     ) -> Result<RunningNode, StartError> {
         self.refuse_first_state()?;
-        let directory = (&storage as &dyn Any).downcast_ref().map(DiskStorage::identity);
+        let disk = (&storage as &dyn Any).downcast_ref();
+        let directory = disk.map(DiskStorage::identity);
+        self.replaced = disk.and_then(ReplacedState::of);
         self.owner =
             directory.map(|directory| StoreOwner { directory, stage: StoreStage::Running });
         self.start_in(Process, Box::new(storage), wire, machine)
@@ -158,7 +161,8 @@ impl Builder {
         let node = protocol.start(id, storage.recovered(), moment);
         let base = node.log().base();
         let known = ClusterLevel::known(self.level);
-        let mut machine = Sessions::new(machine, limits.sessions).knowing(known).owned_by(owner);
+        let machine = Sessions::new(machine, limits.sessions).knowing(known);
+        let mut machine = machine.owned_by(owner).saving_to(self.replaced);
         let (resumed, lost) = resume_or_ask(&mut machine, &node, &*storage, letters.is_some())?;
         let (level, unfinished) = (machine.level(), machine.unfinished());
 
@@ -337,7 +341,7 @@ fn resume_or_ask<M: StateMachine>(
     let (log, last) = (node.log(), node.log().base());
     let resumed = resume(machine, log, storage);
     if !storage.state(last).is_some_and(|state| state.bytes.damage().is_reported()) {
-        return resumed.map(|last| (last, None));
+        return resumed.map(|resumed| (resumed, machine.awaited_replacement().map(|_| last)));
     }
     let why = match resumed {
         Err(StartError::NotRestored { why, .. }) => why,

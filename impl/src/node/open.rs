@@ -235,10 +235,10 @@ impl Builder {
         let listening = || TcpTransport::listen(&cluster, id, &listen, &security, &limits);
         let early = if is_new { Some(listening().await?) } else { None };
         let disk = DiskOptions::new(cluster.number(), id, configuration);
+        let mut bytes = None;
         if is_new && matches!(begin, Begin::Found(_)) {
-            machine = self.create_with_state(&directory, disk.clone(), machine).await?;
+            (machine, bytes) = self.create_with_state(&directory, disk.clone(), machine).await?;
         }
-        self.end_founding(is_new);
         let storage = open_storage(disk, directory).await;
         let storage = storage.map_err(|error| match error {
             // The directory only contains a number, but an operator knows the name.
@@ -250,10 +250,18 @@ impl Builder {
         if let Begin::Found(members) = &begin {
             warn_of_other_founders(id, members, &storage);
         }
-        if let Err(error) = self.reconcile(&storage).await {
-            storage.close().await;
-            return Err(error.into());
-        }
+        let prepared = async {
+            self.reconcile(&storage).await?;
+            self.open_choice(&storage, machine, bytes).await
+        };
+        let machine = match prepared.await {
+            Ok(machine) => machine,
+            Err(error) => {
+                storage.close().await;
+                return Err(error);
+            }
+        };
+        self.end_founding(is_new);
         let (register, chunks) = (storage.register(), storage.chunks());
         let listening = match early {
             Some(listening) => Ok(listening),

@@ -111,6 +111,10 @@ impl Salvage {
         let log = &remains.log;
         let owner = StoreOwner { directory: remains.owner, stage: StoreStage::Salvaged };
         let mut machine = Sessions::new(machine, sessions).owned_by(Some(owner));
+        if remains.is_borrowed {
+            let why = "this founder has not restored the first state of its cluster. Salvage another node";
+            return Err(StartError::NotRestored { last: EntryId::ZERO, why: why.to_owned() }.into());
+        }
         let resumed = machine.resume(log, snapshot);
         let mut done = resumed.map_err(|why| StartError::NotRestored { last: log.base(), why })?;
         while done.index < log.last().index {

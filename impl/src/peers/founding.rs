@@ -15,6 +15,7 @@
 //!
 //! If the cluster begins with a state, the same list also means the same state. The fingerprint in the
 //! handshake then covers both, so it needs no new frame, and older releases refuse such a founder too.
+//! Durable founders whose snapshots differ first choose one of them: see `first_state`.
 //!
 //! Notes are durable before another node hears of them, and so is the end of the founding. A crash
 //! loses confirmations, which the node asks for again.
@@ -39,6 +40,7 @@ use std::num::NonZeroU16;
 use quorate_spec::NodeId;
 use xxhash_rust::xxh3::xxh3_64;
 
+use super::first_state::{ChoiceEvent, StateChoice};
 use super::register::DirectoryId;
 
 /// What a node knows about another node with this directory.
@@ -61,15 +63,42 @@ pub(super) struct PeerRecords {
     pub(super) founders: BTreeSet<NodeId>,
     /// The founders that have not confirmed this node. It takes part once there are none.
     pub(super) missing: BTreeSet<NodeId>,
-    /// The digest of the state with which the founders began, unless they began empty.
-    pub(super) state: Option<u64>,
+    pub(super) state: StateChoice,
+}
+
+/// What takes a founder further.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
+pub(super) enum FoundingEvent {
+    /// A founder with this fingerprint has noted this node's directory.
+    Confirmed(NodeId, Option<NonZeroU16>),
+    Choice(ChoiceEvent),
 }
 
 impl PeerRecords {
     /// The notes of a node on an empty directory.
     pub(super) fn fresh(own: NodeId, founders: BTreeSet<NodeId>) -> PeerRecords {
         let missing = founders.iter().copied().filter(|id| *id != own).collect();
-        PeerRecords { met: BTreeMap::new(), founders, missing, state: None }
+        PeerRecords { met: BTreeMap::new(), founders, missing, state: StateChoice::default() }
+    }
+
+    /// The notes of the node `own` after this event.
+    pub(super) fn step(&self, own: NodeId, event: FoundingEvent) -> PeerRecords {
+        let mut next = self.clone();
+        match event {
+            FoundingEvent::Confirmed(id, founders) if self.fits(id, founders) => {
+                next.missing.remove(&id);
+            }
+            FoundingEvent::Confirmed(..) => {}
+            FoundingEvent::Choice(event) => next.state = self.state.step(event),
+        }
+        // A confirmation counts only for the state with which it was given.
+        if next.state.digest != self.state.digest {
+            next.missing = PeerRecords::fresh(own, self.founders.clone()).missing;
+        }
+        if next.missing.is_empty() {
+            next.state = next.state.step(ChoiceEvent::Founded);
+        }
+        next
     }
 
     /// Compares the node's directory with the first one.
@@ -85,7 +114,7 @@ impl PeerRecords {
     /// handshake. Two different lists share one in 65,535 cases. With a state, each sender has another
     /// fingerprint, so two founders with different states need that luck twice.
     pub(super) fn fingerprint(&self, sender: NodeId) -> Option<NonZeroU16> {
-        let state = self.state.into_iter().flat_map(|state| [state, sender.0]);
+        let state = self.state.digest.into_iter().flat_map(|state| [state, sender.0]);
         let numbers = self.founders.iter().map(|id| id.0).chain(state);
         let bytes: Vec<u8> = numbers.flat_map(u64::to_le_bytes).collect();
         let folded = xxh3_64(&bytes) % u64::from(u16::MAX) + 1;
@@ -316,7 +345,10 @@ mod tests {
     #[test]
     fn only_founders_with_the_same_state_match_and_a_node_that_joins_needs_none() {
         let (one, two) = (NodeId(1), NodeId(2));
-        let with = |own, state| PeerRecords { state, ..PeerRecords::fresh(own, [one, two].into()) };
+        let with = |own, digest| PeerRecords {
+            state: StateChoice { digest, ..StateChoice::default() },
+            ..PeerRecords::fresh(own, [one, two].into())
+        };
         let accept_each_other = |first, second| {
             let (first, second) = (with(one, first), with(two, second));
             first.fits(two, second.fingerprint(two)) && second.fits(one, first.fingerprint(one))

@@ -17,6 +17,7 @@ pub(crate) mod addresses;
 mod agreement;
 pub(crate) mod book;
 pub(crate) mod files;
+pub(crate) mod first_state;
 pub(crate) mod founding;
 pub(crate) mod ghosts;
 mod history;

@@ -22,11 +22,12 @@ use std::fmt::{self, Write};
 use std::num::{NonZeroU16, NonZeroU64};
 use std::sync::{Arc, Mutex, MutexGuard};
 
-use quorate_spec::NodeId;
+use quorate_spec::{EntryId, Index, NodeId, Term};
 use thiserror::Error;
 
 use super::files::{REGISTER, SETTINGS, SaveError, SaveFile, SavedTexts, sealed};
-use super::founding::{DirectoryMatch, PeerRecords};
+use super::first_state::{ChoiceEvent, StateChoice, StateExtent, StateOffer};
+use super::founding::{DirectoryMatch, FoundingEvent, PeerRecords};
 use super::settings::Settings;
 use super::testimony::Directories;
 use crate::runtime::lock::lock;
@@ -121,7 +122,8 @@ impl Register {
         founders: BTreeSet<NodeId>,
         state: u64,
     ) -> String {
-        print(directory, &PeerRecords { state: Some(state), ..PeerRecords::fresh(node, founders) })
+        let state = StateChoice { digest: Some(state), ..StateChoice::default() };
+        print(directory, &PeerRecords { state, ..PeerRecords::fresh(node, founders) })
     }
 
     /// The register of this node and directory, with these files. The error is the name of an invalid file.
@@ -239,16 +241,53 @@ impl Register {
     /// A founder that this node has saved has confirmed this node. Returns whether it was the last
     /// one: then this node takes part, also after a restart. Only the last confirmation waits for
     /// the disk.
-    pub(crate) fn confirmed_by(&self, id: NodeId) -> Result<bool, NotNoted> {
+    pub(crate) fn confirmed_by(
+        &self,
+        id: NodeId,
+        founders: Option<NonZeroU16>,
+    ) -> Result<bool, NotNoted> {
+        self.step(FoundingEvent::Confirmed(id, founders))
+    }
+
+    pub(crate) fn choice(&self) -> StateChoice {
+        self.notes().state
+    }
+
+    /// Whether this founder has borrowed its first state, or may still do so.
+    pub(crate) fn may_lack_state(&self) -> bool {
+        let choice = self.choice();
+        choice.is_open() || choice.is_borrowed
+    }
+
+    /// Returns whether the choice has changed, and waits for the disk then.
+    pub(crate) fn choose(&self, event: ChoiceEvent) -> Result<bool, NotNoted> {
+        self.step(FoundingEvent::Choice(event))
+    }
+
+    /// What this founder sends to one with another fingerprint.
+    pub(crate) fn offer(&self) -> Option<Vec<u8>> {
+        let notes = self.notes();
+        Some(notes.state.offer()?.to_bytes(&notes.founders))
+    }
+
+    /// `None` unless these bytes are the offer of a founder with the same list.
+    pub(crate) fn read_offer(&self, sent: &[u8]) -> Option<StateOffer> {
+        StateOffer::parse(sent, &self.notes().founders)
+    }
+
+    /// Returns whether the file has changed.
+    fn step(&self, event: FoundingEvent) -> Result<bool, NotNoted> {
+        let Some(own) = self.0.node else { return Ok(false) };
         let file = lock(&self.0.file);
-        let mut notes = self.notes().clone();
-        let is_last = notes.missing.remove(&id) && notes.missing.is_empty();
-        if is_last {
+        let before = self.notes().clone();
+        let notes = before.step(own, event);
+        let is_stored = print(0, &notes) != print(0, &before);
+        if is_stored {
             self.write(&file, notes)?;
         } else {
             *self.notes() = notes;
         }
-        Ok(is_last)
+        Ok(is_stored)
     }
 
     /// Replaces the notes, first on disk and then in memory.
@@ -283,8 +322,9 @@ impl Drop for OnDisk {
 /// and the second one afterwards.
 const FOUNDING: &str = "founding";
 const FOUNDED: &str = "founded";
+const BORROWED: &str = "borrowed state";
 
-fn print(own: u64, notes: &PeerRecords) -> String {
+pub(super) fn print(own: u64, notes: &PeerRecords) -> String {
     // The first line contains the directory's number, so the file of another directory is invalid
     // here.
     let mut text = format!("quorate register of {own:016x}\n");
@@ -296,8 +336,15 @@ fn print(own: u64, notes: &PeerRecords) -> String {
         }
         text.push('\n');
     }
-    if let Some(state) = notes.state {
+    if let Some(state) = notes.state.digest {
         text += &format!("state {state:016x}\n");
+    }
+    // Release 4 cannot read these two lines. They go once the founding is complete.
+    if let Some(StateExtent { last, bytes }) = notes.state.open {
+        text += &format!("choosing {} {} {bytes}\n", last.term.0, last.index.0);
+    }
+    if notes.state.is_borrowed {
+        text += &format!("{BORROWED}\n");
     }
     for (id, directory) in &notes.met {
         let number = directory.map_or(0, |DirectoryId(number)| number.get());
@@ -313,7 +360,12 @@ pub(crate) fn owner_of(node: NodeId, text: &str) -> Option<u64> {
     parse(node, directory, text).map(|_| directory)
 }
 
-fn parse(node: NodeId, directory: u64, text: &str) -> Option<PeerRecords> {
+/// Whether the register with this text says that the node's store still lacks the cluster's first state.
+pub(crate) fn says_borrowed(text: &str) -> bool {
+    text.lines().any(|line| line == BORROWED)
+}
+
+pub(super) fn parse(node: NodeId, directory: u64, text: &str) -> Option<PeerRecords> {
     let mut notes = PeerRecords::default();
     for line in text.lines().skip(1) {
         let (word, rest) = line.split_once(' ')?;
@@ -325,7 +377,13 @@ fn parse(node: NodeId, directory: u64, text: &str) -> Option<PeerRecords> {
                     notes.missing.clear();
                 }
             }
-            "state" => notes.state = Some(u64::from_str_radix(rest, 16).ok()?),
+            "state" => notes.state.digest = Some(u64::from_str_radix(rest, 16).ok()?),
+            "choosing" => {
+                let mut numbers = rest.split(' ').map_while(|number| number.parse().ok());
+                let last = EntryId { term: Term(numbers.next()?), index: Index(numbers.next()?) };
+                notes.state.open = Some(StateExtent { last, bytes: numbers.next()? });
+            }
+            _ if line == BORROWED => notes.state.is_borrowed = true,
             "node" => {
                 let (id, directory) = rest.split_once(" directory ")?;
                 let directory = u64::from_str_radix(directory, 16).ok()?;

@@ -297,7 +297,7 @@ mod tests {
         fetches.begin(MACHINE, id(2), &storage);
         assert_eq!(fetched(&mut fetches, &storage).await, Ok(Some(MACHINE)));
         assert_eq!(held(&fetches, MACHINE, &storage), [2, 3, 4], "no more than was asked for");
-        assert_eq!(held(&fetches, PEER, &storage), []);
+        assert_eq!(held(&fetches, PEER, &storage), [0_u64; 0]);
         let other = EntryId { term: Term(2), ..id(3) };
         assert_eq!(fetches.in_memory(MACHINE, &storage).read(other), Lookup::Away, "by its name");
         fetches.has(MACHINE, Index(2));
@@ -321,7 +321,7 @@ mod tests {
         }
         assert_eq!((heard, held(&fetches, PEER, &storage)), (vec![PEER], vec![5, 6]));
         fetches.begin(PEER, id(9), &storage);
-        assert_eq!(held(&fetches, PEER, &storage), [], "never both");
+        assert_eq!(held(&fetches, PEER, &storage), [0_u64; 0], "never both");
     }
 
     #[tokio::test]
@@ -332,7 +332,7 @@ mod tests {
         assert_eq!(fetches.slots.len(), 1, "it is still there");
         fetches.truncated(Index(5));
         assert_eq!(fetched(&mut fetches, &storage).await, Ok(None));
-        assert_eq!(held(&fetches, MACHINE, &storage), []);
+        assert_eq!(held(&fetches, MACHINE, &storage), [0_u64; 0]);
     }
 
     #[tokio::test]
@@ -349,7 +349,7 @@ mod tests {
                 let (mut fetches, storage) = (fetches(3), Played { log, comes: comes.clone() });
                 fetches.begin(PEER, id(4), &storage);
                 assert_eq!(fetched(&mut fetches, &storage).await, said);
-                assert_eq!(held(&fetches, PEER, &storage), []);
+                assert_eq!(held(&fetches, PEER, &storage), [0_u64; 0]);
                 // The result of an abandoned fetch does not matter.
                 fetches.begin(PEER, id(4), &storage);
                 let ended = fetches.next().await.expect("a fetch is under way");

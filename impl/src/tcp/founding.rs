@@ -6,10 +6,14 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use quorate_spec::NodeId;
+use tokio::io::AsyncReadExt;
 
 use super::fault::Fault;
+use super::identity::Identity;
 use super::peer_verification::note;
-use super::shared::TransportState;
+use super::shared::{Stream, TransportState};
+use crate::peers::first_state::{ChoiceEvent, StateOffer};
+use crate::peers::founding::DirectoryMatch;
 
 /// How often the log names the missing founders.
 const REMINDER: Duration = Duration::from_secs(30);
@@ -20,14 +24,40 @@ pub(crate) fn is_in_progress(shared: &TransportState) -> bool {
 }
 
 /// Stores that `peer` has saved this node's directory. This node has already saved the peer's.
-pub(crate) async fn confirmed_by(shared: &TransportState, peer: NodeId) -> Result<(), Fault> {
+pub(crate) async fn confirmed_by(shared: &TransportState, peer: &Identity) -> Result<(), Fault> {
+    let (peer, founders) = (peer.id, peer.founders);
     if !shared.register.missing_founders().contains(&peer) {
         return Ok(());
     }
-    if note(shared, move |register| register.confirmed_by(peer)).await? {
+    if note(shared, move |register| register.confirmed_by(peer, founders)).await? {
         tracing::info!(node = %shared.me.id, "all founders have confirmed this node, and it now takes part in the cluster");
     }
     Ok(())
+}
+
+/// Reads the offer that may follow a refusal of this node's fingerprint. Returns whether this node has borrowed
+/// the peer's state. Releases before 5 send no offer.
+pub(crate) async fn takes_offer(
+    shared: &TransportState,
+    peer: &Identity,
+    stream: &mut Stream,
+) -> Result<bool, Fault> {
+    let (register, mut sent) = (&shared.register, [0; StateOffer::LENGTH]);
+    let is_founder = register.is_founder(peer.id)
+        && register.judge(peer.id, peer.directory) != DirectoryMatch::Other;
+    if !is_founder || !register.choice().is_open() || stream.read_exact(&mut sent).await.is_err() {
+        return Ok(false);
+    }
+    let Some(offer) = register.read_offer(&sent) else { return Ok(false) };
+    let is_taken =
+        note(shared, move |register| register.choose(ChoiceEvent::Offered(offer))).await?;
+    if is_taken {
+        tracing::warn!(
+            node = %shared.me.id, peer = %peer.id,
+            "the snapshots of the founders differ, so this node will save its own data and begin with the peer's"
+        );
+    }
+    Ok(is_taken)
 }
 
 /// Logs the missing founders, until there are none.

@@ -94,13 +94,13 @@ async fn admit(shared: &TransportState, stream: TcpStream) -> Result<Visitor, Fa
         (Security::Open, true) => {
             // The other side expects TLS and cannot parse this answer, which shows it the problem.
             // Its id is unknown.
-            let answer = Greeting::new(&shared.me, NodeId(0), Purpose::Messages);
+            let answer = shared.greeting(NodeId(0), Purpose::Messages);
             refuse(stream, answer, Objection::IsOpen).await
         }
         (Security::Tls(_), false) => {
             let mut stream = stream;
             let greeting = Greeting::read(&mut stream).await?;
-            let answer = Greeting::new(&shared.me, greeting.sender.id, greeting.purpose);
+            let answer = shared.greeting(greeting.sender.id, greeting.purpose);
             refuse(stream, answer, Objection::NeedsTls).await
         }
         (Security::Tls(tls), true) => match tls.accept(stream).await {
@@ -127,7 +127,7 @@ async fn welcome(
     is: impl Fn(NodeId) -> bool,
 ) -> Result<Visitor, Fault> {
     let greeting = Greeting::read(&mut stream).await?;
-    let answer = Greeting::new(&shared.me, greeting.sender.id, greeting.purpose);
+    let answer = shared.greeting(greeting.sender.id, greeting.purpose);
     let proven = || is(greeting.sender.id).then_some(()).ok_or(Objection::Certificate);
     let judged = greeting.judge(&shared.me).and_then(|version| proven().map(|()| version));
     let met = match judged {
@@ -149,7 +149,8 @@ async fn welcome(
             Ok(Visitor { stream, version, greeting, seat, stranger })
         }
         Err(VerificationFailure { objection, fault }) => {
-            send_objection(stream, answer, objection).await?;
+            let offer = shared.register.offer().filter(|_| objection == Objection::OtherFounders);
+            send_objection(stream, answer, objection, &offer.unwrap_or_default()).await?;
             Err(fault)
         }
     }
@@ -160,18 +161,20 @@ async fn refuse<T>(
     answer: Greeting,
     objection: Objection,
 ) -> Result<T, Fault> {
-    send_objection(stream, answer, objection).await?;
+    send_objection(stream, answer, objection, &[]).await?;
     Err(Fault::TurnedAway(objection))
 }
 
-/// Refuses the connection, with the reason.
+/// Refuses the connection, with the reason. Releases before 5 do not read the offer.
 async fn send_objection(
     mut stream: impl Duplex,
     answer: Greeting,
     objection: Objection,
+    offer: &[u8],
 ) -> Result<(), Fault> {
     let answer = Greeting { verdict: Some(objection), ..answer };
-    answer.write(&mut stream).await?;
+    stream.write_all(&[&answer.encode(), offer].concat()).await.map_err(Fault::of_io)?;
+    stream.flush().await.map_err(Fault::of_io)?;
     close_gracefully(stream).await;
     Ok(())
 }

@@ -96,7 +96,7 @@ async fn greet(
             Box::new(connected.map_err(Fault::of_io)?)
         }
     };
-    let written = Greeting::new(&shared.me, to, purpose).write(&mut stream).await;
+    let written = shared.greeting(to, purpose).write(&mut stream).await;
     let answer = match (written, Greeting::read(&mut stream).await) {
         (_, Ok(answer)) => answer,
         // The other side may have closed the connection after it sent the reason.
@@ -104,6 +104,11 @@ async fn greet(
             return Err(said);
         }
     };
+    if answer.verdict == Some(Objection::OtherFounders)
+        && founding::takes_offer(shared, &answer.sender, &mut stream).await?
+    {
+        return Err(Fault::TurnedAway(Objection::Founding));
+    }
     // A node that answers "not yet" also sends its identity. This node saves it before it ends the
     // attempt.
     if let Some(objection) = answer.verdict.filter(|it| !it.is_not_yet()) {
@@ -116,7 +121,7 @@ async fn greet(
     meet(shared, &answer.sender, OpenedBy::Out).await.map_err(|unmet| unmet.fault)?;
     // Every other answer shows that the other node has saved this node's directory.
     if answer.verdict != Some(Objection::NotMet) {
-        founding::confirmed_by(shared, to).await?;
+        founding::confirmed_by(shared, &answer.sender).await?;
     }
     match answer.verdict {
         Some(objection) => Err(Fault::Refused(objection)),

@@ -11,7 +11,7 @@ use tokio::sync::Semaphore;
 
 use super::fault::Fault;
 use super::frame_budget::FrameBudget;
-use super::greeting::Greeting;
+use super::greeting::{Greeting, Purpose};
 use super::identity::{Identity, Incarnation};
 use super::limits::NetLimits;
 use super::log_limit::LogLimit;
@@ -63,6 +63,15 @@ pub(crate) struct TransportState {
 }
 
 impl TransportState {
+    /// This node's side of a handshake. Its fingerprint changes if it borrows its first state.
+    pub(crate) fn greeting(&self, to: NodeId, purpose: Purpose) -> Greeting {
+        Greeting::new(
+            &Identity { founders: self.register.founders(), ..self.me.clone() },
+            to,
+            purpose,
+        )
+    }
+
     pub(crate) fn peers(&self) -> MutexGuard<'_, BTreeMap<NodeId, Arc<Peer>>> {
         lock(&self.peers)
     }

@@ -33,6 +33,7 @@ mod sqlite;
 mod store_owner;
 mod stuck;
 mod timeouts;
+mod varying_snapshots;
 #[cfg(target_os = "linux")]
 mod volumes;
 mod wiped;

@@ -227,6 +227,10 @@ impl StateMachine for Flawed {
 }
 
 impl DurableState for Flawed {
+    fn has_canonical_snapshots(&self) -> bool {
+        true
+    }
+
     fn checkpoint(&mut self) -> io::Result<Option<Vec<u8>>> {
         let found =
             self.database.query_row("SELECT bytes FROM rows WHERE id = 0", [], |it| it.get(0));

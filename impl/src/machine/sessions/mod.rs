@@ -28,6 +28,7 @@ use self::table::{Admission, SessionTable};
 use crate::machine::checkpoint::StoreOwner;
 use crate::machine::errors::ProposeError;
 use crate::machine::level::ClusterLevel;
+use crate::machine::replaced_state::ReplacedState;
 use crate::machine::{Command, Response, StateMachine};
 use crate::runtime::limits::SessionLimits;
 
@@ -82,6 +83,7 @@ pub(crate) struct Sessions<M> {
     unfinished: watch::Sender<UnfinishedCommands>,
     /// The owner that a durable machine's checkpoints name. `None` with a storage of your own.
     pub(super) owner: Option<StoreOwner>,
+    pub(super) replaced: Option<ReplacedState>,
     pub(super) machine: M,
 }
 
@@ -98,7 +100,7 @@ impl<M: StateMachine> Sessions<M> {
         let (table, pieces) = (SessionTable::new(limits), Pieces::default());
         let (level, known) = (watch::Sender::default(), ClusterLevel::known(u32::MAX));
         let unfinished = watch::Sender::default();
-        Sessions { table, pieces, level, known, unfinished, owner: None, machine }
+        Sessions { table, pieces, level, known, unfinished, owner: None, replaced: None, machine }
     }
 
     /// Refuses every level above this one. Without this call, the state machine decides what it reads.
@@ -109,6 +111,10 @@ impl<M: StateMachine> Sessions<M> {
     /// Refuses a durable store that names another owner, and names this one in each checkpoint.
     pub(crate) fn owned_by(self, owner: Option<StoreOwner>) -> Sessions<M> {
         Sessions { owner, ..self }
+    }
+
+    pub(crate) fn saving_to(self, replaced: Option<ReplacedState>) -> Sessions<M> {
+        Sessions { replaced, ..self }
     }
 
     pub(crate) fn into_machine(self) -> M {

@@ -220,13 +220,13 @@ impl<'a, M: StateMachine, T: PartialEq + Debug> StoreCheck<'a, M, T> {
             );
         };
         self.holds(what, &machine, count, is_restored);
-        if is_restored {
+        if is_restored && store(&mut machine).has_canonical_snapshots() {
             let mut snapshot = Vec::new();
             machine.snapshot()(&mut snapshot).expect("the snapshot is written");
             assert!(
                 snapshot == self.snapshot,
                 "Two stores with the same data write different snapshots, so founders would refuse each \
-                 other. Write the data in the order of its keys, and nothing else"
+                 other. Write the data in the order of its keys, or return false from `has_canonical_snapshots`"
             );
         }
         let responses = self.user.apply(&mut machine, count, COMMANDS);

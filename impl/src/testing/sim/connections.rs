@@ -154,7 +154,7 @@ fn handshake(
     if answer == Meeting::NotMet {
         return None;
     }
-    caller.register().confirmed_by(to).ok()?;
+    caller.register().confirmed_by(to, callee.register().founders()).ok()?;
     [caller, callee].iter().all(|book| book.register().missing_founders().is_empty()).then_some(())
 }
 

@@ -29,7 +29,7 @@ fn first_start(files: &Files, done: &mut usize) -> Option<()> {
     let register = open_register(&root, &OWN).ok()?;
     register.meet(PEER, DirectoryId::new(5)).ok()?;
     *done += 1;
-    register.confirmed_by(PEER).ok()?;
+    register.confirmed_by(PEER, register.founders()).ok()?;
     *done += 1;
     let book = book(&register);
     book.import(PEER, "peer:1");
