@@ -101,6 +101,9 @@ fn item(kind: &str, draws: &mut Draws) -> String {
 /// The settings without the claims that Raft does not promise in this cluster. If it promises nothing, the
 /// error names a setting to draw again.
 fn promised(mut settings: ClusterSettings, slice: &Slice) -> Result<ClusterSettings, String> {
+    if slice.established.is_some() && !settings.notes(slice).is_empty() {
+        return Err("flaky".to_owned());
+    }
     let rules = Guards::sound().sized(slice.quorums);
     if quorums::disjoint(slice, &rules).is_some() {
         let given =

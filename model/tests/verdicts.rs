@@ -285,14 +285,6 @@ fn no_claim_fails_where_its_sentence_is_true() {
         let (code, _, text) = checked(line);
         assert_eq!(code, 0, "{line}: {text}");
     }
-    for (line, name) in [
-        ("--flaky 1,2", "flaky"),
-        ("--flaky 2 --transfers 1", "transfers"),
-        ("--flaky 2 --change 1,2", "change"),
-    ] {
-        let (code, _, text) = checked(line);
-        assert!(code == 2 && text.contains(&format!("--{name}:")), "{line}: {text}");
-    }
 }
 
 #[test]

@@ -124,6 +124,7 @@ fn open_cluster(mut question: Question<'_>, arguments: &Arguments) -> Result<u8,
         given.fit_stateright()?;
     }
     if question.steps.is_some() || slice.actors || !searches {
+        cluster.print_notes(&slice);
         return answer(&question, slice.actors, &to);
     }
     let outcome = given.search(&cluster, question.mutation)?;

@@ -185,6 +185,12 @@ impl Usage {
     }
 }
 
+/// Names an option that a release has accepted, although it has no effect. A note changes no exit code.
+fn note(text: &str) {
+    // Standard output may belong to a document, or to the parent of a worker.
+    eprintln!("{}", folded(&format!("Note: {text}")));
+}
+
 /// Prints why a command line is invalid, in one line. Help and version are printed unchanged.
 fn refuse(error: &clap::Error) -> ExitCode {
     match error.kind() {

@@ -6,7 +6,7 @@ use std::time::Duration;
 use quorate_checker::search::resources::{MOST_WORKERS, Resources, SearchError};
 use quorate_checker::state_space::slice::Slice;
 
-use super::Usage;
+use super::{Usage, note};
 
 /// The checker cannot start with less.
 const LEAST_MEMORY: u64 = 64 << 20;
@@ -101,13 +101,14 @@ impl ResourceArguments {
         Ok(true)
     }
 
-    /// Refuses a timeout without workers, and a file that the children of `--processes` could not read
-    /// again.
-    pub(super) fn can_share(&self, file: Option<&Path>) -> Result<(), Usage> {
+    pub(super) fn note_unused(&self) {
         if self.worker_timeout.is_some() && self.processes.is_none() && self.hosts.is_none() {
-            let why = "--worker-timeout has no effect without --processes or --hosts: leave it out";
-            return Err(Usage(why.to_owned()));
+            note("--worker-timeout has no effect without --processes or --hosts.");
         }
+    }
+
+    /// Refuses a file that the children of `--processes` could not read again.
+    pub(super) fn can_share(&self, file: Option<&Path>) -> Result<(), Usage> {
         let is_stream = |file: &&Path| {
             file.starts_with("/dev/fd")
                 || file.starts_with("/dev/stdin")

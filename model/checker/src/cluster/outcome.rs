@@ -44,6 +44,7 @@ pub struct CheckOutcome {
     /// The user's rules that made a difference. `None` without such rules.
     changed_rules: Option<Vec<&'static str>>,
     about_majorities: ClaimSet,
+    setting_notes: Vec<&'static str>,
     /// `None` after a violation.
     pub(super) review: Option<Review>,
     continued: Option<(usize, f64)>,
@@ -80,6 +81,7 @@ impl CheckOutcome {
             invariants: check.invariants.len(),
             changed_rules: check.rules.as_ref().map(|_| changed.iter().copied().collect()),
             about_majorities: check.claims_about_majorities(),
+            setting_notes: settings.notes(&slice),
             review,
             continued: None,
             error: None,
@@ -228,6 +230,7 @@ impl CheckOutcome {
     fn describe(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let plain = Slice { symmetric: false, reduced: false, forgets: false, ..self.slice };
         writeln!(f, "Cluster: {}", plain.bounds())?;
+        self.setting_notes.iter().try_for_each(|note| writeln!(f, "Note: {note}"))?;
         if let Some(review) = &self.review {
             let invariants = (self.invariants > 0).then(|| counted(self.invariants, "invariant"));
             let checked = [counted(review.at_stake.len(), "claim")].into_iter().chain(invariants);

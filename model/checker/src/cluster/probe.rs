@@ -69,9 +69,10 @@ pub(super) fn flag((name, value): &Change) -> String {
     }
 }
 
-/// The cluster with these changes, if there is such a cluster.
+/// The cluster with these changes, if there is such a cluster and the changes need no note.
 pub(super) fn changed(settings: &ClusterSettings, changes: &[Change]) -> Option<Slice> {
+    let known = settings.notes(&settings.slice().ok()?);
     let mut settings = settings.clone();
     changes.iter().for_each(|(name, value)| settings.put(name, value));
-    settings.slice().ok()
+    settings.slice().ok().filter(|it| settings.notes(it).iter().all(|note| known.contains(note)))
 }

@@ -54,6 +54,8 @@ impl ClusterCheck {
         } else if !matches!(outcome.ending, Ending::Limit(_))
             && let Some((deaf, second)) = self.disruption(check)
             && let Ok(prepared) = second.prepare()
+            // A majority that cannot hear the leader is right to depose it.
+            && prepared.settings.notes(&prepared.slice).is_empty()
         {
             outcome.add_disruption(&deaf, check.slice.cutting, search(&second, &prepared));
         }

@@ -68,6 +68,7 @@ pub(super) fn run(mut arguments: Arguments) -> Result<u8, Usage> {
     writable(&arguments.json)?;
     writable(&arguments.export)?;
     let plan = Plan::of(&arguments)?;
+    arguments.resources.note_unused();
     match Results::of(&plan, &arguments)? {
         Ok(results) => print::all(&plan, &results, &arguments),
         Err(error) => resources::not_started(error),

@@ -1,5 +1,5 @@
-//! Turns the arguments of `check` into what will be checked. It refuses every option that would have no
-//! effect: the check would pass, and have checked something else.
+//! Turns the arguments of `check` into what will be checked. No option is ignored in silence. An option
+//! without effect gets a note if a release has accepted it, and is refused otherwise.
 
 use std::time::Duration;
 
@@ -14,7 +14,7 @@ use super::Arguments;
 use crate::cli::cluster::DescribedCluster;
 use crate::cli::one_server::{self, OneServerQuestion};
 use crate::cli::show::is_scenario;
-use crate::cli::{Usage, claim_named, links, mutation_named, unknown};
+use crate::cli::{Usage, claim_named, links, mutation_named, note, unknown};
 
 const NAME_SOMETHING: &str = "name slices, or describe a cluster as in --voters 3";
 
@@ -76,6 +76,7 @@ impl Plan {
         }
         arguments.cluster.fit_stateright()?;
         arguments.resources.fit(&[slice])?;
+        cluster.print_notes(&slice);
         Ok(Plan { slices: vec![slice], time_limit: Some(arguments.cluster.time()), ..self })
     }
 
@@ -100,7 +101,7 @@ impl Plan {
             self.servers.extend(one_server::named(&name)?);
         }
         if !all && !self.patterns.is_empty() {
-            fit_links(arguments, !names.is_empty())?;
+            fit_links(arguments)?;
         }
         if all || !names.is_empty() {
             self.slices = narrow(choose(&names, arguments)?, self.claim, arguments)?;
@@ -112,11 +113,29 @@ impl Plan {
         }
         if !all {
             arguments.resources.fit(&self.slices)?;
+            self.note_unused(arguments);
         }
         if arguments.record.is_some() {
             self.patterns.clear();
         }
         Ok(Plan { is_whole: all && arguments.record.is_none(), ..self })
+    }
+
+    /// Names the options that none of the named checks uses.
+    fn note_unused(&self, arguments: &Arguments) {
+        if arguments.deep && self.slices.iter().all(|slice| !slice.deep) {
+            note("--deep has no effect, because none of the named checks is a larger slice.");
+        }
+        if self.slices.is_empty() && self.servers.is_empty() {
+            let options = [
+                ("--stateright", arguments.stateright),
+                ("--memory", arguments.resources.memory.is_some()),
+                ("--export", arguments.export.is_some()),
+            ];
+            for (option, _) in options.iter().filter(|(_, given)| *given) {
+                note(&format!("{option} has no effect on cut links."));
+            }
+        }
     }
 }
 
@@ -137,15 +156,11 @@ fn fit_one_server(arguments: &Arguments) -> Result<(), Usage> {
 }
 
 /// Refuses the options that the named patterns of cut links would ignore.
-fn fit_links(arguments: &Arguments, has_slices: bool) -> Result<(), Usage> {
+fn fit_links(arguments: &Arguments) -> Result<(), Usage> {
     let options = [
         ("--mutant", arguments.mutant.is_some()),
         ("--claim", arguments.claim.is_some()),
         ("--record", arguments.record.is_some()),
-        ("--stateright", arguments.stateright && !has_slices),
-        ("--deep", arguments.deep && !has_slices),
-        ("--memory", arguments.resources.memory.is_some() && !has_slices),
-        ("--export", arguments.export.is_some() && !has_slices),
     ];
     options.iter().find(|(_, given)| *given).map_or(Ok(()), |(option, _)| {
         Err(Usage(format!("{option} applies to slices, not to cut links: leave one of them out")))
@@ -178,15 +193,10 @@ fn narrow(
     claim: Option<Claim>,
     arguments: &Arguments,
 ) -> Result<Vec<Slice>, Usage> {
-    if arguments.deep && chosen.iter().all(|slice| !slice.deep) {
-        let option = if arguments.record.is_some() {
-            "--record checks only"
-        } else {
-            "--deep only adds the"
-        };
+    if arguments.record.is_some() && chosen.iter().all(|slice| !slice.deep) {
         let advice =
             "name one of those that `quorate-model list` shows under LARGER SLICES, or none";
-        return Err(Usage(format!("{option} larger slices: {advice}")));
+        return Err(Usage(format!("--record checks only larger slices: {advice}")));
     }
     let Some(claim) = claim else { return Ok(chosen) };
     chosen.retain(|slice| slice.claims.contains(claim));

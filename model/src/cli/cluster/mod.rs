@@ -15,7 +15,7 @@ use quorate_spec::property::Claim;
 use quorate_testbed::rules::mutants::Mutation;
 
 use self::flags::SettingFlags;
-use super::{Usage, number_of_threads, slice_named, spinner};
+use super::{Usage, note, number_of_threads, slice_named, spinner};
 
 /// Without a time limit, a cluster that is too large would never get its answer.
 const SECONDS: u64 = 60;
@@ -156,9 +156,7 @@ impl ClusterArguments {
             let names =
                 |list: &str| list.split(',').any(|it| it.trim().eq_ignore_ascii_case(claim.name()));
             if given("only").is_some_and(|(_, list)| !names(list)) {
-                return Err(Usage(format!(
-                    "--only lacks {claim}, which --claim asks for: leave one of them out"
-                )));
+                note(&format!("--only has no effect, because --claim checks {claim} alone."));
             }
             cluster.set("only", claim.name(), "--claim, or --".to_owned())?;
         }
@@ -227,6 +225,11 @@ impl DescribedCluster {
         ClusterCheck::of(self.settings.clone(), mutation)
             .slice()
             .map_err(|error| self.refuse(&error))
+    }
+
+    /// Prints the notes about the settings. The outcome of a search prints them itself.
+    pub(super) fn print_notes(&self, slice: &Slice) {
+        self.settings.notes(slice).into_iter().for_each(note);
     }
 
     fn refuse(&self, error: &SettingError) -> Usage {

@@ -44,7 +44,7 @@ impl ClusterSettings {
             wiped: self.value("wipe").map(|text| id("wipe", text)).transpose()?,
             campaigns: self.switch("campaigns", false)?,
             pending: pending as usize,
-            instant_writes: self.switch("instant-writes", true)?,
+            instant_writes: self.switch("instant-writes", true)? || actors,
             led: self.switch("led", false)?,
             established: self.established()?,
             quorums: self.quorums()?,
@@ -91,7 +91,7 @@ impl ClusterSettings {
             let parked = self.number("late-messages", least..=MOST)?.unwrap_or(least);
             NetworkModel::Pull { parked: parked as usize }
         };
-        slice.late_votes = self.switch("late-votes", true)?;
+        slice.late_votes = self.switch("late-votes", true)? || slice.actors;
         slice.cuts = self.cuts()?;
         slice.cutting = match self.value("cutting").map(str::to_ascii_lowercase).as_deref() {
             None | Some("always") => Cutting::Always,

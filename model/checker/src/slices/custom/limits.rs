@@ -1,13 +1,12 @@
 //! Refuses clusters whose settings contradict each other, or exceed what a state can hold.
 
-use quorate_spec::NodeId;
 use quorate_testbed::server::E;
 
 use super::values::Checked;
 use super::{ClusterSettings, SettingError};
 use crate::server::clocks::{Assumption, Clocks};
 use crate::server::members::TargetMembers;
-use crate::state_space::slice::{Established, Slice};
+use crate::state_space::slice::Slice;
 
 /// Each combination of clocks is an initial state, and the model lists them all.
 const MOST_CLOCKS: u64 = 100_000;
@@ -30,12 +29,7 @@ pub(super) fn check(slice: &Slice, settings: &ClusterSettings) -> Checked<()> {
             format!("there are only {most} voters: give at most {most}"),
         )?;
     }
-    let is_overruled =
-        ["quorum", "election-quorum", "commit-quorum"].map(|name| settings.value(name).is_some());
-    let message = "election-quorum and commit-quorum replace this: leave one of the three out";
-    require(is_overruled != [true; 3], "quorum", message)?;
     if let Some(premise) = slice.established {
-        leader_may_stay(slice, premise)?;
         require(!premise.flaky.contains(&0), "flaky", "n0 is the leader: name other servers")?;
         let timeless =
             "with clocks, time would disturb the leader: leave out this, or the lease and clocks";
@@ -43,31 +37,12 @@ pub(super) fn check(slice: &Slice, settings: &ClusterSettings) -> Checked<()> {
         require(!slice.led, "led", "n0 leads anyway if servers are flaky: leave this out")?;
     }
     slice.clocks.map_or(Ok(()), |clocks| clocks_fit(slice, clocks))?;
-    let message = "the writes of actors are durable at once: leave out this, or actors";
-    require(!slice.actors || slice.instant_writes, "instant-writes", message)?;
-    let message = "any message of actors may be late: leave out this, or actors";
-    require(!slice.actors || slice.late_votes, "late-votes", message)?;
     require(
         !slice.actors || slice.fits_actors(),
         "actors",
         "actors allow one read, one change and clocks of their own, but no snapshots, transfers, \
          campaigns, heartbeats, cuts, wipes, flaky servers, or crashes with pending writes",
     )
-}
-
-/// NonDisruption judges every end of n0's leadership. So nothing may end it on purpose.
-fn leader_may_stay(slice: &Slice, premise: Established) -> Checked<()> {
-    let message = "this ends n0's leadership on purpose: leave out this, or flaky";
-    require(slice.transfers == 0, "transfers", message)?;
-    require(slice.changes.iter().all(|to| to.voters.contains(&0)), "change", message)?;
-    let is_flaky = |id: NodeId| premise.flaky.contains(&id.0);
-    let first = slice.first_configuration();
-    let of = |to: &TargetMembers| first.enter_joint(&to.target()).leave();
-    let start = premise.members.as_ref().map_or(first.clone(), of);
-    let elect = slice.changes.iter().map(of).chain([start]).any(|it| it.is_quorum(is_flaky));
-    // While an operator asks for campaigns, no time passes and no promise ends.
-    let message = "these servers are a majority, and may elect a leader: name fewer";
-    require(!elect || slice.campaigns, "flaky", message)
 }
 
 fn servers_exist(slice: &Slice) -> Checked<()> {

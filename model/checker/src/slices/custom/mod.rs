@@ -6,6 +6,7 @@
 mod build;
 mod describe;
 mod limits;
+mod notes;
 pub mod quorums;
 mod table;
 mod values;
