@@ -28,7 +28,10 @@ fn nothing_that_a_release_offered_is_removed_or_renamed() {
 }
 
 /// The name under which the fields of a JSON document are recorded, and a command that writes one.
-const DOCUMENTS: [(&str, &str); 20] = [
+const DOCUMENTS: [(&str, &str); 23] = [
+    ("check", "check one-server-voter --mutant VotesForEveryone --claim VoteStable --json -"),
+    ("check", "check --voters 2 --terms 1 --no-late-votes --no-pre-vote --json -"),
+    ("check", "check single --mutant VotesForEveryone --json -"),
     ("check", "check single links/one-link --json -"),
     ("check", "check election-two --mutant HalfIsAQuorum --stateright --json -"),
     ("check", "check election --time-limit 0 --json -"),
@@ -84,7 +87,7 @@ fn offered(program: &Path, questions: &[&str]) -> Facts {
 }
 
 fn released(extension: &str) -> Vec<(String, String)> {
-    let releases = ["d4223df", "9e12f47", "410e320"];
+    let releases = ["d4223df", "9e12f47", "410e320", "a3a62227"];
     let files = releases.into_iter().flat_map(|it| std::fs::read_dir(fixture(it)).unwrap());
     let paths =
         files.map(|entry| entry.unwrap().path()).filter(|it| it.extension().unwrap() == extension);
@@ -98,7 +101,7 @@ fn breaks_its_claim(name: &str, text: &str) {
 
 #[test]
 fn the_scenarios_of_each_release_still_break_their_claims() {
-    assert_eq!(released("scenario").len(), 5);
+    assert_eq!(released("scenario").len(), 7);
     released("scenario").iter().for_each(|(name, text)| breaks_its_claim(name, text));
     let all = read("9e12f47/counterexamples.txt");
     assert_eq!(all.split("\n\n").inspect(|text| breaks_its_claim("9e12f47", text)).count(), 103);
@@ -143,20 +146,28 @@ fn opened(name: &str) -> (usize, Value) {
 }
 
 #[test]
-fn the_saved_runs_of_release_3_open_with_all_their_steps() {
-    for (name, broken) in
-        [("410e320/invariant.json", "no second term"), ("410e320/rules.json", "ElectionSafety")]
-    {
-        let saved: Value = read(name).parse().unwrap();
-        assert_eq!(opened(name), (saved["steps"].as_array().unwrap().len(), broken.into()));
+fn the_saved_runs_of_each_release_open_with_all_their_steps() {
+    for release in ["410e320", "a3a62227"] {
+        for (file, broken) in [("invariant", "no second term"), ("rules", "ElectionSafety")] {
+            let name = format!("{release}/{file}.json");
+            let saved: Value = read(&name).parse().unwrap();
+            assert_eq!(opened(&name), (saved["steps"].as_array().unwrap().len(), broken.into()));
+        }
     }
 }
 
 #[test]
-fn the_exports_of_release_3_open_with_all_their_steps() {
-    let export: Value = read("410e320/export.json").parse().unwrap();
-    let steps = export["path"].as_array().unwrap().len() - 1;
-    for name in ["410e320/export.json", "410e320/export.itf.json"] {
-        assert_eq!(opened(name), (steps, "ElectionSafety".into()), "{name}");
+fn the_exports_of_each_release_open_with_all_their_steps() {
+    for (run, broken) in [
+        ("410e320/export", "ElectionSafety"),
+        ("a3a62227/export", "ElectionSafety"),
+        ("a3a62227/actors", "ElectionSafety"),
+        ("a3a62227/one-server", "VoteStable"),
+    ] {
+        let export: Value = read(&format!("{run}.json")).parse().unwrap();
+        let steps = export["path"].as_array().unwrap().len() - 1;
+        for name in [format!("{run}.json"), format!("{run}.itf.json")] {
+            assert_eq!(opened(&name), (steps, broken.into()), "{name}");
+        }
     }
 }
