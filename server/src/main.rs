@@ -95,7 +95,8 @@ fn main() -> ExitCode {
     if arguments.get(1).is_some_and(|command| command == script::worker::COMMAND) {
         return script::worker::serve().map_or(ExitCode::FAILURE, |()| ExitCode::SUCCESS);
     }
-    let arguments = settings::complete(CommandLine::command(), arguments)
+    let mut warnings = Vec::new();
+    let arguments = settings::complete(CommandLine::command(), arguments, &mut warnings)
         .unwrap_or_else(|error| refuse(&error));
     let CommandLine { log, log_format, command, .. } = CommandLine::parse_from(arguments);
     if let ServerCommand::Serve(options) = &command {
@@ -107,6 +108,7 @@ fn main() -> ExitCode {
         _ => LevelFilter::WARN,
     };
     logging::start(log.unwrap_or(usual), log_format);
+    warnings.iter().for_each(|warning| tracing::warn!("{warning}"));
     let runtime = runtime_for(&command).expect("the system has threads");
     // The message of a panic is in the queue too.
     let outcome = catch_unwind(AssertUnwindSafe(|| runtime.block_on(run(command))))

@@ -8,6 +8,7 @@ use std::path::{Path, PathBuf};
 
 use clap::parser::ValueSource;
 use clap::{Arg, ArgAction, Command};
+use rustix::fs::{Access, access};
 use toml::de::{DeTable, DeValue};
 
 /// A wrong setting that shows only during the start. The program exits with 2, because a restart cannot help.
@@ -21,10 +22,11 @@ struct FlagSetting {
     values: Vec<OsString>,
 }
 
-/// The arguments with the flags that they lack.
+/// The arguments with the flags that they lack. Adds to `warnings` what the log should say once it runs.
 pub(crate) fn complete(
     mut definition: Command,
     mut arguments: Vec<OsString>,
+    warnings: &mut Vec<String>,
 ) -> Result<Vec<OsString>, String> {
     // The real parse reports what is wrong with the command line.
     let Ok(matches) = definition.clone().ignore_errors(true).try_get_matches_from(&arguments)
@@ -41,13 +43,13 @@ pub(crate) fn complete(
     }
     let file = given.get_one::<PathBuf>("config").cloned();
     let file = file.or_else(|| variable("config").map(|setting| setting.values[0].clone().into()));
-    let file = file.map(|file| at_home(file.as_os_str())).transpose()?;
+    let file = file.map(|file| at_home(file.as_os_str(), warnings));
     let mut saved = file.map_or(Ok(BTreeMap::new()), |file| read(file.as_ref(), &definition))?;
     if let Some(FlagSetting { source, .. }) =
         saved.get("port").filter(|_| command.get_name() == "serve")
     {
-        return Err(format!(
-            "{source}: `port` is only for `quorate dev`. Write for example clients = \"127.0.0.1:6379\""
+        warnings.push(format!(
+            "{source}: `port` is only for `quorate dev`, and has no effect here. `clients` sets the address"
         ));
     }
     name_own_node(command, &mut saved);
@@ -64,35 +66,55 @@ pub(crate) fn complete(
     }
     let end = arguments.iter().position(|word| word == "--").unwrap_or(arguments.len());
     arguments.splice(end..end, added);
-    with_homes(command, arguments)
+    Ok(with_homes(command, arguments, warnings))
 }
 
 /// Replaces `~` in the paths. No shell does that in a file, in a systemd unit, or after `--data=`.
-fn with_homes(command: &Command, mut arguments: Vec<OsString>) -> Result<Vec<OsString>, String> {
+fn with_homes(
+    command: &Command,
+    mut arguments: Vec<OsString>,
+    warnings: &mut Vec<String>,
+) -> Vec<OsString> {
     let is_path = |flag: &Arg| flag.get_value_parser().type_id() == TypeId::of::<PathBuf>();
     for (name, _) in flags(command).filter(|(_, flag)| is_path(flag)) {
         let (alone, joined) = (format!("--{name}"), format!("--{name}="));
         for at in 1..arguments.len() {
             if arguments[at - 1] == *alone {
-                arguments[at] = at_home(&arguments[at])?;
+                arguments[at] = at_home(&arguments[at], warnings);
             } else if let Some(path) =
                 arguments[at].to_str().and_then(|it| it.strip_prefix(&joined))
             {
-                arguments[at] = [joined.as_ref(), &*at_home(path.as_ref())?].into_iter().collect();
+                arguments[at] =
+                    [joined.as_ref(), &*at_home(path.as_ref(), warnings)].into_iter().collect();
             }
         }
     }
-    Ok(arguments)
+    arguments
 }
 
 /// A path that exists with the name `~` stays, because an earlier version may have put data there.
-fn at_home(path: &OsStr) -> Result<OsString, String> {
+fn at_home(path: &OsStr, warnings: &mut Vec<String>) -> OsString {
     let path = Path::new(path);
     let Some(rest) = path.strip_prefix("~").ok().filter(|_| !path.exists()) else {
-        return Ok(path.into());
+        return path.into();
     };
-    let home = std::env::home_dir().map(|home| home.join(rest).into());
-    home.ok_or(format!("{}: this user has no home directory. Write the whole path", path.display()))
+    // A system user often has a home directory that does not exist. Release 4 has created it where it could.
+    match std::env::home_dir().filter(|home| can_exist(home)) {
+        Some(home) => home.join(rest).into(),
+        None => {
+            let why =
+                "this user has no home directory, so `~` is a folder in the working directory";
+            warnings.push(format!("{}: {why}", path.display()));
+            path.into()
+        }
+    }
+}
+
+/// Whether the directory exists, or this process may create it.
+fn can_exist(directory: &Path) -> bool {
+    let nearest = directory.ancestors().find(|it| it.exists());
+    nearest
+        .is_none_or(|it| it.is_dir() && (it == directory || access(it, Access::WRITE_OK).is_ok()))
 }
 
 /// In a node's file, `admin` is the address of the node `id`. An operator's command needs both for TLS.
@@ -109,6 +131,10 @@ fn name_own_node(command: &Command, saved: &mut BTreeMap<String, FlagSetting>) {
         && !address.as_encoded_bytes().contains(&b'=')
     {
         let id_value = variable("id").map_or(id_value.clone(), |it| it.values[0].clone());
+        // A template may have a placeholder here, which the node's own command line overrides.
+        if id_value.to_string_lossy().trim().parse::<u64>().is_err() {
+            return;
+        }
         let values =
             vec![[&id_value, &"=".into(), address].into_iter().map(OsString::as_os_str).collect()];
         saved.insert("admin".to_owned(), FlagSetting { source: id.source.clone(), values });

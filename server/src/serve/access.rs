@@ -8,7 +8,7 @@ use std::sync::{Arc, PoisonError, RwLock};
 use clap::Args;
 use tokio_rustls::TlsAcceptor;
 use tokio_rustls::rustls::pki_types::pem::PemObject;
-use tokio_rustls::rustls::pki_types::{CertificateDer, PrivateKeyDer, UnixTime};
+use tokio_rustls::rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use tokio_rustls::rustls::{ServerConfig, crypto};
 use tracing::warn;
 
@@ -43,8 +43,14 @@ struct ClientCredentials {
     /// Only the digest is kept. Its comparison takes constant time.
     /// The second digest is that of the password without spaces around it.
     password: Option<[blake3::Hash; 2]>,
-    tls: Option<TlsAcceptor>,
-    /// When the certificate expires, as a Unix time.
+    tls: Option<Arc<ClientTls>>,
+}
+
+struct ClientTls {
+    acceptor: TlsAcceptor,
+    /// The first certificate of the chain. Clients may know another way to their authority than the rest.
+    own: CertificateDer<'static>,
+    /// When the chain expires, as a Unix time.
     expires: Option<u64>,
 }
 
@@ -55,7 +61,11 @@ impl ClientAccess {
 
     /// Clients that are connected stay. After an error, the old password and certificate stay too.
     pub(crate) fn reload(&self, files: &AccessFiles) -> Result<(), CommandError> {
-        let read = files.read()?;
+        let (mut read, old) = (files.read()?, self.now());
+        if old.has_valid_certificate() && !read.has_valid_certificate() {
+            warn!("the old certificate for clients stays, because it is still valid");
+            read.tls = old.tls;
+        }
         *self.0.write().unwrap_or_else(PoisonError::into_inner) = read;
         Ok(())
     }
@@ -82,15 +92,21 @@ impl ClientAccess {
     }
 
     pub(super) fn tls(&self) -> Option<TlsAcceptor> {
-        self.now().tls
+        self.now().tls.map(|tls| tls.acceptor.clone())
     }
 
     pub(crate) fn certificate_expires(&self) -> Option<u64> {
-        self.now().expires
+        self.now().tls?.expires
     }
 
     fn now(&self) -> ClientCredentials {
         self.0.read().unwrap_or_else(PoisonError::into_inner).clone()
+    }
+}
+
+impl ClientCredentials {
+    fn has_valid_certificate(&self) -> bool {
+        self.tls.as_ref().is_some_and(|tls| certificate::wrong_date(&tls.own).is_none())
     }
 }
 
@@ -108,8 +124,8 @@ impl AccessFiles {
                 .transpose()?,
         };
         let files = self.clients_certificate.as_deref().zip(self.clients_key.as_deref());
-        let (tls, expires) = files.map(|(chain, key)| acceptor(chain, key)).transpose()?.unzip();
-        Ok(ClientCredentials { password, tls, expires: expires.flatten() })
+        let tls = files.map(|(chain, key)| read_tls(chain, key)).transpose()?.map(Arc::new);
+        Ok(ClientCredentials { password, tls })
     }
 }
 
@@ -135,16 +151,17 @@ fn digest(text: &[u8], source: &str) -> Result<[blake3::Hash; 2], String> {
     }
 }
 
-/// Also returns when the certificate expires.
-fn acceptor(chain: &Path, key: &Path) -> Result<(TlsAcceptor, Option<u64>), CommandError> {
+/// A wrong date is no error: the cluster needs this node, and some clients verify no certificate.
+fn read_tls(chain: &Path, key: &Path) -> Result<ClientTls, CommandError> {
     let certificates: Result<Vec<_>, _> =
         CertificateDer::pem_slice_iter(&read_pem(chain)?).collect();
     let certificates = certificates.ok().filter(|all| !all.is_empty());
     let certificates = certificates
         .ok_or(format!("{} holds no certificate in the PEM format", chain.display()))?;
-    let expires = certificate::expiry(&certificates, UnixTime::now()).map_err(|why| {
-        format!("clients would refuse the certificate {}: {why}", chain.display())
-    })?;
+    let (own, expires) = (certificates[0].clone(), certificate::expiry(&certificates));
+    if let Some(why) = certificate::wrong_date(&own) {
+        warn!("clients would refuse the --clients-certificate {}: {why}", chain.display());
+    }
     let private = PrivateKeyDer::from_pem_slice(&read_pem(key)?).map_err(|_| {
         format!("{} holds no unencrypted private key in the PEM format", key.display())
     })?;
@@ -153,5 +170,5 @@ fn acceptor(chain: &Path, key: &Path) -> Result<(TlsAcceptor, Option<u64>), Comm
     let config = config.with_single_cert(certificates, private).map_err(|error| {
         format!("cannot use {} with {}: {error}", chain.display(), key.display())
     })?;
-    Ok((Arc::new(config).into(), expires))
+    Ok(ClientTls { acceptor: Arc::new(config).into(), own, expires })
 }

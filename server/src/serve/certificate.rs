@@ -17,10 +17,10 @@ impl AuthorityExpiry {
     /// stops no node.
     pub(crate) fn read(&self, pem: &[u8]) {
         let all: Vec<_> = CertificateDer::pem_slice_iter(pem).flatten().collect();
-        for why in all.chunks(1).filter_map(|one| expiry(one, UnixTime::now()).err()) {
+        for why in all.iter().filter_map(wrong_date) {
             warn!("nodes accept a certificate in --authority that other programs refuse: {why}");
         }
-        *self.0.lock().unwrap_or_else(PoisonError::into_inner) = all.iter().filter_map(end).min();
+        *self.0.lock().unwrap_or_else(PoisonError::into_inner) = expiry(&all);
     }
 
     pub(super) fn get(&self) -> Option<u64> {
@@ -28,19 +28,24 @@ impl AuthorityExpiry {
     }
 }
 
-/// When the chain expires, as a Unix time, or why clients would refuse it at `now`. Only the first certificate
-/// must be valid: clients may know another way to their authority than the rest of the chain.
-pub(super) fn expiry(chain: &[CertificateDer<'_>], now: UnixTime) -> Result<Option<u64>, String> {
+/// When the first of these certificates expires, as a Unix time.
+pub(super) fn expiry(chain: &[CertificateDer<'_>]) -> Option<u64> {
+    chain.iter().filter_map(end).min()
+}
+
+/// Why the certificate is not valid now, if its dates are the reason.
+pub(super) fn wrong_date(certificate: &CertificateDer<'_>) -> Option<String> {
+    let now = UnixTime::now();
     let hours = |time: UnixTime| time.as_secs().abs_diff(now.as_secs()).div_ceil(3_600);
-    match chain.first().and_then(|own| objection(own, now)) {
-        Some(Error::CertExpired { not_after, .. }) => {
-            Err(format!("it expired up to {} h ago. Renew it, or set the clock", hours(not_after)))
+    match objection(certificate, now)? {
+        Error::CertExpired { not_after, .. } => {
+            Some(format!("it expired up to {} h ago. Renew it, or set the clock", hours(not_after)))
         }
-        Some(Error::CertNotValidYet { not_before, .. }) => Err(format!(
+        Error::CertNotValidYet { not_before, .. } => Some(format!(
             "it is not valid yet, for up to {} h. Wait, or set the clock",
             hours(not_before)
         )),
-        _ => Ok(chain.iter().filter_map(end).min()),
+        _ => None,
     }
 }
 

@@ -174,7 +174,7 @@ fn certify_until(cluster: &Cluster, name: &str, year: i32) -> [String; 2] {
 }
 
 #[test]
-fn an_expired_certificate_for_clients_is_refused_and_each_certificate_has_an_alert() {
+fn an_expired_certificate_for_clients_replaces_no_valid_one_and_each_certificate_has_an_alert() {
     let (mut cluster, monitor) = (Cluster::plan_founding("expired", &[1]), free_port());
     let [chain, key] = certify_until(&cluster, "localhost", 2100);
     cluster.add_arguments(1, &["--clients-certificate", &chain, "--clients-key", &key]);
@@ -209,13 +209,26 @@ fn an_expired_certificate_for_clients_is_refused_and_each_certificate_has_an_ale
 
     certify_until(&cluster, "localhost", 2020);
     cluster.signal(1, "HUP");
-    eventually("the node refuses it", || {
-        cluster.log(1).contains("clients would refuse").then_some(())
-    });
+    eventually("the node keeps the old one", || cluster.log(1).find("it is still valid"));
     assert!(cluster.log(1).contains("localhost.pem: it expired"));
+    assert_eq!(eventually("the node has metrics", scrape).matches("} 4102444800\n").count(), 2);
+}
+
+#[test]
+fn a_node_starts_with_an_expired_certificate_for_clients_and_takes_its_renewal() {
+    let mut cluster = Cluster::plan_founding("expired", &[1]);
+    let [chain, key] = certify_until(&cluster, "localhost", 2020);
+    cluster.add_arguments(1, &["--clients-certificate", &chain, "--clients-key", &key]);
+    cluster.start_all();
+    eventually("the node warns", || cluster.log(1).find("localhost.pem: it expired"));
+    assert!(cluster.http_get(1, "/metrics").is_some_and(|it| it.contains("} 1577836800\n")));
+
+    certify_until(&cluster, "localhost", 2100);
+    let renewed = CertificateDer::from_pem_file(chain).expect("it is a certificate");
+    cluster.signal(1, "HUP");
+    eventually("the new certificate counts", || over_tls(cluster.port(1), &renewed, b"").ok());
     cluster.stop(1);
-    cluster.start(1);
-    assert!(!cluster.ends(1));
+    assert_eq!(cluster.log(1).matches("clients would refuse").count(), 1);
 }
 
 #[test]

@@ -47,7 +47,6 @@ fn a_wrong_setting_is_named_with_its_line_and_exits_with_2() {
     for (settings, variable, expected) in [
         ("id = 1\n\nmax-memroy = 1", "", "q.toml, line 3: unknown key `max-memroy`"),
         ("id = 1\nclients = 'nowhere'", "", "q.toml, line 2: invalid value 'nowhere'"),
-        ("id = 1\nport = 6380", "", "line 2: `port` is only for `quorate dev`"),
         ("id = [1, 2]", "", "line 1: `id` takes one value"),
         ("\njoin = 'perhaps'", "", "line 2: `join` must be true or false"),
         ("\npassword = s3cret", "", "q.toml, line 2: "),
@@ -198,4 +197,29 @@ fn dev_ignores_the_port_that_kubernetes_sets_for_a_service() {
     let output = dev.current_dir(&folder).output().expect("the program runs");
     let error = String::from_utf8_lossy(&output.stderr);
     assert!(error.contains("the port is too high"), "{error}");
+}
+
+#[test]
+fn a_file_of_release_3_starts_a_node_with_warnings_and_serves_its_operator() {
+    let mut cluster = Cluster::plan_founding("older", &[1]);
+    let (folder, port, admin) =
+        (cluster.folder.path().to_owned(), cluster.port(1), cluster.admin_port(1));
+    let settings = format!(
+        "clients = '127.0.0.1:{port}'\nport = {port}\nid = 'NUMBER'\nadmin = '127.0.0.1:{admin}'"
+    );
+    std::fs::write(folder.join("q.toml"), settings).expect("the folder is writable");
+    cluster.add_arguments(1, &["--config", "q.toml"]);
+    cluster.set_argument(1, "--data", "~/data");
+    cluster.set_shell(1, &format!("cd {}; export HOME=/dev/null", text(&folder)));
+    cluster.start_all();
+    eventually("the operator gets the status", || {
+        let mut status = Command::new(QUORATE);
+        let output = status.args(["status", "--config", "q.toml"]).current_dir(&folder).output();
+        output.expect("the program runs").status.success().then_some(())
+    });
+    cluster.stop(1);
+    assert!(folder.join("~/data/node").exists());
+    for warning in ["q.toml, line 2: `port` is only for", "~/data: this user has no home"] {
+        assert!(cluster.log(1).lines().any(|it| it.contains("WARN") && it.contains(warning)));
+    }
 }
