@@ -29,8 +29,8 @@ const PROCESSOR_TIME: Duration = Duration::from_secs(1);
 const LOOK: Duration = Duration::from_millis(100);
 /// The exit code of a worker whose script has used that time up.
 const TIMED_OUT: i32 = 3;
-/// How long the node waits for a worker that does not get to run.
-const PATIENCE: Duration = Duration::from_secs(30);
+/// How long the node waits for a worker that does not get to run. No client waits longer.
+const PATIENCE: Duration = Duration::from_secs(120);
 /// The memory of the whole worker: the interpreter's, and a request and a reply on their way.
 const MOST_BYTES: u64 = 512 << 20;
 
@@ -68,6 +68,9 @@ impl ScriptEngine for ScriptWorker {
                 end
             }
             Ok(Err(stopped)) => Err(stopped),
+            Err(error) if error.kind() == io::ErrorKind::WouldBlock => {
+                Err(exceeded("its process has not answered for two minutes"))
+            }
             Err(_) => Err(exceeded(match worker.end() {
                 Some(TIMED_OUT) => "it has used more than 1 s of processor time",
                 _ => "it has exhausted the stack or the memory of its process",

@@ -2,6 +2,7 @@
 
 use std::io::{self, BufRead, BufReader, Read, Write};
 use std::net::TcpStream;
+use std::sync::mpsc::{self, RecvTimeoutError};
 use std::time::Duration;
 
 use crate::cluster::eventually;
@@ -51,6 +52,23 @@ impl Client {
     pub(crate) fn eval(&mut self, script: &str, words: &str) -> String {
         self.send(request(["EVAL", script].into_iter().chain(words.split(' '))));
         self.reply()
+    }
+
+    /// Like [`Client::eval`], however slow the machine is. A node gives a script up after four seconds
+    /// without a commit. So a second client logs an entry each second, which changes nothing.
+    pub(crate) fn eval_patiently(&mut self, script: &str, words: &str) -> String {
+        let port = self.stream().peer_addr().expect("the socket is open").port();
+        std::thread::scope(|scope| {
+            let (_running, ended) = mpsc::channel::<()>();
+            scope.spawn(move || {
+                while ended.recv_timeout(Duration::from_secs(1)) == Err(RecvTimeoutError::Timeout) {
+                    Client::new(port).call("DEL no-such-key");
+                }
+            });
+            eventually("the script runs", || {
+                Some(self.eval(script, words)).filter(|it| !it.starts_with("-TRYAGAIN"))
+            })
+        })
     }
 
     /// Like [`Client::call`], until the cluster has a leader. Only for commands that may run twice.

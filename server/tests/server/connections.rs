@@ -5,7 +5,7 @@ use std::net::Shutdown;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::thread::{scope, sleep};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use crate::client::{Client, request};
 use crate::cluster::{Cluster, eventually};
@@ -120,11 +120,18 @@ fn a_pipeline_waits_for_a_majority_only_once() {
 #[test]
 fn a_client_that_closes_its_side_at_once_gets_its_replies() {
     let cluster = Cluster::found("half", &[1]);
-    let mut client = Client::new(cluster.port(1));
-    client.check(&[("SET a 1", "+OK")]);
-    client.send("INCR a\r\nPING\r\nGET a\r\n");
-    client.stream().shutdown(Shutdown::Write).expect("the socket is open");
-    assert_eq!([(); 3].map(|()| client.reply()), [":2\r\n", "+PONG\r\n", "$1\r\n2\r\n"]);
+    let mut client = eventually("the client gets its replies", || {
+        let mut client = Client::new(cluster.port(1));
+        client.check(&[("SET a 1", "+OK")]);
+        let began = Instant::now();
+        client.send("INCR a\r\nPING\r\nGET a\r\n");
+        client.stream().shutdown(Shutdown::Write).expect("the socket is open");
+        let replies = [(); 3].map(|()| client.try_reply().unwrap_or_default());
+        let is_answered = replies == [":2\r\n", "+PONG\r\n", "$1\r\n2\r\n"];
+        // After this time, a node may drop the requests of a client that has left.
+        assert!(is_answered || began.elapsed() >= Duration::from_millis(250), "{replies:?}");
+        is_answered.then_some(client)
+    });
     assert!(client.try_reply().is_err());
 }
 

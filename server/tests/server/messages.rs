@@ -83,7 +83,8 @@ fn what_changes_nothing_publishes_nothing() {
     client.check(&[("EXEC", "-OOM"), ("SETRANGE b 2000000 x", "-OOM")]);
     let endless =
         "redis.call('publish', 'news', 'lost') redis.call('set', 'a', 1) while true do end";
-    assert!(client.eval(endless, "0").starts_with("-ERR"));
+    let reply = client.eval_patiently(endless, "0");
+    assert!(reply.starts_with("-ERR the script was stopped"), "{reply}");
     client.check(&[("WATCH c\nINCR c\nMULTI\nPUBLISH news lost\nEXEC", "+OK\r\n:1")]);
     client.check(&[("MULTI\nPUBLISH news kept\nEXEC", "+OK\r\n+QUEUED\r\n*1\r\n:1")]);
     assert_eq!(next(&mut listener), "pmessage * __keyevent@0__:incrby c");

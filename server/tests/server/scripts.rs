@@ -9,9 +9,7 @@ use crate::cluster::{Cluster, eventually, has};
 
 /// Repeats a script until the cluster has run it.
 fn insist(client: &mut Client, script: &str) -> String {
-    eventually("the script runs", || {
-        Some(client.eval(script, "0")).filter(|it| !it.starts_with("-TRYAGAIN"))
-    })
+    client.eval_patiently(script, "0")
 }
 
 #[test]

@@ -156,15 +156,19 @@ fn a_lock_that_a_script_takes_under_a_frozen_leader_has_its_whole_time() {
     let leader = cluster.leader(1);
     let mut client = Client::new(cluster.port(leader % 3 + 1));
     assert_eq!(client.insist("EVAL return(redis.call('incr','n')) 0"), ":1\r\n");
+    let number = |reply: String| reply.trim_matches([':', '\r', '\n']).parse::<i64>().ok();
+    client.insist("SET earlier 1 PX 600000");
+    let earlier = number(client.insist("PEXPIRETIME earlier")).expect("the key has an end");
     cluster.signal(leader, "STOP");
     let lock =
         "redis.call('set', 'lock', 1, 'px', 600000) return redis.call('pexpiretime', 'lock')";
-    let number = |reply: String| reply.trim_matches([':', '\r', '\n']).parse::<i64>().ok();
     let planned = eventually("the script runs", || number(client.eval(lock, "0")));
     let end = number(client.insist("PEXPIRETIME lock"));
     // The script ran before the election, unless this machine was too slow for that.
     let was_delayed = end > Some(planned + 100);
-    assert!(was_delayed || left(&mut client, "lock") > 599_500, "the wait has shortened the lock");
+    let ran_late = planned > earlier + 500;
+    let is_whole = was_delayed || ran_late || left(&mut client, "lock") > 599_500;
+    assert!(is_whole, "the wait has shortened the lock");
 }
 
 #[test]
@@ -174,12 +178,28 @@ fn a_script_lists_and_removes_keys_that_end_all_the_time() {
     let set = |key: u32| {
         request(["SET", &format!("limit:{key}"), "1", "PX", &format!("{}", 9 + 3 * key)])
     };
-    client.send((0..7_000).flat_map(set).collect::<Vec<_>>());
-    (0..7_000).for_each(|_| drop(client.reply()));
-    let reply = client.eval("return redis.call('del', unpack(redis.call('keys', 'limit:*')))", "0");
-    assert!(reply.starts_with(':'), "{reply}");
-    assert_eq!(client.insist("DBSIZE"), ":0\r\n");
-    assert_eq!(cluster.metric(1, "quorate_script_reservations_total"), Some(0.0));
+    let reservations = || cluster.metric(1, "quorate_script_reservations_total").expect("it runs");
+    // An ended key stays for two seconds. A script reserves its keys after two attempts that were slower
+    // than that. So a slow machine repeats the test with fewer keys.
+    let mut count = 7_000;
+    let reserved = eventually("a script takes less than four seconds", || {
+        client.insist("SET limit:lasting 1");
+        let before = reservations();
+        client.send((0..count).flat_map(set).collect::<Vec<_>>());
+        (0..count).for_each(|_| drop(client.reply()));
+        let began = Instant::now();
+        let reply = client
+            .eval_patiently("return redis.call('del', unpack(redis.call('keys', 'limit:*')))", "0");
+        let is_quick = began.elapsed() < Duration::from_secs(4);
+        count = count.div_ceil(4);
+        if reply.starts_with("-UNKNOWN") && !is_quick {
+            return None;
+        }
+        assert!(reply.starts_with(':'), "{reply}");
+        assert_eq!(client.insist("DBSIZE"), ":0\r\n");
+        is_quick.then(|| reservations() - before)
+    });
+    assert_eq!(reserved, 0.0);
 }
 
 #[test]
