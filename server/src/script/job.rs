@@ -17,6 +17,10 @@ use crate::store::execution::{BatchRun, WORK};
 use crate::store::operation::{StoreOperation, WatchedKey};
 use crate::store::script_cache::sha1;
 
+/// From this level on, the log may contain the calls of scripts.
+const SCRIPT_LEVEL: u32 = 2;
+const CALL_NOT_UPGRADED: &str =
+    "TRYAGAIN nothing was changed: a command of this script needs all nodes to be upgraded";
 /// The most calls of a job, and the most bytes by which it may let the data grow.
 const MOST_CALLS: usize = 100_000;
 const MOST_GROWTH: u64 = 64 << 20;
@@ -105,10 +109,13 @@ impl ScriptJob {
         commands::known(&self.requests).next().is_some_and(|first| first.command.name == "MULTI")
     }
 
-    /// Whether one of the commands beside the scripts is `PUBLISH`.
-    pub(crate) fn publishes(&self) -> bool {
-        let is_publish = |it| matches!(it, ParsedCommand::Store(StoreOperation::Publish { .. }));
-        commands::known(&self.requests).any(|request| is_publish(request.parsed))
+    /// The level that the job needs. What its scripts call shows only when they run.
+    pub(crate) fn level(&self) -> u32 {
+        let levels = commands::known(&self.requests).filter_map(|request| match request.parsed {
+            ParsedCommand::Store(operation) => Some(operation.level()),
+            ParsedCommand::Script(_) | ParsedCommand::Connection | ParsedCommand::Wrong(_) => None,
+        });
+        levels.fold(SCRIPT_LEVEL, u32::max)
     }
 
     /// Drops all requests but the first.
@@ -232,10 +239,8 @@ impl CallLog<'_> {
         protocol: RespVersion,
         operation: StoreOperation<'_>,
     ) -> ScriptEnd {
-        if self.level < 3 && operation.is_publish() {
-            return Err(
-                "TRYAGAIN nothing was changed: PUBLISH works once all members are upgraded".into(),
-            );
+        if self.level < operation.level() {
+            return Err(CALL_NOT_UPGRADED.into());
         }
         let mut room = |length| length <= LONGEST_REPLY;
         let mut run = BatchRun::new(protocol, *database, self.time, &mut room);

@@ -217,10 +217,10 @@ impl Proposals {
     ) -> Result<Vec<u8>, Unanswered> {
         self.refuse_if_removed()?;
         let (level, is_empty) = (self.level(caller).await?, operations.is_empty());
-        if level < 2
-            && (caller.database > 0 || !operations.iter().all(StoreOperation::is_of_level_one))
-            || level < 3 && operations.iter().any(StoreOperation::is_publish)
-        {
+        let for_database = if caller.database > 0 { 2 } else { 0 };
+        let needed = operations.iter().map(StoreOperation::level).fold(for_database, u32::max);
+        // At level 0, `log_untimed` translates or refuses the operations of level 1.
+        if needed > level.max(1) {
             return Err(Unanswered::Refused(NOT_UPGRADED));
         }
         let (database, protocol, is_transaction) =

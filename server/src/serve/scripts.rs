@@ -15,7 +15,7 @@ use crate::resp::{REPLY_TOO_LONG, RespReplies};
 use crate::script::job::{AttemptTerms, JobAttempt, SLICE, SLICE_BYTES, ScriptJob};
 use crate::script::worker::ScriptWorker;
 use crate::store::effects::{CONFLICT, DEFERRED, places_of};
-use crate::store::entry::{ClientBatch, CommandBatch, encode};
+use crate::store::entry::{ClientBatch, CommandBatch, LEVEL, encode};
 use crate::store::operation::StoreOperation;
 use crate::store::replay::{EXPIRED, ScriptBatch};
 
@@ -76,7 +76,8 @@ impl Proposals {
     pub(super) async fn run_scripts(&self, job: ScriptJob, caller: &Caller) -> JobOutcome {
         self.refuse_if_removed()?;
         let level = self.level(caller).await?;
-        if level < 2 || level < 3 && job.publishes() {
+        // The first comparison saves parsing the requests.
+        if level < LEVEL && level < job.level() {
             return Err(Unanswered::Refused(NOT_UPGRADED));
         }
         let (state, (answer, answered)) = (Arc::new(AtomicU8::new(WAITING)), oneshot::channel());

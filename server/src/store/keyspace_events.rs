@@ -10,6 +10,7 @@ use super::entry::ClusterMillis;
 use super::execution::BatchRun;
 use super::hashes::HashWrite;
 use super::operation::{Expiry, StoreOperation as Op, Text};
+use super::properties::any_read;
 use super::replay::ScriptBatch;
 use super::strings::StringWrite;
 
@@ -167,37 +168,58 @@ fn databases_of(operation: &Op<'_>, database: u8) -> [u8; 2] {
     [database, target.unwrap_or(database)]
 }
 
+#[deny(clippy::wildcard_enum_match_arm, clippy::match_wildcard_for_single_variants)]
 fn events_of(operation: &Op<'_>, change: KeyChange) -> &'static [KeyEvent] {
-    match (change, operation) {
-        (KeyChange::Created, _) => &[('n', "new")],
-        (KeyChange::Removed, Op::WriteHash { .. }) => &[('h', "hdel"), DELETE],
-        (KeyChange::Removed, Op::Rename { .. }) => &[('g', "rename_from")],
-        (KeyChange::Removed, Op::Copy { .. }) => &[('g', "move_from")],
-        (KeyChange::Removed, Op::ExpireAfter { .. } | Op::ExpireAt { .. }) => &[EXPIRED],
-        (KeyChange::Removed, Op::GetAndExpire { .. }) => &[EXPIRED],
-        (KeyChange::Removed, _) => &[DELETE],
-        (_, Op::Set { expiry: Expiry::At(_) | Expiry::After(_), .. }) => &[('$', "set"), EXPIRE],
-        (_, Op::Set { .. } | Op::SetAll(_) | Op::SetAllIfAbsent(_)) => &[('$', "set")],
-        (_, Op::Add { .. } | Op::Increment { .. }) => &[('$', "incrby")],
-        (_, Op::WriteString { write, .. }) => match write {
-            StringWrite::Append(_) => &[('$', "append")],
-            StringWrite::SetRange(..) => &[('$', "setrange")],
-            StringWrite::IncrementFloat(_) => &[('$', "incrbyfloat")],
-            StringWrite::Take => &[DELETE],
+    const SET: KeyEvent = ('$', "set");
+    const PERSIST: KeyEvent = ('g', "persist");
+    let (written, removed): (&[KeyEvent], &[KeyEvent]) = match operation {
+        Op::Set { expiry: Expiry::At(_) | Expiry::After(_), .. } => (&[SET, EXPIRE], &[DELETE]),
+        Op::Set { expiry: Expiry::Never | Expiry::Keep, .. }
+        | Op::SetAll(_)
+        | Op::SetAllIfAbsent(_) => (&[SET], &[DELETE]),
+        Op::Delete(_) | Op::DeleteIfEqual { .. } => (&[], &[DELETE]),
+        Op::Add { .. } | Op::Increment { .. } => (&[('$', "incrby")], &[DELETE]),
+        Op::WriteString { write, .. } => match write {
+            StringWrite::Append(_) => (&[('$', "append")], &[DELETE]),
+            StringWrite::SetRange(..) => (&[('$', "setrange")], &[DELETE]),
+            StringWrite::IncrementFloat(_) => (&[('$', "incrbyfloat")], &[DELETE]),
+            StringWrite::Take => (&[DELETE], &[DELETE]),
         },
-        (_, Op::WriteHash { write, .. }) => match write {
-            HashWrite::Set { .. } | HashWrite::SetIfAbsent(..) => &[('h', "hset")],
-            HashWrite::Delete(_) => &[('h', "hdel")],
-            HashWrite::Increment(..) => &[('h', "hincrby")],
-            HashWrite::IncrementFloat(..) => &[('h', "hincrbyfloat")],
-        },
-        (_, Op::Rename { .. }) => &[('g', "rename_to")],
-        (_, Op::Copy { is_move: true, .. }) => &[('g', "move_to")],
-        (_, Op::Copy { .. }) => &[('g', "copy_to")],
-        (_, Op::Expire { at: None, .. } | Op::GetAndExpire { expiry: Expiry::Never, .. }) => {
-            &[('g', "persist")]
+        Op::WriteHash { write, .. } => {
+            let written: &[KeyEvent] = match write {
+                HashWrite::Set { .. } | HashWrite::SetIfAbsent(..) => &[('h', "hset")],
+                HashWrite::Delete(_) => &[('h', "hdel")],
+                HashWrite::Increment(..) => &[('h', "hincrby")],
+                HashWrite::IncrementFloat(..) => &[('h', "hincrbyfloat")],
+            };
+            (written, &[('h', "hdel"), DELETE])
         }
-        (_, _) if operation.expiry().is_some() || operation.new_end().is_some() => &[EXPIRE],
-        (_, _) => &[],
+        Op::Rename { .. } => (&[('g', "rename_to")], &[('g', "rename_from")]),
+        Op::Copy { is_move: true, .. } => (&[('g', "move_to")], &[('g', "move_from")]),
+        Op::Copy { is_move: false, .. } => (&[('g', "copy_to")], &[]),
+        Op::Expire { at: None, .. } => (&[PERSIST], &[DELETE]),
+        Op::Expire { at: Some(_), .. } => (&[EXPIRE], &[DELETE]),
+        Op::GetAndExpire { expiry: Expiry::Never, .. } => (&[PERSIST], &[EXPIRED]),
+        Op::GetAndExpire { expiry: Expiry::Keep | Expiry::At(_) | Expiry::After(_), .. }
+        | Op::ExpireAfter { .. }
+        | Op::ExpireAt { .. } => (&[EXPIRE], &[EXPIRED]),
+        // These change no key that they name.
+        any_read!()
+        | Op::RemoveExpired(_)
+        | Op::SetNode { .. }
+        | Op::Sweep(_)
+        | Op::Restore { .. }
+        | Op::Flush { .. }
+        | Op::LoadScript(_)
+        | Op::FlushScripts
+        | Op::Reserve { .. }
+        | Op::SweepOlder { .. }
+        | Op::PinScript(_)
+        | Op::Publish { .. } => (&[], &[]),
+    };
+    match change {
+        KeyChange::Created => &[('n', "new")],
+        KeyChange::Removed => removed,
+        KeyChange::Written => written,
     }
 }

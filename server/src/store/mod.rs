@@ -14,6 +14,7 @@ pub(crate) mod hashes;
 mod in_place;
 mod keys;
 pub(crate) mod keyspace_events;
+mod level;
 pub(crate) mod operation;
 mod outbox;
 pub(crate) mod part;

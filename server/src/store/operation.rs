@@ -1,7 +1,8 @@
 //! The operations of the store, as they are written to the log.
 //!
 //! Nodes of two versions can run together only if both read these bytes the same way. So new
-//! variants go to the end, and the fields of existing ones never change.
+//! variants go to the end, and the fields of existing ones never change. `level.rs` says from which
+//! level on the log may contain a variant.
 
 use serde::{Deserialize, Serialize};
 use serde_bytes::Bytes;

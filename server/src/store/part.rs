@@ -44,6 +44,13 @@ impl<'a> KeyPart<'a> {
         }
     }
 
+    /// The lowest level whose nodes can read this part: see `level.rs`.
+    pub(super) fn level(&self) -> u32 {
+        match self.content {
+            PartContent::String(_) | PartContent::Fields(..) => 2,
+        }
+    }
+
     /// Writes the parts of a key, each after its length.
     pub(super) fn write(
         database: u8,

@@ -4,48 +4,111 @@ use serde_bytes::Bytes;
 use smallvec::{SmallVec, smallvec};
 
 use super::hashes::{HashRead, HashWrite};
-use super::operation::{Expiry, SetReply, StoreOperation as Op, Text, UnixMillis};
+use super::operation::{Expiry, SetReply, StoreOperation as Op, Text};
+use super::record::weight;
 use super::restore::RestoreStep;
 use super::strings::StringWrite;
 
 type KeyNames<'a> = SmallVec<[Text<'a>; 2]>;
 
+/// A pattern for the operations that change nothing. They need no memory, and send no events.
+/// The caller imports `StoreOperation` as `Op`.
+macro_rules! any_read {
+    () => {
+        Op::Get(_)
+            | Op::GetAll(_)
+            | Op::Exists(_)
+            | Op::TimeToLive { .. }
+            | Op::Size
+            | Op::Remaining { .. }
+            | Op::Select(_)
+            | Op::Unchanged(_)
+            | Op::Kind(_)
+            | Op::Length(_)
+            | Op::Range { .. }
+            | Op::Common { .. }
+            | Op::EndOf { .. }
+            | Op::Names(_)
+            | Op::Scan { .. }
+            | Op::RandomName(_)
+            | Op::Time
+            | Op::ReadHash { .. }
+            | Op::HasScripts(_)
+    };
+}
+pub(super) use any_read;
+
 impl<'a> Op<'a> {
     /// Whether the operation changes nothing, so that it needs no log entry.
     pub(crate) fn is_read(&self) -> bool {
-        use Op::{Common, EndOf, Exists, Get, GetAll, HasScripts, Kind, Length, Names, RandomName};
-        use Op::{Range, ReadHash, Remaining, Scan, Select, Size, Time, TimeToLive, Unchanged};
-        matches!(self, Get(_) | GetAll(_) | Exists(_) | TimeToLive { .. } | Remaining { .. } | Size)
-            || matches!(self, Select(_) | Unchanged(_) | Kind(_) | Length(_) | Range { .. } | Time)
-            || matches!(self, Common { .. } | EndOf { .. } | Names(_) | Scan { .. } | RandomName(_))
-            || matches!(self, ReadHash { .. } | HasScripts(_))
+        matches!(self, any_read!())
     }
 
-    /// Whether a node of level 1 can read the operation.
-    pub(crate) fn is_of_level_one(&self) -> bool {
-        use Op::{Add, Delete, DeleteIfEqual, Exists, Expire, ExpireAfter, Get, GetAll, Increment};
-        use Op::{
-            Remaining, RemoveExpired, Restore, Set, SetAll, SetNode, Size, Sweep, TimeToLive,
-        };
-        matches!(self, Get(_) | GetAll(_) | Exists(_) | TimeToLive { .. } | Remaining { .. } | Size)
-            || matches!(self, Set { .. } | SetAll(_) | Delete(_) | DeleteIfEqual { .. } | Sweep(_))
-            || matches!(self, Add { .. } | Increment { .. } | Expire { .. } | ExpireAfter { .. })
-            || matches!(self, RemoveExpired(_) | SetNode { .. })
-            || matches!(self, Restore { step, .. } if !matches!(step, RestoreStep::Parts(_)))
-    }
-
-    /// Whether the operation is `PUBLISH`, which needs level 3, and whose reply differs from node to node.
+    /// Whether the operation is `PUBLISH`, whose reply differs from node to node.
     pub(crate) fn is_publish(&self) -> bool {
         matches!(self, Op::Publish { .. })
     }
 
-    /// Whether only the execution shows by how much the operation lets the data grow.
-    pub(super) fn has_unknown_growth(&self) -> bool {
+    /// The most bytes by which the operation counts against `--max-memory`. `before` is the weight of a key.
+    ///
+    /// With `None`, the store measures the growth, and undoes the operation if there is no room. That is always
+    /// right, but slower. Never change the answer for a released operation: all nodes must refuse the same writes.
+    #[deny(clippy::wildcard_enum_match_arm, clippy::match_wildcard_for_single_variants)]
+    pub(super) fn growth(&self, before: &dyn Fn(Text<'_>) -> u64) -> Option<u64> {
+        let set =
+            |key: Text<'_>, value, has_end| weight(key, value, has_end).saturating_sub(before(key));
         match self {
-            Op::WriteString { write, .. } => *write != StringWrite::Take,
-            Op::WriteHash { write, .. } => !matches!(write, HashWrite::Delete(_)),
-            Op::Restore { step, .. } => matches!(step, RestoreStep::Parts(_)),
-            _ => matches!(self, Op::SetAllIfAbsent(_) | Op::Copy { .. } | Op::Rename { .. }),
+            Op::Set { key, value, expiry, .. } => {
+                Some(set(key, value.len(), *expiry != Expiry::Never))
+            }
+            Op::SetAll(pairs) => {
+                Some(pairs.iter().map(|(key, value)| set(key, value.len(), false)).sum())
+            }
+            // A counter that exists keeps counting.
+            Op::Increment { key, .. } => {
+                Some(if before(key) == 0 { weight(key, 20, false) } else { 0 })
+            }
+            Op::Restore { step, .. } => match step {
+                RestoreStep::Keys(keys) => Some(
+                    keys.iter().map(|(key, it, end)| weight(key, it.len(), end.is_some())).sum(),
+                ),
+                RestoreStep::Parts(_) => None,
+                RestoreStep::Begin { .. } | RestoreStep::Finish { .. } | RestoreStep::Abandon => {
+                    Some(0)
+                }
+            },
+            Op::WriteString { write, .. } => match write {
+                StringWrite::Append(_)
+                | StringWrite::SetRange(..)
+                | StringWrite::IncrementFloat(_) => None,
+                StringWrite::Take => Some(0),
+            },
+            Op::WriteHash { write, .. } => match write {
+                HashWrite::Set { .. }
+                | HashWrite::SetIfAbsent(..)
+                | HashWrite::Increment(..)
+                | HashWrite::IncrementFloat(..) => None,
+                HashWrite::Delete(_) => Some(0),
+            },
+            Op::SetAllIfAbsent(_) | Op::Copy { .. } | Op::Rename { .. } => None,
+            any_read!()
+            | Op::Delete(_)
+            | Op::DeleteIfEqual { .. }
+            | Op::Add { .. }
+            | Op::Expire { .. }
+            | Op::RemoveExpired(_)
+            | Op::SetNode { .. }
+            | Op::ExpireAfter { .. }
+            | Op::Sweep(_)
+            | Op::ExpireAt { .. }
+            | Op::GetAndExpire { .. }
+            | Op::Flush { .. }
+            | Op::LoadScript(_)
+            | Op::FlushScripts
+            | Op::Reserve { .. }
+            | Op::SweepOlder { .. }
+            | Op::PinScript(_)
+            | Op::Publish { .. } => Some(0),
         }
     }
 
@@ -117,17 +180,70 @@ impl<'a> Op<'a> {
 
     /// The keys whose content the operation replies or copies, once for each time. `None` if that does not
     /// bound its work.
+    #[deny(clippy::wildcard_enum_match_arm, clippy::match_wildcard_for_single_variants)]
     pub(super) fn copied_keys(&self) -> Option<KeyNames<'a>> {
-        use HashRead::{All, Get, GetSome, Sample, Scan};
+        let nothing = Some(smallvec![]);
         match self {
-            Op::ReadHash { read: Sample { .. } | Scan { .. }, .. } | Op::Common { .. } => None,
-            Op::WriteString { write: StringWrite::SetRange(4_096.., _), .. } => None,
-            Op::Names(_) | Op::Scan { .. } => None,
-            Op::ReadHash { key, read: GetSome(names) } => Some(smallvec![*key; names.len()]),
-            Op::Get(_) | Op::GetAll(_) | Op::Set { reply: SetReply::Before, .. } => self.keys(),
-            Op::Range { .. } | Op::GetAndExpire { .. } | Op::WriteString { .. } => self.keys(),
-            Op::ReadHash { read: Get(_) | All { .. }, .. } => self.keys(),
-            _ => Some(smallvec![]),
+            Op::Common { .. } | Op::Names(_) | Op::Scan { .. } => None,
+            Op::Get(_) | Op::GetAll(_) | Op::Range { .. } | Op::GetAndExpire { .. } => self.keys(),
+            Op::Set { reply, .. } => match reply {
+                SetReply::Before => self.keys(),
+                SetReply::Done | SetReply::Number => nothing,
+            },
+            Op::WriteString { write, .. } => match write {
+                StringWrite::SetRange(4_096.., _) => None,
+                StringWrite::Append(_)
+                | StringWrite::SetRange(..)
+                | StringWrite::IncrementFloat(_)
+                | StringWrite::Take => self.keys(),
+            },
+            Op::ReadHash { key, read } => match read {
+                HashRead::Sample { .. } | HashRead::Scan { .. } => None,
+                HashRead::GetSome(names) => Some(smallvec![*key; names.len()]),
+                HashRead::Get(_) | HashRead::All { .. } => self.keys(),
+                HashRead::Exists(_) | HashRead::Length(_) | HashRead::Size => nothing,
+            },
+            Op::WriteHash { write, .. } => match write {
+                HashWrite::Set { .. }
+                | HashWrite::SetIfAbsent(..)
+                | HashWrite::Delete(_)
+                | HashWrite::Increment(..)
+                | HashWrite::IncrementFloat(..) => nothing,
+            },
+            Op::Exists(_)
+            | Op::TimeToLive { .. }
+            | Op::Size
+            | Op::SetAll(_)
+            | Op::Delete(_)
+            | Op::DeleteIfEqual { .. }
+            | Op::Add { .. }
+            | Op::Expire { .. }
+            | Op::RemoveExpired(_)
+            | Op::SetNode { .. }
+            | Op::Remaining { .. }
+            | Op::Increment { .. }
+            | Op::ExpireAfter { .. }
+            | Op::Sweep(_)
+            | Op::Restore { .. }
+            | Op::Select(_)
+            | Op::Unchanged(_)
+            | Op::Kind(_)
+            | Op::Length(_)
+            | Op::EndOf { .. }
+            | Op::RandomName(_)
+            | Op::Time
+            | Op::HasScripts(_)
+            | Op::SetAllIfAbsent(_)
+            | Op::ExpireAt { .. }
+            | Op::Rename { .. }
+            | Op::Copy { .. }
+            | Op::Flush { .. }
+            | Op::LoadScript(_)
+            | Op::FlushScripts
+            | Op::Reserve { .. }
+            | Op::SweepOlder { .. }
+            | Op::PinScript(_)
+            | Op::Publish { .. } => nothing,
         }
     }
 
@@ -147,24 +263,5 @@ impl<'a> Op<'a> {
             Op::Set { value, .. } | Op::Publish { payload: value, .. } => value.len(),
             _ => 0,
         }
-    }
-
-    /// The nearest operation that a node of level 0 knows, if there is one. `now` is this node's time of day.
-    pub(crate) fn at_level_zero(self, now: UnixMillis) -> Option<Op<'a>> {
-        Some(match self {
-            Op::Set { key, value, condition, expiry: Expiry::After(millis), reply } => {
-                let expiry = Expiry::At(now.saturating_add(millis));
-                Op::Set { key, value, condition, expiry, reply }
-            }
-            Op::Remaining { key, unit } => Op::TimeToLive { key, now, unit },
-            Op::Increment { key, amount } => Op::Add { key, amount },
-            Op::ExpireAfter { key, millis, conditions } if conditions.is_empty() => match millis {
-                ..=0 => Op::Delete(vec![key]),
-                _ => Op::Expire { key, at: Some(now.saturating_add_signed(millis)) },
-            },
-            Op::Sweep(_) => Op::RemoveExpired(now),
-            Op::ExpireAfter { .. } | Op::Restore { .. } => return None,
-            other => return other.is_of_level_one().then_some(other),
-        })
     }
 }

@@ -8,8 +8,7 @@ use super::entry::ClusterMillis;
 use super::execution::{BatchRun, StoreResult};
 use super::keys::Keys;
 use super::operation::{EndCondition, Expiry, SetCondition, SetReply, StoreOperation, Text};
-use super::record::{KeyRecord, weight};
-use super::restore::RestoreStep;
+use super::record::KeyRecord;
 use crate::resp::request::{LONGEST_REQUEST, integer};
 
 /// A key may always get a name of this length. With its value, it then still fits into a backup.
@@ -27,8 +26,8 @@ impl Data {
         if !self.has_room(run.database, std::slice::from_ref(operation), limit) {
             return false;
         }
-        let before =
-            operation.has_unknown_growth().then(|| (self.clone(), run.replies.bytes.len()));
+        let is_measured = operation.growth(&|_| 0).is_none();
+        let before = is_measured.then(|| (self.clone(), run.replies.bytes.len()));
         self.execute(operation, run);
         match before {
             Some((before, replied)) if self.bytes() > limit.max(before.bytes()) => {
@@ -49,7 +48,7 @@ impl Data {
     ) -> bool {
         let (room, keys) = (limit.saturating_sub(self.bytes()), self.keys(database));
         let sum = |before: &dyn Fn(Text<'_>) -> u64| -> u64 {
-            operations.iter().map(|operation| growth(operation, before)).sum()
+            operations.iter().filter_map(|operation| operation.growth(before)).sum()
         };
         // The first sum needs no look-up.
         sum(&|_| 0) <= room || sum(&|key| keys.get(key).map_or(0, KeyRecord::weight)) <= room
@@ -287,26 +286,6 @@ impl Keys {
             self.remove(key);
         }
         holds
-    }
-}
-
-/// The most bytes by which an operation of level 1 lets the data grow. `before` is the weight of a key.
-fn growth(operation: &StoreOperation<'_>, before: &dyn Fn(Text<'_>) -> u64) -> u64 {
-    let set =
-        |key: Text<'_>, value, has_end| weight(key, value, has_end).saturating_sub(before(key));
-    match operation {
-        StoreOperation::Set { key, value, expiry, .. } => {
-            set(key, value.len(), *expiry != Expiry::Never)
-        }
-        StoreOperation::SetAll(pairs) => {
-            pairs.iter().map(|(key, value)| set(key, value.len(), false)).sum()
-        }
-        // A counter that exists keeps counting.
-        StoreOperation::Increment { key, .. } if before(key) == 0 => weight(key, 20, false),
-        StoreOperation::Restore { step: RestoreStep::Keys(keys), .. } => {
-            keys.iter().map(|(key, value, end)| weight(key, value.len(), end.is_some())).sum()
-        }
-        _ => 0,
     }
 }
 

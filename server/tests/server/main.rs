@@ -7,6 +7,7 @@ mod cluster;
 mod connections;
 mod damage;
 mod differential;
+mod every_command;
 #[path = "../../../tests/interface/facts.rs"]
 mod facts;
 mod ghosts;

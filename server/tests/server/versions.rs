@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 
 use crate::client::{Client, request};
 use crate::cluster::{Cluster, QUORATE, eventually, has};
+use crate::every_command;
 use crate::load::Load;
 
 fn released() -> Option<PathBuf> {
@@ -57,6 +58,7 @@ fn exercise(cluster: &Cluster, ids: &[u64]) {
 fn a_rolling_upgrade_under_load_loses_no_write() {
     let Some(released) = released() else { return };
     let (released, new) = (released.as_path(), Path::new(QUORATE));
+    no_command_stops_an_old_node(released);
     let mut cluster = Cluster::found_with(released, "versions", &[1, 2, 3]);
     let old_level = known_level(&cluster, 1);
     let load = Load::start(3, [1, 2, 3].map(|id| cluster.port(id)).into());
@@ -83,12 +85,8 @@ fn a_rolling_upgrade_under_load_loses_no_write() {
     if old_level == 0 {
         newer_commands_are_refused(&cluster);
     }
-    // The old node could not read these entries.
-    Client::new(cluster.port(2)).check(&[
-        ("PUBLISH a b", "-TRYAGAIN"),
-        ("EVAL \"return redis.call('publish', 'a', 'b')\" 0", "-TRYAGAIN"),
-        ("MULTI\nPUBLISH a b\nEVAL return(1) 0\nEXEC", "+OK\r\n+QUEUED\r\n+QUEUED\r\n-TRYAGAIN"),
-    ]);
+    let published = if old_level < 3 { "-TRYAGAIN" } else { ":0" };
+    Client::new(cluster.port(2)).check(&[("PUBLISH a b", published)]);
     assert_eq!(cluster.status(2)["level"], old_level);
     replace(&mut cluster, 4, new);
     [1, 2, 4].into_iter().for_each(|id| cluster.wait_for_level(id));
@@ -129,6 +127,19 @@ fn a_rolling_upgrade_under_load_loses_no_write() {
     cluster.start(4);
     cluster.wait_until_ready(4);
     Client::new(cluster.port(4)).check(&[("GET w0:0", "$1\r\n0")]);
+}
+
+/// The old node is a learner, so the new one still answers if the old one stops.
+fn no_command_stops_an_old_node(released: &Path) {
+    let mut cluster = Cluster::found_with(released, "commands", &[1]);
+    let two = cluster.plan(2);
+    cluster.use_program(2, released);
+    cluster.start(2);
+    cluster.operate(1, &["members", "add", "--learner", &two]);
+    replace(&mut cluster, 1, Path::new(QUORATE));
+    cluster.wait_until_ready(2);
+    assert_eq!(cluster.status(1)["level"], known_level(&cluster, 2));
+    every_command::send_all(&cluster, 2);
 }
 
 /// Release 2 reports no level, and knows only level 0.
