@@ -19,14 +19,14 @@ fn copy(from: &Path, to: &Path) {
 }
 
 /// Copies the directory of a node that runs, as the snapshot of a volume does.
-fn keep_copy(cluster: &Cluster, id: u64) {
+pub(crate) fn keep_copy(cluster: &Cluster, id: u64) {
     cluster.signal(id, "STOP");
     copy(&cluster.directory(id), &cluster.directory(id).with_extension("copy"));
     cluster.signal(id, "CONT");
 }
 
 /// Exchanges the directory of a stopped node and its copy.
-fn exchange(cluster: &Cluster, id: u64) {
+pub(crate) fn exchange(cluster: &Cluster, id: u64) {
     let own = cluster.directory(id);
     let (copy, aside) = (own.with_extension("copy"), own.with_extension("aside"));
     for (from, to) in [(&own, &aside), (&copy, &own), (&aside, &copy)] {

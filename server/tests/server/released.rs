@@ -1,4 +1,4 @@
-//! The data directory and the backups that release 3 wrote open whole: see `../fixtures/README.md`.
+//! The data directories and the backups that releases wrote open whole: see `../fixtures/README.md`.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -6,6 +6,7 @@ use std::process::Command;
 
 use crate::client::Client;
 use crate::cluster::{Cluster, eventually, text};
+use crate::ghosts::{exchange, keep_copy};
 
 /// The address of the sample's learner. No test listens there.
 const LEARNER: &str = "127.52.0.2:7002";
@@ -13,12 +14,15 @@ const YEAR_SECONDS: i64 = 365 * 86_400;
 /// The Unix time at which the key `ends` expires.
 const END: i64 = 9_000_000_000;
 
-fn fixture(name: &str) -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/fixtures/410e320").join(name)
+const RELEASE_3: &str = "410e320";
+const RELEASE_4: &str = "a3a62227";
+
+fn fixture(release: &str, name: &str) -> PathBuf {
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/fixtures").join(release).join(name)
 }
 
-fn recorded(name: &str) -> String {
-    fs::read_to_string(fixture(name)).expect("the fixture exists")
+fn recorded(release: &str, name: &str) -> String {
+    fs::read_to_string(fixture(release, name)).expect("the fixture exists")
 }
 
 /// Every key of every database with its value, and whether the key expires.
@@ -44,10 +48,30 @@ fn content(cluster: &Cluster) -> String {
 }
 
 #[test]
-fn the_directory_opens_whole() {
+fn the_directory_of_release_3_opens_whole() {
+    assert_eq!(opened_whole(RELEASE_3).status(1)["level"], 2);
+}
+
+#[test]
+fn the_directory_of_release_4_opens_whole() {
+    let mut cluster = opened_whole(RELEASE_4);
+    assert_eq!(cluster.status(1)["level"], 3);
+    // An entry after the snapshot has loaded this script.
+    Client::new(cluster.port(1))
+        .check(&[("EVALSHA 572625a1039fb30b308c236ab7091a2bd7724d22 0", ":2")]);
+
+    // Only the file `history` says that the learner once had more than the sample's copy of it.
+    cluster.join(2);
+    eventually("the node names the old copy", || {
+        (cluster.status(1)["old_copies"] == serde_json::json!([2])).then_some(())
+    });
+}
+
+/// Starts node 1 on the directory of this release, and checks what every sample has.
+fn opened_whole(release: &str) -> Cluster {
     let mut cluster = Cluster::plan_founding("sample", &[1]);
     let mut tar = Command::new("tar");
-    tar.args(["--no-same-owner", "-xzf"]).arg(fixture("directory.tar.gz"));
+    tar.args(["--no-same-owner", "-xzf"]).arg(fixture(release, "directory.tar.gz"));
     assert!(tar.current_dir(cluster.folder.path()).status().expect("there is tar").success());
     // The level cannot rise, because the learner is down.
     cluster.start(1);
@@ -56,7 +80,7 @@ fn the_directory_opens_whole() {
     // The file `clock` says that this key has expired.
     let mut client = Client::new(cluster.port(1));
     eventually("the key ends", || (client.insist("EXISTS ended") == ":0\r\n").then_some(()));
-    assert_eq!(content(&cluster), recorded("backup-3.txt"));
+    assert_eq!(content(&cluster), recorded(release, "backup-3.txt"));
     client.check(&[("EVALSHA 930269f31393d0be681588b6ab08dccee7d6bb67 0", ":1")]);
     // The file `settings` has a longer election timeout.
     eventually("the node has kept its promise", || {
@@ -68,15 +92,20 @@ fn the_directory_opens_whole() {
         cluster.status(1)["unreachable"]["2"].as_str()?.contains(LEARNER).then_some(())
     });
     client.check(&[("HINCRBY counts a 1", ":4")]);
+    cluster
 }
 
 #[test]
 fn a_backup_of_each_format_opens_whole() {
+    [RELEASE_3, RELEASE_4].into_iter().for_each(backups_open_whole);
+}
+
+fn backups_open_whole(release: &str) {
     for (name, format) in [("backup-1", b"qrt-kv 1"), ("backup-3", b"qrt-kv 3")] {
-        assert!(fs::read(fixture(name)).expect("the fixture exists").starts_with(format));
+        assert!(fs::read(fixture(release, name)).expect("the fixture exists").starts_with(format));
         let cluster = Cluster::found("restored", &[1]);
-        cluster.operate(1, &["restore", text(&fixture(name))]);
-        assert_eq!(content(&cluster), recorded(&format!("{name}.txt")));
+        cluster.operate(1, &["restore", text(&fixture(release, name))]);
+        assert_eq!(content(&cluster), recorded(release, &format!("{name}.txt")));
         let end = Client::new(cluster.port(1)).insist("EXPIRETIME ends");
         let end: i64 = end[1..].trim_end().parse().expect("it is a number");
         // The node converts between two clocks, and rounds.
@@ -104,7 +133,12 @@ fn write_samples() {
     cluster.set_argument(2, "--members", &format!("{first},2={LEARNER}"));
     cluster.start(2);
     cluster.operate(1, &["members", "add", "--learner", &format!("2={LEARNER}")]);
+    cluster.wait_until_ready(2);
+    keep_copy(&cluster, 2);
     write_keys(&cluster, &folder);
+    cluster.wait_until_ready(2);
+    cluster.stop(2);
+    exchange(&cluster, 2);
 
     // The time of day falls back by 50 years. So for a reader with a correct clock, 50 more years have passed.
     cluster.kill(1);
@@ -113,7 +147,7 @@ fn write_samples() {
     eventually("the clock is saved", || cluster.directory(1).join("clock").exists().then_some(()));
     cluster.kill(1);
     let mut tar = Command::new("tar");
-    tar.arg("-czf").arg(folder.join("directory.tar.gz")).arg("1");
+    tar.arg("-czf").arg(folder.join("directory.tar.gz")).args(["1", "2"]);
     assert!(tar.current_dir(cluster.folder.path()).status().expect("there is tar").success());
 }
 
@@ -137,6 +171,16 @@ fn write_keys(cluster: &Cluster, folder: &Path) {
     write(&["DEL gone", "APPEND a !", "COPY a copy DB 15", "RENAME b c", "HDEL counts b"]);
     write(&["WATCH counts", "MULTI", "HINCRBY counts a 1", "SET d 1", "EXEC"]);
     write(&["EVAL return(redis.call('HINCRBY',KEYS[1],'a',1)) 1 counts"]);
+    write(&["SCRIPT LOAD return(2)", "PUBLISH news a", "EVAL redis.call('PUBLISH','news','b') 0"]);
+    write(&[&format!("EVAL redis.call('SET','lock','me','EX',{}) 0", 200 * YEAR_SECONDS)]);
+    // This script reads the clock, and is so slow that it becomes late.
+    write(&["EVAL redis.call('TIME')for\t_=1,3e7\tdo\tend;redis.call('INCR','late') 0"]);
+    assert_eq!(cluster.metric(1, "quorate_script_retries_total"), Some(2.0), "lengthen the loop");
+    let bytes = cluster.metric(1, "quorate_data_bytes");
+    write(&["SET swept 1 PX 1"]);
+    eventually("an entry sweeps", || {
+        (cluster.metric(1, "quorate_data_bytes") == bytes).then_some(())
+    });
     save("backup-3");
     write(&[&format!("SET ended 1 EX {}", 40 * YEAR_SECONDS)]);
 }
