@@ -125,10 +125,16 @@ async fn a_store_that_does_not_fit_the_log_is_refused_with_the_reason() {
 
 /// `../samples/README.md` describes the sample.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn the_store_of_release_3_opens_with_its_checkpoint() {
+async fn the_store_of_each_release_opens_with_its_checkpoint() {
+    for release in ["410e320", "a3a62227"] {
+        opens_with_its_checkpoint(release).await;
+    }
+}
+
+async fn opens_with_its_checkpoint(release: &str) {
     let folder = tempfile::tempdir().expect("a temporary directory can be created");
-    let sample = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/samples/durable-410e320.tar.gz");
-    tar(folder.path(), &["--no-same-owner", "-xzf", sample]);
+    let sample = format!("{}/tests/samples/durable-{release}.tar.gz", env!("CARGO_MANIFEST_DIR"));
+    tar(folder.path(), &["--no-same-owner", "-xzf", &sample]);
     let (store, watch) = (store(&folder.path().join("store1")), Arc::<Watch>::default());
     let checkpoint = store.clone().checkpoint().expect("the store works");
     assert!(checkpoint.is_some_and(|it| it.starts_with(b"QCHECKP1")));

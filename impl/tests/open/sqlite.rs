@@ -31,7 +31,11 @@ struct Process(Child, BufReader<ChildStdout>);
 
 impl Process {
     fn start(folder: &Path, id: usize, ports: &[u16]) -> Process {
-        let mut arguments = format!("notes\n{}\nfound", folder.join(id.to_string()).display());
+        Process::begin(folder, "found", id, ports)
+    }
+
+    fn begin(folder: &Path, begin: &str, id: usize, ports: &[u16]) -> Process {
+        let mut arguments = format!("notes\n{}\n{begin}", folder.join(id.to_string()).display());
         for node in (id..ports.len()).chain(0..id) {
             arguments += &format!("\n{node}=127.0.0.1:{}", ports[node]);
         }
@@ -90,6 +94,21 @@ fn a_hundred_inserts_are_a_hundred_rows_after_a_kill() {
     assert!(node.ask("add").starts_with("note refused: CHECK constraint failed"));
     drop(node);
     assert_eq!(Process::start(folder.path(), 0, &[0]).list(), listed(100));
+}
+
+/// `../samples/README.md` describes the sample.
+#[test]
+fn the_founders_and_the_export_of_release_4_open_with_each_row_once() {
+    let folder = tempfile::tempdir().expect("a temporary directory can be created");
+    let sample = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/samples/sqlite-a3a62227.tar.gz");
+    crate::durable::tar(folder.path(), &["--no-same-owner", "-xzf", sample]);
+    let (_block, ports) = free_ports();
+    let mut nodes = [0, 1, 2].map(|id| Process::start(folder.path(), id, &ports[..3]));
+    assert_eq!(nodes[2].ask("add 5"), "note 5");
+    nodes.iter_mut().for_each(|node| assert_eq!(node.list(), listed(5)));
+
+    let begin = format!("from={}", folder.path().join("export").display());
+    assert_eq!(Process::begin(&folder.path().join("new"), &begin, 0, &[0]).list(), listed(2));
 }
 
 #[test]
