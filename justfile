@@ -39,7 +39,19 @@ mutants *NAMES:
 planted *ARGUMENTS:
     model/planted/run {{ARGUMENTS}}
 
-# Run all checks, and write CLAIMS.md and model/results.json
+recorders := "cargo test --workspace --test spec --test actors --test runs"
+
+# Rewrite counts, results and traces, but accept no new verdict (`--deep` adds the larger slices; names choose checks)
+[group('the protocol')]
+record *ARGUMENTS:
+    {{recorders}} --no-run
+    "${CARGO_TARGET_DIR:-target}/debug/quorate-model" record {{ARGUMENTS}}
+    {{recorders}} -- --ignored record_the_tours
+    QUORATE_BLESS=1 {{recorders}} -- mutants:: clocks_beyond_the_drift_bound
+    QUORATE_BLESS=1 {{recorders}} -- traces:: diagram:: the_readme_counts
+    QUORATE_RECORD=1 cargo test --workspace --bin quorate the_manual_lists_the_commands
+
+# Run all checks against their pinned counts, and write CLAIMS.md and model/results.json
 [group('the protocol')]
 claims:
     cargo run --release -p quorate-model -- claims

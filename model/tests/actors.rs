@@ -2,7 +2,7 @@
 //! drift, and reads, all at once. It is exhausted, it refutes broken rules, and it reaches the states of
 //! the direct model.
 //!
-//! The numbers of states are pinned in `checker/src/slices/actors.rs`.
+//! The numbers of states are pinned in `checker/counts.txt`.
 
 #![allow(missing_docs)]
 
@@ -73,6 +73,20 @@ fn the_main_claims_are_at_stake_in_the_actor_model() {
     }
 }
 
+/// An only voter never steps down, so it needs a restart to win a second term.
+#[test]
+fn without_joint_consensus_a_lease_is_stale_and_a_term_gets_two_leaders() {
+    for (name, claim) in
+        [("actors-leader-stays", Claim::LeaseExclusive), ("actors-restart", Claim::ElectionSafety)]
+    {
+        let stays = named(name);
+        assert!(slices::family("actors").contains(&stays) && stays.claims.contains(claim));
+        let slice = Slice { claims: ClaimSet::of(&[claim]), ..stays };
+        let checked = check_under(slice, Guards::broken(Mutation::ChangesInOneStep), &WATCH);
+        assert_eq!(checked.verdict(), Verdict::Violated(claim));
+    }
+}
+
 /// Under this mutant a vote is not spent when it has been counted.
 #[test]
 fn a_mutant_that_uses_what_states_forget_has_a_trace() {
@@ -108,7 +122,7 @@ fn tours() -> Vec<(Option<Mutation>, &'static str)> {
 
 #[test]
 fn the_first_page_links_to_every_witness_and_to_the_main_counterexamples() {
-    let again = "`cargo test -p quorate-model --test actors -- --ignored record_the_tours`";
+    let again = "`just record`";
     let recorded = Tour::recorded();
     let shown: Vec<&str> = recorded.iter().map(|tour| tour.shows.as_str()).collect();
     assert_eq!(shown, tours().iter().map(|(_, shows)| *shows).collect::<Vec<_>>(), "run {again}");
@@ -125,7 +139,7 @@ fn the_first_page_links_to_every_witness_and_to_the_main_counterexamples() {
 }
 
 #[test]
-#[ignore = "writes model/tours.json: cargo test -p quorate-model --test actors -- --ignored record_the_tours"]
+#[ignore = "writes model/tours.json: just record"]
 fn record_the_tours() {
     let tour = |(mutation, shows): (Option<Mutation>, &str)| {
         let model = Actors::plain(named("actors"), Guards::of(mutation));
@@ -141,8 +155,11 @@ fn record_the_tours() {
     };
     let lines: Vec<String> = tours().into_iter().map(tour).collect();
     let file = concat!(env!("CARGO_MANIFEST_DIR"), "/tours.json");
-    std::fs::write(file, format!("[\n{}\n]\n", lines.join(",\n")))
-        .expect("the file can be written");
+    let text = format!("[\n{}\n]\n", lines.join(",\n"));
+    // Cargo would build the program again.
+    if !std::fs::read_to_string(file).is_ok_and(|kept| kept == text) {
+        std::fs::write(file, text).expect("the file can be written");
+    }
 }
 
 #[test]

@@ -31,7 +31,7 @@ fn every_result_matches_the_recorded_claims() {
     assert_eq!(not_covered(&checked), []);
     cut_links();
     let root = Path::new(env!("CARGO_MANIFEST_DIR"));
-    let again = "`cargo run --release -p quorate-model -- claims` writes it again";
+    let again = "`just record` writes it again";
     let kept =
         ResultFile::load(&root.join("results.json")).expect("the file is a record of results");
     let outdated = kept.outdated(&ResultFile::of_runs(&checked)).map(str::to_owned);

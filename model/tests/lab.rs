@@ -112,11 +112,7 @@ fn connections_that_come_at_once_are_all_answered() {
 #[test]
 fn every_mutant_has_a_recorded_counterexample_that_its_rule_prevents() {
     let mutants: Vec<Mutation> = recorded().iter().filter_map(|it| it.mutation).collect();
-    assert_eq!(
-        mutants,
-        Mutation::ALL,
-        "run `quorate-model mutants --record model/counterexamples.txt`"
-    );
+    assert_eq!(mutants, Mutation::ALL, "run `just record`");
     for scenario in recorded() {
         let name = scenario.mutation.map_or("", Mutation::name);
         let last = Replayed::Violated(scenario.steps.len());

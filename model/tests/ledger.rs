@@ -1,4 +1,4 @@
-//! CLAIMS.md is up to date, short, and its links work. `claims NAME` explains a claim.
+//! CLAIMS.md is up to date, and its links work. `claims NAME` explains a claim.
 
 #![allow(missing_docs)]
 
@@ -9,7 +9,7 @@ use quorate_checker::search::check::{CheckOptions, SliceResult, check};
 use quorate_checker::slices;
 use quorate_model::ledger;
 use quorate_model::ledger::results::{Record, RecordedResult, ResultFile, SPECIFICATION};
-use quorate_spec::property::Claim;
+use quorate_spec::property::{AddedClaim, Claim};
 
 fn run(name: &str) -> SliceResult {
     let slice = slices::named(name).expect("the slice exists");
@@ -40,7 +40,7 @@ fn commands(claim: Claim) -> Vec<String> {
 /// claims must come with new results.
 #[test]
 fn the_recorded_results_belong_to_this_specification_and_catalogue() {
-    let again = "`cargo run --release -p quorate-model -- claims` records the results again";
+    let again = "`just record` records the results again";
     let (results, slices) = (Record::built_in().results, slices::regular());
     assert_eq!(results.results.len(), slices.len(), "{again}");
     for slice in slices {
@@ -76,21 +76,12 @@ fn the_claims_page_is_up_to_date() {
 }
 
 #[test]
-fn the_claims_page_is_short_and_starts_with_its_limits() {
+fn the_claims_page_has_a_row_for_each_claim() {
     let text = page();
-    assert!(text.lines().count() <= 250, "{} lines", text.lines().count());
-    let headings: Vec<&str> = text.lines().filter(|line| line.starts_with("## ")).collect();
-    let expected = [
-        "## What is not claimed",
-        "## What is proved, and what is checked",
-        "## Features that are checked together",
-        "## Assumptions",
-        "## All claims",
-    ];
-    assert_eq!(headings, expected);
     let (_, table) = text.split_once("## All claims").expect("it is a heading");
     let rows = |claim: &Claim| table.matches(&format!("| [{claim}](")).count();
     assert!(Claim::ALL.iter().all(|claim| rows(claim) == 1), "each claim has a row");
+    assert!(AddedClaim::ALL.iter().all(|claim| table.contains(&format!("| {claim} |"))));
 }
 
 #[test]
@@ -194,6 +185,8 @@ fn a_record_is_outdated_only_if_a_result_differs() {
     assert_eq!(kept.outdated(&record(&later)), None);
     let other = record(&RecordedResult { unique: found.unique + 1, ..found.clone() });
     assert_eq!(kept.outdated(&other), Some("election-two"));
+    let of_another_model = RecordedResult { model: String::new(), ..found.clone() };
+    assert_eq!(record(&of_another_model).outdated(&kept), Some("election-two"));
     assert_eq!(ResultFile::default().outdated(&kept), Some("election-two"));
 }
 

@@ -39,6 +39,7 @@ mod own_cluster;
 mod progress;
 mod proof;
 mod quotient;
+mod record;
 mod reductions;
 mod server;
 mod slices;

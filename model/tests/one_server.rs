@@ -288,3 +288,28 @@ fn options_without_an_effect_are_refused_by_name() {
         assert!(code == 2 && error.contains(says), "{arguments}: {error}");
     }
 }
+
+#[test]
+fn a_failed_duty_says_that_it_is_one_with_its_file_and_both_values() {
+    let (code, text, _) = run("check one-server-transfer --mutant NeverGivesUpTransfer");
+    let told = text.split_whitespace().collect::<Vec<_>>().join(" ");
+    assert_eq!(code, 12);
+    for part in [
+        "is VIOLATED: a duty of TransferProgress fails",
+        "n0 neglects a duty: it does not give up a transfer at its deadline.",
+        "Expected target and deadline: None. Actual: Some((n1, @now",
+        "model/checker/src/one_server/duties/timers.rs:",
+    ] {
+        assert!(told.contains(part), "{part}: {text}");
+    }
+}
+
+#[test]
+fn a_slice_names_a_failed_duty_too() {
+    let (code, text, _) = run("check node-terms --mutant IgnoresLogs --claim PreVoteSound");
+    let told = text.split_whitespace().collect::<Vec<_>>().join(" ");
+    assert_eq!(code, 12);
+    for part in ["neglects a duty", "Expected last entry: at least (t", "src/server/duties.rs:"] {
+        assert!(told.contains(part), "{part}: {text}");
+    }
+}

@@ -27,6 +27,7 @@
 //! entry ([`EntryId`]).
 //!
 //! * [`Protocol`]: the entry points.
+//! * [`AddedInput`], [`AddedBody`]: the inputs and messages that [`Input`] and [`Body`] lack.
 //! * [`transition`]: the steps, one file for each part of the protocol.
 //! * [`rules`]: every rule that safety depends on, one function each.
 //! * [`lost_snapshot`]: the rules for a server whose snapshot has rotted.
@@ -56,6 +57,7 @@ extern crate alloc;
 #[cfg(test)]
 extern crate std;
 
+mod added;
 #[cfg(feature = "checker")]
 mod checker;
 pub mod configuration;
@@ -81,6 +83,7 @@ pub mod types;
 #[doc(hidden)]
 pub mod watermark;
 
+pub use added::{AddedBody, AddedEnvelope, AddedInput, AddedOutgoing, AnyInput, MessageView};
 #[cfg(feature = "checker")]
 pub use checker::renumber::{Numbers, Renumber};
 #[cfg(feature = "checker")]

@@ -48,7 +48,7 @@ impl LostSnapshotRules for Sound {}
 /// No leader reaches this round.
 const COPY: Stamp = Stamp { round: u64::MAX, ..Stamp::NONE };
 
-/// The message that carries a copy of a snapshot to a server that has lost its own. Any member may send it.
+/// The [`SnapshotCopy`](crate::AddedBody::SnapshotCopy) of this snapshot, in the form in which it travels.
 #[must_use]
 pub fn copy(snapshot: Snapshot) -> Message {
     Message { term: snapshot.last.term, stamp: COPY, body: Body::InstallSnapshot { snapshot } }

@@ -6,7 +6,7 @@ use crate::log::{Entries, Snapshot};
 use crate::types::{EntryId, Index, Instant, NodeId, Term, Token};
 
 /// The round of a pre-vote that belongs to no campaign.
-const NO_ROUND: Instant = Instant(u64::MAX);
+pub(crate) const NO_ROUND: Instant = Instant(u64::MAX);
 
 /// A message with its sender and receiver.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
@@ -66,8 +66,7 @@ impl fmt::Debug for Stamp {
 pub enum Body {
     /// "If I campaigned in the next term, would you vote for me?" (thesis §9.6).
     ///
-    /// A learner that hears no leader sends this too, to ask whether it was removed (rule J13). Its
-    /// `round` is then the last instant, at which no campaign begins.
+    /// With the last instant as its `round`, this is another message: see [`Message::view`].
     PreVote {
         /// The last entry of the sender's log.
         last: EntryId,
@@ -231,11 +230,7 @@ impl Message {
 }
 
 impl Body {
-    /// A learner's question whether it was removed. It has the form of a pre-vote, because the leaders
-    /// of all releases answer the pre-vote of a removed server with its dismissal.
-    pub(crate) const INQUIRY: Body = Body::PreVote { last: EntryId::ZERO, round: NO_ROUND };
-
-    /// Whether this is a learner's question whether it was removed, or the PreVoteReply to it.
+    /// Whether [`Message::view`] names this a RemovalInquiry, or the reply to one.
     #[doc(hidden)]
     #[must_use]
     pub fn is_inquiry(&self) -> bool {

@@ -220,7 +220,7 @@ pub enum Cause {
 
 impl fmt::Display for Cause {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(match self {
+        f.pad(match self {
             Cause::Timeout => "election timeout",
             Cause::Quorum => "majority grants",
             Cause::LeaderAppears => "leader appears",

@@ -7,7 +7,7 @@ use std::path::Path;
 const BEGIN: &str = "```mermaid\n";
 const END: &str = "```\n";
 
-/// Claim StateTransitions. Set `QUORATE_BLESS=1` to rewrite the README instead.
+/// Claim StateTransitions. `just record` rewrites the README instead.
 #[test]
 fn the_readme_shows_the_current_state_diagram() {
     let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../README.md");
@@ -23,6 +23,6 @@ fn the_readme_shows_the_current_state_diagram() {
     assert_eq!(
         block, diagram,
         "spec/README.md shows another diagram than role::TRANSITIONS draws. If the change is \
-         meant: QUORATE_BLESS=1 cargo test -p quorate-spec-tests diagram"
+         meant: just record"
     );
 }

@@ -3,6 +3,7 @@
 #![allow(clippy::unwrap_used, missing_docs)]
 
 mod abstractions;
+mod added;
 mod check_quorum;
 mod claims;
 mod common;

@@ -76,3 +76,9 @@ fn a_fatal_error_names_the_entry_and_the_remedy() {
     let text = Fatal::CommittedConflict(Index(7)).to_string();
     assert!(text.contains("committed entry 7") && text.ends_with("restore this node"), "{text}");
 }
+
+#[test]
+fn a_number_honours_a_width() {
+    let (term, index) = (quorate_spec::Term(7), quorate_spec::Index(12));
+    assert_eq!(format!("{term:>3}|{term:<3}|{index:04}|{term}"), "  7|7  |0012|7");
+}

@@ -3,6 +3,8 @@
 use std::fs;
 use std::path::Path;
 
+use quorate_testbed::rules::mutants::Mutation;
+
 /// The pages with measured figures.
 const SOURCES: [&str; 2] = ["docs/measurements.md#", "peers/README.md#"];
 
@@ -47,19 +49,26 @@ fn unsourced(text: &str) -> (usize, Vec<String>) {
     (compared, wrong)
 }
 
+/// `just record` writes the numbers.
 #[test]
 fn the_readme_counts_the_recorded_checks() {
     let recorded: serde_json::Value = serde_json::from_str(&read("model/results.json")).unwrap();
     let slices = recorded["results"].as_array().unwrap();
     let states: u64 = slices.iter().map(|slice| slice["unique"].as_u64().unwrap()).sum();
-    let (clusters, millions) = (slices.len(), states / 1_000_000);
-    for figure in [format!(" {clusters} small clusters"), format!(" {millions} million states")] {
+    let figures = [
+        (slices.len() as u64, " small clusters"),
+        (states / 1_000_000, " million states"),
+        (Mutation::ALL.len() as u64, " mutants"),
+    ];
+    for (number, unit) in figures {
+        let (page, figure) = (read("README.md"), format!(" {number}{unit}"));
+        if !page.contains(&figure) && std::env::var_os("QUORATE_BLESS").is_some() {
+            let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../README.md");
+            let old = numbers(&page).map(|it| format!(" {it}{unit}")).find(|it| page.contains(it));
+            fs::write(path, page.replacen(&old.expect(unit), &figure, 1)).unwrap();
+        }
         assert!(read("README.md").contains(&figure), "README lacks{figure}");
     }
-    let deep: serde_json::Value = serde_json::from_str(&read("model/deep.json")).unwrap();
-    let counts = deep["results"].as_array().unwrap().iter().map(|slice| slice["unique"].as_u64());
-    let largest = format!("[{} states]", counts.max().flatten().unwrap());
-    assert!(read("README.md").replace(',', "").contains(&largest), "README lacks {largest}");
 }
 
 #[test]

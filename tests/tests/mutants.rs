@@ -16,8 +16,8 @@
 //! * `StaleAnswersConfirm`: a server must lead again in the very term in which a late request of an
 //!   earlier term was answered. None of ten thousand runs does this.
 //!
-//! If a change of the specification has made the files in `tests/traces` useless, write new ones
-//! with `QUORATE_BLESS=1 cargo test -p quorate-tests --test runs mutants`.
+//! If a change of the specification has made the files in `tests/traces` useless, `just record`
+//! writes new ones.
 
 #![allow(clippy::unwrap_used, missing_docs)]
 
@@ -120,14 +120,14 @@ mutants! {
 
 fn finds(setup: Setup) {
     let Watch::Only(claim) = setup.watch else { unreachable!("each row names a claim") };
-    let records = std::env::var_os("QUORATE_BLESS").is_some();
+    let name = setup.mutation.map(Mutation::name).unwrap();
+    let records = crate::traces::is_to_be_recorded(name, &setup);
     let shrink = if records { Shrink::Fully } else { Shrink::Once };
     let found = Counterexample::to_claim_of(setup, shrink);
     let (before, after) = (found.steps_before, found.trace.0.len());
     assert!(after < before || before <= 3, "{before} steps shrank to {after}");
     replays(&setup, &found.trace, claim);
     if records {
-        let name = setup.mutation.map(Mutation::name).unwrap();
         let path = format!("{}/traces/{name}.trace", env!("CARGO_MANIFEST_DIR"));
         std::fs::write(path, found.trace.file(&setup)).unwrap();
     }

@@ -9,6 +9,14 @@ use quorate_lab::simulation::{
 use quorate_model::explorer::{replay, tell};
 use quorate_spec::property::{Claim, ClaimSet};
 
+/// Whether `just record` is running, and the saved run of this name no longer breaks its claim.
+pub(crate) fn is_to_be_recorded(name: &str, setup: &Setup) -> bool {
+    let path = format!("{}/traces/{name}.trace", env!("CARGO_MANIFEST_DIR"));
+    let saved = || SimulationTrace::parse(&std::fs::read_to_string(&path).ok()?).ok();
+    std::env::var_os("QUORATE_BLESS").is_some()
+        && saved().is_none_or(|(of, trace)| of != *setup || run(setup, &trace).is_ok())
+}
+
 #[test]
 fn saved_runs_break_no_claim_under_the_sound_rules() {
     for (name, setup, trace) in kept() {
@@ -24,12 +32,8 @@ fn saved_runs_break_their_claim_under_their_mutant() {
         |setup: &Setup| setup.mutation.is_some() || setup.scenario != within_bound(setup.scenario);
     for (name, setup, trace) in kept().into_iter().filter(|kept| breaks(&kept.1)) {
         let failure = run(&setup, &trace).err();
-        let failure = failure.unwrap_or_else(|| {
-            panic!(
-                "{name} no longer breaks its claim: run the tests in mutants.rs with \
-                 QUORATE_BLESS=1"
-            )
-        });
+        let failure = failure
+            .unwrap_or_else(|| panic!("{name} no longer breaks its claim: run `just record`"));
         assert_eq!(failure.found.iter().count(), 1, "{name}: {failure}");
     }
 }
@@ -63,7 +67,7 @@ fn saved_runs_replay_until_their_claim_breaks() {
     }
 }
 
-/// So a change of the protocol shows as a diff of sentences. `QUORATE_BLESS=1` writes the files anew.
+/// So a change of the protocol shows as a diff of sentences. `just record` writes the files anew.
 #[test]
 fn each_run_goes_as_the_text_beside_it_says() {
     let folder = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("traces");
@@ -81,7 +85,7 @@ fn each_run_goes_as_the_text_beside_it_says() {
         assert_eq!(
             told.get(same),
             recorded.get(same),
-            "{name}.txt, line {}. If the change is meant: QUORATE_BLESS=1 cargo test -p quorate-tests traces",
+            "{name}.txt, line {}. If the change is meant: just record",
             same + 1
         );
     }

@@ -1,7 +1,9 @@
 //! What operators ask of the task that owns a node.
 
-use quorate_spec::{Configuration, EntryId, Index, NodeId, Refusal, RoleName, Target, Term};
-use tokio::sync::oneshot;
+use quorate_spec::{
+    AddedEnvelope, Configuration, EntryId, Index, NodeId, Refusal, RoleName, Target, Term,
+};
+use tokio::sync::{mpsc, oneshot};
 
 use super::errors::ChangeError;
 use super::followers::Follower;
@@ -19,7 +21,17 @@ pub(crate) enum Control {
     Transfer(Option<NodeId>, leadership_transfers::TransferAnswer),
     Snapshot(SnapshotAnswer),
     Upkeep(super::upkeep::UpkeepEvent),
+    /// An added message of a peer.
+    Added(AddedEnvelope),
     Shutdown,
+}
+
+/// Queues an added message for the driver, or drops it. Peers get at most half of the queue, so that
+/// operators find room.
+pub(crate) fn offer_added(queue: &mpsc::WeakSender<Control>, envelope: AddedEnvelope) {
+    if let Some(queue) = queue.upgrade().filter(|it| 2 * it.capacity() > it.max_capacity()) {
+        let _ = queue.try_send(Control::Added(envelope));
+    }
 }
 
 /// The state of a node at one moment.

@@ -5,13 +5,16 @@ use std::cell::RefCell;
 use std::sync::Arc;
 
 use prometheus_client::metrics::counter::Counter;
-use quorate_spec::{EntryId, Envelope, Gate, NodeId, Outgoing, Room, WriteId};
+use quorate_spec::{
+    AddedEnvelope, AddedOutgoing, EntryId, Envelope, Gate, NodeId, Outgoing, Room, WriteId,
+};
 
 use crate::runtime::limits::{Limits, SizeLimit};
 use crate::storage::Lookup;
 use crate::storage::fetches::EntriesInMemory;
 use crate::storage::record::Record;
 use crate::storage::state::StateBytes;
+use crate::transport::forward::letter::Letter;
 use crate::transport::{Packet, Transport};
 
 /// The room in one request, in entries and in bytes. One entry always fits, because a large one
@@ -86,6 +89,8 @@ pub(crate) struct PacketOutbox {
     /// The packets that wait for a write. Each has its contents, because fetched data may be gone
     /// when the packet leaves.
     gate: Gate<Packet>,
+    /// The added messages that wait for a write.
+    added: Gate<AddedEnvelope>,
     persisted: WriteId,
     /// The limit for packets that wait for a write. The node answers each heartbeat separately, so
     /// its replies would pile up behind a disk that hangs.
@@ -103,7 +108,7 @@ impl PacketOutbox {
         dropped: Counter,
     ) -> PacketOutbox {
         let (gate, persisted) = (Gate::default(), WriteId::NONE);
-        PacketOutbox { id, gate, persisted, most, transport, dropped }
+        PacketOutbox { id, gate, added: Gate::default(), persisted, most, transport, dropped }
     }
 
     /// The room in the next request to this peer.
@@ -134,6 +139,22 @@ impl PacketOutbox {
         }
     }
 
+    /// The same for an added message.
+    pub(crate) fn post_added(&mut self, AddedOutgoing { needs, envelope }: AddedOutgoing) {
+        if needs > self.persisted && self.held() >= self.most.count {
+            self.dropped.inc();
+        } else if let Some(envelope) = self.added.pass(needs, envelope) {
+            self.send_added(envelope);
+        }
+    }
+
+    /// A packet has no room for an added message, so it travels as a letter.
+    fn send_added(&self, envelope: AddedEnvelope) {
+        if !self.transport.send_letter(envelope.to, Letter::Added(envelope).to_bytes()) {
+            self.dropped.inc();
+        }
+    }
+
     fn has_room_for(&self, packet: &Packet) -> bool {
         let (SizeLimit { count, bytes }, length) = (self.most, packet.contents_len());
         let before = || self.gate.held().map(|(_, held)| held.contents_len()).sum::<usize>();
@@ -146,6 +167,9 @@ impl PacketOutbox {
         self.persisted = self.persisted.max(id);
         for packet in self.gate.persisted(id) {
             self.transport.send(packet);
+        }
+        for envelope in self.added.persisted(id) {
+            self.send_added(envelope);
         }
     }
 
@@ -161,7 +185,7 @@ impl PacketOutbox {
 
     /// The number of messages that wait for a write.
     pub(crate) fn held(&self) -> usize {
-        self.gate.held().count()
+        self.gate.held().count() + self.added.held().count()
     }
 }
 
@@ -169,17 +193,22 @@ impl PacketOutbox {
 mod tests {
     use std::sync::Mutex;
 
-    use quorate_spec::{Body, Entries, Index, Instant, Message, Term};
+    use quorate_spec::{AddedBody, Body, Entries, Index, Instant, Message, Term};
 
     use super::*;
     use crate::storage::record::Content;
 
     #[derive(Default)]
-    struct Sent(Mutex<Vec<Packet>>);
+    struct Sent(Mutex<Vec<Packet>>, Mutex<Vec<Option<Letter>>>);
 
     impl Transport for Sent {
         fn send(&self, packet: Packet) {
             self.0.lock().expect("no thread has panicked").push(packet);
+        }
+
+        fn send_letter(&self, _: NodeId, letter: Arc<[u8]>) -> bool {
+            self.1.lock().expect("no thread has panicked").push(Letter::from_bytes(&letter));
+            true
         }
 
         fn knows(&self, _: NodeId) -> bool {
@@ -201,6 +230,25 @@ mod tests {
         let id = EntryId { term: Term(1), index: Index(1) };
         let record = Record { id, content: Content::Command(Arc::from([7; 4].as_slice())) };
         outbox.post(Outgoing { needs: WriteId(1), to: NodeId(2), message }, vec![record], None);
+    }
+
+    #[test]
+    fn an_added_message_waits_for_its_write_within_the_same_bound() {
+        let sent = Arc::new(Sent::default());
+        let letters = || sent.1.lock().expect("no thread has panicked").clone();
+        let mut outbox = outbox(&sent, (1, 16));
+        let to = |id| AddedEnvelope {
+            from: NodeId(1),
+            to: NodeId(id),
+            term: Term(1),
+            body: AddedBody::RemovalInquiry,
+        };
+        for id in [2, 3] {
+            outbox.post_added(AddedOutgoing { needs: WriteId(1), envelope: to(id) });
+        }
+        assert_eq!((letters(), outbox.dropped.get()), (vec![], 1));
+        outbox.persisted(WriteId(1));
+        assert_eq!(letters(), [Some(Letter::Added(to(2)))]);
     }
 
     #[test]

@@ -4,7 +4,7 @@
 use quorate_spec::durable::SnapshotWrite;
 use quorate_spec::role::Pace;
 use quorate_spec::{
-    Body, Effects, EntryId, Input, Instant, Limit, Moment, NodeId, Outgoing, Persist, ReadView,
+    AnyInput, Body, Effects, EntryId, Instant, Limit, Moment, NodeId, Outgoing, Persist, ReadView,
     Refusal,
 };
 use tracing::trace_span;
@@ -24,25 +24,34 @@ use crate::telemetry::vitals::Vitals;
 
 impl<H: NodeHost> Driver<H> {
     /// Takes one step with this input, performs its effects, then sends the requests that are due.
-    pub(super) fn step(&mut self, input: Input, source: ContentSource) -> Result<(), StopReason> {
-        let now =
-            if self.takes(&input) { self.take_step(input, source)? } else { self.clock.now() };
+    pub(super) fn step(
+        &mut self,
+        input: impl Into<AnyInput>,
+        source: ContentSource,
+    ) -> Result<(), StopReason> {
+        let input = input.into();
+        let now = if self.takes(&input.base()) {
+            self.take_step(input, source)?
+        } else {
+            self.clock.now()
+        };
         self.transmit(now)
     }
 
     pub(super) fn take_step(
         &mut self,
-        input: Input,
+        input: impl Into<AnyInput>,
         source: ContentSource,
     ) -> Result<Instant, StopReason> {
+        let input = input.into();
         self.agreement.steps(|| self.clock.now(), self.protocol.params.election_timeout);
         let moment = Moment { now: self.clock.now(), draw: self.random.next() };
         self.observer.wakes(moment.now);
         let _within = trace_span!("step", now = moment.now.0, ?input).entered();
         let mut effects = std::mem::take(&mut self.effects);
         let kept = self.verifier.keep(&input);
-        self.host.step(&self.protocol, &mut self.node, moment, input, &mut effects);
-        self.verifier.step(moment, kept, &self.node, &effects)?;
+        let added = self.host.step(&self.protocol, &mut self.node, moment, input, &mut effects);
+        self.verifier.step(moment, kept, &self.node, &effects, &added)?;
         self.observer.stepped(&self.node, &effects, moment.now);
         self.removal.stepped(&self.node, self.agreement.standing.dismissed_at);
         let found = (&self.agreement.standing.old_copies, &*self.removal.members);
@@ -51,6 +60,7 @@ impl<H: NodeHost> Driver<H> {
         let performed = self.perform(&mut effects, source, moment.now);
         self.effects = effects;
         performed?;
+        added.into_iter().for_each(|sent| self.outbox.post_added(sent));
         let metrics = &self.observer.metrics;
         metrics.held.set(signed(self.outbox.held() as u64));
         metrics.waiting.set(signed(self.pending.len() as u64));

@@ -1,6 +1,6 @@
 //! Passes the packets of peers to the protocol.
 
-use quorate_spec::{Body, Input, lost_snapshot};
+use quorate_spec::{AddedBody, AddedEnvelope, AddedInput, Body, Input, MessageView};
 
 use super::Driver;
 use crate::driver::errors::StopReason;
@@ -28,7 +28,7 @@ impl<H: NodeHost> Driver<H> {
             }
             _ => None,
         };
-        if !lost_snapshot::is_copy(&envelope.message) {
+        if !matches!(envelope.message.view(), MessageView::Added(AddedBody::SnapshotCopy(_))) {
             self.removal.received(&self.node, &envelope.message);
             let source = match state {
                 Some(bytes) => ContentSource::Snapshot(bytes),
@@ -38,5 +38,15 @@ impl<H: NodeHost> Driver<H> {
             self.step(Input::Receive(envelope), source)?;
         }
         copy.map_or(Ok(()), |state| self.take_copy(state))
+    }
+
+    pub(super) fn receive_added(&mut self, envelope: AddedEnvelope) -> Result<(), StopReason> {
+        if self.agreement.refuses(self.node.id(), envelope.from)
+            || self.removal.members.is_old_copy()
+        {
+            self.observer.metrics.dropped.inc();
+            return Ok(());
+        }
+        self.step(AddedInput::Receive(envelope), ContentSource::Protocol)
     }
 }

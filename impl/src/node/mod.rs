@@ -24,7 +24,7 @@ use crate::client::{membership, raise_level};
 use crate::disk::DiskStorage;
 use crate::driver::agreement::PeerAgreement;
 use crate::driver::changes::Changes;
-use crate::driver::control::Control;
+use crate::driver::control::{Control, offer_added};
 use crate::driver::errors::StopReason;
 use crate::driver::leadership_transfers::Transfers;
 use crate::driver::old_copies::OldCopyWatch;
@@ -295,6 +295,10 @@ impl ClientEnds {
             let cluster = (view.clone(), Arc::clone(&members), Arc::clone(&applier.outcomes));
             Forwarder::start(transport, letters, proposer.clone(), cluster, limits, unique, known)
         });
+        if let Some(forwarder) = &forwarder {
+            let queue = control.downgrade();
+            forwarder.pass_added_to(move |envelope| offer_added(&queue, envelope));
+        }
         let (applied, stalls) = (applier.applied.clone(), Arc::clone(&observer.stalls));
         let handle = Handle {
             id: driver.node.id(),

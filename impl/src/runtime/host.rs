@@ -5,7 +5,7 @@ use std::hash::{BuildHasher, Hasher, RandomState};
 use std::io;
 use std::thread;
 
-use quorate_spec::{Effects, Input, Moment, Node, Protocol};
+use quorate_spec::{AddedOutgoing, AnyInput, Effects, Moment, Node, Protocol};
 use tokio::sync::mpsc;
 use tracing::Span;
 
@@ -44,10 +44,10 @@ pub(crate) trait NodeHost: Clone + Send + Sync + 'static {
         protocol: &Protocol,
         node: &mut Node,
         moment: Moment,
-        input: Input,
+        input: AnyInput,
         effects: &mut Effects,
-    ) {
-        protocol.step(node, moment, input, effects);
+    ) -> Vec<AddedOutgoing> {
+        protocol.step_any(node, moment, input, effects)
     }
 }
 

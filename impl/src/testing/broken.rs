@@ -6,7 +6,8 @@ use std::sync::{Arc, Mutex};
 
 use quorate_spec::durable::HardState;
 use quorate_spec::{
-    Durable, Effects, EntryId, Input, Moment, Node, Persist, Protocol, ReadView, WriteId,
+    AddedOutgoing, AnyInput, Durable, Effects, EntryId, Moment, Node, Persist, Protocol, ReadView,
+    WriteId,
 };
 use tokio::sync::watch;
 
@@ -120,11 +121,12 @@ impl NodeHost for Falsifier {
         protocol: &Protocol,
         node: &mut Node,
         moment: Moment,
-        input: Input,
+        input: AnyInput,
         effects: &mut Effects,
-    ) {
-        protocol.step(node, moment, input, effects);
+    ) -> Vec<AddedOutgoing> {
+        let added = protocol.step_any(node, moment, input, effects);
         self.falsify(node, effects);
+        added
     }
 }
 

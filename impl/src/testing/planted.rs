@@ -7,8 +7,9 @@ use std::time::Duration;
 
 use quorate_spec::monitor::BrokenStep;
 use quorate_spec::{
-    Body, Configuration, Effects, EntryId, Envelope, Input, Instant, Message, Moment, Node, NodeId,
-    Params, Protocol, Refusal, Rules, Sound, Term,
+    AddedBody, AddedEnvelope, AddedOutgoing, AnyInput, Body, Configuration, Effects, EntryId,
+    Envelope, Instant, Message, MessageView, Moment, Node, NodeId, Params, Protocol, Refusal,
+    Rules, Sound, Term,
 };
 
 use crate::clock::span;
@@ -18,6 +19,7 @@ use crate::runtime::host::NodeHost;
 use crate::runtime::lock::lock;
 use crate::testing::NoState;
 use crate::transport::Packet;
+use crate::transport::forward::letter::Letter;
 use crate::{Builder, Handle, RunningNode, StopReason};
 
 /// Rules with a planted bug, and a host that takes the node's steps by them.
@@ -26,6 +28,8 @@ enum Bug {
     None,
     DoubleVote,
     LongLease,
+    /// The node answers an added input with an added message of a term that it does not have.
+    AddedTerm,
 }
 
 impl Rules for Bug {
@@ -39,8 +43,20 @@ impl Rules for Bug {
 }
 
 impl NodeHost for Bug {
-    fn step(&self, sound: &Protocol, node: &mut Node, at: Moment, input: Input, out: &mut Effects) {
-        Protocol { rules: *self, params: sound.params }.step(node, at, input, out);
+    fn step(
+        &self,
+        sound: &Protocol,
+        node: &mut Node,
+        at: Moment,
+        input: AnyInput,
+        out: &mut Effects,
+    ) -> Vec<AddedOutgoing> {
+        let is_wrong = *self == Bug::AddedTerm && matches!(input, AnyInput::Added(_));
+        let mut added =
+            Protocol { rules: *self, params: sound.params }.step_any(node, at, input, out);
+        let envelope = inquiry(node.id(), ALL[1], 99);
+        added.extend(is_wrong.then(|| AddedOutgoing { needs: node.last_write(), envelope }));
+        added
     }
 }
 
@@ -152,4 +168,44 @@ async fn a_lease_that_is_too_long_never_reaches_a_reader() {
     for node in nodes {
         soon(node.shutdown()).await;
     }
+}
+
+fn inquiry(from: NodeId, to: NodeId, term: u64) -> AddedEnvelope {
+    AddedEnvelope { from, to, term: Term(term), body: AddedBody::RemovalInquiry }
+}
+
+#[tokio::test]
+async fn an_added_message_reaches_the_protocol_only_from_its_own_sender() {
+    let (network, folder) = (Network::new(1), tempfile::tempdir().expect("a folder"));
+    let (node, _) = start(ALL[0], Bug::None, &network, folder.path());
+    let [mut second, third] = [ALL[1], ALL[2]].map(|id| network.attach(id, 64));
+    for (wire, term) in [(&third, 7), (&second, 8)] {
+        let letter = Letter::Added(inquiry(ALL[1], ALL[0], term));
+        assert!(wire.transport.send_letter(ALL[0], letter.to_bytes()));
+    }
+    let answered = soon(async {
+        loop {
+            let packet = second.packets.recv().await.expect("the network is there");
+            let view = packet.envelope.message.view();
+            if let MessageView::Added(AddedBody::RemovalInquiryReply { asked_in, .. }) = view {
+                break asked_in;
+            }
+        }
+    });
+    assert_eq!(answered.await, Term(8));
+    assert!(node.handle().verify_error().is_none());
+}
+
+#[tokio::test]
+async fn a_wrong_added_message_stops_the_node_and_does_not_leave() {
+    let (network, folder) = (Network::new(1), tempfile::tempdir().expect("a folder"));
+    let (node, _) = start(ALL[0], Bug::AddedTerm, &network, folder.path());
+    let wire = network.attach(ALL[1], 64);
+    assert!(
+        wire.transport.send_letter(ALL[0], Letter::Added(inquiry(ALL[1], ALL[0], 1)).to_bytes())
+    );
+    soon(node.handle().stopped()).await;
+    let error = node.handle().verify_error().expect("the step has failed");
+    assert!(error.to_string().contains("AddedTermPersisted") && error.file().is_some(), "{error}");
+    assert!(wire.letters.expect("the network carries letters").try_recv().is_none());
 }

@@ -1,25 +1,18 @@
 //! The command `quorate-model claims`.
 
 use std::path::{Path, PathBuf};
-use std::time::Instant;
 
-use quorate_checker::links::pattern::PATTERNS;
 use quorate_checker::search::check::SliceResult;
 use quorate_checker::slices;
 use quorate_model::ledger::{
     self,
     results::{Record, ResultFile},
 };
-use quorate_testbed::rules::mutants::Mutation;
+use quorate_spec::property::AddedClaim;
 
-use super::conclusion::{conclude, conclude_coverage, enumerate};
-use super::mutants::{self, kill_all};
-use super::one_server::OneServerQuestion;
-use super::rows::Rows;
-use super::slice_runs::SliceRuns;
+use super::catalogue_run::CatalogueRun;
 use super::text::sentences;
 use super::{AS_DECLARED, PROGRAM, Usage, VIOLATED, claim_named, number_of_threads, threads};
-use super::{coverage, links};
 
 #[derive(clap::Args)]
 pub(super) struct Arguments {
@@ -82,30 +75,15 @@ fn run_all(arguments: &Arguments) -> Result<u8, Usage> {
     let threads = threads(arguments.threads);
     // Read the file before the long run, to report a problem at once.
     let kept = load(&arguments.results)?;
-    let default = slices::regular();
-    let rows = Rows::new(&default, false);
-    let begun = Instant::now();
-    let checked = SliceRuns::on(threads).check(&default, |run| rows.print(run));
-    let took = begun.elapsed();
-    let question = OneServerQuestion::default();
-    let servers = question.check(&quorate_checker::one_server::all(), threads, false);
-    let killed = kill_all(threads, Mutation::ALL, |_| {});
-    let cells = links::check(&PATTERNS.iter().collect::<Vec<_>>(), threads);
-    let codes = [
-        conclude(&checked, None, took),
-        question.conclude(&servers),
-        mutants::conclude(&killed),
-        conclude_coverage(&checked),
-        coverage::conclude_slices(&default, true, threads),
-        enumerate(false),
-        links::conclude(&cells),
-    ];
-    let code = codes.into_iter().fold(AS_DECLARED, u8::max);
+    let run = CatalogueRun::whole(&slices::regular(), &quorate_checker::one_server::all(), threads);
+    let code = run.conclude();
     if code != AS_DECLARED {
-        say!("Some results are unexpected, so no file was written or compared");
+        say!(
+            "Some results are unexpected, so no file was written or compared. `just record` accepts new counts"
+        );
         return Ok(code);
     }
-    record(&checked, &kept, arguments)
+    record(&run.slices, &kept, arguments)
 }
 
 fn record(checked: &[SliceResult], kept: &ResultFile, arguments: &Arguments) -> Result<u8, Usage> {
@@ -113,7 +91,7 @@ fn record(checked: &[SliceResult], kept: &ResultFile, arguments: &Arguments) -> 
     if !arguments.check {
         fresh.save(path).map_err(|error| refused("write", path, &error))?;
     } else if let Some(slice) = kept.outdated(&fresh) {
-        say!("{} has another result for {slice}, or none", path.display());
+        say!("{} has no present result for {slice}", path.display());
         say!("`quorate-model claims` writes it again");
         return Ok(VIOLATED);
     }
@@ -127,6 +105,9 @@ fn explain(arguments: &Arguments) -> Result<u8, Usage> {
     for claim in claims {
         let entry = claim.entry();
         say_folded!("{claim}: {} (thesis {})", entry.sentence, entry.thesis);
+        for part in AddedClaim::ALL.iter().filter(|it| it.part_of() == claim) {
+            say_folded!("Its part {part}: {}", part.sentence());
+        }
         say!("");
         say!("{}\n", sentences(ledger::rows(claim, &record)));
         for command in ledger::commands(claim, &record) {
@@ -144,12 +125,12 @@ fn record_of(arguments: &Arguments) -> Result<Record, Usage> {
     Ok(Record { results: or(&arguments.results, results)?, deep: or(&arguments.deep, deep)? })
 }
 
-fn load(path: &Path) -> Result<ResultFile, Usage> {
+pub(super) fn load(path: &Path) -> Result<ResultFile, Usage> {
     ResultFile::load(path).map_err(|error| {
         Usage(format!("cannot read {}: {error}; restore the file, or delete it", path.display()))
     })
 }
 
-fn refused(verb: &str, path: &Path, error: &std::io::Error) -> Usage {
+pub(super) fn refused(verb: &str, path: &Path, error: &std::io::Error) -> Usage {
     Usage(format!("cannot {verb} {}: {error}; run this in the project's root", path.display()))
 }

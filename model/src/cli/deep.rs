@@ -26,7 +26,7 @@ impl<'a> DeepRecorder<'a> {
 
     /// The deep slices without a result. Prints how many of them already have one.
     pub(super) fn missing(&self, slices: &[Slice]) -> Vec<Slice> {
-        let known = |slice: &Slice| self.record.results.iter().any(|found| found.is_of(slice));
+        let known = |slice: &Slice| self.record.results.iter().any(|found| found.is_present(slice));
         let deep: Vec<&Slice> = slices.iter().filter(|slice| slice.deep).collect();
         let missing: Vec<Slice> = deep.iter().filter(|slice| !known(slice)).map(|s| **s).collect();
         let path = self.path.display();

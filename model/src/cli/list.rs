@@ -4,7 +4,7 @@ use quorate_checker::links::pattern::PATTERNS;
 use quorate_checker::one_server::OneServerCheck;
 use quorate_checker::slices::{self, custom::ClusterSettings};
 use quorate_checker::state_space::slice::Slice;
-use quorate_model::ledger::results::SPECIFICATION;
+use quorate_model::ledger::results::{MODEL, SPECIFICATION};
 use quorate_spec::property::Claim;
 use quorate_testbed::rules::exempt::EXEMPT;
 use quorate_testbed::rules::mutants::Mutation;
@@ -94,6 +94,7 @@ fn print_all(arguments: &Arguments) {
             EXEMPT.iter().map(|(bugs, why)| [bugs.join(" "), (*why).to_owned()]),
         );
     }
+    say!("The hash of this model is {MODEL}.");
     say!("The hash of this specification is {SPECIFICATION}. Each recorded result names its own.");
 }
 

@@ -10,6 +10,7 @@ macro_rules! say_folded {
     ($($text:tt)*) => { say!("{}", crate::cli::text::folded(&format!($($text)*))) };
 }
 
+mod catalogue_run;
 mod check;
 mod claims;
 mod cluster;
@@ -28,6 +29,7 @@ mod mutants;
 mod one_server;
 mod proof;
 mod question;
+mod record;
 mod resources;
 mod rows;
 mod shell;
@@ -48,7 +50,7 @@ use clap::error::ErrorKind as Wrong;
 use clap::{Parser, Subcommand};
 use quorate_checker::slices;
 use quorate_checker::state_space::slice::Slice;
-use quorate_spec::property::Claim;
+use quorate_spec::property::{AddedClaim, Claim};
 use quorate_testbed::rules::mutants::{self as catalogue, Mutation};
 use quorate_testbed::server::narrate::counted;
 use serde::Serialize;
@@ -117,6 +119,9 @@ enum ModelCommand {
     /// Explain the named claims; without a name, run all checks and write CLAIMS.md
     #[command(after_help = EXIT_CODES)]
     Claims(claims::Arguments),
+    /// For contributors: run the checks, and write their counts, results and counterexamples
+    #[command(after_help = EXIT_CODES)]
+    Record(record::Arguments),
     /// Show which features are checked together, with a node's settings
     #[command(after_help = EXIT_CODES)]
     Coverage(coverage::Arguments),
@@ -153,6 +158,7 @@ pub(crate) fn run() -> ExitCode {
         ModelCommand::Check(_) => interruption::watch(Patience::UntilVerdict),
         ModelCommand::Mutants(_)
         | ModelCommand::Claims(_)
+        | ModelCommand::Record(_)
         | ModelCommand::Coverage(_)
         | ModelCommand::Proof(_) => {
             interruption::watch(Patience::None);
@@ -164,6 +170,7 @@ pub(crate) fn run() -> ExitCode {
         ModelCommand::List(arguments) => list::run(&arguments),
         ModelCommand::Mutants(arguments) => mutants::run(&arguments),
         ModelCommand::Claims(arguments) => claims::run(&arguments),
+        ModelCommand::Record(arguments) => record::run(&arguments),
         ModelCommand::Coverage(arguments) => coverage::run(&arguments),
         ModelCommand::Proof(arguments) => proof::run(&arguments),
         ModelCommand::Explore(arguments) => explore::run(&arguments),
@@ -282,8 +289,11 @@ fn mutation_named(name: &str) -> Result<Mutation, Usage> {
     Mutation::named(name).ok_or_else(|| unknown("mutant", name, &known))
 }
 
+/// An added claim is checked with the claim that it is part of.
 fn claim_named(name: &str) -> Result<Claim, Usage> {
-    catalogue::claim_named(name).ok_or_else(|| unknown("claim", name, &Claim::ALL.map(Claim::name)))
+    let added = AddedClaim::ALL.iter().find(|it| it.to_string() == name);
+    let claim = catalogue::claim_named(name).or(added.map(|it| it.part_of()));
+    claim.ok_or_else(|| unknown("claim", name, &Claim::ALL.map(Claim::name)))
 }
 
 /// The error for an unknown name, with the most similar known name if there is one.

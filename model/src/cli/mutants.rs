@@ -49,10 +49,14 @@ pub(super) fn run(arguments: &Arguments) -> Result<u8, Usage> {
         CheckReport { mutants: killed.iter().map(Into::into).collect(), ..CheckReport::default() };
     write_report(&arguments.json, &report)?;
     if let Some(path) = &arguments.record {
-        let texts: Vec<String> = killed.iter().filter_map(scenario).collect();
-        std::fs::write(path, texts.join("\n")).map_err(|error| cannot_write(path, &error))?;
+        std::fs::write(path, scenarios(&killed)).map_err(|error| cannot_write(path, &error))?;
     }
     Ok(conclude(&killed))
+}
+
+/// The text of `model/counterexamples.txt`.
+pub(super) fn scenarios(killed: &[Killed]) -> String {
+    Vec::from_iter(killed.iter().filter_map(scenario)).join("\n")
 }
 
 /// The mutant's counterexample as a text that can be replayed.

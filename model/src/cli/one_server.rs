@@ -123,7 +123,8 @@ impl OneServerQuestion {
     fn complaint(self, result: &OneServerResult) -> Option<String> {
         let (states, pinned) = (result.states, result.check.pinned);
         if let Some(run) = &result.violation {
-            let (claim, steps) = (run.findings[0].claim, counted(run.steps.len() - 1, "step"));
+            let (claim, steps) =
+                (run.failure(run.findings[0].claim), counted(run.steps.len() - 1, "step"));
             Some(format!("is VIOLATED: {claim} fails after {steps}"))
         } else if result.has_outgrown() {
             Some(format!(
@@ -145,7 +146,8 @@ impl OneServerQuestion {
     pub(super) fn conclude(self, results: &[OneServerResult]) -> u8 {
         say!("");
         if let Some((check, run)) = shortest(results) {
-            let claim = run.findings[0].claim;
+            let mut claim = run.failure(run.findings[0].claim);
+            claim[..1].make_ascii_uppercase();
             say_folded!("{claim} fails in {}:", check.name);
             say!("{}\n\nSee it in a browser:", folded(&self.walk(check, run).narration()));
             let mutant = self.mutation.map(|it| format!(" --mutant {}", it.name()));

@@ -61,7 +61,11 @@ impl OneServerWalk {
         lines.push(String::new());
         for claim in self.broken(last).iter() {
             let why = self.reasons(&last, claim).unwrap_or_default();
-            lines.push(format!("Step {last} breaks {claim}. {}", why.join(" ")));
+            lines.push(format!(
+                "Step {last} breaks {}. {}",
+                self.run.failure(claim),
+                why.join(" ")
+            ));
         }
         lines
             .extend(self.run.findings.is_empty().then(|| "No claim fails in this run.".to_owned()));

@@ -7,7 +7,8 @@ use quorate_proof::theory::PAGE;
 use quorate_spec::monitor::{BrokenStep, Observation};
 use quorate_spec::property::step::commit_bound;
 use quorate_spec::{
-    Body, Effects, Envelope, Input, Instant, Limit, Moment, Node, Outgoing, Protocol, Sound,
+    AddedOutgoing, AnyInput, Body, Effects, Envelope, Input, Instant, Limit, Moment, Node,
+    Outgoing, Protocol, Sound,
 };
 use quorate_testbed::server::narrate::{self, configuration, message};
 
@@ -104,24 +105,37 @@ fn is_plausible(step: &BrokenStep) -> bool {
     let are_short = |sent: &[Outgoing]| sent.iter().all(|it| is_short(&it.message.body));
     let messages = match step.observed() {
         Observation::Step { input: Input::Receive(it), .. } if !is_short(&it.message.body) => false,
-        Observation::Step { effects, .. } => are_short(&effects.send),
+        Observation::AnyStep { input: AnyInput::Base(Input::Receive(it)), .. }
+            if !is_short(&it.message.body) =>
+        {
+            false
+        }
+        Observation::Step { effects, .. } | Observation::AnyStep { effects, .. } => {
+            are_short(&effects.send)
+        }
         Observation::Poll { request, .. } => are_short(request.as_slice()),
         _ => return true,
     };
     messages && step.before().log().is_contiguous() && commit_bound(step.before())
 }
 
-/// A node after a step, and the effects of the step.
-type Outcome = (Node, Effects);
+/// A node after a step, the effects of the step, and its added messages.
+type Outcome = (Node, Effects, Vec<AddedOutgoing>);
 
 /// The time of the step, its input in words, what the node made of it, and what the correct rules do.
 fn replay(step: &BrokenStep) -> (Instant, String, Outcome, Outcome) {
     let protocol = Protocol { rules: Sound, params: step.params() };
     let (mut node, mut correct) = (step.before().clone(), Effects::default());
+    let (mut withheld, mut due) = (Vec::new(), Vec::new());
     let (now, what, taken) = match step.observed() {
         Observation::Step { moment, input, after, effects } => {
-            protocol.step(&mut node, *moment, input.clone(), &mut correct);
+            due = protocol.step_any(&mut node, *moment, input.clone().into(), &mut correct);
             (moment.now, narrate::input(input), (after.clone(), (**effects).clone()))
+        }
+        Observation::AnyStep { moment, input, after, effects, added } => {
+            due = protocol.step_any(&mut node, *moment, input.clone(), &mut correct);
+            withheld.clone_from(added);
+            (moment.now, narrate::any_input(input), (after.clone(), (**effects).clone()))
         }
         Observation::Poll { now, after, request } => {
             let room = |it: &Outgoing| match &it.message.body {
@@ -143,7 +157,7 @@ fn replay(step: &BrokenStep) -> (Instant, String, Outcome, Outcome) {
         }
         other => unreachable!("this program is built with the types that it reads: {other:?}"),
     };
-    (now, what, taken, (node, correct))
+    (now, what, (taken.0, taken.1, withheld), (node, correct, due))
 }
 
 fn tell(step: BrokenStep) -> ViolationStory {
@@ -173,7 +187,8 @@ fn tell(step: BrokenStep) -> ViolationStory {
     ];
     let claims = finding.claims.iter().map(|it| [it.name(), it.entry().sentence]);
     let guard = finding.guard.map(|guard| [guard, meaning(guard).unwrap_or_default()]);
-    let broken = claims.chain(guard).map(|row| row.map(str::to_owned)).collect();
+    let added = finding.added.map(|it| [it.to_string(), it.sentence().to_owned()]);
+    let broken = claims.chain(guard).map(|row| row.map(str::to_owned)).chain(added).collect();
     let in_proof = finding.guard.map(lines_of_guard).unwrap_or_default();
     ViolationStory { step, summary, inputs, states, effects, broken, in_proof }
 }
@@ -198,7 +213,7 @@ fn fields(node: &Node, now: Instant) -> [(&'static str, String); 9] {
     ]
 }
 
-fn effects((node, effects): &Outcome, now: Instant) -> String {
+fn effects((node, effects, added): &Outcome, now: Instant) -> String {
     let mut all = Vec::new();
     if let Some(write) = effects.persist.as_ref().map(|persist| &persist.write) {
         let vote = |id| format!("the vote for n{id}");
@@ -225,6 +240,7 @@ fn effects((node, effects): &Outcome, now: Instant) -> String {
         let envelope = Envelope { from: node.id(), to: sent.to, message: sent.message.clone() };
         all.push(format!("send n{} {}", sent.to, message(&envelope)));
     }
+    all.extend(added.iter().map(|sent| sent.envelope.to_string()));
     all.extend(effects.commit.map(|index| format!("apply the entries up to {index}")));
     let served = effects.reads.iter().filter_map(|read| read.outcome.ok());
     all.extend(served.map(|index| format!("serve a read at {index}")));

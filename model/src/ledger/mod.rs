@@ -22,7 +22,7 @@ use quorate_checker::links::pattern::{COMBINATIONS, PATTERNS};
 use quorate_checker::slices;
 use quorate_checker::state_space::slice::{Declared, Slice};
 use quorate_checker::state_space::stakes::is_at_stake;
-use quorate_spec::property::Claim;
+use quorate_spec::property::{AddedClaim, Claim};
 use quorate_testbed::rules::mutants::Mutation;
 use quorate_testbed::server::narrate::counted;
 
@@ -40,7 +40,6 @@ pub fn page(record: &Record) -> String {
         &proved::section(),
         &one_server::section(),
         &Matrix::find(1).section(),
-        text::ASSUMPTIONS,
         text::CLAIMS,
     ]
     .concat();
@@ -60,6 +59,11 @@ pub fn page(record: &Record) -> String {
         // Writing into a String cannot fail.
         let _ = writeln!(text, "| [{name}]({file}) | {sentence} | {result} | {mutants} | {code} |");
     }
+    text.push_str(text::ADDED_CLAIMS);
+    for claim in AddedClaim::ALL {
+        let _ = writeln!(text, "| {claim} | {} | {} |", claim.sentence(), claim.part_of());
+    }
+    text.push_str(text::ASSUMPTIONS);
     text
 }
 
@@ -78,7 +82,7 @@ fn larger_slices(record: &ResultFile) -> String {
     format!(
         "The table leaves out {all} larger slices, which are not part of CI.\n\
          {fresh} of them were checked with the present specification.{older}\n\
-         `quorate-model check --deep --record model/deep.json` checks those that are missing.\n\n"
+         `just record --deep` checks those that are missing.\n\n"
     )
 }
 

@@ -115,7 +115,7 @@ You have to trust only [these assumptions](spec/proof/README.md). Step 9 of [the
 
 - **Checker**: Lean's kernel is right, and [one Lean file](spec/proof/lean/Statements.lean) says what you mean by Raft.
 - **Translation, Composition**: Refines accepts only steps of the machine, and such servers together run as the machine. Tests support both.
-- **Driver**: a node performs the effects of a step in their order, and reads its clock at the right moments.
+- **Driver**: a node performs the effects of a step in their order, and reads its clock at the right moments. It calls an entry committed only if some server has applied it.
 - **Messages, Disks**: no message is forged, and a disk keeps what it has reported durable.
 - **Clocks, Margin**: for leases, your clocks keep their declared bound, from which rule L12 gives the axiom about clocks. For NonDisruption, no reading recurs after a restart.
 ";

@@ -1,6 +1,6 @@
 //! Stores the results of slices in a file. `model/results.json` covers `check --all`, and
-//! `model/deep.json` covers the larger slices. Each result contains the hash of
-//! the specification that it applies to.
+//! `model/deep.json` covers the larger slices. Each result contains the hashes of
+//! the specification and of the model that it applies to.
 
 use std::path::Path;
 
@@ -12,8 +12,11 @@ use serde::{Deserialize, Serialize};
 
 use crate::ledger::machine;
 
-/// The hash of the specification in this program. It covers the code without its comments.
+/// The hash of the specification in this program. It covers the code without its comments and formatting.
 pub const SPECIFICATION: &str = env!("QUORATE_SPEC_HASH");
+
+/// The same for the model: its states, reductions and searches, and the claims that it judges.
+pub const MODEL: &str = env!("QUORATE_MODEL_HASH");
 
 /// The recorded results, one for each slice.
 #[derive(Clone, Serialize, Deserialize, Default, Debug, PartialEq)]
@@ -65,6 +68,9 @@ pub struct RecordedResult {
     pub seconds: f64,
     /// The hash of the specification.
     pub specification: String,
+    /// The hash of the model. Empty in results of release 4 and before.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub model: String,
     /// The date of the run.
     pub date: String,
     /// The machine of the run.
@@ -86,6 +92,7 @@ impl RecordedResult {
             collisions: run.collision_estimate(),
             seconds: run.seconds,
             specification: SPECIFICATION.to_owned(),
+            model: MODEL.to_owned(),
             date: machine::today(),
             machine: machine::name(),
         }
@@ -99,13 +106,19 @@ impl RecordedResult {
             && self.specification == SPECIFICATION
     }
 
+    /// Whether the result also applies to the current model.
+    #[must_use]
+    pub fn is_present(&self, slice: &Slice) -> bool {
+        self.is_of(slice) && self.model == MODEL
+    }
+
     /// Whether the run reached this witness.
     #[must_use]
     pub fn reached(&self, witness: Witness) -> bool {
         self.witnesses.contains(&format!("{witness:?}"))
     }
 
-    /// Whether another run found the same. Times, dates and the specification's hash may differ.
+    /// Whether another run of the same code found the same. Times and dates may differ.
     #[must_use]
     pub fn agrees_with(&self, other: &RecordedResult) -> bool {
         let facts = |it: &RecordedResult| {
@@ -114,6 +127,7 @@ impl RecordedResult {
             (slice, bounds, verdict, claims, witnesses, unique)
         };
         facts(self) == facts(other)
+            && (&self.specification, &self.model) == (&other.specification, &other.model)
     }
 }
 
@@ -152,9 +166,15 @@ impl ResultFile {
     /// # Errors
     /// If the file cannot be written.
     pub fn save(&self, path: &Path) -> std::io::Result<()> {
+        std::fs::write(path, self.text())
+    }
+
+    /// The text of the file.
+    #[must_use]
+    pub fn text(&self) -> String {
         let line = |found| serde_json::to_string(found).expect("the keys of a result are strings");
         let lines: Vec<String> = self.results.iter().map(line).collect();
-        std::fs::write(path, format!("{{\"results\": [\n{}\n]}}\n", lines.join(",\n")))
+        format!("{{\"results\": [\n{}\n]}}\n", lines.join(",\n"))
     }
 
     /// The result of this slice, if there is one.

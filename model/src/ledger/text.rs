@@ -28,8 +28,11 @@ specification with one safety rule broken, usually the way a real system once sh
 | `quorate-model proof` | what is proved without bounds, and under which assumptions |
 | `quorate-model check links` | which protections keep a cluster working when links are cut for good |
 
-`quorate-model claims` runs every check and writes this page. `quorate-model claims --check` fails if a result or a line
-differs; `.ci/long` runs it. `cargo test` fails if the recorded results belong to another specification or other slices.
+The [plain actor model](model/actors/README.md) is an independent check: it shares only the specification with this checker, and
+states its own properties. `cargo run -p quorate-actors` runs it. The counts on this page leave it out.
+
+`just record` runs every check and writes this page. `cargo test` fails if the recorded results belong to another specification or other
+slices. `quorate-model claims --check` also fails if they belong to another model, or if a result or a line differs; `.ci/long` runs it.
 ";
 
 /// What the checks do not show. `docs/audit.md` links to this heading.
@@ -146,4 +149,13 @@ counts the slices of `check --all` that were exhausted with the claim at stake: 
 protection, to show what the protection is for. *Mutants* counts those that this claim must catch. A mutant often breaks
 other claims too. *In reach* means that messages pass in both directions between the leader and the server.
 
+";
+
+/// The head of the table of added claims.
+pub(super) const ADDED_CLAIMS: &str = "
+Each [added claim](spec/src/property/added.rs) is judged in every step, and fails together with a claim above. Only the one-server
+checks give a server the [added inputs](spec/src/added.rs). No step sends a message yet to which AddedTermPersisted applies.
+
+| added claim | what it says | part of |
+|---|---|---|
 ";

@@ -11,8 +11,12 @@ use crate::common::refusal;
 
 pub(super) const PROGRAM: &str = env!("CARGO_BIN_EXE_quorate-model");
 
-/// A slice that takes some seconds, with its pinned count.
-pub(super) const LONG: (&str, u64) = ("node-snapshot", 353_679);
+/// A slice that takes some seconds.
+pub(super) const LONG: &str = "node-snapshot";
+
+pub(super) fn pinned(slice: &str) -> u64 {
+    quorate_checker::slices::counts::pinned(slice).unwrap()
+}
 
 /// Starts `check` in this folder.
 pub(super) fn start(program: impl AsRef<Path>, folder: &Path, line: &str) -> Child {
@@ -67,7 +71,7 @@ pub(super) fn another_build(folder: &Path) -> PathBuf {
 
 #[test]
 fn a_killed_check_continues_and_keeps_others_out_meanwhile() {
-    let (folder, line) = (tempdir().unwrap(), format!("{} --checkpoint saved", LONG.0));
+    let (folder, line) = (tempdir().unwrap(), format!("{LONG} --checkpoint saved"));
     let mut first = under_way(folder.path(), &line);
     first.kill().unwrap();
     assert_eq!(ending(first).0, None);
@@ -77,7 +81,7 @@ fn a_killed_check_continues_and_keeps_others_out_meanwhile() {
     assert!(code == Some(2) && text.contains("in use by another check"), "{text}");
     lock.unlock().unwrap();
     let rest = report(folder.path(), &line);
-    assert_eq!(rest["unique_states"], LONG.1);
+    assert_eq!(rest["unique_states"], pinned(LONG));
     assert!(rest["continued_from_depth"].as_u64() >= Some(4), "{rest}");
 }
 
@@ -160,7 +164,7 @@ fn writes_that_wait_for_a_stalled_disk_do_not_fill_the_memory() {
 #[ignore = "minutes: .ci/long memory"]
 fn nine_million_states_fit_into_512_mib() {
     let run = report(tempdir().unwrap().path(), "grow-to-five --memory 512MiB");
-    assert_eq!(run["unique_states"], 9_028_741);
+    assert_eq!(run["unique_states"], pinned("grow-to-five"));
     assert!(run["peak_memory"].as_u64().unwrap() <= 512 << 20, "{}", run["peak_memory"]);
 }
 

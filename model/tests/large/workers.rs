@@ -9,7 +9,7 @@ use std::process::{Child, Command};
 use serde_json::Value;
 use tempfile::tempdir;
 
-use super::program::{LONG, PROGRAM, another_build, ending, report, start, under_way};
+use super::program::{LONG, PROGRAM, another_build, ending, pinned, report, start, under_way};
 
 fn signal_last_child(parent: &Child, signal: &str) {
     let children = fs::read_to_string(format!("/proc/{0}/task/{0}/children", parent.id())).unwrap();
@@ -39,7 +39,7 @@ fn after_a_kill(slice: &str, processes: usize) -> Value {
 
 #[test]
 fn three_processes_give_the_pinned_count_after_a_kill() {
-    assert_eq!(after_a_kill(LONG.0, 3)["unique_states"], LONG.1);
+    assert_eq!(after_a_kill(LONG, 3)["unique_states"], pinned(LONG));
 }
 
 #[test]
@@ -53,7 +53,7 @@ fn one_two_and_three_processes_give_traces_of_one_length_after_a_kill() {
 #[test]
 fn a_silent_worker_ends_the_check_as_incomplete() {
     let folder = tempdir().unwrap();
-    let line = format!("{} --processes 2 --checkpoint saved --worker-timeout 5", LONG.0);
+    let line = format!("{LONG} --processes 2 --checkpoint saved --worker-timeout 5");
     let first = under_way(folder.path(), &line);
     signal_last_child(&first, "STOP");
     let (code, text) = ending(first);
@@ -100,8 +100,9 @@ fn two_hosts(folder: &Path, address: &str) {
 fn hosts_agree_and_refuse_another_build_or_slice() {
     let folder = tempdir().unwrap();
     let (this, other) = (Path::new(PROGRAM), another_build(folder.path()));
+    let states = quorate_testbed::server::narrate::grouped(pinned("node-late"));
     for (program, slice, expected, why) in [
-        (this, "node-late", 0, "41,230"),
+        (this, "node-late", 0, &*states),
         (this, "node-read", 2, "other bounds"),
         (&other, "node-late", 2, "another build"),
     ] {

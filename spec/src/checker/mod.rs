@@ -1,6 +1,7 @@
 //! Changes nodes in ways that only the checker needs: it shifts their clocks, renames them, and lets
 //! them forget. Production builds leave this folder out.
 
+mod added;
 pub(crate) mod renumber;
 pub(crate) mod symmetry;
 mod timers;

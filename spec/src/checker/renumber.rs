@@ -21,7 +21,7 @@ pub struct Numbers<'a> {
 }
 
 impl Numbers<'_> {
-    fn id(&self, id: EntryId) -> EntryId {
+    pub(super) fn id(&self, id: EntryId) -> EntryId {
         EntryId { term: (self.term)(id.term), index: (self.index)(id.index) }
     }
 

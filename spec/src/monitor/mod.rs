@@ -11,18 +11,19 @@ use alloc::collections::VecDeque;
 
 pub use broken_step::{BrokenStep, Observation, StepFinding};
 
+use crate::added::{AddedOutgoing, AnyInput};
 use crate::durable::Durable;
 use crate::effects::{Effects, Input, Outgoing};
 use crate::message::Envelope;
 use crate::node::Node;
 use crate::params::Params;
-use crate::property::Claim;
 use crate::property::reads::published_in_time;
 use crate::property::refines::message::is_true;
 use crate::property::refines::{keeps_margin, may_request, may_serve, refines_at, restarts_at};
 use crate::property::release::{SentVote, broken_by_release, vote_in};
 use crate::property::restart::durable_index_sound;
-use crate::property::step::{broken_by_restart, broken_by_step_at};
+use crate::property::step::broken_by_restart;
+use crate::property::{Claim, TakenStep};
 use crate::read_view::ReadView;
 use crate::types::{Instant, Moment, WriteId};
 
@@ -100,7 +101,22 @@ impl Monitor {
         after: &Node,
         effects: &Effects,
     ) -> Result<(), Box<BrokenStep>> {
-        if let Input::Persisted(id) = input {
+        self.step_any(moment, input.into(), after, effects, &[])
+    }
+
+    /// Checks a call of [`Protocol::step_any`](crate::Protocol::step_any), which has returned `added`.
+    ///
+    /// # Errors
+    /// The step breaks a claim. Stop the node, perform none of the effects, and send nothing.
+    pub fn step_any(
+        &mut self,
+        moment: Moment,
+        input: AnyInput,
+        after: &Node,
+        effects: &Effects,
+        added: &[AddedOutgoing],
+    ) -> Result<(), Box<BrokenStep>> {
+        if let AnyInput::Base(Input::Persisted(id)) = input {
             while self.pending.front().is_some_and(|(write, _)| *write <= id) {
                 self.reported = self.pending.pop_front().expect("it has a front").1;
             }
@@ -110,12 +126,20 @@ impl Monitor {
             disk.apply(&persist.write);
             self.pending.push_back((persist.id, disk));
         }
-        self.conclude(self.check_step(moment.now, &input, after, effects), || {
-            let (input, after, effects) = (input.clone(), after.clone(), effects.clone());
-            Observation::Step { moment, input, after, effects: Box::new(effects) }
+        self.conclude(self.check_step(moment.now, &input, after, effects, added), || {
+            let (after, effects) = (after.clone(), Box::new(effects.clone()));
+            match input.clone() {
+                AnyInput::Base(input) if added.is_empty() => {
+                    Observation::Step { moment, input, after, effects }
+                }
+                input @ (AnyInput::Base(_) | AnyInput::Added(_)) => {
+                    Observation::AnyStep { moment, input, after, effects, added: added.to_vec() }
+                }
+            }
         })?;
         self.view = effects.publish.unwrap_or(self.view);
         self.advance(after, &effects.send);
+        let AnyInput::Base(input) = input else { return Ok(()) };
         if self.recent.len() == RECENT {
             self.recent.pop_front();
         }
@@ -157,13 +181,13 @@ impl Monitor {
     fn check_step(
         &self,
         now: Instant,
-        input: &Input,
+        input: &AnyInput,
         after: &Node,
         effects: &Effects,
+        added: &[AddedOutgoing],
     ) -> StepFinding {
         let Monitor { params, node: before, .. } = self;
-        let mut finding = StepFinding::of(broken_by_step_at(params, now, before, input, after));
-        finding.refine(refines_at(params, now, before, input, after, effects));
+        let mut finding = TakenStep { now, before, input, after, effects, added }.judge(params);
         let view = effects.publish.unwrap_or(self.view);
         finding.refine(may_serve(params, after, view));
         let published = published_in_time(self.view, view_of(after, view.lease_until), effects);

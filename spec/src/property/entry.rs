@@ -1,6 +1,9 @@
 //! The table of claims: what each claim says, where it is decided, which code it constrains, and
 //! what a cluster needs so that the claim can fail there.
 
+use core::fmt;
+
+use crate::property::added::AddedClaim;
 use crate::property::claim::Claim;
 
 /// A row of the table.
@@ -302,5 +305,26 @@ claims! {
             "§6.4", "confirmation_sound", needs [Peers, ReadsOrLeases],
             constrains ["transition/read", "transition/replication", "read_view"],
             "The reply counts for no later round, and for no later instant, than its request carried. With a node's settings, a lease is also compared with the replies of both majorities.";
+    }
+}
+
+impl AddedClaim {
+    /// The claim in one sentence.
+    #[must_use]
+    pub const fn sentence(self) -> &'static str {
+        match self {
+            AddedClaim::AddedTermPersisted => {
+                "An added message carries its sender's term, and waits until that term is durable."
+            }
+            AddedClaim::KnownCommitSilent => {
+                "The news that an entry is committed changes nothing but the commit index."
+            }
+        }
+    }
+}
+
+impl fmt::Display for AddedClaim {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.pad(&alloc::format!("{self:?}"))
     }
 }

@@ -11,9 +11,9 @@
 //!   committed.
 //! * [`cluster`]: holds between the servers in one state.
 //!
-//! To add a claim, write its function in one of these, name it in [`claim`], and describe it in the
-//! table in [`entry`]. `CONTRIBUTING.md` has the steps.
+//! A new claim is an [`AddedClaim`]. `CONTRIBUTING.md` has the steps.
 
+mod added;
 pub mod claim;
 pub mod cluster;
 #[allow(clippy::too_many_lines, reason = "a table: an entry for each claim")]
@@ -27,4 +27,5 @@ pub mod release;
 pub mod restart;
 pub mod step;
 
+pub use added::{AddedClaim, TakenStep};
 pub use claim::{Claim, ClaimSet};

@@ -20,6 +20,7 @@
 
 use alloc::vec::Vec;
 
+use crate::added::AddedBody;
 use crate::configuration::{Configuration, Target};
 use crate::log::Entries;
 use crate::message::Body;
@@ -187,7 +188,7 @@ impl<R: Rules> Step<'_, R> {
             known.iter().any(|it| it.is_member(me)) && !known.iter().any(|it| it.is_voter(me));
         if self.params().pre_vote && learns && self.node.campaign().is_none() {
             let others: Vec<NodeId> = latest.members().filter(|id| *id != me).collect();
-            others.into_iter().for_each(|id| self.reply(id, Pledge::Term, Body::INQUIRY));
+            others.into_iter().for_each(|id| self.send_added(id, AddedBody::RemovalInquiry));
         }
     }
 

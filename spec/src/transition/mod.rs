@@ -14,7 +14,9 @@
 //! | `transfer` | hands leadership over to another server | §3.10 |
 //! | `durability` | handles the report that a write is durable | §3.8 |
 //! | `transmit` | builds every request to a peer | §3.4, §3.5, §5.3, §9.6 |
+//! | `added` | handles the inputs and messages that `Input` and `Body` lack | |
 
+mod added;
 mod append_entries;
 mod durability;
 mod election;

@@ -1,30 +1,25 @@
 //! Receives every message, and decides when the server's term rises (thesis §3.3).
 
+use crate::added::{AddedBody, MessageView};
 use crate::message::{Body, Envelope, Kind, Message};
 use crate::protocol::Step;
 use crate::refusal::Refusal;
 use crate::role::Cause;
 use crate::rules::Rules;
-use crate::types::Term;
+use crate::types::{NodeId, Term};
 
 impl<R: Rules> Step<'_, R> {
     pub(crate) fn receive(&mut self, envelope: Envelope) {
         let Envelope { from, to, message } = envelope;
-        if let Err(refusal) = self.rules().is_addressed(to, self.node.id) {
+        if let Err(refusal) = self.admits(from, to, message.term) {
             return self.refuse(refusal);
         }
-        if from == self.node.id {
-            return self.refuse(Refusal::Malformed);
-        }
-        let Message { term, stamp, body } = message;
-        self.echo = stamp;
-        if term >= Term::LIMIT {
-            return self.refuse(Refusal::TermTooHigh);
-        }
-        if body.is_inquiry() && !body.kind().is_request() {
+        if let MessageView::Added(AddedBody::RemovalInquiryReply { .. }) = message.view() {
             // A learner must not take a term from this reply: its next answer would depose the leader.
             return;
         }
+        let Message { term, stamp, body } = message;
+        self.echo = stamp;
         let known = self.node.current_term;
         if term > known {
             let kind = body.kind();
@@ -55,6 +50,15 @@ impl<R: Rules> Step<'_, R> {
             Body::ReadIndex { token } => self.on_read_index(from, token),
             Body::ReadIndexReply { token, index } => self.on_read_index_reply(token, index),
         }
+    }
+
+    /// Whether a message is for this server, and an honest peer can have sent it.
+    pub(crate) fn admits(&self, from: NodeId, to: NodeId, term: Term) -> Result<(), Refusal> {
+        self.rules().is_addressed(to, self.node.id)?;
+        if from == self.node.id {
+            return Err(Refusal::Malformed);
+        }
+        if term >= Term::LIMIT { Err(Refusal::TermTooHigh) } else { Ok(()) }
     }
 
     /// Whether the server may help another candidate now, by a vote or a pre-vote (`kind`).

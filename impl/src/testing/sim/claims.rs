@@ -12,9 +12,9 @@ use quorate_spec::property::history::{Event, answered, asked, events};
 use quorate_spec::property::reads::{
     lease_exclusive, lease_read_is_linearizable, published_in_time, waits_for,
 };
-use quorate_spec::property::refines::{may_serve, refines_at};
+use quorate_spec::property::refines::may_serve;
 use quorate_spec::property::restart::{durable_index_sound, restart_recovers};
-use quorate_spec::property::step::{broken_by_effects, broken_by_step_at};
+use quorate_spec::property::step::broken_by_effects;
 use quorate_spec::property::{Claim, ClaimSet};
 use quorate_spec::{Durable, Envelope, Kind, Moment, Node, NodeId, Sound, Token};
 
@@ -23,14 +23,12 @@ use crate::runtime::clock::Clock;
 
 /// The claims that this step alone breaks.
 pub(super) fn by_step(step: &ObservedStep<'_>) -> ClaimSet {
-    let ObservedStep { protocol, moment, before, input, after, effects } = *step;
+    let ObservedStep { protocol, before, after, effects, broken, .. } = *step;
     let params = &protocol.params;
-    let mut broken = broken_by_step_at(params, moment.now, before, input, after);
-    broken = broken.union(broken_by_effects(effects));
+    let mut broken = broken.union(broken_by_effects(effects));
     let (was, is) = (protocol.read_view(before), protocol.read_view(after));
     broken.require(Claim::PublishedInTime, published_in_time(was, is, effects));
-    let refined = refines_at(params, moment.now, before, input, after, effects);
-    broken.require(Claim::Refines, refined.and(may_serve(params, after, is)).is_ok());
+    broken.require(Claim::Refines, may_serve(params, after, is).is_ok());
     broken
 }
 

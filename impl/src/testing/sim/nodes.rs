@@ -5,7 +5,8 @@ use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
-use quorate_spec::{Effects, Input, Moment, Node, NodeId, Protocol};
+use quorate_spec::property::TakenStep;
+use quorate_spec::{AddedOutgoing, AnyInput, Effects, Moment, Node, NodeId, Protocol};
 use tokio::sync::{Notify, mpsc};
 use tokio::time::{Instant, sleep};
 
@@ -265,14 +266,17 @@ impl NodeHost for NodeLife {
         protocol: &Protocol,
         node: &mut Node,
         moment: Moment,
-        input: Input,
+        input: AnyInput,
         effects: &mut Effects,
-    ) {
+    ) -> Vec<AddedOutgoing> {
         let (before, asked) = (node.clone(), input.clone());
-        protocol.step(node, moment, input, effects);
+        let added = protocol.step_any(node, moment, input, effects);
         let (before, input, after) = (&before, &asked, &*node);
-        let step = ObservedStep { protocol, moment, before, input, after, effects };
+        let taken = TakenStep { now: moment.now, before, input, after, effects, added: &added };
+        let (input, broken) = (&*input.base(), taken.judge(&protocol.params).claims);
+        let step = ObservedStep { protocol, before, input, after, effects, broken };
         self.world.stepped(self.id, self.life, &step);
         self.falsifier.falsify(node, effects);
+        added
     }
 }

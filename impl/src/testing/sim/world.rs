@@ -102,11 +102,12 @@ pub(super) struct Trap {
 /// A step of a node.
 pub(super) struct ObservedStep<'a> {
     pub(super) protocol: &'a Protocol,
-    pub(super) moment: Moment,
     pub(super) before: &'a Node,
     pub(super) input: &'a Input,
     pub(super) after: &'a Node,
     pub(super) effects: &'a Effects,
+    /// The claims that `TakenStep::judge` finds broken.
+    pub(super) broken: ClaimSet,
 }
 
 /// An acknowledged write.

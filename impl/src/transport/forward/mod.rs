@@ -18,7 +18,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock};
 use std::time::Duration;
 
-use quorate_spec::{EntryId, NodeId, ReadView, Term};
+use quorate_spec::{AddedEnvelope, EntryId, NodeId, ReadView, Term};
 use tokio::sync::{Semaphore, mpsc, oneshot, watch};
 use tracing::warn;
 
@@ -41,6 +41,8 @@ use crate::transport::inbox::Inbox;
 /// After this time without an outcome, the leader names the entry of a forwarded command.
 const SLOW: Duration = Duration::from_millis(200);
 
+type AddedSink = Box<dyn Fn(AddedEnvelope) + Send + Sync>;
+
 /// Forwards commands, and returns each answer to the client that waits for it.
 #[derive(Clone)]
 pub(crate) struct Forwarder {
@@ -50,6 +52,8 @@ pub(crate) struct Forwarder {
     questions: Arc<Questions>,
     /// The requests of the library on other nodes.
     errands: Arc<Questions>,
+    /// Takes the added messages of the protocol.
+    added: Arc<OnceLock<AddedSink>>,
     outcomes: Arc<RecentOutcomes>,
     /// Shows who leads.
     view: watch::Receiver<ReadView>,
@@ -151,6 +155,7 @@ impl Forwarder {
             questions,
             errands,
             outcomes,
+            added: Arc::default(),
             view,
             members,
             patience,
@@ -242,6 +247,11 @@ impl Forwarder {
         self.questions.exchange(&*self.transport, node, letter).await
     }
 
+    /// Names the receiver of added messages, which must not wait. Call it while the node starts.
+    pub(crate) fn pass_added_to(&self, sink: impl Fn(AddedEnvelope) + Send + Sync + 'static) {
+        self.added.get_or_init(|| Box::new(sink));
+    }
+
     /// Receives the errands of other nodes. Call it while the node starts.
     pub(crate) fn errands(&self) -> mpsc::Receiver<Question> {
         self.errands.receive()
@@ -326,6 +336,11 @@ impl Forwarder {
                     let asked = waiting.get_mut(&ticket).filter(|waiting| waiting.asked == from);
                     // The client may have stopped waiting.
                     let _ = asked.and_then(|it| it.logged.take()).map(|logged| logged.send(entry));
+                }
+                Some(Letter::Added(envelope)) => {
+                    if let Some(sink) = self.added.get().filter(|_| envelope.from == from) {
+                        sink(envelope);
+                    }
                 }
                 Some(Letter::Errand { ticket, errand }) => {
                     self.errands.asked(Arc::clone(&self.transport), from, ticket, errand);

@@ -61,10 +61,12 @@ pub(super) enum Inputs {
     Crashes,
     /// Messages for another server.
     Strays,
+    /// Each `AddedInput`, with each added message.
+    Added,
 }
 
 impl Inputs {
-    pub(super) const ALL: [(Inputs, &'static str); 22] = [
+    pub(super) const ALL: [(Inputs, &'static str); 23] = [
         (Inputs::Timers, "timers"),
         (Inputs::Time, "passing time"),
         (Inputs::VoteRequests, "requests for votes"),
@@ -87,6 +89,7 @@ impl Inputs {
         (Inputs::Reports, "disk reports"),
         (Inputs::Crashes, "crashes"),
         (Inputs::Strays, "messages for other servers"),
+        (Inputs::Added, "added inputs and messages"),
     ];
 
     /// All groups, without their names.

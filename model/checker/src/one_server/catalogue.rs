@@ -11,6 +11,7 @@ use super::bounds::{AGES, LONG_WAIT, OneServerCheck};
 use super::members::Clusters::{
     AnyChange, Changing, Joining, Joint, Largest, Random, Voters, WithOthers,
 };
+use crate::slices::counts;
 
 /// The name that selects the checks of [`first`].
 pub const FAMILY: &str = "one-server";
@@ -46,7 +47,8 @@ const FOLLOWER: OneServerCheck =
 
 const RANDOM: OneServerCheck = OneServerCheck {
     clusters: Random,
-    inputs: Inputs::set(&Inputs::GROUPS),
+    // A further group would change every run, and the steps that users have saved.
+    inputs: Inputs::set(Inputs::GROUPS.split_at(Added as usize).0),
     inherited: 2,
     roles: ANY_ROLE,
     terms: 5,
@@ -63,15 +65,13 @@ const RANDOM: OneServerCheck = OneServerCheck {
 const FIRST: &[OneServerCheck] = &[
     OneServerCheck {
         name: "one-server-random",
-        about: "Makes random runs that mix all inputs, in random clusters with random settings.",
-        pinned: 58_392,
+        about: "Makes random runs that mix all but the added inputs, in random clusters with random settings.",
         runs: 1_200,
         ..RANDOM
     },
     OneServerCheck {
         name: "one-server-disk",
         about: "Takes entries and snapshots as a follower while three writes are pending, and crashes.",
-        pinned: 3_587,
         inputs: Inputs::set(&[Entries, Snapshots, Compactions, Reports]),
         last_inputs: Inputs::set(&[Crashes]),
         entries: 3,
@@ -81,7 +81,6 @@ const FIRST: &[OneServerCheck] = &[
     OneServerCheck {
         name: "one-server-log",
         about: "Takes the entries and snapshots of three terms, from an empty log on.",
-        pinned: 297,
         inputs: Inputs::set(&[Entries, Snapshots, Compactions, Crashes, Strays]),
         last_inputs: Inputs::set(&[VoteRequests]),
         is_new: true,
@@ -92,7 +91,6 @@ const FIRST: &[OneServerCheck] = &[
     OneServerCheck {
         name: "one-server-join",
         about: "Joins a cluster, learns of its promotion or removal, and may campaign.",
-        pinned: 422,
         clusters: Joining,
         inputs: Inputs::set(&[Entries, Snapshots, Compactions, Crashes]),
         last_inputs: Inputs::set(&[Timers, Transfers, Inquiries]),
@@ -103,7 +101,6 @@ const FIRST: &[OneServerCheck] = &[
     OneServerCheck {
         name: "one-server-members",
         about: "Gets configurations from two leaders, loses some, and may campaign.",
-        pinned: 467,
         clusters: AnyChange { voters: 2, servers: 2 },
         inputs: Inputs::set(&[Entries, Snapshots, Compactions]),
         last_inputs: Inputs::set(&[Timers, Transfers, Crashes]),
@@ -113,7 +110,6 @@ const FIRST: &[OneServerCheck] = &[
     OneServerCheck {
         name: "one-server-voter",
         about: "Votes and campaigns while its writes are pending, and crashes.",
-        pinned: 1_872,
         inputs: Inputs::set(&[
             Timers,
             Time,
@@ -134,7 +130,6 @@ const FIRST: &[OneServerCheck] = &[
     OneServerCheck {
         name: "one-server-roles",
         about: "Passes through all roles in a new cluster, with a read and a lease.",
-        pinned: 6_405,
         clusters: Voters(1, 2),
         inputs: Inputs::set(&[
             Timers,
@@ -160,7 +155,6 @@ const FIRST: &[OneServerCheck] = &[
     OneServerCheck {
         name: "one-server-forward",
         about: "Forwards two reads to changing leaders, or answers them as leader.",
-        pinned: 3_988,
         inputs: Inputs::set(&[
             Timers,
             Time,
@@ -179,7 +173,6 @@ const FIRST: &[OneServerCheck] = &[
     OneServerCheck {
         name: "one-server-election",
         about: "Counts votes and pre-votes among up to seven voters.",
-        pinned: 385,
         clusters: WithOthers(1, 7),
         inputs: Inputs::set(&[Timers, VoteReplies, Reports]),
         last_inputs: Inputs::set(&[Polls, Heartbeats]),
@@ -190,7 +183,6 @@ const FIRST: &[OneServerCheck] = &[
     OneServerCheck {
         name: "one-server-commit",
         about: "Commits its own entries and those of an earlier term, among up to seven voters.",
-        pinned: 6_444,
         clusters: WithOthers(1, 7),
         inputs: Inputs::set(&[Acks, Commands, Reports]),
         last_inputs: Inputs::set(&[Broadcasts]),
@@ -202,7 +194,6 @@ const FIRST: &[OneServerCheck] = &[
     OneServerCheck {
         name: "one-server-quorum",
         about: "Keeps or loses its quorum and its lease, among up to seven voters.",
-        pinned: 2_201,
         clusters: WithOthers(1, 7),
         inputs: Inputs::set(&[Acks, Time]),
         last_inputs: Inputs::set(&[Timers]),
@@ -213,7 +204,6 @@ const FIRST: &[OneServerCheck] = &[
     OneServerCheck {
         name: "one-server-read",
         about: "Confirms a read, among up to seven voters.",
-        pinned: 1_505,
         clusters: WithOthers(1, 7),
         inputs: Inputs::set(&[Acks, Reads, Broadcasts]),
         reads: 1,
@@ -222,7 +212,6 @@ const FIRST: &[OneServerCheck] = &[
     OneServerCheck {
         name: "one-server-reads",
         about: "Has two reads beside a command.",
-        pinned: 6_545,
         clusters: Voters(1, 3),
         inputs: Inputs::set(&[Acks, Commands, Reads, ForwardedReads, Broadcasts]),
         entries: 3,
@@ -232,7 +221,6 @@ const FIRST: &[OneServerCheck] = &[
     OneServerCheck {
         name: "one-server-joint-election",
         about: "Counts votes in every joint configuration of up to seven servers.",
-        pinned: 5_379,
         clusters: Joint(7),
         inputs: Inputs::set(&[Timers, Grants]),
         roles: CAMPAIGNS,
@@ -241,7 +229,6 @@ const FIRST: &[OneServerCheck] = &[
     OneServerCheck {
         name: "one-server-joint-commit",
         about: "Takes over every such configuration, and commits in it.",
-        pinned: 2_364,
         clusters: Joint(7),
         inputs: Inputs::set(&[Acks]),
         last_inputs: Inputs::set(&[Timers]),
@@ -250,7 +237,6 @@ const FIRST: &[OneServerCheck] = &[
     OneServerCheck {
         name: "one-server-joint",
         about: "Leads every change among up to seven servers to its end, with a quorum and a lease.",
-        pinned: 4_826,
         clusters: Changing(7),
         inputs: Inputs::set(&[Acks]),
         last_inputs: Inputs::set(&[Timers]),
@@ -261,7 +247,6 @@ const FIRST: &[OneServerCheck] = &[
     OneServerCheck {
         name: "one-server-joint-read",
         about: "Confirms a read during every change among up to seven servers.",
-        pinned: 8_265,
         clusters: Changing(7),
         inputs: Inputs::set(&[Acks, Reads, Broadcasts]),
         entries: 3,
@@ -271,7 +256,6 @@ const FIRST: &[OneServerCheck] = &[
     OneServerCheck {
         name: "one-server-change",
         about: "Gets any request for members: it changes, redirects, cancels, hands over and leaves.",
-        pinned: 2_570,
         clusters: AnyChange { voters: 2, servers: 3 },
         inputs: Inputs::set(&[Acks, Changes, Transfers]),
         last_inputs: Inputs::set(&[Commands, Broadcasts, Timers, Inquiries]),
@@ -282,7 +266,6 @@ const FIRST: &[OneServerCheck] = &[
     OneServerCheck {
         name: "one-server-catch-up",
         about: "Waits for a new voter while commands go on.",
-        pinned: 1_753,
         clusters: AnyChange { voters: 1, servers: 2 },
         inputs: Inputs::set(&[Replies, Changes, Commands]),
         entries: 5,
@@ -291,7 +274,6 @@ const FIRST: &[OneServerCheck] = &[
     OneServerCheck {
         name: "one-server-largest",
         about: "Follows and leads a change in a cluster with as many learners as a node accepts.",
-        pinned: 252,
         clusters: Largest,
         inputs: Inputs::set(&[Timers, Entries, Changes, Broadcasts]),
         last_inputs: Inputs::set(&[Acks]),
@@ -302,7 +284,6 @@ const FIRST: &[OneServerCheck] = &[
     OneServerCheck {
         name: "one-server-pace",
         about: "Probes, streams and sends snapshots, whatever its peers answer.",
-        pinned: 2_164,
         clusters: WithOthers(1, 2),
         inputs: Inputs::set(&[Replies, Commands, Compactions, Polls]),
         last_inputs: Inputs::set(&[Inquiries]),
@@ -313,7 +294,6 @@ const FIRST: &[OneServerCheck] = &[
     OneServerCheck {
         name: "one-server-transfer",
         about: "Hands over with a lease, while its own disk or its successor stalls.",
-        pinned: 1_308,
         clusters: Voters(2, 2),
         inputs: Inputs::set(&[Replies, Commands, Transfers, Polls, Timers, Time, Reports]),
         entries: 3,
@@ -325,7 +305,6 @@ const FIRST: &[OneServerCheck] = &[
     OneServerCheck {
         name: "one-server-successor",
         about: "Hands over to one of two followers, gives up, and tries the other.",
-        pinned: 1_443,
         inputs: Inputs::set(&[Acks, Commands, Transfers, Polls, Timers, Time]),
         last_inputs: Inputs::set(&[Reads]),
         entries: 3,
@@ -337,7 +316,6 @@ const FIRST: &[OneServerCheck] = &[
     OneServerCheck {
         name: "one-server-time",
         about: "Runs every timer tick by tick.",
-        pinned: 15_418,
         clusters: Voters(2, 2),
         inputs: Inputs::set(&[Timers, Time, Grants, Heartbeats, Acks, Transfers, Polls]),
         roles: ANY_ROLE,
@@ -346,6 +324,24 @@ const FIRST: &[OneServerCheck] = &[
         keeps_times: true,
         ..LEADER
     },
+    OneServerCheck {
+        name: "one-server-added",
+        about: "Gets the added inputs and messages in every role, while a write is pending.",
+        inputs: Inputs::set(&[Added, Timers, Grants, Heartbeats, Acks, Compactions, Reports]),
+        last_inputs: Inputs::set(&[Entries, Crashes]),
+        inherited: 2,
+        roles: ANY_ROLE,
+        entries: 4,
+        writes: 1,
+        ..FOLLOWER
+    },
+    OneServerCheck {
+        name: "one-server-random-added",
+        about: "Makes random runs that mix the added inputs with all others.",
+        inputs: Inputs::set(&Inputs::GROUPS),
+        runs: 400,
+        ..RANDOM
+    },
 ];
 
 /// The checks that `check --all` adds.
@@ -353,14 +349,12 @@ const MORE: &[OneServerCheck] = &[
     OneServerCheck {
         name: "one-server-random-more",
         about: "Makes ten times as many random runs.",
-        pinned: 587_319,
         runs: 12_000,
         ..RANDOM
     },
     OneServerCheck {
         name: "one-server-change-more",
         about: "Gets two changes in a row.",
-        pinned: 6_379,
         clusters: AnyChange { voters: 2, servers: 3 },
         inputs: Inputs::set(&[Acks, Changes]),
         entries: 5,
@@ -369,7 +363,6 @@ const MORE: &[OneServerCheck] = &[
     OneServerCheck {
         name: "one-server-pace-more",
         about: "Probes, streams and sends snapshots to two followers.",
-        pinned: 2_973,
         inputs: Inputs::set(&[Replies, Commands, Compactions, Broadcasts]),
         inherited: 1,
         entries: 4,
@@ -381,13 +374,17 @@ const MORE: &[OneServerCheck] = &[
 /// The checks of a first `check`.
 #[must_use]
 pub fn first() -> Vec<OneServerCheck> {
-    FIRST.to_vec()
+    FIRST.iter().map(with_count).collect()
 }
 
 /// The checks of `check --all`.
 #[must_use]
 pub fn all() -> Vec<OneServerCheck> {
-    [FIRST, MORE].concat()
+    FIRST.iter().chain(MORE).map(with_count).collect()
+}
+
+fn with_count(check: &OneServerCheck) -> OneServerCheck {
+    OneServerCheck { pinned: counts::pinned(check.name).unwrap_or(0), ..*check }
 }
 
 /// The check with this name, or those of [`first`] for [`FAMILY`].

@@ -4,8 +4,9 @@
 //! for. Nothing else is assumed of the other servers: two leaders may even contradict each other.
 
 use quorate_spec::{
-    AppendOutcome, Body, Configuration, Entries, EntryId, Envelope, Index, Input, Instant, Log,
-    Message, Node, NodeId, Snapshot, Stamp, Target, Term, Token,
+    AddedBody, AddedEnvelope, AddedInput, AppendOutcome, Body, Configuration, Entries, EntryId,
+    Envelope, Index, Input, Instant, Log, Message, Node, NodeId, Snapshot, Stamp, Target, Term,
+    Token,
 };
 
 use super::bounds::{Inputs, TIMEOUT};
@@ -27,6 +28,8 @@ const TOKENS: u64 = 5_000_000_000;
 pub(super) enum Action {
     /// The server takes a step.
     Step(Input),
+    /// The server takes a step with an added input.
+    Added(AddedInput),
     /// The disk reports so many pending writes. With 0, it repeats its last report.
     Report(usize),
     /// The driver asks for a request to this server.
@@ -121,6 +124,7 @@ impl<'a> Generator<'a> {
             Inputs::Broadcasts => Action::Broadcast,
             Inputs::Reports => Action::Report(choose.between(0, pending) as usize),
             Inputs::Crashes => Action::Crash(choose.between(0, pending) as usize),
+            Inputs::Added => Action::Added(self.added(choose)?),
             Inputs::Strays => {
                 let mut stray = self.heartbeat(choose)?;
                 if let Action::Step(Input::Receive(envelope)) = &mut stray {
@@ -194,6 +198,21 @@ impl<'a> Generator<'a> {
             }
         }
         Some(target)
+    }
+
+    /// Every added input and message.
+    fn added(&self, choose: &mut Choices) -> Option<AddedInput> {
+        let current = self.node.current_term();
+        let body = match choose.between(0, 3) {
+            0 => return Some(AddedInput::Committed(self.entry(current, choose))),
+            1 => AddedBody::RemovalInquiry,
+            2 => AddedBody::RemovalInquiryReply { asked_in: current, granted: choose.flag() },
+            _ => {
+                AddedBody::SnapshotCopy(self.node.log().snapshot_at(self.node.log().last().index)?)
+            }
+        };
+        let (from, term) = (self.sender(choose)?, self.term(0, choose)?);
+        Some(AddedInput::Receive(AddedEnvelope { from, to: ME, term, body }))
     }
 
     fn inquiry(&self, choose: &mut Choices) -> Option<Action> {

@@ -8,8 +8,10 @@ use quorate_spec::monitor::{BrokenStep, Monitor};
 use quorate_spec::property::release::vote_in;
 use quorate_spec::property::step::broken_by_restart;
 use quorate_spec::property::{Claim, ClaimSet};
-use quorate_spec::{Effects, Envelope, Input, Limit, Moment, Node, NodeId, Outgoing};
-use quorate_testbed::server::ServerDisk;
+use quorate_spec::{
+    AddedOutgoing, AnyInput, Effects, Envelope, Input, Limit, Moment, Node, NodeId, Outgoing,
+};
+use quorate_testbed::server::{ServerDisk, narrate};
 
 use super::bounds::AGES;
 use super::duties::{self, Breaches, ObservedStep};
@@ -18,6 +20,7 @@ use super::members::ME;
 use super::shift::Shift;
 use super::state::{MOMENT, Model, NOW, State, quick_hash};
 use super::witness::Witnesses;
+use crate::server::breach::Breach;
 use crate::server::duties as slice_duties;
 use crate::server::make_requests_due;
 
@@ -60,6 +63,8 @@ pub struct Finding {
     pub why: String,
     /// The guard of the proof that does not hold, if the [`Monitor`] has found Refines broken.
     pub guard: Option<&'static str>,
+    /// The neglected duty. It shows that the server has changed, not that the claim is false.
+    pub duty: Option<Breach>,
 }
 
 /// The result of an action.
@@ -69,6 +74,7 @@ pub(super) struct Outcome {
     pub(super) next: Option<State>,
     /// The effects. A request from a poll is among the messages.
     pub(super) effects: Effects,
+    pub(super) added: Vec<AddedOutgoing>,
     pub(super) findings: Vec<Finding>,
     pub(super) witnesses: Witnesses,
 }
@@ -76,7 +82,14 @@ pub(super) struct Outcome {
 impl Outcome {
     fn monitored<T>(&mut self, verdict: Result<T, Box<BrokenStep>>) {
         if let Err(step) = verdict {
-            self.broken(step.finding().claims, step.finding().guard);
+            let finding = step.finding();
+            self.broken(finding.claims, finding.guard);
+            self.findings.extend(finding.added.map(|it| Finding {
+                claim: it.part_of(),
+                why: narrate::added_claim(it),
+                guard: None,
+                duty: None,
+            }));
         }
     }
 
@@ -85,18 +98,18 @@ impl Outcome {
             let guard = guard.filter(|_| claim == Claim::Refines);
             let why =
                 guard.map(|guard| format!("The step breaks the guard `{guard}` of the proof."));
-            Finding { claim, why: why.unwrap_or_default(), guard }
+            Finding { claim, why: why.unwrap_or_default(), guard, duty: None }
         }));
     }
 
     fn neglected(&mut self, breaches: Breaches) {
-        self.findings.extend(breaches.0.into_iter().map(Finding::from));
+        self.findings.extend(breaches.found.into_iter().map(Finding::from));
     }
 }
 
-impl From<slice_duties::Breach> for Finding {
-    fn from(breach: slice_duties::Breach) -> Finding {
-        Finding { claim: breach.claim, why: format!("n{ME} {}.", breach.does), guard: None }
+impl From<Breach> for Finding {
+    fn from(breach: Breach) -> Finding {
+        Finding { claim: breach.claim, why: breach.sentences(ME), guard: None, duty: Some(breach) }
     }
 }
 
@@ -148,6 +161,7 @@ impl<'a> Judge<'a> {
         outcome.next = more.next.or(outcome.next.take());
         outcome.effects.send.extend(more.effects.send);
         outcome.effects.reads.extend(more.effects.reads);
+        outcome.added.extend(more.added);
         outcome.findings.extend(more.findings);
         outcome.witnesses.add(more.witnesses);
     }
@@ -171,7 +185,7 @@ impl<'a> Judge<'a> {
     fn take_alone(&mut self, action: &Action) -> Outcome {
         catch_unwind(AssertUnwindSafe(|| self.perform(action))).unwrap_or_else(|_| {
             let why = "The step or its check panics.".to_owned();
-            let findings = vec![Finding { claim: Claim::Refines, why, guard: None }];
+            let findings = vec![Finding { claim: Claim::Refines, why, guard: None, duty: None }];
             Outcome { findings, ..Outcome::default() }
         })
     }
@@ -179,10 +193,13 @@ impl<'a> Judge<'a> {
     fn perform(&mut self, action: &Action) -> Outcome {
         let mut outcome = Outcome::default();
         let next = match action {
-            Action::Step(input) => self.step(input, 0, &mut outcome),
-            Action::Report(writes) => {
-                self.step(&Input::Persisted(self.state.write_id(*writes)), *writes, &mut outcome)
-            }
+            Action::Step(input) => self.step(&input.clone().into(), 0, &mut outcome),
+            Action::Added(input) => self.step(&input.clone().into(), 0, &mut outcome),
+            Action::Report(writes) => self.step(
+                &Input::Persisted(self.state.write_id(*writes)).into(),
+                *writes,
+                &mut outcome,
+            ),
             Action::Poll(peer, room) => self.poll(*peer, *room, &mut outcome),
             Action::Broadcast | Action::Timeout => None,
             Action::Crash(kept) => Some(self.crash(*kept, &mut outcome)),
@@ -206,11 +223,12 @@ impl<'a> Judge<'a> {
     }
 
     /// `reported` is the number of pending writes that the input reports.
-    fn step(&mut self, input: &Input, reported: usize, outcome: &mut Outcome) -> Option<State> {
+    fn step(&mut self, any: &AnyInput, reported: usize, outcome: &mut Outcome) -> Option<State> {
         let (protocol, State { node: before, disk }) = (&self.model.protocol, self.state);
         let (mut after, mut effects) = (before.clone(), Effects::default());
+        let input = &*any.base();
         let moment = self.moment(input);
-        protocol.step(&mut after, moment, input.clone(), &mut effects);
+        let added = protocol.step_any(&mut after, moment, any.clone(), &mut effects);
         let params = &protocol.params;
         let step = ObservedStep {
             params,
@@ -218,19 +236,21 @@ impl<'a> Judge<'a> {
             before,
             input,
             after: &after,
+            added_input: if let AnyInput::Added(input) = any { Some(input) } else { None },
+            added: &added,
             effects: &effects,
         };
         let mut changes = false;
         if effects.fatal.is_none() {
             let mut monitor = self.monitor();
-            let verdict = monitor.step(moment, input.clone(), &after, &effects);
+            let verdict = monitor.step_any(moment, any.clone(), &after, &effects, &added);
             changes = after != *before || effects.persist.is_some() || reported > 0;
             if !changes && verdict.is_ok() && !effects.send.iter().any(is_vote) {
                 self.spare = Some(monitor);
             }
             outcome.monitored(verdict);
             let neglected = slice_duties::in_step(params, NOW, (before, input, &after), &effects);
-            outcome.broken(neglected, None);
+            outcome.neglected(neglected);
             let published = effects.publish.unwrap_or_else(|| protocol.read_view(before));
             if published != protocol.read_view(&after) {
                 outcome.broken(ClaimSet::of(&[Claim::PublishedInTime]), None);
@@ -246,7 +266,7 @@ impl<'a> Judge<'a> {
             pending.extend(effects.persist.as_ref().map(|persist| persist.write.clone()));
             ServerDisk { reported: disk.recovered(reported), pending }
         });
-        outcome.effects = effects;
+        (outcome.effects, outcome.added) = (effects, added);
         next.map(|disk| State { node: after, disk })
     }
 
@@ -300,7 +320,7 @@ impl Model {
         make_requests_due(&mut due, &protocol.params, NOW);
         let senders = self.senders(state).into_iter();
         let mut breaches = slice_duties::at_rest(protocol, Limit { entries: 1 }, &due, senders);
-        breaches.extend(duties::at_rest(protocol, state).0);
+        breaches.extend(duties::at_rest(protocol, state).found);
         breaches.into_iter().map(Finding::from).collect()
     }
 }

@@ -37,6 +37,7 @@ pub(super) fn model(widest: OneServerCheck, rules: &Guards, seed: u64) -> Model 
             && [Crashes, Entries, Heartbeats, Snapshots, VoteReplies, VoteRequests].contains(&group)
     };
     let mut groups = Inputs::GROUPS.to_vec();
+    groups.retain(|group| widest.inputs.contains(*group));
     groups.retain(|group| needed(*group) || draws.below(8) < if deposes(*group) { 1 } else { 5 });
     let check = OneServerCheck {
         inputs: Inputs::set(&groups),

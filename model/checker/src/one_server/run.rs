@@ -1,6 +1,6 @@
 //! Repeats a run of a one-server check from its numbers, and tells it in sentences.
 
-use quorate_spec::property::ClaimSet;
+use quorate_spec::property::{Claim, ClaimSet};
 use quorate_spec::{
     AppendOutcome, Body, Duration, Effects, Envelope, Gate, Input, Params, Stamp, WriteId,
 };
@@ -73,6 +73,13 @@ impl OneServerRun {
         Ok(run)
     }
 
+    /// What fails of this claim: the claim itself, or only a duty.
+    #[must_use]
+    pub fn failure(&self, claim: Claim) -> String {
+        let is_false = self.findings.iter().any(|it| it.claim == claim && it.duty.is_none());
+        if is_false { claim.to_string() } else { format!("a duty of {claim}") }
+    }
+
     /// Returns the next state, unless the step breaks a claim or stops the server.
     fn take(
         &mut self,
@@ -86,6 +93,7 @@ impl OneServerRun {
         let mut clauses = vec![happens(state, action)];
         clauses.extend(narrate::changes(&state.node, &next.node));
         clauses.extend(effects(action, &outcome.effects));
+        clauses.extend(outcome.added.iter().map(|sent| sent.envelope.to_string()));
         self.push(clauses.join("; "), &next);
         (self.note(outcome.findings, claims) && outcome.effects.fatal.is_none()).then_some(next)
     }
@@ -98,7 +106,8 @@ impl OneServerRun {
     /// Keeps the findings about these claims. Returns whether there are none.
     fn note(&mut self, mut findings: Vec<Finding>, claims: ClaimSet) -> bool {
         findings.retain(|finding| claims.contains(finding.claim));
-        findings.sort_by_key(|finding| (finding.claim, finding.why.is_empty()));
+        findings
+            .sort_by_key(|finding| (finding.claim, finding.duty.is_some(), finding.why.is_empty()));
         findings.dedup_by(|later, first| {
             later.claim == first.claim && (later.why.is_empty() || later.why == first.why)
         });
@@ -129,6 +138,7 @@ fn happens(state: &State, action: &Action) -> String {
             narrate::input(input) + &stamp(envelope) + &astray.unwrap_or_default()
         }
         Action::Step(input) => narrate::input(input),
+        Action::Added(input) => input.to_string(),
         Action::Report(0) => "the disk repeats its last report".to_owned(),
         Action::Report(writes) => {
             format!("the disk reports {writes} of {}", counted(pending, "pending write"))

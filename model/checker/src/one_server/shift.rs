@@ -11,7 +11,8 @@ use quorate_spec::durable::Write;
 use quorate_spec::property::Claim;
 use quorate_spec::role::TRANSITIONS;
 use quorate_spec::{
-    Body, Configuration, Persist, Proposed, ReadAnswer, ReadView, Refusal, Snapshot, Token,
+    AddedOutgoing, Body, Configuration, Persist, Proposed, ReadAnswer, ReadView, Refusal, Snapshot,
+    Token,
 };
 use quorate_spec::{
     Durable, Duration, Effects, EntryId, Fatal, Index, Input, Instant, Message, Moment, Node,
@@ -77,11 +78,16 @@ impl Shift {
         step: &ObservedStep,
     ) -> Option<Finding> {
         let (mut node, mut effects) = (self.node(step.params, step.before), used_effects());
-        protocol.step(&mut node, self.moment(step.draw), self.input(step.input), &mut effects);
+        let input = match step.added_input {
+            Some(added) => self.value(added.clone()).into(),
+            None => self.input(step.input).into(),
+        };
+        let mut added = protocol.step_any(&mut node, self.moment(step.draw), input, &mut effects);
+        added.sort();
         // A refusal names numbers only for people.
         let reasons = [&effects, step.effects].map(|it| it.refused.iter().map(discriminant));
         let [ours, theirs] = reasons;
-        let same = ours.eq(theirs);
+        let same = ours.eq(theirs) && added == self.added(step.added);
         effects.refused.clear();
         effects.send.sort_by_key(|sent| sent.to);
         self.compare(protocol, node, step.after, same && effects == self.effects(step.effects))
@@ -132,7 +138,7 @@ impl Shift {
                 "The step has another result with large numbers and used effects: terms + {terms}, indices + {indices}, \
                  write ids + {writes}, rounds of reads + {rounds}, clock + {clock}{ids}."
             );
-            Finding { claim: Claim::Refines, why, guard: None }
+            Finding { claim: Claim::Refines, why, guard: None, duty: None }
         })
     }
 
@@ -185,6 +191,16 @@ impl Shift {
     fn sent(self, sent: &Outgoing) -> Outgoing {
         let needs = WriteId(raised(sent.needs.0, self.writes));
         Outgoing { needs, to: self.id(sent.to), message: self.message(&sent.message) }
+    }
+
+    /// The added messages, sorted.
+    fn added(self, sent: &[AddedOutgoing]) -> Vec<AddedOutgoing> {
+        let mut large = Vec::from_iter(sent.iter().map(|it| AddedOutgoing {
+            needs: WriteId(raised(it.needs.0, self.writes)),
+            envelope: self.value(it.envelope.clone()),
+        }));
+        large.sort();
+        large
     }
 
     fn input(self, input: &Input) -> Input {

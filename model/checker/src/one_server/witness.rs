@@ -7,7 +7,7 @@ use super::duties::ObservedStep;
 /// Whether something happens in a step.
 type Happens = fn(&ObservedStep) -> bool;
 
-const WITNESSES: [(&str, Happens); 16] = [
+const WITNESSES: [(&str, Happens); 17] = [
     ("grants a vote", |it| it.grants_vote()),
     ("wins an election", |it| it.after.is_leader() && !it.before.is_leader()),
     ("commits as leader", |it| it.before.is_leader() && it.effects.commit.is_some()),
@@ -47,6 +47,9 @@ const WITNESSES: [(&str, Happens); 16] = [
     ("has three pending writes", |it| it.after.unwritten().len() >= 3),
     ("installs a snapshot behind two pending writes", |it| {
         it.effects.install.is_some() && it.before.unwritten().len() >= 2
+    }),
+    ("learns a commit from its driver", |it| {
+        it.added_input.is_some() && it.effects.commit.is_some()
     }),
 ];
 

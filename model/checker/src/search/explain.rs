@@ -1,5 +1,6 @@
 //! Lists the messages that servers send in an action, to explain a trace.
 
+use quorate_spec::property::Claim;
 use quorate_spec::property::history::Event;
 use quorate_spec::{Envelope, NodeId};
 
@@ -21,6 +22,8 @@ pub struct ActionMessages {
     pub sent: Vec<(Interned<Envelope>, Fate)>,
     /// The answers that clients get to their reads.
     pub reads: Vec<Event>,
+    /// The duties and added claims that fail in the action, in sentences.
+    pub reasons: Vec<(Claim, String)>,
 }
 
 impl SliceModel {
@@ -49,10 +52,10 @@ impl SliceModel {
         };
         let Some((id, operation)) = acts else { return ActionMessages::default() };
         let outcome = self.act(state, id, operation);
-        let Aftermath { lost, reads } = self.put(&mut during, id, outcome, action.fates());
+        let Aftermath { lost, reads, reasons } = self.put(&mut during, id, outcome, action.fates());
         let fated = |(position, envelope)| (envelope, action.fates().of(position));
         let sent = outcome.sent.iter().copied().enumerate().map(fated);
         let sent = sent.chain(lost.into_iter().map(|answer| (answer, Fate::Lost))).collect();
-        ActionMessages { actor: Some(id), request, sent, reads }
+        ActionMessages { actor: Some(id), request, sent, reads, reasons }
     }
 }

@@ -153,13 +153,22 @@ pub fn trace(model: &SliceModel, trace: &Trace, claim: Claim) -> String {
         let behind = if index < committed { behind } else { String::new() };
         let _ = writeln!(text, "   n{id} holds a lease: it serves reads at {index}{behind}");
     }
-    for sentence in neglected(model, before, claim).into_iter().chain(model.missing(before, claim))
-    {
+    let reasons = in_last_step(model, trace, claim).chain(neglected(model, before, claim));
+    for sentence in reasons.chain(model.missing(before, claim)) {
         let _ = writeln!(text, "   {sentence}");
     }
     let also = model.false_claims(before).without(claim);
     let _ = write!(text, "\n{}", ending(trace.steps.len(), claim.name(), also));
     text
+}
+
+/// The duties and added claims of this claim that fail in the last step.
+fn in_last_step(model: &SliceModel, trace: &Trace, claim: Claim) -> impl Iterator<Item = String> {
+    let reasons = trace.steps.split_last().map(|((action, _), earlier)| {
+        let before = earlier.last().map_or(&trace.initial, |(_, state)| state);
+        model.explain(before, *action).reasons
+    });
+    reasons.into_iter().flatten().filter(move |(of, _)| *of == claim).map(|(_, sentence)| sentence)
 }
 
 /// The same for a trace that ends where a user's invariant is false.
@@ -175,7 +184,7 @@ pub fn invariant(model: &SliceModel, trace: &Trace, name: &str) -> String {
 pub fn neglected(model: &SliceModel, state: &State, claim: Claim) -> Vec<String> {
     let of = |server: &Interned<Server>| {
         let (id, breaches) = (server.node.id(), model.breaches(server).into_iter());
-        breaches.filter(move |it| it.claim == claim).map(move |it| format!("n{id} {}.", it.does))
+        breaches.filter(move |it| it.claim == claim).map(move |it| it.sentences(id))
     };
     let mut sentences: Vec<String> = state.servers.iter().flat_map(of).collect();
     sentences.dedup();

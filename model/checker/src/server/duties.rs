@@ -18,18 +18,7 @@ use quorate_spec::{
 };
 use quorate_testbed::server::PRESENT;
 
-/// A neglected duty.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub struct Breach {
-    /// The claim that the duty is part of.
-    pub claim: Claim,
-    /// What the server does wrong, as the rest of a sentence that begins with its name.
-    pub does: &'static str,
-}
-
-fn require(holds: bool, claim: Claim, does: &'static str) -> Result<(), Breach> {
-    if holds { Ok(()) } else { Err(Breach { claim, does }) }
-}
+use super::breach::{Breach, Breaches};
 
 /// The claims of the duties that [`at_rest`] checks.
 pub const CLAIMS: ClaimSet = ClaimSet::of(&[
@@ -49,29 +38,32 @@ pub fn at_rest(
     node: &Node,
     servers: impl Iterator<Item = NodeId>,
 ) -> Vec<Breach> {
-    let peers = servers.filter(|id| *id != node.id());
-    let sends = peers.map(|peer| requests(protocol, limit, node, peer));
-    let others = [
-        keeps_window(&protocol.params, node),
-        accepts_commands(protocol, node),
-        continues_change(&protocol.params, node),
-        lease_has_quorum(protocol, node),
-    ];
-    sends.chain(others).filter_map(Result::err).collect()
+    let mut breaches = Breaches::at(PRESENT);
+    for peer in servers.filter(|id| *id != node.id()) {
+        let known = breaches.found.len();
+        requests(protocol, limit, node, peer, &mut breaches);
+        // Further breaches follow from the first one.
+        breaches.found.truncate(known + 1);
+    }
+    keeps_window(&protocol.params, node, &mut breaches);
+    accepts_commands(protocol, node, &mut breaches);
+    continues_change(&protocol.params, node, &mut breaches);
+    lease_has_quorum(protocol, node, &mut breaches);
+    breaches.found
 }
 
-/// The claims that a step at the instant `now` breaks by a neglected duty.
+/// The duties that a step at the instant `now` neglects.
 pub(crate) fn in_step(
     params: &Params,
     now: Instant,
     (before, input, after): (&Node, &Input, &Node),
     effects: &Effects,
-) -> ClaimSet {
-    let mut broken = ClaimSet::NONE;
-    broken.require(Claim::OneConfigInFlight, waits_for_new_voters(params, before, after));
-    broken.require(Claim::PromiseKept, gives_promise(params, now, after, effects));
-    broken.require(Claim::PreVoteSound, compares_logs(before, input, effects));
-    broken
+) -> Breaches {
+    let mut breaches = Breaches::at(now);
+    waits_for_new_voters(params, before, after, &mut breaches);
+    gives_promise(params, now, after, effects, &mut breaches);
+    compares_logs(before, input, effects, &mut breaches);
+    breaches
 }
 
 /// A poll for a request to `peer` has the same result whether the last request is one heartbeat
@@ -81,7 +73,8 @@ fn requests(
     limit: Limit,
     node: &Node,
     peer: NodeId,
-) -> Result<(), Breach> {
+    breaches: &mut Breaches,
+) {
     let (claim, owed) = owed(node, peer);
     let interval = protocol.params.heartbeat_interval.0;
     let aged = |age: u64| {
@@ -93,38 +86,44 @@ fn requests(
     };
     let poll = |mut node: Node| (protocol.poll_transmit(&mut node, peer, PRESENT, limit), node);
     let (sent, after) = poll(node.clone());
-    require(sent.is_some() == owed, claim, "does not send exactly the requests that it owes")?;
-    let Some(request) = &sent else { return Ok(()) };
-    let listed = protocol.recipients(node).contains(&peer);
-    let wakes = |node: &Node| protocol.next_deadline(node) <= PRESENT;
-    require(listed && wakes(node), claim, "does not tell its driver that a request is due")?;
+    let mut duty = breaches.duty(claim, "does not send exactly the requests that it owes");
+    duty.fits("request", &sent, if owed { "one" } else { "none" }, sent.is_some() == owed);
+    let Some(request) = &sent else { return };
+    let mut duty = breaches.duty(claim, "does not tell its driver that a request is due");
+    duty.one_of("recipient", peer, &protocol.recipients(node));
+    duty.at_most("next deadline", protocol.next_deadline(node), PRESENT);
     let progress = node.leadership().and_then(|it| it.peers.get(&peer));
-    let lags = progress.is_some_and(|it| it.match_index < node.log().last().index);
-    let early = lags && request.message.body == Body::TimeoutNow;
-    require(!early, Claim::TransferProgress, "tells a server to campaign that lacks entries")?;
-    if progress.is_some_and(|it| it.pace == Pace::Probe) {
-        let is_new = progress.is_some_and(|it| it.sent_at.is_none());
-        require(is_new || !has_entries(request), claim, "repeats the entries of a probe")?;
-        if is_new {
-            return waits_after(protocol, limit, after, request, claim);
-        }
+    if let Some(target) = progress.filter(|_| request.message.body == Body::TimeoutNow) {
+        let does = "tells a server to campaign that lacks entries";
+        let mut duty = breaches.duty(Claim::TransferProgress, does);
+        duty.at_least("match index", target.match_index, node.log().last().index);
     }
-    let same = poll(aged(interval)).0 == sent && wakes(&aged(interval));
-    require(same, claim, "does not repeat a request after a heartbeat interval")?;
+    if let Some(probed) = progress.filter(|it| it.pace == Pace::Probe) {
+        if probed.sent_at.is_none() {
+            return waits_after(protocol, limit, after, request, claim, breaches);
+        }
+        let mut duty = breaches.duty(claim, "repeats the entries of a probe");
+        duty.fits("request", request, "one without entries", !has_entries(request));
+    }
+    let mut duty = breaches.duty(claim, "does not repeat a request after a heartbeat interval");
+    duty.equal("request", &poll(aged(interval)).0, &sent);
+    duty.at_most("next deadline", protocol.next_deadline(&aged(interval)), PRESENT);
     // The driver polls again right after a TimeoutNow, while the next request is still due.
     if node.leadership().and_then(|it| it.transfer).is_some_and(|it| it.told) {
-        return Ok(());
+        return;
     }
     for age in 0..interval {
         let (early, left) = poll(aged(age));
         if progress.is_some_and(|it| is_urgent(&protocol.params, node, peer, it)) {
-            require(early == sent, claim, "lets new entries or a read wait for a heartbeat")?;
+            let mut duty = breaches.duty(claim, "lets new entries or a read wait for a heartbeat");
+            duty.equal("request", &early, &sent);
         } else {
-            let quiet = early.is_none() && left == aged(age);
-            require(quiet, claim, "repeats a request within a heartbeat interval")?;
+            let mut duty = breaches.duty(claim, "repeats a request within a heartbeat interval");
+            duty.equal("request", early, None);
+            duty.equal("server", left, aged(age));
         }
     }
-    waits_after(protocol, limit, after, request, claim)
+    waits_after(protocol, limit, after, request, claim, breaches);
 }
 
 /// The claim that depends on this node's requests, and whether the node owes `peer` one.
@@ -163,12 +162,17 @@ fn waits_after(
     mut node: Node,
     request: &Outgoing,
     claim: Claim,
-) -> Result<(), Breach> {
+    breaches: &mut Breaches,
+) {
     // A full window, each waiting read, and a TimeoutNow with its heartbeat.
     let most = protocol.params.max_in_flight + node.forwards().len() + 2;
-    let ends =
-        (0..most).any(|_| protocol.poll_transmit(&mut node, request.to, PRESENT, limit).is_none());
-    require(ends, claim, "sends requests without pause")
+    let sent =
+        (0..most).map_while(|_| protocol.poll_transmit(&mut node, request.to, PRESENT, limit));
+    breaches.duty(claim, "sends requests without pause").at_most(
+        "further requests",
+        sent.count(),
+        most - 1,
+    );
 }
 
 fn has_entries(request: &Outgoing) -> bool {
@@ -177,36 +181,37 @@ fn has_entries(request: &Outgoing) -> bool {
 
 /// A leader's window holds at most `max_in_flight` requests, and none that was acknowledged. The next
 /// entry to send follows the last of them.
-fn keeps_window(params: &Params, node: &Node) -> Result<(), Breach> {
-    let keeps = |peer: &Progress| match &peer.pace {
-        Pace::Replicate(sent) => {
-            let last = sent.last().copied().unwrap_or(peer.match_index);
-            let open = sent.iter().all(|last| *last > peer.match_index);
-            sent.len() <= params.max_in_flight && open && peer.next_index == last.next()
+fn keeps_window(params: &Params, node: &Node, breaches: &mut Breaches) {
+    let mut duty =
+        breaches.duty(Claim::ReplicationProgress, "has lost track of the requests in its window");
+    for peer in node.leadership().iter().flat_map(|it| it.peers.values()) {
+        let open = peer.match_index.next();
+        match &peer.pace {
+            Pace::Replicate(sent) => {
+                duty.at_most("requests in flight", sent.len(), params.max_in_flight);
+                sent.iter().for_each(|last| duty.at_least("end of a request", *last, open));
+                duty.equal("next index", peer.next_index, sent.last().map_or(open, |it| it.next()));
+            }
+            Pace::Probe | Pace::Snapshot(_) => duty.at_least("next index", peer.next_index, open),
         }
-        Pace::Probe | Pace::Snapshot(_) => peer.next_index > peer.match_index,
-    };
-    let all = node.leadership().is_none_or(|it| it.peers.values().all(keeps));
-    require(all, Claim::ReplicationProgress, "has lost track of the requests in its window")
+    }
 }
 
 /// A leader that stays in office accepts commands exactly up to `max_uncommitted` entries.
-fn accepts_commands(protocol: &Protocol<impl Rules>, node: &Node) -> Result<(), Breach> {
+fn accepts_commands(protocol: &Protocol<impl Rules>, node: &Node, breaches: &mut Breaches) {
     let stays = node.leadership().is_some_and(|it| it.transfer.is_none());
     if !stays || !node.log().configuration().is_voter(node.id()) {
-        return Ok(());
+        return;
     }
     let uncommitted = node.log().last().index.0.saturating_sub(node.commit_index().0);
-    let exact = [1, 2].into_iter().all(|count| {
+    let does = "does not accept commands exactly up to `max_uncommitted`";
+    let mut duty = breaches.duty(Claim::CommitProgress, does);
+    for count in [1, 2] {
         let (moment, mut effects) = (Moment { now: PRESENT, draw: 0 }, Effects::default());
         protocol.step(&mut node.clone(), moment, Input::Propose { count }, &mut effects);
-        effects.proposed.is_some() == (uncommitted + count <= protocol.params.max_uncommitted)
-    });
-    require(
-        exact,
-        Claim::CommitProgress,
-        "does not accept commands exactly up to `max_uncommitted`",
-    )
+        let fits = uncommitted + count <= protocol.params.max_uncommitted;
+        duty.equal("accepted commands", effects.proposed.map(|_| count), fits.then_some(count));
+    }
 }
 
 /// Whether the leader knows that each of these new voters has the entry `named`, and lacks at most
@@ -226,15 +231,17 @@ fn have_caught_up(
 }
 
 /// A leader appends a joint configuration only after its new voters have caught up (thesis §4.2.1).
-fn waits_for_new_voters(params: &Params, before: &Node, after: &Node) -> bool {
+fn waits_for_new_voters(params: &Params, before: &Node, after: &Node, breaches: &mut Breaches) {
     let (named, was) = before.log().latest_configuration();
     let (at, is) = after.log().latest_configuration();
     let enters = after.is_leader() && at > named && is.is_joint();
-    !enters || have_caught_up(params, after, (&was.voters, &is.voters), named)
+    let waits = !enters || have_caught_up(params, after, (&was.voters, &is.voters), named);
+    let mut duty = breaches.duty(Claim::OneConfigInFlight, "does not wait for its new voters");
+    duty.fits("configuration", is, "no new joint one yet", waits);
 }
 
 /// A leader appends the next configuration of a change as soon as it may.
-fn continues_change(params: &Params, node: &Node) -> Result<(), Breach> {
+fn continues_change(params: &Params, node: &Node, breaches: &mut Breaches) {
     let (at, latest) = node.log().latest_configuration();
     let own = node.log().term_at(node.commit_index()) == Some(node.current_term());
     let ready = |target: &quorate_spec::Target| {
@@ -242,14 +249,20 @@ fn continues_change(params: &Params, node: &Node) -> Result<(), Breach> {
     };
     let due = latest.is_joint() || latest.target.as_ref().is_some_and(ready);
     let rests = node.is_leader() && own && at <= node.commit_index() && due;
-    require(!rests, Claim::ReconfigCompletes, "does not append the configuration that is due")
+    let does = "does not append the configuration that is due";
+    breaches.duty(Claim::ReconfigCompletes, does).fits(
+        "configuration",
+        latest,
+        "the next one",
+        !rests,
+    );
 }
 
 /// A lease ends no later than the answers of both majorities allow (rules L1 to L3).
-fn lease_has_quorum(protocol: &Protocol<impl Rules>, node: &Node) -> Result<(), Breach> {
+fn lease_has_quorum(protocol: &Protocol<impl Rules>, node: &Node, breaches: &mut Breaches) {
     let (Some(until), Some(lease)) = (protocol.read_view(node).lease_until, protocol.params.lease)
     else {
-        return Ok(());
+        return;
     };
     let backs = |id: &&NodeId| {
         let peer = node.leadership().and_then(|it| it.peers.get(id));
@@ -261,22 +274,44 @@ fn lease_has_quorum(protocol: &Protocol<impl Rules>, node: &Node) -> Result<(), 
         |half: &Set<NodeId>| half.is_empty() || 2 * half.iter().filter(backs).count() > half.len();
     let Configuration { voters, outgoing, .. } = node.log().configuration();
     let backed = majority(voters) && majority(outgoing);
-    require(backed, Claim::ConfirmationSound, "holds a lease that no quorum has promised")
+    let does = "holds a lease that no quorum has promised";
+    breaches.duty(Claim::ConfirmationSound, does).fits(
+        "end of the lease",
+        until,
+        "an earlier one",
+        backed,
+    );
 }
 
 /// A server that answers its leader has promised for a whole election timeout (rule L1).
-fn gives_promise(params: &Params, now: Instant, after: &Node, effects: &Effects) -> bool {
+fn gives_promise(
+    params: &Params,
+    now: Instant,
+    after: &Node,
+    effects: &Effects,
+    breaches: &mut Breaches,
+) {
     let answers = |it: &Outgoing| matches!(it.message.body, Body::AppendEntriesReply(outcome) if outcome != AppendOutcome::Stale);
-    let owes = params.stickiness && effects.send.iter().any(answers);
-    !owes || after.promised_until() >= now.after(params.election_timeout)
+    if params.stickiness && effects.send.iter().any(answers) {
+        let mut duty =
+            breaches.duty(Claim::PromiseKept, "answers its leader without a whole promise");
+        duty.at_least(
+            "end of the promise",
+            after.promised_until(),
+            now.after(params.election_timeout),
+        );
+    }
 }
 
 /// A server grants a pre-vote only to a candidate whose log is at least as up to date (thesis §9.6).
-fn compares_logs(before: &Node, input: &Input, effects: &Effects) -> bool {
-    let Input::Receive(envelope) = input else { return true };
-    let Body::PreVote { last, .. } = envelope.message.body else { return true };
+fn compares_logs(before: &Node, input: &Input, effects: &Effects, breaches: &mut Breaches) {
+    let Input::Receive(envelope) = input else { return };
+    let Body::PreVote { last, .. } = envelope.message.body else { return };
     let grants =
         |it: &Outgoing| matches!(it.message.body, Body::PreVoteReply { granted: true, .. });
     let own = before.log().last();
-    !effects.send.iter().any(grants) || (last.term, last.index) >= (own.term, own.index)
+    if effects.send.iter().any(grants) {
+        let mut duty = breaches.duty(Claim::PreVoteSound, "grants a pre-vote to an outdated log");
+        duty.at_least("last entry", (last.term, last.index), (own.term, own.index));
+    }
 }

@@ -1,6 +1,7 @@
 //! One server in the model. [`Server`] itself is in `quorate-testbed`; here its states are interned, and
 //! `operation` lists what can happen to a server.
 
+pub mod breach;
 pub mod clocks;
 pub mod duties;
 pub mod fingerprint;

@@ -1,8 +1,8 @@
 //! Defines everything that can happen to a single server in the model. [`ServerModel::perform`] is a
 //! pure function of the server and the operation.
 
-use quorate_spec::property::ClaimSet;
 use quorate_spec::property::history::Event;
+use quorate_spec::property::{Claim, ClaimSet};
 use quorate_spec::role::{Pace, Transition};
 use quorate_spec::{
     Durable, Duration, Effects, Envelope, Gate, Index, Input, Instant, Limit, Message, Moment,
@@ -10,6 +10,7 @@ use quorate_spec::{
 };
 use quorate_testbed::rules::coverage::Coverage;
 use quorate_testbed::rules::witness::Witness;
+use quorate_testbed::server::narrate::added_claim;
 use quorate_testbed::server::{E, PRESENT, SentMessages, Server};
 
 use crate::server::clocks::{Clocks, ROUND, TimeShift, renews};
@@ -70,6 +71,8 @@ pub struct Reaction {
     pub events: Vec<Event>,
     /// The claims that the operation violated.
     pub broken: ClaimSet,
+    /// The neglected duties and added claims behind these, in sentences.
+    pub reasons: Vec<(Claim, String)>,
     /// How the server's timestamps moved.
     pub moved: TimeShift,
 }
@@ -112,6 +115,7 @@ impl<R: Rules> ServerModel<R> {
             outbox: SentMessages::default(),
             events: Vec::new(),
             broken: ClaimSet::NONE,
+            reasons: Vec::new(),
             now: PRESENT,
             new_round: false,
             effects: Effects::default(),
@@ -151,6 +155,7 @@ struct OperationRun<'a, R> {
     outbox: SentMessages,
     events: Vec<Event>,
     broken: ClaimSet,
+    reasons: Vec<(Claim, String)>,
     now: Instant,
     new_round: bool,
     effects: Effects,
@@ -228,7 +233,12 @@ impl<R: Rules> OperationRun<'_, R> {
         witnessed::in_step(coverage, self.now, change, &self.effects);
         let neglected = duties::in_step(&protocol.params, self.now, change, &self.effects);
         self.note_round();
-        self.broken = self.broken.union(step.broken).union(neglected);
+        self.broken = self.broken.union(step.broken);
+        self.reasons.extend(step.added_claim.map(|it| (it.part_of(), added_claim(it))));
+        for breach in neglected.found {
+            self.broken.require(breach.claim, false);
+            self.reasons.push((breach.claim, breach.sentences(self.server.node.id())));
+        }
         self.events.extend(step.events);
         self.server.perform(&mut self.effects, &mut self.outbox);
     }
@@ -322,6 +332,7 @@ impl<R: Rules> OperationRun<'_, R> {
             server: Interned::new(self.server),
             sent: messages.into_iter().map(Interned::new).collect(),
             events: self.events,
+            reasons: self.reasons,
             broken: self.broken.union(broken),
             moved: TimeShift { new_round: self.new_round, ..elapsed },
         }

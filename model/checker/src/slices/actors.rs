@@ -21,6 +21,9 @@ const CLOCKS: Clocks = Clocks {
 /// Three voters become one: the old and the new majorities need not have a server in common.
 const SHRINK: &[TargetMembers] = &[to(&[2])];
 
+/// The same, but the first leader is the one that stays.
+const STAY: &[TargetMembers] = &[to(&[0])];
+
 /// Two voters become three.
 const GROW: &[TargetMembers] = &[to(&[0, 1, 2])];
 
@@ -32,7 +35,6 @@ pub(super) fn slices() -> Vec<Slice> {
     let shrink = Slice {
         name: "actors",
         about: "the Stateright actor model: a node's elections and a lease, while three voters become one",
-        pinned: Some(626_776),
         actors: true,
         led: true,
         clocks: Some(CLOCKS),
@@ -45,7 +47,6 @@ pub(super) fn slices() -> Vec<Slice> {
     let node = Slice {
         name: "actors-node",
         about: "three actors with all of a node's settings and its longest lease",
-        pinned: Some(220_765),
         actors: true,
         clocks: Some(Clocks { encoding: Encoding::PerServer, any_timer: true, ..node::CLOCKS }),
         network: shrink.network,
@@ -54,15 +55,30 @@ pub(super) fn slices() -> Vec<Slice> {
     };
     let halve = Slice { servers: 2, changes: HALVE, ..shrink };
     // With check-quorum these slices would have several times as many states.
-    let deep = Slice { pinned: None, deep: true, election: Protections::PRE_VOTE, ..shrink };
+    let deep = Slice { deep: true, election: Protections::PRE_VOTE, ..shrink };
     vec![
         shrink,
         Slice { name: "actors-check-quorum", about: "another name of the slice actors", ..shrink },
+        Slice {
+            name: "actors-leader-stays",
+            about: "actors while the leader becomes the only voter, and keeps its lease",
+            changes: STAY,
+            ..shrink
+        },
+        Slice {
+            name: "actors-restart",
+            about: "the same change with a restart, and without clocks: only joint consensus prevents a second leader",
+            changes: STAY,
+            crashes: 1,
+            pending: 0,
+            clocks: None,
+            lease: None,
+            ..shrink
+        },
         node,
         Slice {
             name: "actors-grow",
             about: "actors with a node's settings and a command, while one voter becomes two",
-            pinned: Some(39_964),
             servers: 2,
             joiners: 1,
             commands: 1,
@@ -72,7 +88,6 @@ pub(super) fn slices() -> Vec<Slice> {
         Slice {
             name: "actors-reads",
             about: "actors while two voters become one, with a restart and a read that may need a round of messages",
-            pinned: Some(101_896),
             reads: 1,
             crashes: 1,
             pending: 0,
@@ -81,14 +96,12 @@ pub(super) fn slices() -> Vec<Slice> {
         Slice {
             name: "actors-duplicates",
             about: "actors while two voters become one; any message may arrive more than once",
-            pinned: Some(108_865),
             network: NetworkModel::Async,
             ..halve
         },
         Slice {
             name: "deep-actors-grow",
             about: "two voters become three, without check-quorum; a request may leave beside one message",
-            pinned: None,
             joiners: 1,
             changes: GROW,
             network: NetworkModel::Pull { parked: 2 },
@@ -97,14 +110,12 @@ pub(super) fn slices() -> Vec<Slice> {
         Slice {
             name: "deep-actors-terms",
             about: "actors over three terms, without check-quorum",
-            pinned: Some(2_942_647),
             max_term: 3,
             ..deep
         },
         Slice {
             name: "deep-actors-restart",
             about: "actors with a server that restarts, without check-quorum",
-            pinned: Some(635_924),
             crashes: 1,
             pending: 0,
             ..deep

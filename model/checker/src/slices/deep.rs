@@ -12,12 +12,11 @@ pub(super) const SAFETY_ONLY: [&str; 2] = ["deep-five-crash", "deep-five-grow"];
 pub(super) fn slices(catalogue: &[Slice]) -> Vec<Slice> {
     let wider = |name: &str| {
         let slice = catalogue.iter().find(|slice| slice.name == name);
-        Slice { pinned: None, deep: true, ..*slice.expect("the slice exists") }
+        Slice { deep: true, ..*slice.expect("the slice exists") }
     };
     vec![
         Slice {
             name: "deep-election",
-            pinned: Some(1_134_938),
             about: "election-two with two terms and a crash more",
             max_term: 5,
             crashes: 2,
@@ -25,7 +24,6 @@ pub(super) fn slices(catalogue: &[Slice]) -> Vec<Slice> {
         },
         Slice {
             name: "deep-pre-vote",
-            pinned: Some(5_906_199),
             about: "pre-vote election with heartbeats, two messages late, and a crash",
             crashes: 1,
             pending: 1,
@@ -35,7 +33,6 @@ pub(super) fn slices(catalogue: &[Slice]) -> Vec<Slice> {
         },
         Slice {
             name: "deep-isolated",
-            pinned: Some(93),
             about: "isolated with a term and a late message more",
             max_term: 4,
             network: NetworkModel::Pull { parked: 2 },
@@ -43,7 +40,6 @@ pub(super) fn slices(catalogue: &[Slice]) -> Vec<Slice> {
         },
         Slice {
             name: "deep-replication",
-            pinned: Some(37_207_022),
             about: "logs that diverge over three terms, a command, and a crash between any two effects, any number of messages under way",
             max_term: 3,
             commands: 1,
@@ -55,7 +51,6 @@ pub(super) fn slices(catalogue: &[Slice]) -> Vec<Slice> {
         },
         Slice {
             name: "deep-learner",
-            pinned: Some(943_108),
             about: "learner with a term, a command and a crash more",
             max_term: 3,
             commands: 1,
@@ -65,7 +60,6 @@ pub(super) fn slices(catalogue: &[Slice]) -> Vec<Slice> {
         },
         Slice {
             name: "deep-change",
-            pinned: Some(457_042),
             about: "remove-leader with a command and a crash between any two effects",
             commands: 1,
             crashes: 1,
@@ -74,7 +68,6 @@ pub(super) fn slices(catalogue: &[Slice]) -> Vec<Slice> {
         },
         Slice {
             name: "deep-replace",
-            pinned: Some(373_543),
             about: "replace with two commands and a crash between any two effects",
             commands: 2,
             crashes: 1,
@@ -83,7 +76,6 @@ pub(super) fn slices(catalogue: &[Slice]) -> Vec<Slice> {
         },
         Slice {
             name: "deep-snapshots",
-            pinned: None,
             about: "join-snapshot with a command and a crash between any two effects",
             commands: 1,
             crashes: 1,
@@ -92,7 +84,6 @@ pub(super) fn slices(catalogue: &[Slice]) -> Vec<Slice> {
         },
         Slice {
             name: "deep-reads",
-            pinned: None,
             about: "reads-restart with a term and a command more",
             max_term: 3,
             commands: 1,
@@ -100,7 +91,6 @@ pub(super) fn slices(catalogue: &[Slice]) -> Vec<Slice> {
         },
         Slice {
             name: "deep-transfer",
-            pinned: Some(453_676),
             about: "transfer-unreachable with a term and a restart more",
             max_term: 3,
             crashes: 1,
@@ -109,14 +99,12 @@ pub(super) fn slices(catalogue: &[Slice]) -> Vec<Slice> {
         },
         Slice {
             name: "deep-lease-crossing",
-            pinned: Some(4_366_913),
             about: "lease-crossing with messages that are late: a TimeoutNow that arrives after a restart",
             network: NetworkModel::Pull { parked: 1 },
             ..wider("lease-crossing")
         },
         Slice {
             name: "deep-lease",
-            pinned: Some(3_739_298),
             about: "lease-drift-e3-d1-global with votes that are late, and with check-quorum",
             late_votes: true,
             election: Protections::FULL,
@@ -124,7 +112,6 @@ pub(super) fn slices(catalogue: &[Slice]) -> Vec<Slice> {
         },
         Slice {
             name: "deep-lease-cold",
-            pinned: Some(1_242_925),
             about: "a lease that begins with the election of its leader, under one clock a server, over two terms and with a late message",
             led: false,
             network: NetworkModel::Pull { parked: 1 },
@@ -133,7 +120,6 @@ pub(super) fn slices(catalogue: &[Slice]) -> Vec<Slice> {
         },
         Slice {
             name: "deep-five-crash",
-            pinned: Some(9_083_517),
             about: "five voters that all reach each other elect their first leader, and one crashes; safety only",
             servers: 5,
             max_term: 1,
@@ -142,7 +128,6 @@ pub(super) fn slices(catalogue: &[Slice]) -> Vec<Slice> {
         },
         Slice {
             name: "deep-five-grow",
-            pinned: Some(20_352_141),
             about: "grow-to-five with pre-vote, and with a first leader that may be replaced during the change; safety only",
             led: true,
             election: Protections::PRE_VOTE,
@@ -150,7 +135,6 @@ pub(super) fn slices(catalogue: &[Slice]) -> Vec<Slice> {
         },
         Slice {
             name: "record",
-            pinned: None,
             about: "node-crash with a late message, while three voters become two",
             network: NetworkModel::Pull { parked: 1 },
             changes: const { &[to(&[0, 1])] },

@@ -19,7 +19,6 @@ pub(super) fn slices() -> Vec<Slice> {
     vec![
         Slice {
             name: "isolated",
-            pinned: Some(32),
             about: "n2 is cut off, times out again and again, and comes back when the network heals",
             cuts: cut_off,
             cutting: Cutting::Heals,
@@ -27,7 +26,6 @@ pub(super) fn slices() -> Vec<Slice> {
         },
         Slice {
             name: "isolated-naive",
-            pinned: Some(1_177),
             about: "with naive election, n2 is cut off, comes back with a high term and deposes n0",
             cuts: cut_off,
             cutting: Cutting::Heals,
@@ -37,7 +35,6 @@ pub(super) fn slices() -> Vec<Slice> {
         },
         Slice {
             name: "rejoin-high-term",
-            pinned: Some(2_421),
             about: "without pre-votes n2 comes back with a high term: the promise of the others does not help, for n0 has to follow the higher term to serve n2 again",
             cuts: cut_off,
             cutting: Cutting::Heals,
@@ -47,7 +44,6 @@ pub(super) fn slices() -> Vec<Slice> {
         },
         Slice {
             name: "isolated-restart",
-            pinned: Some(128),
             about: "n2 is cut off and comes back, and any server may crash but the leader",
             cuts: cut_off,
             cutting: Cutting::Heals,
@@ -57,14 +53,12 @@ pub(super) fn slices() -> Vec<Slice> {
         },
         Slice {
             name: "n-deaf",
-            pinned: Some(13),
             about: "n2 hears nothing from the leader, and everyone hears n2",
             cuts: &[(0, 2)],
             ..base
         },
         Slice {
             name: "n-deaf-naive",
-            pinned: Some(489),
             about: "with naive election, n2 hears nothing from the leader, and everyone hears n2",
             cuts: &[(0, 2)],
             election: Protections::NAIVE,
@@ -73,14 +67,12 @@ pub(super) fn slices() -> Vec<Slice> {
         },
         Slice {
             name: "leader-deaf",
-            pinned: Some(19),
             about: "the leader hears nothing from n2, which hears the leader",
             cuts: &[(2, 0)],
             ..base
         },
         Slice {
             name: "leader-deaf-naive",
-            pinned: Some(206),
             about: "with naive election, the leader hears nothing from n2, which hears the leader",
             cuts: &[(2, 0)],
             election: Protections::NAIVE,
@@ -89,7 +81,6 @@ pub(super) fn slices() -> Vec<Slice> {
         },
         Slice {
             name: "deaf-sticky",
-            pinned: Some(26),
             about: "n2 is deaf to the leader and does not ask for pre-votes: the promise alone holds",
             cuts: &[(0, 2)],
             election: Protections { pre_vote: false, ..Protections::FULL },
@@ -97,7 +88,6 @@ pub(super) fn slices() -> Vec<Slice> {
         },
         Slice {
             name: "flaky-two-of-five",
-            pinned: Some(138),
             about: "two of five time out as they like",
             servers: 5,
             established: flaky(&[3, 4]),
@@ -105,7 +95,6 @@ pub(super) fn slices() -> Vec<Slice> {
         },
         Slice {
             name: "flaky-two-of-five-naive",
-            pinned: Some(29_820),
             about: "with naive election, two of five time out as they like",
             servers: 5,
             max_term: 2,
@@ -116,7 +105,6 @@ pub(super) fn slices() -> Vec<Slice> {
         },
         Slice {
             name: "operator",
-            pinned: Some(5),
             about: "an operator asks servers to campaign that have just heard the leader",
             campaigns: true,
             established: flaky(&[1, 2]),
@@ -131,7 +119,6 @@ pub(super) fn liveness() -> Vec<Slice> {
     vec![
         Slice {
             name: "partition",
-            pinned: Some(288_462),
             about: "one of three is lost for good at some moment, and the other two still commit",
             network: NetworkModel::Pull { parked: 0 },
             max_term: 3,
@@ -141,7 +128,6 @@ pub(super) fn liveness() -> Vec<Slice> {
         },
         Slice {
             name: "deaf-leader",
-            pinned: Some(105_072),
             about: "n0 goes deaf at some moment, and the others still commit",
             network: NetworkModel::Pull { parked: 0 },
             cuts: &[(1, 0), (2, 0)],

@@ -8,7 +8,6 @@ pub(super) fn slices() -> Vec<Slice> {
     vec![
         Slice {
             name: "single",
-            pinned: Some(267),
             about: "a cluster of one that crashes",
             servers: 1,
             max_term: 4,
@@ -17,7 +16,6 @@ pub(super) fn slices() -> Vec<Slice> {
         },
         Slice {
             name: "election-two",
-            pinned: Some(7_658),
             about: "naive election among two, where half is not a majority",
             servers: 2,
             max_term: 3,
@@ -27,7 +25,6 @@ pub(super) fn slices() -> Vec<Slice> {
         },
         Slice {
             name: "election",
-            pinned: Some(1_461_776),
             about: "naive election, one write at a time, with a crash between any two effects",
             max_term: 4,
             crashes: 1,
@@ -38,7 +35,6 @@ pub(super) fn slices() -> Vec<Slice> {
         },
         Slice {
             name: "election-pipelined",
-            pinned: Some(1_091_967),
             about: "naive election with two writes under way, and a crash",
             max_term: 3,
             crashes: 1,
@@ -49,7 +45,6 @@ pub(super) fn slices() -> Vec<Slice> {
         },
         Slice {
             name: "election-async",
-            pinned: Some(33_365),
             about: "naive election without a crash, any number of messages under way",
             max_term: 4,
             appends: false,
@@ -58,7 +53,6 @@ pub(super) fn slices() -> Vec<Slice> {
         },
         Slice {
             name: "election-five",
-            pinned: Some(16_654),
             about: "naive election among five",
             servers: 5,
             max_term: 3,
@@ -69,7 +63,6 @@ pub(super) fn slices() -> Vec<Slice> {
         },
         Slice {
             name: "election-five-parked",
-            pinned: Some(332_654),
             about: "naive election among five, with a message that is late",
             servers: 5,
             max_term: 3,
@@ -80,7 +73,6 @@ pub(super) fn slices() -> Vec<Slice> {
         },
         Slice {
             name: "pre-vote",
-            pinned: Some(488_621),
             about: "pre-vote election with rejections and heartbeats",
             max_term: 3,
             network: NetworkModel::Pull { parked: 1 },
@@ -88,7 +80,6 @@ pub(super) fn slices() -> Vec<Slice> {
         },
         Slice {
             name: "pre-vote-crash",
-            pinned: Some(630_999),
             about: "pre-vote election with heartbeats and a crash, any number of messages under way",
             crashes: 1,
             pending: 1,
@@ -96,7 +87,6 @@ pub(super) fn slices() -> Vec<Slice> {
         },
         Slice {
             name: "pre-vote-async",
-            pinned: Some(472_628),
             about: "pre-vote election with rejections, any number of messages under way",
             max_term: 3,
             appends: false,
@@ -104,14 +94,12 @@ pub(super) fn slices() -> Vec<Slice> {
         },
         Slice {
             name: "check-quorum",
-            pinned: Some(608_757),
             about: "leaders that lose their quorum step down, in the same term",
             election: Protections::FULL,
             ..BASE
         },
         Slice {
             name: "step-down",
-            pinned: Some(22_578),
             about: "naive elections in which a leader without a quorum steps down",
             network: NetworkModel::Pull { parked: 1 },
             election: Protections { check_quorum: true, ..Protections::NAIVE },
@@ -119,7 +107,6 @@ pub(super) fn slices() -> Vec<Slice> {
         },
         Slice {
             name: "learner",
-            pinned: Some(1_241),
             about: "two voters and a learner, which never campaigns",
             learners: 1,
             network: NetworkModel::Pull { parked: 1 },

@@ -16,43 +16,41 @@ use crate::server::clocks::{Assumption, Clocks, Encoding};
 use crate::server::members::to;
 use crate::state_space::slice::{Declared, NetworkModel, Protections, Slice};
 
-/// A parameter set. Each encoding has two slices: one within the inequality, and one past it. Each
-/// has a name and a number of states. Past the inequality, that number counts the states up to the
-/// violation.
+/// A parameter set. Each encoding has two slices: one within the inequality, and one past it. Past
+/// the inequality, the pinned count is that of the states up to the violation.
 struct LeaseParameters {
     assumption: Assumption,
     election_timeout: u64,
-    own: [(&'static str, Option<u64>); 2],
-    global: [(&'static str, Option<u64>); 2],
+    own: [&'static str; 2],
+    global: [&'static str; 2],
 }
 
 macro_rules! sets {
-    ($($assumption:ident $word:literal $e:literal $d:literal
-       [$own:expr, $own_past:expr] [$global:expr, $global_past:expr];)*) => {
+    ($($assumption:ident $word:literal $e:literal $d:literal;)*) => {
         &[$(LeaseParameters {
             assumption: Assumption::$assumption($d),
             election_timeout: $e,
             own: [
-                (concat!("lease-", $word, "-e", $e, "-d", $d), $own),
-                (concat!("lease-", $word, "-e", $e, "-d", $d, "-past"), $own_past),
+                concat!("lease-", $word, "-e", $e, "-d", $d),
+                concat!("lease-", $word, "-e", $e, "-d", $d, "-past"),
             ],
             global: [
-                (concat!("lease-", $word, "-e", $e, "-d", $d, "-global"), $global),
-                (concat!("lease-", $word, "-e", $e, "-d", $d, "-global-past"), $global_past),
+                concat!("lease-", $word, "-e", $e, "-d", $d, "-global"),
+                concat!("lease-", $word, "-e", $e, "-d", $d, "-global-past"),
             ],
         }),*]
     };
 }
 
 const SETS: &[LeaseParameters] = sets! {
-    Skew "skew" 3 1 [Some(481_293), Some(139_746)] [Some(248_377), Some(47_357)];
-    Skew "skew" 4 1 [Some(833_769), Some(318_916)] [Some(390_921), Some(87_313)];
-    Skew "skew" 5 1 [Some(1_378_227), Some(624_455)] [Some(601_319), Some(148_495)];
-    Skew "skew" 5 2 [Some(2_111_513), Some(1_314_238)] [Some(578_303), Some(93_878)];
-    Drift "drift" 3 1 [Some(697_897), Some(161_549)] [Some(248_377), Some(47_357)];
-    Drift "drift" 3 2 [Some(1_408_689), Some(396_458)] [Some(253_519), Some(26_196)];
-    Drift "drift" 4 2 [Some(2_365_369), Some(882_152)] [Some(385_233), Some(51_792)];
-    Drift "drift" 5 1 [Some(1_605_917), Some(532_805)] [Some(601_319), Some(148_495)];
+    Skew "skew" 3 1;
+    Skew "skew" 4 1;
+    Skew "skew" 5 1;
+    Skew "skew" 5 2;
+    Drift "drift" 3 1;
+    Drift "drift" 3 2;
+    Drift "drift" 4 2;
+    Drift "drift" 5 1;
 };
 
 /// The lease slices, in the order of the parameter sets.
@@ -82,7 +80,6 @@ fn crossings() -> Vec<Slice> {
     vec![
         Slice {
             name: "lease-smallest",
-            pinned: Some(657),
             about: "the smallest lease, with a clock for each server",
             clocks: Some(Clocks { assumption: Assumption::Skew(1), ..own }),
             lease: Some(1),
@@ -92,14 +89,12 @@ fn crossings() -> Vec<Slice> {
         },
         Slice {
             name: "lease-late-votes",
-            pinned: Some(5_480),
             about: "a lease, and a late reply that raises a follower's term while its promise holds",
             late_votes: true,
             ..base
         },
         Slice {
             name: "lease-transfer",
-            pinned: Some(2_084_732),
             about: "a lease, and leadership that is handed over late, in vain, or with success",
             transfers: 1,
             max_term: 3,
@@ -107,7 +102,6 @@ fn crossings() -> Vec<Slice> {
         },
         Slice {
             name: "lease-transfer-two-terms",
-            pinned: Some(7_044),
             about: "a lease and a transfer of leadership over two terms, without late messages",
             transfers: 1,
             max_term: 2,
@@ -116,7 +110,6 @@ fn crossings() -> Vec<Slice> {
         },
         Slice {
             name: "lease-crossing",
-            pinned: Some(373_738),
             about: "a lease, a command, a transfer of leadership and a restart",
             transfers: 1,
             commands: 1,
@@ -127,7 +120,6 @@ fn crossings() -> Vec<Slice> {
         },
         Slice {
             name: "lease-check-quorum",
-            pinned: Some(1_984),
             about: "a lease whose leader steps down when no quorum has answered for an election timeout",
             election: Protections::FULL,
             network: NetworkModel::Pull { parked: 0 },
@@ -135,14 +127,12 @@ fn crossings() -> Vec<Slice> {
         },
         Slice {
             name: "lease-shrink",
-            pinned: Some(109_180),
             about: "a lease while three become one",
             changes: const { &[to(&[2])] },
             ..base
         },
         Slice {
             name: "lease-change",
-            pinned: Some(911_327),
             about: "a lease while one of three is replaced by a learner",
             servers: 4,
             learners: 1,
@@ -157,7 +147,7 @@ fn crossings() -> Vec<Slice> {
 fn both_sides(
     set: &LeaseParameters,
     encoding: Encoding,
-    [within, past]: [(&'static str, Option<u64>); 2],
+    [within, past]: [&'static str; 2],
 ) -> [Slice; 2] {
     let LeaseParameters { assumption, election_timeout, .. } = *set;
     let any_timer = encoding == Encoding::PerServer;
@@ -165,9 +155,8 @@ fn both_sides(
     let longest = clocks.longest_lease();
     let smallest = election_timeout == 3 && assumption.bound() == 1;
     let slice = Slice {
-        name: within.0,
+        name: within,
         about: "the longest lease that is safe",
-        pinned: within.1,
         lease: Some(longest),
         clocks: Some(clocks),
         led: true,
@@ -180,9 +169,8 @@ fn both_sides(
         ..BASE
     };
     let past = Slice {
-        name: past.0,
+        name: past,
         about: "a lease that is one tick too long: the leader still reads by it when another one leads",
-        pinned: past.1,
         lease: Some(longest + 1),
         declared: Declared::Violated(Claim::LeaseExclusive),
         ..slice

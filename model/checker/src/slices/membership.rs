@@ -14,7 +14,6 @@ pub(super) fn slices() -> Vec<Slice> {
     vec![
         Slice {
             name: "grow",
-            pinned: Some(285_862),
             max_term: 3,
             about: "two become three: the new one catches up first",
             joiners: 1,
@@ -23,7 +22,6 @@ pub(super) fn slices() -> Vec<Slice> {
         },
         Slice {
             name: "shrink",
-            pinned: Some(1_030_054),
             about: "three become one, and whoever leads may be one that goes",
             max_term: 3,
             changes: const { &[to(&[2])] },
@@ -31,7 +29,6 @@ pub(super) fn slices() -> Vec<Slice> {
         },
         Slice {
             name: "remove-leader",
-            pinned: Some(3_011),
             about: "two become one, and the one that leads may be the one that goes",
             servers: 2,
             max_term: 3,
@@ -40,7 +37,6 @@ pub(super) fn slices() -> Vec<Slice> {
         },
         Slice {
             name: "replace",
-            pinned: Some(283),
             about: "one is replaced by another one: the old and the new voters have nobody in common",
             servers: 2,
             joiners: 1,
@@ -50,7 +46,6 @@ pub(super) fn slices() -> Vec<Slice> {
         },
         Slice {
             name: "overlap",
-            pinned: Some(150_134),
             max_term: 3,
             about: "one of two voters is replaced",
             joiners: 1,
@@ -59,7 +54,6 @@ pub(super) fn slices() -> Vec<Slice> {
         },
         Slice {
             name: "demote",
-            pinned: Some(1_124_618),
             max_term: 3,
             about: "one of three voters becomes a learner",
             changes: const { &[TargetMembers { voters: &[0, 1], learners: &[2] }] },
@@ -67,7 +61,6 @@ pub(super) fn slices() -> Vec<Slice> {
         },
         Slice {
             name: "promote",
-            pinned: Some(85_589),
             about: "a learner becomes a voter, and a new server a learner",
             learners: 1,
             joiners: 1,
@@ -77,7 +70,6 @@ pub(super) fn slices() -> Vec<Slice> {
         },
         Slice {
             name: "rivals",
-            pinned: Some(366_299),
             about: "two leaders want other members: one joint configuration is truncated",
             max_term: 3,
             changes: const { &[to(&[0, 1]), to(&[0, 2])] },
@@ -85,7 +77,6 @@ pub(super) fn slices() -> Vec<Slice> {
         },
         Slice {
             name: "grow-to-five",
-            pinned: Some(9_028_741),
             about: "three become five, whose two new ones have caught up as learners",
             servers: 5,
             learners: 2,
@@ -95,7 +86,6 @@ pub(super) fn slices() -> Vec<Slice> {
         },
         Slice {
             name: "replace-both",
-            pinned: Some(1_747_443),
             about: "two are replaced by two others: no quorum of the old and the new has a server in common",
             servers: 4,
             joiners: 2,
@@ -105,7 +95,6 @@ pub(super) fn slices() -> Vec<Slice> {
         },
         Slice {
             name: "change-protected",
-            pinned: Some(201_715),
             about: "one of two is replaced, with production's elections",
             joiners: 1,
             changes: const { &[to(&[1, 2])] },
@@ -115,7 +104,6 @@ pub(super) fn slices() -> Vec<Slice> {
         },
         Slice {
             name: "crossing",
-            pinned: Some(561_435),
             about: "one of two is replaced, with a crash between any two effects and a snapshot",
             joiners: 1,
             snapshots: 1,
@@ -126,7 +114,6 @@ pub(super) fn slices() -> Vec<Slice> {
         },
         Slice {
             name: "join-snapshot",
-            pinned: Some(23_856),
             about: "a server that joins, by entries or by a snapshot, and snapshots of its own",
             joiners: 1,
             snapshots: 1,
@@ -136,7 +123,6 @@ pub(super) fn slices() -> Vec<Slice> {
         },
         Slice {
             name: "join-snapshot-late",
-            pinned: Some(1_791_665),
             about: "a server joins over three terms, with a late message: configurations in snapshots that another leader sends",
             joiners: 1,
             snapshots: 1,
@@ -146,7 +132,6 @@ pub(super) fn slices() -> Vec<Slice> {
         },
         Slice {
             name: "join-unreachable",
-            pinned: Some(175),
             about: "a new voter is not reached: the change waits, and the others go on",
             joiners: 1,
             changes: const { &[to(&[0, 2])] },
@@ -155,7 +140,6 @@ pub(super) fn slices() -> Vec<Slice> {
         },
         Slice {
             name: "wiped",
-            pinned: Some(1_713_868),
             about: "a voter loses its disk, and a new server takes its place",
             servers: 4,
             joiners: 1,
@@ -165,7 +149,6 @@ pub(super) fn slices() -> Vec<Slice> {
         },
         Slice {
             name: "wiped-one-term",
-            pinned: Some(30_985),
             about: "a voter loses its disk, and a new server takes its place, in one term",
             servers: 4,
             joiners: 1,
@@ -177,7 +160,6 @@ pub(super) fn slices() -> Vec<Slice> {
         removed(Protections { pre_vote: false, ..Protections::FULL }),
         Slice {
             name: "removed-naive",
-            pinned: Some(74),
             about: "with naive election, a server that was removed without hearing of it deposes the leader",
             declared: Declared::Violated(Claim::NonDisruption),
             ..removed(Protections::NAIVE)
@@ -189,7 +171,6 @@ pub(super) fn slices() -> Vec<Slice> {
 fn removed(election: Protections) -> Slice {
     Slice {
         name: "removed",
-        pinned: Some(26),
         about: "n2 was removed without hearing of it, and campaigns again and again",
         max_term: 3,
         network: NetworkModel::Pull { parked: 1 },

@@ -1,6 +1,7 @@
 //! The catalogue of slices: which bounded clusters are checked, and for which claims.
 
 mod actors;
+pub mod counts;
 pub mod custom;
 mod deep;
 mod disruption;
@@ -121,6 +122,7 @@ pub fn all() -> Vec<Slice> {
     slices.extend(deep::slices(&slices));
     for slice in &mut slices {
         slice.claims = refutable(slice);
+        slice.pinned = counts::pinned(slice.name);
         if deep::SAFETY_ONLY.contains(&slice.name) {
             slice.claims = Benign::CLAIMS.iter().fold(slice.claims, ClaimSet::without);
         }

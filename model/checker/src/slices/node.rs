@@ -61,28 +61,24 @@ fn three_servers() -> Vec<Slice> {
     vec![
         Slice {
             name: "node-first-election",
-            pinned: Some(46_558),
             about: "a new cluster elects its first two leaders",
             led: false,
             ..NODE
         },
         Slice {
             name: "node-terms",
-            pinned: Some(64_714),
             about: "three terms: a new leader finds its log full, and logs diverge",
             max_term: 3,
             ..NODE
         },
         Slice {
             name: "node-late",
-            pinned: Some(41_230),
             about: "an election with a message that is late",
             network: LATE,
             ..NODE
         },
         Slice {
             name: "node-pipeline",
-            pinned: Some(174_528),
             about: "two commands follow each other in the window, and a message is late",
             max_term: 1,
             commands: 2,
@@ -93,7 +89,6 @@ fn three_servers() -> Vec<Slice> {
         },
         Slice {
             name: "node-crash",
-            pinned: Some(637_840),
             about: "a command, an election, and a crash between any two effects",
             commands: 1,
             crashes: 1,
@@ -101,7 +96,6 @@ fn three_servers() -> Vec<Slice> {
         },
         Slice {
             name: "node-snapshot",
-            pinned: Some(353_679),
             about: "a command, an election, and a follower in the pipeline that needs a snapshot",
             commands: 1,
             entries: 1,
@@ -110,21 +104,18 @@ fn three_servers() -> Vec<Slice> {
         },
         Slice {
             name: "node-read",
-            pinned: Some(88_724),
             about: "a read at any server, and an election",
             reads: 1,
             ..NODE
         },
         Slice {
             name: "node-transfer",
-            pinned: Some(54_346),
             about: "a transfer of leadership, and an election beside it",
             transfers: 1,
             ..NODE
         },
         Slice {
             name: "node-snapshot-transfer",
-            pinned: Some(311_925),
             about: "a command, and a transfer to a voter that may need a snapshot first",
             max_term: 1,
             commands: 1,
@@ -134,14 +125,12 @@ fn three_servers() -> Vec<Slice> {
         },
         Slice {
             name: "node-shrink",
-            pinned: Some(155_415),
             about: "three voters become one, and an election",
             changes: const { &[to(&[2])] },
             ..NODE
         },
         Slice {
             name: "node-grow",
-            pinned: Some(165_239),
             about: "two voters become three, and an election",
             joiners: 1,
             changes: const { &[to(&[0, 1, 2])] },
@@ -149,7 +138,6 @@ fn three_servers() -> Vec<Slice> {
         },
         Slice {
             name: "node-grow-command",
-            pinned: Some(27_828),
             about: "two voters become three in one term, with a command, so that the new voter may lag",
             joiners: 1,
             max_term: 1,
@@ -160,7 +148,6 @@ fn three_servers() -> Vec<Slice> {
         },
         Slice {
             name: "node-remove-learner",
-            pinned: Some(8_460),
             about: "two voters remove their learner, which may miss that, and an election",
             learners: 1,
             changes: const { &[to(&[0, 1])] },
@@ -168,7 +155,6 @@ fn three_servers() -> Vec<Slice> {
         },
         Slice {
             name: "node-shrink-learner",
-            pinned: Some(11_220),
             about: "a learner and a voter go together, so that the joint entry removes the learner",
             learners: 1,
             changes: const { &[to(&[1])] },
@@ -176,7 +162,6 @@ fn three_servers() -> Vec<Slice> {
         },
         Slice {
             name: "node-join-unreachable",
-            pinned: Some(2_342),
             about: "a new voter is never reached, although the whole log is within the allowed lag",
             joiners: 1,
             commands: 1,
@@ -194,7 +179,6 @@ fn two_servers() -> Vec<Slice> {
     vec![
         Slice {
             name: "node-two-crash",
-            pinned: Some(86_652),
             about: "two commands, a crash and a late message among two voters",
             commands: 2,
             crashes: 1,
@@ -204,7 +188,6 @@ fn two_servers() -> Vec<Slice> {
         },
         Slice {
             name: "node-two-transfer",
-            pinned: Some(208_479),
             about: "a command, a read, a transfer and a late message among two voters",
             reads: 1,
             transfers: 1,
@@ -213,7 +196,6 @@ fn two_servers() -> Vec<Slice> {
         },
         Slice {
             name: "node-two-shrink",
-            pinned: Some(126_116),
             about: "a read, a transfer and a crash while two voters become one",
             commands: 0,
             entries: u64::MAX,
@@ -225,28 +207,24 @@ fn two_servers() -> Vec<Slice> {
         },
         Slice {
             name: "node-promote-crash",
-            pinned: Some(170_478),
             about: "a learner that may need a snapshot becomes a voter, with a crash",
             crashes: 1,
             ..promote
         },
         Slice {
             name: "node-promote-late",
-            pinned: Some(137_402),
             about: "a learner that may need a snapshot becomes a voter, with a late message",
             network: LATE,
             ..promote
         },
         Slice {
             name: "node-promote-read",
-            pinned: Some(175_786),
             about: "a learner that may need a snapshot becomes a voter, with a read",
             reads: 1,
             ..promote
         },
         Slice {
             name: "node-promote-transfer",
-            pinned: Some(74_061),
             about: "a learner that may need a snapshot becomes a voter, with a transfer of leadership",
             transfers: 1,
             ..promote
@@ -260,13 +238,11 @@ fn leases() -> Vec<Slice> {
     vec![
         Slice {
             name: "node-lease",
-            pinned: Some(10_976),
             about: "a lease, and the election of the next leader",
             ..LEASE
         },
         Slice {
             name: "node-lease-command",
-            pinned: Some(307_006),
             about: "a lease, a command, and the election of the next leader",
             commands: 1,
             entries: 1,
@@ -274,34 +250,29 @@ fn leases() -> Vec<Slice> {
         },
         Slice {
             name: "node-lease-crash",
-            pinned: Some(309_662),
             about: "a lease, a crash between any two effects, and the election of the next leader",
             crashes: 1,
             ..LEASE
         },
         Slice {
             name: "node-lease-snapshot",
-            pinned: Some(53_496),
             about: "a lease, a snapshot, and the election of the next leader",
             snapshots: 1,
             ..LEASE
         },
         Slice {
             name: "node-lease-read",
-            pinned: Some(403_231),
             about: "a lease, a read that asks a quorum, and the election of the next leader",
             reads: 1,
             ..LEASE
         },
         Slice {
             name: "node-lease-transfer",
-            pinned: Some(11_902),
             about: "a lease and a transfer, while the leader of two becomes a learner",
             ..demote
         },
         Slice {
             name: "node-lease-transfer-late",
-            pinned: Some(167_816),
             about: "a lease and a transfer with a late message, such as the TimeoutNow",
             network: LATE,
             late_votes: false,
@@ -316,21 +287,18 @@ fn five_voters() -> Vec<Slice> {
     vec![
         Slice {
             name: "node-five",
-            pinned: Some(29_434),
             about: "a command among five voters that all reach each other",
             cuts: &[],
             ..five
         },
         Slice {
             name: "node-five-crash",
-            pinned: Some(18_604),
             about: "a command and a crash; two of five voters are cut off",
             crashes: 1,
             ..five
         },
         Slice {
             name: "node-five-pipeline",
-            pinned: Some(332_128),
             about: "two commands in the window and a late message; two of five voters are cut off",
             commands: 2,
             entries: 1,
@@ -340,14 +308,12 @@ fn five_voters() -> Vec<Slice> {
         },
         Slice {
             name: "node-five-read",
-            pinned: Some(46_160),
             about: "a command and a read; two of five voters are cut off",
             reads: 1,
             ..five
         },
         Slice {
             name: "node-five-lease",
-            pinned: Some(3_749),
             about: "a command and a lease; two of five voters are cut off",
             clocks: LEASE.clocks,
             lease: LEASE.lease,
@@ -355,14 +321,12 @@ fn five_voters() -> Vec<Slice> {
         },
         Slice {
             name: "node-five-shrink",
-            pinned: Some(41_536),
             about: "five voters become three, without the two that are cut off",
             changes: const { &[to(&[0, 1, 2])] },
             ..five
         },
         Slice {
             name: "node-five-learner",
-            pinned: Some(18_368),
             about: "a command, five voters and a learner; two voters are cut off",
             servers: 6,
             learners: 1,
@@ -373,7 +337,6 @@ fn five_voters() -> Vec<Slice> {
         },
         Slice {
             name: "node-five-snapshot",
-            pinned: Some(69_264),
             about: "a command and a snapshot; one of five voters is cut off",
             snapshots: 1,
             cuts: const { &cut::<4, 8>([[0, 4], [1, 4], [2, 4], [3, 4]]) },
@@ -381,7 +344,6 @@ fn five_voters() -> Vec<Slice> {
         },
         Slice {
             name: "node-five-transfer",
-            pinned: Some(496_206),
             about: "a transfer of leadership and an election; two of five voters are cut off",
             max_term: 2,
             commands: 0,
@@ -390,7 +352,6 @@ fn five_voters() -> Vec<Slice> {
         },
         Slice {
             name: "node-five-split-crash",
-            pinned: Some(470_420),
             about: "the leader of five is left with one follower; the others elect, and one server crashes",
             servers: 5,
             crashes: 1,
@@ -399,7 +360,6 @@ fn five_voters() -> Vec<Slice> {
         },
         Slice {
             name: "node-five-split-lease",
-            pinned: Some(672_875),
             about: "the leader of five has a lease, and is left with one follower; the others elect",
             servers: 5,
             cuts: SPLIT,

@@ -10,7 +10,6 @@ pub(super) fn slices() -> Vec<Slice> {
     vec![
         Slice {
             name: "replication",
-            pinned: Some(3_756_603),
             about: "logs that diverge over three terms, and two commands",
             max_term: 3,
             commands: 2,
@@ -18,7 +17,6 @@ pub(super) fn slices() -> Vec<Slice> {
         },
         Slice {
             name: "replication-stepwise",
-            pinned: Some(228_279),
             about: "logs that diverge over three terms, one entry a request, and heartbeats",
             max_term: 3,
             entries: 1,
@@ -27,7 +25,6 @@ pub(super) fn slices() -> Vec<Slice> {
         },
         Slice {
             name: "replication-late",
-            pinned: Some(1_728_572),
             about: "two commands, and two messages that are late: several entries a request, and requests with a stale end",
             commands: 2,
             network: NetworkModel::Pull { parked: 2 },
@@ -35,7 +32,6 @@ pub(super) fn slices() -> Vec<Slice> {
         },
         Slice {
             name: "replication-async",
-            pinned: Some(278_209),
             about: "two commands, any number of messages under way",
             commands: 2,
             network: NetworkModel::Async,
@@ -43,7 +39,6 @@ pub(super) fn slices() -> Vec<Slice> {
         },
         Slice {
             name: "replication-restart",
-            pinned: Some(4_451_380),
             about: "logs that diverge over three terms, a command, and a restart that loses no write",
             max_term: 3,
             commands: 1,
@@ -54,7 +49,6 @@ pub(super) fn slices() -> Vec<Slice> {
         },
         Slice {
             name: "replication-crash",
-            pinned: Some(87_293),
             about: "logs that diverge over two terms, two writes under way, with a crash between any two effects",
             crashes: 1,
             network: NetworkModel::Pull { parked: 0 },
@@ -62,7 +56,6 @@ pub(super) fn slices() -> Vec<Slice> {
         },
         Slice {
             name: "replication-crash-two",
-            pinned: Some(2_291),
             about: "a command among two, two writes under way, with a crash between any two effects",
             servers: 2,
             commands: 1,
@@ -73,7 +66,6 @@ pub(super) fn slices() -> Vec<Slice> {
         },
         Slice {
             name: "replication-overwritten",
-            pinned: Some(1_928),
             about: "a learner whose entries are replaced twice before its disk reports the first write",
             servers: 2,
             learners: 1,
@@ -86,7 +78,6 @@ pub(super) fn slices() -> Vec<Slice> {
         },
         Slice {
             name: "replication-crash-async",
-            pinned: Some(749_526),
             about: "a command and a crash between any two effects, any number of messages under way",
             commands: 1,
             crashes: 1,
@@ -96,7 +87,6 @@ pub(super) fn slices() -> Vec<Slice> {
         },
         Slice {
             name: "replication-crash-terms",
-            pinned: Some(2_015_787),
             about: "the entries of three terms and a crash between any two effects, any number of messages under way",
             max_term: 3,
             crashes: 1,
@@ -106,7 +96,6 @@ pub(super) fn slices() -> Vec<Slice> {
         },
         Slice {
             name: "figure-8",
-            pinned: Some(75_361),
             about: "thesis figure 3.7: four terms, in which an entry of an old term is on a majority and is replaced",
             max_term: 4,
             entries: 1,
@@ -115,7 +104,6 @@ pub(super) fn slices() -> Vec<Slice> {
         },
         Slice {
             name: "replication-five",
-            pinned: Some(2_319_286),
             about: "a command and the entries of two terms among five",
             servers: 5,
             commands: 1,
@@ -124,7 +112,6 @@ pub(super) fn slices() -> Vec<Slice> {
         },
         Slice {
             name: "pipeline",
-            pinned: None,
             about: "a new cluster with a node's elections, a command in a window of two, and a late message",
             commands: 1,
             entries: 1,

@@ -15,14 +15,12 @@ pub(super) fn slices() -> Vec<Slice> {
     vec![
         Slice {
             name: "snapshots",
-            pinned: Some(467_856),
             about: "a snapshot over three terms, and a follower that lags behind it",
             max_term: 3,
             ..base
         },
         Slice {
             name: "snapshots-two",
-            pinned: Some(60_052),
             about: "two snapshots over two terms: the second one is taken while the first is on its way",
             snapshots: 2,
             max_term: 2,
@@ -30,7 +28,6 @@ pub(super) fn slices() -> Vec<Slice> {
         },
         Slice {
             name: "snapshots-crash",
-            pinned: Some(365_045),
             about: "a snapshot and a crash between any two effects",
             crashes: 1,
             network: NetworkModel::Pull { parked: 0 },
@@ -38,7 +35,6 @@ pub(super) fn slices() -> Vec<Slice> {
         },
         Slice {
             name: "snapshots-crash-late",
-            pinned: Some(806_897),
             about: "a snapshot, a crash between any two effects, and a message that is late",
             crashes: 1,
             pending: 1,
@@ -46,7 +42,6 @@ pub(super) fn slices() -> Vec<Slice> {
         },
         Slice {
             name: "snapshots-async",
-            pinned: Some(227_567),
             about: "a snapshot and a crash between any two effects, any number of messages under way",
             crashes: 1,
             pending: 1,

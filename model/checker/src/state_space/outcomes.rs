@@ -1,7 +1,7 @@
 //! Stores the outcome of an operation in a state: in its servers, messages, history and clocks.
 
-use quorate_spec::property::ClaimSet;
 use quorate_spec::property::history::{Event, History};
+use quorate_spec::property::{Claim, ClaimSet};
 use quorate_spec::{Envelope, NodeId};
 use quorate_testbed::server::Server;
 
@@ -20,6 +20,8 @@ pub(crate) struct Aftermath {
     pub(crate) lost: Vec<Interned<Envelope>>,
     /// The answers to reads.
     pub(crate) reads: Vec<Event>,
+    /// See [`Reaction::reasons`].
+    pub(crate) reasons: Vec<(Claim, String)>,
 }
 
 impl SliceModel {
@@ -48,6 +50,7 @@ impl SliceModel {
         self.take(state, id, outcome);
         let is_answer = |event: &&Event| matches!(event, Event::ReadAnswered { .. });
         after.reads.extend(outcome.events.iter().filter(is_answer).cloned());
+        after.reasons.extend_from_slice(&outcome.reasons);
         if let Some(recorded) = &self.recorded {
             let mut recorded = recorded.lock().expect("no thread panics here");
             recorded.extend(outcome.events.iter().cloned());

@@ -14,7 +14,8 @@ use quorate_testbed::server::cluster::ClusterView;
 use quorate_testbed::server::{PRESENT, Server};
 
 use crate::server::ServerModel;
-use crate::server::duties::{self, Breach};
+use crate::server::breach::Breach;
+use crate::server::duties;
 use crate::server::fingerprint::Fingerprint;
 use crate::server::intern::{ByAddress, Interned};
 use crate::state_space::model::SliceModel;

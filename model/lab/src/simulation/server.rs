@@ -141,7 +141,7 @@ impl Turn<'_> {
     /// Takes one step of the protocol, and performs its effects in order.
     fn step(&mut self, input: Input) {
         let step = self.server.step(self.protocol, self.moment, input, &mut self.effects);
-        let CheckedStep { before, mut events, broken } = step;
+        let CheckedStep { before, mut events, broken, .. } = step;
         self.found.claims(broken);
         let say_all = effects_say_all(&before, &self.server.node, &self.effects);
         self.found.require(Invariant::EffectsSayAll, say_all);

@@ -14,15 +14,16 @@ use std::fmt;
 use quorate_spec::durable::Write;
 use quorate_spec::property::history::{Event, answered, asked, events};
 use quorate_spec::property::reads::published_in_time;
-use quorate_spec::property::refines::{may_request, may_serve, refines_at, restarts_at};
+use quorate_spec::property::refines::{may_request, may_serve, restarts_at};
 use quorate_spec::property::release::{SentVote, broken_by_release, vote_in};
 use quorate_spec::property::restart::{durable_index_sound, restart_recovers};
-use quorate_spec::property::step::{broken_by_effects, broken_by_restart, broken_by_step_at};
-use quorate_spec::property::{Claim, ClaimSet};
+use quorate_spec::property::step::{broken_by_effects, broken_by_restart};
+use quorate_spec::property::{AddedClaim, Claim, ClaimSet, TakenStep};
 use quorate_spec::role::Pace;
 use quorate_spec::{
-    Durable, Effects, Envelope, Gate, Index, Input, Instant, Limit, Message, Moment, Node, NodeId,
-    Numbers, Outgoing, Params, Protocol, Rename, Renumber, Role, Rules, Sound, WriteId,
+    AddedOutgoing, AnyInput, Durable, Effects, Envelope, Gate, Index, Instant, Limit, Message,
+    Moment, Node, NodeId, Numbers, Outgoing, Params, Protocol, Rename, Renumber, Role, Rules,
+    Sound, WriteId,
 };
 
 /// The current time on every node's clock between two operations. Each operation moves the clock's
@@ -121,22 +122,25 @@ impl Server {
         &mut self,
         protocol: &Protocol<impl Rules>,
         moment: Moment,
-        input: Input,
+        input: impl Into<AnyInput>,
         effects: &mut Effects,
     ) -> CheckedStep {
         let (before, view) = (self.node.clone(), protocol.read_view(&self.node));
-        protocol.step(&mut self.node, moment, input.clone(), effects);
+        let input = &input.into();
+        let added = protocol.step_any(&mut self.node, moment, input.clone(), effects);
         let (after, params) = (&self.node, &protocol.params);
-        let mut broken = broken_by_step_at(params, moment.now, &before, &input, after);
-        broken = broken.union(broken_by_effects(effects));
+        let taken =
+            TakenStep { now: moment.now, before: &before, input, after, effects, added: &added };
+        let finding = taken.judge(params);
+        let mut broken = finding.claims.union(broken_by_effects(effects));
         let new_view = protocol.read_view(after);
         broken.require(Claim::PublishedInTime, published_in_time(view, new_view, effects));
-        let refined = refines_at(params, moment.now, &before, &input, after, effects);
-        broken.require(Claim::Refines, refined.and(may_serve(params, after, new_view)).is_ok());
-        let mut happened: Vec<Event> = asked(after.id(), &input, effects).into_iter().collect();
+        broken.require(Claim::Refines, may_serve(params, after, new_view).is_ok());
+        let mut happened: Vec<Event> =
+            asked(after.id(), &input.base(), effects).into_iter().collect();
         happened.extend(events(&before, after));
         happened.extend(answered(after.id(), effects));
-        CheckedStep { events: happened, before, broken }
+        CheckedStep { events: happened, before, broken, added_claim: finding.added, added }
     }
 
     /// Performs the effects of a step on disk and network, in order.
@@ -244,6 +248,10 @@ pub struct CheckedStep {
     pub events: Vec<Event>,
     /// The claims that the step violated.
     pub broken: ClaimSet,
+    /// The added claim behind one of these.
+    pub added_claim: Option<AddedClaim>,
+    /// The added messages. [`Server::perform`] does not send them, as to a peer of an older release.
+    pub added: Vec<AddedOutgoing>,
 }
 
 /// What a server sends.

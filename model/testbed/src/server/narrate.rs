@@ -3,21 +3,32 @@
 
 use std::fmt::Display;
 
+use quorate_spec::property::AddedClaim;
 use quorate_spec::small::Set;
 use quorate_spec::{
-    AppendOutcome, Body, Configuration, EntryId, Envelope, Index, Input, Log, Node, NodeId, Role,
-    Snapshot,
+    AddedBody, AnyInput, AppendOutcome, Body, Configuration, EntryId, Envelope, Index, Input, Log,
+    MessageView, Node, NodeId, Role, Snapshot,
 };
 
 /// The content of a message in a clause, without its sender and receiver.
 #[must_use]
 pub fn message(envelope: &Envelope) -> String {
     let term = envelope.message.term;
-    match &envelope.message.body {
-        body @ Body::PreVote { .. } if body.is_inquiry() => {
+    match envelope.message.view() {
+        MessageView::Base(body) => base_message(envelope, body),
+        MessageView::Added(AddedBody::RemovalInquiry) => {
             format!("\"was I removed?\", in term {term}")
         }
-        body if body.is_inquiry() => format!("a reply that a learner ignores, in term {term}"),
+        MessageView::Added(AddedBody::RemovalInquiryReply { .. }) => {
+            format!("a reply that a learner ignores, in term {term}")
+        }
+        MessageView::Added(other) => format!("{other:?}, in term {term}"),
+    }
+}
+
+fn base_message(envelope: &Envelope, body: &Body) -> String {
+    let term = envelope.message.term;
+    match body {
         Body::PreVote { last, .. } => {
             format!("PreVote in term {term}, log up to {last:?}")
         }
@@ -93,16 +104,34 @@ pub fn input(input: &Input) -> String {
     }
 }
 
+/// The same for any input.
+#[must_use]
+pub fn any_input(any: &AnyInput) -> String {
+    match any {
+        AnyInput::Base(base) => input(base),
+        AnyInput::Added(added) => added.to_string(),
+    }
+}
+
+/// Says that an added claim fails, after the claim that it is part of.
+#[must_use]
+pub fn added_claim(claim: AddedClaim) -> String {
+    format!("Its part {claim} fails: {}", claim.sentence())
+}
+
 /// A sentence about a message that leaves its sender.
 #[must_use]
 pub fn sending(envelope: &Envelope) -> String {
     let Envelope { from, to, message: said } = envelope;
     let term = said.term;
-    match &said.body {
-        body @ Body::PreVote { .. } if body.is_inquiry() => {
-            format!("n{from} asks n{to} whether it was removed")
+    let body = match said.view() {
+        MessageView::Base(body) => body,
+        MessageView::Added(AddedBody::RemovalInquiry) => {
+            return format!("n{from} asks n{to} whether it was removed");
         }
-        body if body.is_inquiry() => format!("n{from} sends n{to} {}", message(envelope)),
+        MessageView::Added(_) => return format!("n{from} sends n{to} {}", message(envelope)),
+    };
+    match body {
         Body::PreVote { .. } => format!("n{from} asks n{to} for a pre-vote"),
         Body::PreVoteReply { granted: true, .. } => {
             format!("n{from} would vote for n{to}")

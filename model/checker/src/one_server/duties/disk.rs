@@ -7,7 +7,7 @@ use quorate_spec::durable::SnapshotWrite;
 use quorate_spec::property::Claim;
 use quorate_spec::{AppendOutcome, Body, Gate, Input, Node, Outgoing, WriteId};
 
-use super::{Breaches, ObservedStep};
+use super::{Breaches, Duty, ObservedStep};
 use crate::one_server::state::State;
 
 /// The write ids that a gate is tried with begin after these.
@@ -20,36 +20,34 @@ pub(super) fn in_step(step: &ObservedStep, breaches: &mut Breaches) {
     let issued = effects.persist.as_ref().map(|it| (it.id, it.write.hard_state.is_some()));
     let pending = pending.map(|write| (write.id, write.hard_state)).chain(issued);
     let last = WriteId(before.last_write().0 + u64::from(issued.is_some()));
-    let holds = pending.eq(after.unwritten().iter().map(|write| (write.id, write.hard_state)))
-        && after.last_write() == last
-        && issued.is_none_or(|(id, _)| id == last);
-    breaches.require(holds, Claim::DurableIndexSound, "loses track of its pending writes");
+    let does = "loses track of its pending writes";
+    let mut duty = breaches.duty(Claim::DurableIndexSound, does);
+    duty.same("pending writes", after.unwritten().iter().map(|it| (it.id, it.hard_state)), pending);
+    duty.equal("last write", after.last_write(), last);
+    duty.equal("new write", issued.map(|(id, _)| id), issued.map(|_| last));
 
     let acknowledges = |sent: &&Outgoing| {
         matches!(sent.message.body, Body::AppendEntriesReply(AppendOutcome::Accepted { .. }))
     };
-    let is_prompt = |sent: &Outgoing| waits_for_term_only(after, sent);
-    let mut others = effects.send.iter().filter(|sent| !acknowledges(sent));
-    let holds = others.all(is_prompt) && effects.send.iter().all(|sent| sent.needs <= last);
-    breaches.require(
-        holds,
-        Claim::ReplicationProgress,
-        "lets a message wait for a write that it does not need",
-    );
+    let does = "lets a message wait for a write that it does not need";
+    let mut duty = breaches.duty(Claim::ReplicationProgress, does);
+    for sent in &effects.send {
+        let most = if acknowledges(&sent) { last } else { last.min(write_of_term(after)) };
+        duty.at_most("awaited write", sent.needs, most);
+    }
     // Only the first write may delay the answer: until then the disk has not been late.
-    let mut acks = effects.send.iter().filter(acknowledges).peekable();
-    let answers = before.unwritten().is_empty() || acks.peek().is_none() || acks.any(is_prompt);
-    breaches.require(
-        answers,
-        Claim::ReplicationProgress,
-        "does not answer its leader while its disk is busy",
-    );
+    let first = effects.send.iter().filter(acknowledges).map(|sent| sent.needs).min();
+    if let Some(needs) = first.filter(|_| !before.unwritten().is_empty()) {
+        let does = "does not answer its leader while its disk is busy";
+        let mut duty = breaches.duty(Claim::ReplicationProgress, does);
+        duty.at_most("awaited write", needs, write_of_term(after));
+    }
 }
 
-/// Whether the message leaves as soon as the server's term and vote are durable.
-pub(super) fn waits_for_term_only(node: &Node, sent: &Outgoing) -> bool {
+/// The write that makes the server's term and vote durable.
+pub(super) fn write_of_term(node: &Node) -> WriteId {
     let term = node.unwritten().iter().rfind(|write| write.hard_state);
-    sent.needs <= term.map_or(WriteId::NONE, |write| write.id)
+    term.map_or(WriteId::NONE, |write| write.id)
 }
 
 pub(super) fn at_rest(State { node, disk }: &State, breaches: &mut Breaches) {
@@ -58,36 +56,41 @@ pub(super) fn at_rest(State { node, disk }: &State, breaches: &mut Breaches) {
             write.log.as_ref().is_none_or(|it| it.keep == disk.recovered(earlier).log.last().index);
         keeps && !matches!(write.snapshot, Some(SnapshotWrite::Install(_)))
     });
-    let counts = !only_appends || node.durable_index() >= disk.reported.log.last().index;
-    breaches.require(
-        counts,
-        Claim::CommitProgress,
-        "does not count entries that its disk has reported",
-    );
+    if only_appends {
+        let does = "does not count entries that its disk has reported";
+        let mut duty = breaches.duty(Claim::CommitProgress, does);
+        duty.at_least("durable index", node.durable_index(), disk.reported.log.last().index);
+    }
     let writes = disk.pending.len() as u64;
-    let holds = writes == 0 || FIRST_WRITES.into_iter().all(|first| gate_holds(first, writes));
     let does = "has a gate that does not release each message exactly when its write is reported";
-    breaches.require(holds, Claim::MessageTermPersisted, does);
+    let mut duty = breaches.duty(Claim::MessageTermPersisted, does);
+    FIRST_WRITES.into_iter().for_each(|first| try_gate(first, writes, &mut duty));
 }
 
 /// A state keeps no messages. So this tries a gate with two messages for each pending write, in both
 /// orders, under each pair of reports.
-fn gate_holds(first: u64, writes: u64) -> bool {
+fn try_gate(first: u64, writes: u64, duty: &mut Duty) {
     let ids = || (first + 1..=first + writes).map(WriteId);
     // The second messages are all equal.
     let messages: Vec<_> =
         ids().map(|id| (id, id)).chain(ids().rev().map(|id| (id, WriteId::NONE))).collect();
-    ids().flat_map(|a| ids().map(move |b| [a, b])).all(|reports| {
+    for reports in ids().flat_map(|a| ids().map(move |b| [a, b])) {
         let (mut gate, mut durable) = (Gate::default(), WriteId(first));
         gate.persisted(durable);
-        let holds = messages.iter().all(|(needs, message)| gate.pass(*needs, *message).is_none());
-        holds
-            && reports.into_iter().all(|report| {
-                let freed =
-                    messages.iter().filter(|(needs, _)| durable < *needs && *needs <= report);
-                let releases = gate.persisted(report).into_iter().eq(freed.map(|(_, it)| *it));
-                durable = durable.max(report);
-                releases && ids().all(|id| gate.clone().pass(id, id).is_some() == (id <= durable))
-            })
-    })
+        for (needs, message) in &messages {
+            duty.equal("released message", gate.pass(*needs, *message), None);
+        }
+        for report in reports {
+            let freed = messages.iter().filter(|(needs, _)| durable < *needs && *needs <= report);
+            duty.same("released messages", gate.persisted(report), freed.map(|(_, it)| *it));
+            durable = durable.max(report);
+            for id in ids() {
+                duty.equal(
+                    "passed message",
+                    gate.clone().pass(id, id),
+                    (id <= durable).then_some(id),
+                );
+            }
+        }
+    }
 }

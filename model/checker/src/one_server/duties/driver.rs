@@ -14,16 +14,20 @@ pub(super) fn at_rest(protocol: &Protocol<impl Rules>, node: &Node, breaches: &m
         Role::Leader(_) => Some(node.id()),
     };
     let commit = node.commit_index();
-    let holds = (view.term, view.leader, node.leader()) == (node.current_term(), leader, leader)
-        && (view.commit_index, view.stale_read()) == (commit, commit);
-    breaches.require(holds, Claim::PublishedInTime, "shows readers another state than its own");
+    let does = "shows readers another state than its own";
+    let mut duty = breaches.duty(Claim::PublishedInTime, does);
+    duty.equal("term", view.term, node.current_term());
+    duty.equal("leader", [view.leader, node.leader()], [leader; 2]);
+    duty.equal("commit index", [view.commit_index, view.stale_read()], [commit; 2]);
 
     let around = |until: Instant| [until.0.saturating_sub(1), until.0, until.0.saturating_add(1)];
-    let mut instants = view.lease_until.into_iter().flat_map(around).map(Instant).chain([NOW]);
+    let instants = view.lease_until.into_iter().flat_map(around).map(Instant).chain([NOW]);
     let serves = |now: Instant| (Some(now) < view.lease_until).then_some(commit);
-    let holds = instants.all(|now| view.lease_read(now).ok() == serves(now));
     let does = "does not serve lease reads at its commit index, exactly until its lease ends";
-    breaches.require(holds, Claim::ConfirmationSound, does);
+    let mut duty = breaches.duty(Claim::ConfirmationSound, does);
+    for now in instants {
+        duty.equal("read", (now, view.lease_read(now).ok()), (now, serves(now)));
+    }
 
     let latest = node.log().all_configurations().last();
     let settled =
@@ -31,5 +35,5 @@ pub(super) fn at_rest(protocol: &Protocol<impl Rules>, node: &Node, breaches: &m
     let members =
         settled.map(|(_, it)| Target { voters: it.voters.clone(), learners: it.learners.clone() });
     let does = "does not report its members as settled exactly when their change is committed";
-    breaches.require(node.settled_members() == members, Claim::ReconfigCompletes, does);
+    breaches.duty(Claim::ReconfigCompletes, does).equal("members", node.settled_members(), members);
 }

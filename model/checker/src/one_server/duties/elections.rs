@@ -14,38 +14,43 @@ pub(super) fn in_step(step: &ObservedStep, breaches: &mut Breaches) {
     let adopted = step.message().map(|(_, message)| message).filter(|it| adopts_term(before, it));
     let (is_told, begins) = (is_told(step), begins_campaign(step));
     let (roles, leader) = ([before, after].map(|it| it.role().name()), step.leader_request());
-    let same_term = before.current_term() == after.current_term();
-    let (holds, claim, does) = if adopted.is_some() || leader.is_some() {
-        let term = adopted.map_or(before.current_term(), |message| message.term);
-        let follows = *after.role() == Role::Follower { leader: leader.map(|(from, _)| from) };
-        (
-            follows && after.current_term() == term,
-            CLAIM,
-            "does not follow a leader or a higher term",
-        )
+    let (was, term) = (before.current_term(), after.current_term());
+    if adopted.is_some() || leader.is_some() {
+        let mut duty = breaches.duty(CLAIM, "does not follow a leader or a higher term");
+        duty.equal("term", term, adopted.map_or(was, |message| message.term));
+        duty.equal("role", after.role(), &Role::Follower { leader: leader.map(|(from, _)| from) });
     } else if is_told {
-        let is_heir = after.campaign().is_some_and(|it| it.handover) && !same_term;
-        (is_heir, Claim::TransferProgress, "does not campaign when its leader hands over")
+        let does = "does not campaign when its leader hands over";
+        let mut duty = breaches.duty(Claim::TransferProgress, does);
+        duty.equal("handover of its campaign", after.campaign().map(|it| it.handover), Some(true));
+        duty.at_least("term", term, was.next());
     } else if begins {
-        (step.campaigns(), CLAIM, "does not campaign when it may")
+        let mut duty = breaches.duty(CLAIM, "does not campaign when it may");
+        duty.fits("role", after.role(), "a new campaign", step.campaigns());
     } else if step.grants_vote() && roles[0] == RoleName::PreCandidate {
-        (roles[1] == RoleName::Follower && same_term, CLAIM, "campaigns against its own vote")
+        let mut duty = breaches.duty(CLAIM, "campaigns against its own vote");
+        duty.equal("role and term", (roles[1], term), (RoleName::Follower, was));
     } else {
         // Other claims and `leader` judge when a server wins a round, and when a leader steps down.
-        let stays = roles[0] == roles[1] && before.leader() == after.leader() && !step.campaigns();
-        let holds = match roles {
-            [RoleName::PreCandidate, RoleName::Candidate] => counted(step).is_some(),
-            [RoleName::Candidate, RoleName::Leader] => same_term,
-            [RoleName::Leader, RoleName::Follower] => same_term && after.leader().is_none(),
-            _ => same_term && stays,
-        };
-        (holds, CLAIM, "changes its term, role or leader without a cause")
-    };
-    breaches.require(holds, claim, does);
+        let mut duty = breaches.duty(CLAIM, "changes its term, role or leader without a cause");
+        match roles {
+            [RoleName::PreCandidate, RoleName::Candidate] if counted(step).is_some() => {}
+            [RoleName::Candidate, RoleName::Leader] => duty.equal("term", term, was),
+            [RoleName::Leader, RoleName::Follower] => {
+                duty.equal("term and leader", (term, after.leader()), (was, None))
+            }
+            _ => {
+                duty.equal("role and term", (roles[1], term), (roles[0], was));
+                duty.equal("leader", after.leader(), before.leader());
+                duty.fits("role", after.role(), "no new campaign", !step.campaigns());
+            }
+        }
+    }
     if let Some((was, is)) = before.campaign().zip(after.campaign()).filter(|_| !step.campaigns()) {
-        let mut granted = was.granted.iter().copied().chain(counted(step));
-        let holds = granted.all(|id| is.granted.contains(&id)) && was.handover == is.handover;
-        breaches.require(holds, CLAIM, "loses a vote or a pre-vote of its campaign");
+        let granted = was.granted.iter().copied().chain(counted(step));
+        let mut duty = breaches.duty(CLAIM, "loses a vote or a pre-vote of its campaign");
+        duty.same("lost grants", granted.filter(|id| !is.granted.contains(id)), []);
+        duty.equal("handover", is.handover, was.handover);
     }
     answers(step, breaches);
 }
@@ -113,12 +118,9 @@ fn answers(step: &ObservedStep, breaches: &mut Breaches) {
     let sent = step.effects.send.iter().map(|sent| (sent.to, &sent.message.body));
     let sent = sent
         .filter(|(_, it)| matches!(it, Body::PreVoteReply { .. } | Body::RequestVoteReply { .. }));
-    let holds = sent.eq(expected.iter().map(|(to, body)| (*to, body)));
-    breaches.require(
-        holds,
-        CLAIM,
-        "gives a request for a vote or pre-vote another answer than the rules do",
-    );
+    let does = "gives a request for a vote or pre-vote another answer than the rules do";
+    let mut duty = breaches.duty(CLAIM, does);
+    duty.same("answers", sent, expected.iter().map(|(to, body)| (*to, body)));
 }
 
 /// A server with a quorum does not wait for more votes.
@@ -128,5 +130,7 @@ pub(super) fn at_rest(node: &Node, breaches: &mut Breaches) {
     let own = is_durable || node.role().name() == RoleName::PreCandidate;
     let has = |id: NodeId| if id == node.id() { own } else { campaign.granted.contains(&id) };
     let waits = is_quorum(node.log().configuration(), has);
-    breaches.require(!waits, CLAIM, "has a quorum of votes or pre-votes, and still waits");
+    let does = "has a quorum of votes or pre-votes, and still waits";
+    let mut duty = breaches.duty(CLAIM, does);
+    duty.fits("grants", &campaign.granted, "no quorum", !waits);
 }

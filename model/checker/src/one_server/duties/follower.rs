@@ -3,6 +3,7 @@
 use quorate_spec::property::Claim;
 use quorate_spec::{AppendOutcome, Body, EntryId, Index, Message, Node};
 
+use super::added::known_commit;
 use super::{Breaches, ObservedStep};
 
 /// A server stops exactly if its leader contradicts an entry that the server knows to be committed.
@@ -21,11 +22,9 @@ pub(super) fn stops(step: &ObservedStep, breaches: &mut Breaches) {
         true => "goes on although its leader contradicts a committed entry",
         false => "stops although nothing contradicts its committed entries",
     };
-    breaches.require(
-        step.effects.fatal.is_some() == contradicts,
-        Claim::CommittedPrefixStable,
-        does,
-    );
+    let (fatal, expected) = (step.effects.fatal, if contradicts { "a conflict" } else { "none" });
+    let mut duty = breaches.duty(Claim::CommittedPrefixStable, does);
+    duty.fits("reason to stop", fatal, expected, fatal.is_some() == contradicts);
 }
 
 pub(super) fn in_step(step: &ObservedStep, breaches: &mut Breaches) {
@@ -42,7 +41,7 @@ pub(super) fn in_step(step: &ObservedStep, breaches: &mut Breaches) {
             (Some((from, message.stamp, outcome)), commit)
         }
         (None, stale) => {
-            (stale.map(|(from, it)| (from, it.stamp, AppendOutcome::Stale)), before.commit_index())
+            (stale.map(|(from, it)| (from, it.stamp, AppendOutcome::Stale)), known_commit(step))
         }
     };
     // An early acknowledgement may precede the answer.
@@ -51,21 +50,17 @@ pub(super) fn in_step(step: &ObservedStep, breaches: &mut Breaches) {
         _ => None,
     });
     let does = "does not tell a leader exactly how far their logs agree";
-    breaches.require(answer == expected, Claim::ReplicationProgress, does);
+    breaches.duty(Claim::ReplicationProgress, does).equal("answer", answer, expected);
 
-    let learns = after.commit_index() == commit
-        || (request.is_none() && (before.is_leader() || after.is_leader()));
-    breaches.require(
-        learns,
-        Claim::CommitProgress,
-        "does not learn exactly what its leader has committed",
-    );
+    if request.is_some() || !(before.is_leader() || after.is_leader()) {
+        let does = "does not learn exactly the commit that it is told of";
+        let mut duty = breaches.duty(Claim::CommitProgress, does);
+        duty.equal("commit index", after.commit_index(), commit);
+    }
     let commits = (after.commit_index() > before.commit_index()).then(|| after.commit_index());
-    breaches.require(
-        effects.commit == commits,
-        Claim::CommitProgress,
-        "does not tell its driver of a commit",
-    );
+    let does = "does not tell its driver of a commit";
+    let mut duty = breaches.duty(Claim::CommitProgress, does);
+    duty.equal("commit", effects.commit, commits);
 
     let snapshot = request.and_then(|(_, message)| match &message.body {
         Body::InstallSnapshot { snapshot } => Some(snapshot),
@@ -74,7 +69,7 @@ pub(super) fn in_step(step: &ObservedStep, breaches: &mut Breaches) {
     let lacks = snapshot
         .filter(|it| it.last.index > before.commit_index() && !before.log().contains(it.last));
     let does = "does not restore its state machine from exactly the snapshots that it lacks";
-    breaches.require(effects.install.as_ref() == lacks, Claim::SnapshotProgress, does);
+    breaches.duty(Claim::SnapshotProgress, does).equal("snapshot", effects.install.as_ref(), lacks);
 }
 
 /// The answer to a request of the server's leader, and the commit index after it.

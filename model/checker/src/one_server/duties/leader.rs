@@ -4,20 +4,20 @@ use quorate_spec::property::Claim;
 use quorate_spec::role::{Pace, Progress};
 use quorate_spec::{AppendOutcome, Body, Index, Input, Node, NodeId};
 
-use super::{Breaches, ObservedStep, reached};
+use super::{Breaches, Duty, ObservedStep, reached};
 
 pub(super) fn in_step(step: &ObservedStep, breaches: &mut Breaches) {
     let ObservedStep { before, after, .. } = *step;
     for (id, is) in after.leadership().iter().flat_map(|it| &it.peers) {
-        let holds = match before.leadership().and_then(|was| was.peers.get(id)) {
-            Some(was) => progresses(step, *id, was, is),
-            None => {
-                (is.next_index, &is.pace, is.asked)
-                    == (before.log().last().index.next(), &Pace::Probe, 0)
-            }
-        };
         let does = "does not update a peer's progress as its answers say";
-        breaches.require(holds, Claim::ReplicationProgress, does);
+        let mut duty = breaches.duty(Claim::ReplicationProgress, does);
+        match before.leadership().and_then(|was| was.peers.get(id)) {
+            Some(was) => progresses(step, *id, was, is, &mut duty),
+            None => {
+                duty.equal("next index", is.next_index, before.log().last().index.next());
+                duty.equal("pace and asked round", (&is.pace, is.asked), (&Pace::Probe, 0));
+            }
+        }
     }
     reads(step, breaches);
     if before.is_leader() && before.current_term() == after.current_term() {
@@ -32,18 +32,18 @@ fn reads(step: &ObservedStep, breaches: &mut Breaches) {
     let (had, round) = step.before.leadership().map_or((&[][..], 0), |was| (&was.reads, was.round));
     let (log, commit) = (step.after.log(), step.after.commit_index());
     let first = || log.ids().find(|id| id.term == step.after.current_term()).map(|id| id.index);
-    let holds = is.reads.iter().all(|read| {
+    let does = "lets a read wait for more than it needs";
+    let mut duty = breaches.duty(Claim::ReadProgress, does);
+    for read in &is.reads {
         match had.iter().find(|it| (it.token, it.forwarded_by) == (read.token, read.forwarded_by)) {
-            Some(was) => was == read,
-            None => read.round == is.round && (read.index == commit || Some(read.index) == first()),
+            Some(was) => duty.equal("read", read, was),
+            None => {
+                duty.equal("round of the read", read.round, is.round);
+                duty.one_of("index of the read", Some(read.index), &[Some(commit), first()]);
+            }
         }
-    });
-    let counts = is.round == round || is.round == round + 1;
-    breaches.require(
-        holds && counts,
-        Claim::ReadProgress,
-        "lets a read wait for more than it needs",
-    );
+    }
+    duty.one_of("round", is.round, &[round, round + 1]);
 }
 
 /// Whether this answer is a conflict that the leader has to act on. A late one changes nothing.
@@ -56,32 +56,35 @@ pub(super) fn moves_probe(peer: &Progress, outcome: AppendOutcome) -> bool {
     }
 }
 
-fn progresses(step: &ObservedStep, id: NodeId, was: &Progress, is: &Progress) -> bool {
-    let same_place = is.next_index == was.next_index;
-    let paced = match step.answer_of(id).map(|(_, outcome)| outcome) {
+fn progresses(step: &ObservedStep, id: NodeId, was: &Progress, is: &Progress, duty: &mut Duty) {
+    duty.equal("match index", is.match_index, matched(step, id));
+    duty.equal("asked round", is.asked, was.asked);
+    let paced = (&is.pace, is.next_index);
+    match step.answer_of(id).map(|(_, outcome)| outcome) {
         Some(AppendOutcome::Accepted { .. }) => match (&was.pace, &is.pace) {
-            (Pace::Snapshot(index), _) if is.match_index < *index => is.pace == was.pace,
-            (Pace::Replicate(sent), Pace::Replicate(open)) => {
-                sent.iter().filter(|last| **last > is.match_index).eq(open)
+            (Pace::Snapshot(index), _) if is.match_index < *index => {
+                duty.equal("pace", &is.pace, &was.pace)
             }
-            _ => is.pace == Pace::Replicate(Vec::new()),
+            (Pace::Replicate(sent), Pace::Replicate(open)) => {
+                duty.same("window", open, sent.iter().filter(|last| **last > is.match_index));
+            }
+            _ => duty.equal("pace", &is.pace, &Pace::Replicate(Vec::new())),
         },
         Some(outcome @ AppendOutcome::Conflict { hint, .. }) if moves_probe(was, outcome) => {
             let known = step.before.log().known(Index::ZERO, hint.index);
             let possible = known.filter(|id| id.term <= hint.term).last().unwrap_or_default();
             let next = possible.index.max(was.match_index).next().min(was.next_index);
-            is.pace == Pace::Probe && is.next_index == next
+            duty.equal("pace and next index", paced, (&Pace::Probe, next));
         }
         _ => match *step.input {
             Input::SnapshotFailed { peer, index }
                 if peer == id && was.pace == Pace::Snapshot(index) =>
             {
-                is.pace == Pace::Probe && same_place
+                duty.equal("pace and next index", paced, (&Pace::Probe, was.next_index));
             }
-            _ => is.pace == was.pace && same_place,
+            _ => duty.equal("pace and next index", paced, (&was.pace, was.next_index)),
         },
-    };
-    paced && is.match_index == matched(step, id) && is.asked == was.asked
+    }
 }
 
 /// What the peer has acknowledged, this step included.
@@ -106,8 +109,8 @@ fn commits(step: &ObservedStep, breaches: &mut Breaches) {
     };
     let held = counts.then(|| reached(before, after.durable_index(), |id| matched(step, id)));
     let own = held.flatten().filter(|at| before.log().term_at(*at) == Some(before.current_term()));
-    let holds = own.is_none_or(|at| after.commit_index() >= at);
-    breaches.require(holds, Claim::CommitProgress, "does not commit what a quorum has");
+    let mut duty = breaches.duty(Claim::CommitProgress, "does not commit what a quorum has");
+    duty.at_least("commit index", after.commit_index(), own.unwrap_or_default());
 }
 
 /// Within its term, a leader steps down only at a tick or after its removal. After its removal, it hands
@@ -119,7 +122,11 @@ fn leaves(step: &ObservedStep, breaches: &mut Breaches) {
     let leadership = before.leadership().filter(|_| before.current_term() == after.current_term());
     if leadership.is_some() && *input != Input::Tick {
         let does = "does not lead exactly until its removal is committed";
-        breaches.require(after.is_leader() != is_removed, Claim::ReconfigCompletes, does);
+        breaches.duty(Claim::ReconfigCompletes, does).equal(
+            "to lead",
+            after.is_leader(),
+            !is_removed,
+        );
     }
     let has_all =
         |id: &NodeId| members.is_voter(*id) && matched(step, *id) == before.log().last().index;
@@ -129,7 +136,7 @@ fn leaves(step: &ObservedStep, breaches: &mut Breaches) {
     });
     let told = effects.send.iter().filter(|sent| sent.message.body == Body::TimeoutNow);
     let does = "does not hand over to the right voter as it leaves";
-    breaches.require(told.map(|sent| sent.to).eq(heir), Claim::TransferProgress, does);
+    breaches.duty(Claim::TransferProgress, does).same("successor", told.map(|sent| sent.to), heir);
 }
 
 /// A read that a quorum has confirmed waits no longer than for its entry.
@@ -138,10 +145,8 @@ pub(super) fn at_rest(node: &Node, breaches: &mut Breaches) {
     let heard = |id: NodeId| leadership.peers.get(&id).map_or(0, |peer| peer.heard.round);
     let confirmed = reached(node, u64::MAX, heard).unwrap_or(0);
     let waits =
-        leadership.reads.iter().any(|it| it.round <= confirmed && it.index <= node.commit_index());
-    breaches.require(
-        !waits,
-        Claim::ReadProgress,
-        "does not answer a read that a quorum has confirmed",
-    );
+        leadership.reads.iter().find(|it| it.round <= confirmed && it.index <= node.commit_index());
+    let does = "does not answer a read that a quorum has confirmed";
+    let mut duty = breaches.duty(Claim::ReadProgress, does);
+    duty.equal("waiting read", waits, None);
 }

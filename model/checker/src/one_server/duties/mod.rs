@@ -12,7 +12,9 @@
 //! * `driver`: what the driver is told between steps.
 //! * `polls`: what a request to a peer contains.
 //! * `disk`: what counts as durable, and what a message waits for.
+//! * `added`: the effect of each added input, and when an added message is due.
 
+mod added;
 mod disk;
 mod driver;
 mod elections;
@@ -23,31 +25,18 @@ mod removal;
 mod requests;
 mod timers;
 
-use quorate_spec::property::Claim;
 use quorate_spec::small::Set;
 use quorate_spec::{
-    AppendOutcome, Body, Configuration, Effects, Input, Message, Node, NodeId, Params, Protocol,
-    Rules,
+    AddedInput, AddedOutgoing, AppendOutcome, Body, Configuration, Effects, Input, Message, Node,
+    NodeId, Params, Protocol, Rules,
 };
 
 pub(super) use polls::{NotingRoom, ObservedPoll, in_poll};
 pub(super) use timers::at_start;
 
-use super::state::State;
-use crate::server::duties::Breach;
-
-/// The duties that a server has neglected.
-#[derive(Default)]
-pub(super) struct Breaches(pub(super) Vec<Breach>);
-
-impl Breaches {
-    /// `does` is what the server does if the duty does not hold.
-    fn require(&mut self, holds: bool, claim: Claim, does: &'static str) {
-        if !holds {
-            self.0.push(Breach { claim, does });
-        }
-    }
-}
+use super::state::{NOW, State};
+pub(super) use crate::server::breach::Breaches;
+use crate::server::breach::Duty;
 
 /// A step that the server has taken at the present instant.
 pub(super) struct ObservedStep<'a> {
@@ -55,14 +44,18 @@ pub(super) struct ObservedStep<'a> {
     /// The step's random number.
     pub(super) draw: u64,
     pub(super) before: &'a Node,
+    /// See `AnyInput::base`.
     pub(super) input: &'a Input,
+    pub(super) added_input: Option<&'a AddedInput>,
+    /// The added messages that the server sends.
+    pub(super) added: &'a [AddedOutgoing],
     pub(super) after: &'a Node,
     pub(super) effects: &'a Effects,
 }
 
 /// The duties that this step neglects.
 pub(super) fn in_step(step: &ObservedStep) -> Breaches {
-    let mut breaches = Breaches::default();
+    let mut breaches = Breaches::at(NOW);
     follower::stops(step, &mut breaches);
     if step.effects.fatal.is_none() {
         timers::in_step(step, &mut breaches);
@@ -72,13 +65,14 @@ pub(super) fn in_step(step: &ObservedStep) -> Breaches {
         leader::in_step(step, &mut breaches);
         removal::in_step(step, &mut breaches);
         disk::in_step(step, &mut breaches);
+        added::in_step(step, &mut breaches);
     }
     breaches
 }
 
 /// The duties that the server neglects between two steps.
 pub(super) fn at_rest(protocol: &Protocol<impl Rules>, state: &State) -> Breaches {
-    let mut breaches = Breaches::default();
+    let mut breaches = Breaches::at(NOW);
     timers::at_rest(protocol, &state.node, &mut breaches);
     elections::at_rest(&state.node, &mut breaches);
     leader::at_rest(&state.node, &mut breaches);

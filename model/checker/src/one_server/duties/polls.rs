@@ -10,9 +10,9 @@ use quorate_spec::{
     Body, EntryId, Index, Node, NodeId, Outgoing, Params, Role, Room, Snapshot, Stamp,
 };
 
-use super::Breaches;
-use super::disk::waits_for_term_only;
+use super::disk::write_of_term;
 use super::timers::request_due;
+use super::{Breaches, Duty};
 use crate::one_server::inputs::PeerRoom;
 use crate::one_server::state::NOW;
 
@@ -39,6 +39,8 @@ impl Room for &NotingRoom {
     }
 }
 
+const RECORDS: &str = "does not make and record the request that is due";
+
 /// More entries than any log of a check has.
 const MOST_OFFERED: usize = 32;
 
@@ -55,32 +57,44 @@ pub(in crate::one_server) struct ObservedPoll<'a> {
 /// The duties that this poll neglects.
 pub(in crate::one_server) fn in_poll(poll: &ObservedPoll) -> Breaches {
     let ObservedPoll { before, peer, after, request, .. } = *poll;
-    let mut breaches = Breaches::default();
+    let mut breaches = Breaches::at(NOW);
     let claim = match before.role() {
         Role::Follower { .. } => Claim::ReadProgress,
         Role::PreCandidate(_) | Role::Candidate(_) => Claim::ElectionProgress,
         Role::Leader(_) => Claim::ReplicationProgress,
     };
     let Some(request) = request else {
-        let same = before == after || ends_turn(before, after);
-        breaches.require(same, claim, "changes its state without making a request");
+        if before != after && !ends_turn(before, after) {
+            let mut duty = breaches.duty(claim, "changes its state without making a request");
+            duty.equal("server", after, before);
+        }
         let is_due = request_due(poll.params, before, peer).is_some_and(|at| at <= NOW);
-        breaches.require(!is_due, claim, "does not make a request that is due");
+        let mut duty = breaches.duty(claim, "does not make a request that is due");
+        duty.fits("request", request, "one", !is_due);
         return breaches;
     };
     let timers = |it: &Node| (it.election_deadline(), it.promised_until(), it.unwritten().to_vec());
-    breaches.require(timers(before) == timers(after), claim, "moves a timer by making a request");
-    let is_addressed = (request.to, request.message.term) == (peer, before.current_term());
+    let mut duty = breaches.duty(claim, "moves a timer by making a request");
+    duty.equal("election timer, promise and writes", timers(after), timers(before));
     let does = "lets a request wait for another write than that of its term";
-    breaches.require(is_addressed && waits_for_term_only(after, request), claim, does);
+    let mut duty = breaches.duty(claim, does);
+    duty.equal(
+        "receiver and term",
+        (request.to, request.message.term),
+        (peer, before.current_term()),
+    );
+    duty.at_most("awaited write", request.needs, write_of_term(after));
     let (body, last) = (&request.message.body, before.log().last());
-    let holds = match (before.role(), after.role()) {
+    let mut duty = breaches.duty(claim, RECORDS);
+    match (before.role(), after.role()) {
         (Role::Follower { .. }, is @ Role::Follower { .. }) => {
             let mut forwards = before.forwards().to_vec();
             let asked =
                 forwards.iter_mut().find(|read| *body == Body::ReadIndex { token: read.token });
             let is_known = asked.map(|read| read.asked = Some((peer, NOW))).is_some();
-            is_known && forwards == after.forwards() && is == before.role()
+            duty.fits("request", body, "a ReadIndex for a waiting read", is_known);
+            duty.equal("forwarded reads", after.forwards(), &forwards);
+            duty.equal("role", is, before.role());
         }
         (Role::PreCandidate(was), Role::PreCandidate(is))
         | (Role::Candidate(was), Role::Candidate(is)) => {
@@ -90,14 +104,15 @@ pub(in crate::one_server) fn in_poll(poll: &ObservedPoll) -> Breaches {
                 Role::PreCandidate(_) => Body::PreVote { last, round: was.round },
                 _ => Body::RequestVote { last, handover: was.handover },
             };
-            campaign == *is && *body == expected
+            duty.equal("request", body, &expected);
+            duty.equal("campaign", is, &campaign);
         }
         (Role::Leader(was), Role::Leader(is)) => {
-            of_leader(poll, request, was, &mut breaches).is_some_and(|expected| expected == *is)
+            let expected = of_leader(poll, request, was, &mut breaches);
+            breaches.duty(claim, RECORDS).equal("leader's state", Some(is), expected.as_ref());
         }
-        _ => false,
-    };
-    breaches.require(holds, claim, "does not make and record the request that is due");
+        (was, is) => duty.equal("role", is.name(), was.name()),
+    }
     breaches
 }
 
@@ -124,32 +139,42 @@ fn of_leader(
         transfer.told
     });
     let does = "does not alternate TimeoutNow and heartbeats to exactly the target of its transfer";
-    breaches.require(tells == (*body == Body::TimeoutNow), Claim::TransferProgress, does);
+    let kind = if tells { "TimeoutNow" } else { "no TimeoutNow" };
+    let mut duty = breaches.duty(Claim::TransferProgress, does);
+    duty.fits("request", body, kind, tells == (*body == Body::TimeoutNow));
     if tells {
         expected.handed_over = true;
         return Some(expected);
     }
     let stamp = Stamp { round: was.round, sent: params.lease.map(|_| NOW) };
     let does = "does not stamp a request with its latest round of reads and the present time";
-    breaches.require(request.message.stamp == stamp, Claim::ConfirmationSound, does);
+    breaches.duty(Claim::ConfirmationSound, does).equal("stamp", request.message.stamp, stamp);
     let is_compacted = progress.next_index <= log.base().index;
-    let holds = if is_compacted && room.room.snapshot && !matches!(progress.pace, Pace::Snapshot(_))
-    {
+    if is_compacted && room.room.snapshot && !matches!(progress.pace, Pace::Snapshot(_)) {
         progress.pace = Pace::Snapshot(log.base().index);
         let snapshot = Snapshot::new(log.base(), log.all_configurations().next()?.1.clone());
-        *body == Body::InstallSnapshot { snapshot }
+        let mut duty = breaches.duty(Claim::ReplicationProgress, RECORDS);
+        duty.equal("request", body, &Body::InstallSnapshot { snapshot });
     } else {
         let prev = progress.next_index.previous().max(log.base().index);
         let count = if is_compacted { 0 } else { take_entries(poll, progress) };
         let unsent: Vec<_> = log.ids().filter(|id| id.index > prev).collect();
         let offers = room.offers.borrow();
-        let measured = *offers == [unsent] || (count == 0 && offers.is_empty());
-        let does = "does not let its driver measure exactly the entries that may leave";
-        breaches.require(measured, Claim::ReplicationProgress, does);
-        has_entries(before, body, prev, count)
-    };
+        if count > 0 || !offers.is_empty() {
+            let does = "does not let its driver measure exactly the entries that may leave";
+            let mut duty = breaches.duty(Claim::ReplicationProgress, does);
+            duty.equal("offers", &offers[..], &[unsent]);
+        }
+        has_entries(
+            before,
+            body,
+            prev,
+            count,
+            &mut breaches.duty(Claim::ReplicationProgress, RECORDS),
+        );
+    }
     (progress.sent_at, progress.asked) = (Some(NOW), was.round);
-    holds.then_some(expected)
+    Some(expected)
 }
 
 /// How many entries leave: all that fit, if the window is open. Records them in the window.
@@ -167,12 +192,15 @@ fn take_entries(poll: &ObservedPoll, progress: &mut Progress) -> u64 {
     }
 }
 
-/// Whether the request has so many of the leader's entries after `after`, and its commit index.
-fn has_entries(leader: &Node, request: &Body, after: Index, count: u64) -> bool {
-    let Body::AppendEntries { prev, entries, leader_commit } = request else { return false };
+/// The request must have so many of the leader's entries after `after`, and its commit index.
+fn has_entries(leader: &Node, request: &Body, after: Index, count: u64, duty: &mut Duty) {
+    let Body::AppendEntries { prev, entries, leader_commit } = request else {
+        return duty.fits("request", request, "an AppendEntries", false);
+    };
     let (log, last) = (leader.log(), Index(after.0 + count));
     let configurations = log.configurations().filter(|(at, _)| after < *at && *at <= last);
-    log.known(after, last).eq([*prev].into_iter().chain(entries.ids(prev.index)))
-        && configurations.eq(&entries.configurations)
-        && *leader_commit == leader.commit_index()
+    let sent = [*prev].into_iter().chain(entries.ids(prev.index));
+    duty.same("previous and new entries", sent.take(MOST_OFFERED), log.known(after, last));
+    duty.same("configurations", &entries.configurations, configurations);
+    duty.equal("commit index", *leader_commit, leader.commit_index());
 }

@@ -2,7 +2,7 @@
 
 use quorate_spec::property::Claim;
 use quorate_spec::small::Set;
-use quorate_spec::{Body, Configuration, Input, Node, NodeId};
+use quorate_spec::{AddedBody, Body, Configuration, Input, MessageView, Node, NodeId};
 
 use super::{Breaches, ObservedStep};
 use crate::one_server::state::NOW;
@@ -24,9 +24,12 @@ pub(super) fn in_step(step: &ObservedStep, breaches: &mut Breaches) {
     let removed = known().chain(asks.map(|(from, _)| from)).filter(is_removed);
     let sent =
         effects.send.iter().filter(|it| matches!(it.message.body, Body::AppendEntries { .. }));
-    let holds = sent.clone().map(|it| it.to).eq(removed)
-        && sent.clone().all(|it| dismisses(after, step, &it.message.body));
-    breaches.require(holds, CLAIM, "does not tell exactly the removed servers of their removal");
+    let does = "does not tell exactly the removed servers of their removal";
+    let mut duty = breaches.duty(CLAIM, does);
+    duty.same("receivers", sent.clone().map(|it| it.to), removed);
+    for body in sent.map(|it| &it.message.body) {
+        duty.fits("request", body, "one that commits the removal", dismisses(after, step, body));
+    }
 
     if let Some(is) = after.leadership() {
         let earlier = superseded(before).filter(|_| leadership.is_none());
@@ -42,11 +45,11 @@ pub(super) fn in_step(step: &ObservedStep, breaches: &mut Breaches) {
                 .chain([after.log().configuration()])
                 .flat_map(Configuration::members),
         );
-        let mut owed = others.filter(|id| *id != after.id() && is_owed(*id));
-        let holds =
-            owed.all(|id| is.peers.contains_key(&id)) && is.peers.keys().all(|id| is_owed(*id));
+        let owed = others.filter(|id| *id != after.id() && is_owed(*id));
         let does = "does not send to exactly its members and those whose removal is not committed";
-        breaches.require(holds, CLAIM, does);
+        let mut duty = breaches.duty(CLAIM, does);
+        duty.same("missing peers", owed.filter(|id| !is.peers.contains_key(id)), []);
+        duty.same("further peers", is.peers.keys().filter(|id| !is_owed(**id)), []);
     }
 
     let fires = *input == Input::Tick && before.election_deadline() <= NOW;
@@ -57,12 +60,12 @@ pub(super) fn in_step(step: &ObservedStep, breaches: &mut Breaches) {
     let members = latest.members().filter(|id| inquires && *id != before.id());
     let sent = effects.send.iter().filter(|it| matches!(it.message.body, Body::PreVote { .. }));
     let asked: Set<NodeId> = sent.clone().map(|it| it.to).collect();
-    let holds = asked == members.collect() && sent.clone().all(|it| it.message.body.is_inquiry());
-    breaches.require(
-        holds,
-        CLAIM,
-        "does not ask all members, exactly if it is a learner without a leader",
-    );
+    let does = "does not ask all members, exactly if it is a learner without a leader";
+    let mut duty = breaches.duty(CLAIM, does);
+    duty.equal("receivers", asked, members.collect());
+    for sent in sent {
+        duty.equal("message", sent.message.view(), MessageView::Added(AddedBody::RemovalInquiry));
+    }
 }
 
 /// Whether the configuration names this server anywhere.

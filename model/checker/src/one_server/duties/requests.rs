@@ -9,53 +9,83 @@ use quorate_spec::{
     Body, Configuration, EntryId, Index, Input, Node, NodeId, Proposed, Refusal, Target, Token,
 };
 
-use super::{Breaches, ObservedStep, has_committed};
+use super::{Breaches, Duty, ObservedStep, has_committed};
 
 pub(super) fn in_step(step: &ObservedStep, breaches: &mut Breaches) {
     let ObservedStep { before, input, after, effects, .. } = *step;
     let mut reasons = Vec::new();
-    let granted = match input {
-        Input::Propose { count } => {
-            Some((Claim::CommitProgress, command(step, *count, &mut reasons)))
-        }
-        Input::ChangeMembers(target) => {
-            Some((Claim::ReconfigCompletes, change(step, target, &mut reasons)))
-        }
-        Input::TransferLeadership(to) => {
-            Some((Claim::TransferProgress, transfer(step, *to, &mut reasons)))
-        }
-        Input::SnapshotTaken { index } => {
-            Some((Claim::SnapshotProgress, compaction(step, *index, &mut reasons)))
-        }
+    let claim = match input {
+        Input::Propose { count } => Some(command(step, *count, &mut reasons)),
+        Input::ChangeMembers(target) => Some(change(before, target, &mut reasons)),
+        Input::TransferLeadership(to) => Some(transfer(before, *to, &mut reasons)),
+        Input::SnapshotTaken { index } => Some(compaction(before, *index, &mut reasons)),
         _ => None,
     };
-    match granted {
-        Some((claim, granted)) if reasons.is_empty() => {
-            breaches.require(
-                effects.refused.is_empty(),
-                claim,
-                "refuses a request without a reason",
+    match claim {
+        Some(claim) if !reasons.is_empty() => {
+            let mut duty = breaches.duty(claim, "does not refuse a request with a true reason");
+            duty.one_of(
+                "refusal",
+                effects.refused.first(),
+                &Vec::from_iter(reasons.iter().map(Some)),
             );
-            let holds = granted || !effects.refused.is_empty();
-            breaches.require(holds, claim, "accepts a request, but does not do what it asks for");
+            duty.equal("server", after, before);
+            duty.equal("proposal", effects.proposed, None);
         }
-        Some((claim, _)) => {
-            let is_true = effects.refused.first().is_some_and(|stated| reasons.contains(stated));
-            let holds = is_true && before == after && effects.proposed.is_none();
-            breaches.require(holds, claim, "does not refuse a request with a true reason");
+        Some(claim) if effects.refused.is_empty() => {
+            let does = "accepts a request, but does not do what it asks for";
+            takes_effect(step, &mut breaches.duty(claim, does));
+        }
+        Some(claim) => {
+            let mut duty = breaches.duty(claim, "refuses a request without a reason");
+            duty.same("refusals", &effects.refused, []);
         }
         None => {
-            let keeps = aim(before.log().configuration()) == aim(after.log().configuration());
-            let does = "aims at other members than the last accepted request named";
-            breaches.require(keeps || !after.is_leader(), Claim::ReconfigCompletes, does);
-            breaches.require(
-                effects.proposed.is_none(),
-                Claim::CommitProgress,
-                "invents a command",
-            );
+            if after.is_leader() {
+                let [was, is] = [before, after].map(|it| aim(it.log().configuration()));
+                let does = "aims at other members than the last accepted request named";
+                let mut duty = breaches.duty(Claim::ReconfigCompletes, does);
+                duty.equal("voters and learners", is, was);
+            }
+            let mut duty = breaches.duty(Claim::CommitProgress, "invents a command");
+            duty.equal("proposal", effects.proposed, None);
         }
     }
     reads(step, breaches);
+}
+
+/// The effect of an accepted request.
+fn takes_effect(step: &ObservedStep, duty: &mut Duty) {
+    let (was, is) = (step.before.log(), step.after.log());
+    let last = was.last().index;
+    match *step.input {
+        Input::Propose { count } => {
+            let first = EntryId { term: step.before.current_term(), index: last.next() };
+            duty.equal("proposal", step.effects.proposed, Some(Proposed { first, count }));
+            duty.equal("last index", is.last().index.0, last.0.saturating_add(count));
+            duty.equal("configuration", is.latest_configuration(), was.latest_configuration());
+        }
+        Input::ChangeMembers(ref target) => {
+            let (at, next) = is.latest_configuration();
+            duty.equal("index of the configuration", at, last.next());
+            duty.equal("last index", is.last().index, at);
+            duty.equal("voters and learners", aim(next), [&target.voters, &target.learners]);
+            // Until the new voters have caught up, the learners stay too.
+            if next.target.is_some() {
+                duty.equal("learners", &next.learners, &was.configuration().learners);
+            }
+        }
+        Input::TransferLeadership(to) => {
+            let transfer = step.after.leadership().and_then(|it| it.transfer);
+            duty.equal("target", transfer.map(|it| it.to), Some(to));
+        }
+        Input::SnapshotTaken { index } => {
+            let end = was.term_at(index).map(|term| EntryId { term, index });
+            duty.equal("end of the snapshot", Some(is.base()), end);
+            duty.equal("last entry", is.last(), was.last());
+        }
+        _ => {}
+    }
 }
 
 /// The voters and learners that a configuration leads to.
@@ -75,10 +105,10 @@ fn accepts_entries(node: &Node, reasons: &mut Vec<Refusal>) {
     }
 }
 
-// Each of the next functions adds the reasons for a refusal, and returns whether the request took effect.
+// Each of the next functions adds the reasons for a refusal, and returns the claim of its duty.
 
-fn command(step: &ObservedStep, count: u64, reasons: &mut Vec<Refusal>) -> bool {
-    let ObservedStep { params, before, after, effects, .. } = *step;
+fn command(step: &ObservedStep, count: u64, reasons: &mut Vec<Refusal>) -> Claim {
+    let ObservedStep { params, before, .. } = *step;
     accepts_entries(before, reasons);
     let (last, limit) = (before.log().last().index, params.max_uncommitted);
     let uncommitted = last.0.saturating_sub(before.commit_index().0);
@@ -87,14 +117,10 @@ fn command(step: &ObservedStep, count: u64, reasons: &mut Vec<Refusal>) -> bool 
             .then_some(Refusal::Overloaded { uncommitted, limit }),
     );
     reasons.extend((count == 0 || count >= Index::LIMIT.0).then_some(Refusal::Malformed));
-    let first = EntryId { term: before.current_term(), index: last.next() };
-    effects.proposed == Some(Proposed { first, count })
-        && after.log().last().index.0 == last.0.saturating_add(count)
-        && after.log().latest_configuration() == before.log().latest_configuration()
+    Claim::CommitProgress
 }
 
-fn change(step: &ObservedStep, target: &Target, reasons: &mut Vec<Refusal>) -> bool {
-    let ObservedStep { before, after, .. } = *step;
+fn change(before: &Node, target: &Target, reasons: &mut Vec<Refusal>) -> Claim {
     accepts_entries(before, reasons);
     let (at, present) = before.log().latest_configuration();
     if target.voters.is_empty() {
@@ -113,33 +139,26 @@ fn change(step: &ObservedStep, target: &Target, reasons: &mut Vec<Refusal>) -> b
     );
     reasons.extend((!has_committed(before)).then_some(Refusal::NoCommitInTerm));
     reasons.extend((aim(present) == asked).then_some(Refusal::NothingToChange));
-    let (at, next) = after.log().latest_configuration();
-    // Until the new voters have caught up, the learners stay too.
-    let waits = next.target.is_none() || next.learners == present.learners;
-    at == before.log().last().index.next()
-        && at == after.log().last().index
-        && aim(next) == asked
-        && waits
+    Claim::ReconfigCompletes
 }
 
-fn transfer(step: &ObservedStep, to: NodeId, reasons: &mut Vec<Refusal>) -> bool {
-    let ObservedStep { before, after, .. } = *step;
+fn transfer(before: &Node, to: NodeId, reasons: &mut Vec<Refusal>) -> Claim {
     match before.leadership() {
         None => reasons.push(Refusal::NotLeader { leader: before.leader() }),
         Some(it) => reasons.extend(it.transfer.map(|_| Refusal::TransferInFlight)),
     }
     let can_lead = to != before.id() && before.log().configuration().voters.contains(&to);
     reasons.extend((!can_lead).then_some(Refusal::CannotLead(to)));
-    after.leadership().and_then(|it| it.transfer).is_some_and(|it| it.to == to)
+    Claim::TransferProgress
 }
 
-fn compaction(step: &ObservedStep, index: Index, reasons: &mut Vec<Refusal>) -> bool {
-    let (was, is) = (step.before.log(), step.after.log());
-    reasons.extend((index > step.before.commit_index()).then_some(Refusal::NotCommitted));
+fn compaction(before: &Node, index: Index, reasons: &mut Vec<Refusal>) -> Claim {
+    let was = before.log();
+    reasons.extend((index > before.commit_index()).then_some(Refusal::NotCommitted));
     reasons.extend((index <= was.base().index).then_some(Refusal::SnapshotCovered));
     let members = was.all_configurations().filter(|(at, _)| *at <= index).last();
     reasons.extend(members.filter(|(_, it)| it.voters.is_empty()).map(|_| Refusal::MembersUnknown));
-    is.base().index == index && was.contains(is.base()) && is.last() == was.last()
+    Claim::SnapshotProgress
 }
 
 /// A read: the follower that has forwarded it, and its token.
@@ -169,12 +188,13 @@ fn reads(step: &ObservedStep, breaches: &mut Breaches) {
     if let Input::Read(token) = input {
         let repeats = asked.contains(&(None, *token)).then_some(Refusal::SameToken(*token));
         let does = "does not refuse exactly a read whose token is in use";
-        breaches.require(effects.refused == repeats.as_slice(), Claim::ReadProgress, does);
+        breaches.duty(Claim::ReadProgress, does).same("refusals", &effects.refused, &repeats);
     }
     asked.extend(arrives.filter(|read| !asked.contains(read)));
     if let Some((_, Body::ReadIndexReply { token, .. })) = body {
-        let waits = after.forwards().iter().any(|read| read.token == *token);
-        breaches.require(!waits, Claim::ReadProgress, "ignores the answer to a read");
+        let waits = after.forwards().iter().find(|read| read.token == *token);
+        let mut duty = breaches.duty(Claim::ReadProgress, "ignores the answer to a read");
+        duty.equal("waiting read", waits, None);
     }
     known.extend(effects.reads.iter().map(|read| (None, read.token)));
     known.extend(effects.send.iter().filter_map(|sent| match sent.message.body {
@@ -183,17 +203,16 @@ fn reads(step: &ObservedStep, breaches: &mut Breaches) {
     }));
     asked.sort_unstable();
     known.sort_unstable();
-    breaches.require(
-        asked == known,
-        Claim::ReadProgress,
-        "loses a read, or answers one that does not wait",
-    );
-    let fails = effects.reads.iter().any(|read| read.outcome.is_err());
-    breaches.require(
-        !fails || steps_down,
-        Claim::ReadProgress,
-        "fails a read without stepping down",
-    );
-    let forwards = after.is_leader() && !after.forwards().is_empty();
-    breaches.require(!forwards, Claim::ReadProgress, "leads, but keeps a read for another leader");
+    let does = "loses a read, or answers one that does not wait";
+    let mut duty = breaches.duty(Claim::ReadProgress, does);
+    duty.equal("waiting and answered reads", known, asked);
+    if !steps_down {
+        let mut duty = breaches.duty(Claim::ReadProgress, "fails a read without stepping down");
+        duty.equal("failed read", effects.reads.iter().find(|read| read.outcome.is_err()), None);
+    }
+    if after.is_leader() {
+        let does = "leads, but keeps a read for another leader";
+        let mut duty = breaches.duty(Claim::ReadProgress, does);
+        duty.same("forwarded reads", after.forwards(), []);
+    }
 }

@@ -32,10 +32,10 @@ fn timeout(params: &Params, draw: u64) -> Instant {
 
 /// The duties that a server neglects that has just started.
 pub(in crate::one_server) fn at_start(params: &Params, draw: u64, node: &Node) -> Breaches {
-    let mut breaches = Breaches::default();
-    let timers = (node.promised_until(), node.election_deadline());
-    let starts = timers == (NOW.after(params.election_timeout), timeout(params, draw));
-    breaches.require(starts, Claim::ElectionProgress, "starts with wrong timers");
+    let mut breaches = Breaches::at(NOW);
+    let mut duty = breaches.duty(Claim::ElectionProgress, "starts with wrong timers");
+    duty.equal("end of the promise", node.promised_until(), NOW.after(params.election_timeout));
+    duty.equal("election deadline", node.election_deadline(), timeout(params, draw));
     breaches
 }
 
@@ -44,7 +44,8 @@ pub(super) fn in_step(step: &ObservedStep, breaches: &mut Breaches) {
     let (hears, promised) = (step.leader_request().is_some(), before.promised_until());
     let promise = if hears { promised.max(NOW.after(params.election_timeout)) } else { promised };
     let does = "moves its promise not to vote, other than by a timeout after a leader's request";
-    breaches.require(after.promised_until() == promise, Claim::PromiseKept, does);
+    let mut duty = breaches.duty(Claim::PromiseKept, does);
+    duty.equal("end of the promise", after.promised_until(), promise);
 
     let fires = *input == Input::Tick && before.election_deadline() <= NOW;
     let (deadline, does) =
@@ -54,27 +55,33 @@ pub(super) fn in_step(step: &ObservedStep, breaches: &mut Breaches) {
             }
             false => (before.election_deadline(), "moves its election timer without a cause"),
         };
-    let holds = after.is_leader() || after.election_deadline() == deadline;
-    breaches.require(holds, Claim::ElectionProgress, does);
+    if !after.is_leader() {
+        let mut duty = breaches.duty(Claim::ElectionProgress, does);
+        duty.equal("election deadline", after.election_deadline(), deadline);
+    }
 
     if let Some(is) = after.campaign() {
-        let was = before.campaign().filter(|_| !step.campaigns());
-        let holds = was.map_or(is.asked.is_empty() && is.round == NOW, |was| was.asked == is.asked);
-        breaches.require(holds, Claim::ElectionProgress, "moves the time of a request for a vote");
+        let does = "moves the time of a request for a vote";
+        let mut duty = breaches.duty(Claim::ElectionProgress, does);
+        match before.campaign().filter(|_| !step.campaigns()) {
+            Some(was) => duty.equal("requests", &is.asked, &was.asked),
+            None => duty.equal("requests and round", (is.asked.len(), is.round), (0, NOW)),
+        }
     }
-    let kept = after.forwards().iter().all(|is| {
+    let does = "moves the time of a request for a read";
+    let mut duty = breaches.duty(Claim::ReadProgress, does);
+    for is in after.forwards() {
         let was = before.forwards().iter().find(|was| was.token == is.token);
-        is.asked == was.and_then(|was| was.asked)
-    });
-    breaches.require(kept, Claim::ReadProgress, "moves the time of a request for a read");
+        duty.equal("request", is.asked, was.and_then(|was| was.asked));
+    }
 
     let due_by = after.is_leader().then(|| NOW.after(params.election_timeout));
-    let kept = after.unwritten().iter().all(|is| {
-        let was = before.unwritten().iter().find(|was| was.id == is.id);
-        is.due_by == was.map_or(due_by, |was| was.due_by)
-    });
     let does = "gives a write another deadline than a timeout after a leader issued it";
-    breaches.require(kept, Claim::CheckQuorumSoundness, does);
+    let mut duty = breaches.duty(Claim::CheckQuorumSoundness, does);
+    for is in after.unwritten() {
+        let was = before.unwritten().iter().find(|was| was.id == is.id);
+        duty.equal("deadline", is.due_by, was.map_or(due_by, |was| was.due_by));
+    }
 
     if let Some(is) = after.leadership() {
         transfer(step, is, breaches);
@@ -98,32 +105,35 @@ fn transfer(step: &ObservedStep, is: &Leadership, breaches: &mut Breaches) {
         }
         (None, _) => (None, "begins a transfer that nobody has asked for"),
     };
-    breaches.require(
-        is.transfer.map(|it| (it.to, it.deadline)) == expected,
-        Claim::TransferProgress,
-        does,
-    );
+    let mut duty = breaches.duty(Claim::TransferProgress, does);
+    duty.equal("target and deadline", is.transfer.map(|it| (it.to, it.deadline)), expected);
     let told = |it: &Leadership| (it.handed_over, it.transfer.is_some_and(|it| it.told));
     let (handed_over, had_told) = was.map_or((false, false), told);
-    let holds = told(is) == (handed_over, had_told && is.transfer.is_some());
-    breaches.require(holds, Claim::TransferProgress, "loses track of its TimeoutNow");
+    let mut duty = breaches.duty(Claim::TransferProgress, "loses track of its TimeoutNow");
+    duty.equal(
+        "`handed_over` and `told`",
+        told(is),
+        (handed_over, had_told && is.transfer.is_some()),
+    );
 }
 
 fn of_peer(step: &ObservedStep, id: NodeId, is: &Progress, breaches: &mut Breaches) {
     let Some(was) = step.before.leadership().and_then(|was| was.peers.get(&id)) else {
-        let is_new = is.sent_at.is_none() && is.last_contact.is_none_or(|at| at == NOW);
-        return breaches.require(is_new, Claim::ReplicationProgress, "gives a new peer old timers");
+        let mut duty = breaches.duty(Claim::ReplicationProgress, "gives a new peer old timers");
+        duty.equal("time of the last request", is.sent_at, None);
+        return duty.one_of("contact", is.last_contact, &[None, Some(NOW)]);
     };
     let answer = step.answer_of(id);
     let contact = answer.map_or(was.last_contact, |_| Some(NOW));
     let does = "does not count exactly the answers of its term as contact";
-    breaches.require(is.last_contact == contact, Claim::CheckQuorumSoundness, does);
+    breaches.duty(Claim::CheckQuorumSoundness, does).equal("contact", is.last_contact, contact);
 
     let confirms = answer.filter(|(_, outcome)| *outcome != AppendOutcome::Stale);
     let stamp = confirms.map_or(was.heard, |(message, _)| message.stamp);
     let heard = (was.heard.round.max(stamp.round), was.heard.sent.max(stamp.sent));
     let does = "does not record exactly the latest request that a peer has answered";
-    breaches.require((is.heard.round, is.heard.sent) == heard, Claim::ConfirmationSound, does);
+    let mut duty = breaches.duty(Claim::ConfirmationSound, does);
+    duty.equal("round and time", (is.heard.round, is.heard.sent), heard);
 
     let last = step.before.log().last().index;
     let transfers = [step.before, step.after].map(|node| Some(node.leadership()?.transfer?.to));
@@ -139,22 +149,26 @@ fn of_peer(step: &ObservedStep, id: NodeId, is: &Progress, breaches: &mut Breach
     } else {
         (was.sent_at, "moves a peer's next heartbeat without a cause")
     };
-    breaches.require(is.sent_at == sent_at, Claim::ReplicationProgress, does);
+    let mut duty = breaches.duty(Claim::ReplicationProgress, does);
+    duty.equal("time of the last request", is.sent_at, sent_at);
 }
 
 pub(super) fn at_rest(protocol: &Protocol<impl Rules>, node: &Node, breaches: &mut Breaches) {
     // A request that is due would hide all later timers.
     let mut has_sent = node.clone();
     protocol.recipients(node).into_iter().for_each(|peer| has_sent.set_request_time(peer, NOW));
-    let wakes = [node, &has_sent].into_iter().all(|node| {
-        protocol.next_deadline(node).max(NOW) == first_timer(&protocol.params, node).max(NOW)
-    });
     let claim = if node.is_leader() { Claim::ReplicationProgress } else { Claim::ElectionProgress };
-    breaches.require(wakes, claim, "does not wake its driver exactly when its first timer ends");
+    let does = "does not wake its driver exactly when its first timer ends";
+    let mut duty = breaches.duty(claim, does);
+    for node in [node, &has_sent] {
+        let first = first_timer(&protocol.params, node).max(NOW);
+        duty.equal("next deadline", protocol.next_deadline(node).max(NOW), first);
+    }
 
-    let holds = protocol.read_view(node).lease_until == lease_end(&protocol.params, node);
+    let until = protocol.read_view(node).lease_until;
     let does = "does not hold exactly the lease that a quorum has promised";
-    breaches.require(holds, Claim::ConfirmationSound, does);
+    let mut duty = breaches.duty(Claim::ConfirmationSound, does);
+    duty.equal("end of the lease", until, lease_end(&protocol.params, node));
 }
 
 /// When the next request to this peer is due, unless new entries come first. None if the server owes none.

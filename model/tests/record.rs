@@ -1,0 +1,99 @@
+//! `record` accepts new counts and no new verdict. The hashes cover what decides a result, and nothing else.
+
+#[path = "../source_hash.rs"]
+mod source_hash;
+
+use std::fs;
+use std::path::Path;
+use std::process::Command;
+
+use quorate_checker::slices::{self, counts};
+use quorate_model::ledger::results::{MODEL, Record, RecordedResult, ResultFile, SPECIFICATION};
+use quorate_testbed::server::narrate::grouped;
+use tempfile::TempDir;
+
+const COUNTS: &str = "model/checker/counts.txt";
+const RESULTS: &str = "model/results.json";
+const OLD_COUNTS: &str = "gone 1\nisolated 5\none-server-log 1\nsingle 12345\n";
+
+/// A repository with wrong counts, in which the slice `single` had this verdict.
+fn repository(verdict: &str) -> TempDir {
+    let root = tempfile::tempdir().unwrap();
+    fs::create_dir_all(root.path().join("model/checker")).unwrap();
+    fs::write(root.path().join(COUNTS), OLD_COUNTS).unwrap();
+    fs::write(root.path().join("README.md"), "single has 12,345 states").unwrap();
+    let kept = Record::built_in().results.of("single").unwrap().clone();
+    let results = vec![RecordedResult { verdict: verdict.to_owned(), unique: 12_345, ..kept }];
+    ResultFile { results }.save(&root.path().join(RESULTS)).unwrap();
+    root
+}
+
+fn record(root: &TempDir, names: &[&str]) -> (Option<i32>, String) {
+    let mut program = Command::new(env!("CARGO_BIN_EXE_quorate-model"));
+    let output = program.arg("record").args(names).current_dir(root).output().unwrap();
+    (output.status.code(), String::from_utf8([output.stdout, output.stderr].concat()).unwrap())
+}
+
+fn read(root: &TempDir, file: &str) -> String {
+    fs::read_to_string(root.path().join(file)).unwrap()
+}
+
+#[test]
+fn new_counts_are_written_in_one_run() {
+    let root = repository("EXHAUSTED");
+    let (code, text) = record(&root, &["single", "one-server-log"]);
+    assert_eq!(code, Some(0), "{text}");
+    let [log, single] = ["one-server-log", "single"].map(|it| (it, counts::pinned(it).unwrap()));
+    assert_eq!(counts::parse(&read(&root, COUNTS)), [("isolated", 5), log, single].into());
+    assert_eq!(read(&root, "README.md"), format!("single has {} states", grouped(single.1)));
+    let found = ResultFile::load(&root.path().join(RESULTS)).unwrap().results.remove(0);
+    assert!(found.unique == single.1 && found.is_present(&slices::named("single").unwrap()));
+    assert!(read(&root, "CLAIMS.md").starts_with("# Claims"));
+}
+
+#[test]
+fn a_new_verdict_is_not_recorded() {
+    let root = repository("VIOLATED NonDisruption");
+    let before = read(&root, RESULTS);
+    let (code, text) = record(&root, &["isolated", "single"]);
+    assert!(code == Some(12) && text.contains("single was VIOLATED NonDisruption"), "{text}");
+    assert_eq!([read(&root, COUNTS), read(&root, RESULTS)], [OLD_COUNTS, &before]);
+}
+
+#[test]
+fn a_wrong_name_or_folder_is_refused_before_the_run() {
+    let empty = tempfile::tempdir().unwrap();
+    for (names, says) in [(&["singel"][..], "did you mean single?"), (&[], "the project's root")] {
+        let (code, text) = record(&empty, names);
+        assert!(code == Some(2) && text.contains(says), "{text}");
+    }
+}
+
+#[test]
+fn each_hash_changes_only_with_the_code_that_decides() {
+    let model = Path::new(env!("CARGO_MANIFEST_DIR"));
+    let folders = [("spec", "../spec/src"), ("checker", "checker/src"), ("testbed", "testbed/src")];
+    let sources = folders.iter().flat_map(|(name, at)| source_hash::read(name, &model.join(at)));
+    let sources: source_hash::Sources = sources.collect();
+    for (file, old, new, changes) in [
+        ("spec/types.rs", "fmt::Display::fmt(&self.0, f)", "f.pad(\"x\")", [false, false]),
+        ("spec/types.rs", "{}@t{}", "{}/{}", [false, false]),
+        ("spec/role.rs", "stateDiagram-v2", "graph", [false, false]),
+        ("spec/effects.rs", "restore this node", "stop", [false, false]),
+        ("checker/server/breach.rs", "neglects a duty", "fails", [false, false]),
+        ("checker/cluster/advice.rs", "let ", "let mut ", [false, false]),
+        ("checker/slices/custom/build.rs", "let ", "let mut ", [false, false]),
+        ("spec/types.rs", "u64::MAX / 2", "7", [true, false]),
+        ("spec/types.rs", "pub draw: u64", "pub draw: u32", [true, false]),
+        ("spec/monitor/mod.rs", "<= id", "< id", [false, true]),
+        ("checker/state_space/progress/mod.rs", "let ", "let mut ", [false, true]),
+        ("checker/state_space/reduce/symmetry.rs", "let ", "let mut ", [false, true]),
+        ("testbed/server/mod.rs", "let ", "let mut ", [false, true]),
+    ] {
+        assert!(sources[file].contains(old), "{file} lacks {old}");
+        let mut edited = sources.clone();
+        edited.insert(file.to_owned(), sources[file].replace(old, new));
+        let [specification, model] = source_hash::hashes(&edited);
+        assert_eq!([specification != SPECIFICATION, model != MODEL], changes, "{file}: {old}");
+    }
+}

@@ -1,0 +1,133 @@
+//! Added inputs, messages and claims have their names, and the monitor checks them.
+
+use quorate_spec::monitor::Monitor;
+use quorate_spec::property::{AddedClaim, Claim, TakenStep};
+use quorate_spec::{
+    AddedBody, AddedEnvelope, AddedInput, AddedOutgoing, AnyInput, Durable, Effects, EntryId,
+    Index, Input, Instant, Message, MessageView, Moment, Node, Protocol, Refusal, Snapshot, Sound,
+    Term, WriteId, lost_snapshot,
+};
+
+use crate::common::*;
+
+const MOMENT: Moment = Moment { now: Instant(0), draw: 0 };
+
+fn three_entries() -> Setup {
+    Setup { log: vec![1, 1, 2], ..Setup::default() }
+}
+
+fn committed(index: u64, term: u64) -> AnyInput {
+    AddedInput::Committed(entry(index, term)).into()
+}
+
+/// Takes a step, which must break no claim.
+fn step(before: &Node, input: &AnyInput) -> (Node, Effects) {
+    let (mut node, mut effects) = (before.clone(), Effects::default());
+    let protocol = Protocol { rules: Sound, params: params() };
+    let added = &protocol.step_any(&mut node, MOMENT, input.clone(), &mut effects);
+    let taken =
+        TakenStep { now: MOMENT.now, before, input, after: &node, effects: &effects, added };
+    assert_eq!(taken.judge(&params()).to_string(), "the step breaks no claim");
+    (node, effects)
+}
+
+fn monitor(node: &Node) -> Monitor {
+    let disk = Durable { hard_state: node.hard_state(), log: node.log().clone() };
+    Monitor::start(params(), MOMENT.now, disk, node).unwrap()
+}
+
+#[test]
+fn a_follower_commits_a_known_entry_only_if_it_has_that_very_entry() {
+    let (node, effects) = step(&three_entries().restart().node, &committed(2, 1));
+    assert_eq!((node.commit_index(), effects.commit), (Index(2), Some(Index(2))));
+    for other in [committed(1, 1), committed(3, 1), committed(3, 3), committed(4, 2)] {
+        assert_eq!(step(&node, &other), (node.clone(), Effects::default()));
+    }
+}
+
+#[test]
+fn a_candidate_and_a_leader_refuse_a_known_commit() {
+    let mut candidate = three_entries().start();
+    candidate.be_pre_candidate();
+    for before in [candidate.node, three_entries().lead(&[2]).node] {
+        let (after, effects) = step(&before, &committed(2, 1));
+        assert_eq!((after, effects.refused), (before, vec![Refusal::NotInThatRole]));
+    }
+}
+
+#[test]
+fn the_monitor_refuses_the_commit_of_another_entry() {
+    let before = three_entries().restart().node;
+    let (after, effects) = step(&before, &committed(3, 2));
+    let verdict = |input| monitor(&before).step_any(MOMENT, input, &after, &effects, &[]);
+    assert_eq!(verdict(committed(3, 2)), Ok(()));
+    for other in [committed(3, 1), committed(2, 1)] {
+        assert_eq!(verdict(other).unwrap_err().finding().guard, Some("follower_commit"));
+    }
+}
+
+#[test]
+fn an_added_claim_fails_under_its_own_name() {
+    let mut server = three_entries().restart();
+    let mut monitor = monitor(&server.node);
+    server.hear_leader(2, 2);
+    let verdict = monitor.step_any(MOMENT, committed(1, 1), &server.node, &Effects::default(), &[]);
+    let finding = verdict.unwrap_err().finding();
+    assert!(finding.to_string().contains("KnownCommitSilent"), "{finding}");
+    assert!(finding.claims.contains(Claim::CommitRule));
+}
+
+#[test]
+fn an_added_message_must_wait_for_its_term() {
+    let mut server = Setup::default().start();
+    server.receive(2, 5, heartbeat(EntryId::ZERO, 0));
+    let (node, input, effects) = (&server.node, &Input::Tick.into(), &Effects::default());
+    let broken = |needs, term| {
+        let envelope =
+            AddedEnvelope { from: n(1), to: n(2), term, body: AddedBody::RemovalInquiry };
+        let added = &[AddedOutgoing { needs, envelope }];
+        TakenStep { now: MOMENT.now, before: node, input, after: node, effects, added }
+            .judge(&params())
+            .added
+    };
+    assert_eq!(broken(WriteId(1), Term(5)), None);
+    assert_eq!(broken(WriteId::NONE, Term(5)), Some(AddedClaim::AddedTermPersisted));
+    assert_eq!(broken(WriteId(1), Term(6)), Some(AddedClaim::AddedTermPersisted));
+}
+
+#[test]
+fn an_added_message_is_refused_for_the_same_reasons_as_any_other() {
+    let node = three_entries().restart().node;
+    let refused = |from, to, term| {
+        let body = AddedBody::SnapshotCopy(Snapshot::new(entry(9, 2), voters(&[1])));
+        let envelope = AddedEnvelope { from: n(from), to: n(to), term, body };
+        let (after, effects) = step(&node, &AddedInput::Receive(envelope).into());
+        assert_eq!(after, node);
+        effects.refused
+    };
+    assert_eq!(refused(2, 1, Term(9)), []);
+    assert_eq!(refused(2, 3, Term(9)), [Refusal::AnotherIncarnation { to: n(3) }]);
+    assert_eq!(refused(1, 1, Term(9)), [Refusal::Malformed]);
+    assert_eq!(refused(2, 1, Term::LIMIT), [Refusal::TermTooHigh]);
+}
+
+#[test]
+fn the_view_names_the_messages_that_travel_as_others() {
+    let message = |body| Message::new(Term(1), body);
+    let snapshot = Snapshot::new(entry(1, 1), voters(&[1]));
+    let reply = AddedBody::RemovalInquiryReply { asked_in: Term(1), granted: false };
+    for (sent, name) in [
+        (message(pre_vote(EntryId::ZERO, u64::MAX)), AddedBody::RemovalInquiry),
+        (message(pre_vote_reply(1, u64::MAX, false)), reply),
+        (lost_snapshot::copy(snapshot.clone()), AddedBody::SnapshotCopy(snapshot)),
+    ] {
+        assert_eq!(sent.view(), MessageView::Added(name));
+    }
+    for body in [
+        pre_vote(EntryId::ZERO, 7),
+        pre_vote_reply(1, 7, false),
+        install(entry(1, 1), voters(&[1])),
+    ] {
+        assert_eq!(message(body.clone()).view(), MessageView::Base(&body));
+    }
+}
