@@ -97,3 +97,8 @@ fn each_hash_changes_only_with_the_code_that_decides() {
         assert_eq!([specification != SPECIFICATION, model != MODEL], changes, "{file}: {old}");
     }
 }
+
+#[test]
+fn kept_results_keep_their_text() {
+    assert!(Record::built_in().results.text().lines().eq(include_str!("../results.json").lines()));
+}

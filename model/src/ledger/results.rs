@@ -63,8 +63,10 @@ pub struct RecordedResult {
     /// The number of generated states, including duplicates.
     pub generated: u64,
     /// The expected number of fingerprint collisions.
+    #[serde(serialize_with = "rounded")]
     pub collisions: f64,
     /// The duration in seconds.
+    #[serde(serialize_with = "rounded")]
     pub seconds: f64,
     /// The hash of the specification.
     pub specification: String,
@@ -75,6 +77,11 @@ pub struct RecordedResult {
     pub date: String,
     /// The machine of the run.
     pub machine: String,
+}
+
+/// serde_json may read the last digit of an `f64` differently, so each recording would change old lines.
+fn rounded<S: serde::Serializer>(number: &f64, to: S) -> Result<S::Ok, S::Error> {
+    to.serialize_f32(*number as f32)
 }
 
 impl RecordedResult {
