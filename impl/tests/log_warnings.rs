@@ -10,12 +10,13 @@ use std::fmt::Debug;
 use std::path::Path;
 use std::sync::{Arc, Mutex, PoisonError};
 
+use quorate::clock::span;
 use quorate::disk::Register;
 use quorate::tcp::tls::certificate_name;
 use quorate::tcp::{Addresses, NetLimits, Security, TcpOptions, TcpTransport, Tls};
 use quorate::testing::NoState;
 use quorate::transport::{Packet, Transport};
-use quorate::{Begin, Builder, Site, TcpNode};
+use quorate::{Begin, Builder, Params, Site, TcpNode};
 use quorate_spec::{Body, Envelope, Message, NodeId, Term};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
@@ -158,6 +159,35 @@ async fn a_changed_list_of_founders_is_logged() {
             .expect("the node starts");
         node.shutdown().await;
         assert_eq!(told(), expected, "{:?}", warnings.all());
+    }
+}
+
+#[tokio::test]
+async fn both_nodes_warn_only_of_a_heartbeat_that_outlasts_an_election_timeout() {
+    for (slow_heartbeat, expected) in [(6_000, 2), (200, 0)] {
+        let warnings = Warnings::default();
+        let _heard = tracing::subscriber::set_default(warnings.clone());
+        let folder = tempfile::tempdir().expect("a temporary directory can be created");
+        let (shared, mut nodes) = (site(folder.path(), &[1, 2]), Vec::new());
+        for (id, heartbeat) in [(1, slow_heartbeat), (2, 100)] {
+            let heartbeat = Duration::from_millis(heartbeat);
+            let params = Params::new(span(heartbeat * 10), span(heartbeat));
+            let site = Site { directory: folder.path().join(id.to_string()), ..shared.clone() };
+            let node = Builder::new(NodeId(id)).params(params).open(site, NoState).await;
+            let node = node.expect("the node starts");
+            shared.peers.set(NodeId(id), node.network().listening().to_string());
+            nodes.push(node);
+        }
+        // An introduction comes before the first packet.
+        let has_heard =
+            |node: &TcpNode| node.network().status().heard.values().any(|it| it.packets > 0);
+        eventually("both have a packet", || nodes.iter().all(has_heard).then_some(())).await;
+        let told: Vec<_> =
+            warnings.all().into_iter().filter(|it| it.contains("has a heartbeat")).collect();
+        assert_eq!(told.len(), expected, "{told:?}");
+        assert!(
+            told.iter().all(|it| it.contains("of 6s") && it.contains("election timeout of 1s"))
+        );
     }
 }
 

@@ -37,11 +37,7 @@ impl<H: NodeHost> Driver<H> {
         let padding = self.budget.padding() - self.compacted_padding;
         let is_long = log.last().index.0 - log.base().index.0 >= limit
             || self.logged_bytes + padding >= self.budget.kept_for_peers();
-        let peers = self
-            .node
-            .leadership()
-            .filter(|_| !is_long && !self.is_base_damaged())
-            .map(|it| &it.peers);
+        let peers = self.node.leadership().filter(|_| !is_long).map(|it| &it.peers);
         peers.into_iter().flatten().any(|(peer, progress)| {
             progress.match_index < index
                 && !self.waits_for_snapshot(*peer, progress)

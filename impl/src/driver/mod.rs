@@ -11,6 +11,7 @@ pub(crate) mod control;
 pub(crate) mod errors;
 pub(crate) mod followers;
 pub(crate) mod for_peers;
+mod known_commit;
 pub(crate) mod leadership_transfers;
 mod log_room;
 pub(crate) mod lost_snapshot;
@@ -193,6 +194,7 @@ impl<H: NodeHost> Driver<H> {
             let handled = self
                 .handle(event)
                 .and_then(|()| self.read())
+                .and_then(|()| self.tell_known_commit())
                 .and_then(|()| self.compact())
                 .and_then(|()| self.keep_up())
                 .and_then(|()| self.hand_over_if_stuck())
@@ -279,7 +281,6 @@ impl<H: NodeHost> Driver<H> {
                     let Some(packet) = self.inputs.packets.try_recv() else { break };
                     self.receive(packet)?;
                 }
-                self.replace_damaged_snapshot(self.clock.now())?;
                 self.give_up_stalled_snapshots()?;
                 self.step(Input::Tick, ContentSource::Protocol)
             }
@@ -305,18 +306,18 @@ impl<H: NodeHost> Driver<H> {
     }
 
     /// Reports snapshot transfers that have made no progress since the last check as failed. So are those
-    /// whose snapshot was damaged and has been replaced.
+    /// whose snapshot is damaged.
     fn give_up_stalled_snapshots(&mut self) -> Result<(), StopReason> {
         let (now, patience) = (self.clock.now(), self.patience());
-        let mut over = Vec::new();
-        let base = self.node.log().base().index;
+        let (mut over, mut damaged) = (Vec::new(), None);
         for (peer, moving) in &mut self.snapshots_in_flight {
-            let is_replaced = moving.last < base && moving.damage.is_reported();
-            if moving.until > now && !is_replaced {
+            let is_damaged = moving.damage.is_reported();
+            damaged = damaged.max(is_damaged.then_some(moving.last));
+            if moving.until > now && !is_damaged {
                 continue;
             }
             let moved = self.outbox.moved(*peer);
-            if moved == moving.moved || is_replaced {
+            if moved == moving.moved || is_damaged {
                 over.push((*peer, moving.last));
             } else {
                 (moving.moved, moving.until) = (moved, now.after(patience));
@@ -326,7 +327,7 @@ impl<H: NodeHost> Driver<H> {
             self.snapshots_in_flight.remove(&peer);
             self.step(Input::SnapshotFailed { peer, index }, ContentSource::Protocol)?;
         }
-        Ok(())
+        damaged.map_or(Ok(()), |last| self.transfer_has_found_damage(last))
     }
 
     /// How long a snapshot transfer may go without progress.
@@ -350,7 +351,7 @@ impl<H: NodeHost> Driver<H> {
         self.snapshots.durable = self.snapshots.durable.max(kept);
         if abandoned > self.snapshots.finished {
             self.observer.metrics.snapshots_failed.inc();
-            self.snapshot_has_failed(abandoned);
+            self.snapshot_has_failed()?;
             warn!(
                 index = abandoned.0,
                 "the disk has no room for the snapshot, or has lost a part of it, so the log was not compacted"

@@ -11,6 +11,7 @@ use crate::peers::AddressBook;
 use crate::peers::ghosts::REMEDY;
 use crate::peers::testimony::NodeRun;
 use crate::runtime::members::Members;
+use crate::runtime::safeguards::Safeguard;
 
 /// Tells the address book how far each disk has come, and shows the old copies in [`Members`].
 pub(crate) struct OldCopyWatch {
@@ -59,7 +60,12 @@ impl OldCopyWatch {
             self.denials.remove(&peer);
             self.deniers.remove(&peer);
         }
-        self.witness(peer, Watermark::of_sender(envelope));
+        // A snapshot's connection has no introduction, so the snapshot may come from a run that is not known yet.
+        if envelope.message.body.kind() != Kind::InstallSnapshot
+            || !Safeguard::IntroducesBeforeSnapshots.is_on()
+        {
+            self.witness(peer, Watermark::of_sender(envelope));
+        }
         true
     }
 

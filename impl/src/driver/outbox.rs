@@ -25,9 +25,8 @@ pub(crate) struct RequestRoom<'a> {
     limits: &'a Limits,
     transport: &'a dyn Transport,
     peer: NodeId,
-    /// The last entry of the snapshot that replaces compacted entries. `None` while a snapshot is
-    /// on its way to the peer.
-    snapshot: Option<EntryId>,
+    /// Finds the snapshot that replaces compacted entries. `None` if the peer may get no snapshot now.
+    snapshot: Option<&'a dyn Fn() -> Option<StateBytes>>,
     found: RefCell<RequestContents>,
 }
 
@@ -38,7 +37,7 @@ pub(crate) struct RequestContents {
     pub(crate) state: Option<StateBytes>,
     /// The first entry that has to be fetched.
     pub(crate) want: Option<EntryId>,
-    /// The peer needs a snapshot, and the log begins with a stub.
+    /// The peer needs a snapshot, and the log begins with a stub or with a damaged one.
     pub(crate) lacks_snapshot: bool,
 }
 
@@ -75,11 +74,11 @@ impl Room for &RequestRoom<'_> {
     }
 
     fn fits_snapshot(&self) -> bool {
-        // The protocol also asks while a snapshot is on its way. It sends no other one then.
-        let Some(last) = self.snapshot else { return true };
-        let (mut state, mut found) = (self.in_memory.state(last), self.found.borrow_mut());
-        found.lacks_snapshot = state.take_if(|state| state.is_stub()).is_some();
-        found.state = state;
+        let (Some(find), mut found) = (self.snapshot, self.found.borrow_mut()) else {
+            return false;
+        };
+        found.state = find();
+        found.lacks_snapshot = found.state.is_none();
         found.state.is_some()
     }
 }
@@ -117,7 +116,7 @@ impl PacketOutbox {
         peer: NodeId,
         in_memory: EntriesInMemory<'a>,
         limits: &'a Limits,
-        snapshot: Option<EntryId>,
+        snapshot: Option<&'a dyn Fn() -> Option<StateBytes>>,
     ) -> RequestRoom<'a> {
         let transport = &*self.transport;
         RequestRoom { in_memory, limits, transport, peer, snapshot, found: RefCell::default() }

@@ -2,10 +2,8 @@
 //! requests that are due.
 
 use quorate_spec::durable::SnapshotWrite;
-use quorate_spec::role::Pace;
 use quorate_spec::{
-    AnyInput, Body, Effects, EntryId, Instant, Limit, Moment, NodeId, Outgoing, Persist, ReadView,
-    Refusal,
+    AnyInput, Body, Effects, EntryId, Instant, Limit, Moment, Outgoing, Persist, ReadView, Refusal,
 };
 use tracing::trace_span;
 
@@ -197,17 +195,11 @@ impl<H: NodeHost> Driver<H> {
         advanced.map_err(|MissingEntry(index)| self.missing(index))
     }
 
-    /// The last entry of the snapshot that this peer would get; none while a snapshot is being sent
-    /// to it.
-    fn snapshot_for(&self, peer: NodeId) -> Option<EntryId> {
-        let progress = self.node.leadership()?.peers.get(&peer)?;
-        (!matches!(progress.pace, Pace::Snapshot(_))).then(|| self.node.log().base())
-    }
-
     /// Sends every request that is due. Starts to fetch what a request needs and memory does not
     /// have.
     pub(super) fn transmit(&mut self, now: Instant) -> Result<(), StopReason> {
         self.fetches.release(&self.node);
+        let base = self.node.log().base();
         for peer in self.protocol.recipients(&self.node) {
             if self.agreement.has_old_copy(self.node.id(), peer) {
                 // The request is dropped. It must be taken, or it would stay due.
@@ -219,14 +211,15 @@ impl<H: NodeHost> Driver<H> {
             let consumer = Consumer::Peer(peer);
             loop {
                 let in_memory = self.fetches.in_memory(consumer, &*self.storage);
-                let snapshot = self.snapshot_for(peer);
+                let snapshot = || self.for_peers.snapshot(&*self.storage, base);
+                let snapshot = self.may_get_snapshot(peer).then_some(&snapshot as &dyn Fn() -> _);
                 let room = self.outbox.room(peer, in_memory, &self.limits, snapshot);
                 let request = self.protocol.poll_transmit(&mut self.node, peer, now, &room);
                 self.verifier.poll(now, &self.node, request.as_ref())?;
                 let RequestContents { records, state, want, lacks_snapshot } = room.found();
                 // A snapshot for a peer that is down would be written again and again.
                 if lacks_snapshot && self.has_answered(peer, now) {
-                    self.for_peers.waiting = Some(peer);
+                    self.for_peers.is_wanted = true;
                 }
                 if let Some(first) = want {
                     self.fetches.begin(consumer, first, &*self.storage);

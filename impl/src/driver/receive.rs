@@ -13,6 +13,7 @@ impl<H: NodeHost> Driver<H> {
         self.follow_founders();
         let (own, envelope) = ((&self.node, &self.protocol.params), &packet.envelope);
         if !packet.is_complete()
+            || self.resigns()
             || self.agreement.refuses(self.node.id(), envelope.from)
             || !self.old_copies.admits(own, envelope, || self.clock.now())
         {

@@ -22,8 +22,6 @@ pub(super) struct Repairs {
     renew: Option<Index>,
     /// The operators who wait for that.
     operators: Vec<SnapshotAnswer>,
-    /// Whether a stub will not do for that.
-    needs_data: bool,
     is_rewriting: bool,
     /// The log is never compacted to the snapshot up to this entry.
     pub(super) damaged: Option<Index>,
@@ -70,19 +68,6 @@ impl<H: NodeHost> Driver<H> {
         }
     }
 
-    /// Has the stub with which the log begins replaced by a real snapshot. Returns false if the storage cannot
-    /// do that, or if the machine has gone further.
-    pub(super) fn replace_stub(&mut self) -> bool {
-        let base = self.node.log().base().index;
-        let can = self.upkeep.room.is_some()
-            && self.node.commit_index() == base
-            && self.may_try_snapshot();
-        if can {
-            (self.upkeep.repairs.renew, self.upkeep.repairs.needs_data) = (Some(base), true);
-        }
-        can
-    }
-
     /// Asks for a snapshot that covers `last`, and compacts the log without regard to followers.
     pub(super) fn want_compaction(&mut self, last: Index) {
         if self.upkeep.repairs.cover.is_none() && self.may_try_snapshot() {
@@ -123,10 +108,7 @@ impl<H: NodeHost> Driver<H> {
         let is_due = repairs.renew.is_some() && !repairs.is_rewriting
             || repairs.cover.is_some_and(|last| last <= self.published.last_applied());
         if is_due && !std::mem::replace(&mut self.wanted.is_asked, true) {
-            match repairs.needs_data {
-                true => self.delivery.wants_copy = true,
-                false => self.delivery.snapshot(),
-            }
+            self.delivery.snapshot();
             self.deliver()?;
         }
         Ok(())
@@ -136,8 +118,6 @@ impl<H: NodeHost> Driver<H> {
     pub(super) fn repair_with(&mut self, taken: &TakenSnapshot) {
         let (durable, repairs) = (self.snapshots.durable, &mut self.upkeep.repairs);
         match taken {
-            Ok(state)
-                if state.last.index == durable && repairs.needs_data && state.bytes.is_stub() => {}
             Ok(state) if state.last.index == durable && repairs.renew.is_some() => {
                 self.rewrite(state.clone())
             }
@@ -191,7 +171,7 @@ impl<H: NodeHost> Driver<H> {
     }
 
     fn renewed(&mut self, outcome: &Result<Index, SnapshotError>) {
-        (self.upkeep.repairs.renew, self.upkeep.repairs.needs_data) = (None, false);
+        self.upkeep.repairs.renew = None;
         for answer in self.upkeep.repairs.operators.drain(..) {
             // The operator may have stopped waiting.
             let _ = answer.send(outcome.clone());

@@ -1,13 +1,12 @@
-//! Gets a snapshot out of turn: because an operator asks for one, or because the leader's own is damaged.
+//! Passes the machine's snapshots to the storage, and gets one out of turn for an operator.
 
-use quorate_spec::{Index, Input, Instant};
+use quorate_spec::{Index, Input};
 use thiserror::Error;
 use tokio::sync::oneshot;
 use tracing::warn;
 
 use super::{Driver, leadership_transfers};
 use crate::driver::errors::{StopReason, Stopped};
-use crate::machine::sessions::{self, SessionId};
 use crate::machine::snapshots::TakenSnapshot;
 use crate::runtime::host::NodeHost;
 use crate::storage::record::ContentSource;
@@ -26,7 +25,6 @@ pub enum SnapshotError {
 
 pub(crate) type SnapshotAnswer = oneshot::Sender<Result<Index, SnapshotError>>;
 
-const NO_SNAPSHOT: &str = "it has no intact snapshot for its peers";
 pub(super) const NO_ROOM: &str =
     "the disk has no room for it. Make room, and try again after the next write";
 
@@ -62,10 +60,6 @@ impl SnapshotIndices {
 pub(crate) struct WantedSnapshots {
     /// The operators who wait, each for a snapshot that covers this entry.
     operators: Vec<(Index, SnapshotAnswer)>,
-    /// The last entry of a damaged snapshot, until a later one is durable or has failed.
-    damaged: Option<Index>,
-    /// The last damaged snapshot, and when the damage was found.
-    last_damage: Option<(Index, Instant)>,
     /// Whether the state machine was asked, and has delivered no result since.
     pub(super) is_asked: bool,
 }
@@ -88,21 +82,15 @@ impl<H: NodeHost> Driver<H> {
     /// Answers the operators whose snapshot is durable, and asks the state machine for the next one.
     pub(super) fn serve_wanted_snapshots(&mut self) -> Result<(), StopReason> {
         let (wanted, durable) = (&mut self.wanted, self.snapshots.durable);
-        if wanted.operators.is_empty() && wanted.damaged.is_none() {
+        if wanted.operators.is_empty() {
             return Ok(());
         }
         wanted.answer(durable, || Ok(durable));
-        wanted.damaged.take_if(|damaged| *damaged < durable);
         // Any other finished snapshot was abandoned, and the storage never takes it again.
         wanted.answer(self.snapshots.finished, || Err(SnapshotError::Failed(NO_ROOM.to_owned())));
-        if self.snapshots.finished > durable && wanted.damaged.take().is_some() {
-            return self.hand_over(NO_SNAPSHOT);
-        }
         let applied = self.published.last_applied();
         let is_new = |last: Index| last > self.snapshots.submitted && last <= applied;
-        let mut asked =
-            wanted.operators.iter().map(|(last, _)| *last).chain(wanted.damaged.map(Index::next));
-        if !wanted.is_asked && asked.any(is_new) {
+        if !wanted.is_asked && wanted.operators.iter().any(|(last, _)| is_new(*last)) {
             wanted.is_asked = true;
             self.delivery.snapshot();
             self.deliver()?;
@@ -115,63 +103,19 @@ impl<H: NodeHost> Driver<H> {
         self.wanted.is_asked = false;
         self.upkeep_snapshot(&taken);
         match taken {
-            // The machine may answer a request with a snapshot that it had just taken by itself.
-            Ok(state)
-                if state.last.index <= self.snapshots.submitted.max(self.snapshots.durable) => {}
             Ok(state) => {
-                if !state.bytes.is_stub() {
-                    self.for_peers.failures = 0;
+                self.for_peers.written(&state, self.snapshots.durable);
+                // The machine may answer a request with a snapshot that it had just taken by itself.
+                if state.last.index > self.snapshots.submitted.max(self.snapshots.durable) {
+                    self.submit_snapshot(state);
                 }
-                self.submit_snapshot(state);
+                Ok(())
             }
             Err((last, why)) => {
-                let fails_again = self.snapshot_has_failed(last);
                 self.wanted.answer(last, || Err(SnapshotError::Failed(why.clone())));
-                if self.wanted.damaged.take().is_some() || fails_again {
-                    return self.hand_over(NO_SNAPSHOT);
-                }
+                self.snapshot_has_failed()
             }
         }
-        Ok(())
-    }
-
-    /// Whether a peer needs the snapshot that the log begins with, and that snapshot cannot be read.
-    pub(super) fn is_base_damaged(&self) -> bool {
-        let base = self.node.log().base().index;
-        self.snapshots_in_flight.values().any(|it| it.last == base && it.damage.is_reported())
-    }
-
-    /// Starts to replace a snapshot that a transfer could not read. `compact` then makes the log begin with
-    /// the new one, and the transfer starts again.
-    pub(super) fn replace_damaged_snapshot(&mut self, now: Instant) -> Result<(), StopReason> {
-        let base = self.node.log().base().index;
-        if !self.is_base_damaged() || self.wanted.damaged.is_some() || self.snapshots.durable > base
-        {
-            return Ok(());
-        }
-        let recent = self.wanted.last_damage.filter(|(_, at)| now < at.after(self.patience()));
-        // The replacement has just failed. The next attempt comes with the next transfer.
-        if recent.is_some_and(|(last, _)| last == base) {
-            return Ok(());
-        }
-        warn!(
-            index = base.0,
-            "the snapshot is damaged, so the node takes a new one: check the disk"
-        );
-        (self.wanted.damaged, self.wanted.last_damage) = (Some(base), Some((base, now)));
-        self.propose_nothing_after(base)?;
-        // Two damaged snapshots in a row point to a failing disk.
-        if recent.is_some() { self.hand_over(NO_SNAPSHOT) } else { Ok(()) }
-    }
-
-    /// Gives a leader's log an entry after this one, for a new snapshot to end with.
-    pub(super) fn propose_nothing_after(&mut self, last: Index) -> Result<(), StopReason> {
-        if self.node.log().last().index > last {
-            return Ok(());
-        }
-        // No session has the id 0, so this entry changes nothing.
-        let nothing = ContentSource::Clients(vec![sessions::close(SessionId(0))]);
-        self.step(Input::Propose { count: 1 }, nothing)
     }
 
     /// Lets a voter lead that may be in better order.

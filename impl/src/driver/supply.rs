@@ -112,10 +112,6 @@ impl<H: NodeHost> Driver<H> {
         let installs = next.is_some_and(|next| next <= last);
         if installs {
             self.upkeep.repairs.urgent = self.upkeep.repairs.urgent.max(last);
-            if last == self.snapshots.durable {
-                // The stored one may be a stub.
-                self.rewrite(state.clone());
-            }
         }
         let is_reached = last <= lack.last || next.is_some_and(|next| next > last);
         match self.node.log().snapshot_at(last).filter(|_| is_reached) {

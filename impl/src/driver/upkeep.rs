@@ -15,6 +15,7 @@ use tracing::Instrument;
 use super::Driver;
 use super::control::Control;
 use super::errors::StopReason;
+use super::known_commit::KnownCommit;
 use super::log_room::LogRoom;
 use super::lost_snapshot::Lack;
 use super::repair::Repairs;
@@ -42,6 +43,7 @@ pub(crate) struct Upkeep {
     /// See [`Lack`].
     pub(super) life: u64,
     pub(super) repairs: Repairs,
+    pub(super) known_commit: KnownCommit,
     /// The peers that have lost their snapshot.
     pub(super) supplies: BTreeMap<NodeId, Supply>,
     /// `None` for a storage without files.
@@ -89,6 +91,7 @@ impl Upkeep {
             choosing: None,
             life: 0,
             repairs,
+            known_commit: KnownCommit::default(),
             supplies: BTreeMap::new(),
             room,
         }

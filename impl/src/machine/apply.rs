@@ -41,8 +41,6 @@ pub(super) enum MachineWork {
     Restore(MachineState),
     /// Takes a snapshot, unless one is being written.
     Snapshot,
-    /// Has a durable machine write a real snapshot, unless it has begun one after this entry.
-    SnapshotForPeer(Index),
     /// Like `Snapshot`, but a durable machine writes a real one too.
     SnapshotCopy,
     /// Writes the present state to a file.
@@ -65,7 +63,6 @@ pub(crate) struct ApplyQueue {
     restore: Option<MachineState>,
     /// Whether the machine has to be asked for a snapshot.
     wants_snapshot: bool,
-    wants_snapshot_after: Option<Index>,
     pub(crate) wants_copy: bool,
     /// The machine lacks the state before the log, so it gets no entry until it has restored a snapshot.
     pub(crate) lacks_state: bool,
@@ -88,7 +85,6 @@ impl ApplyQueue {
             commit_index: from,
             restore: None,
             wants_snapshot: false,
-            wants_snapshot_after: None,
             wants_copy: false,
             lacks_state: false,
             durable: None,
@@ -107,11 +103,6 @@ impl ApplyQueue {
     /// Asks for a snapshot of everything that was delivered.
     pub(crate) fn snapshot(&mut self) {
         self.wants_snapshot = true;
-    }
-
-    /// Asks a durable machine for a real snapshot that ends after this entry.
-    pub(crate) fn snapshot_for_peer(&mut self, after: Index) {
-        self.wants_snapshot_after = Some(after);
     }
 
     /// Whether the machine keeps its own data.
@@ -139,12 +130,7 @@ impl ApplyQueue {
         match &self.restore {
             Some(state) => self.durable.is_none_or(|durable| durable >= state.last.index),
             None if self.lacks_state => false,
-            None => {
-                self.wants_snapshot
-                    || self.wants_copy
-                    || self.wants_snapshot_after.is_some()
-                    || self.delivered < self.limit()
-            }
+            None => self.wants_snapshot || self.wants_copy || self.delivered < self.limit(),
         }
     }
 
@@ -189,10 +175,6 @@ impl ApplyQueue {
             }
             if std::mem::take(&mut self.wants_snapshot) {
                 permit.send(MachineWork::Snapshot);
-                continue;
-            }
-            if let Some(after) = self.wants_snapshot_after.take() {
-                permit.send(MachineWork::SnapshotForPeer(after));
                 continue;
             }
             if std::mem::take(&mut self.wants_copy) {
@@ -289,7 +271,7 @@ impl Applier {
             last: (is_durable || from > Index::ZERO).then_some(last),
             resumed: last,
             can_commit: false,
-            written: Default::default(),
+            real: Default::default(),
             schedule,
             published,
             host: host.clone(),

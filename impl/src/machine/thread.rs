@@ -3,7 +3,7 @@
 use std::io::{self, Read};
 use std::sync::Arc;
 
-use quorate_spec::{EntryId, Index};
+use quorate_spec::EntryId;
 use quorate_sync::Published;
 use tracing::warn;
 
@@ -17,14 +17,15 @@ use crate::machine::{Applied, StateMachine};
 use crate::runtime::host::NodeHost;
 use crate::telemetry::health::MachineProgress;
 
-/// The last entries of the latest snapshots of this thread.
-#[derive(Clone, Copy, Default)]
-pub(super) struct WrittenSnapshots {
-    /// A stub or a real one.
-    any: Index,
-    real: Index,
-    /// A peer waits for a real one that ends after this entry.
-    wanted_after: Option<Index>,
+/// Whether a peer's wish for a snapshot with data is open.
+#[derive(Clone, Copy, PartialEq, Eq, Default)]
+pub(super) enum RealSnapshot {
+    #[default]
+    Unwanted,
+    /// The next snapshot must be no stub.
+    Wanted,
+    /// The latest snapshot was no stub.
+    Begun,
 }
 
 /// The state of the machine's thread.
@@ -36,7 +37,7 @@ pub(super) struct MachineThread<M: StateMachine, H> {
     pub(super) resumed: EntryId,
     /// Whether the machine holds exactly the entries up to `last`, and has not committed them all.
     pub(super) can_commit: bool,
-    pub(super) written: WrittenSnapshots,
+    pub(super) real: RealSnapshot,
     pub(super) progress: MachineProgress,
     pub(super) outcomes: Arc<RecentOutcomes>,
     pub(super) schedule: SnapshotSchedule,
@@ -74,13 +75,14 @@ impl<M: StateMachine, H: NodeHost> MachineThread<M, H> {
                 Ok(())
             }
             MachineWork::Snapshot => self.snapshot(),
-            MachineWork::SnapshotForPeer(after) if self.written.real > after => Ok(()),
-            MachineWork::SnapshotForPeer(after) => {
-                self.written.wanted_after = Some(after);
-                self.snapshot_if_wanted()
+            // The driver gets the snapshot that is being written, and asks again if that one will not do.
+            MachineWork::SnapshotCopy
+                if self.real == RealSnapshot::Begun && !self.snapshots.has_room() =>
+            {
+                Ok(())
             }
             MachineWork::SnapshotCopy => {
-                (self.written.any, self.written.wanted_after) = (Index::ZERO, Some(Index::ZERO));
+                self.real = RealSnapshot::Wanted;
                 self.snapshot()
             }
             MachineWork::Export(job) => self.export(job),
@@ -101,30 +103,20 @@ impl<M: StateMachine, H: NodeHost> MachineThread<M, H> {
         self.machine.commit(last)
     }
 
-    /// Whether a peer waits for a real snapshot, and this state is new enough for one.
-    fn is_snapshot_wanted(&self) -> bool {
-        let WrittenSnapshots { wanted_after, any, .. } = self.written;
-        wanted_after.is_some_and(|after| self.last.is_some_and(|last| last.index > after.max(any)))
-    }
-
-    fn snapshot_if_wanted(&mut self) -> Result<(), String> {
-        if self.is_snapshot_wanted() { self.snapshot() } else { Ok(()) }
-    }
-
     /// Begins a snapshot, unless the previous one is still being written. A durable machine commits, and
     /// writes a stub unless a peer waits.
     fn snapshot(&mut self) -> Result<(), String> {
         let Some(last) = self.last.filter(|_| self.snapshots.has_room()) else { return Ok(()) };
         self.commit(last)?;
-        if self.machine.is_durable() && !self.is_snapshot_wanted() {
+        if self.machine.is_durable() && self.real != RealSnapshot::Wanted {
+            self.real = RealSnapshot::Unwanted;
             // Fails only if the node has stopped.
             let _ = self.snapshots.taken.try_send(Ok(Ok(stub(last))));
         } else if self.snapshots.take(&self.machine, last, &self.host) {
-            (self.written.real, self.written.wanted_after) = (last.index, None);
+            self.real = RealSnapshot::Begun;
         } else {
             return Ok(());
         }
-        self.written.any = last.index;
         self.schedule.covered(last.index);
         Ok(())
     }
@@ -153,7 +145,7 @@ impl<M: StateMachine, H: NodeHost> MachineThread<M, H> {
         }
         self.outcomes.add(unclaimed);
         let is_due = self.schedule.applied(last.index, bytes);
-        if is_due || self.is_snapshot_wanted() {
+        if is_due || self.real == RealSnapshot::Wanted {
             self.snapshot()?;
         }
         if is_due && self.can_commit && self.machine.is_durable() {

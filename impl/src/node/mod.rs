@@ -45,7 +45,7 @@ use crate::machine::schedule::{LogBudget, SnapshotSchedule};
 use crate::machine::sessions::Sessions;
 use crate::machine::sessions::pieces::UnfinishedCommands;
 use crate::node::builder::Builder;
-use crate::peers::settings::Settings;
+use crate::peers::settings::{Settings, Timing};
 use crate::runtime::host::Process;
 use crate::runtime::limits::LimitsError;
 use crate::runtime::random::SplitMix;
@@ -168,6 +168,7 @@ impl Builder {
 
         let metrics = Arc::new(Metrics::of(id, &storage.syncs()));
         let book = transport.address_book();
+        book.iter().for_each(|book| book.set_timing(Timing::new(&params)));
         book.iter().for_each(|book| book.set_settings(Settings::new(&params, machine.limits())));
         let stalls = Arc::new(Stalls::new(Arc::clone(&clock), self.stuck_after));
         let observer = Observer::new(Arc::clone(&metrics), stalls, &node, params.election_timeout);

@@ -269,7 +269,9 @@ impl Builder {
         };
         let options =
             TcpOptions { cluster, id, listen, addresses, security, limits, register, chunks };
-        let started = listening.and_then(|listening| TcpTransport::start_on(listening, options));
+        let members = Some(storage.recovered().log.configuration().members().collect());
+        let started =
+            listening.and_then(|listening| TcpTransport::start_on(listening, options, members));
         let (network, arrivals) = match started {
             Ok(started) => started,
             Err(error) => {

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use quorate_spec::{Index, NodeId};
 
-use super::settings::Settings;
+use super::settings::{Settings, Timing};
 
 /// What the driver must know about the peers.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
@@ -27,6 +27,8 @@ pub(crate) struct Standing {
 pub(super) struct Agreement {
     pub(super) own: Option<Settings>,
     pub(super) peers: BTreeMap<NodeId, Settings>,
+    pub(super) own_timing: Option<Timing>,
+    timings: BTreeMap<NodeId, Timing>,
     other_promises_seen: u64,
     pub(super) dismissed_at: Index,
 }
@@ -39,6 +41,17 @@ impl Agreement {
         let differs = self.own.is_some_and(|own| own.promise() != settings.promise());
         self.other_promises_seen += u64::from(is_new && differs);
         is_new
+    }
+
+    /// Returns whether the peer's timing is new.
+    pub(super) fn set_timing(&mut self, peer: NodeId, timing: Option<Timing>) -> bool {
+        let before = self.timings.remove(&peer);
+        self.timings.extend(timing.map(|timing| (peer, timing)));
+        before != timing
+    }
+
+    pub(super) fn timing_problem(&self, peer: NodeId) -> Option<String> {
+        self.own_timing?.conflict_with(*self.timings.get(&peer)?)
     }
 
     pub(super) fn standing(&self, old_copies: BTreeSet<NodeId>) -> Standing {

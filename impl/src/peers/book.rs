@@ -19,7 +19,7 @@ use super::introduction::{self, Introduction, SavedBook, is_address};
 use super::register::{DirectoryId, NotNoted, Register};
 use super::relocation;
 use super::routes::Routes;
-use super::settings::Settings;
+use super::settings::{Settings, Timing};
 use crate::runtime::lock::lock;
 
 /// The addresses and settings of a node's peers. Clones share the same book.
@@ -152,6 +152,7 @@ impl AddressBook {
     pub(crate) fn hear(&self, id: NodeId, introduces_itself: bool) -> Hearing {
         self.change(|state| {
             state.routes.heard.insert(id, None);
+            state.ghosts.emptied.remove(&id);
             if !introduces_itself {
                 state.agreement.set(id, None);
                 state.ghosts.says_nothing(id);
@@ -165,14 +166,20 @@ impl AddressBook {
         let testimony = self.testimony();
         let state = self.read();
         let (settings, settled) = (state.agreement.own, state.settled.clone());
-        Introduction { settings, settled, nodes: state.routes.shared(), testimony }
+        Introduction {
+            settings,
+            settled,
+            nodes: state.routes.shared(),
+            testimony,
+            timing: state.agreement.own_timing,
+        }
     }
 
     /// Takes in the introduction of a verified peer.
     pub(crate) fn learn(
         &self,
         from: NodeId,
-        Introduction { settings, settled, nodes, testimony }: Introduction,
+        Introduction { settings, settled, nodes, testimony, timing }: Introduction,
     ) {
         self.examine(from, testimony);
         let SharedBook { me, register, .. } = &*self.0;
@@ -199,7 +206,8 @@ impl AddressBook {
             }
             let after = routes.addresses(from).into_iter().next();
             let moved = after.filter(|it| before.first().is_some_and(|before| before != it));
-            (moved, agreement.set(from, settings))
+            let has_new_timing = agreement.set_timing(from, timing);
+            (moved, agreement.set(from, settings) || has_new_timing)
         });
         if let Some(address) = moved {
             info!(node = %me, peer = %from, address, "this peer has announced another address");
@@ -207,6 +215,11 @@ impl AddressBook {
         if has_new_settings {
             self.warn_of_settings(from);
         }
+    }
+
+    /// Call this before [`set_settings`](Self::set_settings), which warns of the peers that are known by then.
+    pub(crate) fn set_timing(&self, timing: Timing) {
+        self.change(|state| state.agreement.own_timing = Some(timing));
     }
 
     /// A node with these settings runs on the transport.
@@ -222,6 +235,14 @@ impl AddressBook {
         let (node, lease) = (self.0.me, self.read().agreement.lease_problem(peer));
         if let Some(reason) = self.refusal(peer) {
             warn!(%node, %peer, reason, "this node ignores the packets of a peer");
+        }
+        let timing = self.read().agreement.timing_problem(peer);
+        if let Some(reason) = timing {
+            warn!(
+                %node, %peer, reason,
+                "requests at a follower may wait for the next heartbeat. Set each node's election timeout to at \
+                 least twice the longest heartbeat"
+            );
         }
         if let Some(reason) = lease {
             warn!(%node, %peer, reason, "lease reads ask a quorum while this peer is a member");
@@ -264,7 +285,7 @@ impl AddressBook {
         self.read().was_member
     }
 
-    pub(super) fn me(&self) -> NodeId {
+    pub(crate) fn me(&self) -> NodeId {
         self.0.me
     }
 

@@ -41,6 +41,8 @@ pub(super) struct Ghosts {
     /// For each peer, the accepted run before the latest one. If it speaks again, two processes run side by
     /// side. It began below the present watermark, but has lost nothing.
     earlier_runs: BTreeMap<NodeId, u64>,
+    /// The peers that were last heard on another directory than the cluster knows.
+    pub(super) emptied: BTreeSet<NodeId>,
     /// Whether this node is an old copy whose original runs. It then connects to no peer, because each
     /// connection would displace one of the original.
     pub(super) has_original: bool,
@@ -209,7 +211,8 @@ impl AddressBook {
             ));
         }
         let directory = DirectoryId::new(*self.register().directories().get(&id)?);
-        let member = self.knows_as_lost(id, directory)?;
+        let is_emptied = self.read().ghosts.emptied.contains(&id);
+        let member = self.knows_as_lost(id, directory).or(is_emptied.then_some(self.me()))?;
         Some(format!(
             "node {member} has met node {id} with another data directory, so this id has lost its \
              votes: add the node under a new id, with an empty directory"

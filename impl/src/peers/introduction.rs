@@ -7,7 +7,7 @@ use quorate_spec::{Index, NodeId};
 use serde::{Deserialize, Serialize};
 
 use super::files::sealed;
-use super::settings::Settings;
+use super::settings::{Settings, Timing};
 use super::testimony::Testimony;
 
 /// The first version of the protocol with introductions.
@@ -31,6 +31,9 @@ pub(crate) struct Introduction {
     /// Follows the other fields, if there is one.
     #[serde(skip)]
     pub(crate) testimony: Option<Testimony>,
+    /// Follows the testimony. Releases before 5 send none, and ignore these bytes.
+    #[serde(skip)]
+    pub(crate) timing: Option<Timing>,
 }
 
 pub(crate) type Locations = BTreeMap<NodeId, Location>;
@@ -63,9 +66,10 @@ pub(crate) fn is_address(text: &str) -> bool {
 
 impl Introduction {
     pub(crate) fn to_bytes(&self) -> Vec<u8> {
-        let bytes = match &self.testimony {
-            Some(testimony) => postcard::to_allocvec(&(self, testimony)),
-            None => postcard::to_allocvec(self),
+        let bytes = match (&self.testimony, self.timing) {
+            (Some(testimony), Some(timing)) => postcard::to_allocvec(&(self, testimony, timing)),
+            (Some(testimony), None) => postcard::to_allocvec(&(self, testimony)),
+            (None, _) => postcard::to_allocvec(self),
         };
         bytes.expect("all lengths are known")
     }
@@ -74,7 +78,10 @@ impl Introduction {
     pub(crate) fn from_bytes(bytes: &[u8]) -> Option<Introduction> {
         let bytes = Some(bytes).filter(|bytes| bytes.len() <= LONGEST)?;
         let (mut introduction, rest) = postcard::take_from_bytes::<Introduction>(bytes).ok()?;
-        introduction.testimony = postcard::from_bytes(rest).ok();
+        if let Ok((testimony, rest)) = postcard::take_from_bytes(rest) {
+            (introduction.testimony, introduction.timing) =
+                (Some(testimony), postcard::from_bytes(rest).ok());
+        }
         let is_valid = |it: &Location| {
             let announced = it.announced.iter().map(|it| &it.address);
             it.added_at.iter().chain(announced).all(|address| is_address(address))

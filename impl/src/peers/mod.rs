@@ -14,6 +14,7 @@
 //! member. Addresses need no quorum and no applied entry, and the protocol never sees them.
 
 pub(crate) mod addresses;
+mod adoption;
 mod agreement;
 pub(crate) mod book;
 pub(crate) mod files;

@@ -10,7 +10,8 @@
 //!
 //! **Limits.** A node that never met the server before its disk was lost accepts the new directory
 //! as the first one, unless a member has told it of the old one. An older copy of a directory has the
-//! same number, and is recognised by its contents. `ghosts.rs` does both.
+//! same number, and is recognised by its contents. `ghosts.rs` does both. `adoption.rs` corrects a first
+//! meeting that came before the member's word.
 //!
 //! The register does not prove that the first claim to an id was true. If a node's address is
 //! known, it is first met at that address, and TLS proves its id. If the address is unknown, the
@@ -236,6 +237,18 @@ impl Register {
             self.write(&file, notes)?;
         }
         Ok(known)
+    }
+
+    /// Saves these directories, and waits for the disk. Returns the ids that had another one.
+    pub(super) fn adopt(&self, directories: &Directories) -> Result<Vec<NodeId>, NotNoted> {
+        let file = lock(&self.0.file);
+        let (mut notes, mut replaced) = (self.notes().clone(), Vec::new());
+        for (id, number) in directories {
+            let directory = DirectoryId::new(*number);
+            replaced.extend((notes.judge(*id, directory) == DirectoryMatch::Other).then_some(*id));
+            notes.met.insert(*id, directory);
+        }
+        self.write(&file, notes).map(|()| replaced)
     }
 
     /// A founder that this node has saved has confirmed this node. Returns whether it was the last

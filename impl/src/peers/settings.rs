@@ -49,3 +49,30 @@ impl Settings {
         (settings.print() == text).then_some(settings)
     }
 }
+
+/// A node's timers, in nanoseconds. They may differ from node to node, but a follower must outwait its leader's heartbeat.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub(crate) struct Timing {
+    election_timeout: u64,
+    heartbeat: u64,
+}
+
+impl Timing {
+    pub(crate) fn new(params: &Params) -> Timing {
+        Timing {
+            election_timeout: params.election_timeout.0,
+            heartbeat: params.heartbeat_interval.0,
+        }
+    }
+
+    /// Why one of the two nodes would keep losing the other as its leader, if it would.
+    pub(super) fn conflict_with(self, peer: Timing) -> Option<String> {
+        let (own, peer) = (("this node", self), ("the peer", peer));
+        [(own, peer), (peer, own)].into_iter().find_map(|((leader, leads), (follower, follows))| {
+            let [heartbeat, timeout] = [leads.heartbeat, follows.election_timeout].map(std::time::Duration::from_nanos);
+            (heartbeat >= timeout).then(|| {
+                format!("{leader} has a heartbeat of {heartbeat:?}, and {follower} an election timeout of {timeout:?}")
+            })
+        })
+    }
+}

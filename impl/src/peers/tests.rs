@@ -6,9 +6,10 @@ use quorate_spec::watermark::Watermark;
 use quorate_spec::{Duration, Index, NodeId, Params, Term};
 
 use super::addresses::Addresses;
+use super::files::SavedTexts;
 use super::history::{PeerHistory, PeerMark};
 use super::introduction::{self, Announcement, Introduction, Location, MOST_NODES, SavedBook};
-use super::settings::Settings;
+use super::settings::{Settings, Timing};
 use super::testimony::{NodeRun, Testimony};
 use super::{AddressBook, DirectoryId, Register};
 use crate::runtime::limits::SessionLimits;
@@ -257,4 +258,39 @@ fn the_history_and_the_testimony_keep_their_form() {
         Testimony { run: run(2, 3, 4), met: [(OTHER, 6)].into(), ..Testimony::default() };
     let said = Introduction { testimony: Some(testimony), ..Introduction::default() };
     assert_eq!(said.to_bytes(), [0, 0, 0, 2, 1, 3, 1, 4, 0, 0, 1, 3, 6]);
+}
+
+#[test]
+fn the_timing_follows_the_testimony_where_release_4_ignores_it() {
+    let timing = Some(Timing::new(&Params::new(Duration(10), Duration(1))));
+    let released =
+        Introduction { testimony: Some(Testimony::default()), ..Introduction::default() };
+    let said = Introduction { timing, ..released.clone() };
+    assert_eq!(said.to_bytes(), [released.to_bytes(), vec![10, 1]].concat());
+    assert_eq!(postcard::from_bytes(&said.to_bytes()[3..]).ok(), released.testimony);
+    for it in [released, said] {
+        assert_eq!(Introduction::from_bytes(&it.to_bytes()), Some(it));
+    }
+}
+
+#[test]
+fn a_peer_corrects_only_the_directory_of_a_future_member_that_has_never_served() {
+    let adopts = |founders: &[NodeId], members: &[NodeId], kept, names_it: bool| {
+        let register = Register::fresh(ME, 1, founders.iter().copied().collect());
+        let texts = SavedTexts { register, addresses: None, history: None, settings: None };
+        let register = Register::open((ME, 1), texts, Box::new(|_, _| Ok(()))).expect("it is new");
+        let book = AddressBook::open(ME, register, &Addresses::new([(ME, "a:1")]));
+        book.set_members(members.iter().copied().collect());
+        testify(&book, Testimony { run: run(1, 0, kept), ..Testimony::default() });
+        let testimony = Some(Testimony { met: [(PEER, 8)].into(), ..Testimony::default() });
+        let nodes = names_it.then(|| (PEER, Location::default())).into_iter().collect();
+        let said = Introduction { nodes, testimony, ..Introduction::default() };
+        book.adopt(&book.directories_to_adopt(OTHER, &said)).expect("the register is in memory");
+        book.has_disowned(PEER, DirectoryId::new(7))
+    };
+    assert!(adopts(&[], &[], 0, true) && adopts(&[ME], &[ME, OTHER], 0, true));
+    assert!(!adopts(&[ME, PEER], &[ME], 0, true), "it was a founder");
+    assert!(!adopts(&[], &[ME, PEER], 0, true), "it is a member");
+    assert!(!adopts(&[], &[], 1, true), "it has kept a committed entry");
+    assert!(!adopts(&[], &[], 0, false), "it is no member of the peer");
 }

@@ -15,6 +15,14 @@ pub(crate) enum Safeguard {
     HoldsLog,
     /// No packet passes between a node and an old copy.
     RefusesOldCopies,
+    /// A snapshot neither overtakes its sender's introduction, nor counts as evidence about a run.
+    IntroducesBeforeSnapshots,
+    /// A node takes the directories of its future members from the cluster.
+    AdoptsDirectories,
+    /// A snapshot for a peer needs no further entry.
+    RepeatsSnapshots,
+    /// The protocol learns of a commit that only the machine knows.
+    TellsKnownCommit,
 }
 
 #[cfg(test)]

@@ -14,7 +14,6 @@ use tokio::task::{self, JoinError, JoinSet};
 use crate::runtime::limits::{Limits, SizeLimit};
 use crate::runtime::task::AbortOnDrop;
 use crate::storage::record::Record;
-use crate::storage::state::StateBytes;
 use crate::storage::{Lookup, Storage, StorageError, Stretch};
 
 /// A reader of data that is on disk.
@@ -192,11 +191,6 @@ impl EntriesInMemory<'_> {
             }
             _ => found,
         }
-    }
-
-    /// The snapshot with this last entry.
-    pub(crate) fn state(&self, last: EntryId) -> Option<StateBytes> {
-        self.storage.state(last).map(|state| state.bytes)
     }
 }
 

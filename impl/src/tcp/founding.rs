@@ -10,30 +10,13 @@ use tokio::io::AsyncReadExt;
 
 use super::fault::Fault;
 use super::identity::Identity;
-use super::peer_verification::note;
+use super::peer_verification::{Greeter, note};
 use super::shared::{Stream, TransportState};
 use crate::peers::first_state::{ChoiceEvent, StateOffer};
 use crate::peers::founding::DirectoryMatch;
 
 /// How often the log names the missing founders.
 const REMINDER: Duration = Duration::from_secs(30);
-
-/// Whether this node still waits for founders.
-pub(crate) fn is_in_progress(shared: &TransportState) -> bool {
-    !shared.register.missing_founders().is_empty()
-}
-
-/// Stores that `peer` has saved this node's directory. This node has already saved the peer's.
-pub(crate) async fn confirmed_by(shared: &TransportState, peer: &Identity) -> Result<(), Fault> {
-    let (peer, founders) = (peer.id, peer.founders);
-    if !shared.register.missing_founders().contains(&peer) {
-        return Ok(());
-    }
-    if note(shared, move |register| register.confirmed_by(peer, founders)).await? {
-        tracing::info!(node = %shared.me.id, "all founders have confirmed this node, and it now takes part in the cluster");
-    }
-    Ok(())
-}
 
 /// Reads the offer that may follow a refusal of this node's fingerprint. Returns whether this node has borrowed
 /// the peer's state. Releases before 5 send no offer.
@@ -63,7 +46,7 @@ pub(crate) async fn takes_offer(
 /// Logs the missing founders, until there are none.
 pub(crate) async fn warn_of_missing(shared: Arc<TransportState>) {
     let mut wait = shared.limits.silence;
-    while is_in_progress(&shared) {
+    while shared.is_founding() {
         tokio::time::sleep(wait).await;
         let missing = shared.register.missing_founders();
         if !missing.is_empty() {

@@ -21,7 +21,7 @@ use super::half_open::HandshakeSlot;
 use super::introductions;
 use super::limits::NetLimits;
 use super::peer::write;
-use super::peer_verification::{VerificationFailure, meet};
+use super::peer_verification::{VerificationFailure, disowned, meet};
 use super::seats::SeatGuard;
 use super::shared::{Duplex, PeerProcess, Stream, TransportState};
 use super::snapshot;
@@ -231,6 +231,7 @@ async fn serve_admitted(shared: &TransportState, visitor: Visitor, from: SocketA
     let ended = tokio::select! {
         biased;
         () = seat.lost() => Fault::Replaced,
+        fault = disowned(shared, id, greeting.sender.directory) => fault,
         fault = heard => fault,
     };
     let (me, may_log) = (shared.me.id, ended.needs_attention());

@@ -8,7 +8,7 @@ use tokio::time::{sleep, timeout};
 
 use super::fault::Fault;
 use super::frame::{self, FrameKind};
-use super::peer_verification::note;
+use super::peer_verification::{note, take_introduction};
 use super::shared::TransportState;
 use super::wire_error::WireError;
 use crate::peers::introduction::{FIRST_VERSION, Introduction, Locations};
@@ -56,7 +56,7 @@ pub(crate) async fn receive(
 ) -> Result<(), Fault> {
     let introduction = Introduction::from_bytes(body).ok_or(WireError::Malformed)?;
     let has_news = std::mem::replace(known, introduction.nodes.clone()) != *known;
-    shared.book.learn(from, introduction);
+    take_introduction(shared, from, introduction).await?;
     if has_news {
         let saved = shared.book.wait_until(|book| !book.is_unsaved());
         let _ = timeout(shared.limits.ping_interval, saved).await;

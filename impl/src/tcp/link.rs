@@ -11,11 +11,11 @@ use super::founding;
 use super::greeting::{Greeting, Objection, Purpose};
 use super::identity::Incarnation;
 use super::peer::Peer;
-use super::peer_verification::meet;
+use super::peer_verification::take_answer;
 use super::shared::{Stream, TransportState};
 use super::tls::Security;
+use crate::peers::DirectoryId;
 use crate::peers::introduction::FIRST_VERSION;
-use crate::peers::meeting::OpenedBy;
 
 /// A connection after the handshake.
 pub(crate) struct PeerConnection {
@@ -23,6 +23,7 @@ pub(crate) struct PeerConnection {
     pub(crate) version: u8,
     /// The current life of the other node.
     pub(crate) incarnation: Incarnation,
+    pub(crate) directory: Option<DirectoryId>,
 }
 
 /// Connects to the peer at the first of its addresses where it answers. A failure has the reason that the
@@ -96,7 +97,8 @@ async fn greet(
             Box::new(connected.map_err(Fault::of_io)?)
         }
     };
-    let written = shared.greeting(to, purpose).write(&mut stream).await;
+    let greeting = shared.greeting(to, purpose);
+    let written = greeting.write(&mut stream).await;
     let answer = match (written, Greeting::read(&mut stream).await) {
         (_, Ok(answer)) => answer,
         // The other side may have closed the connection after it sent the reason.
@@ -109,23 +111,11 @@ async fn greet(
     {
         return Err(Fault::TurnedAway(Objection::Founding));
     }
-    // A node that answers "not yet" also sends its identity. This node saves it before it ends the
-    // attempt.
-    if let Some(objection) = answer.verdict.filter(|it| !it.is_not_yet()) {
-        return Err(Fault::Refused(objection));
-    }
-    let version = answer.judge(&shared.me).map_err(Fault::TurnedAway)?;
-    if answer.sender.id != to {
-        return Err(Fault::TurnedAway(Objection::WrongNode));
-    }
-    meet(shared, &answer.sender, OpenedBy::Out).await.map_err(|unmet| unmet.fault)?;
-    // Every other answer shows that the other node has saved this node's directory.
-    if answer.verdict != Some(Objection::NotMet) {
-        founding::confirmed_by(shared, &answer.sender).await?;
-    }
-    match answer.verdict {
-        Some(objection) => Err(Fault::Refused(objection)),
-        None if founding::is_in_progress(shared) => Err(Fault::TurnedAway(Objection::Founding)),
-        None => Ok(PeerConnection { stream, version, incarnation: answer.sender.incarnation }),
-    }
+    let version = take_answer(shared, &greeting, &answer).await?;
+    Ok(PeerConnection {
+        stream,
+        version,
+        incarnation: answer.sender.incarnation,
+        directory: answer.sender.directory,
+    })
 }

@@ -49,7 +49,7 @@ mod link;
 mod log_limit;
 mod operator;
 mod peer;
-mod peer_verification;
+pub(crate) mod peer_verification;
 mod queue;
 #[cfg(test)]
 mod samples;

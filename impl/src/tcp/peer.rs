@@ -21,6 +21,7 @@ use super::frame::{self, FrameKind, FrameReader};
 use super::greeting::Purpose;
 use super::introductions::Introducer;
 use super::link::{self, PeerConnection};
+use super::peer_verification::disowned;
 use super::queue::SendQueue;
 use super::shared::TransportState;
 use super::snapshot;
@@ -163,12 +164,14 @@ async fn send_packets(shared: &TransportState, peer: &Peer) {
                 let span = info_span!(
                     "connection", direction = "out", node = %shared.me.id, peer = %peer.id
                 );
+                let disowned = disowned(shared, peer.id, link.directory);
                 let (queue, introducer) = (&peer.packets, Some(Introducer::default()));
                 let packets =
                     send_queued(shared, peer, link, (queue, codec::encode_in), introducer);
                 let both = async {
                     tokio::select! {
                         fault = packets => fault,
+                        fault = disowned => fault,
                         never = send_letters(shared, peer) => never,
                     }
                 };

@@ -195,6 +195,7 @@ impl Samples {
             settled: Some((Index(300), vec![NodeId(1), NodeId(2)])),
             nodes: [(NodeId(1), location)].into(),
             testimony: None,
+            timing: None,
         };
         assert_eq!(
             Introduction::from_bytes(&introduction.to_bytes()).as_ref(),

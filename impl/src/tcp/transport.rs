@@ -1,7 +1,7 @@
 //! The TCP transport. It listens, keeps a connection to every node whose address is known, and
 //! passes received packets to its own node.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::io;
 use std::net::SocketAddr;
@@ -116,7 +116,7 @@ impl TcpTransport {
     pub async fn start(options: TcpOptions) -> Result<(TcpTransport, Arrivals), TransportError> {
         let TcpOptions { cluster, id, listen, security, limits, .. } = &options;
         let listening = Self::listen(cluster, *id, listen, security, limits).await?;
-        Self::start_on(listening, options)
+        Self::start_on(listening, options, None)
     }
 
     /// Listens on the address, and checks everything else that can be wrong. A new directory is
@@ -139,10 +139,12 @@ impl TcpTransport {
         Ok((listener, listening))
     }
 
-    /// Starts the transport on this listener.
+    /// Starts the transport on this listener. A node names its `members` at once, because introductions arrive
+    /// while its machine still restores.
     pub(crate) fn start_on(
         (listener, listening): (TcpListener, SocketAddr),
         options: TcpOptions,
+        members: Option<BTreeSet<NodeId>>,
     ) -> Result<(TcpTransport, Arrivals), TransportError> {
         let TcpOptions { cluster, id, listen: _, addresses, security, limits, register, chunks } =
             options;
@@ -164,6 +166,7 @@ impl TcpTransport {
             crate::transport::inbox::inbox(limits.inbox, limits.inbox_bytes);
         let own = (!listening.ip().is_unspecified()).then(|| listening.to_string());
         let book = AddressBook::open_at(id, register.clone(), &addresses, own);
+        members.into_iter().for_each(|members| book.set_members(members));
         let shared = Arc::new(TransportState {
             me,
             listening,

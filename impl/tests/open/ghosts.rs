@@ -53,3 +53,39 @@ async fn a_leader_that_met_the_emptied_node_first_does_not_add_it() {
     });
     assert_eq!(outcome.await, Err(ChangeError::Unknown(three)));
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_new_member_that_met_the_emptied_node_first_refuses_it_and_serves_with_the_true_one() {
+    let mut nodes = Nodes::new();
+    for id in [1, 2, 3] {
+        nodes.open(id, founding()).await;
+    }
+    propose(nodes.node(3), "old").await;
+    for id in [1, 2, 3] {
+        nodes.stop(id).await;
+    }
+    std::fs::rename(nodes.directory(3), nodes.directory(33)).expect("the directory is closed");
+    for id in [3, 4] {
+        nodes.open(id, Begin::Join).await;
+    }
+    nodes.link(4, 3, |link| matches!(link, LinkState::Connected(_))).await;
+    for id in [1, 2] {
+        nodes.open(id, Begin::Resume).await;
+    }
+    change_members(&[1, 2, 4].map(|id| nodes.node(id)), &[1, 3, 4].map(NodeId)).await;
+    for (from, to, fault) in [(4, 3, Fault::TurnedAway as fn(_) -> _), (3, 4, Fault::Refused)] {
+        nodes
+            .link(from, to, |link| *link == LinkState::Down(fault(Objection::OtherDirectory)))
+            .await;
+    }
+    propose(nodes.node(4), "new").await;
+    for id in [1, 2, 3, 4] {
+        nodes.stop(id).await;
+    }
+    std::fs::remove_dir_all(nodes.directory(3)).expect("the directory is closed");
+    std::fs::rename(nodes.directory(33), nodes.directory(3)).expect("the directory is closed");
+    for id in [3, 4] {
+        nodes.open(id, Begin::Resume).await;
+    }
+    nodes.has(3, &["old", "new"]).await;
+}

@@ -3,6 +3,7 @@
 use std::fs;
 use std::io::{self, Read, Write};
 use std::path::{Path, PathBuf};
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -159,6 +160,7 @@ async fn a_shutdown_first_replaces_the_files_that_are_missing() {
 struct Stored {
     journal: Journal,
     store: Option<Arc<Mutex<Option<Commit>>>>,
+    next_snapshot_fails: Arc<AtomicBool>,
 }
 
 /// A checkpoint and the lines.
@@ -170,7 +172,9 @@ impl StateMachine for Stored {
     }
 
     fn snapshot(&self) -> impl FnOnce(&mut dyn Write) -> io::Result<()> + Send + 'static {
-        self.journal.snapshot()
+        let (fails, write) =
+            (self.next_snapshot_fails.swap(false, Relaxed), self.journal.snapshot());
+        move |out| if fails { Err(io::Error::other("no room")) } else { write(out) }
     }
 
     fn restore(&mut self, state: &mut dyn Read) -> io::Result<()> {
@@ -366,4 +370,47 @@ async fn durable_nodes_that_all_lose_their_stubs_need_no_peer() {
         eventually("a new stub", || (metric(three.node(id), "repairs_total") > 0).then_some(()))
             .await;
     }
+}
+
+/// Only node 1 runs. It has compacted entries that node 0 lacks, and has applied further ones.
+async fn one_is_ahead_and_alone(is_durable: bool) -> Three {
+    let mut three = Three::start(is_durable).await;
+    three.stop(0).await;
+    three.write(1).await;
+    three.has_all(1).await;
+    compact(three.node(1)).await;
+    three.write(1).await;
+    three.has_all(1).await;
+    three.stop(2).await;
+    three
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_restarted_durable_leader_serves_the_follower_that_it_needs() {
+    let mut three = one_is_ahead_and_alone(true).await;
+    three.stop(1).await;
+    three.open(1).await;
+    three.open(0).await;
+    three.write(0).await;
+    three.has_all(0).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_durable_leader_repeats_a_failed_snapshot_for_the_follower_that_it_needs() {
+    let mut three = one_is_ahead_and_alone(true).await;
+    three.machines[1].next_snapshot_fails.store(true, Relaxed);
+    three.open(0).await;
+    three.write(0).await;
+    three.has_all(0).await;
+    assert_eq!(metric(three.node(1), "snapshots_failed_total"), 1);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_leader_replaces_its_damaged_snapshot_for_the_follower_that_it_needs() {
+    let mut three = one_is_ahead_and_alone(false).await;
+    compact(three.node(1)).await;
+    three.harm(1, HARMS[0], true);
+    three.open(0).await;
+    three.write(0).await;
+    three.has_all(0).await;
 }

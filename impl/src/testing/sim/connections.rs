@@ -1,19 +1,25 @@
 //! Connects simulated nodes as the TCP transport does: only at the right address, after a handshake, and
-//! with an introduction in front of the packets. The register and the address book are the real ones, on
-//! the simulated disk.
+//! with an introduction in front of the packets. The handshake, the register and the address book are the
+//! real ones, on the simulated disk. Connections open in any order.
 
 use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard};
+use std::task::{Context, Poll, Waker};
 
 use quorate_spec::NodeId;
 
+use super::dice::Dice;
 use super::network::SimNetwork;
 use crate::peers::addresses::Addresses;
 use crate::peers::book::Hearing;
 use crate::peers::introduction::Introduction;
-use crate::peers::meeting::{Meeting, OpenedBy};
+use crate::peers::meeting::OpenedBy;
+use crate::peers::register::NotNoted;
 use crate::peers::{AddressBook, Register};
 use crate::runtime::lock::lock;
+use crate::tcp::greeting::{Greeting, Purpose};
+use crate::tcp::peer_verification::{Greeter, meet, take_answer, take_introduction};
+use crate::tcp::{ClusterId, Fault, Identity, Incarnation};
 
 /// Where each server is, and which connections are open.
 #[derive(Default)]
@@ -52,6 +58,37 @@ impl SimConnections {
         book
     }
 
+    /// A server boots on an empty directory, as a node that joins. Only its transport is simulated.
+    #[cfg(test)]
+    pub(super) fn start_emptied(&self, id: NodeId, listed: impl Iterator<Item = NodeId>) {
+        const DIRECTORY: u64 = 99;
+        let register = Register::fresh(id, DIRECTORY, [].into());
+        let texts = crate::peers::files::SavedTexts {
+            register,
+            addresses: None,
+            history: None,
+            settings: None,
+        };
+        let register = Register::open((id, DIRECTORY), texts, Box::new(|_, _| Ok(())));
+        let book = self.start(id, register.expect("the register is new"), listed);
+        book.set_members([].into());
+        book.begin_run(Default::default());
+    }
+
+    #[cfg(test)]
+    pub(super) fn is_open(&self, from: NodeId, to: NodeId) -> bool {
+        self.lock().open.contains_key(&(from, to))
+    }
+
+    /// Whether a connection for a snapshot opens. It carries no introduction.
+    pub(super) fn opens(&self, from: NodeId, to: NodeId) -> bool {
+        let links = self.lock();
+        links.running.get(&from).zip(links.running.get(&to)).is_some_and(|(caller, callee)| {
+            caller.addresses(to).contains(&links.address(to))
+                && handshake(caller, callee, Purpose::Snapshot).is_some()
+        })
+    }
+
     pub(super) fn stop(&self, id: NodeId) {
         let mut links = self.lock();
         links.running.remove(&id);
@@ -72,8 +109,8 @@ impl SimConnections {
         !network.is_cut(from, to) && self.lock().introduce(from, to)
     }
 
-    /// Each node ends the connections that it no longer wants, and tries to open those that it lacks.
-    pub(super) fn dial(&self, network: &SimNetwork) {
+    /// Each node ends the connections that it no longer wants, and tries to open some that it lacks.
+    pub(super) fn dial(&self, network: &SimNetwork, dice: &mut Dice) {
         let mut links = self.lock();
         for (from, book) in links.running.clone() {
             let mut wanted = book.wanted();
@@ -82,7 +119,7 @@ impl SimConnections {
             });
             links.open.retain(|link, _| link.0 != from || wanted.contains_key(&link.1));
             for to in wanted.into_keys() {
-                if !links.open.contains_key(&(from, to)) {
+                if !links.open.contains_key(&(from, to)) && dice.chance(40) {
                     links.connect(from, to);
                 }
                 links.introduce(from, to);
@@ -111,7 +148,7 @@ impl Links {
         let (Some(caller), Some(callee)) = (self.running.get(&from), self.running.get(&to)) else {
             return;
         };
-        let connected = handshake((from, caller), (to, callee));
+        let connected = handshake(caller, callee, Purpose::Messages);
         caller.attempted(to, &self.address(to), connected.map(|()| true).ok_or_else(String::new));
         if connected.is_some() {
             self.open.insert(
@@ -129,11 +166,17 @@ impl Links {
         if std::mem::replace(&mut said.1, changes) != changes {
             let introduction = sender.introduction();
             if said.0.replace(introduction.clone()).as_ref() != Some(&introduction) {
-                receiver.learn(from, introduction);
+                if at_once(take_introduction(receiver, from, introduction)).is_err() {
+                    self.open.remove(&(from, to));
+                }
                 save(receiver);
+                let disowns = |one: &NodeId, other: &NodeId| {
+                    self.running[one].has_disowned(*other, self.running[other].register().own())
+                };
+                self.open.retain(|(from, to), _| !disowns(from, to) && !disowns(to, from));
             }
         }
-        true
+        self.open.contains_key(&(from, to))
     }
 }
 
@@ -144,25 +187,37 @@ fn save(book: &AddressBook) {
     }
 }
 
-/// The steps of `tcp/link.rs` and `tcp/incoming.rs`. `None` if one side refuses.
-fn handshake(
-    (from, caller): (NodeId, &AddressBook),
-    (to, callee): (NodeId, &AddressBook),
-) -> Option<()> {
-    let answer = meet(callee, (from, caller), OpenedBy::In)?;
-    meet(caller, (to, callee), OpenedBy::Out)?;
-    if answer == Meeting::NotMet {
-        return None;
-    }
-    caller.register().confirmed_by(to, callee.register().founders()).ok()?;
-    [caller, callee].iter().all(|book| book.register().missing_founders().is_empty()).then_some(())
+/// `None` if one side refuses.
+fn handshake(caller: &AddressBook, callee: &AddressBook, purpose: Purpose) -> Option<()> {
+    let greeting = Greeting::new(&identity(caller), callee.me(), purpose);
+    let verdict =
+        at_once(meet(callee, &greeting.sender, OpenedBy::In)).err().map(|it| it.objection);
+    let answer = Greeting { verdict, ..Greeting::new(&identity(callee), caller.me(), purpose) };
+    at_once(take_answer(caller, &greeting, &answer)).ok().map(drop)
 }
 
-fn meet(own: &AddressBook, (id, other): (NodeId, &AddressBook), way: OpenedBy) -> Option<Meeting> {
-    let (directory, founders) = (other.register().own(), other.register().founders());
-    match own.meeting((id, directory, founders), way) {
-        Meeting::First => own.register().meet(id, directory).ok().map(|_| Meeting::First),
-        meeting @ (Meeting::Again | Meeting::NotMet) => Some(meeting),
-        _ => None,
+fn identity(book: &AddressBook) -> Identity {
+    let cluster = ClusterId::new("simulated").expect("the name is valid");
+    let (directory, founders) = (book.register().own(), book.register().founders());
+    Identity { cluster, id: book.me(), incarnation: Incarnation(0), directory, founders }
+}
+
+impl Greeter for AddressBook {
+    fn book(&self) -> &AddressBook {
+        self
+    }
+
+    async fn note<T: Send + 'static>(
+        &self,
+        change: impl FnOnce(&Register) -> Result<T, NotNoted> + Send + 'static,
+    ) -> Result<T, Fault> {
+        change(self.register()).map_err(|error| Fault::NotNoted(error.to_string()))
+    }
+}
+
+fn at_once<T>(work: impl Future<Output = T>) -> T {
+    match std::pin::pin!(work).poll(&mut Context::from_waker(Waker::noop())) {
+        Poll::Ready(result) => result,
+        Poll::Pending => unreachable!("a simulated register never waits"),
     }
 }

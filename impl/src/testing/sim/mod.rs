@@ -20,6 +20,7 @@
 //! * In the runs of `operations.rs`, nodes found the cluster and learn each other's addresses, members
 //!   change and move, and removed nodes must say so.
 //! * In the runs of `at_rest.rs`, files rot and vanish, and disks are small.
+//! * In the runs of `majorities.rs`, a majority must commit while the other nodes stay down.
 //!
 //! The seed decides everything, so a failing run can be repeated. The failing test prints the
 //! command.
@@ -49,6 +50,8 @@ pub(crate) mod kit;
 #[cfg(test)]
 mod log;
 mod machine;
+#[cfg(test)]
+mod majorities;
 mod narration;
 mod network;
 mod nodes;
@@ -61,6 +64,8 @@ mod preferred;
 mod scenes;
 #[cfg(test)]
 mod snapshots;
+#[cfg(test)]
+mod stores;
 #[cfg(test)]
 mod tests;
 mod workload;

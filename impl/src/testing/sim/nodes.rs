@@ -115,7 +115,7 @@ fn start(
     let wire = Wire { transport: Arc::new(here.clone()), packets, letters: Some(letters) };
     let machine = workload.machine(SimMachine { world: Arc::clone(world), id, life, tape });
     let mut builder = Builder::new(id)
-        .params(plan.params())
+        .params(plan.params(id))
         .limits(plan.limits())
         .stuck_after(E * 3)
         .scrub_rate(if plan.scrubs { 1 << 20 } else { 0 })
@@ -177,6 +177,18 @@ impl NodeLife {
         })
     }
 
+    /// A snapshot has a connection of its own, which may open before the one for packets.
+    async fn send_snapshot(self, to: NodeId, cargo: SimMessage) {
+        let (SimWorld { network, connections, .. }, began) = (&*self.world, Instant::now());
+        while self.world.is_live(self.id, self.life) && began.elapsed() < E * 8 {
+            if !network.is_cut(self.id, to) && connections.opens(self.id, to) {
+                network.send((self.id, to), cargo);
+                return;
+            }
+            sleep(self.dice(|dice| dice.millis(5, 100))).await;
+        }
+    }
+
     fn send(&self, to: NodeId, cargo: SimMessage) {
         let SimWorld { network, connections, .. } = &*self.world;
         let is_connected = self.book.is_none() || connections.carries(self.id, to, network);
@@ -199,7 +211,12 @@ impl Transport for NodeLife {
                 false => self.world.released(&packet.envelope),
             }
             let to = packet.envelope.to;
-            NodeLife::send(self, to, SimMessage::Packet(Box::new(packet)));
+            let has_own_connection = packet.state.is_some() && self.book.is_some();
+            let cargo = SimMessage::Packet(Box::new(packet));
+            match has_own_connection {
+                true => drop(tokio::spawn(self.clone().send_snapshot(to, cargo))),
+                false => NodeLife::send(self, to, cargo),
+            }
         }
     }
 

@@ -18,8 +18,9 @@ const BACKOFF: Duration = Duration::from_millis(25);
 
 /// Keeps the nodes connected, for the whole run.
 pub(super) async fn connect(world: Arc<SimWorld>) {
+    let mut dice = Dice::new(world.plan.seed, 7);
     loop {
-        world.connections.dial(&world.network);
+        world.connections.dial(&world.network, &mut dice);
         for (id, server) in &mut world.lock().servers {
             let durable = server.disk.durable();
             let (at, members) = durable.log.latest_configuration();

@@ -15,6 +15,10 @@ use crate::testing::broken::Promise;
 pub(super) struct Plan {
     pub(super) seed: u64,
     pub(super) servers: u64,
+    /// How many of the servers found the cluster, if the scenario does not decide that.
+    pub(super) founders: Option<u64>,
+    /// Whether every second server has twice the election timeout. No server has a lease then.
+    pub(super) timeouts_differ: bool,
     /// How long faults are injected.
     pub(super) chaos: Duration,
     /// Which faults are injected.
@@ -68,6 +72,8 @@ impl Plan {
         Plan {
             seed,
             servers: if seed % 4 == 3 { 5 } else { 3 },
+            founders: None,
+            timeouts_differ: false,
             chaos: Duration::from_secs(12),
             faults: FaultScenario::All,
             kinds: Kinds::ALL,
@@ -88,13 +94,17 @@ impl Plan {
     }
 
     pub(super) fn founders(&self) -> impl Iterator<Item = NodeId> + use<> {
-        self.ids().take(if self.faults == FaultScenario::Operations { 3 } else { usize::MAX })
+        let usual = if self.faults == FaultScenario::Operations { 3 } else { self.servers };
+        (1..=self.founders.unwrap_or(usual)).map(NodeId)
     }
 
-    pub(super) fn params(&self) -> Params {
+    pub(super) fn params(&self, id: NodeId) -> Params {
         let heartbeat = Duration::from_millis(30);
-        let params = Params::new(span(E), span(heartbeat));
-        let params = params.with_lease(DRIFT, span(Duration::from_millis(1)));
+        let times = if self.timeouts_differ && id.0.is_multiple_of(2) { 2 } else { 1 };
+        let mut params = Params::new(span(E * times), span(heartbeat * times));
+        if !self.timeouts_differ {
+            params = params.with_lease(DRIFT, span(Duration::from_millis(1)));
+        }
         Params { max_in_flight: 4, max_uncommitted: 48, ..params }
     }
 

@@ -120,7 +120,7 @@ pub(super) struct Ack {
 impl SimWorld {
     pub(super) fn new(plan: Plan) -> SimWorld {
         let first = Configuration::of(plan.founders());
-        let protocol = Protocol { rules: Sound, params: plan.params() };
+        let protocol = Protocol { rules: Sound, params: plan.params(NodeId(1)) };
         let server = |id: NodeId| {
             let begins = if first.is_member(id) { first.clone() } else { Configuration::default() };
             let disk = SimDisk::new(id, begins, Dice::new(plan.seed, 100 + id.0));
