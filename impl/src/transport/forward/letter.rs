@@ -48,7 +48,7 @@ pub(crate) fn is_readable_in(version: u8, letter: &[u8]) -> bool {
     match letter.first() {
         Some(&ASK_LEVEL) => version >= 4,
         Some(&(LOGGED | ERRAND)) => version >= 5,
-        Some(&ADDED) => number(&letter[1..]).is_some_and(|(first, _)| u64::from(version) >= first),
+        Some(&ADDED) => number(&letter[1..]).is_none_or(|(first, _)| u64::from(version) >= first),
         _ => true,
     }
 }
