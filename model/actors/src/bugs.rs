@@ -1,0 +1,78 @@
+//! Bugs to plant, which show that each property can fail within the bounds.
+
+use quorate_spec::{
+    Configuration, Duration, HardState, Instant, NodeId, Params, Protocol, Refusal, Rules, Sound,
+    Target, Term,
+};
+
+/// A change of production's rules, which are called [`Sound`].
+#[derive(Clone, Copy, PartialEq, Debug)]
+pub enum Bug {
+    /// The rules are unchanged.
+    None,
+    /// The leader goes from the old voters straight to the new ones.
+    NoJointConsensus,
+    /// A server raises its term without asking whether it could win.
+    NoPreVote,
+    /// The lease lasts one tick longer than the clocks allow.
+    LongLease,
+    /// A restarted server votes at once, although a lease may rest on its promise not to vote.
+    ForgetsPromise,
+    /// A server votes for every candidate.
+    VotesTwice,
+    /// A candidate counts a vote of an earlier term.
+    CountsOldVotes,
+    /// A server writes its term to disk, but not its vote.
+    ForgetsVote,
+}
+
+/// Each bug, a scenario that shows it, and the properties that it must break there.
+pub const BUGS: &[(Bug, &str, &[&str])] = &[
+    (
+        Bug::NoJointConsensus,
+        "shrink",
+        &["ElectionSafety", "QuorumIntersection", "LeaseExclusive", "NoFatalError"],
+    ),
+    (Bug::NoPreVote, "shrink", &["NonDisruption"]),
+    (Bug::LongLease, "shrink", &["LeaseExclusive"]),
+    (Bug::ForgetsPromise, "restart", &["LeaseExclusive"]),
+    (Bug::VotesTwice, "late", &["ElectionSafety"]),
+    (Bug::CountsOldVotes, "late", &["ElectionSafety"]),
+    (Bug::ForgetsVote, "votes", &["ElectionSafety"]),
+];
+
+impl Bug {
+    pub(crate) fn protocol(self, params: Params) -> Protocol<Bug> {
+        let pre_vote = params.pre_vote && self != Bug::NoPreVote;
+        Protocol { rules: self, params: Params { pre_vote, ..params } }
+    }
+}
+
+impl Rules for Bug {
+    fn enter_joint(&self, present: &Configuration, target: &Target) -> Configuration {
+        let joint = Sound.enter_joint(present, target);
+        if *self == Bug::NoJointConsensus { joint.leave() } else { joint }
+    }
+
+    fn lease_end(&self, start: Instant, lease: Duration) -> Instant {
+        let end = Sound.lease_end(start, lease);
+        if *self == Bug::LongLease { end.after(Duration(1)) } else { end }
+    }
+
+    fn promise_on_restart(&self, now: Instant, timeout: Duration) -> Instant {
+        if *self == Bug::ForgetsPromise { now } else { Sound.promise_on_restart(now, timeout) }
+    }
+
+    fn vote_is_free(&self, voted_for: Option<NodeId>, candidate: NodeId) -> Result<(), Refusal> {
+        if *self == Bug::VotesTwice { Ok(()) } else { Sound.vote_is_free(voted_for, candidate) }
+    }
+
+    fn counts_vote(&self, granted_in: Term, current: Term) -> Result<(), Refusal> {
+        if *self == Bug::CountsOldVotes { Ok(()) } else { Sound.counts_vote(granted_in, current) }
+    }
+
+    fn hard_state_to_write(&self, before: HardState, after: HardState) -> Option<HardState> {
+        let write = Sound.hard_state_to_write(before, after)?;
+        Some(if *self == Bug::ForgetsVote { HardState { voted_for: None, ..write } } else { write })
+    }
+}
