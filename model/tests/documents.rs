@@ -17,6 +17,14 @@ use std::process::{Command, Stdio};
 /// The last line of a command that waits for its end.
 const WAITS: &str = "Press Ctrl-C to stop.";
 
+/// How a command begins, and the program that it runs.
+const PROGRAMS: [(&str, &str); 4] = [
+    ("cargo run --release -p quorate-model -- ", "quorate-model"),
+    ("quorate-model ", "quorate-model"),
+    ("cargo run -p quorate-actors -- ", "quorate-actors"),
+    ("cargo run -p quorate-actors", "quorate-actors"),
+];
+
 /// A command with the output that the document shows.
 #[derive(Debug, Default, PartialEq)]
 struct Example {
@@ -59,13 +67,16 @@ fn examples(text: &str) -> Vec<Example> {
 
 /// What the command prints, if it runs the checker.
 fn printed(example: &Example, folder: &Path) -> Option<String> {
-    let prefixes = ["cargo run --release -p quorate-model -- ", "quorate-model "];
-    let rest = prefixes.iter().find_map(|prefix| example.command.strip_prefix(prefix))?;
+    let (name, rest) = PROGRAMS
+        .iter()
+        .find_map(|(prefix, name)| Some((name, example.command.strip_prefix(prefix)?)))?;
+    let program = Path::new(env!("CARGO_BIN_EXE_quorate-model")).with_file_name(name);
+    assert!(program.exists(), "{name} is not built. Run: cargo build -p {name}");
     let in_repository = |word: &str| match word.starts_with("model/tests/fixtures/") {
         true => root().join(word).display().to_string(),
         false => word.to_owned(),
     };
-    let words: Vec<String> = rest.split(' ').map(in_repository).collect();
+    let words: Vec<String> = rest.split_whitespace().map(in_repository).collect();
     let mut arguments: Vec<&str> = words.iter().map(String::as_str).collect();
     if let Some(mutant) = &example.mutant {
         // The mutant says itself which claim it breaks.
@@ -75,17 +86,17 @@ fn printed(example: &Example, folder: &Path) -> Option<String> {
         arguments.extend(["--mutant", mutant]);
     }
     if example.waits {
-        return Some(until_it_waits(&arguments, folder));
+        return Some(until_it_waits(&program, &arguments, folder));
     }
-    let mut program = Command::new(env!("CARGO_BIN_EXE_quorate-model"));
+    let mut program = Command::new(program);
     let output = program.args(&arguments).current_dir(folder).output().expect("the program starts");
     assert!(!example.output.is_empty() || output.status.success(), "{arguments:?}: {output:?}");
     Some(String::from_utf8(output.stdout).expect("UTF-8"))
 }
 
 /// Port 3000 may be in use, so the command gets any free one.
-fn until_it_waits(arguments: &[&str], folder: &Path) -> String {
-    let mut command = Command::new(env!("CARGO_BIN_EXE_quorate-model"));
+fn until_it_waits(program: &Path, arguments: &[&str], folder: &Path) -> String {
+    let mut command = Command::new(program);
     command
         .current_dir(folder)
         .args(arguments)

@@ -60,6 +60,7 @@ fn offered(program: &Path, questions: &[&str]) -> Facts {
         std::fs::copy(&file, folder.path().join(file.file_name().unwrap())).unwrap();
     }
     let run = |command: &str| {
+        let command = crate::common::unhurried(command);
         Command::new(program).args(command.split(' ')).current_dir(&folder).output().unwrap()
     };
     let printed = |command: &str| String::from_utf8(run(command).stdout).unwrap();

@@ -6,7 +6,6 @@ mod disturbance;
 mod figures;
 mod folder_dependencies;
 mod leases;
-mod mutants;
 mod recovery;
 mod register;
 mod replay;

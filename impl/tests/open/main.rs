@@ -24,10 +24,6 @@ mod rig;
 mod rot;
 mod salvage;
 mod sites;
-#[path = "../common/skip.rs"]
-mod skip;
-#[cfg(target_os = "linux")]
-mod small_disk;
 mod snapshots;
 mod sqlite;
 mod store_owner;

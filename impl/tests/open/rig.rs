@@ -76,3 +76,16 @@ pub(crate) async fn propose(node: &TcpNode, command: impl Into<Vec<u8>>) {
     };
     soon("a command is applied", proposed).await;
 }
+
+pub(crate) fn metric(node: &TcpNode, name: &str) -> u64 {
+    let (metrics, name) = (node.handle().metrics(), format!("quorate_{name}{{"));
+    let line = metrics.lines().find(|line| line.starts_with(&name));
+    line.and_then(|line| line.rsplit(' ').next()?.parse().ok()).expect("the metric exists")
+}
+
+/// Bytes in which no chunk repeats.
+pub(crate) fn noise(seed: u64, length: usize) -> Vec<u8> {
+    let next = |it: &u64| Some(it.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1));
+    let numbers = std::iter::successors(Some(seed), next).skip(2);
+    numbers.flat_map(|it| (it ^ it >> 32).to_le_bytes()).take(length).collect()
+}

@@ -14,7 +14,9 @@ use quorate::{
 };
 use tempfile::TempDir;
 
-use crate::rig::{Journal, builder, eventually, eventually_async, propose, site, soon};
+use crate::rig::{
+    Journal, builder, eventually, eventually_async, metric, noise, propose, site, soon,
+};
 
 /// What happens to a file.
 type Harm = fn(&Path);
@@ -40,22 +42,9 @@ fn is_chunk(path: &Path) -> bool {
     path.file_name().is_some_and(|name| name.len() > 64)
 }
 
-pub(crate) fn metric(node: &TcpNode, name: &str) -> u64 {
-    let (metrics, name) = (node.handle().metrics(), format!("quorate_{name}{{"));
-    let line = metrics.lines().find(|line| line.starts_with(&name));
-    line.and_then(|line| line.rsplit(' ').next()?.parse().ok()).expect("the metric exists")
-}
-
 /// A node that takes snapshots only when it has a reason.
 fn quiet(id: u64) -> Builder {
     builder(id).limits(Limits::default())
-}
-
-/// Bytes in which no chunk repeats.
-pub(crate) fn noise(seed: u64, length: usize) -> Vec<u8> {
-    let next = |it: &u64| Some(it.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1));
-    let numbers = std::iter::successors(Some(seed), next).skip(2);
-    numbers.flat_map(|it| (it ^ it >> 32).to_le_bytes()).take(length).collect()
 }
 
 async fn compact(node: &TcpNode) {
@@ -284,14 +273,19 @@ async fn each_node_in_turn_loses_its_snapshot_and_gets_a_new_one() {
     let mut three = Three::start(false).await;
     for (id, harm, only_chunks) in [(0, HARMS[0], true), (1, HARMS[1], true), (2, HARMS[1], false)]
     {
+        let before = three.node(id).handle().view().commit_index;
         three.stop(id).await;
         three.harm(id, harm, only_chunks);
         three.write((id + 1) % 3).await;
         three.open(id).await;
         three.has_all(id).await;
         assert!(metric(three.node(id), "repairs_total") > 0);
-        let has_compacted =
-            async || three.node(id).handle().status().await.ok().filter(|it| it.base == it.last);
+        let has_compacted = async || {
+            let status = three.node(id).handle().status().await.ok()?;
+            // A leader that is elected after the snapshot appends an entry of its own.
+            let is_whole = status.base == status.last || status.base.term < status.last.term;
+            (is_whole && status.base.index > before).then_some(())
+        };
         eventually_async("the log begins with the new snapshot", has_compacted).await;
     }
     for id in 0..3 {

@@ -7,7 +7,6 @@ use std::process::Command;
 use quorate::{NodeId, Salvage, SessionLimits};
 
 use crate::rig::{Journal, cluster, open, propose, site};
-use crate::skip::skipped;
 
 const FOLDER: &str = "QUORATE_TEST_VOLUME";
 
@@ -80,9 +79,7 @@ fn a_network_volume_can_be_used_and_salvaged() {
     fs::write(&source, NETWORK_VOLUME).expect("it is writable");
     let built =
         Command::new("cc").args(["-shared", "-fPIC", "-o"]).args([&library, &source]).status();
-    if !built.is_ok_and(|status| status.success()) {
-        return skipped("a network volume is imitated with the C compiler `cc`");
-    }
+    assert!(built.expect("the C compiler `cc` is installed").success());
     let output = Command::new(std::env::current_exe().expect("the path of this program is known"))
         .args(["--exact", "volumes::lives_on_the_given_volume", "--nocapture"])
         .env("LD_PRELOAD", library)

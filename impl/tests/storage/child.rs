@@ -4,7 +4,7 @@
 use std::env;
 use std::io::{Write as _, stdout};
 use std::path::Path;
-use std::process::{Command, Stdio};
+use std::process::{Command, Output, Stdio};
 
 use quorate::disk::DiskStorage;
 use quorate::storage::conformance;
@@ -12,7 +12,7 @@ use quorate::storage::{Content, MachineState, Record, Storage, WriteProgress};
 use quorate_spec::durable::{HardState, LogWrite, SnapshotWrite, Write};
 use quorate_spec::{Entries, EntryId, Index, Persist, Term, WriteId};
 
-use crate::copies::options;
+use crate::copies::{Copies, options};
 
 const FOLDER: &str = "QUORATE_TEST_FOLDER";
 const LENGTH: &str = "QUORATE_TEST_LENGTH";
@@ -44,19 +44,6 @@ pub(crate) fn arguments() -> [&'static str; 3] {
 pub(crate) fn prepare<'a>(command: &'a mut Command, folder: &Path, length: u64) -> &'a mut Command {
     command.env(FOLDER, folder).env(LENGTH, length.to_string());
     command.stdout(Stdio::piped()).stderr(Stdio::null())
-}
-
-/// The command `strace`, which makes system calls of the writer fail. `None` skips the test.
-#[cfg(target_os = "linux")]
-pub(crate) fn strace() -> Option<Command> {
-    let tried = Command::new("strace").args(["-f", "-o", "/dev/null", "true"]).status();
-    if !tried.is_ok_and(|status| status.success()) {
-        crate::skip::skipped(
-            "strace is missing, or may not trace. Install strace, and allow ptrace",
-        );
-        return None;
-    }
-    Some(Command::new("strace"))
 }
 
 /// The last entry that the process reported as durable.
@@ -188,4 +175,26 @@ pub(crate) async fn holds(folder: &Path, acknowledged: u64, length: u64) -> u64 
 #[test]
 fn a_truncated_output_line_acknowledges_nothing() {
     assert_eq!(acknowledged("durable 3\nrunning\ndurable 12\ndurable 99"), 12);
+}
+
+const LONG_COMMANDS: u64 = 60_000;
+
+/// Runs the writer through a helper program, on an existing directory.
+pub(crate) async fn write_until_it_fails(disk: &Copies, mut helper: Command) -> String {
+    disk.open().expect("the directory is new").close().await;
+    helper.arg(env::current_exe().expect("the path of this program is known")).args(arguments());
+    let Output { stdout, .. } = prepare(&mut helper, disk.path(), LONG_COMMANDS)
+        .output()
+        .expect("the program can be started");
+    String::from_utf8(stdout).expect("the output is UTF-8")
+}
+
+pub(crate) async fn nothing_is_lost(folder: &Path, said: &str, reason: &str) {
+    let failed = said.lines().find(|line| line.starts_with("failed "));
+    let failed = failed.unwrap_or_else(|| panic!("the write did not fail: {said}"));
+    assert!(failed.contains(reason) && failed.contains("make room or check the disk"), "{failed}");
+    assert!(said.contains("acknowledged after it: 0"), "{said}");
+    let durable = acknowledged(said);
+    assert!(durable > 0, "no write was durable before the failure: {said}");
+    holds(folder, durable, LONG_COMMANDS).await;
 }

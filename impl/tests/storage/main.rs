@@ -7,10 +7,6 @@ mod conforming;
 mod copies;
 mod damage;
 mod failing;
-mod interrupted;
 mod killed;
 mod opening;
-#[cfg(target_os = "linux")]
-#[path = "../common/skip.rs"]
-mod skip;
 mod torn;

@@ -17,9 +17,15 @@ pub(crate) fn quorate_model(arguments: &[&str]) -> Output {
     Command::new(program).args(arguments).output().expect("the program starts")
 }
 
+/// A check of one's own cluster stops after a minute. This lifts that default, for a busy machine.
+pub(crate) fn unhurried(command: &str) -> String {
+    let has_default = command.starts_with("check --") && !command.contains("--time-limit");
+    if has_default { format!("{command} --time-limit 3600") } else { command.to_owned() }
+}
+
 /// The exit code, the report and the text of `check` with these arguments. The text is one line.
 pub(crate) fn checked(line: &str) -> (i32, serde_json::Value, String) {
-    let line = format!("check {line} --json -");
+    let line = unhurried(&format!("check {line} --json -"));
     let output = quorate_model(&Vec::from_iter(line.split_whitespace()));
     let text = String::from_utf8(output.stderr).expect("UTF-8");
     let report = serde_json::from_slice(&output.stdout).unwrap_or_default();

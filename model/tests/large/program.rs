@@ -142,8 +142,10 @@ fn a_full_disk_ends_a_check_as_incomplete_and_keeps_its_checkpoint() {
 fn the_peak_of_memory_stays_below_the_limit() {
     let folder = tempdir().unwrap();
     let peak = |line: &str| report(folder.path(), line)["peak_memory"].as_u64().unwrap() >> 20;
-    let free = peak("node-five-split-crash --threads 2");
-    let limited = peak("node-five-split-crash --threads 64 --memory 100MiB");
+    // The allocator returns memory after a delay, so a slow run has a lower peak. This slice needs
+    // 120 MiB even without any delay.
+    let free = peak("node-five-transfer --threads 2");
+    let limited = peak("node-five-transfer --threads 64 --memory 100MiB");
     assert!(limited <= 100 && free > 100, "{limited} MiB with the limit, {free} MiB without");
 }
 

@@ -7,6 +7,7 @@
 #![cfg(unix)]
 #![allow(missing_docs)]
 
+mod actors;
 #[path = "../../../model/tests/common/mutants.rs"]
 mod mutants;
 mod stock;
@@ -439,7 +440,7 @@ async fn axe_finds_nothing() {
     page.close().await;
 }
 
-/// Not a test: takes the README's screenshots for `just pictures`.
+/// Not a test: takes the manual's screenshot for `just pictures`.
 #[tokio::test]
 #[ignore = "writes docs/explorer.png: just pictures"]
 async fn screenshots() {

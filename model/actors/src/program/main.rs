@@ -19,7 +19,8 @@ Usage: quorate-actors [SCENARIO]... [BUG] [PROPERTY] [--json]
 Checks every property in every scenario, and stops at the first counterexample.
 With a PROPERTY, it stops only at that property's counterexample or example.
 A BUG brings the scenario that shows it. `explore` serves the run in a browser.
-Exit codes: 0 passed, 1 a violation or a missing witness, 2 an error.";
+Exit codes: 0 passed, 1 a violation or a missing witness, 2 an error,
+3 stopped at the example of a witness.";
 
 struct Request {
     scenarios: Vec<Scenario>,
@@ -33,8 +34,7 @@ struct Request {
 fn main() -> ExitCode {
     let words = Vec::from_iter(std::env::args_os().skip(1).map(|it| it.display().to_string()));
     match run(&words) {
-        Ok(true) => ExitCode::SUCCESS,
-        Ok(false) => ExitCode::FAILURE,
+        Ok(code) => code,
         Err(error) => {
             eprintln!("{error}");
             ExitCode::from(2)
@@ -42,11 +42,10 @@ fn main() -> ExitCode {
     }
 }
 
-/// Returns whether the check has passed.
-fn run(words: &[String]) -> Result<bool, Box<dyn Error>> {
+fn run(words: &[String]) -> Result<ExitCode, Box<dyn Error>> {
     if words.iter().any(|word| word == "--help" || word == "-h") {
         writeln!(stdout(), "{}", help())?;
-        return Ok(true);
+        return Ok(ExitCode::SUCCESS);
     }
     let request = parse(words).map_err(|error| format!("{error}\n\n{}", help()))?;
     let listener = request.explore.then(|| explorer::reserve(&request.address)).transpose()?;
@@ -66,7 +65,11 @@ fn run(words: &[String]) -> Result<bool, Box<dyn Error>> {
     } else {
         report::print(&mut stdout(), &outcomes, &failures, request.bug)?;
     }
-    Ok(failures.is_empty())
+    if !failures.is_empty() {
+        return Ok(ExitCode::FAILURE);
+    }
+    let is_complete = outcomes.iter().all(|outcome| outcome.run.is_none());
+    Ok(if is_complete { ExitCode::SUCCESS } else { ExitCode::from(3) })
 }
 
 fn parse(words: &[String]) -> Result<Request, String> {
@@ -95,6 +98,9 @@ fn parse(words: &[String]) -> Result<Request, String> {
     }
     if (explore && json) || (!explore && address.is_some()) {
         return Err("--address needs `explore`, and --json works only without it.".into());
+    }
+    if explore && bugs.is_empty() && properties.is_empty() {
+        return Err("`explore` needs a bug or a property, as in `explore NoPreVote`.".into());
     }
     if scenarios.is_empty() {
         let shows_bug = bugs.first().and_then(|(_, name, _)| Scenario::named(name));

@@ -6,7 +6,7 @@
 //! stake that the cluster itself is known to have.
 
 use std::fmt;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use quorate_testbed::rules::coverage::Coverage;
 use quorate_testbed::server::narrate::{counted, grouped};
@@ -26,7 +26,8 @@ use crate::state_space::slice::Slice;
 /// The comparison uses the first depth with more states than this.
 const STATES: usize = 20_000;
 
-/// The time for all comparisons, if the check has a time limit. A shorter limit replaces it.
+/// The advice counts work, but it ends at most this long after the check's time limit. A shorter limit
+/// replaces it.
 const TIME: Duration = Duration::from_secs(10);
 
 /// The numbers that can be one less, each with the least value that keeps its feature.
@@ -70,9 +71,11 @@ impl Advice {
         watch: &LimitWatch<'_>,
         (found, limit): (&SearchResult, &str),
     ) -> Advice {
-        let (start, time) = (Instant::now(), watch.limits.time.map(|limit| limit.min(TIME)));
+        let searched = watch.start.elapsed();
         let has_time = |share: u32| {
-            interrupted().is_none() && time.is_none_or(|time| start.elapsed() < time / share)
+            let end = |limit: Duration| limit.max(searched).saturating_add(limit.min(TIME) / share);
+            interrupted().is_none()
+                && watch.limits.time.is_none_or(|it| watch.start.elapsed() < end(it))
         };
         let mut sentences = Vec::from_iter(near_end(found, limit));
         sentences.extend(known_answers(check));

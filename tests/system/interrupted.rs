@@ -1,6 +1,5 @@
 //! The creation of a directory is killed at any point. The next start then creates the directory
 //! again, or finds it complete. The names of all new directories are durable.
-#![cfg(target_os = "linux")]
 
 use std::env;
 use std::fs;
@@ -12,8 +11,9 @@ use quorate::disk::DiskStorage;
 use quorate::storage::Storage;
 use quorate_spec::Configuration;
 
-use crate::child::{acknowledged, arguments, holds, prepare, strace};
+use crate::child::{acknowledged, arguments, holds, prepare};
 use crate::copies::{Copies, configuration, options};
+use crate::strace;
 
 const LENGTH: u64 = 60;
 

@@ -9,8 +9,7 @@ use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use quorate::tcp::Addresses;
 use quorate::{Begin, Builder, Command, NodeId, Response, Site, StateMachine, TcpNode};
 
-use crate::rig::{eventually, eventually_async, site};
-use crate::rot::{metric, noise};
+use crate::rig::{eventually, eventually_async, metric, noise, site};
 use crate::skip::skipped;
 
 const DISKS: &str = "QUORATE_TEST_DISKS";

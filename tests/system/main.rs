@@ -1,0 +1,36 @@
+//! The library's tests that need more than Rust: strace, or the right to mount a small disk.
+#![cfg(target_os = "linux")]
+#![allow(dead_code, reason = "the library's other tests use the rest of the shared helpers")]
+
+mod failed_sync;
+mod interrupted;
+mod small_disk;
+
+#[path = "../../impl/tests/common/members.rs"]
+mod changes;
+#[path = "../../impl/tests/storage/child.rs"]
+mod child;
+#[path = "../../impl/tests/storage/copies.rs"]
+mod copies;
+#[path = "../../impl/tests/common/journal.rs"]
+mod journal;
+#[path = "../../impl/tests/common/patience.rs"]
+mod patience;
+#[path = "../../impl/tests/open/rig.rs"]
+mod rig;
+#[path = "../../impl/tests/common/skip.rs"]
+mod skip;
+
+use std::process::Command;
+
+/// The command `strace`, which makes system calls of the writer fail. `None` skips the test.
+fn strace() -> Option<Command> {
+    let tried = Command::new("strace").args(["-f", "-o", "/dev/null", "true"]).status();
+    if !tried.is_ok_and(|status| status.success()) {
+        crate::skip::skipped(
+            "strace is missing, or may not trace. Install strace, and allow ptrace",
+        );
+        return None;
+    }
+    Some(Command::new("strace"))
+}

@@ -1,0 +1,84 @@
+//! A counterexample of the plain actor model, in Stateright's own Explorer.
+
+use std::io::{BufRead, BufReader};
+use std::path::Path;
+use std::process::{Child, Command, Stdio};
+
+use quorate_tests::Page;
+
+const NEXT_ACTIONS: &str = "nav ul:last-of-type";
+
+/// The program, which ends with the test.
+struct ActorExplorer(Child);
+
+impl Drop for ActorExplorer {
+    fn drop(&mut self) {
+        let _ = self.0.kill().and_then(|()| self.0.wait());
+    }
+}
+
+/// Runs README's command, and opens the link that it prints.
+async fn explore(page: &Page) -> ActorExplorer {
+    let this = std::env::current_exe().expect("the test has a path");
+    let child = Command::new(this.with_file_name("../quorate-actors"))
+        .args(["explore", "NoJointConsensus", "ElectionSafety", "--address", "127.0.0.1:0"])
+        .stdout(Stdio::piped())
+        .spawn();
+    let mut program = ActorExplorer(child.expect("`cargo build -p quorate-actors` has run"));
+    let lines = BufReader::new(program.0.stdout.as_mut().expect("a pipe")).lines();
+    let link = lines.map_while(Result::ok).find(|line| line.starts_with("http://"));
+    page.evaluate(&format!("(location.href = {:?}, 0)", link.expect("a link"))).await;
+    for text in ["Counterexample found: Always ElectionSafety", "ElectionSafety: false here"] {
+        page.until(&format!("(document.body?.innerText ?? '').includes({text:?})")).await;
+    }
+    program
+}
+
+/// Clicks on this action, and waits for the next state.
+async fn take(page: &Page, action: &str) {
+    let actions = page.text(NEXT_ACTIONS).await;
+    let row = actions.lines().position(|it| it.trim() == action).expect("the action is offered");
+    let before = page.evaluate("app.selectedStep().path").await;
+    page.click(&format!("{NEXT_ACTIONS} li:nth-child({}) a", row + 1)).await;
+    page.until(&format!("app.selectedStep().path !== {before}")).await;
+}
+
+#[tokio::test]
+async fn the_counterexample_has_a_diagram_and_no_click_leaves_the_bounds_of_the_clocks() {
+    let Some(page) = Page::open().await else { return };
+    let _program = explore(&page).await;
+    assert_eq!(page.evaluate("document.title").await, "Stateright Explorer");
+    let count =
+        async |it: &str| page.evaluate(&format!("document.querySelectorAll({it:?}).length")).await;
+    let deliveries = page.text(".path-list").await.matches("receives").count();
+    assert!(deliveries >= 4, "two elections need more than {deliveries} messages");
+    assert_eq!(count("svg .svg-event-line").await, deliveries);
+    assert_eq!(count("svg .svg-actor-timeline").await, 3);
+    let text = page.text("body").await;
+    assert_eq!(text.matches(" Leader t2").count(), 2, "{text}");
+    assert!(!text.contains("Safety holds"), "one run shows no such thing: {text}");
+
+    page.click(".path-list li:nth-child(2) a").await;
+    page.until("app.selectedStep().path === '/0'").await;
+    let ticks = ["n0's clock ticks", "n1's clock ticks", "n2's clock ticks"];
+    for _ in 0..3 {
+        for (server, tick) in ticks.iter().enumerate() {
+            let actions = page.text(NEXT_ACTIONS).await;
+            let offered = Vec::from_iter(ticks.into_iter().filter(|it| actions.contains(it)));
+            assert_eq!(offered, ticks[server..], "a clock that is ahead waits for the others");
+            take(&page, tick).await;
+        }
+    }
+    assert!(!page.text(NEXT_ACTIONS).await.contains("ticks"), "the scenario has three ticks");
+    page.close().await;
+}
+
+#[tokio::test]
+#[ignore = "writes docs/actors.png: just pictures"]
+async fn screenshots() {
+    let page = Page::open().await.expect("a browser is installed");
+    page.size(1200, 1150).await;
+    let _program = explore(&page).await;
+    page.picture(&Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/actors.png")).await;
+    page.close().await;
+}
