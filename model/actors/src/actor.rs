@@ -108,7 +108,8 @@ pub struct Server {
 pub(crate) struct Past {
     /// Every term that the server has led.
     pub(crate) led: Set<Term>,
-    /// When it last heard the scenario's first leader. None for good after a timeout of silence.
+    /// When this follower of the first leader last heard it. Stays `None` after one election timeout
+    /// of silence, and at a server that joins later.
     pub(crate) heard: Option<Instant>,
     /// Whether a higher term ended its leadership of term 1.
     pub(crate) deposed: bool,

@@ -6,8 +6,8 @@ use quorate_spec::{AppendOutcome, Body};
 use stateright::actor::{ActorModelAction, Envelope};
 
 use crate::actor::node_id;
-use crate::scenarios::SKEW;
-use crate::{Msg, Scenario, Server, Timer};
+use crate::scenarios::{SKEW, START};
+use crate::{Msg, Scenario, Server, State, Timer, servers};
 
 /// One step of a run, as a sentence.
 pub fn describe(action: &ActorModelAction<Msg, Timer, ()>) -> String {
@@ -28,6 +28,13 @@ pub fn describe(action: &ActorModelAction<Msg, Timer, ()>) -> String {
         },
         unused => format!("{unused:?}"),
     }
+}
+
+/// The election that a step has decided, if there is one.
+pub fn election(before: &State, after: &State) -> Option<String> {
+    let (_, winner) =
+        servers(before).zip(servers(after)).find(|(a, b)| a.past.led != b.past.led)?;
+    Some(format!("{:?} leads {:?}", winner.node.id(), winner.node.current_term()))
 }
 
 impl Debug for Msg {
@@ -53,7 +60,12 @@ impl Debug for Server {
         let (role, term, log) = (node.role().name(), node.current_term(), node.log());
         let vote = node.voted_for().map_or("nobody".to_owned(), |id| format!("{id:?}"));
         writeln!(f, "{:?} {role} {term:?}, voted for {vote}, has led {:?}", node.id(), past.led)?;
-        writeln!(f, "   clock {now}, promise not to vote until {}", node.promised_until())?;
+        match node.promised_until() {
+            until if until > *now => {
+                writeln!(f, "   clock {now}, promise not to vote until {until}")
+            }
+            _ => writeln!(f, "   clock {now}, no promise"),
+        }?;
         let (entries, commit) = (Vec::from_iter(log.ids()), node.commit_index());
         write!(f, "   log {entries:?}, commit {commit}, voters {:?}", log.configuration())
     }
@@ -79,16 +91,23 @@ impl Display for Scenario {
             [server] => writeln!(f, "Only {server:?} may restart, once."),
             servers => writeln!(f, "One of {servers:?} may restart, once."),
         }?;
+        if voters.iter().any(|id| !new_voters.contains(id)) {
+            writeln!(f, "  The notice to a removed server may travel beside another message.")?;
+        }
         let lease = params.lease.map_or("no lease".into(), |it| format!("lease {}", it.duration));
         match ticks {
-            0 => write!(f, "  The clocks stand still."),
-            _ => write!(f, "  The clocks run for {}, at most {SKEW} apart.", count(*ticks, "tick")),
+            0 => write!(f, "  Clocks stand still."),
+            _ => write!(
+                f,
+                "  Clocks tick from {START} to {}, at most {SKEW} apart.",
+                START.0 + ticks
+            ),
         }?;
         writeln!(f, " Election timeout {}, {lease}.", params.election_timeout)?;
         let verdict = if params.validate().is_ok() { "accepts" } else { "refuses" };
-        let (heartbeat, window) = (params.heartbeat_interval, params.max_in_flight);
+        let pipelining = if params.max_in_flight == 0 { "no pipelining" } else { "pipelining" };
         write!(f, "  A real node {verdict} these settings: ")?;
-        write!(f, "heartbeat interval {heartbeat}, pipeline of {window}.")
+        write!(f, "heartbeat interval {}, {pipelining}.", params.heartbeat_interval)
     }
 }
 

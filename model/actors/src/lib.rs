@@ -14,7 +14,7 @@ use stateright::actor::{ActorModel, ActorModelState, LossyNetwork, Network};
 
 pub use actor::{Msg, RaftActor, Server, Timer};
 pub use bugs::{BUGS, Bug};
-pub use labels::describe;
+pub use labels::{describe, election};
 pub use scenarios::{SCENARIOS, Scenario};
 
 /// The model of a cluster.

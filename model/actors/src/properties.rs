@@ -48,8 +48,8 @@ fn lease_exclusive(model: &RaftModel, state: &State) -> bool {
     })
 }
 
-/// Nobody deposes the first leader, n0, if majorities of the old and of the new voters have heard it
-/// all along. Hearing it now is not enough: a pre-vote from an earlier silence can arrive late.
+/// No higher term deposes the first leader, n0, if majorities of the old and the new voters have heard
+/// it all along. Hearing it now is not enough: a pre-vote from an earlier silence can arrive late.
 fn non_disruption(model: &RaftModel, state: &State) -> bool {
     let hears = |id: &&NodeId| id.0 == 0 || server(state, **id).past.heard.is_some();
     let most_hear = |voters: &[NodeId]| 2 * voters.iter().filter(hears).count() > voters.len();
@@ -60,7 +60,8 @@ fn non_disruption(model: &RaftModel, state: &State) -> bool {
 /// A *witness* shows that the bounds leave room for an event. Each scenario names those that it needs.
 pub(crate) fn witnesses() -> Vec<Property<RaftModel>> {
     vec![
-        Property::sometimes("SecondLeader", |_, state| {
+        // Two servers have led, each in its own term.
+        Property::sometimes("LeaderChanged", |_, state| {
             servers(state).filter(|s| !s.past.led.is_empty()).count() > 1
         }),
         Property::sometimes("LeaderDeposed", |_, state| servers(state).any(|s| s.past.deposed)),

@@ -28,6 +28,8 @@ pub struct Scenario {
     pub name: &'static str,
     /// The witnesses that the search must find.
     pub witnesses: &'static [&'static str],
+    /// The properties that hold here only because their case cannot arise.
+    pub vacuous: &'static [&'static str],
     pub(crate) params: Params,
     /// The first voters. Any other server begins with an empty disk.
     pub(crate) voters: &'static [NodeId],
@@ -37,6 +39,7 @@ pub struct Scenario {
     pub(crate) led: bool,
     /// Whether only elections happen: leaders send no requests, and only n0 and n1 campaign.
     pub(crate) elections_only: bool,
+    /// A server in this term starts no campaign, and asks for no pre-vote.
     pub(crate) max_term: Term,
     /// How far each clock may advance. With 0, a campaign needs no timeout.
     pub(crate) ticks: u64,
@@ -53,6 +56,7 @@ pub const SCENARIOS: [Scenario; 6] = [SHRINK, GROW, LEAVE, RESTART, LATE, VOTES]
 const SHRINK: Scenario = Scenario {
     name: "shrink",
     witnesses: &["LeaderDeposed", "LeaseWhileJoint", "ElectedWhileJoint", "ChangeCompleted"],
+    vacuous: &[],
     params: SMALL,
     voters: &SERVERS,
     new_voters: &[NodeId(0)],
@@ -64,7 +68,7 @@ const SHRINK: Scenario = Scenario {
     in_flight: 1,
 };
 
-/// A third server catches up and becomes a voter, with an election at any point.
+/// A third server catches up and becomes a voter, and an election may interrupt the change.
 const GROW: Scenario = Scenario {
     name: "grow",
     voters: &[NodeId(0), NodeId(1)],
@@ -76,7 +80,7 @@ const GROW: Scenario = Scenario {
 /// The leader removes itself and hands over. No election timeout passes.
 const LEAVE: Scenario = Scenario {
     name: "leave",
-    witnesses: &["SecondLeader", "LeaseWhileJoint", "ChangeCompleted"],
+    witnesses: &["LeaderChanged", "LeaseWhileJoint", "ChangeCompleted"],
     params: NODE,
     new_voters: &[NodeId(1), NodeId(2)],
     ticks: 1,
@@ -87,7 +91,7 @@ const LEAVE: Scenario = Scenario {
 /// A server restarts while a lease rests on its promise not to vote.
 const RESTART: Scenario = Scenario {
     name: "restart",
-    witnesses: &["SecondLeader", "LeaderDeposed", "RestartedVoter"],
+    witnesses: &["LeaderChanged", "LeaderDeposed", "RestartedVoter"],
     new_voters: &SERVERS,
     restarts: &SERVERS,
     ..SHRINK
@@ -96,7 +100,8 @@ const RESTART: Scenario = Scenario {
 /// Two rivals campaign in two terms, and a vote can arrive a term late.
 const LATE: Scenario = Scenario {
     name: "late",
-    witnesses: &["SecondLeader"],
+    witnesses: &["LeaderChanged"],
+    vacuous: &["LeaseExclusive", "NonDisruption"],
     params: NODE,
     new_voters: &SERVERS,
     led: false,
@@ -144,8 +149,8 @@ impl Scenario {
 
     /// The bounds on the whole cluster.
     pub(crate) fn contains(&self, state: &State) -> bool {
-        // One step tells both removed servers of their removal, so there is room for two such notices.
-        // With leases, they are the only AppendEntries without a time.
+        // One step tells both removed servers of their removal, so such a notice makes room for a second
+        // message. With leases, notices are the only AppendEntries without a time.
         let is_notice =
             |Msg(it): &Msg| it.body.kind() == Kind::AppendEntries && it.stamp.sent.is_none();
         let has_notice = state.network.iter_deliverable().any(|envelope| is_notice(envelope.msg));

@@ -3,7 +3,7 @@
 use quorate_checker::search::check::{CheckOptions, check};
 use quorate_checker::slices;
 
-const MOST_STATES: usize = 30_000;
+const MOST_STATES: u64 = 30_000;
 
 #[test]
 fn every_small_slice_has_its_expected_result() {

@@ -37,7 +37,8 @@ async fn explore(page: &Page) -> ActorExplorer {
 /// Clicks on this action, and waits for the next state.
 async fn take(page: &Page, action: &str) {
     let actions = page.text(NEXT_ACTIONS).await;
-    let row = actions.lines().position(|it| it.trim() == action).expect("the action is offered");
+    let mut rows = actions.lines().map(str::trim).filter(|it| !it.is_empty());
+    let row = rows.position(|it| it == action).expect("the action is offered");
     let before = page.evaluate("app.selectedStep().path").await;
     page.click(&format!("{NEXT_ACTIONS} li:nth-child({}) a", row + 1)).await;
     page.until(&format!("app.selectedStep().path !== {before}")).await;

@@ -8,7 +8,7 @@ use std::net::{SocketAddr, TcpListener, TcpStream};
 use std::thread;
 use std::time::Duration;
 
-use quorate_actors::{RaftModel, State, describe};
+use quorate_actors::{RaftModel, State, describe, election};
 use stateright::actor::ActorModelAction;
 use stateright::{Model, Path, Property};
 
@@ -22,11 +22,8 @@ pub(crate) fn reserve(address: &str) -> Result<TcpListener, String> {
 }
 
 /// Serves until the process ends.
-pub(crate) fn serve(model: RaftModel, run: Option<Run>, reserved: TcpListener) -> io::Result<()> {
-    let Some(Run { property, path }) = run else {
-        let advice = "Name a bug or a witness, as in `explore NoJointConsensus`.";
-        return Err(io::Error::other(format!("The search found no run to show. {advice}")));
-    };
+pub(crate) fn serve(model: RaftModel, run: &Run, reserved: TcpListener) -> io::Result<()> {
+    let Run { property, verb, path } = run;
     let (address, states) = (reserved.local_addr()?, path.clone().into_states());
     let property = Model::property(&model, property);
     let (name, tour) = (property.name, Tour { model, property, states });
@@ -42,7 +39,7 @@ pub(crate) fn serve(model: RaftModel, run: Option<Run>, reserved: TcpListener) -
         thread::sleep(Duration::from_millis(20));
     }
     if !server.is_finished() {
-        writeln!(stdout(), "This run decides {name}:\n{link}\nPress Ctrl-C to stop.")?;
+        writeln!(stdout(), "This run {verb} {name}:\n{link}\nPress Ctrl-C to stop.")?;
     }
     server.join().map_err(|_| io::Error::other("Stateright's web server has failed."))
 }
@@ -113,16 +110,20 @@ impl Model for Tour {
         Some(servers.chain(messages).chain(self.model.properties.iter().map(value)).collect())
     }
 
-    /// Stateright's sequence diagram. It leaves the row of a lost message empty, so this adds a label.
+    /// Stateright's sequence diagram, with further labels for lost messages and won elections.
     fn as_svg(&self, path: Path<State, Self::Action>) -> Option<String> {
-        let mut losses = String::new();
-        for (row, action) in (1..).zip(path.clone().into_actions()) {
-            if let ActorModelAction::Drop(lost) = action {
-                let (x, y, message) = (100 * usize::from(lost.dst), 30 * row, lost.msg);
-                let label = format!("x='{x}' y='{y}' class='svg-event-label'");
-                losses += &format!("<text {label}>Lost: {message:?}</text>");
-            }
+        let mut labels = String::new();
+        for (row, step) in (1..).zip(path.clone().into_vec().windows(2)) {
+            let (column, text) = match (&step[0].1, election(&step[0].0, &step[1].0)) {
+                (Some(ActorModelAction::Drop(it)), _) => {
+                    (it.dst.into(), format!("Lost: {:?}", it.msg))
+                }
+                (_, Some(election)) => (4, election),
+                (_, None) => continue,
+            };
+            let (x, y): (usize, usize) = (100 * column, 30 * row);
+            labels += &format!("<text x='{x}' y='{y}' class='svg-event-label'>{text}</text>");
         }
-        Some(self.model.as_svg(path)?.replace("</svg>", &(losses + "</svg>")))
+        Some(self.model.as_svg(path)?.replace("</svg>", &(labels + "</svg>")))
     }
 }

@@ -18,7 +18,8 @@ Usage: quorate-actors [SCENARIO]... [BUG] [PROPERTY] [--json]
 
 Checks every property in every scenario, and stops at the first counterexample.
 With a PROPERTY, it stops only at that property's counterexample or example.
-A BUG brings the scenario that shows it. `explore` serves the run in a browser.
+With a BUG, the default scenario is one that catches it.
+`explore` serves the run in Stateright's Explorer, if the search finds one.
 Exit codes: 0 passed, 1 a violation or a missing witness, 2 an error,
 3 stopped at the example of a witness.";
 
@@ -56,20 +57,19 @@ fn run(words: &[String]) -> Result<ExitCode, Box<dyn Error>> {
             break;
         }
     }
-    let failures = report::failures(&outcomes);
-    if let Some(listener) = listener {
-        let last = outcomes.pop().expect("a request has a scenario");
-        explorer::serve(model(last.scenario, request.bug), last.run, listener)?;
+    let failures = report::failures(&outcomes, request.property);
+    let found = outcomes.iter().find_map(|it| Some((it.scenario, it.run.as_ref()?)));
+    if let Some((listener, (scenario, run))) = listener.zip(found) {
+        explorer::serve(model(scenario, request.bug), run, listener)?;
     } else if request.json {
-        writeln!(stdout(), "{:#}", report::json(&outcomes, &failures))?;
+        writeln!(stdout(), "{:#}", report::json(&outcomes, &failures, request.bug))?;
     } else {
         report::print(&mut stdout(), &outcomes, &failures, request.bug)?;
     }
     if !failures.is_empty() {
         return Ok(ExitCode::FAILURE);
     }
-    let is_complete = outcomes.iter().all(|outcome| outcome.run.is_none());
-    Ok(if is_complete { ExitCode::SUCCESS } else { ExitCode::from(3) })
+    Ok(if found.is_none() { ExitCode::SUCCESS } else { ExitCode::from(3) })
 }
 
 fn parse(words: &[String]) -> Result<Request, String> {
@@ -83,6 +83,8 @@ fn parse(words: &[String]) -> Result<Request, String> {
             json = true;
         } else if word == "--address" {
             address = Some(words.next().ok_or("--address needs HOST:PORT.")?.clone());
+        } else if let Some(value) = word.strip_prefix("--address=") {
+            address = Some(value.to_owned());
         } else if let Some(scenario) = Scenario::named(word) {
             scenarios.push(scenario);
         } else if let Some(row) = BUGS.iter().find(|(bug, ..)| format!("{bug:?}") == *word) {

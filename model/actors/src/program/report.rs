@@ -2,7 +2,7 @@
 
 use std::io::{self, Write};
 
-use quorate_actors::{Bug, SCENARIOS, describe};
+use quorate_actors::{Bug, SCENARIOS, describe, election};
 use serde_json::{Map, Value, json};
 
 use crate::search::{Outcome, Run, Verdict};
@@ -11,8 +11,12 @@ const LIMITS: &str = "\
 Everywhere: three servers, and any message may be lost or delayed.
 Not modelled: commands, snapshots, duplicated messages, and a crash in a write.";
 
+const LEGEND: &str = "\
+n/a: the property's case cannot arise in that scenario.
+seen, not seen: whether the bounds leave room for a harmless event, a witness.";
+
 /// Why the check has failed, if it has.
-pub(crate) fn failures(outcomes: &[Outcome]) -> Vec<String> {
+pub(crate) fn failures(outcomes: &[Outcome], wanted: Option<&str>) -> Vec<String> {
     let mut failures = Vec::new();
     for Outcome { scenario, verdicts, .. } in outcomes {
         for (name, verdict) in verdicts {
@@ -26,8 +30,9 @@ pub(crate) fn failures(outcomes: &[Outcome]) -> Vec<String> {
     for (name, _) in &outcomes[0].verdicts {
         let lacks = |it: &&Outcome| it.verdicts.contains(&(name, Verdict::NotSeen));
         let lacking = Vec::from_iter(outcomes.iter().filter(lacks).map(|it| it.scenario.name));
-        if SCENARIOS.iter().all(|scenario| lacking.contains(&scenario.name)) {
-            failures.push(format!("No scenario reaches the witness {name}."));
+        let is_missed = wanted == Some(name) && lacking.len() == outcomes.len();
+        if is_missed || SCENARIOS.iter().all(|scenario| lacking.contains(&scenario.name)) {
+            failures.push(format!("None of these scenarios reaches the witness {name}."));
         }
     }
     failures
@@ -55,10 +60,14 @@ pub(crate) fn print(
         row(name, &|it| word(it.verdicts[index].1).to_owned())?;
     }
     row("states", &|it| grouped(it.states))?;
+    writeln!(out, "\n{LEGEND}")?;
+    if bug != Bug::None {
+        writeln!(out, "The servers have the planted bug {bug:?}.")?;
+    }
 
     let stopped = outcomes.iter().find_map(|it| Some((it.scenario.name, it.run.as_ref()?)));
     if let Some((scenario, run)) = stopped {
-        writeln!(out, "\nThe search stopped at this run, which decides {}:", run.property)?;
+        writeln!(out, "\nThe search stopped at this run, which {} {}:", run.verb, run.property)?;
         for (number, step) in (1..).zip(steps(run)) {
             writeln!(out, "{number:>3}. {step}")?;
         }
@@ -75,7 +84,7 @@ pub(crate) fn print(
     failures.iter().try_for_each(|failure| writeln!(out, "\nFailed: {failure}"))
 }
 
-pub(crate) fn json(outcomes: &[Outcome], failures: &[String]) -> Value {
+pub(crate) fn json(outcomes: &[Outcome], failures: &[String], bug: Bug) -> Value {
     let scenario = |it: &Outcome| {
         let verdicts = it.verdicts.iter().map(|&(name, it)| (name.into(), word(it).into()));
         json!({
@@ -87,19 +96,29 @@ pub(crate) fn json(outcomes: &[Outcome], failures: &[String]) -> Value {
             "run": it.run.as_ref().map(|run| json!({"property": run.property, "steps": steps(run)})),
         })
     };
-    json!({ "scenarios": Vec::from_iter(outcomes.iter().map(scenario)), "failures": failures })
+    let scenarios = Vec::from_iter(outcomes.iter().map(scenario));
+    let bug = (bug != Bug::None).then(|| format!("{bug:?}"));
+    json!({ "bug": bug, "scenarios": scenarios, "failures": failures })
 }
 
 fn steps(run: &Run) -> Vec<String> {
-    run.path.clone().into_actions().iter().map(describe).collect()
+    let (states, actions) = (run.path.clone().into_states(), run.path.clone().into_actions());
+    let steps = actions.iter().zip(states.windows(2)).map(|(action, ends)| {
+        match election(&ends[0], &ends[1]) {
+            Some(election) => format!("{}, and {election}", describe(action)),
+            None => describe(action),
+        }
+    });
+    steps.collect()
 }
 
 fn word(verdict: Verdict) -> &'static str {
     match verdict {
         Verdict::Holds => "holds",
+        Verdict::Vacuous => "n/a",
         Verdict::Violated => "VIOLATED",
         Verdict::Seen => "seen",
-        Verdict::NotSeen => "never",
+        Verdict::NotSeen => "not seen",
         Verdict::Unknown => "unknown",
     }
 }

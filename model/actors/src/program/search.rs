@@ -21,6 +21,8 @@ pub(crate) struct Outcome {
 #[derive(Clone, Copy, PartialEq)]
 pub(crate) enum Verdict {
     Holds,
+    /// The property holds, but its case cannot arise in this scenario.
+    Vacuous,
     Violated,
     Seen,
     NotSeen,
@@ -31,6 +33,8 @@ pub(crate) enum Verdict {
 /// A counterexample, or the example of a witness.
 pub(crate) struct Run {
     pub(crate) property: &'static str,
+    /// "violates" or "reaches".
+    pub(crate) verb: &'static str,
     pub(crate) path: Path<State, <RaftModel as Model>::Action>,
 }
 
@@ -55,6 +59,7 @@ pub(crate) fn search(scenario: Scenario, bug: Bug, wanted: Option<&'static str>)
         Some(_) if is_safety(it) => Verdict::Violated,
         Some(_) => Verdict::Seen,
         None if run.is_some() => Verdict::Unknown,
+        None if scenario.vacuous.contains(&it.name) => Verdict::Vacuous,
         None if is_safety(it) => Verdict::Holds,
         None => Verdict::NotSeen,
     };
@@ -77,17 +82,18 @@ fn join_with_progress<C: Checker<RaftModel>>(checker: C, name: &str) -> C {
         }
     }
     let checker = checker.join();
-    eprintln!("{}, done", progress(&checker));
+    eprintln!("{}", progress(&checker));
     checker
 }
 
 /// Stateright keeps its latest discovery. This cuts it at the first state that decides the property.
 fn run_to(checker: &impl Checker<RaftModel>, property: &Property<RaftModel>) -> Option<Run> {
     let (model, steps) = (checker.model(), checker.discovery(property.name)?.into_vec());
-    let undecided = property.expectation == Expectation::Always;
+    let is_safety = property.expectation == Expectation::Always;
     let before =
-        steps.iter().take_while(|(state, _)| (property.condition)(model, state) == undecided);
+        steps.iter().take_while(|(state, _)| (property.condition)(model, state) == is_safety);
     let actions = before.filter_map(|(_, action)| action.as_ref());
     let path = Path::from_actions(model, steps[0].0.clone(), actions);
-    Some(Run { property: property.name, path: path.expect("the start of a run is a run") })
+    let verb = if is_safety { "violates" } else { "reaches" };
+    Some(Run { property: property.name, verb, path: path.expect("the start of a run is a run") })
 }
