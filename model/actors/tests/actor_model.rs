@@ -1,7 +1,7 @@
 //! Stateright visits every state of each scenario, and finds a counterexample for each bug.
 
 use quorate_actors::{BUGS, Bug, SCENARIOS, Scenario, model};
-use stateright::{Checker, Expectation, HasDiscoveries};
+use stateright::{Checker, Expectation, HasDiscoveries, Model};
 
 #[test]
 fn every_property_holds_in_every_state_of_every_scenario() {
