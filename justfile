@@ -18,12 +18,12 @@ lab *ARGUMENTS:
 
 # All tests, also those in a browser (`just claims` checks all slices but the larger ones)
 test:
-    cargo test --features browser,distributed
+    cargo test --all-features
 
 # Format, and the lints with warnings denied
 lint:
     cargo fmt --all
-    cargo clippy --workspace --all-targets -- -D warnings
+    cargo clippy --workspace --all-targets --all-features -- -D warnings
 
 # What CI runs
 ci:
@@ -39,7 +39,7 @@ mutants *NAMES:
 planted *ARGUMENTS:
     model/planted/run {{ARGUMENTS}}
 
-recorders := "cargo test --workspace --test spec --test actors --test runs"
+recorders := "cargo test --all-features --test spec --test actors --test runs --test mutants"
 
 # Rewrite counts, results and traces, but accept no new verdict (`--deep` adds the larger slices; names choose checks)
 [group('the protocol')]
@@ -47,9 +47,10 @@ record *ARGUMENTS:
     {{recorders}} --no-run
     "${CARGO_TARGET_DIR:-target}/debug/quorate-model" record {{ARGUMENTS}}
     {{recorders}} -- --ignored record_the_tours
-    QUORATE_BLESS=1 {{recorders}} -- mutants:: clocks_beyond_the_drift_bound
+    QUORATE_BLESS=1 cargo test --all-features --test mutants
+    QUORATE_BLESS=1 {{recorders}} -- clocks_beyond_the_drift_bound
     QUORATE_BLESS=1 {{recorders}} -- traces:: diagram:: the_readme_counts
-    QUORATE_RECORD=1 cargo test --workspace --bin quorate the_manual_lists_the_commands
+    QUORATE_RECORD=1 cargo test --all-features --test server_unit the_manual_lists_the_commands
 
 # Run all checks against their pinned counts, and write CLAIMS.md and model/results.json
 [group('the protocol')]
@@ -69,7 +70,7 @@ long *STAGES:
 # The tests of nodes, random runs and pages, many times in a row: none may depend on the machine's speed
 [group('more tests')]
 repeat TIMES="50":
-    for run in $(seq {{TIMES}}); do cargo test -p quorate -p quorate-unit-tests -p quorate-tests -F quorate-tests/browser --tests || exit; done
+    for run in $(seq {{TIMES}}); do cargo test -p quorate -p quorate-unit-tests -p quorate-system-tests -p quorate-tests --all-features --tests || exit; done
 
 # Try the interleavings of the threads of a node (`cargo test` does it too)
 [group('more tests')]
@@ -165,9 +166,10 @@ search *ARGUMENTS:
 site FOLDER="target/site":
     cargo run --release -p quorate-model -- lab --site {{FOLDER}}
 
-# Record the lab, and take the picture of the Explorer anew
+# Record the lab, and take the pictures of the Explorers anew
 [group('pages and pictures')]
 pictures:
+    cargo build -p quorate-actors
     cargo test -p quorate-tests -F browser --test lab -- --ignored recording
     cargo test -p quorate-tests -F browser --test browser -- --ignored screenshots
 

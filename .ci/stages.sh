@@ -1,8 +1,6 @@
 # shellcheck shell=bash
 # Runs stages with time budgets. `.ci/run` and `.ci/long` include this file.
 export CARGO_TERM_COLOR=never
-# Nothing here is built twice.
-export CARGO_INCREMENTAL=0
 # A test that lacks a tool or a right fails: see impl/tests/common/skip.rs.
 export FAIL_ON_SKIP=1
 # `.ci/test-programs` installs programs here that Debian lacks.

@@ -31,6 +31,9 @@ pub enum AddedInput {
     Receive(AddedEnvelope),
     /// Some server has applied this entry, such as the node's own durable store before a restart. A
     /// follower whose log has the entry commits it. Other roles refuse it (rule S17).
+    ///
+    /// The node's term must be at least the term in which the entry was committed. In a lower term, the node
+    /// could compact the entry, and then acknowledge a deposed leader's other entry at that index.
     Committed(EntryId),
 }
 

@@ -31,7 +31,7 @@ specification with one safety rule broken, usually the way a real system once sh
 The [plain actor model](model/actors/README.md) is an independent check: it shares only the specification with this checker, and
 states its own properties. `cargo run -p quorate-actors` runs it. The counts on this page leave it out.
 
-`just record` runs every check and writes this page. `cargo test` fails if the recorded results belong to another specification or other
+`just record` runs every check and writes this page. `cargo test --all-features` fails if the recorded results belong to another specification or other
 slices. `quorate-model claims --check` also fails if they belong to another model, or if a result or a line differs; `.ci/long` runs it.
 ";
 
