@@ -78,7 +78,7 @@ async fn the_counterexample_has_a_diagram_and_no_click_leaves_the_bounds_of_the_
 #[ignore = "writes docs/actors.png: just pictures"]
 async fn screenshots() {
     let page = Page::open().await.expect("a browser is installed");
-    page.size(1200, 1150).await;
+    page.size(1200, 950).await;
     let _program = explore(&page).await;
     page.picture(&Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/actors.png")).await;
     page.close().await;
