@@ -48,7 +48,10 @@ pub(crate) fn is_readable_in(version: u8, letter: &[u8]) -> bool {
     match letter.first() {
         Some(&ASK_LEVEL) => version >= 4,
         Some(&(LOGGED | ERRAND)) => version >= 5,
-        Some(&ADDED) => number(&letter[1..]).is_none_or(|(first, _)| u64::from(version) >= first),
+        // A program may send letters of its own, with any bytes.
+        Some(&ADDED) if Letter::from_bytes(letter).is_some() => {
+            number(&letter[1..]).is_none_or(|(first, _)| u64::from(version) >= first)
+        }
         _ => true,
     }
 }
@@ -240,6 +243,7 @@ mod tests {
         assert!(readers(&bytes).is_empty(), "it travels as a packet");
         bytes[1..9].copy_from_slice(&6_u64.to_le_bytes());
         assert_eq!(readers(&bytes), [6, 7]);
+        assert_eq!(readers(b"\na letter of a program"), [3, 4, 5, 6, 7]);
     }
 
     #[test]
