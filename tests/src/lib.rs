@@ -11,12 +11,14 @@
 //! |---|---|
 //! | `strategy` | generates random runs, and shrinks a failing one |
 //! | `search` | looks for a failing run in many random ones |
+//! | `recording` | decides when a saved run is replaced |
 //! | `page` | drives a browser |
 //!
 //! `QUORATE_SCALE=100 cargo test -p quorate-tests` tries a hundred times as many runs.
 
 #[cfg(all(unix, feature = "browser"))]
 mod page;
+mod recording;
 mod search;
 #[cfg(all(unix, feature = "browser"))]
 #[path = "../../impl/tests/common/skip.rs"]
@@ -25,5 +27,6 @@ mod strategy;
 
 #[cfg(all(unix, feature = "browser"))]
 pub use page::{PATIENCE, Page, axe};
+pub use recording::is_to_be_recorded;
 pub use search::{Counterexample, Search, Seen, Shrink};
 pub use strategy::{TraceTree, Traces};

@@ -35,7 +35,7 @@ fn clocks_beyond_the_drift_bound_cause_a_stale_read() {
     let claim = Claim::LinearizableRead;
     let setup = Setup { watch: Watch::Only(claim), ..Setup::sound(5, Scenario::Overdrift) };
     let found = find(setup);
-    if crate::traces::is_to_be_recorded("Overdrift", &setup) {
+    if quorate_tests::is_to_be_recorded("Overdrift", &setup) {
         let path = concat!(env!("CARGO_MANIFEST_DIR"), "/traces/Overdrift.trace");
         std::fs::write(path, found.trace.file(&setup)).unwrap();
     }

@@ -121,7 +121,7 @@ mutants! {
 fn finds(setup: Setup) {
     let Watch::Only(claim) = setup.watch else { unreachable!("each row names a claim") };
     let name = setup.mutation.map(Mutation::name).unwrap();
-    let records = crate::traces::is_to_be_recorded(name, &setup);
+    let records = quorate_tests::is_to_be_recorded(name, &setup);
     let shrink = if records { Shrink::Fully } else { Shrink::Once };
     let found = Counterexample::to_claim_of(setup, shrink);
     let (before, after) = (found.steps_before, found.trace.0.len());

@@ -9,14 +9,6 @@ use quorate_lab::simulation::{
 use quorate_model::explorer::{replay, tell};
 use quorate_spec::property::{Claim, ClaimSet};
 
-/// Whether `just record` is running, and the saved run of this name no longer breaks its claim.
-pub(crate) fn is_to_be_recorded(name: &str, setup: &Setup) -> bool {
-    let path = format!("{}/traces/{name}.trace", env!("CARGO_MANIFEST_DIR"));
-    let saved = || SimulationTrace::parse(&std::fs::read_to_string(&path).ok()?).ok();
-    std::env::var_os("QUORATE_BLESS").is_some()
-        && saved().is_none_or(|(of, trace)| of != *setup || run(setup, &trace).is_ok())
-}
-
 #[test]
 fn saved_runs_break_no_claim_under_the_sound_rules() {
     for (name, setup, trace) in kept() {
