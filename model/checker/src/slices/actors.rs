@@ -67,7 +67,7 @@ pub(super) fn slices() -> Vec<Slice> {
         },
         Slice {
             name: "actors-restart",
-            about: "the same change with a restart, and without clocks: only joint consensus prevents a second leader",
+            about: "actors without clocks, while the leader becomes the only voter and a server restarts",
             changes: STAY,
             crashes: 1,
             pending: 0,
