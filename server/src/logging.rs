@@ -15,6 +15,9 @@ pub(crate) enum LogFormat {
     Json,
 }
 
+/// The thread that says why the program fails. That reason is the last line, so other threads log no more.
+static LAST_WRITER: std::sync::OnceLock<std::thread::ThreadId> = std::sync::OnceLock::new();
+
 /// The most lines that wait for stderr, and the most bytes of one.
 const MOST_LINES: usize = 1_024;
 const LONGEST_LINE: usize = 16 << 10;
@@ -49,6 +52,7 @@ pub(crate) fn start(level: LevelFilter, format: LogFormat) {
 
 /// Writes why the program or one of its threads ends.
 pub(crate) fn fail(reason: &str) {
+    LAST_WRITER.get_or_init(|| std::thread::current().id());
     match IS_JSON.load(Ordering::Relaxed) {
         true => tracing::error!("{}", reason.trim_start_matches("error: ")),
         false => say(&format!("{reason}\n")),
@@ -90,6 +94,9 @@ struct LogQueue;
 
 impl Write for LogQueue {
     fn write(&mut self, line: &[u8]) -> io::Result<usize> {
+        if LAST_WRITER.get().is_some_and(|id| *id != std::thread::current().id()) {
+            return Ok(line.len());
+        }
         queue(line);
         Ok(line.len())
     }
