@@ -2,7 +2,8 @@
 
 use std::io::{self, Write};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::sync::{LazyLock, mpsc};
+use std::sync::{LazyLock, OnceLock, mpsc};
+use std::thread::ThreadId;
 use std::time::{Duration, Instant};
 
 use tracing::level_filters::LevelFilter;
@@ -15,9 +16,6 @@ pub(crate) enum LogFormat {
     Json,
 }
 
-/// The thread that says why the program fails. That reason is the last line, so other threads log no more.
-static LAST_WRITER: std::sync::OnceLock<std::thread::ThreadId> = std::sync::OnceLock::new();
-
 /// The most lines that wait for stderr, and the most bytes of one.
 const MOST_LINES: usize = 1_024;
 const LONGEST_LINE: usize = 16 << 10;
@@ -25,6 +23,8 @@ const LONGEST_LINE: usize = 16 << 10;
 const FAREWELL: Duration = Duration::from_secs(2);
 
 static IS_JSON: AtomicBool = AtomicBool::new(false);
+/// The only thread that may still log, once the program has failed.
+static LAST_WRITER: OnceLock<ThreadId> = OnceLock::new();
 static DROPPED: AtomicU64 = AtomicU64::new(0);
 static UNWRITTEN: AtomicU64 = AtomicU64::new(0);
 static LINES: LazyLock<mpsc::SyncSender<Vec<u8>>> = LazyLock::new(|| {
@@ -50,9 +50,14 @@ pub(crate) fn start(level: LevelFilter, format: LogFormat) {
     std::panic::set_hook(Box::new(|panic| fail(&panic.to_string())));
 }
 
-/// Writes why the program or one of its threads ends.
-pub(crate) fn fail(reason: &str) {
+/// Writes why the program ends. Other threads log no more, so the reason is the last line.
+pub(crate) fn end_with(reason: &str) {
     LAST_WRITER.get_or_init(|| std::thread::current().id());
+    fail(reason);
+}
+
+/// Writes why the program or one of its threads ends.
+fn fail(reason: &str) {
     match IS_JSON.load(Ordering::Relaxed) {
         true => tracing::error!("{}", reason.trim_start_matches("error: ")),
         false => say(&format!("{reason}\n")),

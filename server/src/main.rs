@@ -114,7 +114,7 @@ fn main() -> ExitCode {
     let outcome = catch_unwind(AssertUnwindSafe(|| runtime.block_on(run(command))))
         .map(|outcome| outcome.or_else(|error| error.downcast::<ClosedOutput>().map(drop)));
     if let Ok(Err(error)) = &outcome {
-        logging::fail(&format!("error: {error}"));
+        logging::end_with(&format!("error: {error}"));
     }
     // A thread may still wait for a name server.
     runtime.shutdown_timeout(Duration::from_secs(1));
