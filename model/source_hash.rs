@@ -49,7 +49,7 @@ pub(crate) fn read(name: &str, folder: &Path) -> Sources {
     sources
 }
 
-/// The hash of the specification, and that of the model.
+/// The specification's hash, and the model's hash.
 pub(crate) fn hashes(sources: &Sources) -> [String; 2] {
     let [mut specification, mut model] = [Sha256::new(), Sha256::new()];
     for (name, text) in sources {

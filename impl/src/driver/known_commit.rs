@@ -4,7 +4,7 @@
 //! snapshot. A leader can then neither compact nor send a snapshot before it commits, and the commit may need a
 //! follower that waits for the snapshot. Only a follower takes the news (rule S17), so such a leader steps down.
 //!
-//! The node tells only what it knew before an election that it has won. Its term is then at least that of the commit.
+//! The node tells only what it knew before an election that it has won. Its term is then at least the commit's term.
 //! In a lower term, it could still hear a deposed leader, and acknowledge other entries than it has compacted.
 
 use quorate_spec::{AddedInput, EntryId, Index, Instant, RoleName, Term};
