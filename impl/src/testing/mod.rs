@@ -67,6 +67,8 @@ mod killed_store;
 #[cfg(any(test, fuzzing))]
 #[doc(hidden)]
 pub mod laws;
+#[cfg(test)]
+pub(crate) mod models;
 mod no_state;
 #[cfg(test)]
 mod planted;
