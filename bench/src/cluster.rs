@@ -70,6 +70,14 @@ impl Cluster {
         folder: &Path,
         build: impl Fn(NodeId) -> Builder,
     ) -> Result<Cluster, Failure> {
+        Cluster::open_with::<Ring>(folder, build).await
+    }
+
+    /// Like [`Cluster::open`], with another state machine.
+    pub async fn open_with<M: StateMachine + Default>(
+        folder: &Path,
+        build: impl Fn(NodeId) -> Builder,
+    ) -> Result<Cluster, Failure> {
         let addresses = Addresses::new([] as [(NodeId, String); 0]);
         let mut nodes = Vec::new();
         for id in ALL {
@@ -94,7 +102,7 @@ impl Cluster {
                 packets: arrivals.packets,
                 letters: Some(arrivals.letters),
             };
-            let running = build(id).start(storage, wire, Ring::default())?;
+            let running = build(id).start(storage, wire, M::default())?;
             nodes.push(Member { running, network, syncs });
         }
         Ok(Cluster { nodes })
@@ -103,9 +111,8 @@ impl Cluster {
     /// Waits for a leader and returns its position in `nodes`.
     pub async fn leader(&self) -> Result<usize, Failure> {
         let first = self.nodes.first().ok_or("the cluster has no node")?;
-        let mut view = first.running.handle().watch();
-        let led = view.wait_for(|view| view.leader.is_some()).await?.leader;
-        let place = ALL.iter().position(|id| Some(*id) == led);
+        let leader = first.running.handle().wait_for_leader().await?;
+        let place = ALL.iter().position(|id| *id == leader);
         Ok(place.ok_or("the leader is not one of these nodes")?)
     }
 

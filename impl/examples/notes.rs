@@ -1,13 +1,12 @@
 //! A list of notes that three processes replicate. `docs/tutorial.md` explains it.
 
 use std::error::Error;
-use std::io::{self, Read, Write};
+use std::io::{self, Write};
 use std::process::ExitCode;
-use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::{Duration, Instant};
 
 use quorate::tcp::{Addresses, ClusterId, Security};
-use quorate::{Begin, Command, Handle, NodeId, ReadLevel, Response, Site, StateMachine, TcpNode};
+use quorate::{Begin, Builder, NodeId, Replica, Site, State};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::time::{sleep, timeout};
@@ -18,34 +17,17 @@ const USAGE: &str = "usage: notes ID serve | notes ID add TEXT | notes ID list |
 const PATIENCE: Duration = Duration::from_secs(30);
 const LONGEST_REQUEST: u64 = 4_096;
 
-/// The replicated state: one note a line. Every node has a copy.
-#[derive(Clone, Default)]
-struct Notes(Arc<Mutex<String>>);
+/// The replicated state. Every node has a copy.
+#[derive(Clone, Default, serde::Serialize, serde::Deserialize)]
+struct Notes(Vec<String>);
 
-impl Notes {
-    fn text(&self) -> MutexGuard<'_, String> {
-        self.0.lock().expect("no other thread panics")
-    }
-}
+impl State for Notes {
+    type Command = String;
+    type Answer = usize;
 
-impl StateMachine for Notes {
-    fn apply(&mut self, commands: &[Command<'_>]) -> Vec<Response> {
-        let mut text = self.text();
-        let add = |command: &Command<'_>| {
-            text.extend([&*String::from_utf8_lossy(command.bytes), "\n"]);
-            format!("note {}", text.lines().count()).into_bytes()
-        };
-        commands.iter().map(add).collect()
-    }
-
-    fn snapshot(&self) -> impl FnOnce(&mut dyn Write) -> io::Result<()> + Send + 'static {
-        let text = self.text().clone();
-        move |out| out.write_all(text.as_bytes())
-    }
-
-    fn restore(&mut self, state: &mut dyn Read) -> io::Result<()> {
-        *self.text() = io::read_to_string(state)?;
-        Ok(())
+    fn apply(&mut self, note: String) -> usize {
+        self.0.push(note);
+        self.0.len()
     }
 }
 
@@ -79,43 +61,35 @@ async fn serve(id: u64) -> Outcome<()> {
         security: Security::Open,
         begin: Begin::found([1, 2, 3].map(NodeId)),
     };
-    let notes = Notes::default();
-    let node = TcpNode::open(NodeId(id), site, notes.clone()).await?;
+    let (notes, node) = Replica::<Notes>::open(Builder::new(NodeId(id)), site).await?;
     loop {
         let (mut client, _) = tokio::select! {
             accepted = clients.accept() => accepted?,
             reason = node.handle().stopped() => return Err(reason.into()),
         };
-        let answer = timeout(PATIENCE, answer(node.handle(), &notes, &mut client)).await;
-        let answer = answer.unwrap_or_else(|_| Err("no majority answered in time".into()));
+        let answer = answer(&notes, &mut client).await;
         let answer = answer.map_or_else(|error| format!("-{error}"), |text| format!("+{text}"));
         // A client that has left needs no answer.
         let _ = timeout(PATIENCE, client.write_all(answer.as_bytes())).await;
     }
 }
 
-async fn answer(node: &Handle, notes: &Notes, client: &mut TcpStream) -> Outcome<String> {
-    let mut request = String::new();
-    if client.take(LONGEST_REQUEST).read_to_string(&mut request).await? as u64 == LONGEST_REQUEST {
+async fn answer(notes: &Replica<Notes>, client: &mut TcpStream) -> Outcome<String> {
+    let (mut request, mut client) = (String::new(), client.take(LONGEST_REQUEST));
+    if timeout(PATIENCE, client.read_to_string(&mut request)).await?? as u64 == LONGEST_REQUEST {
         return Err("the note is too long".into());
     }
-    if let Some(note) = request.strip_prefix("add ") {
-        // A session retries across elections, and the note is still added only once.
-        let deadline = Instant::now() + PATIENCE;
-        let session = node.open_session_until(deadline).await?;
-        let applied = session.propose_until(node, note, deadline).await?;
-        return Ok(String::from_utf8(applied.response)?);
-    }
-    if request != "list" && request != "leader" {
-        return Err(USAGE.into());
-    }
-    // After this read, the node's copy has every note that was acknowledged before.
-    while node.read(ReadLevel::ReadIndex).await.is_err() {
-        sleep(Duration::from_millis(100)).await;
-    }
-    match &*request {
-        "list" => Ok(notes.text().trim_end().to_owned()),
-        _ => Ok(node.view().leader.ok_or("an election has begun")?.0.to_string()),
+    match request.split_once(' ').unwrap_or((&request, "")) {
+        // The write retries across elections, and the note is still added only once.
+        ("add", note) if !note.is_empty() => {
+            Ok(format!("note {}", notes.write(note.into()).await?))
+        }
+        // The read sees every note that was acknowledged before.
+        ("list", "") => Ok(notes.read(|notes| notes.0.join("\n")).await?),
+        ("leader", "") => {
+            Ok(timeout(PATIENCE, notes.handle().wait_for_leader()).await??.to_string())
+        }
+        _ => Err(USAGE.into()),
     }
 }
 

@@ -1,12 +1,13 @@
 //! A Raft library whose protocol code is model-checked, and then runs unchanged in your server.
 //!
-//! You implement [`StateMachine`]. Every node applies the same commands to its own copy of it, in
+//! You implement [`State`]. Every node applies the same commands to its own copy of it, in
 //! the same order. This crate does the rest: elections and replication, a log on disk, snapshots,
 //! TCP with mutual TLS, linearizable reads, membership changes, exactly-once sessions and metrics.
 //!
 //! # Where to start
 //!
-//! * [`StateMachine`] is the trait that you implement.
+//! * [`State`] makes a serde value replicated, and [`Replica`] writes and reads it.
+//! * [`StateMachine`] is the trait below them. Implement it for your own bytes, or for a state on disk.
 //! * [`TcpNode::open`] runs a node in production: its log is on disk, and it reaches its peers over
 //!   TCP.
 //! * [`Handle`] talks to a running node. It proposes commands, reads, changes the members,
@@ -20,65 +21,28 @@
 //! # Example: three nodes in one process
 //!
 //! ```
-//! use std::io::{self, Read, Write};
-//! use std::sync::atomic::{AtomicU64, Ordering};
-//! use std::{sync::Arc, time::Duration};
-//!
-//! use quorate::clock::span;
-//! use quorate::{Cluster, Command, NodeId, Params, ReadLevel, Response, StateMachine};
+//! use quorate::{Replica, State};
 //!
 //! /// Counts the bytes of all commands, and answers each command with the sum so far.
-//! #[derive(Clone, Default)]
-//! struct Counter(Arc<AtomicU64>);
+//! #[derive(Clone, Default, serde::Serialize, serde::Deserialize)]
+//! struct Counter(usize);
 //!
-//! impl StateMachine for Counter {
-//!     fn apply(&mut self, commands: &[Command<'_>]) -> Vec<Response> {
-//!         let add = |command: &Command<'_>| {
-//!             let length = command.bytes.len() as u64;
-//!             let sum = self.0.fetch_add(length, Ordering::Relaxed) + length;
-//!             sum.to_string().into_bytes()
-//!         };
-//!         commands.iter().map(add).collect()
-//!     }
+//! impl State for Counter {
+//!     type Command = String;
+//!     type Answer = usize;
 //!
-//!     fn snapshot(&self) -> impl FnOnce(&mut dyn Write) -> io::Result<()> + Send + 'static {
-//!         let sum = self.0.load(Ordering::Relaxed);
-//!         move |out: &mut dyn Write| out.write_all(&sum.to_le_bytes())
-//!     }
-//!
-//!     fn restore(&mut self, state: &mut dyn Read) -> io::Result<()> {
-//!         let mut sum = [0; 8];
-//!         state.read_exact(&mut sum)?;
-//!         self.0.store(u64::from_le_bytes(sum), Ordering::Relaxed);
-//!         Ok(())
+//!     fn apply(&mut self, text: String) -> usize {
+//!         self.0 += text.len();
+//!         self.0
 //!     }
 //! }
 //!
 //! # tokio::runtime::Runtime::new()?.block_on(async {
-//! // The election timeout is 500 ms, and a leader sends heartbeats every 50 ms.
-//! let params = Params::new(span(Duration::from_millis(500)), span(Duration::from_millis(50)));
-//! let counters: [Counter; 3] = Default::default();
-//! let machines = counters.clone();
-//! // The 1 is the seed of the random numbers, such as the election timeouts.
-//! let mut cluster = Cluster::new(3, params, 1, move |id| machines[id.0 as usize - 1].clone());
-//! cluster.start_all()?;
-//!
-//! // Any node accepts commands: a follower forwards them to the leader. The session retries until
-//! // the outcome is known, and the command is still applied only once.
-//! let node = cluster.handle(NodeId(1)).expect("node 1 runs");
-//! let mut view = node.watch();
-//! view.wait_for(|view| view.leader.is_some()).await?;
-//! let session = node.open_session().await?;
-//! let applied = session.propose(node, "hello").await?;
-//! assert_eq!(applied.response, b"5");
-//!
-//! // Any node serves reads, too. After `read` returns, this node's machine contains every command
-//! // that was acknowledged before the call.
-//! let other = cluster.handle(NodeId(2)).expect("node 2 runs");
-//! other.read(ReadLevel::ReadIndex).await?;
-//! assert_eq!(counters[1].0.load(Ordering::Relaxed), 5);
-//!
-//! cluster.stop_all().await;
+//! let nodes = Replica::<Counter>::in_memory(3);
+//! // Any node accepts a write. It retries across elections, and the command is applied once.
+//! assert_eq!(nodes[0].write("hello".into()).await?, 5);
+//! // Any node serves a read, with every write that was acknowledged before.
+//! assert_eq!(nodes[1].read(|counter| counter.0).await?, 5);
 //! # Ok::<_, Box<dyn std::error::Error>>(())
 //! # })?;
 //! # Ok::<_, Box<dyn std::error::Error>>(())
@@ -99,7 +63,7 @@
 //! commits: it moves bytes, reads the clock and performs the effects of each step. These decisions
 //! about safety remain:
 //!
-//! * With whom a node talks. It refuses a node that lost its disk, and waits for all founders of a
+//! * With whom a node talks. The built-in transport refuses a node that lost its disk, and waits for all founders of a
 //!   new cluster (`src/peers/founding.rs`). To the protocol, this looks like a cut link.
 //! * Whether a node may start with its log. The node cuts off an incomplete last write, and
 //!   refuses any other damage.
@@ -261,6 +225,7 @@ pub mod transport;
 pub use client::export::ExportError;
 pub use client::handle::Handle;
 pub use client::member_change::{MemberChange, MemberError};
+pub use client::replica::{Replica, ReplicaError};
 pub use client::session::{Numbered, Session};
 #[doc(hidden)]
 pub use deprecated::*;
@@ -274,6 +239,7 @@ pub use driver::verifier::VerifyError;
 pub use machine::durable::DurableState;
 pub use machine::errors::ProposeError;
 pub use machine::sessions::SessionId;
+pub use machine::typed::{State, TypedMachine};
 pub use machine::{Applied, Command, Response, StateMachine};
 pub use memory::Cluster;
 pub use node::builder::Builder;
@@ -302,4 +268,6 @@ mod documents {
     struct Readme;
     #[doc = include_str!("../../docs/embedding.md")]
     struct Embedding;
+    #[doc = include_str!("../../docs/typed.md")]
+    struct Typed;
 }

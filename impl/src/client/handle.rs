@@ -3,14 +3,15 @@
 use std::sync::{Arc, Weak};
 use std::time::Instant;
 
-use quorate_spec::{Index, NodeId, ReadView, Target};
+use quorate_spec::{Index, NodeId, ReadView, Target, Term};
 use tokio::sync::{Mutex, mpsc, oneshot, watch};
 
 use crate::client::long_commands::BegunCommand;
 use crate::client::membership::WeakHandle;
 use crate::client::preferred::PreferredLeaders;
-use crate::client::retry::retry;
+use crate::client::retry::{on_runtime_clock, retry};
 use crate::client::session::Session;
+use crate::client::session_pool::SessionPool;
 use crate::driver::control::{Control, Status};
 use crate::driver::errors::{CampaignError, ChangeError, StopReason, Stopped};
 use crate::driver::followers::Follower;
@@ -25,6 +26,7 @@ use crate::machine::level::ClusterLevel;
 use crate::machine::pending::Proposer;
 use crate::machine::sessions::pieces::{self, UnfinishedCommands};
 use crate::machine::sessions::{self, SessionId};
+use crate::machine::typed::TypedParts;
 use crate::peers::AddressBook;
 use crate::runtime::members::Members;
 use crate::storage::record::Payload;
@@ -63,6 +65,9 @@ pub struct Handle {
     pub(crate) exporter: Exporter,
     /// Whether the state machine keeps its own data.
     pub(crate) is_durable: bool,
+    /// With a typed machine, this handle refuses commands.
+    pub(crate) typed: Option<TypedParts>,
+    pub(crate) sessions: Arc<SessionPool>,
 }
 
 /// How many nodes a proposal is sent to, if each of them names another leader.
@@ -97,14 +102,15 @@ impl Handle {
         self.submit(sessions::plain(command.into())).await
     }
 
-    /// Opens a session. Its commands are applied exactly once, however often you send them.
+    /// Opens a session. Its commands are applied exactly once, however often you send them. Share one
+    /// session between all tasks: a session for each command would make other sessions expire.
     ///
     /// # Errors
     /// As for [`Handle::propose`]. You can retry after any error: an unused session expires in
     /// time.
     pub async fn open_session(&self) -> Result<Session, ProposeError> {
         let opened = self.submit(sessions::open()).await?;
-        Ok(Session::new(SessionId(opened.entry.index.0)))
+        Ok(Session::new(SessionId(opened.entry.index.0), self.sessions.limits))
     }
 
     /// Like [`Handle::open_session`], but retries until the deadline, for example while there is no leader.
@@ -112,30 +118,44 @@ impl Handle {
     /// # Errors
     /// The error of the last attempt.
     pub async fn open_session_until(&self, deadline: Instant) -> Result<Session, ProposeError> {
-        retry(Some(deadline), || self.open_session()).await
+        retry(on_runtime_clock(deadline), || self.open_session()).await
     }
 
     pub(crate) async fn submit(&self, entry: Payload) -> Result<Applied, ProposeError> {
-        self.submit_again(entry, &BegunCommand::default()).await
+        self.submit_again(entry, &BegunCommand::default(), None).await
     }
 
     /// Proposes an entry. A long entry is logged in [pieces], and continues where earlier attempts stopped.
+    /// With `only_in`, only this node may log the entry, as the leader of that term.
     pub(super) async fn submit_again(
         &self,
         entry: Payload,
         begun: &BegunCommand,
+        only_in: Option<Term>,
     ) -> Result<Applied, ProposeError> {
+        if self.typed.is_some() && sessions::command_end(&entry).is_some() {
+            tracing::warn!(node = %self.id, "refused an untyped command: write through the `Replica`");
+            return Err(ProposeError::Unreadable);
+        }
+        if only_in.is_some() {
+            self.check_proposer(only_in)?;
+        }
         match entry.len() <= pieces::PIECE {
-            true => self.submit_entry(entry).await,
-            false => self.submit_in_pieces(&entry, begun).await,
+            true => self.submit_entry(entry, only_in).await,
+            false => self.submit_in_pieces(&entry, begun, only_in).await,
         }
     }
 
     /// Proposes an entry on this node or on its leader. A node that does not lead refuses the entry
     /// and names the leader, which gets the entry next. Gives up after [`ATTEMPTS`] nodes.
-    pub(super) async fn submit_entry(&self, entry: Payload) -> Result<Applied, ProposeError> {
-        if self.proposer.is_closed() || self.is_removed() || self.members.is_old_copy() {
-            return Err(ProposeError::Stopped);
+    pub(super) async fn submit_entry(
+        &self,
+        entry: Payload,
+        only_in: Option<Term>,
+    ) -> Result<Applied, ProposeError> {
+        self.check_proposer(only_in)?;
+        if let Some(term) = only_in {
+            return self.proposer.propose_in(term, entry).await;
         }
         let mut leader = self.view().leader.unwrap_or(self.id);
         for _ in 0..ATTEMPTS {
@@ -156,6 +176,20 @@ impl Handle {
             }
         }
         Err(ProposeError::NotLeader { leader: Some(leader) })
+    }
+
+    /// Refuses early, so that no caller waits in a full queue in vain. The driver checks the term again.
+    pub(super) fn check_proposer(&self, only_in: Option<Term>) -> Result<(), ProposeError> {
+        if self.proposer.is_closed() || self.is_removed() || self.members.is_old_copy() {
+            return Err(ProposeError::Stopped);
+        }
+        let Some(only_in) = only_in else { return Ok(()) };
+        match self.view() {
+            ReadView { term, leader, .. } if term == only_in && leader == Some(self.id) => Ok(()),
+            view => {
+                Err(ProposeError::NotLeader { leader: view.leader.filter(|id| *id != self.id) })
+            }
+        }
     }
 
     /// Waits until this node's state machine is up to date, as defined by `level`. Returns the
@@ -200,7 +234,7 @@ impl Handle {
         self.members.is_removed()
     }
 
-    /// What the node published last: term, leader, commit index and lease.
+    /// What the node published last: term, leader, commit index and lease. A stopped node shows no leader.
     #[must_use]
     pub fn view(&self) -> ReadView {
         *self.view.borrow()
@@ -208,6 +242,9 @@ impl Handle {
 
     /// Follows what the node publishes. A slow reader sees only the latest view. A lease that
     /// merely gets longer does not wake the reader.
+    ///
+    /// **Never keep the result of `borrow` or `wait_for` in a variable.** It holds a lock, and the node hangs
+    /// until you drop it. Copy the view with `*`, or use [`Handle::view`] and [`Handle::wait_for_leader`].
     #[must_use]
     pub fn watch(&self) -> watch::Receiver<ReadView> {
         self.view.clone()

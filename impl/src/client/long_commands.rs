@@ -2,7 +2,7 @@
 
 use std::sync::Mutex;
 
-use quorate_spec::Index;
+use quorate_spec::{Index, Term};
 
 use super::handle::Handle;
 use crate::driver::reads::ReadLevel;
@@ -36,6 +36,7 @@ impl Handle {
         &self,
         entry: &Payload,
         begun: &BegunCommand,
+        only_in: Option<Term>,
     ) -> Result<Applied, ProposeError> {
         let mut room = self.proposer.room_for(entry)?;
         let mut attempt = Attempt { begun, first: lock(&begun.0).take() };
@@ -50,8 +51,8 @@ impl Handle {
             if piece.offset < logged {
                 continue;
             }
-            match self.submit_entry(sessions::piece(Piece { first: attempt.first, ..piece })).await
-            {
+            let entry = sessions::piece(Piece { first: attempt.first, ..piece });
+            match self.submit_entry(entry, only_in).await {
                 Ok(applied) if !piece.is_last => {
                     attempt.first = attempt.first.or(Some(applied.entry.index))
                 }
@@ -71,9 +72,7 @@ impl Handle {
             Some(_) => self.read(ReadLevel::ReadIndex).await.ok(),
             None => None,
         };
-        if self.proposer.is_closed() || self.is_removed() || self.members.is_old_copy() {
-            return Err(ProposeError::Stopped);
-        }
+        self.check_proposer(None)?;
         read.ok_or(ProposeError::NotLeader { leader: None })?;
         Ok(self.unfinished.borrow().get(&first).copied().unwrap_or(0))
     }

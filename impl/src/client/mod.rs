@@ -2,12 +2,15 @@
 
 pub(crate) mod export;
 pub(crate) mod handle;
+mod leading;
 mod long_commands;
 pub(crate) mod member_change;
 pub(crate) mod membership;
 mod newcomers;
 pub(crate) mod preferred;
 pub(crate) mod raise_level;
+pub(crate) mod replica;
 mod retry;
 pub(crate) mod session;
+pub(crate) mod session_pool;
 mod snapshot_requests;

@@ -1,8 +1,8 @@
 //! Repeats an attempt with growing pauses, for ever or until a deadline.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
-use tokio::time::{sleep, timeout_at};
+use tokio::time::{Instant, sleep, timeout_at};
 
 use crate::machine::errors::ProposeError;
 
@@ -17,7 +17,7 @@ pub(super) async fn retry<T, F: Future<Output = Result<T, ProposeError>>>(
     deadline: Option<Instant>,
     attempt: impl Fn() -> F,
 ) -> Result<T, ProposeError> {
-    let (mut pause, deadline) = (FIRST_PAUSE, deadline.map(tokio::time::Instant::from_std));
+    let mut pause = FIRST_PAUSE;
     loop {
         let outcome = match deadline {
             Some(deadline) => {
@@ -30,10 +30,17 @@ pub(super) async fn retry<T, F: Future<Output = Result<T, ProposeError>>>(
         }
         match deadline {
             Some(deadline) if timeout_at(deadline, sleep(pause)).await.is_err() => return outcome,
-            Some(deadline) if tokio::time::Instant::now() >= deadline => return outcome,
+            Some(deadline) if Instant::now() >= deadline => return outcome,
             Some(_) => {}
             None => sleep(pause).await,
         }
         pause = (pause * 2).min(LONGEST_PAUSE);
     }
+}
+
+/// The deadline on tokio's clock, which is ahead of the real one in a test with paused time. `None` if the
+/// clock never gets there.
+pub(super) fn on_runtime_clock(deadline: std::time::Instant) -> Option<Instant> {
+    let left = deadline.saturating_duration_since(std::time::Instant::now());
+    Instant::now().checked_add(left)
 }

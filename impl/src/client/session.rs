@@ -1,31 +1,40 @@
 //! Client sessions: a command is applied exactly once, however often the client sends it.
 
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::sync::{Mutex, MutexGuard};
+use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Instant;
+
+use tokio::sync::Semaphore;
+use tokio::time::timeout_at;
 
 use crate::client::handle::Handle;
 use crate::client::long_commands::BegunCommand;
-use crate::client::retry::retry;
+use crate::client::retry::{on_runtime_clock, retry};
 use crate::machine::Applied;
 use crate::machine::errors::ProposeError;
 use crate::machine::sessions::{self, CommandName, SessionId};
+use crate::runtime::limits::SessionLimits;
 use crate::runtime::lock::lock;
 
 /// A session with the cluster. Its commands can go through the [`Handle`] of any node.
 ///
-/// The cluster stores a limited number of sessions: see [`SessionLimits`](crate::SessionLimits).
+/// The cluster stores a limited number of sessions: see [`SessionLimits`].
 /// When there are too many, the session that has been idle for the most log entries expires. Its
 /// client then gets [`ProposeError::SessionExpired`].
 ///
+/// Any number of tasks can share a session. Beyond [`SessionLimits::open_commands`], a command waits in this
+/// process until the oldest open one ends. Concurrent commands apply in any order.
+///
 /// ```no_run
 /// # use quorate::{Handle, ProposeError};
-/// # async fn pay(handle: &Handle) -> Result<(), ProposeError> {
+/// # async fn run(handle: &Handle) -> Result<(), ProposeError> {
 /// let session = handle.open_session().await?;
-/// // Retries until the outcome is known. The command is applied once.
-/// let applied = session.propose(handle, "pay 5 to alice").await?;
+/// for command in ["pay 5 to alice", "pay 7 to bob"] {
+///     // Retries until the outcome is known. The command is applied once.
+///     session.propose(handle, command).await?;
+/// }
 /// # Ok(())
 /// # }
 /// ```
@@ -37,7 +46,28 @@ pub struct Session {
 /// The numbers of the commands that the client may still send.
 struct Serials {
     next: u64,
-    open: BTreeSet<u64>,
+    /// Each command that lacks room has a gate without permits. Closing the gate wakes all its senders.
+    open: BTreeMap<u64, Option<Arc<Semaphore>>>,
+    /// How many numbers the nodes accept, from the oldest open one.
+    window: u64,
+}
+
+impl Serials {
+    fn oldest(&self) -> u64 {
+        self.open.first_key_value().map_or(self.next, |(serial, _)| *serial)
+    }
+
+    /// The first number that the nodes would refuse. It never falls.
+    fn end_of_room(&self) -> u64 {
+        self.oldest().saturating_add(self.window)
+    }
+
+    fn close(&mut self, serial: u64) {
+        let before = self.end_of_room();
+        self.open.remove(&serial);
+        let admitted = self.open.range_mut(before..self.end_of_room());
+        admitted.filter_map(|(_, gate)| gate.take()).for_each(|gate| gate.close());
+    }
 }
 
 /// A numbered command. You can send it any number of times, and it is applied once. Drop it when
@@ -52,8 +82,9 @@ pub struct Numbered<'s> {
 }
 
 impl Session {
-    pub(crate) fn new(id: SessionId) -> Session {
-        Session { id, serials: Mutex::new(Serials { next: 1, open: BTreeSet::new() }) }
+    pub(crate) fn new(id: SessionId, limits: SessionLimits) -> Session {
+        let window = limits.open_commands.max(1) as u64;
+        Session { id, serials: Mutex::new(Serials { next: 1, open: BTreeMap::new(), window }) }
     }
 
     /// The session's id.
@@ -75,8 +106,7 @@ impl Session {
         handle: &Handle,
         command: impl Into<Vec<u8>>,
     ) -> Result<Applied, ProposeError> {
-        let numbered = self.number(command);
-        retry(None, || numbered.send(handle)).await
+        self.number(command).settle(handle, None).await
     }
 
     /// Like [`Session::propose`], but gives up at the deadline. To go on afterwards, use
@@ -99,8 +129,9 @@ impl Session {
     pub fn number(&self, command: impl Into<Vec<u8>>) -> Numbered<'_> {
         let mut serials = self.serials();
         let serial = serials.next;
+        let gate = (serial >= serials.end_of_room()).then(|| Arc::new(Semaphore::new(0)));
         serials.next += 1;
-        serials.open.insert(serial);
+        serials.open.insert(serial, gate);
         Numbered {
             session: self,
             serial,
@@ -118,6 +149,12 @@ impl Session {
         handle.submit(sessions::close(self.id)).await.map(drop)
     }
 
+    /// How many numbers must end before a new command has room.
+    pub(super) fn backlog(&self) -> u64 {
+        let serials = self.serials();
+        (serials.next + 1).saturating_sub(serials.end_of_room())
+    }
+
     fn serials(&self) -> MutexGuard<'_, Serials> {
         lock(&self.serials)
     }
@@ -133,7 +170,37 @@ impl Numbered<'_> {
         handle: &Handle,
         deadline: Instant,
     ) -> Result<Applied, ProposeError> {
-        retry(Some(deadline), || self.send(handle)).await
+        self.settle(handle, on_runtime_clock(deadline)).await
+    }
+
+    /// Waits for room in the session, and then retries.
+    pub(super) async fn settle(
+        &self,
+        handle: &Handle,
+        deadline: Option<tokio::time::Instant>,
+    ) -> Result<Applied, ProposeError> {
+        let gate = self.session.serials().open.get(&self.serial).cloned().flatten();
+        if let Some(gate) = gate {
+            handle.check_proposer(None)?;
+            let room = async {
+                tokio::select! {
+                    biased;
+                    _closed = gate.acquire() => Ok(()),
+                    () = handle.proposer.closed() => Err(ProposeError::Stopped),
+                }
+            };
+            match deadline {
+                Some(end) => {
+                    timeout_at(end, room).await.map_err(|_| ProposeError::TooManyOpen)??
+                }
+                None => room.await?,
+            }
+        }
+        retry(deadline, || self.send(handle)).await
+    }
+
+    pub(super) fn open_attempts(&self) -> usize {
+        self.open_attempts.load(Ordering::SeqCst)
     }
 
     /// Sends the command once. Whatever the outcome, you can send it again, through any node. A long
@@ -143,12 +210,21 @@ impl Numbered<'_> {
     /// [`ProposeError`] says what to do next. An error claims that nothing happened only if that is
     /// true of every attempt so far.
     pub async fn send(&self, handle: &Handle) -> Result<Applied, ProposeError> {
-        let open_from = self.session.serials().open.first().copied().unwrap_or(self.serial);
+        let (open_from, end_of_room) = {
+            let serials = self.session.serials();
+            (serials.oldest(), serials.end_of_room())
+        };
+        if self.serial >= end_of_room {
+            handle.check_proposer(None)?;
+            // A caller's loop must let the older commands go on.
+            tokio::task::yield_now().await;
+            return Err(ProposeError::TooManyOpen);
+        }
         let name = CommandName { session: self.session.id, serial: self.serial, open_from };
         // Count the attempt first: if its future is dropped, the attempt stays open.
         self.open_attempts.fetch_add(1, Ordering::SeqCst);
-        let outcome =
-            handle.submit_again(sessions::named(name, self.command.clone()), &self.begun).await;
+        let entry = sessions::named(name, self.command.clone());
+        let outcome = handle.submit_again(entry, &self.begun, None).await;
         let Err(error) = &outcome else { return outcome };
         let Some(instead) = error.if_another_attempt_is_open() else { return outcome };
         match self.open_attempts.fetch_sub(1, Ordering::SeqCst) {
@@ -160,7 +236,7 @@ impl Numbered<'_> {
 
 impl Drop for Numbered<'_> {
     fn drop(&mut self) {
-        self.session.serials().open.remove(&self.serial);
+        self.session.serials().close(self.serial);
     }
 }
 

@@ -56,7 +56,7 @@ use crate::driver::upkeep::Upkeep;
 use crate::driver::verifier::Verifier;
 use crate::machine::apply::ApplyQueue;
 use crate::machine::errors::ProposeError;
-use crate::machine::pending::{PendingProposals, Proposal};
+use crate::machine::pending::{PendingProposals, Proposal, refuse_other_terms};
 use crate::machine::schedule::LogBudget;
 use crate::machine::snapshots::{SnapshotResult, TakenSnapshot};
 use crate::runtime::clock::{Clock, until};
@@ -205,6 +205,7 @@ impl<H: NodeHost> Driver<H> {
             }
         };
         self.observer.stalls.stop();
+        self.view.send_modify(reads::forget_leader);
         match &reason {
             StopReason::Shutdown => info!("the node was shut down"),
             reason => error!(%reason, "the node has stopped because of an error"),
@@ -423,7 +424,11 @@ impl<H: NodeHost> Driver<H> {
 
     /// Proposes everything taken from the clients' queue as one write.
     fn propose(&mut self) -> Result<(), StopReason> {
+        refuse_other_terms(&mut self.inputs.taken, &self.node);
         let taken = &self.inputs.taken;
+        if taken.is_empty() {
+            return Ok(());
+        }
         let count = taken.len() as u64;
         let payloads = taken.iter().map(|proposal| Payload::clone(&proposal.payload)).collect();
         let now = self.take_step(Input::Propose { count }, ContentSource::Clients(payloads))?;

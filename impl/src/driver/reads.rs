@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::Arc;
 
-use quorate_spec::{Duration, Index, ReadAnswer, Refusal, Token};
+use quorate_spec::{Duration, Index, ReadAnswer, ReadView, Refusal, Token};
 use quorate_sync::Published;
 use thiserror::Error;
 use tokio::sync::{Semaphore, mpsc, oneshot, watch};
@@ -52,6 +52,11 @@ fn reason(refusal: &Refusal) -> String {
         Refusal::NotAVoter => "this node was removed from the cluster. Ask a member".to_owned(),
         other => other.to_string(),
     }
+}
+
+/// Turns the last view of a node into that of a stopped one.
+pub(crate) fn forget_leader(view: &mut ReadView) {
+    (view.leader, view.lease_until) = (None, None);
 }
 
 /// The channel to a waiting client. The client cancels its read by dropping its end.
@@ -122,7 +127,10 @@ impl ReadPath {
 
     /// How long this node's lease still lasts.
     pub(crate) fn lease_left(&self) -> Duration {
-        self.published.lease_left(self.clock.now())
+        match self.readers.is_closed() {
+            true => Duration(0),
+            false => self.published.lease_left(self.clock.now()),
+        }
     }
 
     /// The number of waiting reads.

@@ -8,6 +8,7 @@ use quorate_sync::Published;
 use tokio::sync::{mpsc, watch};
 
 use crate::machine::StateMachine;
+use crate::machine::batch_pace::BatchPace;
 use crate::machine::export::{ExportJob, Exporter};
 use crate::machine::outcomes::RecentOutcomes;
 use crate::machine::pending::{PendingProposals, ProposalAnswer};
@@ -21,7 +22,7 @@ use crate::storage::chunks::ChunkStore;
 use crate::storage::fetches::{Consumer, EntriesInMemory, Fetches};
 use crate::storage::record::{Content, MachineState, Payload};
 use crate::storage::{Lookup, Storage};
-use crate::telemetry::health::MachineProgress;
+use crate::telemetry::health::Stalls;
 use crate::telemetry::metrics::Metrics;
 
 /// A committed entry for the state machine.
@@ -251,7 +252,7 @@ impl Applier {
         (last, mut schedule): (EntryId, SnapshotSchedule),
         limits: &Limits,
         published: Arc<Published>,
-        (metrics, progress): (Arc<Metrics>, MachineProgress),
+        (metrics, stalls): (Arc<Metrics>, Arc<Stalls>),
         chunks: ChunkStore,
         host: &impl NodeHost,
     ) -> (Applier, ApplyQueue, mpsc::Receiver<SnapshotResult>) {
@@ -266,7 +267,8 @@ impl Applier {
         let outcomes = Arc::<RecentOutcomes>::default();
         let mut apply = MachineThread {
             machine,
-            progress,
+            pace: host.calls_take_time().then(|| BatchPace::new(stalls.patience)),
+            stalls,
             outcomes: Arc::clone(&outcomes),
             last: (is_durable || from > Index::ZERO).then_some(last),
             resumed: last,

@@ -98,7 +98,8 @@ pub enum ProposeError {
     )]
     TooManyOpen,
     /// This attempt was not applied. The leader runs an older version than the node that sent the
-    /// command, and does not know the command's format.
+    /// command, and does not know the command's format. Or the node has a [`TypedMachine`](crate::TypedMachine),
+    /// which takes commands only through its [`Replica`](crate::Replica).
     #[error(
         "this attempt was not applied, because the leader's version does not know its format: run one \
          version of Quorate on all nodes"

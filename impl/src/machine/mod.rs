@@ -1,6 +1,7 @@
 //! Defines your state machine: the part of a node that applies the replicated commands.
 
 pub(crate) mod apply;
+mod batch_pace;
 pub(crate) mod checkpoint;
 pub(crate) mod durable;
 pub(crate) mod errors;
@@ -14,12 +15,14 @@ pub(crate) mod schedule;
 pub(crate) mod sessions;
 pub(crate) mod snapshots;
 mod thread;
+pub(crate) mod typed;
 
 use std::io::{self, Read, Write};
 
 use quorate_spec::EntryId;
 
 use self::durable::DurableState;
+use self::typed::TypedParts;
 
 /// A committed command, passed to the state machine.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -84,6 +87,18 @@ pub trait StateMachine: Send + 'static {
     /// commit, and asks for a snapshot only to found a cluster, for a peer, or for an export. The default is
     /// `None`. Always give the same answer.
     fn durable_state(&mut self) -> Option<&mut dyn DurableState> {
+        None
+    }
+
+    /// Like `apply`, but the typed machine can stop its node with a reason.
+    #[doc(hidden)]
+    fn apply_or_stop(&mut self, commands: &[Command<'_>]) -> Result<Vec<Response>, String> {
+        Ok(self.apply(commands))
+    }
+
+    /// The level and the value of the typed machine.
+    #[doc(hidden)]
+    fn typed_parts(&self) -> Option<TypedParts> {
         None
     }
 }

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::{Arc, OnceLock};
 
-use quorate_spec::{EntryId, Index, NodeId, Proposed, ReadView, Term};
+use quorate_spec::{EntryId, Index, Node, NodeId, Proposed, ReadView, Term};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, oneshot};
 
 use crate::machine::Applied;
@@ -37,6 +37,17 @@ impl ProposalAnswer {
 pub(crate) struct Proposal {
     pub(crate) payload: Payload,
     pub(crate) answer: ProposalAnswer,
+    /// The only term in which the command may be logged.
+    only_in: Option<Term>,
+}
+
+/// Refuses the proposals for a term that this node does not lead.
+pub(crate) fn refuse_other_terms(proposals: &mut Vec<Proposal>, node: &Node) {
+    let led = node.is_leader().then(|| node.current_term());
+    let leader = node.leader().filter(|leader| *leader != node.id());
+    for late in proposals.extract_if(.., |it| it.only_in.is_some() && it.only_in != led) {
+        late.answer.send(Err(ProposeError::NotLeader { leader }));
+    }
 }
 
 /// The most bytes of a stamp.
@@ -84,13 +95,31 @@ impl Proposer {
 
     /// Proposes an entry on this node. Returns the outcome once this node has applied the entry.
     pub(crate) async fn propose(&self, payload: Payload) -> Result<Applied, ProposeError> {
-        self.propose_and_tell(payload, None).await
+        self.submit(payload, None, None).await
+    }
+
+    /// Like [`propose`](Self::propose), but only if this node leads `term` when it logs the entry.
+    pub(crate) async fn propose_in(
+        &self,
+        term: Term,
+        payload: Payload,
+    ) -> Result<Applied, ProposeError> {
+        self.submit(payload, Some(term), None).await
     }
 
     /// Like [`propose`](Self::propose). Also reports the entry to `logged` once it is in the log.
     pub(crate) async fn propose_and_tell(
         &self,
         payload: Payload,
+        logged: Option<Arc<OnceLock<EntryId>>>,
+    ) -> Result<Applied, ProposeError> {
+        self.submit(payload, None, logged).await
+    }
+
+    async fn submit(
+        &self,
+        payload: Payload,
+        only_in: Option<Term>,
         logged: Option<Arc<OnceLock<EntryId>>>,
     ) -> Result<Applied, ProposeError> {
         let room = self.room_for(&payload)?;
@@ -100,7 +129,8 @@ impl Proposer {
         };
         let (answer, outcome) = oneshot::channel();
         let answer = ProposalAnswer { client: answer, room, logged };
-        self.proposals.try_send(Proposal { payload, answer }).map_err(|refused| match refused {
+        let proposal = Proposal { payload, answer, only_in };
+        self.proposals.try_send(proposal).map_err(|refused| match refused {
             mpsc::error::TrySendError::Full(_) => ProposeError::Overloaded,
             mpsc::error::TrySendError::Closed(_) => ProposeError::Stopped,
         })?;

@@ -2,12 +2,14 @@
 
 use std::io::{self, Read};
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 
 use quorate_spec::EntryId;
 use quorate_sync::Published;
 use tracing::warn;
 
 use crate::machine::apply::{Committed, MachineWork};
+use crate::machine::batch_pace::BatchPace;
 use crate::machine::durable::stub;
 use crate::machine::outcomes::RecentOutcomes;
 use crate::machine::schedule::{BYTES_PER_ENTRY, SnapshotSchedule};
@@ -15,7 +17,7 @@ use crate::machine::sessions::Sessions;
 use crate::machine::snapshots::Snapshots;
 use crate::machine::{Applied, StateMachine};
 use crate::runtime::host::NodeHost;
-use crate::telemetry::health::MachineProgress;
+use crate::telemetry::health::{MachineProgress, Stalls};
 
 /// Whether a peer's wish for a snapshot with data is open.
 #[derive(Clone, Copy, PartialEq, Eq, Default)]
@@ -38,7 +40,9 @@ pub(super) struct MachineThread<M: StateMachine, H> {
     /// Whether the machine holds exactly the entries up to `last`, and has not committed them all.
     pub(super) can_commit: bool,
     pub(super) real: RealSnapshot,
-    pub(super) progress: MachineProgress,
+    pub(super) stalls: Arc<Stalls>,
+    /// `None` if the machine always gets whole batches.
+    pub(super) pace: Option<BatchPace>,
     pub(super) outcomes: Arc<RecentOutcomes>,
     pub(super) schedule: SnapshotSchedule,
     pub(super) published: Arc<Published>,
@@ -64,8 +68,9 @@ impl<M: StateMachine, H: NodeHost> MachineThread<M, H> {
             MachineWork::Restore(state) => {
                 let last = state.last.index;
                 self.can_commit = false;
-                self.machine.save_replaced_state(|| self.progress.advance())?;
-                let restored = self.machine.restore(Counted(state.bytes.reader(), &self.progress));
+                self.machine.save_replaced_state(|| self.stalls.progress.advance())?;
+                let restored =
+                    self.machine.restore(Counted(state.bytes.reader(), &self.stalls.progress));
                 restored.map_err(|error| {
                     format!("it cannot read the snapshot up to entry {last}: {error}")
                 })?;
@@ -94,13 +99,15 @@ impl<M: StateMachine, H: NodeHost> MachineThread<M, H> {
     fn applied(&mut self, last: EntryId) {
         self.last = Some(last);
         self.published.applied(last.index);
-        self.progress.advance();
+        self.stalls.progress.advance();
         self.snapshots.alive.send_replace(last.index);
     }
 
     pub(super) fn commit(&mut self, last: EntryId) -> Result<(), String> {
         self.can_commit = false;
-        self.machine.commit(last)
+        self.machine.commit(last)?;
+        self.stalls.progress.advance();
+        Ok(())
     }
 
     /// Begins a snapshot, unless the previous one is still being written. A durable machine commits, and
@@ -114,6 +121,7 @@ impl<M: StateMachine, H: NodeHost> MachineThread<M, H> {
             let _ = self.snapshots.taken.try_send(Ok(Ok(stub(last))));
         } else if self.snapshots.take(&self.machine, last, &self.host) {
             self.real = RealSnapshot::Begun;
+            self.stalls.progress.advance();
         } else {
             return Ok(());
         }
@@ -121,17 +129,15 @@ impl<M: StateMachine, H: NodeHost> MachineThread<M, H> {
         Ok(())
     }
 
-    /// Applies a batch, then answers its clients. So no client hears of a command before this node
+    /// Applies entries, then answers their clients. So no client hears of a command before this node
     /// has applied it.
-    fn batch(&mut self, batch: Vec<Committed>) -> Result<(), String> {
+    fn apply(&mut self, batch: Vec<Committed>) -> Result<(), String> {
         let Some(last) = batch.last().map(|committed| committed.id) else { return Ok(()) };
         let commands: Vec<(EntryId, &[u8])> =
             batch.iter().filter_map(|it| Some((it.id, &**it.command.as_ref()?))).collect();
         self.can_commit = false;
         let outcomes = self.machine.apply(&commands).map_err(|wrong| wrong.to_string())?;
         self.can_commit = true;
-        let bytes = commands.iter().map(|(_, command)| command.len() as u64).sum::<u64>()
-            + batch.len() as u64 * BYTES_PER_ENTRY;
         self.applied(last);
         let answered = batch.into_iter().filter(|committed| committed.command.is_some());
         let mut unclaimed = Vec::new();
@@ -144,6 +150,31 @@ impl<M: StateMachine, H: NodeHost> MachineThread<M, H> {
             }
         }
         self.outcomes.add(unclaimed);
+        Ok(())
+    }
+
+    fn apply_at_pace(&mut self, mut batch: Vec<Committed>) -> Result<(), String> {
+        let Some(mut pace) = self.pace.take() else { return self.apply(batch) };
+        while !batch.is_empty() {
+            let began = self.stalls.clock.now();
+            let entries = pace.entries(began).min(batch.len());
+            let rest = batch.split_off(entries);
+            self.stalls.entries_in_call.store(entries, Ordering::Release);
+            self.apply(batch)?;
+            pace.applied(entries, began, self.stalls.clock.now());
+            batch = rest;
+        }
+        self.stalls.entries_in_call.store(0, Ordering::Release);
+        self.pace = Some(pace);
+        Ok(())
+    }
+
+    /// Applies a batch, and then takes a snapshot or commits if that is due.
+    fn batch(&mut self, batch: Vec<Committed>) -> Result<(), String> {
+        let Some(last) = batch.last().map(|committed| committed.id) else { return Ok(()) };
+        let lengths = batch.iter().map(|it| it.command.as_ref().map_or(0, |bytes| bytes.len()));
+        let bytes = lengths.map(|length| length as u64 + BYTES_PER_ENTRY).sum();
+        self.apply_at_pace(batch)?;
         let is_due = self.schedule.applied(last.index, bytes);
         if is_due || self.real == RealSnapshot::Wanted {
             self.snapshot()?;

@@ -2,25 +2,37 @@
 
 use std::collections::BTreeMap;
 use std::fmt;
+use std::sync::Arc;
+use std::time::Duration;
 
-use quorate_spec::{Configuration, NodeId, Params};
+use quorate_spec::{Configuration, Instant, NodeId, Params};
+use tokio::runtime::RuntimeFlavor;
 
 use crate::client::handle::Handle;
+use crate::client::replica::Replica;
 use crate::driver::errors::StopReason;
 use crate::machine::StateMachine;
+use crate::machine::typed::{State, TypedMachine};
 use crate::memory::MemoryDisk;
 use crate::memory::Network;
+use crate::memory::paused_time::PausableRuntime;
 use crate::node::builder::Builder;
 use crate::node::{RunningNode, StartError};
+use crate::runtime::clock::{Clock, MonotonicClock, span};
 use crate::runtime::limits::Limits;
 
 /// A cluster in one process. Its disks and its network outlive the nodes, so a node can be stopped,
 /// killed and restarted.
+///
+/// The nodes follow tokio's paused time. While a state machine or a disk works, that time passes no faster than
+/// the real one.
 pub struct Cluster<M> {
     params: Params,
     limits: Limits,
     seed: u64,
     starts: u64,
+    /// The first start, on the runtime's clock and on that of the nodes.
+    origin: Option<(tokio::time::Instant, Instant)>,
     network: Network,
     disks: BTreeMap<NodeId, MemoryDisk>,
     running: BTreeMap<NodeId, RunningNode>,
@@ -47,6 +59,7 @@ impl<M: StateMachine> Cluster<M> {
             limits: Limits::default(),
             seed,
             starts: 0,
+            origin: None,
             network: Network::new(seed),
             disks: ids().map(|id| (id, MemoryDisk::new(configuration.clone()))).collect(),
             running: BTreeMap::new(),
@@ -99,8 +112,22 @@ impl<M: StateMachine> Cluster<M> {
         let seed = self.seed.wrapping_add(self.starts.wrapping_mul(0x9E37_79B9_7F4A_7C15));
         let wire = self.network.attach(id, INBOX);
         let builder = Builder::new(id).params(self.params).limits(self.limits).seed(seed);
-        let node = builder.start(self.disk(id).open(), wire, (self.machine)(id))?;
+        let (storage, machine) = (self.disk(id).open(), (self.machine)(id));
+        let node = match self.pausable_runtime() {
+            Some(runtime) => builder
+                .clock(Arc::new(runtime.clone()))
+                .start_with_threads(runtime, storage, wire, machine),
+            None => builder.start(storage, wire, machine),
+        }?;
         Ok(self.running.entry(id).or_insert(node).handle())
+    }
+
+    /// Only a runtime with one thread can pause its time.
+    fn pausable_runtime(&mut self) -> Option<PausableRuntime> {
+        let runtime = tokio::runtime::Handle::try_current().ok();
+        let runtime = runtime.filter(|it| it.runtime_flavor() == RuntimeFlavor::CurrentThread)?;
+        let now = (tokio::time::Instant::now(), MonotonicClock::new().now());
+        Some(PausableRuntime { runtime, origin: *self.origin.get_or_insert(now) })
     }
 
     /// Shuts a node down cleanly. None if it is not running.
@@ -148,6 +175,21 @@ impl<M: StateMachine> Cluster<M> {
     #[must_use]
     pub fn disk(&self, id: NodeId) -> &MemoryDisk {
         &self.disks[&id]
+    }
+}
+
+impl<S: State> Replica<S> {
+    /// Starts the nodes `1..=size` in this process, without a disk. A node stops with the last clone of its
+    /// replica. To restart or isolate nodes, use a [`Cluster`] and [`Replica::of`].
+    ///
+    /// # Panics
+    /// Outside a tokio runtime.
+    #[must_use]
+    pub fn in_memory(size: u64) -> Vec<Self> {
+        let params = Params::new(span(Duration::from_millis(500)), span(Duration::from_millis(50)));
+        let mut cluster = Cluster::new(size, params, 1, |_| TypedMachine::<S>::default());
+        cluster.start_all().expect("the parameters are valid, and the disks are empty");
+        cluster.handles().filter_map(Replica::of).collect()
     }
 }
 

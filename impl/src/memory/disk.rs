@@ -11,6 +11,7 @@ use quorate_spec::durable::{SnapshotWrite, Write};
 use quorate_spec::{Configuration, Durable, EntryId, Index, Persist, WriteId};
 use tokio::sync::watch;
 
+use super::paused_time::TimeBrake;
 use crate::runtime::lock::lock;
 use crate::storage::record::{MachineState, Record};
 use crate::storage::{
@@ -39,6 +40,8 @@ struct DiskState {
     stalled: bool,
     /// Whether the writer is blocked by a stall.
     waiting: bool,
+    /// Makes paused time wait for the writes that a stall has blocked.
+    resumed: Option<TimeBrake>,
     fails: bool,
 }
 
@@ -53,6 +56,7 @@ impl MemoryDisk {
             syncs: 0,
             stalled: false,
             waiting: false,
+            resumed: None,
             fails: false,
         };
         MemoryDisk {
@@ -76,7 +80,7 @@ impl MemoryDisk {
         let (report, progress) = watch::channel(WriteProgress::default());
         let platter = Arc::clone(&self.platter);
         thread::spawn(move || write_all(&platter, opening, &queue, &report));
-        MemoryStorage { recovered, contents, jobs, progress }
+        MemoryStorage { recovered, contents, jobs, progress, disk: self.clone() }
     }
 
     /// Simulates a power loss: writes that are not durable now are lost.
@@ -92,7 +96,9 @@ impl MemoryDisk {
 
     /// Ends a stall.
     pub fn resume(&self) {
-        self.platter.lock().stalled = false;
+        let mut state = self.platter.lock();
+        state.resumed = TimeBrake::engage().filter(|_| state.waiting);
+        state.stalled = false;
         self.platter.changed.notify_all();
     }
 
@@ -139,7 +145,8 @@ pub struct MemoryStorage {
     /// The contents after all submitted writes. Reads must see writes that are not durable yet,
     /// because a leader may send entries before it has written them (rule P3).
     contents: DiskContents,
-    jobs: mpsc::Sender<MemoryJob>,
+    jobs: mpsc::Sender<(MemoryJob, Option<TimeBrake>)>,
+    disk: MemoryDisk,
     progress: watch::Receiver<WriteProgress>,
 }
 
@@ -156,6 +163,18 @@ enum MemoryJob {
     Keep(MachineState),
 }
 
+impl MemoryStorage {
+    fn queue(&self, job: MemoryJob) {
+        // After a failure the writer is gone. It has already reported the error.
+        let _ = self.jobs.send((job, self.brake()));
+    }
+
+    /// Paused time need not wait for a stalled disk.
+    fn brake(&self) -> Option<TimeBrake> {
+        TimeBrake::engage().filter(|_| !self.disk.platter.lock().stalled)
+    }
+}
+
 impl Storage for MemoryStorage {
     fn recovered(&self) -> Durable {
         self.recovered.clone()
@@ -167,13 +186,12 @@ impl Storage for MemoryStorage {
 
     fn submit(&mut self, persist: Persist, records: Vec<Record>) {
         self.contents.write(&persist.write, &records);
-        // After a failure the writer is gone. It has already reported the error.
-        let _ = self.jobs.send(MemoryJob::Write(Box::new(persist), records));
+        self.queue(MemoryJob::Write(Box::new(persist), records));
     }
 
     fn keep(&mut self, state: MachineState) {
         self.contents.keep(&state);
-        let _ = self.jobs.send(MemoryJob::Keep(state));
+        self.queue(MemoryJob::Keep(state));
     }
 
     fn state(&self, last: EntryId) -> Option<MachineState> {
@@ -191,6 +209,7 @@ impl Storage for MemoryStorage {
     }
 
     async fn close(self) {
+        let _brake = self.brake();
         let MemoryStorage { jobs, mut progress, .. } = self;
         drop(jobs);
         // The writer ends when its queue is empty.
@@ -202,15 +221,17 @@ impl Storage for MemoryStorage {
 fn write_all(
     platter: &SharedDisk,
     opening: u64,
-    queue: &mpsc::Receiver<MemoryJob>,
+    queue: &mpsc::Receiver<(MemoryJob, Option<TimeBrake>)>,
     report: &watch::Sender<WriteProgress>,
 ) {
     while let Ok(first) = queue.recv() {
         let mut state = platter.ready(opening);
+        let _resumed = state.resumed.take();
         if state.opening != opening {
             return;
         }
-        let outcome = state.sync(iter::once(first).chain(queue.try_iter()));
+        let (jobs, _brakes): (Vec<_>, Vec<_>) = iter::once(first).chain(queue.try_iter()).unzip();
+        let outcome = state.sync(jobs.into_iter());
         drop(state);
         match outcome {
             Ok((persisted, kept)) => report.send_modify(|progress| {

@@ -3,6 +3,7 @@
 mod cluster;
 mod disk;
 mod network;
+mod paused_time;
 
 pub use cluster::Cluster;
 #[cfg(any(test, feature = "testing"))]

@@ -8,6 +8,7 @@ use quorate_spec::{NodeId, Params};
 
 use crate::client::preferred::PreferredLeaders;
 use crate::driver::verifier::Verify;
+use crate::machine::StateMachine;
 use crate::machine::checkpoint::StoreOwner;
 use crate::machine::first_state::FirstState;
 use crate::machine::pending::{LONGEST_STAMP, Stamper};
@@ -137,10 +138,15 @@ impl Builder {
     /// announced a higher one. The level never falls. Propose a new command only once
     /// [`Handle::level`](crate::Handle::level) has reached its level. A program that knows only a
     /// lower level stops at that entry, with an error. Members announce their level in
-    /// [letters](crate::transport::Wire::letters).
+    /// [letters](crate::transport::Wire::letters). For a typed machine, [`State::LEVEL`](crate::State::LEVEL) counts instead.
     #[must_use]
     pub fn level(self, level: u32) -> Builder {
         Builder { level, ..self }
+    }
+
+    /// A typed machine declares its own level.
+    pub(super) fn adopt_level(&mut self, machine: &impl StateMachine) {
+        self.level = machine.typed_parts().map_or(self.level, |typed| typed.level);
     }
 
     /// Appends up to 64 bytes to each command that this node accepts as the leader, for example the
@@ -175,6 +181,9 @@ impl Builder {
     /// Sets after how long without progress the state machine, the disk or the node's own task counts as
     /// stuck. The default is five seconds. [`VitalsWatch::health`](crate::VitalsWatch::health) then says
     /// so, and a leader whose state machine is stuck hands its leadership over.
+    ///
+    /// A slow machine gets fewer commands in each call of `apply`. Each further entry in a call adds a
+    /// fiftieth of this time. Choose more than twice the time of your slowest command.
     #[must_use]
     pub fn stuck_after(self, stuck_after: Duration) -> Builder {
         Builder { stuck_after, ..self }

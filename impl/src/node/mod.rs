@@ -11,7 +11,9 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use quorate_spec::{Effects, EntryId, Index, Log, Moment, NodeId, ParamsError, Protocol, Sound};
+use quorate_spec::{
+    Effects, EntryId, Index, Log, Moment, NodeId, ParamsError, Protocol, ReadView, Sound,
+};
 use quorate_sync::Published;
 use thiserror::Error;
 use tokio::sync::{mpsc, watch};
@@ -20,6 +22,7 @@ use tracing::{Instrument, Span, info_span, warn};
 
 use crate::client::handle::Handle;
 use crate::client::preferred::PreferredLeaders;
+use crate::client::session_pool::SessionPool;
 use crate::client::{membership, raise_level};
 use crate::disk::DiskStorage;
 use crate::driver::agreement::PeerAgreement;
@@ -29,12 +32,12 @@ use crate::driver::errors::StopReason;
 use crate::driver::leadership_transfers::Transfers;
 use crate::driver::old_copies::OldCopyWatch;
 use crate::driver::outbox::PacketOutbox;
-use crate::driver::reads::{ReadPath, ReadRounds};
+use crate::driver::reads::{ReadPath, ReadRounds, forget_leader};
 use crate::driver::removal::RemovalWatch;
 use crate::driver::snapshots::{SnapshotIndices, WantedSnapshots};
 use crate::driver::upkeep::Upkeep;
 use crate::driver::verifier::Verifier;
-use crate::driver::{Drive, Driver, Driving, Inputs};
+use crate::driver::{Drive, Driver, Inputs};
 use crate::machine::StateMachine;
 use crate::machine::apply::Applier;
 use crate::machine::checkpoint::{StoreOwner, StoreStage, WRONG_STORE};
@@ -44,9 +47,10 @@ use crate::machine::replaced_state::ReplacedState;
 use crate::machine::schedule::{LogBudget, SnapshotSchedule};
 use crate::machine::sessions::Sessions;
 use crate::machine::sessions::pieces::UnfinishedCommands;
+use crate::machine::typed::TypedParts;
 use crate::node::builder::Builder;
 use crate::peers::settings::{Settings, Timing};
-use crate::runtime::host::Process;
+use crate::runtime::host::{NodeHost, Process, off_runtime};
 use crate::runtime::limits::LimitsError;
 use crate::runtime::random::SplitMix;
 use crate::runtime::safeguards::Safeguard;
@@ -114,7 +118,7 @@ pub struct RunningNode {
 
 impl Builder {
     /// Starts the node on the current tokio runtime. The node continues from what its storage
-    /// recovered.
+    /// recovered. The call blocks while another thread restores the state machine.
     ///
     /// # Errors
     /// * [`StartError::Params`] if [`Params::validate`](quorate_spec::Params::validate) fails.
@@ -127,7 +131,18 @@ impl Builder {
     /// # Panics
     /// Outside a tokio runtime.
     pub fn start<S: Storage, M: StateMachine>(
+        self,
+        storage: S,
+        wire: Wire,
+        machine: M,
+    ) -> Result<RunningNode, StartError> {
+        self.start_with_threads(Process, storage, wire, machine)
+    }
+
+    /// Like [`Builder::start`]. `threads` runs the state machine.
+    pub(crate) fn start_with_threads<S: Storage, M: StateMachine>(
         mut self,
+        threads: impl NodeHost,
         storage: S,
         wire: Wire,
         machine: M,
@@ -138,13 +153,30 @@ impl Builder {
         self.replaced = disk.and_then(ReplacedState::of);
         self.owner =
             directory.map(|directory| StoreOwner { directory, stage: StoreStage::Running });
-        self.start_in(Process, Box::new(storage), wire, machine)
+        self.adopt_level(&machine);
+        let runtime = tokio::runtime::Handle::try_current();
+        off_runtime(|| {
+            let _within = runtime.as_ref().map(|runtime| runtime.enter());
+            self.assemble(Process, &threads, Box::new(storage), wire, machine)
+        })
     }
 
-    /// Like [`Builder::start`], in this process or in a simulated one.
+    /// Like [`Builder::start`], in a simulated process.
+    #[cfg(any(test, feature = "testing"))]
     pub(crate) fn start_in<M: StateMachine>(
         self,
         host: impl Drive,
+        storage: Box<dyn AnyStorage>,
+        wire: Wire,
+        machine: M,
+    ) -> Result<RunningNode, StartError> {
+        self.assemble(host.clone(), &host, storage, wire, machine)
+    }
+
+    fn assemble<M: StateMachine>(
+        self,
+        host: impl Drive,
+        threads: &impl NodeHost,
         storage: Box<dyn AnyStorage>,
         Wire { transport, packets, letters }: Wire,
         machine: M,
@@ -164,7 +196,7 @@ impl Builder {
         let machine = Sessions::new(machine, limits.sessions).knowing(known);
         let mut machine = machine.owned_by(owner).saving_to(self.replaced);
         let (resumed, lost) = resume_or_ask(&mut machine, &node, &*storage, letters.is_some())?;
-        let (level, unfinished) = (machine.level(), machine.unfinished());
+        let shown = MachineEnds::of(&machine);
 
         let metrics = Arc::new(Metrics::of(id, &storage.syncs()));
         let book = transport.address_book();
@@ -180,9 +212,9 @@ impl Builder {
             (resumed, schedule),
             &limits,
             Arc::clone(&published),
-            (Arc::clone(&metrics), observer.stalls.progress.clone()),
+            (Arc::clone(&metrics), Arc::clone(&observer.stalls)),
             storage.chunks(),
-            &host,
+            threads,
         );
         let ((requests, control), (stops, stopped)) =
             (mpsc::channel(CONTROLS), watch::channel(None));
@@ -192,15 +224,7 @@ impl Builder {
             ReadPath::new(most, Arc::clone(&clock), Arc::clone(&published), applied);
         let upkeep =
             Upkeep::new(storage.chunks(), requests.downgrade(), self.scrub_rate, lost, &metrics);
-        let ends = ClientEnds {
-            proposer,
-            control: requests,
-            reads,
-            level,
-            unfinished,
-            preferred,
-            stopped,
-        };
+        let ends = ClientEnds { proposer, control: requests, reads, shown, preferred, stopped };
         let (progress, taken, came) = (storage.progress(), vec![], vec![]);
         let inputs =
             Inputs { control, progress, packets, proposals, readers, snapshots, taken, came };
@@ -243,7 +267,7 @@ impl Builder {
         };
         let handle = ends.into_handle(&driver, &applier, &transport, letters, known);
         drop(within);
-        Ok(RunningNode { handle, driver: spawn(Drive::drive(driver), stops, span), applier })
+        Ok(RunningNode { handle, driver: spawn(driver, stops, span), applier })
     }
 
     fn validate(&self) -> Result<(), StartError> {
@@ -270,10 +294,28 @@ struct ClientEnds {
     proposer: Proposer,
     control: mpsc::Sender<Control>,
     reads: ReadPath,
-    level: watch::Receiver<ClusterLevel>,
-    unfinished: watch::Receiver<UnfinishedCommands>,
+    shown: MachineEnds,
     preferred: PreferredLeaders,
     stopped: watch::Receiver<Option<StopReason>>,
+}
+
+/// What clients see of the state machine.
+struct MachineEnds {
+    level: watch::Receiver<ClusterLevel>,
+    unfinished: watch::Receiver<UnfinishedCommands>,
+    typed: Option<TypedParts>,
+    sessions: Arc<SessionPool>,
+}
+
+impl MachineEnds {
+    fn of(machine: &Sessions<impl StateMachine>) -> MachineEnds {
+        MachineEnds {
+            level: machine.level(),
+            unfinished: machine.unfinished(),
+            typed: machine.typed_parts(),
+            sessions: Arc::new(SessionPool::new(machine.limits())),
+        }
+    }
 }
 
 impl ClientEnds {
@@ -286,8 +328,8 @@ impl ClientEnds {
         letters: Option<Inbox<(NodeId, Payload)>>,
         known: ClusterLevel,
     ) -> Handle {
-        let ClientEnds { proposer, control, mut reads, level, unfinished, preferred, stopped } =
-            self;
+        let ClientEnds { proposer, control, mut reads, shown, preferred, stopped } = self;
+        let MachineEnds { level, unfinished, typed, sessions } = shown;
         let Driver { observer, removal, limits, .. } = driver;
         reads.lost = driver.upkeep.lost();
         let (view, members) = (driver.view.subscribe(), Arc::clone(&removal.members));
@@ -323,6 +365,8 @@ impl ClientEnds {
             verify_error: Arc::clone(&driver.verifier.error),
             exporter: applier.exporter.clone(),
             is_durable: driver.delivery.is_durable(),
+            typed,
+            sessions,
         };
         raise_level::start(&handle, known);
         membership::serve(&handle, Duration::from_nanos(driver.protocol.params.election_timeout.0));
@@ -331,8 +375,32 @@ impl ClientEnds {
 }
 
 /// Runs the driver as a task, and publishes why it has stopped.
-fn spawn(run: Driving, stops: watch::Sender<Option<StopReason>>, span: Span) -> JoinHandle<()> {
-    tokio::spawn(async move { drop(stops.send_replace(Some(run.await))) }.instrument(span))
+fn spawn(
+    driver: Driver<impl Drive>,
+    stops: watch::Sender<Option<StopReason>>,
+    span: Span,
+) -> JoinHandle<()> {
+    let notice = StopNotice { view: driver.view.clone(), stops };
+    let run = Drive::drive(driver);
+    tokio::spawn(async move { notice.publish(run.await) }.instrument(span))
+}
+
+/// Tells the handles that the node has stopped, also after a kill or a panic.
+struct StopNotice {
+    view: watch::Sender<ReadView>,
+    stops: watch::Sender<Option<StopReason>>,
+}
+
+impl StopNotice {
+    fn publish(&self, reason: StopReason) {
+        self.stops.send_replace(Some(reason));
+    }
+}
+
+impl Drop for StopNotice {
+    fn drop(&mut self) {
+        self.view.send_modify(forget_leader);
+    }
 }
 
 /// Like [`resume`], but a node whose snapshot is damaged starts with an empty machine if it can ask a peer. The

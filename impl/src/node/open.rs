@@ -8,11 +8,13 @@ use quorate_spec::{Configuration, NodeId};
 use thiserror::Error;
 
 use crate::client::handle::Handle;
+use crate::client::replica::Replica;
 use crate::disk::{DiskOptions, DiskStorage, OpenError};
 use crate::driver::errors::StopReason;
 use crate::machine::StateMachine;
 use crate::machine::pending::LONGEST_STAMP;
 use crate::machine::sessions::pieces::ENTRY;
+use crate::machine::typed::{State, TypedMachine};
 use crate::node::builder::Builder;
 use crate::node::{RunningNode, StartError};
 use crate::storage::Storage;
@@ -191,6 +193,20 @@ impl TcpNode {
     }
 }
 
+impl<S: State> Replica<S> {
+    /// Opens a node with a disk and TCP: see [`TcpNode::open`]. Keep the [`TcpNode`] for the shutdown.
+    ///
+    /// # Errors
+    /// [`NodeError`] says what is wrong, and what to do next.
+    ///
+    /// # Panics
+    /// Outside a tokio runtime.
+    pub async fn open(builder: Builder, site: Site) -> Result<(Self, TcpNode), NodeError> {
+        let node = builder.open(site, TypedMachine::<S>::default()).await?;
+        Ok((Replica::of(node.handle()).expect("the machine has this type"), node))
+    }
+}
+
 impl Builder {
     /// Opens the node with these parameters: see [`TcpNode::open`].
     ///
@@ -204,6 +220,7 @@ impl Builder {
         site: Site,
         mut machine: M,
     ) -> Result<TcpNode, NodeError> {
+        self.adopt_level(&machine);
         let (id, limits) = (self.id, self.network);
         if !cfg!(target_os = "linux") {
             tracing::warn!(

@@ -5,6 +5,8 @@ use std::path::PathBuf;
 
 use quorate_spec::{EntryId, Index, NodeId};
 use thiserror::Error;
+use tokio::runtime::Handle;
+use tokio::sync::oneshot;
 
 use crate::disk::remains::Remains;
 use crate::disk::{DiskStorage, OpenError};
@@ -100,13 +102,23 @@ impl Salvage {
         machine: M,
         accepts_damage: bool,
     ) -> Result<Salvaged, SalvageError> {
+        let (caller, _waits) = oneshot::channel();
+        on_a_thread(move || self.apply_blocking(machine, accepts_damage, &caller)).await
+    }
+
+    /// Runs outside of any task, so the machine may block. Gives up once `caller` is closed.
+    fn apply_blocking<M: StateMachine>(
+        self,
+        machine: M,
+        accepts_damage: bool,
+        caller: &oneshot::Sender<()>,
+    ) -> Result<Salvaged, SalvageError> {
         let Salvage { directory, cluster, id, sessions } = self;
         if !DiskStorage::is_at(&directory) && DiskStorage::refuse_lost_identity(&directory).is_ok()
         {
             return Err(SalvageError::NothingThere(directory));
         }
-        let read = move || Remains::read(&directory, (cluster.number(), id), accepts_damage);
-        let mut remains = on_a_thread(read).await?;
+        let mut remains = Remains::read(&directory, (cluster.number(), id), accepts_damage)?;
         let (snapshot, damage) = (remains.snapshot.take(), remains.damage.take());
         let log = &remains.log;
         let owner = StoreOwner { directory: remains.owner, stage: StoreStage::Salvaged };
@@ -119,10 +131,13 @@ impl Salvage {
         let mut done = resumed.map_err(|why| StartError::NotRestored { last: log.base(), why })?;
         while done.index < log.last().index {
             let index = done.index.next();
+            if caller.is_closed() {
+                return Err(SalvageError::NotApplied(index, "the call was cancelled".to_owned()));
+            }
             let term = log.term_at(index).expect("the log has every entry up to its last one");
             let first = EntryId { term, index };
             let stretch = Stretch { first, entries: 1024, bytes: 4 << 20 };
-            let records = remains.fetch(stretch).await?;
+            let records = Handle::current().block_on(remains.fetch(stretch))?;
             let commands = records.iter().filter_map(|record| match &record.content {
                 Content::NoOp | Content::Configuration => None,
                 Content::Command(payload) => Some((record.id, &payload[..])),

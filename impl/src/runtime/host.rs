@@ -3,11 +3,12 @@
 
 use std::hash::{BuildHasher, Hasher, RandomState};
 use std::io;
+use std::panic::resume_unwind;
 use std::thread;
 
 use quorate_spec::{AddedOutgoing, AnyInput, Effects, Moment, Node, Protocol};
 use tokio::sync::mpsc;
-use tracing::Span;
+use tracing::{Span, dispatcher};
 
 use crate::runtime::background::slowly;
 
@@ -38,6 +39,11 @@ pub(crate) trait NodeHost: Clone + Send + Sync + 'static {
         started.expect("the system has a thread for the state machine");
     }
 
+    /// Whether the node's clock advances during a call of the state machine.
+    fn calls_take_time(&self) -> bool {
+        true
+    }
+
     /// Takes a step of the protocol.
     fn step(
         &self,
@@ -61,6 +67,13 @@ fn start_thread(work: impl FnOnce() + Send + 'static) -> io::Result<()> {
     // Log lines of the thread belong to this node.
     let node = Span::current();
     thread::Builder::new().spawn(move || node.in_scope(work)).map(drop)
+}
+
+/// Does the work on another thread, and waits for it. tokio lets that thread block, unlike those that run tasks.
+pub(crate) fn off_runtime<T: Send>(work: impl FnOnce() -> T + Send) -> T {
+    let (span, subscriber) = (Span::current(), dispatcher::get_default(Clone::clone));
+    let work = || dispatcher::with_default(&subscriber, || span.in_scope(work));
+    thread::scope(|scope| scope.spawn(work).join()).unwrap_or_else(|panic| resume_unwind(panic))
 }
 
 #[cfg(test)]

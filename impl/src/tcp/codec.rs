@@ -5,11 +5,13 @@
 //!  head           the envelope in postcard's format, the number of records, and the id and the
 //!                 shape of each record; the shape of a command contains its length
 //!  commands       their bytes, one after the other
+//!  snapshot       only from the public `encode`: the byte 1, and the whole snapshot
 //! ```
 //! Each side copies the commands only once: into the buffer that is written, and out of the buffer
 //! that was read into the memory that the log shares. The contents of the head may take many times
 //! its size in memory, so the head is short. Commands take as much memory as they do in the frame.
 
+use std::io::Read;
 use std::sync::Arc;
 
 use postcard::ser_flavors::Flavor;
@@ -44,17 +46,29 @@ pub const MAX_HEAD: usize = 1 << 20;
 /// The minimum size of a record in the head: a term, an index and a shape.
 const LEAST_RECORD: usize = 3;
 const LENGTH: usize = 4;
+/// Tells an empty snapshot from none.
+const WHOLE_SNAPSHOT: u8 = 1;
 
-/// Appends the packet as one frame, without its snapshot: a snapshot is sent in chunks.
+/// Appends the packet as one frame. That includes the whole snapshot of a packet that has one, which may
+/// be read from the disk: do not encode such a packet inside [`Transport::send`](crate::transport::Transport::send).
 ///
 /// # Errors
 /// [`WireError::TooLong`] if the body is longer than `limit`, or the head longer than [`MAX_HEAD`].
-/// The buffer is then unchanged.
+/// [`WireError::Malformed`] if the snapshot cannot be read. The buffer is then unchanged.
 pub fn encode(packet: &Packet, limit: usize, buffer: &mut Vec<u8>) -> Result<(), WireError> {
-    encode_in(VERSION, packet, limit, buffer)
+    frame::append(buffer, (VERSION, FrameKind::Packet), limit, |buffer| {
+        put_packet(packet, buffer)?;
+        let Some(state) = &packet.state else { return Ok(()) };
+        let length = usize::try_from(state.len()).unwrap_or(usize::MAX);
+        if length > limit {
+            return Err(WireError::TooLong { length, limit });
+        }
+        buffer.push(WHOLE_SNAPSHOT);
+        state.reader().read_to_end(buffer).map(drop).map_err(|_| WireError::Malformed)
+    })
 }
 
-/// Like [`encode`], for a connection of this version.
+/// Like [`encode`], for a connection of this version. It leaves out the snapshot, which is sent in chunks.
 pub(crate) fn encode_in(
     version: u8,
     packet: &Packet,
@@ -71,7 +85,7 @@ pub(crate) fn encode_in(
 /// The reason why no honest node sends these bytes.
 pub fn decode(bytes: &[u8], limit: usize) -> Result<Packet, WireError> {
     match frame::only(bytes, VERSION, limit)? {
-        (FrameKind::Packet, body) => decode_body(body),
+        (FrameKind::Packet, body) => take_packet(body, true),
         _ => Err(WireError::OutOfTurn),
     }
 }
@@ -90,12 +104,23 @@ pub(crate) fn weight(body: &[u8]) -> usize {
 
 /// Decodes the body of a packet's frame.
 pub(crate) fn decode_body(body: &[u8]) -> Result<Packet, WireError> {
+    take_packet(body, false)
+}
+
+fn take_packet(body: &[u8], accepts_snapshot: bool) -> Result<Packet, WireError> {
     let (length, rest) = body.split_first_chunk::<LENGTH>().ok_or(WireError::Malformed)?;
     let length = usize::try_from(u32::from_le_bytes(*length)).unwrap_or(usize::MAX);
     let (head, commands) = rest.split_at_checked(length).ok_or(WireError::Malformed)?;
     let (envelope, names) = take_envelope(head)?;
+    let installs = matches!(envelope.message.body, Body::InstallSnapshot { .. });
+    let (commands, state) = match commands {
+        [WHOLE_SNAPSHOT, state @ ..] if installs && accepts_snapshot => {
+            (&[][..], Some(state.to_vec().into()))
+        }
+        commands => (commands, None),
+    };
     let records = take_records(names, commands)?;
-    let packet = Packet { envelope, records, state: None };
+    let packet = Packet { envelope, records, state };
     let honest = is_plausible(&packet.envelope.message) && packet.is_complete();
     honest.then_some(packet).ok_or(WireError::Implausible)
 }

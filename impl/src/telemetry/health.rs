@@ -2,7 +2,7 @@
 //! works while the part hangs.
 
 use std::fmt;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -31,7 +31,10 @@ pub enum Unhealthy {
     MachineStuck(Duration),
 }
 
-/// Counts each batch that the state machine has applied, and each part of a snapshot that it has read.
+/// Each further entry in a call of the state machine adds this part of the patience.
+const PART_PER_ENTRY: u32 = 50;
+
+/// Counts each call that the state machine has finished, and each part of a snapshot that it has read.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct MachineProgress(Arc<AtomicU64>);
 
@@ -47,9 +50,11 @@ impl MachineProgress {
 
 /// Since when each part of a node is waited for.
 pub(crate) struct Stalls {
-    clock: Arc<dyn Clock>,
+    pub(crate) clock: Arc<dyn Clock>,
     pub(crate) patience: Duration,
     pub(crate) progress: MachineProgress,
+    /// The entries that the state machine is applying in one call.
+    pub(crate) entries_in_call: AtomicUsize,
     waits: Mutex<Waits>,
 }
 
@@ -67,7 +72,8 @@ struct Waits {
 
 impl Stalls {
     pub(crate) fn new(clock: Arc<dyn Clock>, patience: Duration) -> Stalls {
-        Stalls { clock, patience, progress: MachineProgress::default(), waits: Mutex::default() }
+        let (progress, entries_in_call, waits) = Default::default();
+        Stalls { clock, patience, progress, entries_in_call, waits }
     }
 
     /// The driver is about to wait until `due`. `disk` is when its oldest unfinished write began.
@@ -97,7 +103,10 @@ impl Stalls {
     /// For how long the state machine is stuck, if it is.
     pub(crate) fn of_machine(&self, now: Instant) -> Option<Duration> {
         let (since, progress) = lock(&self.waits).machine?;
-        self.overdue(since, now).filter(|_| progress == self.progress.get())
+        let further = self.entries_in_call.load(Ordering::Acquire).saturating_sub(1);
+        let grace = (self.patience / PART_PER_ENTRY).saturating_mul(further as u32);
+        let stuck = self.overdue(since, now).filter(|stuck| *stuck - self.patience >= grace);
+        stuck.filter(|_| progress == self.progress.get())
     }
 
     pub(crate) fn check(&self) -> Result<(), Unhealthy> {

@@ -93,9 +93,8 @@ impl VitalsWatch {
             // The state machine may end before the node does.
             Ok(()) = self.applied.changed() => {}
         }
-        Some(Vitals {
-            applied: *self.applied.borrow_and_update(),
-            ..*self.owner.borrow_and_update()
-        })
+        self.applied.mark_unchanged();
+        self.owner.mark_unchanged();
+        Some(self.now())
     }
 }

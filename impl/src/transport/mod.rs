@@ -68,6 +68,10 @@ pub type Disconnection = Pin<Box<dyn Future<Output = ()> + Send>>;
 /// may arrive twice, changed, or at another node. A packet with a snapshot may arrive later than
 /// others: it is long, and nothing should wait behind it.
 ///
+/// Only the built-in transport refuses an emptied node or an old copy, waits for all founders, and compares the
+/// settings of peers. With your own, **a node that returns under its id without its data can lose acknowledged
+/// writes**. `docs/embedding.md` lists your duties.
+///
 /// [`conformance`] checks a transport of your own.
 pub trait Transport: Send + Sync + 'static {
     /// Sends the packet to `packet.envelope.to`, or drops it. This method never waits. The protocol

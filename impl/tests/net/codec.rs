@@ -39,8 +39,13 @@ impl Arbitrary for Honest {
         match &mut envelope.message.body {
             Body::PreVote { last, .. } | Body::RequestVote { last, .. } => *last = prev,
             Body::AppendEntriesReply(AppendOutcome::Conflict { hint, .. }) => *hint = prev,
-            // A snapshot is not part of the packet's frame.
-            Body::InstallSnapshot { .. } => envelope.message.body = Body::TimeoutNow,
+            Body::InstallSnapshot { snapshot } => {
+                snapshot.last = EntryId { term: Term(term), index: prev.index.next() };
+                *snapshot.configuration = Configuration::of([NodeId(1)]);
+                let mut state = Vec::<u8>::arbitrary(g);
+                state.truncate(*g.choose(&[0, 1, LIMIT]).expect("the list is not empty"));
+                packet.state = Some(state.into());
+            }
             _ => {}
         }
         let named: Vec<EntryId> = match &packet.envelope.message.body {

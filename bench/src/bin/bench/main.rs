@@ -2,7 +2,7 @@
 //! TCP over loopback.
 //!
 //! ```text
-//! cargo run --release -p quorate-bench --bin bench -- [FOLDER] [--seconds N] [--scrub] [--json]
+//! cargo run --release -p quorate-bench --bin bench -- [FOLDER] [--seconds N] [--scrub|--typed|--groups] [--json]
 //! ```
 //!
 //! The benchmark measures commands of 256 bytes, reads under the lease, and reads confirmed by a
@@ -10,15 +10,17 @@
 //! operation at a time. All nodes and clients share one process, so the CPU time covers all of
 //! them. What the machine can do at best is measured before and after: syncs, and a
 //! round trip with two syncs at a time. At the end, a cluster with `Builder::verify` and one without take
-//! turns.
+//! turns, and so do a typed cluster and an untyped one.
 //!
 //! The benchmark writes some hundred MiB into a new folder inside FOLDER (default: the current one)
 //! and removes that folder. Exit code 0 means success; 1 means that the disk, the network or a node
 //! failed.
 
+mod groups;
 mod load;
 mod report;
 mod scrub;
+mod typed;
 mod verify;
 
 use std::path::PathBuf;
@@ -47,8 +49,14 @@ struct Arguments {
     #[arg(long, default_value_t = 3)]
     seconds: u64,
     /// Measures only what the scrub costs, in runs of half that length.
-    #[arg(long)]
+    #[arg(long, group = "only")]
     scrub: bool,
+    /// Measures only typed writes beside untyped ones.
+    #[arg(long, group = "only")]
+    typed: bool,
+    /// Measures only what a further group costs in one process.
+    #[arg(long, group = "only")]
+    groups: bool,
     /// Prints the results as JSON.
     #[arg(long)]
     json: bool,
@@ -56,11 +64,22 @@ struct Arguments {
 
 #[tokio::main]
 async fn main() -> Result<(), Failure> {
-    let Arguments { folder, seconds, scrub, json } = Arguments::parse();
+    let Arguments { folder, seconds, scrub, typed, groups, json } = Arguments::parse();
     let span = Duration::from_secs(seconds.max(1));
     let folder = tempfile::Builder::new().prefix("bench-").tempdir_in(folder)?;
     if scrub {
         return scrub::print_cost(folder.path(), span / 2, json).await;
+    }
+    if groups {
+        return groups::print_cost(folder.path(), json).await;
+    }
+    if typed {
+        let typed = typed::cost(folder.path(), span).await?;
+        match json {
+            true => println!("{}", serde_json::json!({ "typed": typed })),
+            false => typed::print(&typed),
+        }
+        return Ok(());
     }
     let lines = (KINDS.len() * CLIENTS.len()) as u64;
     eprintln!("{lines} measurements of {} s each", span.as_secs());
@@ -80,7 +99,9 @@ async fn main() -> Result<(), Failure> {
     let peak = machine::peak_memory();
     eprintln!("measuring the cost of verification, in {} turns", verify::TURNS);
     let verify = verify::cost(folder.path(), span).await?;
-    Report { all, limits: [before, after], verify, peak, load: machine::load() }.print(json);
+    eprintln!("measuring typed writes");
+    let typed = typed::cost(folder.path(), span).await?;
+    Report { all, limits: [before, after], verify, typed, peak, load: machine::load() }.print(json);
     Ok(())
 }
 

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use crate::load::{Kind, Measured};
+use crate::typed::{self, TypedCost};
 use crate::verify::{CLIENTS, TURNS, VerifyCost};
 use quorate_bench::machine::Limit;
 
@@ -12,6 +13,7 @@ pub(crate) struct Report {
     /// What the machine can do at best, before and after the measurements.
     pub(crate) limits: [Limit; 2],
     pub(crate) verify: VerifyCost,
+    pub(crate) typed: Vec<TypedCost>,
     /// The peak memory of all nodes and clients, in bytes.
     pub(crate) peak: u64,
     /// The load average of the machine over the last minute.
@@ -63,6 +65,7 @@ impl Report {
             shown(self.verify.rate),
             shown(self.verify.processor)
         );
+        typed::print(&self.typed);
         println!("peak memory {:.0} MiB, load average {:.1}", mebibytes(self.peak), self.load);
     }
 
@@ -84,6 +87,7 @@ impl Report {
             "round_trip_and_syncs_us": self.limits.map(|limit| micros(limit.commit)),
             "verify_writes_ratio_quartiles": self.verify.rate,
             "verify_cpu_ratio_quartiles": self.verify.processor,
+            "typed": self.typed,
             "peak_bytes": self.peak,
             "load_average": self.load,
         })

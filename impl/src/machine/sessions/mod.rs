@@ -29,6 +29,7 @@ use crate::machine::checkpoint::StoreOwner;
 use crate::machine::errors::ProposeError;
 use crate::machine::level::ClusterLevel;
 use crate::machine::replaced_state::ReplacedState;
+use crate::machine::typed::TypedParts;
 use crate::machine::{Command, Response, StateMachine};
 use crate::runtime::limits::SessionLimits;
 
@@ -50,7 +51,7 @@ pub(crate) struct CommandName {
 pub(crate) type CommandOutcome = Result<Response, ProposeError>;
 
 /// Why this node cannot apply any further entry.
-#[derive(Clone, Copy, PartialEq, Eq, Debug, Error)]
+#[derive(Clone, PartialEq, Eq, Debug, Error)]
 pub(crate) enum ApplyError {
     /// The state machine did not return one response for each command.
     #[error(
@@ -69,6 +70,9 @@ pub(crate) enum ApplyError {
          continues from here"
     )]
     UnknownLevel,
+    /// The typed machine cannot decode a command.
+    #[error("{0}")]
+    UnknownCommand(String),
 }
 
 /// The user's state machine with its sessions.
@@ -129,6 +133,10 @@ impl<M: StateMachine> Sessions<M> {
     /// The limits that are in force: the configured ones, or the snapshot's.
     pub(crate) fn limits(&self) -> SessionLimits {
         self.table.limits()
+    }
+
+    pub(crate) fn typed_parts(&self) -> Option<TypedParts> {
+        self.machine.typed_parts()
     }
 
     /// Follows the level of the applied entries.
@@ -231,7 +239,8 @@ impl<M: StateMachine> Sessions<M> {
         if fresh.commands.is_empty() {
             return Ok(());
         }
-        let responses = self.machine.apply(&fresh.commands);
+        let responses =
+            self.machine.apply_or_stop(&fresh.commands).map_err(ApplyError::UnknownCommand)?;
         if responses.len() != fresh.commands.len() {
             let (commands, responses) = (fresh.commands.len(), responses.len());
             return Err(ApplyError::WrongCount { commands, responses });

@@ -250,6 +250,10 @@ impl NodeHost for NodeLife {
         self.dice(Dice::next)
     }
 
+    fn calls_take_time(&self) -> bool {
+        false
+    }
+
     fn spawn(&self, work: impl FnOnce() + Send + 'static) -> io::Result<()> {
         let takes = self.takes() + self.world.plan.disk_size.map_or(Duration::ZERO, |_| E * 5);
         tokio::spawn(async move {

@@ -11,6 +11,7 @@ use super::super::dice::Dice;
 use super::super::world::SimWorld;
 use super::history::ClientHistory;
 use super::machine::END_OF_NAME;
+use super::typed::text;
 use crate::client::session::Session;
 use crate::driver::reads::ReadLevel;
 use crate::machine::{Response, StateMachine};
@@ -69,8 +70,8 @@ impl<M: StateMachine> Client<M> {
             }
             let (session, client) = (self.session.as_ref()?, self.number);
             self.world.say(|| {
-                let command = String::from_utf8_lossy(command.as_ref());
-                format!("client {client} writes `{command:.60}` as {name}")
+                let command = text(command.as_ref());
+                format!("client {client} writes `{command}` as {name}")
             });
             let (world, dice, nodes) = (&self.world, &mut self.dice, &self.nodes);
             return clients::write_once(world, session, name.as_bytes(), &bytes, dice, nodes).await;
@@ -98,7 +99,8 @@ impl<M: StateMachine> Client<M> {
             let machine = lock(&self.history).machines.get(&id).cloned();
             let Some(machine) = machine else { continue };
             let machine = lock(&machine);
-            let (found, at, who) = (query(&machine.machine), machine.applied, machine.who);
+            let (found, query) = machine.machine.call(|machine| (query(machine), query));
+            let (at, who) = (machine.applied, machine.who);
             let answer = found.clone();
             let check = move |other: &M| {
                 let expected = query(other);

@@ -7,6 +7,7 @@ use quorate_spec::{EntryId, Index, NodeId};
 
 use super::file::SimulatedFile;
 use super::machine::{MachineOrigin, SharedMachine};
+use super::typed::text;
 use crate::machine::{Command, Response, StateMachine};
 
 /// The history of one run.
@@ -106,7 +107,6 @@ const MOST: usize = 5;
 
 impl AnsweredCommand {
     fn differs(&self, response: &Response, who: &str) -> String {
-        let text = |bytes: &[u8]| format!("{:.60}", String::from_utf8_lossy(bytes));
         format!(
             "entry {} is `{}`. Node {} answered `{}`, but {who} answers `{}`",
             self.id.index,

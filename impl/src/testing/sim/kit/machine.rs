@@ -8,6 +8,7 @@ use quorate_spec::{Index, NodeId};
 
 use super::super::machine::SimMachine;
 use super::history::ClientHistory;
+use super::threaded::ThreadedMachine;
 use crate::machine::durable::DurableState;
 use crate::machine::{Command, Response, StateMachine};
 use crate::runtime::lock::lock;
@@ -16,7 +17,7 @@ use crate::runtime::lock::lock;
 pub(super) type SharedMachine<M> = Arc<Mutex<UserMachine<M>>>;
 
 pub(super) struct UserMachine<M> {
-    pub(super) machine: M,
+    pub(super) machine: ThreadedMachine<M>,
     /// The last entry that the machine has applied.
     pub(super) applied: Index,
     pub(super) who: MachineOrigin,
@@ -37,15 +38,14 @@ impl fmt::Display for MachineOrigin {
     }
 }
 
-/// Writes the captured state of a machine.
-type WriteState = Box<dyn FnOnce(&mut dyn Write) -> io::Result<()> + Send>;
-
 /// The machine of one life of a node.
 pub(in super::super) struct Recorded<M> {
     user: SharedMachine<M>,
     /// Remembers the names of all commands, for the other checks of the simulation.
     tape: SimMachine,
     history: Arc<Mutex<ClientHistory<M>>>,
+    is_durable: bool,
+    is_typed: bool,
 }
 
 /// Separates the unique name of a command from the user's bytes.
@@ -54,9 +54,12 @@ pub(super) const END_OF_NAME: u8 = b'#';
 impl<M: StateMachine> Recorded<M> {
     pub(super) fn new(machine: M, tape: SimMachine, history: Arc<Mutex<ClientHistory<M>>>) -> Self {
         let who = MachineOrigin { id: tape.id, restored: None };
+        let is_typed = machine.typed_parts().is_some();
+        let machine = ThreadedMachine::new(machine);
+        let is_durable = machine.call_store(|_| ()).is_some();
         let user = Arc::new(Mutex::new(UserMachine { machine, applied: Index::ZERO, who }));
         lock(&history).machines.insert(tape.id, Arc::clone(&user));
-        Recorded { user, tape, history }
+        Recorded { user, tape, history, is_durable, is_typed }
     }
 }
 
@@ -92,10 +95,16 @@ impl<M: StateMachine> StateMachine for Recorded<M> {
     }
 
     fn snapshot(&self) -> impl FnOnce(&mut dyn Write) -> io::Result<()> + Send + 'static {
-        // Its own type would borrow from the lock.
-        let machine: WriteState = Box::new(lock(&self.user).machine.snapshot());
-        let own = self.own_state();
-        move |out: &mut dyn Write| out.write_all(&own).and_then(|()| machine(out))
+        let captured = lock(&self.user).machine.snapshot();
+        let (own, world, is_typed) =
+            (self.own_state(), Arc::clone(&self.tape.world), self.is_typed);
+        move |out: &mut dyn Write| {
+            out.write_all(&own)?;
+            // Only a mistake in its types makes the snapshot of a typed machine fail.
+            let bytes =
+                captured().inspect_err(|why| world.require(!is_typed, || why.to_string()))?;
+            out.write_all(&bytes)
+        }
     }
 
     fn restore(&mut self, state: &mut dyn Read) -> io::Result<()> {
@@ -106,15 +115,14 @@ impl<M: StateMachine> StateMachine for Recorded<M> {
     }
 
     fn durable_state(&mut self) -> Option<&mut dyn DurableState> {
-        let is_durable = lock(&self.user).machine.durable_state().is_some();
-        is_durable.then_some(self)
+        self.is_durable.then_some(self)
     }
 }
 
 /// The tape is part of the checkpoint, so it is exactly as durable as the user's data should be.
 impl<M: StateMachine> DurableState for Recorded<M> {
     fn checkpoint(&mut self) -> io::Result<Option<Vec<u8>>> {
-        let stored = lock(&self.user).machine.durable_state().map(|store| store.checkpoint());
+        let stored = lock(&self.user).machine.call_store(|store| store.checkpoint());
         let Some(stored) = stored.transpose()?.flatten() else { return Ok(None) };
         let mut rest = &stored[..];
         self.restore_own_state(&mut rest)?;
@@ -123,11 +131,14 @@ impl<M: StateMachine> DurableState for Recorded<M> {
 
     fn commit(&mut self, checkpoint: &[u8]) -> io::Result<()> {
         let checkpoint = [&self.own_state(), checkpoint].concat();
-        lock(&self.user).machine.durable_state().map_or(Ok(()), |store| store.commit(&checkpoint))
+        lock(&self.user)
+            .machine
+            .call_store(move |store| store.commit(&checkpoint))
+            .unwrap_or(Ok(()))
     }
 
     fn wants_commit(&self) -> bool {
-        lock(&self.user).machine.durable_state().is_some_and(|store| store.wants_commit())
+        lock(&self.user).machine.call_store(|store| store.wants_commit()) == Some(true)
     }
 }
 

@@ -6,12 +6,16 @@ mod history;
 mod machine;
 #[cfg(test)]
 mod tests;
+mod threaded;
+mod typed;
 
 use std::fmt;
 use std::ops::Range;
 use std::pin::Pin;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
+
+use tokio::runtime::Handle;
 
 pub use self::client::Client;
 pub use self::file::SimulatedFile;
@@ -26,6 +30,7 @@ use super::run;
 use super::workload::Workload;
 use super::world::SimWorld;
 use crate::machine::StateMachine;
+use crate::runtime::host::off_runtime;
 use crate::runtime::lock::lock;
 
 /// A cluster to simulate: your state machine and your clients, under faults.
@@ -174,7 +179,11 @@ impl<M: StateMachine> Simulation<M> {
             lines,
             ..Plan::random(seed)
         };
-        let (journal, what) = self.run_plan(plan);
+        // A run has a runtime of its own, which cannot start inside an async test.
+        let (journal, what) = match Handle::try_current() {
+            Ok(_) => off_runtime(|| self.run_plan(plan)),
+            Err(_) => self.run_plan(plan),
+        };
         if what.is_empty() {
             return Ok(());
         }
@@ -226,7 +235,12 @@ impl<M: StateMachine> Workload for UserWorkload<M> {
         let (world, id, life) = (Arc::clone(&tape.world), tape.id, tape.life);
         let mut dice = Dice::new(world.plan.seed, (id.0 << 48) + life);
         let before = lock(&self.history).files.remove(&id).unwrap_or_else(SimulatedFile::empty);
-        let file = before.after_crash(&mut dice, move || world.passes(id, life, Boundary::Applied));
+        let runtime = Handle::current();
+        let file = before.after_crash(&mut dice, move || {
+            // A crash reads the simulated time, which the machine's thread does not have.
+            let _within = runtime.enter();
+            world.passes(id, life, Boundary::Applied)
+        });
         lock(&self.history).files.insert(id, file.clone());
         Recorded::new((self.simulation.machine)(file), tape, Arc::clone(&self.history))
     }

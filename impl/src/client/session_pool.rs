@@ -1,0 +1,81 @@
+//! The sessions that the typed writes of one node share. A further one is opened when all are full.
+
+use std::sync::{Arc, Mutex};
+
+use tokio::time::{Instant, timeout_at};
+
+use super::handle::Handle;
+use super::retry::retry;
+use super::session::Session;
+use crate::machine::Applied;
+use crate::machine::errors::ProposeError;
+use crate::runtime::limits::SessionLimits;
+use crate::runtime::lock::lock;
+
+/// With the default limits, so many full sessions fill the leader's queue.
+const MOST_SESSIONS: usize = 16;
+/// A node takes at most this part of the cluster's sessions, so that it evicts none.
+const SHARE: usize = 64;
+
+#[derive(Debug)]
+pub(crate) struct SessionPool {
+    pub(super) limits: SessionLimits,
+    sessions: Mutex<Vec<Arc<Session>>>,
+    /// Lets one writer at a time open a session.
+    opening: tokio::sync::Mutex<()>,
+}
+
+impl SessionPool {
+    pub(crate) fn new(limits: SessionLimits) -> SessionPool {
+        SessionPool { limits, sessions: Mutex::default(), opening: tokio::sync::Mutex::default() }
+    }
+
+    /// Applies a command exactly once. An expired session is replaced.
+    pub(super) async fn propose(
+        &self,
+        node: &Handle,
+        command: &[u8],
+        deadline: Instant,
+    ) -> Result<Applied, ProposeError> {
+        loop {
+            let session = match self.usable() {
+                Some(session) => session,
+                // Whatever has become of the session, the command was not sent.
+                None => timeout_at(deadline, self.open(node))
+                    .await
+                    .map_err(|_| ProposeError::Overloaded)??,
+            };
+            let numbered = session.number(command);
+            let outcome = numbered.settle(node, Some(deadline)).await;
+            if outcome != Err(ProposeError::SessionExpired) {
+                return outcome;
+            }
+            lock(&self.sessions).retain(|other| other.id() != session.id());
+            // A new session would not know whether an earlier attempt was applied.
+            if numbered.open_attempts() > 1 {
+                return outcome;
+            }
+        }
+    }
+
+    /// A session with room, or else the one with the shortest wait. `None` if a further one should be opened.
+    fn usable(&self) -> Option<Arc<Session>> {
+        let sessions = lock(&self.sessions);
+        let most = (self.limits.sessions / SHARE).clamp(1, MOST_SESSIONS);
+        match sessions.iter().find(|session| session.backlog() == 0) {
+            Some(session) => Some(Arc::clone(session)),
+            None if sessions.len() < most => None,
+            None => sessions.iter().min_by_key(|session| session.backlog()).cloned(),
+        }
+    }
+
+    async fn open(&self, node: &Handle) -> Result<Arc<Session>, ProposeError> {
+        let _turn = self.opening.lock().await;
+        if let Some(session) = self.usable() {
+            return Ok(session);
+        }
+        let session = Arc::new(retry(None, || node.open_session()).await?);
+        lock(&self.sessions).push(Arc::clone(&session));
+        Ok(session)
+    }
+}

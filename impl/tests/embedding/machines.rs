@@ -1,0 +1,161 @@
+//! A state machine may be slow, and it may block, wherever it runs.
+
+use std::io::{self, Read, Write};
+use std::sync::{Arc, OnceLock};
+use std::time::Duration;
+
+use quorate::testing::Simulation;
+use quorate::{
+    Cluster, Command, Handle, NodeId, ReadLevel, Response, Salvage, SessionLimits, StateMachine,
+    Unhealthy,
+};
+use tokio::sync::Mutex;
+use tokio::task::JoinSet;
+use tokio::time::{sleep, timeout};
+
+use crate::patience::{PATIENCE, eventually_async};
+use crate::rig::{Outcome, SteppedClock, alone, builder, leader, params, site};
+
+/// Counts commands behind a lock of tokio. Each of its methods panics inside a task.
+#[derive(Default)]
+struct Blocking(Arc<Mutex<u64>>);
+
+impl StateMachine for Blocking {
+    fn apply(&mut self, commands: &[Command<'_>]) -> Vec<Response> {
+        *self.0.blocking_lock() += commands.len() as u64;
+        vec![Vec::new(); commands.len()]
+    }
+
+    fn snapshot(&self) -> impl FnOnce(&mut dyn Write) -> io::Result<()> + Send + 'static {
+        let count = Mutex::new(*self.0.blocking_lock());
+        move |out| out.write_all(&count.blocking_lock().to_le_bytes())
+    }
+
+    fn restore(&mut self, state: &mut dyn Read) -> io::Result<()> {
+        let mut count = [0; 8];
+        state.read_exact(&mut count)?;
+        *self.0.blocking_lock() = u64::from_le_bytes(count);
+        Ok(())
+    }
+}
+
+impl Drop for Blocking {
+    fn drop(&mut self) {
+        if !std::thread::panicking() {
+            drop(self.0.blocking_lock());
+        }
+    }
+}
+
+/// Leaves a snapshot of one command, and a second command in the log.
+async fn write_twice(node: &Handle) -> Outcome {
+    let session =
+        eventually_async("a session opens", async || node.open_session().await.ok()).await;
+    session.propose(node, "first").await?;
+    node.snapshot().await?;
+    session.propose(node, "second").await?;
+    Ok(())
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_cluster_restarts_a_blocking_machine_and_paused_time_waits_for_it() -> Outcome {
+    let (count, hour) = (Arc::<Mutex<u64>>::default(), Duration::from_secs(3_600));
+    let shared = Arc::clone(&count);
+    let mut cluster = Cluster::new(1, params(hour), 1, move |_| Blocking(Arc::clone(&shared)));
+    cluster.start_all()?;
+    let node = timeout(3 * hour, leader(&cluster)).await?;
+    timeout(PATIENCE, write_twice(&node)).await??;
+
+    let held = count.lock().await;
+    let release = async {
+        sleep(Duration::from_millis(50)).await;
+        drop(held);
+    };
+    tokio::join!(timeout(PATIENCE, node.propose("third")), release).0??;
+    timeout(PATIENCE, cluster.stop_all()).await?;
+    cluster.start_all()?;
+    assert_eq!(*count.lock().await, 1, "the start restores the snapshot");
+    leader(&cluster).await.read(ReadLevel::ReadIndex).await?;
+    assert_eq!(*count.lock().await, 3);
+    Ok(())
+}
+
+#[tokio::test]
+async fn a_salvage_runs_a_blocking_machine() -> Outcome {
+    let folder = tempfile::tempdir()?;
+    let site = site(&folder.path().join("node"));
+    let node = builder(1).open(site.clone(), Blocking::default()).await?;
+    write_twice(node.handle()).await?;
+    node.shutdown().await;
+    let (count, sessions) = (Arc::default(), SessionLimits::default());
+    let salvage =
+        Salvage { directory: site.directory, cluster: site.cluster, id: NodeId(1), sessions };
+    tokio::time::pause();
+    timeout(PATIENCE, salvage.read(Blocking(Arc::clone(&count)))).await??;
+    assert_eq!(*count.lock().await, 2);
+    Ok(())
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_simulation_runs_a_blocking_machine_inside_an_async_test() {
+    let simulation = Simulation::new(Blocking::default, |mut client| async move {
+        while client.write("one more").await.is_some() {
+            client.read(|machine: &Blocking| *machine.0.blocking_lock()).await;
+        }
+    });
+    simulation.lasting(Duration::from_secs(4)).check(0..1);
+}
+
+/// A command names the milliseconds that it takes. Its answer is 1 if the machine then counts as stuck.
+struct Slow {
+    clock: Arc<SteppedClock>,
+    node: Arc<OnceLock<Handle>>,
+    runtime: tokio::runtime::Handle,
+}
+
+impl StateMachine for Slow {
+    fn apply(&mut self, commands: &[Command<'_>]) -> Vec<Response> {
+        let node = self.node.get().expect("the node has started");
+        // The driver notes that it waits for the machine, as it would at a heartbeat.
+        for _ in 0..2 {
+            self.runtime.block_on(node.status()).expect("the node runs");
+        }
+        let work = |command: &Command<'_>| {
+            let millis = u64::from_le_bytes(command.bytes.try_into().expect("it is a number"));
+            self.clock.advance(Duration::from_millis(millis));
+            vec![matches!(node.vitals().health(), Err(Unhealthy::MachineStuck(_))).into()]
+        };
+        commands.iter().map(work).collect()
+    }
+
+    fn snapshot(&self) -> impl FnOnce(&mut dyn Write) -> io::Result<()> + Send + 'static {
+        |_| Ok(())
+    }
+
+    fn restore(&mut self, _: &mut dyn Read) -> io::Result<()> {
+        Ok(())
+    }
+}
+
+#[tokio::test]
+async fn many_slow_commands_are_no_stuck_machine_and_one_endless_command_is() {
+    let (clock, shared) = (Arc::<SteppedClock>::default(), Arc::new(OnceLock::new()));
+    let machine = Slow {
+        clock: clock.clone(),
+        node: shared.clone(),
+        runtime: tokio::runtime::Handle::current(),
+    };
+    let node = alone(builder(1), &clock, machine).await;
+    shared.get_or_init(|| node.clone());
+    for (count, millis, stuck) in
+        [(60, 2_000_u64, 0), (600, 30, 0), (600, 0, 0), (600, 100, 0), (1, 5_000, 1)]
+    {
+        let mut writers = JoinSet::new();
+        for node in std::iter::repeat_n(node.clone(), count) {
+            writers
+                .spawn(async move { node.propose(millis.to_le_bytes()).await.expect("it leads") });
+        }
+        let found = writers.join_all().await.iter().filter(|it| it.response == [1]).count();
+        assert_eq!(found, stuck, "{count} commands of {millis} ms");
+    }
+}

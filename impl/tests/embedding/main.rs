@@ -1,0 +1,11 @@
+//! What a program that embeds Quorate relies on: typed writes, the leader's task, shared sessions, and tools that
+//! run its state machine as production does. Most tests run in tokio's paused time.
+
+mod leading;
+mod machines;
+#[path = "../common/patience.rs"]
+mod patience;
+mod rig;
+mod sessions;
+mod typed;
+mod upgrades;

@@ -1,0 +1,126 @@
+//! Starts the nodes of these tests.
+
+use std::path::Path;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
+
+use quorate::clock::{Clock, span};
+use quorate::memory::{MemoryDisk, Network};
+use quorate::spec::{Configuration, Instant};
+use quorate::tcp::{Addresses, ClusterId, Security};
+use quorate::{
+    Begin, Builder, Cluster, Handle, Limits, NodeId, Params, ReadLevel, Replica, Site, State,
+    StateMachine, TypedMachine,
+};
+use serde::{Deserialize, Serialize};
+
+use crate::patience::{PATIENCE, eventually_async};
+
+/// Adds up the lengths of its commands.
+#[derive(Clone, Default, Serialize, Deserialize)]
+pub(crate) struct Sum(pub(crate) usize);
+
+impl State for Sum {
+    type Command = String;
+    type Answer = usize;
+
+    fn apply(&mut self, text: String) -> usize {
+        self.0 += text.len();
+        assert_ne!(text, "panic", "planted");
+        self.0
+    }
+}
+
+pub(crate) fn params(election_timeout: Duration) -> Params {
+    Params::new(span(election_timeout), span(election_timeout / 10))
+}
+
+/// Three nodes for paused time. Their timeout is so long that only a fault causes an election.
+pub(crate) fn three<M: StateMachine + Default>(limits: Limits) -> Cluster<M> {
+    let mut cluster =
+        Cluster::new(3, params(Duration::from_secs(10)), 1, |_| M::default()).with_limits(limits);
+    cluster.start_all().expect("the parameters are valid");
+    cluster
+}
+
+pub(crate) fn replica<S: State>(node: &Handle) -> Replica<S> {
+    Replica::of(node).expect("the machine has this type").with_timeout(PATIENCE)
+}
+
+/// A cluster and its replicas, the leader first.
+pub(crate) async fn three_sums(limits: Limits) -> (Cluster<TypedMachine<Sum>>, Vec<Replica<Sum>>) {
+    let cluster = three(limits);
+    let leader = leader(&cluster).await.id();
+    let mut nodes: Vec<Replica<Sum>> = cluster.handles().map(replica).collect();
+    nodes.sort_by_key(|node| node.handle().id() != leader);
+    (cluster, nodes)
+}
+
+pub(crate) async fn leader(cluster: &Cluster<impl StateMachine>) -> Handle {
+    let any = cluster.handles().next().expect("a node runs");
+    let leader = cluster.handle(any.wait_for_leader().await.expect("it runs")).expect("it runs");
+    leader.read(ReadLevel::ReadIndex).await.expect("it leads");
+    leader.clone()
+}
+
+pub(crate) fn entries(node: &Handle) -> u64 {
+    node.vitals().now().last.0
+}
+
+/// A clock that only the test moves.
+#[derive(Default)]
+pub(crate) struct SteppedClock(AtomicU64);
+
+impl SteppedClock {
+    pub(crate) fn advance(&self, by: Duration) {
+        self.0.fetch_add(span(by).0, Ordering::SeqCst);
+    }
+}
+
+impl Clock for SteppedClock {
+    fn now(&self) -> Instant {
+        Instant(self.0.load(Ordering::SeqCst))
+    }
+
+    fn counts_suspended_time(&self) -> bool {
+        true
+    }
+}
+
+/// The leader of a cluster of one, with an election timeout of a day.
+pub(crate) async fn alone(
+    builder: Builder,
+    clock: &Arc<SteppedClock>,
+    machine: impl StateMachine,
+) -> Handle {
+    let (id, day) = (NodeId(1), Duration::from_secs(86_400));
+    let (disk, wire) = (MemoryDisk::new(Configuration::of([id])), Network::new(1).attach(id, 8));
+    let node = builder.params(params(day)).clock(clock.clone()).start(disk.open(), wire, machine);
+    let node = node.expect("the parameters are valid").handle().clone();
+    clock.advance(2 * day);
+    eventually_async("the node leads", async || {
+        node.campaign().await.ok();
+        node.view().leader
+    })
+    .await;
+    node
+}
+
+/// The site of a cluster of one.
+pub(crate) fn site(directory: &Path) -> Site {
+    Site {
+        cluster: ClusterId::new("embedding").expect("the name is valid"),
+        directory: directory.to_path_buf(),
+        listen: "127.0.0.1:0".to_owned(),
+        peers: Addresses::new([] as [(NodeId, String); 0]),
+        security: Security::Open,
+        begin: Begin::found([NodeId(1)]),
+    }
+}
+
+pub(crate) fn builder(id: u64) -> Builder {
+    Builder::new(NodeId(id)).params(params(Duration::from_millis(300)))
+}
+
+pub(crate) type Outcome = Result<(), Box<dyn std::error::Error>>;
