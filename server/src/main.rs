@@ -87,6 +87,8 @@ enum ServerCommand {
     Recover(operator::Recover),
     /// Makes a stopped node forget an id that another server took by mistake. Never use it for a lost disk
     Forget(operator::Forget),
+    /// Lifts the verdict that a node runs on an old copy of its directory. If it is true, writes can be lost
+    Readmit(operator::Readmit),
 }
 
 fn main() -> ExitCode {
@@ -178,6 +180,7 @@ async fn run(command: ServerCommand) -> Result<(), CommandError> {
         ServerCommand::Restore(restore) => restore.run().await,
         ServerCommand::Recover(recover) => recover.run().await,
         ServerCommand::Forget(forget) => forget.run(),
+        ServerCommand::Readmit(readmit) => readmit.run().await,
     }
 }
 

@@ -2,8 +2,9 @@
 //! member at its address.
 
 use std::collections::BTreeSet;
+use std::io;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, UNIX_EPOCH};
 
 use quorate_spec::{Index, NodeId, ReadView, Target};
 use serde::{Deserialize, Serialize};
@@ -16,6 +17,7 @@ use super::preferred::PreferredLeaders;
 use crate::driver::control::Control;
 use crate::driver::reads::{ReadLevel, ReadPath};
 use crate::peers::AddressBook;
+use crate::peers::admission::AdmissionEvent;
 use crate::peers::book::Trial;
 use crate::runtime::members::Members;
 use crate::runtime::task::panics;
@@ -82,6 +84,27 @@ impl Handle {
     #[must_use]
     pub fn old_copies(&self) -> BTreeSet<NodeId> {
         self.members.old_copies()
+    }
+
+    /// Lifts the verdict that this node runs on an [old copy](Handle::old_copies), here and at its peers. Use it if
+    /// the directory never went back in time. **If it did, the cluster can lose acknowledged writes.**
+    ///
+    /// # Errors
+    /// The node has a transport of your own. Or it cannot save the change, which a restart may then undo.
+    pub async fn readmit(&self) -> io::Result<()> {
+        let no_verdicts = || io::Error::other("only the built-in transport passes verdicts");
+        let book = self.book.clone().ok_or_else(no_verdicts)?;
+        tracing::warn!(node = %self.id(), "an operator has readmitted this node");
+        let now = UNIX_EPOCH.elapsed().unwrap_or_default().as_millis();
+        book.admit(AdmissionEvent::Readmitted(u64::try_from(now).unwrap_or_default()));
+        tokio::task::spawn_blocking(move || book.save_history()).await?.map_err(io::Error::other)
+    }
+
+    /// A leader that lacks entries that this node has committed, because an [old copy](Handle::old_copies) has voted.
+    /// This node ignores the leader's entries, and keeps its log for [`Salvage`](crate::Salvage).
+    #[must_use]
+    pub fn diverged_leader(&self) -> Option<NodeId> {
+        self.book.as_ref()?.diverged_leader()
     }
 
     /// The address of a node, as far as this node knows. `None` with a transport of your own.

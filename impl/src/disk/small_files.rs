@@ -13,7 +13,7 @@ use crate::disk::directory::Directory;
 use crate::disk::error::OpenError;
 use crate::disk::identity::{self, DirectoryIdentity, IDENTITY};
 use crate::peers::Register;
-use crate::peers::files::{ADDRESSES, HISTORY, REGISTER, SETTINGS, SavedTexts};
+use crate::peers::files::{ADDRESSES, EVIDENCE, HISTORY, REGISTER, SETTINGS, SavedTexts};
 use crate::runtime::lock::lock;
 
 /// The text in a file, or `None` if the file does not exist.
@@ -81,6 +81,7 @@ impl<D: DiskFolder> TextFiles<D> {
             register: self.read(REGISTER)?.ok_or_else(missing)?,
             addresses: self.read(ADDRESSES)?,
             history: self.read(HISTORY)?,
+            evidence: self.read(EVIDENCE)?,
             settings: self.read(SETTINGS)?,
         };
         let files = self.clone();

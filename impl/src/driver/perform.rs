@@ -42,7 +42,7 @@ impl<H: NodeHost> Driver<H> {
         source: ContentSource,
     ) -> Result<Instant, StopReason> {
         let input = input.into();
-        self.agreement.steps(|| self.clock.now(), self.protocol.params.election_timeout);
+        self.agreement.refresh();
         let moment = Moment { now: self.clock.now(), draw: self.random.next() };
         self.observer.wakes(moment.now);
         let _within = trace_span!("step", now = moment.now.0, ?input).entered();
@@ -144,7 +144,9 @@ impl<H: NodeHost> Driver<H> {
     /// Subscribers are not woken if only the end of the lease moved: that happens with every answer
     /// of a peer.
     fn publish(&self, mut view: ReadView, now: Instant) -> bool {
-        view.lease_until.take_if(|_| !self.agreement.allows_lease(&self.node, now));
+        if self.protocol.params.lease.is_some() && !self.agreement.allows_lease(&self.node, now) {
+            view.lease_until = None;
+        }
         self.published.publish(view);
         let mut before = view;
         self.view.send_if_modified(|shown| {

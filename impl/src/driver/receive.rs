@@ -4,6 +4,7 @@ use quorate_spec::{AddedBody, AddedEnvelope, AddedInput, Body, Input, MessageVie
 
 use super::Driver;
 use crate::driver::errors::StopReason;
+use crate::peers::admission::Ruling;
 use crate::runtime::host::NodeHost;
 use crate::storage::record::{ContentSource, MachineState};
 use crate::transport::Packet;
@@ -15,10 +16,17 @@ impl<H: NodeHost> Driver<H> {
         if !packet.is_complete()
             || self.resigns()
             || self.agreement.refuses(self.node.id(), envelope.from)
-            || !self.old_copies.admits(own, envelope, || self.clock.now())
         {
             self.observer.metrics.dropped.inc();
             return Ok(());
+        }
+        match self.old_copies.admits(own, envelope, || self.clock.now()) {
+            Ruling::Accept => {}
+            Ruling::HandOver => return self.hand_over("a readmitted member needs a new term"),
+            _ => {
+                self.observer.metrics.dropped.inc();
+                return Ok(());
+            }
         }
         let Some(Packet { envelope, records, state }) = self.within_room(packet) else {
             return Ok(());

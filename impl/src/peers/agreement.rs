@@ -4,16 +4,12 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use quorate_spec::{Index, NodeId};
 
+use super::promise::{PromiseEvent, PromiseKeeper};
 use super::settings::{Settings, Timing};
 
 /// What the driver must know about the peers.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub(crate) struct Standing {
-    /// The peers whose promises do not fit this node's lease.
-    pub(crate) other_promises: BTreeSet<NodeId>,
-    /// How many introductions have named another promise. So none goes unnoticed, however soon the next
-    /// one replaces it.
-    pub(crate) other_promises_seen: u64,
     /// The peers that would apply other commands than this node.
     pub(crate) other_sessions: BTreeSet<NodeId>,
     /// The latest committed configuration without this node that a peer has named.
@@ -29,18 +25,25 @@ pub(super) struct Agreement {
     pub(super) peers: BTreeMap<NodeId, Settings>,
     pub(super) own_timing: Option<Timing>,
     timings: BTreeMap<NodeId, Timing>,
-    other_promises_seen: u64,
+    pub(super) promises: PromiseKeeper,
     pub(super) dismissed_at: Index,
 }
 
 impl Agreement {
     /// Stores the settings of a peer. `None` if it has named none. Returns whether they are new.
     pub(super) fn set(&mut self, peer: NodeId, settings: Option<Settings>) -> bool {
+        if self.own.is_some() {
+            self.promises.step(PromiseEvent::Told(peer, settings.map(Settings::promise)));
+        }
         let Some(settings) = settings else { return self.peers.remove(&peer).is_some() };
-        let is_new = self.peers.insert(peer, settings) != Some(settings);
-        let differs = self.own.is_some_and(|own| own.promise() != settings.promise());
-        self.other_promises_seen += u64::from(is_new && differs);
-        is_new
+        self.peers.insert(peer, settings) != Some(settings)
+    }
+
+    pub(super) fn set_own(&mut self, settings: Settings) {
+        (self.own, self.promises) = (Some(settings), PromiseKeeper::new(settings.promise()));
+        for (peer, settings) in self.peers.clone() {
+            self.set(peer, Some(settings));
+        }
     }
 
     /// Returns whether the peer's timing is new.
@@ -55,18 +58,8 @@ impl Agreement {
     }
 
     pub(super) fn standing(&self, old_copies: BTreeSet<NodeId>) -> Standing {
-        let others = |differ: fn(Settings, Settings) -> bool| {
-            let peers =
-                self.peers.iter().filter(|(_, it)| self.own.is_some_and(|own| differ(own, **it)));
-            peers.map(|(id, _)| *id).collect()
-        };
-        Standing {
-            other_promises: others(|own, peer| own.promise() != peer.promise()),
-            other_promises_seen: self.other_promises_seen,
-            other_sessions: others(|own, peer| own.sessions() != peer.sessions()),
-            dismissed_at: self.dismissed_at,
-            old_copies,
-        }
+        let others = self.peers.keys().copied().filter(|id| self.refusal(*id).is_some());
+        Standing { other_sessions: others.collect(), dismissed_at: self.dismissed_at, old_copies }
     }
 
     /// Why this node ignores the peer's packets, if it does.

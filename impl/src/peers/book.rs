@@ -2,25 +2,29 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
-use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard};
+use std::sync::{Arc, MutexGuard};
 
 use quorate_spec::{Index, NodeId};
+use quorate_sync::CountedValue;
 use tokio::sync::watch;
 use tracing::{info, warn};
 
 use super::addresses::Addresses;
+use super::admission::{Admission, AdmissionEvent, Ruling};
 use super::agreement::{Agreement, Standing};
 use super::files::ADDRESSES;
 use super::founding::DirectoryMatch;
-use super::ghosts::Ghosts;
 use super::history::PeerHistory;
 use super::introduction::{self, Introduction, SavedBook, is_address};
+use super::promise::{PromiseAction, PromiseEvent};
 use super::register::{DirectoryId, NotNoted, Register};
 use super::relocation;
 use super::routes::Routes;
 use super::settings::{Settings, Timing};
-use crate::runtime::lock::lock;
+
+/// The maximum number of saved nodes whose address is unknown. So a stranger with invented ids cannot fill
+/// the disk.
+const STRANGERS: usize = 1024;
 
 /// The addresses and settings of a node's peers. Clones share the same book.
 #[derive(Clone, Debug)]
@@ -30,9 +34,9 @@ pub struct AddressBook(Arc<SharedBook>);
 struct SharedBook {
     me: NodeId,
     register: Register,
-    state: Mutex<BookState>,
-    /// Counts the changes, so that a packet needs no lock.
-    changes: AtomicU64,
+    state: CountedValue<BookState>,
+    /// The address that this node announced in its last run.
+    last_address: Option<String>,
     changed: watch::Sender<()>,
 }
 
@@ -40,7 +44,10 @@ struct SharedBook {
 pub(super) struct BookState {
     list: watch::Receiver<BTreeMap<NodeId, String>>,
     pub(super) routes: Routes,
-    pub(super) ghosts: Ghosts,
+    pub(super) admission: Admission,
+    pub(super) saved_history: PeerHistory,
+    /// Whether a peer's connection has ended since the history was saved. Its mark is final for that run.
+    pub(super) has_lost_connection: bool,
     agreement: Agreement,
     /// This node's address, if the list has none.
     listening: Option<String>,
@@ -76,17 +83,23 @@ impl AddressBook {
         }
         let (saved, mut list) = (saved.flatten().unwrap_or_default(), listed.watch());
         let (first_list, mut learned) = (list.borrow_and_update().clone(), saved.nodes.clone());
-        let before = history.flatten().unwrap_or_default();
+        let mut before = history.flatten().unwrap_or_default();
+        if register.saved_evidence().is_some_and(|text| before.add_evidence(text).is_none()) {
+            warn!(node = %me, "the file `evidence` is damaged, so the node writes it anew");
+        }
         let (own, mut history) = (own_address(me, &first_list, listening.as_ref()), before.clone());
         if relocation::follow_list((me, own), &first_list, &mut learned, &mut history) {
             info!(node = %me, "this node and a peer have new addresses, so it drops the saved addresses");
         }
-        let (routes, ghosts) = (Routes::new(me, learned, first_list), Ghosts::new(before, history));
+        let routes = Routes::new(me, learned, first_list);
+        let last_address = routes.own_address().cloned();
         let ((agreement, attempts), was_member) = (Default::default(), saved.was_member);
         let state = BookState {
             list,
             routes,
-            ghosts,
+            admission: Admission::new(me, register.own(), history),
+            saved_history: before,
+            has_lost_connection: false,
             agreement,
             listening,
             settled: None,
@@ -94,10 +107,10 @@ impl AddressBook {
             saved,
             was_member,
         };
-        let (changes, changed) = Default::default();
-        let shared = SharedBook { me, register, state: Mutex::new(state), changes, changed };
+        let (state, changed) = (CountedValue::new(state), watch::Sender::default());
+        let shared = SharedBook { me, register, state, last_address, changed };
         let book = AddressBook(Arc::new(shared));
-        book.change(|_| ());
+        book.admit(AdmissionEvent::Recorded(&book.register().notes()));
         book
     }
 
@@ -111,7 +124,7 @@ impl AddressBook {
     /// The nodes to connect to, with their addresses. The most promising address comes first.
     pub(crate) fn wanted(&self) -> BTreeMap<NodeId, Vec<String>> {
         let state = self.read();
-        if state.ghosts.has_original { BTreeMap::new() } else { state.routes.wanted() }
+        if state.admission.has_original() { BTreeMap::new() } else { state.routes.wanted() }
     }
 
     /// The addresses of this node, if it is one to connect to.
@@ -130,9 +143,20 @@ impl AddressBook {
         self.read().routes.is_named(id)
     }
 
+    /// Whether the register may take this node.
+    pub(crate) fn has_room_for(&self, id: NodeId) -> bool {
+        self.is_named(id) || self.0.register.count(|id| !self.is_named(id)) < STRANGERS
+    }
+
+    /// Whether this node announces another address than in its last run.
+    pub(crate) fn has_moved(&self) -> bool {
+        let last = self.0.last_address.as_ref();
+        last.is_some() && last != self.read().routes.own_address()
+    }
+
     /// Whether a node that was never met must first answer at its address. A node passes without this if
     /// it has no address here, or if a peer has met it with this directory.
-    pub(super) fn must_answer_first(&self, id: NodeId, directory: Option<DirectoryId>) -> bool {
+    pub(crate) fn must_answer_first(&self, id: NodeId, directory: Option<DirectoryId>) -> bool {
         let told =
             self.read().routes.learned.get(&id).and_then(|it| DirectoryId::new(it.directory));
         (told.is_none() || told != directory) && !self.addresses(id).is_empty()
@@ -152,40 +176,34 @@ impl AddressBook {
     pub(crate) fn hear(&self, id: NodeId, introduces_itself: bool) -> Hearing {
         self.change(|state| {
             state.routes.heard.insert(id, None);
-            state.ghosts.emptied.remove(&id);
             if !introduces_itself {
                 state.agreement.set(id, None);
-                state.ghosts.says_nothing(id);
             }
         });
+        self.admit(AdmissionEvent::Connected { peer: id, introduces_itself });
         Hearing { book: self.clone(), id }
     }
 
     /// What this node tells its peers.
     pub(crate) fn introduction(&self) -> Introduction {
-        let testimony = self.testimony();
         let state = self.read();
         let (settings, settled) = (state.agreement.own, state.settled.clone());
         Introduction {
             settings,
             settled,
             nodes: state.routes.shared(),
-            testimony,
+            testimony: state.admission.testimony(),
             timing: state.agreement.own_timing,
         }
     }
 
-    /// Takes in the introduction of a verified peer.
-    pub(crate) fn learn(
-        &self,
-        from: NodeId,
-        Introduction { settings, settled, nodes, testimony, timing }: Introduction,
-    ) {
-        self.examine(from, testimony);
+    /// Takes in the addresses and settings of a verified peer, after the ruling on its introduction.
+    pub(crate) fn learn(&self, from: NodeId, said: Introduction, ruling: Ruling) {
+        let Introduction { settings, settled, nodes, timing, .. } = said;
         let SharedBook { me, register, .. } = &*self.0;
         let (moved, has_new_settings) = self.change(|state| {
-            let BookState { routes, agreement, ghosts, .. } = state;
-            if ghosts.is_old_copy(from) {
+            let BookState { routes, agreement, admission, .. } = state;
+            if ruling != Ruling::Accept {
                 nodes.get(&from).iter().for_each(|told| routes.divert(from, told));
                 return (None, false);
             }
@@ -196,7 +214,7 @@ impl AddressBook {
                 let is_imported = directory.is_none() && told.announced.is_none();
                 if is_imported || register.judge(id, directory) != DirectoryMatch::Other {
                     if told.announced.is_some() {
-                        ghosts.history.left_behind.remove(&id);
+                        admission.history.left_behind.remove(&id);
                     }
                     routes.merge(id, told, id == from);
                 }
@@ -225,7 +243,7 @@ impl AddressBook {
     /// A node with these settings runs on the transport.
     pub(crate) fn set_settings(&self, settings: Settings) {
         let peers = self.change(|state| {
-            state.agreement.own = Some(settings);
+            state.agreement.set_own(settings);
             state.agreement.peers.clone()
         });
         peers.into_keys().for_each(|peer| self.warn_of_settings(peer));
@@ -261,21 +279,20 @@ impl AddressBook {
 
     pub(crate) fn standing(&self) -> Standing {
         let state = self.read();
-        state.agreement.standing(state.ghosts.old_copies(self.0.me))
+        state.agreement.standing(state.admission.old_copies())
+    }
+
+    pub(crate) fn keep_promises(&self, event: PromiseEvent<'_>) -> PromiseAction {
+        self.read().agreement.promises.step(event)
     }
 
     /// The latest configuration has these members.
     pub(crate) fn set_members(&self, members: BTreeSet<NodeId>) {
+        self.admit(AdmissionEvent::Members(&members));
         self.change(|state| {
             // After a failed change too, the next one ends the expectation.
             state.routes.expected.clear();
             state.was_member |= members.contains(&self.0.me);
-            let heard = &state.routes.heard;
-            state
-                .ghosts
-                .history
-                .hearsay
-                .retain(|id, _| members.contains(id) || heard.contains_key(id));
             state.routes.members = Some(members);
         });
     }
@@ -301,7 +318,7 @@ impl AddressBook {
     /// Stores an address that the program had saved itself. A node that announces its address needs none.
     pub(crate) fn import(&self, id: NodeId, address: &str) {
         self.change(|state| {
-            if state.ghosts.history.left_behind.contains(&id) {
+            if state.admission.history.left_behind.contains(&id) {
                 return;
             }
             let location = state.routes.location(id).filter(|it| it.announced.is_none());
@@ -346,30 +363,30 @@ impl AddressBook {
         self.0.changed.subscribe()
     }
 
-    /// A number that grows with each change.
-    pub(crate) fn changes(&self) -> u64 {
-        self.0.changes.load(Ordering::Acquire)
+    /// Whether the book has changed since the last call with this count. It takes no lock.
+    pub(crate) fn has_changed(&self, seen: &mut u64) -> bool {
+        self.0.state.has_changed(seen)
     }
 
-    /// Like [`changes`](Self::changes), after a look at the program's list.
-    pub(crate) fn changes_with_list(&self) -> u64 {
+    /// Like [`has_changed`](Self::has_changed), after a look at the program's list.
+    pub(crate) fn has_changed_with_list(&self, seen: &mut u64) -> bool {
         drop(self.read());
-        self.changes()
+        self.has_changed(seen)
     }
 
     /// The state, with the program's latest list.
     pub(super) fn read(&self) -> MutexGuard<'_, BookState> {
-        let state = lock(&self.0.state);
+        let state = self.0.state.lock();
         if !state.list.has_changed().unwrap_or(false) {
             return state;
         }
         drop(state);
         self.change(|_| ());
-        lock(&self.0.state)
+        self.0.state.lock()
     }
 
     pub(super) fn change<T>(&self, change: impl FnOnce(&mut BookState) -> T) -> T {
-        let mut state = lock(&self.0.state);
+        let mut state = self.0.state.change();
         let list = state.list.borrow_and_update().clone();
         state.routes.follow(&list);
         let result = change(&mut state);
@@ -378,7 +395,6 @@ impl AddressBook {
         if let Some(own) = own_address(self.0.me, &list, state.listening.as_ref()).cloned() {
             state.routes.announce(self.0.register.own().map_or(0, |own| own.0.get()), &own);
         }
-        self.0.changes.fetch_add(1, Ordering::Release);
         drop(state);
         self.0.changed.send_replace(());
         result
@@ -404,10 +420,12 @@ pub(crate) struct Hearing {
 
 impl Drop for Hearing {
     fn drop(&mut self) {
-        self.book.change(|BookState { routes, ghosts, .. }| {
+        let is_named = self.book.is_named(self.id);
+        self.book.admit(AdmissionEvent::Disconnected { peer: self.id, is_named });
+        self.book.change(|BookState { routes, has_lost_connection, .. }| {
             routes.heard.remove(&self.id);
             routes.diversions.remove(&self.id);
-            ghosts.disconnected(self.id, routes.is_named(self.id));
+            *has_lost_connection = true;
         });
     }
 }

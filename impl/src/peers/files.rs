@@ -5,13 +5,16 @@ use xxhash_rust::xxh3::xxh3_64;
 pub(crate) const REGISTER: &str = "register";
 pub(crate) const ADDRESSES: &str = "addresses";
 pub(crate) const HISTORY: &str = "history";
+pub(crate) const EVIDENCE: &str = "evidence";
 pub(crate) const SETTINGS: &str = "settings";
 
 /// The contents of these files. Directories of earlier releases have only the register.
+#[derive(Default)]
 pub(crate) struct SavedTexts {
     pub(crate) register: String,
     pub(crate) addresses: Option<String>,
     pub(crate) history: Option<String>,
+    pub(crate) evidence: Option<String>,
     pub(crate) settings: Option<String>,
 }
 

@@ -12,6 +12,9 @@
 //! 3. A founder takes part once it has noted every other founder, and each of these directories has
 //!    confirmed it. Until then it neither sends nor takes messages of the protocol, as if all its
 //!    links were cut.
+//! 4. The cluster may begin without a founder that is late, and then lose a founder that the late one waits for.
+//!    So a founder that has heard another one tells the late founder all directories. If they agree with its own
+//!    notes, the late founder notes them and takes part.
 //!
 //! If the cluster begins with a state, the same list also means the same state. The fingerprint in the
 //! handshake then covers both, so it needs no new frame, and older releases refuse such a founder too.
@@ -23,7 +26,7 @@
 //! # Why no second cluster begins beside the first
 //!
 //! Let directory B take part, and let the disk of node `a` be emptied. B has noted the lost
-//! directory of `a` (rule 3), so it refuses the new one (rule 1). The new one misses that
+//! directory of `a` (rules 3 and 4), so it refuses the new one (rule 1). The new one misses that
 //! confirmation and never takes part. So a second cluster begins only where no founder's directory is
 //! left that took part in the first.
 //!
@@ -32,7 +35,7 @@
 //! first start.
 //!
 //! A test visits every state that three founders can reach while answers are late, nodes restart,
-//! and each disk is emptied once.
+//! and each disk is emptied once. The model in `admission` runs the handshake itself.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::num::NonZeroU16;
@@ -56,7 +59,7 @@ pub(crate) enum DirectoryMatch {
 
 /// See the module's documentation.
 #[derive(Clone, PartialEq, Eq, Hash, Debug, Default)]
-pub(super) struct PeerRecords {
+pub(crate) struct PeerRecords {
     /// The first directory of each id. A node without a directory, as in tests, has none.
     pub(super) met: BTreeMap<NodeId, Option<DirectoryId>>,
     /// The founders that this node was started with. A node that joined has none.
@@ -66,9 +69,13 @@ pub(super) struct PeerRecords {
     pub(super) state: StateChoice,
 }
 
-/// What takes a founder further.
+/// What changes the records.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
-pub(super) enum FoundingEvent {
+pub(crate) enum FoundingEvent {
+    /// A peer has come with this directory. Another connection may have been first.
+    Met(NodeId, Option<DirectoryId>),
+    /// The cluster knows a future member with this directory.
+    Adopted(NodeId, Option<DirectoryId>),
     /// A founder with this fingerprint has noted this node's directory.
     Confirmed(NodeId, Option<NonZeroU16>),
     Choice(ChoiceEvent),
@@ -85,6 +92,8 @@ impl PeerRecords {
     pub(super) fn step(&self, own: NodeId, event: FoundingEvent) -> PeerRecords {
         let mut next = self.clone();
         match event {
+            FoundingEvent::Met(id, directory) => _ = next.met.entry(id).or_insert(directory),
+            FoundingEvent::Adopted(id, directory) => _ = next.met.insert(id, directory),
             FoundingEvent::Confirmed(id, founders) if self.fits(id, founders) => {
                 next.missing.remove(&id);
             }

@@ -1,19 +1,28 @@
-//! What a node remembers of earlier runs, its own and those of its peers, and the file that holds it.
+//! What a node remembers of earlier runs, its own and those of its peers, and the files that hold it.
+//!
+//! The file `history` has the form of release 4. The file `evidence` has the rest. A crash or release 4 may leave
+//! it outdated, so its line about a peer counts only if `history` names the same run.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write;
 
 use quorate_spec::watermark::Watermark;
-use quorate_spec::{Index, NodeId, Term};
+use quorate_spec::{EntryId, Index, NodeId, Term};
+use serde::{Deserialize, Serialize};
 
+use super::admission::evidence::{Kept, LogOutline};
 use super::files::sealed;
 use super::testimony::Directories;
 
-/// The contents of the file `history`. The register limits the number of peers.
-#[derive(Clone, PartialEq, Eq, Debug, Default)]
+/// The contents of both files. The register limits the number of peers.
+#[derive(Clone, PartialEq, Eq, Hash, Debug, Default)]
 pub(super) struct PeerHistory {
     /// Whether a peer has found this directory to be an old copy.
     pub(super) is_old_copy: bool,
+    /// When an operator last readmitted this directory, in Unix milliseconds. Zero if never.
+    pub(super) readmitted_at: u64,
+    /// The entries that this node has committed.
+    pub(super) committed: LogOutline,
     pub(super) marks: BTreeMap<NodeId, PeerMark>,
     /// For each peer, the entries of its register that this node's register lacks or contradicts.
     pub(super) hearsay: BTreeMap<NodeId, Directories>,
@@ -23,13 +32,16 @@ pub(super) struct PeerHistory {
     pub(super) left_behind: BTreeSet<NodeId>,
 }
 
-/// How far a peer's directory has come.
-#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+/// How far a peer's directory has come. Introductions carry it, so never change the fields.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, Debug, Default, Serialize, Deserialize)]
 pub(super) struct PeerMark {
     pub(super) directory: u64,
     /// The number of the peer's latest run that was not on an old copy.
     pub(super) run: u64,
-    pub(super) kept: Watermark,
+    /// The accepted run before that one. If it speaks again, two processes run side by side.
+    pub(super) earlier_run: u64,
+    pub(super) readmitted_at: u64,
+    pub(super) kept: Kept,
 }
 
 /// Whether the file `history` with this text says that its directory is an old copy.
@@ -38,12 +50,22 @@ pub(crate) fn says_old_copy(text: &str) -> bool {
 }
 
 impl PeerHistory {
-    pub(super) fn print(&self) -> String {
+    /// Whether the history should be saved now, and not with the next periodic save.
+    pub(super) fn is_urgent_after(&self, saved: &PeerHistory) -> bool {
+        (self.is_old_copy, &self.hearsay) != (saved.is_old_copy, &saved.hearsay)
+    }
+
+    /// The texts of `history` and `evidence`.
+    pub(super) fn print(&self) -> [String; 2] {
+        [self.print_history(), self.print_evidence()]
+    }
+
+    fn print_history(&self) -> String {
         let mut text = "quorate history 1\n".to_owned();
         text.extend(self.is_old_copy.then_some("old copy\n"));
         // Writing to a string cannot fail.
-        for (id, PeerMark { directory, run, kept: Watermark { term, index } }) in &self.marks {
-            let (term, index) = (term.0, index.0);
+        for (id, PeerMark { directory, run, kept, .. }) in &self.marks {
+            let (term, index) = (kept.term.0, kept.length.0);
             let _ = writeln!(
                 text,
                 "node {id} directory {directory:016x} run {run:016x} term {term} entry {index}"
@@ -73,7 +95,8 @@ impl PeerHistory {
                 ["node", id, _, directory, _, run, _, term, _, index] => {
                     let (term, index) = (Term(term.parse().ok()?), Index(index.parse().ok()?));
                     let (directory, run) = (hex(directory)?, hex(run)?);
-                    let mark = PeerMark { directory, run, kept: Watermark { term, index } };
+                    let kept = Watermark { term, index }.into();
+                    let mark = PeerMark { directory, run, kept, ..PeerMark::default() };
                     history.marks.insert(node(id)?, mark);
                 }
                 ["peer", peer, _, id, _, directory] => {
@@ -87,6 +110,44 @@ impl PeerHistory {
                 _ => {}
             }
         }
-        (history.print() == text).then_some(history)
+        (history.print_history() == text).then_some(history)
+    }
+
+    fn print_evidence(&self) -> String {
+        let mut text = format!("quorate evidence 1\nreadmitted {}\n", self.readmitted_at);
+        for EntryId { term, index } in &self.committed.0 {
+            text += &format!("committed {} of {}\n", index.0, term.0);
+        }
+        for (id, PeerMark { run, earlier_run, readmitted_at, kept, .. }) in &self.marks {
+            let (EntryId { term: Term(of), index: Index(index) }, term) = (kept.entry, kept.term.0);
+            text += &format!("node {id} run {run} after {earlier_run} readmitted {readmitted_at}");
+            text += &format!(" entry {index} of {of} term {term}");
+            text += &kept.vote.map_or("\n".to_owned(), |vote| format!(" vote {vote}\n"));
+        }
+        sealed(text)
+    }
+
+    /// Adds the contents of the file `evidence`. `None` if it is damaged.
+    pub(super) fn add_evidence(&mut self, text: &str) -> Option<()> {
+        let body = text.rsplit_once("checksum").map(|(body, _)| body);
+        let body = body.filter(|body| sealed((*body).to_owned()) == text)?;
+        let id = |index, term| EntryId { term: Term(term), index: Index(index) };
+        for line in body.strip_prefix("quorate evidence 1\n")?.lines() {
+            let numbers: Vec<u64> = line.split(' ').filter_map(|it| it.parse().ok()).collect();
+            match (line.split(' ').next()?, &numbers[..]) {
+                ("readmitted", &[at]) => self.readmitted_at = at,
+                ("committed", &[index, term]) => self.committed.0.push(id(index, term)),
+                ("node", &[peer, run, earlier, readmitted, index, of, term, ref vote @ ..]) => {
+                    let mark = self.marks.get_mut(&NodeId(peer)).filter(|it| it.run == run);
+                    let Some(mark) = mark else { continue };
+                    let (vote, entry) = (vote.first().copied().map(NodeId), id(index, of));
+                    let kept = Kept { term: Term(term), vote, length: entry.index, entry };
+                    (mark.earlier_run, mark.readmitted_at) = (earlier, readmitted);
+                    mark.kept = mark.kept.raised_to(kept);
+                }
+                _ => {}
+            }
+        }
+        Some(())
     }
 }

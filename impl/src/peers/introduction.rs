@@ -67,11 +67,23 @@ pub(crate) fn is_address(text: &str) -> bool {
 impl Introduction {
     pub(crate) fn to_bytes(&self) -> Vec<u8> {
         let bytes = match (&self.testimony, self.timing) {
-            (Some(testimony), Some(timing)) => postcard::to_allocvec(&(self, testimony, timing)),
+            (Some(testimony), Some(timing)) => match &testimony.evidence {
+                Some(evidence) => postcard::to_allocvec(&(self, testimony, timing, evidence)),
+                None => postcard::to_allocvec(&(self, testimony, timing)),
+            },
             (Some(testimony), None) => postcard::to_allocvec(&(self, testimony)),
             (None, _) => postcard::to_allocvec(self),
         };
         bytes.expect("all lengths are known")
+    }
+
+    /// The part whose change is worth a new introduction. The rest changes with each write.
+    pub(crate) fn news(&self) -> Introduction {
+        let mut news = self.clone();
+        if let Some(evidence) = news.testimony.as_mut().and_then(|it| it.evidence.as_mut()) {
+            (evidence.marks, evidence.committed) = Default::default();
+        }
+        news
     }
 
     /// `None` if no node sends these bytes. Ignores bytes at the end, which later versions may add.
@@ -79,8 +91,10 @@ impl Introduction {
         let bytes = Some(bytes).filter(|bytes| bytes.len() <= LONGEST)?;
         let (mut introduction, rest) = postcard::take_from_bytes::<Introduction>(bytes).ok()?;
         if let Ok((testimony, rest)) = postcard::take_from_bytes(rest) {
-            (introduction.testimony, introduction.timing) =
-                (Some(testimony), postcard::from_bytes(rest).ok());
+            let (timing, rest) = postcard::take_from_bytes(rest).ok().unzip();
+            let evidence = rest.and_then(|rest| postcard::from_bytes(rest).ok());
+            introduction.testimony = Some(Testimony { evidence, ..testimony });
+            introduction.timing = timing;
         }
         let is_valid = |it: &Location| {
             let announced = it.announced.iter().map(|it| &it.address);

@@ -9,28 +9,30 @@
 //!  handshakes ─────────────────▶   Register ─▶ files beside the log
 //! ```
 //!
+//! Two plain values inside the book make its decisions: `admission` and `promise`. Stateright checks both.
+//!
 //! An introduction is the first frame after a handshake. A node repeats it after each change, in front of
 //! its next packet. So a follower has saved a new member's address before it gets the entry that adds the
 //! member. Addresses need no quorum and no applied entry, and the protocol never sees them.
 
 pub(crate) mod addresses;
-mod adoption;
+pub(crate) mod admission;
 mod agreement;
 pub(crate) mod book;
 pub(crate) mod files;
 pub(crate) mod first_state;
 pub(crate) mod founding;
-pub(crate) mod ghosts;
 mod history;
 pub(crate) mod introduction;
-pub(crate) mod meeting;
+pub(crate) mod promise;
 pub(crate) mod register;
 mod relocation;
 mod routes;
 pub(crate) mod settings;
 pub(crate) mod testimony;
 #[cfg(test)]
-mod tests;
+pub(crate) mod tests;
+pub(crate) mod verdicts;
 
 pub(crate) use self::agreement::Standing;
 pub(crate) use self::book::AddressBook;

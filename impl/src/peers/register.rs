@@ -10,7 +10,7 @@
 //!
 //! **Limits.** A node that never met the server before its disk was lost accepts the new directory
 //! as the first one, unless a member has told it of the old one. An older copy of a directory has the
-//! same number, and is recognised by its contents. `ghosts.rs` does both. `adoption.rs` corrects a first
+//! same number, and is recognised by its contents. `admission` does both, and corrects a first
 //! meeting that came before the member's word.
 //!
 //! The register does not prove that the first claim to an id was true. If a node's address is
@@ -21,17 +21,16 @@
 use std::collections::BTreeSet;
 use std::fmt::{self, Write};
 use std::num::{NonZeroU16, NonZeroU64};
-use std::sync::{Arc, Mutex, MutexGuard};
+use std::sync::{Arc, MutexGuard};
 
 use quorate_spec::{EntryId, Index, NodeId, Term};
+use quorate_sync::SavedValue;
 use thiserror::Error;
 
 use super::files::{REGISTER, SETTINGS, SaveError, SaveFile, SavedTexts, sealed};
 use super::first_state::{ChoiceEvent, StateChoice, StateExtent, StateOffer};
 use super::founding::{DirectoryMatch, FoundingEvent, PeerRecords};
 use super::settings::Settings;
-use super::testimony::Directories;
-use crate::runtime::lock::lock;
 
 /// The number of a directory: a random number, not zero, that is drawn when the directory is
 /// created.
@@ -65,18 +64,16 @@ pub struct Register(Arc<RegisterState>);
 struct RegisterState {
     own: Option<DirectoryId>,
     node: Option<NodeId>,
-    notes: Mutex<PeerRecords>,
-    /// Where the notes are written. A writer holds this lock as long as the disk takes, but locks
-    /// `notes` only to read or replace them. So readers never wait for the disk.
-    file: Mutex<RegisterFile>,
+    notes: SavedValue<PeerRecords, RegisterFile>,
     /// What the other files of the directory contained when it was opened.
     addresses: Option<String>,
     history: Option<String>,
+    evidence: Option<String>,
     settings: Option<Settings>,
 }
 
 #[derive(Default)]
-enum RegisterFile {
+pub(super) enum RegisterFile {
     #[default]
     None,
     At(SaveFile),
@@ -84,7 +81,7 @@ enum RegisterFile {
 }
 
 impl RegisterFile {
-    fn save(&self, name: &str, text: &str) -> Result<(), NotNoted> {
+    pub(super) fn save(&self, name: &str, text: &str) -> Result<(), NotNoted> {
         match self {
             RegisterFile::None => Ok(()),
             RegisterFile::At(save) => save(name, text).map_err(NotNoted::Disk),
@@ -130,16 +127,19 @@ impl Register {
     /// The register of this node and directory, with these files. The error is the name of an invalid file.
     pub(crate) fn open(
         (node, directory): (NodeId, u64),
-        SavedTexts { register, addresses, history, settings }: SavedTexts,
+        SavedTexts { register, addresses, history, evidence, settings }: SavedTexts,
         save: SaveFile,
     ) -> Result<Register, &'static str> {
         let inner = RegisterState {
             own: DirectoryId::new(directory),
             node: Some(node),
-            notes: Mutex::new(parse(node, directory, &register).ok_or(REGISTER)?),
-            file: Mutex::new(RegisterFile::At(save)),
+            notes: SavedValue::new(
+                parse(node, directory, &register).ok_or(REGISTER)?,
+                RegisterFile::At(save),
+            ),
             addresses,
             history,
+            evidence,
             settings: settings.map(|text| Settings::parse(&text).ok_or(SETTINGS)).transpose()?,
         };
         Ok(Register(Arc::new(inner)))
@@ -147,7 +147,7 @@ impl Register {
 
     /// The contents of the file without this id. `None` if the register does not have the id.
     pub(crate) fn without(&self, id: NodeId) -> Option<String> {
-        let mut notes = self.notes().clone();
+        let mut notes = PeerRecords::clone(&self.notes());
         notes.met.remove(&id)?;
         Some(print(self.0.own?.0.get(), &notes))
     }
@@ -162,9 +162,8 @@ impl Register {
         self.0.history.as_deref()
     }
 
-    /// The directories of all nodes that this node has met.
-    pub(super) fn directories(&self) -> Directories {
-        self.notes().met.iter().map(|(id, it)| (*id, it.map_or(0, |it| it.0.get()))).collect()
+    pub(super) fn saved_evidence(&self) -> Option<&str> {
+        self.0.evidence.as_deref()
     }
 
     /// The settings with which the node last ran. `None` in a new directory, or one of an earlier release.
@@ -174,7 +173,11 @@ impl Register {
 
     /// Replaces another file of the directory, and waits for the disk.
     pub(crate) fn save(&self, name: &str, text: &str) -> Result<(), NotNoted> {
-        lock(&self.0.file).save(name, text)
+        self.files().save(name, text)
+    }
+
+    pub(super) fn files(&self) -> MutexGuard<'_, RegisterFile> {
+        self.0.notes.file()
     }
 
     /// The directory with which this node was met.
@@ -190,9 +193,7 @@ impl Register {
 
     /// The number of saved nodes that `is` accepts.
     pub(crate) fn count(&self, is: impl Fn(NodeId) -> bool) -> usize {
-        // `is` may take a lock whose holder waits for this one.
-        let ids: Vec<NodeId> = self.notes().met.keys().copied().collect();
-        ids.into_iter().filter(|id| is(*id)).count()
+        self.notes().met.keys().filter(|id| is(**id)).count()
     }
 
     /// Compares the node's directory with the saved one. Never waits for the disk.
@@ -211,9 +212,8 @@ impl Register {
         self.notes().founders.contains(&id)
     }
 
-    /// Whether a node with this fingerprint can belong to the same cluster.
-    pub(crate) fn fits(&self, id: NodeId, founders: Option<NonZeroU16>) -> bool {
-        self.notes().fits(id, founders)
+    pub(crate) fn founder_count(&self) -> usize {
+        self.notes().founders.len()
     }
 
     /// The founders that have not confirmed this node yet. The node takes part once there are none.
@@ -223,37 +223,20 @@ impl Register {
 
     /// Saves a node, unless the register already has its id. Returns what was known before. Waits
     /// for the disk. If writing fails, the node stays unknown.
+    #[cfg(test)]
     pub(crate) fn meet(
         &self,
         id: NodeId,
         directory: Option<DirectoryId>,
     ) -> Result<DirectoryMatch, NotNoted> {
-        let file = lock(&self.0.file);
-        // The node may have come on two connections at the same time.
         let known = self.judge(id, directory);
-        if known == DirectoryMatch::No {
-            let mut notes = self.notes().clone();
-            notes.met.insert(id, directory);
-            self.write(&file, notes)?;
-        }
-        Ok(known)
-    }
-
-    /// Saves these directories, and waits for the disk. Returns the ids that had another one.
-    pub(super) fn adopt(&self, directories: &Directories) -> Result<Vec<NodeId>, NotNoted> {
-        let file = lock(&self.0.file);
-        let (mut notes, mut replaced) = (self.notes().clone(), Vec::new());
-        for (id, number) in directories {
-            let directory = DirectoryId::new(*number);
-            replaced.extend((notes.judge(*id, directory) == DirectoryMatch::Other).then_some(*id));
-            notes.met.insert(*id, directory);
-        }
-        self.write(&file, notes).map(|()| replaced)
+        self.step(FoundingEvent::Met(id, directory)).map(|_| known)
     }
 
     /// A founder that this node has saved has confirmed this node. Returns whether it was the last
     /// one: then this node takes part, also after a restart. Only the last confirmation waits for
     /// the disk.
+    #[cfg(test)]
     pub(crate) fn confirmed_by(
         &self,
         id: NodeId,
@@ -288,26 +271,16 @@ impl Register {
         StateOffer::parse(sent, &self.notes().founders)
     }
 
-    /// Returns whether the file has changed.
-    fn step(&self, event: FoundingEvent) -> Result<bool, NotNoted> {
-        let Some(own) = self.0.node else { return Ok(false) };
-        let file = lock(&self.0.file);
-        let before = self.notes().clone();
-        let notes = before.step(own, event);
-        let is_stored = print(0, &notes) != print(0, &before);
-        if is_stored {
-            self.write(&file, notes)?;
-        } else {
-            *self.notes() = notes;
-        }
-        Ok(is_stored)
-    }
-
-    /// Replaces the notes, first on disk and then in memory.
-    fn write(&self, file: &RegisterFile, notes: PeerRecords) -> Result<(), NotNoted> {
-        file.save(REGISTER, &print(self.0.own.map_or(0, |own| own.0.get()), &notes))?;
-        *self.notes() = notes;
-        Ok(())
+    /// Changes the records, first on disk and then in memory. Returns whether the file has changed.
+    pub(crate) fn step(&self, event: FoundingEvent) -> Result<bool, NotNoted> {
+        let (node, own) = (self.0.node.unwrap_or_default(), self.0.own.map_or(0, |it| it.0.get()));
+        self.0.notes.update(
+            |records| records.step(node, event),
+            |file, old, new| match print(own, new) {
+                text if text == print(own, old) => Ok(false),
+                text => file.save(REGISTER, &text).map(|()| true),
+            },
+        )
     }
 
     /// Whether the register has a file, so that saving a node waits for the disk.
@@ -315,8 +288,8 @@ impl Register {
         self.0.own.is_some()
     }
 
-    fn notes(&self) -> MutexGuard<'_, PeerRecords> {
-        lock(&self.0.notes)
+    pub(super) fn notes(&self) -> Arc<PeerRecords> {
+        self.0.notes.get()
     }
 }
 
@@ -327,7 +300,7 @@ pub(crate) struct OnDisk(pub(crate) Register);
 
 impl Drop for OnDisk {
     fn drop(&mut self) {
-        *lock(&self.0.0.file) = RegisterFile::Closed;
+        *self.0.files() = RegisterFile::Closed;
     }
 }
 

@@ -137,6 +137,10 @@ impl Routes {
         }
     }
 
+    pub(super) fn own_address(&self) -> Option<&String> {
+        Some(&self.announced(self.me)?.address)
+    }
+
     /// This node listens at this address.
     pub(super) fn announce(&mut self, directory: u64, address: &str) {
         let own = self.learned.entry(self.me).or_default();

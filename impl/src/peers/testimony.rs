@@ -7,10 +7,13 @@ use quorate_spec::NodeId;
 use quorate_spec::watermark::Watermark;
 use serde::{Deserialize, Serialize};
 
+use super::admission::evidence::{Kept, LogOutline, StartDetail};
+use super::history::PeerMark;
+
 /// Directory ids by node. Zero stands for a node without a directory.
 pub(crate) type Directories = BTreeMap<NodeId, u64>;
 
-/// Add fields only at the end.
+/// Other parts follow on the wire, so never change the fields.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 pub(crate) struct Testimony {
     pub(crate) run: NodeRun,
@@ -20,6 +23,19 @@ pub(crate) struct Testimony {
     pub(crate) old_copies: BTreeMap<NodeId, OldRun>,
     /// The sender's register.
     pub(crate) met: Directories,
+    /// Follows the introduction's timing. Release 4 sends none, and ignores these bytes.
+    #[serde(skip)]
+    pub(super) evidence: Option<Evidence>,
+}
+
+/// The votes and entries behind a testimony's watermarks.
+#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+pub(super) struct Evidence {
+    pub(super) at_start: StartDetail,
+    pub(super) kept: Kept,
+    pub(super) committed: LogOutline,
+    /// What the sender knows of each member's disk.
+    pub(super) marks: BTreeMap<NodeId, PeerMark>,
 }
 
 /// One run of a node, from a start to the next stop.
@@ -32,7 +48,7 @@ pub(crate) struct NodeRun {
 }
 
 /// A run on an old copy.
-#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[derive(Clone, Copy, PartialEq, Eq, Hash, Debug, Serialize, Deserialize)]
 pub(crate) struct OldRun {
     pub(crate) number: u64,
     /// Whether the node has since been heard on its present directory.

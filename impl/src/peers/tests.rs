@@ -1,16 +1,20 @@
 //! Tests which addresses a node tries, and what it believes of its peers.
 
-use std::collections::BTreeSet;
-
 use quorate_spec::watermark::Watermark;
-use quorate_spec::{Duration, Index, NodeId, Params, Term};
+use quorate_spec::{
+    Configuration, Durable, Duration, EntryId, Index, Instant, Moment, Node, NodeId, Params,
+    Protocol, Sound, Term,
+};
 
 use super::addresses::Addresses;
+use super::admission::evidence::{Kept, LogOutline};
+use super::admission::{AdmissionEvent, Ruling};
 use super::files::SavedTexts;
 use super::history::{PeerHistory, PeerMark};
 use super::introduction::{self, Announcement, Introduction, Location, MOST_NODES, SavedBook};
+use super::promise::{PromiseAction, PromiseEvent};
 use super::settings::{Settings, Timing};
-use super::testimony::{NodeRun, Testimony};
+use super::testimony::{Evidence, NodeRun, Testimony};
 use super::{AddressBook, DirectoryId, Register};
 use crate::runtime::limits::SessionLimits;
 
@@ -25,13 +29,32 @@ fn book(listed: &[(NodeId, &str)]) -> (AddressBook, Addresses) {
     (book, list)
 }
 
+pub(crate) fn empty_node(id: NodeId) -> Node {
+    let protocol = Protocol { rules: Sound, params: Params::new(Duration(10), Duration(1)) };
+    protocol.start(id, Durable::genesis(Configuration::of([])), Moment { now: Instant(0), draw: 0 })
+}
+
+fn learn(book: &AddressBook, peer: NodeId, said: Introduction) {
+    match book.admit(AdmissionEvent::Introduced {
+        peer,
+        said: &said,
+        is_named: book.is_named(peer),
+    }) {
+        Ruling::Record(change) => {
+            book.register().step(change).expect("the register is in memory");
+            learn(book, peer, said);
+        }
+        ruling => book.learn(peer, said, ruling),
+    }
+}
+
 fn at(moves: u64, address: &str) -> Location {
     let announced = Some(Announcement { moves, address: address.to_owned() });
     Location { directory: 7, added_at: None, announced }
 }
 
 fn tell(book: &AddressBook, from: NodeId, of: NodeId, location: Location) {
-    book.learn(from, Introduction { nodes: [(of, location)].into(), ..Introduction::default() });
+    learn(book, from, Introduction { nodes: [(of, location)].into(), ..Introduction::default() });
 }
 
 #[test]
@@ -118,7 +141,7 @@ fn a_stranger_is_answered_while_it_is_heard_and_never_displaces_a_member() {
     assert_eq!(book.wanted().into_keys().collect::<Vec<_>>(), [PEER, stranger]);
     assert!(!book.introduction().nodes.contains_key(&stranger));
     let nodes = (10..3000).map(|id| (NodeId(id), at(0, "invented:1"))).collect();
-    book.learn(stranger, Introduction { nodes, ..Introduction::default() });
+    learn(&book, stranger, Introduction { nodes, ..Introduction::default() });
     drop(hearing);
     assert_eq!(book.wanted().into_keys().collect::<Vec<_>>(), [PEER]);
     assert_eq!((0..3000).filter_map(|id| book.address(NodeId(id))).count(), MOST_NODES);
@@ -128,7 +151,8 @@ fn a_stranger_is_answered_while_it_is_heard_and_never_displaces_a_member() {
 fn only_a_configuration_without_this_node_dismisses_it() {
     let (book, _list) = book(&[]);
     for (at, members) in [(5, vec![PEER]), (9, vec![ME, PEER]), (3, vec![PEER])] {
-        book.learn(
+        learn(
+            &book,
             PEER,
             Introduction { settled: Some((Index(at), members)), ..Introduction::default() },
         );
@@ -145,13 +169,16 @@ fn another_promise_is_noticed_even_if_the_next_introduction_takes_it_back() {
     };
     book.set_settings(settings(10));
     for timeout in [5, 10] {
-        book.learn(
+        learn(
+            &book,
             PEER,
             Introduction { settings: Some(settings(timeout)), ..Introduction::default() },
         );
     }
-    let standing = book.standing();
-    assert_eq!((standing.other_promises, standing.other_promises_seen), (BTreeSet::new(), 1));
+    let members = Configuration::of([ME, PEER]);
+    let actions =
+        [0, 10].map(|now| book.keep_promises(PromiseEvent::Publishing(Instant(now), &members)));
+    assert_eq!(actions, [PromiseAction::WithholdLease, PromiseAction::Proceed]);
 }
 
 #[test]
@@ -206,7 +233,7 @@ fn run(number: u64, at_start: u64, kept: u64) -> NodeRun {
 fn testify(book: &AddressBook, testimony: Testimony) {
     book.register().meet(PEER, DirectoryId::new(7)).expect("the register is in memory");
     let said = Introduction { testimony: Some(testimony), ..Introduction::default() };
-    book.learn(PEER, Introduction::from_bytes(&said.to_bytes()).expect("it is valid"));
+    learn(book, PEER, Introduction::from_bytes(&said.to_bytes()).expect("it is valid"));
 }
 
 #[test]
@@ -223,7 +250,7 @@ fn only_a_new_run_below_the_watermark_is_an_old_copy() {
 #[test]
 fn a_node_believes_only_a_verdict_on_its_own_run_and_none_of_an_old_copy() {
     let (book, _list) = book(&[]);
-    book.begin_run(run(50, 0, 0));
+    book.admit(AdmissionEvent::Started(&empty_node(ME), 50));
     testify(&book, Testimony { run: run(1, 0, 9), ..Testimony::default() });
     let verdicts =
         [(run(2, 0, 0), 50), (run(1, 0, 9), 49), (run(1, 0, 9), 50)].map(|(run, number)| {
@@ -239,12 +266,22 @@ fn a_node_believes_only_a_verdict_on_its_own_run_and_none_of_an_old_copy() {
 fn the_history_and_the_testimony_keep_their_form() {
     let history = PeerHistory {
         is_old_copy: true,
-        marks: [(PEER, PeerMark { directory: 7, run: 8, kept: run(0, 0, 9).kept })].into(),
+        marks: [(
+            PEER,
+            PeerMark {
+                directory: 7,
+                run: 8,
+                kept: run(0, 0, 9).kept.into(),
+                ..PeerMark::default()
+            },
+        )]
+        .into(),
         hearsay: [(PEER, [(OTHER, 6)].into())].into(),
         listed: [(PEER, "b:2".to_owned())].into(),
         left_behind: [OTHER].into(),
+        ..PeerHistory::default()
     };
-    let text = history.print();
+    let [text, _] = history.print();
     assert_eq!(
         text.rsplit_once("checksum").expect("it is sealed").0,
         "quorate history 1\nold copy\n\
@@ -277,7 +314,7 @@ fn the_timing_follows_the_testimony_where_release_4_ignores_it() {
 fn a_peer_corrects_only_the_directory_of_a_future_member_that_has_never_served() {
     let adopts = |founders: &[NodeId], members: &[NodeId], kept, names_it: bool| {
         let register = Register::fresh(ME, 1, founders.iter().copied().collect());
-        let texts = SavedTexts { register, addresses: None, history: None, settings: None };
+        let texts = SavedTexts { register, ..SavedTexts::default() };
         let register = Register::open((ME, 1), texts, Box::new(|_, _| Ok(()))).expect("it is new");
         let book = AddressBook::open(ME, register, &Addresses::new([(ME, "a:1")]));
         book.set_members(members.iter().copied().collect());
@@ -285,12 +322,59 @@ fn a_peer_corrects_only_the_directory_of_a_future_member_that_has_never_served()
         let testimony = Some(Testimony { met: [(PEER, 8)].into(), ..Testimony::default() });
         let nodes = names_it.then(|| (PEER, Location::default())).into_iter().collect();
         let said = Introduction { nodes, testimony, ..Introduction::default() };
-        book.adopt(&book.directories_to_adopt(OTHER, &said)).expect("the register is in memory");
-        book.has_disowned(PEER, DirectoryId::new(7))
+        learn(&book, OTHER, said);
+        book.disowns(PEER, DirectoryId::new(7)).is_some()
     };
     assert!(adopts(&[], &[], 0, true) && adopts(&[ME], &[ME, OTHER], 0, true));
     assert!(!adopts(&[ME, PEER], &[ME], 0, true), "it was a founder");
     assert!(!adopts(&[], &[ME, PEER], 0, true), "it is a member");
     assert!(!adopts(&[], &[], 1, true), "it has kept a committed entry");
     assert!(!adopts(&[], &[], 0, false), "it is no member of the peer");
+}
+
+#[test]
+fn a_copy_that_passes_for_new_does_not_make_its_running_original_old() {
+    let (book, _list) = book(&[]);
+    let is_old = |number, at_start, kept| {
+        testify(&book, Testimony { run: run(number, at_start, kept), ..Testimony::default() });
+        book.standing().old_copies.contains(&PEER)
+    };
+    assert!(!is_old(1, 0, 8));
+    assert!(!is_old(2, 9, 9), "the copy has all that this node has heard of");
+    assert!(!is_old(1, 0, 18), "the original still runs");
+    assert!(is_old(3, 9, 9), "the copy starts again");
+}
+
+#[test]
+fn the_evidence_keeps_its_form_and_counts_only_for_the_run_in_the_history() {
+    let entry = EntryId { term: Term(4), index: Index(9) };
+    let kept = Kept { term: Term(5), vote: Some(OTHER), length: Index(10), entry };
+    let mark = PeerMark { directory: 7, run: 8, earlier_run: 6, readmitted_at: 11, kept };
+    let (committed, marks) = (LogOutline(vec![entry]), [(PEER, mark)].into());
+    let whole = PeerHistory { readmitted_at: 12, committed, marks, ..PeerHistory::default() };
+    let [history, evidence] = whole.print();
+    assert_eq!(
+        evidence.rsplit_once("checksum").expect("it is sealed").0,
+        "quorate evidence 1\nreadmitted 12\ncommitted 9 of 4\n\
+         node 2 run 8 after 6 readmitted 11 entry 9 of 4 term 5 vote 3\n"
+    );
+    let mut read = PeerHistory::parse(&history).expect("it is intact");
+    let mut later = read.clone();
+    assert_eq!(read.add_evidence(&evidence.replace("vote 3", "vote 1")), None);
+    assert_eq!((read.add_evidence(&evidence), &read), (Some(()), &whole));
+    later.marks.entry(PEER).and_modify(|it| it.run = 20);
+    later.add_evidence(&evidence);
+    assert_eq!(later.marks[&PEER].kept.vote, None);
+
+    let PeerHistory { committed, marks, .. } = whole;
+    let evidence = Some(Evidence { kept, committed, marks, ..Evidence::default() });
+    let said = Introduction {
+        testimony: Some(Testimony { evidence, ..Testimony::default() }),
+        timing: Some(Timing::new(&Params::new(Duration(10), Duration(1)))),
+        ..Introduction::default()
+    };
+    let kept = [5, 1, 3, 10, 4, 9];
+    let bytes = [&[0; 11][..], &[10, 1, 0, 0, 0], &kept, &[1, 4, 9, 1, 2, 7, 8, 6, 11], &kept];
+    assert_eq!(said.to_bytes(), bytes.concat());
+    assert_eq!(Introduction::from_bytes(&bytes.concat()), Some(said));
 }

@@ -15,6 +15,32 @@ pub(crate) enum Safeguard {
     HoldsLog,
     /// No packet passes between a node and an old copy.
     RefusesOldCopies,
+    /// A peer that starts without its vote is an old copy.
+    ComparesVotes,
+    /// So is a peer that has another entry in place of a committed one.
+    ComparesEntries,
+    /// A node reports no term or vote that a crash could take back.
+    ReportsOnlyDurable,
+    /// A node compares its disk with a peer's evidence before it takes that peer's packets.
+    JudgesItself,
+    /// A node takes no entries that contradict those that it has committed.
+    KeepsCommittedLog,
+    /// Nor does it take the snapshot of a peer that has committed such entries.
+    ComparesCommits,
+    /// A founder takes part only after all founders have confirmed it.
+    WaitsForFounders,
+    /// Or after a founder has told it that the cluster has begun.
+    TellsLateFounders,
+    /// A node hears only one process under each id.
+    RefusesTwins,
+    /// A process is a twin only if the earlier one still answers.
+    ProbesForTwins,
+    /// A node that restarts with a shorter promise waits for the difference.
+    OutwaitsPromise,
+    /// A leader uses no lease while a member has another promise.
+    ComparesPromises,
+    /// Nor does it while an answer under that promise may support the lease.
+    OutwaitsOtherPromise,
     /// A snapshot neither overtakes its sender's introduction, nor counts as evidence about a run.
     IntroducesBeforeSnapshots,
     /// A node takes the directories of its future members from the cluster.

@@ -6,12 +6,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use quorate_spec::NodeId;
-use tokio::io::AsyncReadExt;
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
 use super::fault::Fault;
 use super::identity::Identity;
-use super::peer_verification::{Greeter, note};
+use super::peer_verification::{Greeter, note, take_begun};
 use super::shared::{Stream, TransportState};
+use crate::peers::DirectoryId;
 use crate::peers::first_state::{ChoiceEvent, StateOffer};
 use crate::peers::founding::DirectoryMatch;
 
@@ -41,6 +42,39 @@ pub(crate) async fn takes_offer(
         );
     }
     Ok(is_taken)
+}
+
+/// Follows a late founder's refusal, with the founders' directories and a checksum. Releases before 5 discard it.
+const BEGUN: &[u8; 8] = b"QBEGUN 1";
+
+fn begun_bytes(directories: &[Option<DirectoryId>]) -> Vec<u8> {
+    let numbers = directories.iter().flat_map(|it| it.map_or(0, |it| it.0.get()).to_le_bytes());
+    let bytes: Vec<u8> = BEGUN.iter().copied().chain(numbers).collect();
+    [&bytes[..], &crc32c::crc32c(&bytes).to_le_bytes()].concat()
+}
+
+/// Tells a late founder that the cluster has begun, if it has.
+pub(crate) async fn tell_begun(shared: &TransportState, stream: &mut Stream) {
+    if let Some(directories) = shared.book.begun_with() {
+        // The next attempt repeats it.
+        let _ = stream.write_all(&begun_bytes(&directories)).await.and(stream.shutdown().await);
+    }
+}
+
+/// Reads what [`tell_begun`] sends. Any other caller closes the connection.
+pub(crate) async fn hear_begun(
+    shared: &TransportState,
+    caller: &Identity,
+    stream: &mut Stream,
+) -> Result<(), Fault> {
+    let mut sent = begun_bytes(&vec![None; shared.register.founder_count()]);
+    let is_whole = stream.read_exact(&mut sent).await.is_ok();
+    let numbers = sent[BEGUN.len()..].as_chunks().0.iter().copied().map(u64::from_le_bytes);
+    let directories: Vec<_> = numbers.map(DirectoryId::new).collect();
+    if is_whole && sent == begun_bytes(&directories) {
+        take_begun(shared, caller, &directories).await?;
+    }
+    Ok(())
 }
 
 /// Logs the missing founders, until there are none.

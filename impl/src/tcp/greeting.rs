@@ -44,8 +44,8 @@ pub enum Objection {
          connects"
     )]
     WrongNode,
-    /// Both nodes have the same id.
-    #[error("both nodes have the same id: give one of them an id and a directory of its own")]
+    /// Both nodes have the same id, or the refusing node is connected to another process under the caller's id.
+    #[error("two nodes have the same id: give one of them an id and a directory of its own")]
     SameNode,
     /// The nodes have no version of the protocol in common.
     #[error(

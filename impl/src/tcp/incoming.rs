@@ -14,6 +14,7 @@ use tracing::{Instrument, info_span};
 
 use super::codec;
 use super::fault::Fault;
+use super::founding::hear_begun;
 use super::frame::{self, FrameKind, FrameReader, KEPT};
 use super::frame_budget::LongFrame;
 use super::greeting::{Greeting, Objection, Purpose};
@@ -28,7 +29,6 @@ use super::snapshot;
 use super::tls::{self, Security};
 use super::wire_error::WireError;
 use crate::peers::introduction::{FIRST_VERSION, Locations};
-use crate::peers::meeting::OpenedBy;
 use crate::transport::inbox;
 use tokio_rustls::rustls::pki_types::CertificateDer;
 
@@ -131,7 +131,7 @@ async fn welcome(
     let proven = || is(greeting.sender.id).then_some(()).ok_or(Objection::Certificate);
     let judged = greeting.judge(&shared.me).and_then(|version| proven().map(|()| version));
     let met = match judged {
-        Ok(version) => meet(shared, &greeting.sender, OpenedBy::In).await.map(|()| version),
+        Ok(version) => meet(shared, &greeting.sender).await.map(|()| version),
         Err(objection) => Err(objection.into()),
     };
     match met {
@@ -147,6 +147,10 @@ async fn welcome(
             };
             answer.write(&mut stream).await?;
             Ok(Visitor { stream, version, greeting, seat, stranger })
+        }
+        Err(VerificationFailure { objection: Objection::Founding, fault }) => {
+            Greeting { verdict: Some(Objection::Founding), ..answer }.write(&mut stream).await?;
+            hear_begun(shared, &greeting.sender, &mut stream).await.and(Err(fault))
         }
         Err(VerificationFailure { objection, fault }) => {
             let offer = shared.register.offer().filter(|_| objection == Objection::OtherFounders);

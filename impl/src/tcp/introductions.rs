@@ -26,12 +26,12 @@ pub(crate) struct Introducer {
 impl Introducer {
     /// Appends this node's introduction, unless the peer has it or cannot read it.
     pub(crate) fn put(&mut self, shared: &TransportState, version: u8, buffer: &mut Vec<u8>) {
-        let changes = shared.book.changes();
-        if version < FIRST_VERSION || std::mem::replace(&mut self.changes, changes) == changes {
+        if version < FIRST_VERSION || !shared.book.has_changed(&mut self.changes) {
             return;
         }
         let introduction = shared.book.introduction();
-        if self.said.as_ref() == Some(&introduction) {
+        let news = Some(introduction.news());
+        if self.said == news {
             return;
         }
         let kind = (version, FrameKind::Introduction);
@@ -42,7 +42,7 @@ impl Introducer {
         if let Err(error) = put {
             tracing::error!(node = %shared.me.id, %error, "cannot send the addresses of the members");
         }
-        self.said = Some(introduction);
+        self.said = news;
     }
 }
 

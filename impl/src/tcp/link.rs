@@ -111,10 +111,13 @@ async fn greet(
     {
         return Err(Fault::TurnedAway(Objection::Founding));
     }
-    let version = take_answer(shared, &greeting, &answer).await?;
+    let version = take_answer(shared, &greeting, &answer).await;
+    if version == Err(Fault::Refused(Objection::Founding)) {
+        founding::tell_begun(shared, &mut stream).await;
+    }
     Ok(PeerConnection {
         stream,
-        version,
+        version: version?,
         incarnation: answer.sender.incarnation,
         directory: answer.sender.directory,
     })

@@ -1,7 +1,5 @@
-//! Checks that another node still has the directory with which this node first met it: see
-//! [`Register`]. `peers/meeting.rs` has the rules. The simulation runs these functions too.
-//!
-//! [`Register`]: crate::disk::Register
+//! Passes handshakes and introductions to `peers/admission`, and does what it rules. The simulation runs these
+//! functions too.
 
 use std::sync::Arc;
 
@@ -10,12 +8,14 @@ use tokio::task::spawn_blocking;
 use tokio::time::timeout;
 
 use super::fault::Fault;
-use super::greeting::{Greeting, Objection};
+use super::greeting::{Greeting, Objection, Purpose};
 use super::identity::Identity;
+use super::link;
 use super::shared::TransportState;
-use crate::peers::founding::DirectoryMatch;
+use super::status::LinkState;
+use crate::peers::admission::{AdmissionEvent, AtAddress, Claimant, Rejection, Ruling};
+use crate::peers::founding::FoundingEvent;
 use crate::peers::introduction::Introduction;
-use crate::peers::meeting::{Meeting, OpenedBy};
 use crate::peers::register::NotNoted;
 use crate::peers::{AddressBook, DirectoryId, Register};
 
@@ -33,6 +33,19 @@ impl From<Objection> for VerificationFailure {
     }
 }
 
+impl Rejection {
+    fn objection(self) -> Objection {
+        match self {
+            Rejection::OtherFounders => Objection::OtherFounders,
+            Rejection::OtherDirectory => Objection::OtherDirectory,
+            Rejection::NotMet => Objection::NotMet,
+            Rejection::Stranger => Objection::Stranger,
+            Rejection::Founding => Objection::Founding,
+            Rejection::Twin => Objection::SameNode,
+        }
+    }
+}
+
 /// One side of a handshake.
 pub(crate) trait Greeter: Sync {
     fn book(&self) -> &AddressBook;
@@ -42,6 +55,16 @@ pub(crate) trait Greeter: Sync {
         &self,
         change: impl FnOnce(&Register) -> Result<T, NotNoted> + Send + 'static,
     ) -> impl Future<Output = Result<T, Fault>> + Send;
+
+    /// The process that this node's connection to the peer has reached.
+    fn linked(&self, _: NodeId) -> Option<u64> {
+        None
+    }
+
+    /// The process that answers a new connection at the same address.
+    fn probe(&self, _: NodeId) -> impl Future<Output = Option<u64>> + Send {
+        async { None }
+    }
 
     /// Whether this node still waits for founders.
     fn is_founding(&self) -> bool {
@@ -60,6 +83,18 @@ impl Greeter for TransportState {
     ) -> Result<T, Fault> {
         note(self, change).await
     }
+
+    fn linked(&self, id: NodeId) -> Option<u64> {
+        let LinkState::Connected(process) = self.peer(id)?.status().link else { return None };
+        Some(process.0)
+    }
+
+    /// Of all connections, that of a snapshot loses nothing if this one displaces it.
+    async fn probe(&self, id: NodeId) -> Option<u64> {
+        let (peer, patience) = (self.peer(id)?, self.limits.handshake_patience / 4);
+        let opened = timeout(patience, link::open(self, &peer, Purpose::Snapshot)).await;
+        Some(opened.ok()?.ok()?.incarnation.0)
+    }
 }
 
 /// Ends the handshake of the caller that has sent `greeting`. Returns the version of the protocol.
@@ -68,99 +103,98 @@ pub(crate) async fn take_answer(
     greeting: &Greeting,
     answer: &Greeting,
 ) -> Result<u8, Fault> {
-    // A node that answers "not yet" also sends its identity. This node saves it before it ends the
-    // attempt.
-    if let Some(objection) = answer.verdict.filter(|it| !it.is_not_yet()) {
-        return Err(Fault::Refused(objection));
-    }
+    // With these reasons, the answer's identity counts. This node saves it before it ends the attempt.
+    let rejection = match answer.verdict {
+        None => None,
+        Some(Objection::NotMet) => Some(Rejection::NotMet),
+        Some(Objection::Founding) => Some(Rejection::Founding),
+        Some(Objection::SameNode) if answer.sender.id != greeting.sender.id => {
+            Some(Rejection::Twin)
+        }
+        Some(objection) => return Err(Fault::Refused(objection)),
+    };
     let version = answer.judge(&greeting.sender).map_err(Fault::TurnedAway)?;
     if answer.sender.id != greeting.to {
         return Err(Fault::TurnedAway(Objection::WrongNode));
     }
-    meet(own, &answer.sender, OpenedBy::Out).await.map_err(|unmet| unmet.fault)?;
-    // Every other answer shows that the other node has saved this node's directory.
-    if answer.verdict != Some(Objection::NotMet) {
-        confirmed_by(own, &answer.sender).await?;
+    let (peer, has_moved) = (claimant(own.book(), &answer.sender), own.book().has_moved());
+    match ruling_on(own, AdmissionEvent::Answered { peer, rejection, has_moved }).await? {
+        Ruling::Reject(it) if Some(it) == rejection => Err(Fault::Refused(it.objection())),
+        Ruling::Reject(it) => Err(Fault::TurnedAway(it.objection())),
+        _ => Ok(version),
     }
-    match answer.verdict {
-        Some(objection) => Err(Fault::Refused(objection)),
-        None if own.is_founding() => Err(Fault::TurnedAway(Objection::Founding)),
-        None => Ok(version),
+}
+
+/// Meets a caller that has proved its id.
+pub(crate) async fn meet(own: &impl Greeter, caller: &Identity) -> Result<(), VerificationFailure> {
+    let peer = claimant(own.book(), caller);
+    let must_answer_first = own.book().must_answer_first(peer.id, peer.directory);
+    let mut at = AtAddress { must_answer_first, linked: own.linked(peer.id), probed: None };
+    loop {
+        match ruling_on(own, AdmissionEvent::Called(peer, at)).await {
+            Ok(Ruling::Probe) => at.probed = Some(own.probe(peer.id).await),
+            Ok(Ruling::Reject(rejection)) => return Err(rejection.objection().into()),
+            Ok(_) => return Ok(()),
+            Err(fault) => {
+                return Err(VerificationFailure { objection: Objection::NotNoted, fault });
+            }
+        }
     }
+}
+
+/// A caller that was refused with [`Objection::Founding`] says that the cluster has begun with these directories.
+pub(crate) async fn take_begun(
+    own: &impl Greeter,
+    caller: &Identity,
+    directories: &[Option<DirectoryId>],
+) -> Result<(), Fault> {
+    ruling_on(own, AdmissionEvent::Begun(claimant(own.book(), caller), directories)).await.map(drop)
 }
 
 /// Takes in a verified peer's introduction. After an error, the connection must end.
 pub(crate) async fn take_introduction(
     own: &impl Greeter,
-    from: NodeId,
+    peer: NodeId,
     said: Introduction,
 ) -> Result<(), Fault> {
-    let (book, directories) = (own.book().clone(), own.book().directories_to_adopt(from, &said));
-    if !directories.is_empty() {
-        own.note(move |_| book.adopt(&directories)).await?;
-    }
-    own.book().learn(from, said);
+    let is_named = own.book().is_named(peer);
+    let ruling = ruling_on(own, AdmissionEvent::Introduced { peer, said: &said, is_named }).await?;
+    own.book().learn(peer, said, ruling);
     Ok(())
 }
 
-/// Waits until the register has another directory for this connected peer.
+/// Waits until the connections with this peer must end.
 pub(crate) async fn disowned(
     shared: &TransportState,
     id: NodeId,
     directory: Option<DirectoryId>,
 ) -> Fault {
-    shared.book.wait_until(|book| book.has_disowned(id, directory)).await;
-    Fault::TurnedAway(Objection::OtherDirectory)
+    shared.book.wait_until(|book| book.disowns(id, directory).is_some()).await;
+    shared.book.disowns(id, directory).map_or(Fault::Closed, |it| Fault::TurnedAway(it.objection()))
 }
 
-/// Stores that `peer` has saved this node's directory. This node has already saved the peer's.
-async fn confirmed_by(own: &impl Greeter, peer: &Identity) -> Result<(), Fault> {
-    let (peer, founders) = (peer.id, peer.founders);
-    if !own.book().register().missing_founders().contains(&peer) {
-        return Ok(());
-    }
-    if own.note(move |register| register.confirmed_by(peer, founders)).await? {
-        tracing::info!(node = %own.book().me(), "all founders have confirmed this node, and it now takes part in the cluster");
-    }
-    Ok(())
+fn claimant(book: &AddressBook, peer: &Identity) -> Claimant {
+    let Identity { id, directory, founders, incarnation, .. } = *peer;
+    Claimant { id, directory, founders, process: incarnation.0, has_room: book.has_room_for(id) }
 }
 
-/// Meets a node that has proven its id. At the first meeting, this node saves the peer's directory
-/// durably. No packet is sent or accepted before that.
-pub(crate) async fn meet(
-    own: &impl Greeter,
-    peer: &Identity,
-    way: OpenedBy,
-) -> Result<(), VerificationFailure> {
-    let (id, directory) = (peer.id, peer.directory);
-    match own.book().meeting((id, directory, peer.founders), way) {
-        Meeting::First => save(own, peer).await?,
-        Meeting::Again => {}
-        Meeting::OtherFounders => return Err(Objection::OtherFounders.into()),
-        Meeting::OtherDirectory => return Err(Objection::OtherDirectory.into()),
-        Meeting::NotMet => return Err(Objection::NotMet.into()),
-        Meeting::TooManyStrangers => return Err(Objection::Stranger.into()),
-    }
-    // This answer tells the peer that it was saved. The peer then tries again.
-    if way == OpenedBy::In && own.is_founding() {
-        return Err(Objection::Founding.into());
-    }
-    Ok(())
-}
-
-async fn save(own: &impl Greeter, peer: &Identity) -> Result<(), VerificationFailure> {
-    let (id, directory) = (peer.id, peer.directory);
-    let unmet = |fault| VerificationFailure { objection: Objection::NotNoted, fault };
-    // Another connection may have come first.
-    match own.note(move |it| it.meet(id, directory)).await.map_err(unmet)? {
-        DirectoryMatch::No => {
-            let directory = directory.map(tracing::field::display);
-            tracing::info!(node = %own.book().me(), peer = %id, directory, "verified this peer for the first time, and saved its directory");
+/// The ruling on this event, once the register has on its disk what the event requires.
+async fn ruling_on(own: &impl Greeter, event: AdmissionEvent<'_>) -> Result<Ruling, Fault> {
+    let node = own.book().me();
+    loop {
+        let ruling = own.book().admit(event);
+        let Ruling::Record(change) = ruling else { return Ok(ruling) };
+        match (change, own.note(move |register| register.step(change)).await?) {
+            (FoundingEvent::Met(peer, directory), true) => {
+                let directory = directory.map(tracing::field::display);
+                tracing::info!(%node, %peer, directory, "verified this peer for the first time, and saved its directory");
+            }
+            (FoundingEvent::Confirmed(..), true) => {
+                tracing::info!(%node, "all founders have confirmed this node, and it now takes part in the cluster");
+            }
+            _ => {}
         }
-        DirectoryMatch::Same => {}
-        DirectoryMatch::Other => return Err(Objection::OtherDirectory.into()),
     }
-    Ok(())
 }
 
 /// Changes the register. If the register is on disk, a thread that may block writes it. Only one

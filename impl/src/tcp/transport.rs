@@ -396,7 +396,7 @@ async fn chores(shared: &Arc<TransportState>) {
 #[derive(Default)]
 struct PeerTasks {
     tasks: BTreeMap<NodeId, PeerTask>,
-    /// See [`AddressBook::changes`].
+    /// See [`AddressBook::has_changed`].
     changes: u64,
 }
 
@@ -410,8 +410,7 @@ impl PeerTasks {
     /// Starts and ends tasks until there is exactly one for each node to connect to. A task starts again
     /// if there is a new address to try. A snapshot that waits for a peer is sent to the new address.
     fn follow(&mut self, shared: &Arc<TransportState>) {
-        let changes = shared.book.changes_with_list();
-        if std::mem::replace(&mut self.changes, changes) == changes {
+        if !shared.book.has_changed_with_list(&mut self.changes) {
             return;
         }
         let (wanted, mut slots) = (shared.book.wanted(), BTreeMap::new());

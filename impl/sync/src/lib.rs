@@ -11,6 +11,7 @@
 //! [`Promises`]), and loom must find each bug.
 
 mod backend;
+mod counted;
 #[doc(hidden)]
 mod deprecated;
 pub mod group;
@@ -19,11 +20,12 @@ mod primitives;
 mod promises;
 mod published;
 mod queue;
+mod saved;
 
-#[doc(hidden)]
-pub use deprecated::*;
 pub use group::{GroupWriter, Next, run, step};
 pub use places::{LogChange, RecordPlace, RecordPlaces};
 pub use promises::{KeepsPromises, Promises};
 pub use published::{Published, SharedNumber};
 pub use queue::{QueueState, Receiver, Sender, queue};
+#[doc(hidden)]
+pub use {counted::CountedValue, deprecated::*, saved::SavedValue};

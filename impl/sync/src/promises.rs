@@ -6,6 +6,15 @@
 /// The promises, as constants that are true by default. The compiler removes the checks in
 /// production.
 pub trait Promises {
+    /// Readers get a value only after it is durable.
+    #[doc(hidden)]
+    const SAVES_BEFORE_SHOWING: bool = true;
+    /// A writer reads the old value while it keeps other writers out.
+    #[doc(hidden)]
+    const CHANGES_THE_LATEST_VALUE: bool = true;
+    /// A change is counted while the value is locked.
+    #[doc(hidden)]
+    const COUNTS_UNDER_THE_LOCK: bool = true;
     /// `publish` writes the commit index before the lease.
     const WRITES_INDEX_BEFORE_LEASE: bool = true;
     /// `lease_read` reads the lease before the commit index.

@@ -4,12 +4,13 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
+use axum::Json;
 use axum::extract::State;
 use quorate::{MemberChange, MemberError, NodeId};
 use tokio::time::{sleep, timeout};
 
 use super::nodes::AdminRequest;
-use super::report::{Leader, MembersRequest, Membership, NodeReport, TransferRequest};
+use super::report::{Leader, MembersRequest, Membership, NodeReport, Readmission, TransferRequest};
 use super::{Admin, PATIENCE, Refused};
 use crate::serve::{addresses, options};
 use crate::store::operation::StoreOperation;
@@ -112,4 +113,18 @@ pub(super) async fn campaign(State(admin): State<Arc<Admin>>) -> Result<&'static
 
 pub(super) fn not_leader() -> Refused {
     Refused::not_begun("the leader has just changed: try again")
+}
+
+/// Lifts the verdict on this node. No other node passes the request on, because they may refuse this one.
+pub(super) async fn readmit(
+    State(admin): State<Arc<Admin>>,
+    Json(Readmission { id }): Json<Readmission>,
+) -> Result<Json<Readmission>, Refused> {
+    let own = admin.node.id().0;
+    if own != id {
+        let wrong = format!("this is node {own}. Give the admin address of node {id} with --admin");
+        return Err(Refused::conflict(wrong));
+    }
+    admin.node.readmit().await.map_err(Refused::unavailable)?;
+    Ok(Json(Readmission { id }))
 }

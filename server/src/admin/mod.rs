@@ -92,6 +92,7 @@ fn router(admin: Arc<Admin>) -> Router {
         .route("/members", post(nodes::members))
         .route("/transfer", post(nodes::transfer))
         .route("/campaign", post(change::campaign))
+        .route("/readmit", post(change::readmit))
         .route("/snapshot", post(data::snapshot))
         .route("/backup", get(data::backup))
         .route("/restore", post(data::restore))
@@ -174,6 +175,7 @@ impl Admin {
             known_level: LEVEL,
             is_removed: self.node.is_removed(),
             old_copies: numbers(&mut self.node.old_copies().into_iter()),
+            diverged_leader: self.node.diverged_leader().map(|id| id.0),
             has_lost_snapshot: self.node.has_lost_snapshot(),
             followers: followers.iter().map(|it| (it.id.0, it.into())).collect(),
         })

@@ -52,11 +52,19 @@ pub(crate) struct NodeReport {
     pub(crate) is_removed: bool,
     /// The members that this node has found on an old copy of their directories, perhaps itself.
     pub(crate) old_copies: BTreeSet<u64>,
+    /// A leader that lacks entries that this node has committed.
+    pub(crate) diverged_leader: Option<u64>,
     /// Whether the node has lost its snapshot, and waits for a peer to send one.
     pub(crate) has_lost_snapshot: bool,
     /// What a leader knows of the other members. Older versions report nothing.
     #[serde(default)]
     pub(crate) followers: BTreeMap<u64, FollowerReport>,
+}
+
+/// The request to readmit a node, and its answer.
+#[derive(Serialize, Deserialize, Debug)]
+pub(crate) struct Readmission {
+    pub(crate) id: u64,
 }
 
 /// What the leader knows of a member.

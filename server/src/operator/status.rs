@@ -152,7 +152,14 @@ fn losses(nodes: &[&NodeReport], old_copies: &BTreeSet<&u64>) -> String {
         };
         text.push_str(&format!(
             "\nnode {id} runs on an old copy of its directory: entries or votes that it has acknowledged \
-             are gone. Put its present directory back, or {remedy}"
+             are gone. Put its present directory back, or {remedy}\n\
+             If its directory was never restored or copied: quorate readmit {id}"
+        ));
+    }
+    for (id, leader) in nodes.iter().filter_map(|node| Some((node.id, node.diverged_leader?))) {
+        text.push_str(&format!(
+            "\nnode {id} has committed entries that node {leader} lacks, so it keeps its log and does not \
+             follow. Stop node {id}, and save its writes with `quorate recover`"
         ));
     }
     let outlook = match nodes.iter().any(|node| has_data(node) && !node.voters.is_empty()) {

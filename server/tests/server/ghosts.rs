@@ -10,6 +10,7 @@ use serde_json::json;
 use crate::client::Client;
 use crate::cluster::{Cluster, eventually, free_port};
 use crate::damage::recover;
+use crate::links::Links;
 
 const ALL: [u64; 3] = [1, 2, 3];
 
@@ -196,4 +197,169 @@ fn a_leader_that_never_met_a_lost_node_refuses_its_id() {
         });
     assert!(refused.contains("nothing was changed") && refused.contains("new id"), "{refused}");
     assert_eq!(cluster.status(4)["voters"], json!([1, 2, 4]));
+}
+
+/// `QUORATE_ROUNDS` sets the number of rounds.
+#[test]
+fn a_restart_during_a_partition_accuses_nobody() {
+    let rounds =
+        std::env::var("QUORATE_ROUNDS").map_or(1, |it| it.parse().expect("it is a number"));
+    let mut cluster = Cluster::plan_founding("partition", &ALL);
+    let links = Links::between(&mut cluster);
+    cluster.start_all();
+    for round in 1..=rounds {
+        for id in [1, 2] {
+            links.cut_off(3);
+            cluster.stop(id);
+            cluster.start(id);
+            cluster.wait_until_ready(id);
+            cluster.operate(id, &["transfer", &id.to_string()]);
+            assert_eq!(Client::new(cluster.port(id)).insist("SET key 0"), "+OK\r\n");
+            cluster.operate(id, &["snapshot"]);
+            links.cut_off(0);
+            eventually("node 3 serves", || {
+                assert!(
+                    ALL.iter().all(|id| !cluster.log(*id).contains("old copy")),
+                    "round {round}"
+                );
+                cluster.http_get(3, "/ready").filter(|answer| answer.starts_with("HTTP/1.1 200"))
+            });
+        }
+        println!("round {round} of {rounds}");
+    }
+}
+
+#[test]
+fn clones_of_a_quiet_cluster_do_not_harm_their_original() {
+    let original = Cluster::found("cloned", &ALL);
+    write(&original, 0);
+    let mut clones = Cluster::plan_founding("cloned", &ALL);
+    for id in ALL {
+        eventually("the nodes are connected", || {
+            (original.status(id)["unreachable"] == json!({})).then_some(())
+        });
+        keep_copy(&original, id);
+        copy(&original.directory(id).with_extension("copy"), &clones.directory(id));
+    }
+    // A clone that lists only itself keeps the addresses of the original.
+    for id in [2, 3] {
+        clones.set_argument(id, "--members", &format!("{id}=127.0.0.1:{}", free_port()));
+    }
+    ALL.into_iter().for_each(|id| clones.start(id));
+    for id in [2, 3] {
+        eventually("the clone gives way", || {
+            clones.log(id).contains("the original still runs").then_some(())
+        });
+    }
+    for (value, id) in ALL.repeat(2).into_iter().enumerate() {
+        let mut client = Client::new(original.port(id));
+        assert_eq!(client.insist("GET key"), format!("$1\r\n{value}\r\n"));
+        assert_eq!(client.insist(&format!("SET key {}", value + 1)), "+OK\r\n");
+        assert_eq!(original.status(id)["old_copies"], json!([]));
+    }
+}
+
+#[test]
+fn a_node_keeps_its_log_after_an_old_copy_has_elected_a_lagging_node() {
+    let mut cluster = Cluster::found("elected", &ALL);
+    write(&cluster, 1);
+    cluster.stop(3);
+    cluster.operate(1, &["transfer", "1"]);
+    keep_copy(&cluster, 2);
+    assert_eq!(Client::new(cluster.port(1)).insist("SET key acknowledged"), "+OK\r\n");
+    cluster.kill(2);
+    cluster.stop(1);
+    exchange(&cluster, 2);
+    [2, 3].into_iter().for_each(|id| cluster.start(id));
+    cluster.wait_until_ready(3);
+    for to in ["3", "2", "3"] {
+        cluster.operate(3, &["transfer", to]);
+    }
+    cluster.start(1);
+    is_named(&cluster, 2, 1);
+    eventually("node 1 names the leader", || {
+        (cluster.status(1)["diverged_leader"] == 3).then_some(())
+    });
+    let table = cluster.command(1, &["status"]).output().expect("the program runs").stdout;
+    assert!(String::from_utf8_lossy(&table).contains("entries that node 3 lacks"));
+    assert!(cluster.log(1).contains("This node keeps its log"));
+    cluster.stop(1);
+    let saved = cluster.folder.path().join("saved");
+    let mut recover = Command::new(crate::cluster::QUORATE);
+    recover.arg("recover").arg(&saved).args(["--id=1", "--cluster=elected", "--yes", "--data"]);
+    assert!(recover.arg(cluster.directory(1)).output().expect("the program runs").status.success());
+    let saved = std::fs::read(saved).expect("the file is there");
+    assert!(String::from_utf8_lossy(&saved).contains("acknowledged"));
+}
+
+#[test]
+fn an_operator_readmits_a_node_and_a_later_copy_is_still_refused() {
+    let mut cluster = Cluster::found("readmitted", &ALL);
+    cluster.operate(1, &["transfer", "1"]);
+    keep_copy(&cluster, 3);
+    write(&cluster, 1);
+    cluster.kill(3);
+    exchange(&cluster, 3);
+    cluster.start(3);
+    is_named(&cluster, 3, 1);
+    let refused = cluster.quorate(3, &["readmit", "3"]).expect_err("the risk is not accepted");
+    assert!(refused.contains("lose acknowledged writes") && refused.contains("--yes"), "{refused}");
+    let refused = cluster.quorate(1, &["readmit", "3", "--yes"]).expect_err("it is another node");
+    assert!(refused.contains("--admin"), "{refused}");
+    assert_eq!(cluster.status(3)["old_copies"], json!([3]));
+
+    assert_eq!(cluster.operate(3, &["readmit", "3", "--yes"]), json!({"id": 3}));
+    cluster.wait_until_ready(3);
+    cluster.kill(3);
+    cluster.start(3);
+    cluster.wait_until_ready(3);
+    write(&cluster, 2);
+    cluster.kill(3);
+    exchange(&cluster, 3);
+    cluster.start(3);
+    is_named(&cluster, 3, 1);
+}
+
+#[test]
+fn a_late_founder_needs_no_founder_that_has_died_since() {
+    let mut cluster = Cluster::plan_founding("late", &ALL);
+    // This is its register if a crash comes before its last confirmation, but for the nodes that it has met.
+    cluster.start(3);
+    eventually("the node runs", || cluster.log(3).contains("the node runs").then_some(()));
+    cluster.stop(3);
+    let register = cluster.directory(3).join("node/register");
+    let founding = std::fs::read(&register).expect("the directory has a register");
+    cluster.start_all();
+    [2, 3].into_iter().for_each(|id| cluster.stop(id));
+    std::fs::write(&register, founding).expect("the directory is writable");
+    cluster.start(3);
+    cluster.wait_until_ready(3);
+    assert_eq!(Client::new(cluster.port(3)).insist("SET key 1"), "+OK\r\n");
+}
+
+#[test]
+fn a_replaced_pod_in_another_namespace_lists_the_copies_of_its_peers() {
+    let folder = tempfile::tempdir().expect("there is a temporary folder");
+    std::fs::create_dir(folder.path().join("node")).expect("the folder is writable");
+    std::os::unix::fs::symlink("/bin/echo", folder.path().join("quorate")).expect("it is writable");
+    let members = |namespace: &str, [own, peer]: [&str; 2], history: &str| {
+        let line = |id, at| format!("node {id} directory 01 added - moves 0 announced {at}\n");
+        let addresses = line(4711, own) + &line(1, peer);
+        for (name, text) in
+            [("identity", "node 4711\n"), ("addresses", &addresses), ("history", history)]
+        {
+            std::fs::write(folder.path().join("node").join(name), text).expect("it is writable");
+        }
+        let mut pod = Command::new(concat!(env!("CARGO_MANIFEST_DIR"), "/deploy/quorate-pod"));
+        pod.arg("serve").env("PATH", format!("{}:/usr/bin:/bin", folder.path().display()));
+        pod.env("POD_HOST", format!("q-1.{namespace}")).env("QUORATE_DATA", folder.path());
+        pod.envs([("POD_DOMAIN", namespace), ("POD_FOUNDERS", "q-0")]);
+        pod.envs([("QUORATE_LISTEN", ":7"), ("QUORATE_MONITOR", ":9")]);
+        let said = pod.output().expect("the script runs").stdout;
+        String::from_utf8_lossy(&said).split(' ').nth(4).expect("it has --members").to_owned()
+    };
+    let (saved, both) = (["q-1.shop:7", "q-0.shop:7"], "4711=q-1.test:7,1=q-0.test:7");
+    assert_eq!(members("shop", saved, ""), "4711=q-1.shop:7");
+    assert_eq!(members("test", saved, ""), both);
+    assert_eq!(members("test", ["q-1.test:7", "-"], "listed 1 at q-0.test:7\nleft 1\n"), both);
 }

@@ -65,6 +65,8 @@ fn the_directory_of_release_4_opens_whole() {
     eventually("the node names the old copy", || {
         (cluster.status(1)["old_copies"] == serde_json::json!([2])).then_some(())
     });
+    cluster.operate(2, &["readmit", "2", "--yes"]);
+    cluster.wait_until_ready(2);
 }
 
 /// Starts node 1 on the directory of this release, and checks what every sample has.

@@ -13,13 +13,12 @@ use super::network::SimNetwork;
 use crate::peers::addresses::Addresses;
 use crate::peers::book::Hearing;
 use crate::peers::introduction::Introduction;
-use crate::peers::meeting::OpenedBy;
 use crate::peers::register::NotNoted;
 use crate::peers::{AddressBook, Register};
 use crate::runtime::lock::lock;
 use crate::tcp::greeting::{Greeting, Purpose};
-use crate::tcp::peer_verification::{Greeter, meet, take_answer, take_introduction};
-use crate::tcp::{ClusterId, Fault, Identity, Incarnation};
+use crate::tcp::peer_verification::{Greeter, meet, take_answer, take_begun, take_introduction};
+use crate::tcp::{ClusterId, Fault, Identity, Incarnation, Objection};
 
 /// Where each server is, and which connections are open.
 #[derive(Default)]
@@ -63,16 +62,14 @@ impl SimConnections {
     pub(super) fn start_emptied(&self, id: NodeId, listed: impl Iterator<Item = NodeId>) {
         const DIRECTORY: u64 = 99;
         let register = Register::fresh(id, DIRECTORY, [].into());
-        let texts = crate::peers::files::SavedTexts {
-            register,
-            addresses: None,
-            history: None,
-            settings: None,
-        };
+        let texts = crate::peers::files::SavedTexts { register, ..Default::default() };
         let register = Register::open((id, DIRECTORY), texts, Box::new(|_, _| Ok(())));
         let book = self.start(id, register.expect("the register is new"), listed);
         book.set_members([].into());
-        book.begin_run(Default::default());
+        book.admit(crate::peers::admission::AdmissionEvent::Started(
+            &crate::peers::tests::empty_node(id),
+            0,
+        ));
     }
 
     #[cfg(test)]
@@ -162,16 +159,17 @@ impl Links {
     fn introduce(&mut self, from: NodeId, to: NodeId) -> bool {
         let Some(Connection { said, .. }) = self.open.get_mut(&(from, to)) else { return false };
         let (sender, receiver) = (&self.running[&from], &self.running[&to]);
-        let changes = sender.changes();
-        if std::mem::replace(&mut said.1, changes) != changes {
+        if sender.has_changed(&mut said.1) {
             let introduction = sender.introduction();
-            if said.0.replace(introduction.clone()).as_ref() != Some(&introduction) {
+            if said.0.replace(introduction.news()) != said.0 {
                 if at_once(take_introduction(receiver, from, introduction)).is_err() {
                     self.open.remove(&(from, to));
                 }
                 save(receiver);
                 let disowns = |one: &NodeId, other: &NodeId| {
-                    self.running[one].has_disowned(*other, self.running[other].register().own())
+                    self.running[one]
+                        .disowns(*other, self.running[other].register().own())
+                        .is_some()
                 };
                 self.open.retain(|(from, to), _| !disowns(from, to) && !disowns(to, from));
             }
@@ -190,10 +188,13 @@ fn save(book: &AddressBook) {
 /// `None` if one side refuses.
 fn handshake(caller: &AddressBook, callee: &AddressBook, purpose: Purpose) -> Option<()> {
     let greeting = Greeting::new(&identity(caller), callee.me(), purpose);
-    let verdict =
-        at_once(meet(callee, &greeting.sender, OpenedBy::In)).err().map(|it| it.objection);
+    let verdict = at_once(meet(callee, &greeting.sender)).err().map(|it| it.objection);
     let answer = Greeting { verdict, ..Greeting::new(&identity(callee), caller.me(), purpose) };
-    at_once(take_answer(caller, &greeting, &answer)).ok().map(drop)
+    let taken = at_once(take_answer(caller, &greeting, &answer));
+    if taken == Err(Fault::Refused(Objection::Founding)) {
+        at_once(take_begun(callee, &greeting.sender, &caller.begun_with()?)).ok()?;
+    }
+    taken.ok().map(drop)
 }
 
 fn identity(book: &AddressBook) -> Identity {

@@ -7,6 +7,8 @@
 
 #![allow(dead_code, unreachable_pub, reason = "the crate's files offer more than the models use")]
 
+#[path = "../../src/counted.rs"]
+mod counted;
 #[path = "../../src/group.rs"]
 mod group;
 #[path = "../../src/places.rs"]
@@ -19,12 +21,15 @@ mod promises;
 mod published;
 #[path = "../../src/queue.rs"]
 mod queue;
+#[path = "../../src/saved.rs"]
+mod saved;
 
 mod backend;
 mod explore;
 mod mistakes;
 mod models {
     mod group;
+    mod peers;
     mod published;
     mod queue;
 }

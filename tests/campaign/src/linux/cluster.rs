@@ -4,6 +4,7 @@ use std::fs::File;
 use std::io::{Seek, SeekFrom};
 use std::path::{Path, PathBuf};
 use std::process::{Child, ExitStatus};
+use std::time::{Duration, Instant};
 
 use super::connection::CLIENTS;
 use super::disk::Disk;
@@ -170,9 +171,43 @@ impl Cluster {
 
     /// Stops the process without ending it, or lets it run on.
     pub(crate) fn pause(&self, node: usize, is_paused: bool) -> Result<(), Failure> {
+        self.signal(node, if is_paused { "STOP" } else { "CONT" })
+    }
+
+    /// Stops the node as systemd does, and starts it again.
+    pub(crate) fn restart(&mut self, node: usize) -> Result<(), Failure> {
+        self.signal(node, "TERM")?;
+        let began = Instant::now();
+        while let Some(process) = &mut self.nodes[node - 1].process
+            && process.try_wait()?.is_none()
+            && began.elapsed() < Duration::from_secs(30)
+        {
+            std::thread::sleep(Duration::from_millis(10));
+        }
+        self.kill(node)?;
+        self.run(node)
+    }
+
+    pub(crate) fn is_running(&self, node: usize) -> bool {
+        self.nodes[node - 1].process.is_some()
+    }
+
+    /// A line of a log that accuses a node. No fault copies a directory or reuses an id, so it is false.
+    pub(crate) fn accusation(&self) -> Result<Option<String>, Failure> {
+        const WORDS: [&str; 4] =
+            ["old copy", "two processes", "another data directory", "keeps its log"];
+        for node in 1..=self.size() {
+            let log = std::fs::read_to_string(self.log(node))?;
+            if let Some(line) = log.lines().find(|line| WORDS.iter().any(|it| line.contains(it))) {
+                return Ok(Some(line.to_owned()));
+            }
+        }
+        Ok(None)
+    }
+
+    /// The names are those of the shell's own `kill`.
+    fn signal(&self, node: usize, signal: &str) -> Result<(), Failure> {
         let Some(process) = &self.nodes[node - 1].process else { return Ok(()) };
-        // The names are those of the shell's own `kill`.
-        let signal = if is_paused { "STOP" } else { "CONT" };
         let line = format!("kill -{signal} {}", process.id());
         let done = std::process::Command::new("sh").args(["-c", &line]).status()?;
         if done.success() { Ok(()) } else { Err(format!("`{line}` failed").into()) }

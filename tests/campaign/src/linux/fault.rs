@@ -44,6 +44,10 @@ pub(crate) enum Fault {
     Exchange,
     /// Bits flip in the snapshots of all nodes in turn, and their files are deleted; the nodes start again
     Rot,
+    /// While a node is cut off, another one restarts cleanly, leads, and takes a snapshot
+    PartitionedRestart,
+    /// A node that lags returns, and a minority stays down until all others have served writes
+    MinorityDown,
 }
 
 /// A fault that is to happen.
@@ -93,6 +97,7 @@ impl Schedule {
             }
             Fault::OneWay | Fault::SilentConnections | Fault::LostDisk => one,
             Fault::Move | Fault::Exchange | Fault::FrozenLeader => one,
+            Fault::PartitionedRestart | Fault::MinorityDown => one,
             Fault::LongValues | Fault::Rot => 0,
         };
         let milliseconds = match fault {
@@ -125,7 +130,7 @@ impl Fault {
         pulse: &Pulse,
     ) -> Result<(), Failure> {
         match self {
-            Fault::Kill | Fault::LostDisk | Fault::Move | Fault::Exchange => {
+            Fault::Kill | Fault::LostDisk | Fault::Move | Fault::Exchange | Fault::MinorityDown => {
                 on.iter().try_for_each(|node| cluster.kill(*node))
             }
             Fault::PowerCut => cluster.cut_power(on),
@@ -146,6 +151,8 @@ impl Fault {
             Fault::Move => cluster.move_next(on[0]).map(Ok),
             Fault::Exchange => cluster.exchange_next(on[0]),
             Fault::Rot => cluster.rot(),
+            Fault::PartitionedRestart => cluster.restart_next(on[0]),
+            Fault::MinorityDown => cluster.lose_minority_after(on[0]).map(Ok),
             _ => Ok(Ok(())),
         }
     }
@@ -160,6 +167,7 @@ impl Fault {
             Fault::Kill | Fault::PowerCut | Fault::Move | Fault::Exchange => {
                 on.iter().try_for_each(|node| cluster.run(*node))
             }
+            Fault::MinorityDown => (1..=cluster.size()).try_for_each(|node| cluster.run(node)),
             Fault::FullDisk => on.iter().try_for_each(|node| cluster.disk(*node).free()),
             _ => self.switch(on, cluster, pulse, false),
         }
@@ -176,7 +184,9 @@ impl Fault {
         for node in on {
             match self {
                 Fault::Pause | Fault::FrozenLeader => cluster.pause(*node, is_on)?,
-                Fault::Isolate | Fault::SilentConnections => cluster.network.cut(*node, is_on)?,
+                Fault::Isolate | Fault::SilentConnections | Fault::PartitionedRestart => {
+                    cluster.network.cut(*node, is_on)?
+                }
                 Fault::OneWay => cluster.network.lose(*node, *node % cluster.size() + 1, is_on)?,
                 Fault::FrozenDisk => cluster.disk(*node).freeze(is_on)?,
                 Fault::Kill
@@ -186,6 +196,7 @@ impl Fault {
                 | Fault::LostDisk
                 | Fault::Move
                 | Fault::Exchange
+                | Fault::MinorityDown
                 | Fault::Rot => {}
             }
         }
@@ -201,7 +212,7 @@ impl Fault {
         Duration::from_secs(match self {
             // The processes start again, and check their disks first.
             Fault::Kill | Fault::PowerCut | Fault::FullDisk | Fault::LostDisk => 60,
-            Fault::Move | Fault::Exchange | Fault::Rot => 60,
+            Fault::Move | Fault::Exchange | Fault::Rot | Fault::MinorityDown => 60,
             _ => 20,
         })
     }

@@ -58,6 +58,24 @@ impl Cluster {
         outcome.unwrap_or(Ok(Ok(())))
     }
 
+    /// Restarts the next node cleanly, and lets it lead with a new snapshot.
+    pub(crate) fn restart_next(&mut self, cut_off: usize) -> Operated {
+        let node = self.after(cut_off);
+        self.restart(node)?;
+        let leads = self.insist(node, &format!("transfer {}", self.seat(node).id), None)?;
+        Ok(leads.and(self.insist(node, "snapshot", None)?))
+    }
+
+    /// Kills the largest minority and restarts the other nodes, so that every commit needs the node that lags.
+    pub(crate) fn lose_minority_after(&mut self, lagging: usize) -> Result<(), Failure> {
+        let mut node = lagging;
+        for place in 0..self.size() {
+            node = self.after(node);
+            if place < self.size() / 2 { self.kill(node)? } else { self.restart(node)? }
+        }
+        Ok(())
+    }
+
     fn after(&self, node: usize) -> usize {
         node % self.size() + 1
     }

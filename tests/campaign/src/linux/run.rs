@@ -185,11 +185,17 @@ impl Campaign<'_> {
             let _ = self.cluster.operate(node, "snapshot --timeout 2")?;
         }
         fault.operate(&victims, &mut self.cluster)?.map_err(Halt::Anomaly)?;
+        if fault == Fault::MinorityDown {
+            self.recover("while a minority stays down", fault.patience())?;
+        }
         fault.end(&victims, &mut self.cluster, self.pulse)?;
-        let recovery = self.recover(&format!("after {}", name(fault)), fault.patience())?;
+        let recovery = self.recover(&format!("after {}", name(fault)), fault.patience());
+        if let Some(line) = self.cluster.accusation()? {
+            return Err(Halt::Anomaly(format!("a healthy node was accused:\n{line}")));
+        }
         self.cluster.network.dismiss_strangers()?;
         self.present = None;
-        Ok(recovery)
+        recovery
     }
 
     /// Notes down what clients and leaders do meanwhile.
@@ -218,7 +224,10 @@ impl Campaign<'_> {
         let (since, before) = (Instant::now(), self.pulse.writes());
         loop {
             let writes = self.pulse.writes();
-            let silent = (1..=before.len()).find(|node| writes[node - 1] == before[node - 1]);
+            let may_be_down = matches!(self.present, Some((Fault::MinorityDown, _)));
+            let mut nodes =
+                (1..=before.len()).filter(|it| !may_be_down || self.cluster.is_running(*it));
+            let silent = nodes.find(|node| writes[node - 1] == before[node - 1]);
             let Some(silent) = silent else { return Ok(since.elapsed()) };
             if since.elapsed() > patience {
                 let words = self.cluster.last_words(silent);
