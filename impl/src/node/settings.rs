@@ -38,7 +38,7 @@ impl Builder {
             let has_limits = saved.map(Settings::sessions) == Some(settings.sessions());
             match keeper.step(PromiseEvent::Starting { saved: promise, waited }) {
                 PromiseAction::Wait(Duration(rest)) => {
-                    info!(%node, "a lease may rest on the last run, so the node waits for its last promise to end");
+                    info!(%node, "the election timeout was longer, or leases are off now, so the node waits for its last promise to end");
                     tokio::time::sleep(std::time::Duration::from_nanos(rest)).await;
                 }
                 PromiseAction::Proceed if has_limits => return Ok(()),
