@@ -1,13 +1,16 @@
 //! A replicated key-value store of three processes, open to everyone who reaches them.
 
 use quorate::tcp::{Addresses, ClusterId, Security};
-use quorate::{Begin, Command, Handle, NodeId, ReadLevel, Response, Site, StateMachine, TcpNode};
+use quorate::{
+    Begin, Command, Handle, NodeId, ReadLevel, Response, Session, Site, StateMachine, TcpNode,
+};
 use std::convert::Infallible;
 use std::io::{self, Read, Write};
+use std::sync::Arc;
 use std::time::Duration;
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
 use tokio::net::{TcpListener, TcpStream};
-use tokio::sync::Notify;
+use tokio::sync::{Notify, OnceCell};
 use tokio::time::{sleep, timeout};
 
 /// The map, shared with its readers. To clone it costs nothing.
@@ -75,9 +78,11 @@ pub(crate) async fn run(args: &[String]) -> Result<Infallible, Box<dyn std::erro
     let site = Site { cluster, directory, listen, peers, security: Security::Open, begin };
     let node = TcpNode::open(id, site, store.clone()).await?;
     println!("node {id} runs: set KEY VALUE, get KEY and del KEY on {}", listener.local_addr()?);
+    // All clients share one session. A session for each would make other sessions expire.
+    let session = Arc::new(OnceCell::new());
     let mut served = tokio::task::JoinSet::new();
     loop {
-        let serve = |client| serve(node.handle().clone(), store.clone(), client);
+        let serve = |client| serve(node.handle().clone(), session.clone(), store.clone(), client);
         tokio::select! {
             accepted = listener.accept(), if served.len() < MOST_CLIENTS => match accepted {
                 Ok((client, _)) => {
@@ -99,9 +104,14 @@ pub(crate) async fn run(args: &[String]) -> Result<Infallible, Box<dyn std::erro
 }
 
 /// Answers the lines of one client, in a session: what it asks for happens once.
-async fn serve(node: Handle, store: Store, client: TcpStream) -> io::Result<()> {
+async fn serve(
+    node: Handle,
+    session: Arc<OnceCell<Session>>,
+    store: Store,
+    client: TcpStream,
+) -> io::Result<()> {
     let mut client = BufReader::new(client);
-    let session = match timeout(PATIENCE, node.open_session()).await? {
+    let session = match timeout(PATIENCE, session.get_or_try_init(|| node.open_session())).await? {
         Ok(session) => session,
         Err(error) => return client.write_all(format!("error: {error}\n").as_bytes()).await,
     };

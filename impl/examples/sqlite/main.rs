@@ -20,8 +20,8 @@ use std::process::ExitCode;
 use std::time::{Duration, Instant};
 
 use quorate::tcp::{Addresses, ClusterId, Security};
-use quorate::{Begin, Builder, Handle, NodeId, ReadLevel, Site, TcpNode};
-use tokio::sync::mpsc;
+use quorate::{Begin, Builder, Handle, NodeId, ReadLevel, Session, Site, TcpNode};
+use tokio::sync::{OnceCell, mpsc};
 
 use self::store::Store;
 
@@ -42,6 +42,8 @@ fn main() -> ExitCode {
 #[tokio::main]
 pub(crate) async fn run(arguments: &[String]) -> Result<(), Box<dyn Error>> {
     let (node, store) = open(arguments).await?;
+    // All writes share one session. A session for each would make other sessions expire.
+    let session = OnceCell::new();
     let (lines, mut requests) = mpsc::channel(1);
     std::thread::spawn(move || {
         std::io::stdin().lines().map_while(Result::ok).try_for_each(|it| lines.blocking_send(it))
@@ -52,7 +54,8 @@ pub(crate) async fn run(arguments: &[String]) -> Result<(), Box<dyn Error>> {
             request = requests.recv() => request,
         };
         let Some(request) = request else { break };
-        match tokio::time::timeout(PATIENCE, answer(node.handle(), &store, &request)).await {
+        let answer = answer(node.handle(), &session, &store, &request);
+        match tokio::time::timeout(PATIENCE, answer).await {
             Ok(Ok(answer)) => println!("{answer}"),
             Ok(Err(error)) => println!("error: {error}"),
             Err(_) => println!("error: no answer within a minute, so the outcome is unknown"),
@@ -92,14 +95,17 @@ fn member(text: &str) -> Result<(NodeId, String), String> {
     parsed.ok_or_else(|| format!("{text} is not ID=HOST:PORT"))
 }
 
-async fn answer(node: &Handle, store: &Store, request: &str) -> Result<String, Box<dyn Error>> {
+async fn answer(
+    node: &Handle,
+    session: &OnceCell<Session>,
+    store: &Store,
+    request: &str,
+) -> Result<String, Box<dyn Error>> {
     match request.split_once(' ').unwrap_or((request, "")) {
         ("add", text) => {
             let deadline = Instant::now() + PATIENCE;
-            let session = node.open_session_until(deadline).await?;
+            let session = session.get_or_try_init(|| node.open_session_until(deadline)).await?;
             let applied = session.propose_until(node, text, deadline).await?;
-            // A session that stays open expires in time.
-            let _ = session.close(node).await;
             Ok(format!("note {}", String::from_utf8_lossy(&applied.response)))
         }
         ("list", "") => {

@@ -26,6 +26,7 @@ mod salvage;
 mod sites;
 mod snapshots;
 mod sqlite;
+mod sqlite_schemas;
 mod store_owner;
 mod stuck;
 mod timeouts;

@@ -134,17 +134,6 @@ fn three_processes_are_killed_in_turn_and_have_each_row_once() {
     }
 }
 
-#[test]
-fn the_example_refuses_a_database_with_a_table_that_its_snapshots_would_lack() {
-    let folder = tempfile::tempdir().expect("a temporary directory can be created");
-    let file = folder.path().join("notes.db");
-    Connection::open(&file)
-        .and_then(|it| it.execute_batch("CREATE TABLE users (name)"))
-        .expect("it works");
-    let error = Store::open(&file).err().expect("the table is unknown").to_string();
-    assert!(error.contains("the table `users`"), "{error}");
-}
-
 fn note(number: u64) -> Vec<u8> {
     format!("note {number}").into_bytes()
 }
