@@ -121,7 +121,7 @@ impl<S: State> Replica<S> {
     pub async fn write(&self, command: S::Command) -> Result<S::Answer, ReplicaError> {
         let (node, deadline) = (&self.handles.writer, Instant::now() + self.timeout);
         let command = self.admit(command, deadline).await?;
-        let applied = node.sessions.propose(node, &command, deadline).await.map_err(explain)?;
+        let applied = node.sessions.propose(node, command, deadline).await.map_err(explain)?;
         decode_answer::<S>(&applied.response).map_err(ReplicaError::AnswerLost)
     }
 

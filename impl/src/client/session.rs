@@ -75,7 +75,7 @@ impl Serials {
 pub struct Numbered<'s> {
     session: &'s Session,
     serial: u64,
-    command: Vec<u8>,
+    pub(super) command: Vec<u8>,
     /// The number of attempts that may have been applied, or may still be applied.
     open_attempts: AtomicUsize,
     begun: BegunCommand,

@@ -34,7 +34,7 @@ impl SessionPool {
     pub(super) async fn propose(
         &self,
         node: &Handle,
-        command: &[u8],
+        mut command: Vec<u8>,
         deadline: Instant,
     ) -> Result<Applied, ProposeError> {
         loop {
@@ -55,6 +55,7 @@ impl SessionPool {
             if numbered.open_attempts() > 1 {
                 return outcome;
             }
+            command = numbered.command.clone();
         }
     }
 

@@ -93,7 +93,12 @@ impl SessionTable {
         memory.used = at;
         if name.open_from > memory.open_from {
             memory.open_from = name.open_from;
-            memory.answers = memory.answers.split_off(&name.open_from);
+            // Usually one answer goes, and `split_off` would allocate a new tree for that.
+            while let Some(old) =
+                memory.answers.first_entry().filter(|it| *it.key() < name.open_from)
+            {
+                old.remove();
+            }
         }
         if name.serial < memory.open_from {
             return Admission::Refuse(ProposeError::Withdrawn);

@@ -89,7 +89,9 @@ fn encode<T: Serialize>(
     value: T,
     decode: impl FnOnce(&[u8]) -> Result<T, String>,
 ) -> Result<Vec<u8>, String> {
-    let (mut bytes, sum) = (head.to_vec(), checksum(&value));
+    let sum = checksum(&value);
+    let mut bytes = Vec::with_capacity(head.len() + sum.map_or(0, |it| it.length) + 16);
+    bytes.extend_from_slice(head);
     ciborium::into_writer(&value, &mut bytes).map_err(|error| match error {
         ciborium::ser::Error::Value(why) => why,
         ciborium::ser::Error::Io(error) => error.to_string(),
@@ -107,24 +109,34 @@ fn encode<T: Serialize>(
 
 /// Compares values without `PartialEq`, in a format that marks each `Some`. `None` for a type with
 /// `#[serde(flatten)]`, which that format lacks.
-fn checksum(value: &impl Serialize) -> Option<u64> {
-    postcard::serialize_with_flavor(value, ByteSum(0)).ok()
+fn checksum(value: &impl Serialize) -> Option<ByteSum> {
+    postcard::serialize_with_flavor(value, ByteSum::default()).ok()
 }
 
 /// A sum does not depend on the order of a hash map.
-struct ByteSum(u64);
+#[derive(Clone, Copy, PartialEq, Eq, Default)]
+struct ByteSum {
+    length: usize,
+    sum: u64,
+}
 
 impl Flavor for ByteSum {
-    type Output = u64;
+    type Output = ByteSum;
 
     #[inline]
     fn try_push(&mut self, byte: u8) -> postcard::Result<()> {
-        self.0 += 1 + u64::from(byte);
+        self.try_extend(&[byte])
+    }
+
+    #[inline]
+    fn try_extend(&mut self, bytes: &[u8]) -> postcard::Result<()> {
+        self.length += bytes.len();
+        self.sum += bytes.iter().copied().map(u64::from).sum::<u64>();
         Ok(())
     }
 
-    fn finalize(self) -> postcard::Result<u64> {
-        Ok(self.0)
+    fn finalize(self) -> postcard::Result<ByteSum> {
+        Ok(self)
     }
 }
 
