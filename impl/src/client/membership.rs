@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 use std::io;
 use std::sync::Arc;
-use std::time::{Duration, UNIX_EPOCH};
+use std::time::Duration;
 
 use quorate_spec::{Index, NodeId, ReadView, Target};
 use serde::{Deserialize, Serialize};
@@ -88,6 +88,7 @@ impl Handle {
 
     /// Lifts the verdict that this node runs on an [old copy](Handle::old_copies), here and at its peers. Use it if
     /// the directory never went back in time. **If it did, the cluster can lose acknowledged writes.**
+    /// Let the node catch up before you restart it.
     ///
     /// # Errors
     /// The node has a transport of your own. Or it cannot save the change, which a restart may then undo.
@@ -95,8 +96,7 @@ impl Handle {
         let no_verdicts = || io::Error::other("only the built-in transport passes verdicts");
         let book = self.book.clone().ok_or_else(no_verdicts)?;
         tracing::warn!(node = %self.id(), "an operator has readmitted this node");
-        let now = UNIX_EPOCH.elapsed().unwrap_or_default().as_millis();
-        book.admit(AdmissionEvent::Readmitted(u64::try_from(now).unwrap_or_default()));
+        book.admit(AdmissionEvent::Readmitted);
         tokio::task::spawn_blocking(move || book.save_history()).await?.map_err(io::Error::other)
     }
 

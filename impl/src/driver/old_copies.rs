@@ -38,7 +38,7 @@ impl OldCopyWatch {
         now: impl FnOnce() -> Instant,
     ) -> Ruling {
         let (peer, ruling) = (envelope.from, self.tell(AdmissionEvent::Received(node, envelope)));
-        if ruling == Ruling::Accept && denies_acknowledgement(node, envelope) {
+        if ruling != Ruling::Ignore && denies_acknowledgement(node, envelope) {
             let now = now();
             let since = *self.denials.entry(peer).or_insert(now);
             if now >= since.after(params.election_timeout) && self.deniers.insert(peer) {
@@ -48,7 +48,7 @@ impl OldCopyWatch {
                      are gone. {REMEDY}"
                 );
             }
-            return Ruling::Ignore;
+            return if ruling == Ruling::HandOver { ruling } else { Ruling::Ignore };
         }
         if envelope.message.body.kind() == Kind::AppendAccepted {
             self.denials.remove(&peer);

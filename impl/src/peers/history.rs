@@ -19,8 +19,6 @@ use super::testimony::Directories;
 pub(super) struct PeerHistory {
     /// Whether a peer has found this directory to be an old copy.
     pub(super) is_old_copy: bool,
-    /// When an operator last readmitted this directory, in Unix milliseconds. Zero if never.
-    pub(super) readmitted_at: u64,
     /// The entries that this node has committed.
     pub(super) committed: LogOutline,
     pub(super) marks: BTreeMap<NodeId, PeerMark>,
@@ -40,7 +38,6 @@ pub(super) struct PeerMark {
     pub(super) run: u64,
     /// The accepted run before that one. If it speaks again, two processes run side by side.
     pub(super) earlier_run: u64,
-    pub(super) readmitted_at: u64,
     pub(super) kept: Kept,
 }
 
@@ -114,14 +111,15 @@ impl PeerHistory {
     }
 
     fn print_evidence(&self) -> String {
-        let mut text = format!("quorate evidence 1\nreadmitted {}\n", self.readmitted_at);
+        let mut text = "quorate evidence 1\n".to_owned();
         for EntryId { term, index } in &self.committed.0 {
             text += &format!("committed {} of {}\n", index.0, term.0);
         }
-        for (id, PeerMark { run, earlier_run, readmitted_at, kept, .. }) in &self.marks {
+        for (id, PeerMark { run, earlier_run, kept, .. }) in &self.marks {
             let (EntryId { term: Term(of), index: Index(index) }, term) = (kept.entry, kept.term.0);
-            text += &format!("node {id} run {run} after {earlier_run} readmitted {readmitted_at}");
-            text += &format!(" entry {index} of {of} term {term}");
+            text += &format!(
+                "node {id} run {run} after {earlier_run} entry {index} of {of} term {term}"
+            );
             text += &kept.vote.map_or("\n".to_owned(), |vote| format!(" vote {vote}\n"));
         }
         sealed(text)
@@ -135,14 +133,13 @@ impl PeerHistory {
         for line in body.strip_prefix("quorate evidence 1\n")?.lines() {
             let numbers: Vec<u64> = line.split(' ').filter_map(|it| it.parse().ok()).collect();
             match (line.split(' ').next()?, &numbers[..]) {
-                ("readmitted", &[at]) => self.readmitted_at = at,
                 ("committed", &[index, term]) => self.committed.0.push(id(index, term)),
-                ("node", &[peer, run, earlier, readmitted, index, of, term, ref vote @ ..]) => {
+                ("node", &[peer, run, earlier, index, of, term, ref vote @ ..]) => {
                     let mark = self.marks.get_mut(&NodeId(peer)).filter(|it| it.run == run);
                     let Some(mark) = mark else { continue };
                     let (vote, entry) = (vote.first().copied().map(NodeId), id(index, of));
                     let kept = Kept { term: Term(term), vote, length: entry.index, entry };
-                    (mark.earlier_run, mark.readmitted_at) = (earlier, readmitted);
+                    mark.earlier_run = earlier;
                     mark.kept = mark.kept.raised_to(kept);
                 }
                 _ => {}

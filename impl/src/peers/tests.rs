@@ -349,14 +349,14 @@ fn a_copy_that_passes_for_new_does_not_make_its_running_original_old() {
 fn the_evidence_keeps_its_form_and_counts_only_for_the_run_in_the_history() {
     let entry = EntryId { term: Term(4), index: Index(9) };
     let kept = Kept { term: Term(5), vote: Some(OTHER), length: Index(10), entry };
-    let mark = PeerMark { directory: 7, run: 8, earlier_run: 6, readmitted_at: 11, kept };
+    let mark = PeerMark { directory: 7, run: 8, earlier_run: 6, kept };
     let (committed, marks) = (LogOutline(vec![entry]), [(PEER, mark)].into());
-    let whole = PeerHistory { readmitted_at: 12, committed, marks, ..PeerHistory::default() };
+    let whole = PeerHistory { committed, marks, ..PeerHistory::default() };
     let [history, evidence] = whole.print();
     assert_eq!(
         evidence.rsplit_once("checksum").expect("it is sealed").0,
-        "quorate evidence 1\nreadmitted 12\ncommitted 9 of 4\n\
-         node 2 run 8 after 6 readmitted 11 entry 9 of 4 term 5 vote 3\n"
+        "quorate evidence 1\ncommitted 9 of 4\n\
+         node 2 run 8 after 6 entry 9 of 4 term 5 vote 3\n"
     );
     let mut read = PeerHistory::parse(&history).expect("it is intact");
     let mut later = read.clone();
@@ -374,7 +374,17 @@ fn the_evidence_keeps_its_form_and_counts_only_for_the_run_in_the_history() {
         ..Introduction::default()
     };
     let kept = [5, 1, 3, 10, 4, 9];
-    let bytes = [&[0; 11][..], &[10, 1, 0, 0, 0], &kept, &[1, 4, 9, 1, 2, 7, 8, 6, 11], &kept];
+    let bytes = [&[0; 11][..], &[10, 1, 0, 0, 0], &kept, &[1, 4, 9, 1, 2, 7, 8, 6], &kept];
     assert_eq!(said.to_bytes(), bytes.concat());
     assert_eq!(Introduction::from_bytes(&bytes.concat()), Some(said));
+}
+
+#[test]
+fn entries_that_release_4_reports_without_a_durable_term_are_no_evidence() {
+    let (book, _list) = book(&[]);
+    let kept = Watermark { term: Term(0), index: Index(9) };
+    for run in [NodeRun { kept, ..run(1, 0, 0) }, run(2, 5, 5)] {
+        testify(&book, Testimony { run, ..Testimony::default() });
+    }
+    assert!(book.standing().old_copies.is_empty());
 }

@@ -72,21 +72,21 @@ pub(super) struct RunStart {
 pub(crate) struct StartDetail {
     vote: Option<NodeId>,
     log: LogOutline,
-    /// When an operator last readmitted the directory. Evidence from before is void.
-    pub(super) readmitted_at: u64,
+    /// Whether an operator has readmitted this run. That voids the evidence from earlier runs.
+    pub(super) is_readmitted: bool,
 }
 
 impl RunStart {
-    pub(super) fn of(node: &Node, number: u64, readmitted_at: u64) -> RunStart {
+    pub(super) fn of(node: &Node, number: u64) -> RunStart {
         let (Watermark { term, index }, mut log) =
             (Watermark::at_start(node), LogOutline::default());
         log.extend(node.log(), index);
-        let detail = Some(StartDetail { vote: node.voted_for(), log, readmitted_at });
+        let detail = Some(StartDetail { vote: node.voted_for(), log, is_readmitted: false });
         RunStart { number, term, length: index, detail }
     }
 
-    pub(super) fn readmitted_at(&self) -> u64 {
-        self.detail.as_ref().map_or(0, |it| it.readmitted_at)
+    pub(super) fn is_readmitted(&self) -> bool {
+        self.detail.as_ref().is_some_and(|it| it.is_readmitted)
     }
 
     /// Whether the disk had lost a part of what an earlier run kept.

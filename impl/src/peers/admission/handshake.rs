@@ -87,8 +87,9 @@ impl Admission {
         if confirms && self.records.missing.contains(&peer.id) {
             return Ruling::Record(FoundingEvent::Confirmed(peer.id, peer.founders));
         }
-        // A process at its old address never gives way, so a twin cannot shut its original out.
-        if rejection == Some(Rejection::Twin) && (has_moved || self.history.is_old_copy) {
+        // Only a process that has just moved gives way, so a twin cannot shut its original out.
+        let is_new = has_moved && self.start.as_ref().is_none_or(|it| !it.lacks(self.reported));
+        if rejection == Some(Rejection::Twin) && (is_new || self.history.is_old_copy) {
             (self.has_original, self.history.is_old_copy) = (true, true);
             notices.push(Notice::OwnTwin { noticed_by: peer.id });
         }

@@ -48,7 +48,7 @@ pub(crate) struct Admission {
     /// The peers whose latest introduction had a testimony.
     speakers: BTreeMap<NodeId, Speaker>,
     old_runs: BTreeMap<NodeId, OldRun>,
-    /// The peers that were readmitted, and have accepted no entries from this node since.
+    /// The peers that have said that they are readmitted, and have accepted no entries from this node since.
     readmitted: BTreeSet<NodeId>,
     /// The peers that were last heard on another directory than the cluster knows.
     emptied: BTreeSet<NodeId>,
@@ -105,8 +105,8 @@ pub(crate) enum AdmissionEvent<'a> {
     Stepped(&'a Node),
     /// The introduction may change again. The ruling is `Ignore` if there is no news.
     ReportIsDue(&'a Node),
-    /// An operator lifts the verdict on this node, at this Unix time in milliseconds.
-    Readmitted(u64),
+    /// An operator lifts the verdict on this node.
+    Readmitted,
 }
 
 /// What the caller must do with an event.
@@ -168,7 +168,7 @@ impl Admission {
             AdmissionEvent::Received(node, packet) => return self.received(node, packet, notices),
             AdmissionEvent::Recorded(records) => self.recorded(records, notices),
             AdmissionEvent::Started(node, number) => {
-                self.start = Some(RunStart::of(node, number, self.history.readmitted_at));
+                self.start = Some(RunStart::of(node, number));
                 self.reported = Kept::by(node);
                 let is_old_copy = self.history.is_old_copy;
                 notices.extend(is_old_copy.then_some(Notice::OwnCopy { noticed_by: None }));
@@ -200,7 +200,7 @@ impl Admission {
                 self.reported = kept;
                 notices.push(Notice::NewReport);
             }
-            AdmissionEvent::Readmitted(at) => self.readmit(at),
+            AdmissionEvent::Readmitted => self.readmit(),
         }
         Ruling::Accept
     }

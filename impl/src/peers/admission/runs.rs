@@ -85,13 +85,11 @@ impl Admission {
         let (NodeRun { number, at_start, kept }, evidence) = (said.run, said.evidence.as_ref());
         let detail = evidence.map(|it| it.at_start.clone());
         let start = RunStart { number, term: at_start.term, length: at_start.index, detail };
-        let (directory, readmitted_at) = (directory.get(), start.readmitted_at());
-        let mark = self.history.marks.entry(peer).or_default();
-        let is_readmitted = readmitted_at > mark.readmitted_at;
-        if mark.directory != directory || is_readmitted {
-            *mark = PeerMark { directory, readmitted_at, ..PeerMark::default() };
-            self.readmitted.extend(is_readmitted.then_some(peer));
+        let (directory, mark) = (directory.get(), self.history.marks.entry(peer).or_default());
+        if mark.directory != directory || start.is_readmitted() && mark.run != number {
+            *mark = PeerMark { directory, ..PeerMark::default() };
         }
+        self.readmitted.extend(start.is_readmitted().then_some(peer));
         if said.is_old_copy || proves_old(mark, &start) {
             if self.old_runs.get(&peer).is_none_or(|old| old.number != number) {
                 self.old_runs.insert(peer, OldRun { number, has_original: false });
@@ -102,6 +100,8 @@ impl Admission {
         if mark.run != number {
             (mark.earlier_run, mark.run) = (mark.run, number);
         }
+        // Release 4 also reports entries while its term is not durable: see `Kept::by`.
+        let kept = if kept.term.0 == 0 { Watermark::default() } else { kept };
         mark.kept = mark.kept.raised_to(evidence.map_or(kept.into(), |it| it.kept));
         self.old_runs.entry(peer).and_modify(|old| old.has_original = true);
         let mut committed = evidence.into_iter().flat_map(|it| &it.committed.0);
@@ -113,7 +113,7 @@ impl Admission {
 
     /// Without the peer's evidence, a copy could take the peer's term or entries first, restart, and pass.
     fn judge_own_run(&mut self, peer: NodeId, said: &Testimony, notices: &mut Vec<Notice>) {
-        let Some(start) = &self.start else { return };
+        let Some(start) = self.start.as_ref().filter(|it| !it.is_readmitted()) else { return };
         let verdict = said.old_copies.get(&self.me).filter(|old| old.number == start.number);
         let mark = said.evidence.as_ref().and_then(|it| it.marks.get(&self.me));
         let mark = mark.filter(|it| DirectoryId::new(it.directory) == self.directory);
@@ -126,13 +126,11 @@ impl Admission {
         }
     }
 
-    /// The run gets a new number, so that verdicts on their way no longer apply.
-    pub(super) fn readmit(&mut self, at: u64) {
-        let at = at.max(self.history.readmitted_at.saturating_add(1));
-        (self.history.readmitted_at, self.history.is_old_copy) = (at, false);
-        self.has_original = false;
-        if let Some(RunStart { number, detail: Some(detail), .. }) = &mut self.start {
-            (*number, detail.readmitted_at) = (number.wrapping_add(at), at);
+    /// It holds for this run alone, so no later copy inherits it. By its next start, the node has caught up.
+    pub(super) fn readmit(&mut self) {
+        (self.history.is_old_copy, self.has_original) = (false, false);
+        if let Some(RunStart { detail: Some(detail), .. }) = &mut self.start {
+            detail.is_readmitted = true;
         }
     }
 
@@ -211,5 +209,5 @@ impl Admission {
 /// A run that the mark has followed began below it, and has lost nothing.
 fn proves_old(mark: &PeerMark, start: &RunStart) -> bool {
     let is_known = [mark.run, mark.earlier_run].contains(&start.number);
-    !is_known && start.readmitted_at() <= mark.readmitted_at && start.lacks(mark.kept)
+    !is_known && start.lacks(mark.kept)
 }

@@ -144,6 +144,9 @@ impl Link<'_> {
             && to.members().contains(&peer)
             && from.disk.records.founders.contains(&SUSPECT);
         if is_witnessed {
+            if from.disk.origin == Origin::Readmitted && to.knows.process != from.process {
+                (to.knows.vote, to.knows.entry) = Default::default();
+            }
             to.knows.process = from.process;
         }
         if peer == SUSPECT && to.route.0 != from.address {
@@ -176,7 +179,7 @@ impl Link<'_> {
         let ruling = to.admit(AdmissionEvent::Received(&to.node.clone(), &packet));
         let needs_term = denies && from.disk.origin == Origin::Readmitted;
         to.show(HANDOVER, ruling == Ruling::HandOver);
-        to.show(HEALTHY_IS_ADMITTED, needs_term != (ruling == Ruling::HandOver));
+        to.show(HEALTHY_IS_ADMITTED, if ruling == Ruling::HandOver { !denies } else { needs_term });
         let is_stale = packet.message.term < to.node.current_term();
         let is_harmless = is_stale || from.disk.terms.starts_with(&to.knows.committed);
         let are_healthy = from.is_healthy() && to.is_healthy();

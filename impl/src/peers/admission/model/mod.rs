@@ -245,12 +245,17 @@ fn act(mut server: Server, action: Action) -> Server {
         }
         SaveHistory(_) => server.save(),
         Readmit => {
-            server.admit(AdmissionEvent::Readmitted(1_000));
+            server.admit(AdmissionEvent::Readmitted);
             server.disk.origin = Origin::Readmitted;
             server.save();
         }
         Restart(at) => return act(act(server, SaveHistory(at)), Crash(at)),
-        Crash(_) => return Server { was_fooled, ..Server::start(server.disk, server.process + 1) },
+        Crash(_) => {
+            if server.disk.origin == Origin::Readmitted {
+                server.disk.origin = Origin::Copy;
+            }
+            return Server { was_fooled, ..Server::start(server.disk, server.process + 1) };
+        }
         Move => return Server { address: 1, ..act(server, Restart(0)) },
         CopyDisk => return on_copy(server, Origin::Copy),
         StartTwin => return Server { address: 2, ..on_copy(server, Origin::Twin) },

@@ -194,6 +194,7 @@ impl Server {
         if let Some(index) = suspect.map(|it| it.match_index.min(commit))
             && self.id() == WITNESS
             && !self.admission.is_old_copy(SUSPECT)
+            && !self.admission.readmitted.contains(&SUSPECT)
         {
             self.knows.entry = self.knows.entry.max(self.entry(index));
         }
