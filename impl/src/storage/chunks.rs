@@ -11,6 +11,7 @@ use std::time::{Duration, Instant};
 
 use blake3::{Hash, Hasher, OUT_LEN};
 use quorate_spec::EntryId;
+use quorate_sync::SharedFiles;
 use serde::{Deserialize, Serialize};
 use tracing::warn;
 
@@ -167,6 +168,8 @@ struct ChunkStoreState {
     /// None if the chunks are in memory.
     files: Option<Arc<dyn ChunkFiles>>,
     mean: usize,
+    /// May wait for the disk, so the task that owns the node never uses it.
+    known: SharedFiles<ChunkName, SnapshotChunk>,
     chunks: Mutex<Chunks>,
     /// The bytes of all chunks, unused ones too.
     bytes: AtomicU64,
@@ -176,10 +179,8 @@ struct ChunkStoreState {
     owner: OnceLock<Weak<dyn StoredFiles>>,
 }
 
-/// Files are written and removed while this is locked, so no chunk is removed that somebody has just
-/// written. The task that owns the node never locks it.
+/// The chunks that stay for the sake of transfers.
 struct Chunks {
-    known: BTreeMap<ChunkName, Weak<SnapshotChunk>>,
     /// The latest offer. A broken transfer continues with its chunks.
     latest: OfferedChunks,
     /// The previous offer. The next snapshot usually shares most of its chunks.
@@ -188,8 +189,6 @@ struct Chunks {
     last_use: Instant,
     /// How long after `last_use` the offered chunks stay.
     patience: Duration,
-    /// Whether files may still be written and removed.
-    is_open: bool,
 }
 
 /// The stored chunks of a snapshot that a leader has offered.
@@ -229,16 +228,15 @@ impl ChunkStore {
         });
         let found: BTreeMap<_, _> = found.map(|chunk| (chunk.name, chunk)).collect();
         let bytes = found.keys().map(|name| u64::from(name.length)).sum::<u64>().into();
+        let known = SharedFiles::new(&found);
         let chunks = Chunks {
-            known: found.iter().map(|(name, chunk)| (*name, Arc::downgrade(chunk))).collect(),
             latest: OfferedChunks { last: None, chunks: found },
             previous: OfferedChunks::default(),
             last_use: Instant::now(),
             patience: DEFAULT_PATIENCE,
-            is_open: true,
         };
         let (chunks, healed, owner) = (Mutex::new(chunks), AtomicU64::new(0), OnceLock::new());
-        ChunkStore(Arc::new(ChunkStoreState { files, mean, chunks, bytes, healed, owner }))
+        ChunkStore(Arc::new(ChunkStoreState { files, mean, known, chunks, bytes, healed, owner }))
     }
 
     /// The mean length of a chunk in bytes.
@@ -273,7 +271,7 @@ impl ChunkStore {
 
     /// The chunk with this name. Its bytes may be damaged.
     pub(crate) fn get(&self, name: ChunkName) -> Option<Arc<SnapshotChunk>> {
-        self.lock().get(name)
+        self.0.known.get(name)
     }
 
     /// Stores a chunk of a snapshot that has written `before` bytes already. Returns whether the chunk is
@@ -292,30 +290,26 @@ impl ChunkStore {
         if let Some(chunk) = stored.as_ref().filter(is_whole) {
             return Ok((Arc::clone(chunk), false));
         }
-        let mut chunks = self.lock();
-        let known = chunks.get(name);
-        let location = match &self.0.files {
-            None => Location::Memory(bytes.to_vec()),
-            Some(_) if !chunks.is_open => return Err(io::ErrorKind::BrokenPipe.into()),
-            Some(files) => {
-                files.write(name, bytes, before)?;
-                Location::Disk { files: Arc::clone(files), was_intact: Mutex::new(Some(true)) }
+        let chunk = self.0.known.put(name, |is_new| {
+            let location = match &self.0.files {
+                None => Location::Memory(bytes.to_vec()),
+                Some(files) => {
+                    files.write(name, bytes, before)?;
+                    Location::Disk { files: Arc::clone(files), was_intact: Mutex::new(Some(true)) }
+                }
+            };
+            if is_new {
+                self.0.bytes.fetch_add(name.length.into(), Ordering::Relaxed);
             }
-        };
-        // The file replaces a damaged one, so every snapshot that has the chunk is whole again.
-        if let Some(chunk) = known {
-            if let Location::Disk { was_intact, .. } = &chunk.location {
-                *lock(was_intact) = Some(true);
-            }
-            if stored.is_some() && !was_damaged {
-                warn!(chunk = %name, "a file of the snapshot was damaged, and is repaired: check the disk");
-                self.0.healed.fetch_add(1, Ordering::Relaxed);
-            }
-            return Ok((chunk, true));
+            Ok(SnapshotChunk { name, location })
+        })?;
+        // If the file replaces a damaged one, every snapshot that has the chunk is whole again.
+        if let Location::Disk { was_intact, .. } = &chunk.location {
+            *lock(was_intact) = Some(true);
         }
-        let chunk = Arc::new(SnapshotChunk { name, location });
-        if chunks.known.insert(name, Arc::downgrade(&chunk)).is_none() {
-            self.0.bytes.fetch_add(name.length.into(), Ordering::Relaxed);
+        if stored.is_some() && !was_damaged {
+            warn!(chunk = %name, "a file of the snapshot was damaged, and is repaired: check the disk");
+            self.0.healed.fetch_add(1, Ordering::Relaxed);
         }
         Ok((chunk, true))
     }
@@ -351,8 +345,8 @@ impl ChunkStore {
     /// The chunk with this name, if the transfer of the snapshot up to `last` can use it. A chunk of
     /// another snapshot is read first. If it has rotted, the node could not restore the new one.
     pub(crate) fn reusable(&self, name: ChunkName, last: EntryId) -> Option<Arc<SnapshotChunk>> {
+        let chunk = self.get(name)?;
         let chunks = self.lock();
-        let chunk = chunks.get(name)?;
         let is_of_it = chunks.latest.last == Some(last) && chunks.latest.chunks.contains_key(&name);
         drop(chunks);
         (is_of_it && chunk.is_intact() || chunk.read().is_ok()).then_some(chunk)
@@ -381,32 +375,22 @@ impl ChunkStore {
     /// Removes the chunks that no snapshot contains any more. The chunks of a broken transfer stay until
     /// no transfer has used the store for `patience`.
     pub(crate) fn sweep(&self) {
-        let is_unused = |chunk: &Weak<SnapshotChunk>| chunk.strong_count() == 0;
-        let unused: Vec<ChunkName> = {
-            let mut chunks = self.lock();
-            if chunks.last_use.elapsed() >= chunks.patience {
-                chunks.release_transfers();
-            }
-            let unused = chunks.known.iter().filter(|(_, chunk)| is_unused(chunk));
-            unused.map(|(name, _)| *name).collect()
-        };
-        for name in unused {
-            pause();
-            // Others may store chunks between two removals.
-            let mut chunks = self.lock();
-            if chunks.is_open && chunks.known.get(&name).is_some_and(is_unused) {
-                chunks.known.remove(&name);
-                self.0.bytes.fetch_sub(name.length.into(), Ordering::Relaxed);
-                if let Some(files) = &self.0.files {
-                    files.remove(name);
-                }
-            }
+        let mut chunks = self.lock();
+        if chunks.last_use.elapsed() >= chunks.patience {
+            chunks.release_transfers();
         }
+        drop(chunks);
+        self.0.known.sweep(pause, |name| {
+            self.0.bytes.fetch_sub(name.length.into(), Ordering::Relaxed);
+            if let Some(files) = &self.0.files {
+                files.remove(name);
+            }
+        });
     }
 
     /// Writes and removes no more files, because another process may use them from now on.
     pub(crate) fn close(&self) {
-        self.lock().is_open = false;
+        self.0.known.close();
     }
 
     fn lock(&self) -> MutexGuard<'_, Chunks> {
@@ -415,10 +399,6 @@ impl ChunkStore {
 }
 
 impl Chunks {
-    fn get(&self, name: ChunkName) -> Option<Arc<SnapshotChunk>> {
-        self.known.get(&name)?.upgrade()
-    }
-
     fn release_transfers(&mut self) {
         self.latest.chunks.clear();
         self.previous.chunks.clear();
@@ -428,7 +408,7 @@ impl Chunks {
 impl fmt::Debug for ChunkStore {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let place = if self.0.files.is_some() { "on a disk" } else { "in memory" };
-        write!(f, "ChunkStore({place}, {} chunks)", self.lock().known.len())
+        write!(f, "ChunkStore({place}, {} bytes)", self.bytes())
     }
 }
 

@@ -4,6 +4,7 @@
 //! * [`queue`]: the queue from the owner of a node to its writer thread.
 //! * [`group::run`]: the loop of the writer thread. It decides what counts as durable, and when.
 //! * [`RecordPlaces`]: where each durable entry is on the disk.
+//! * `SharedFiles`: the chunks of snapshots, which are removed while others are written.
 //!
 //! Production runs these types on the standard library's locks and atomics. The tests in `tests/loom`
 //! compile the same files with loom's. They try the interleavings of the threads, and every value
@@ -21,6 +22,7 @@ mod promises;
 mod published;
 mod queue;
 mod saved;
+mod shared_files;
 
 pub use group::{GroupWriter, Next, run, step};
 pub use places::{LogChange, RecordPlace, RecordPlaces};
@@ -28,4 +30,4 @@ pub use promises::{KeepsPromises, Promises};
 pub use published::{Published, SharedNumber};
 pub use queue::{QueueState, Receiver, Sender, queue};
 #[doc(hidden)]
-pub use {counted::CountedValue, deprecated::*, saved::SavedValue};
+pub use {counted::CountedValue, deprecated::*, saved::SavedValue, shared_files::SharedFiles};

@@ -31,6 +31,12 @@ pub trait Promises {
     const REPORTS_WHAT_IS_DURABLE: bool = true;
     /// Readers can find the entries of a group before the group is reported.
     const SHOWS_BEFORE_REPORTING: bool = true;
+    /// A shared file gets its handle under the same lock under which it is written.
+    const REGISTERS_WHILE_WRITING: bool = true;
+    /// All users of a shared file have the same handle.
+    const SHARES_HANDLES: bool = true;
+    /// A sweep checks under the lock that it may still remove a file.
+    const LOOKS_BEFORE_REMOVING: bool = true;
 }
 
 /// Keeps every promise. Production uses this type.

@@ -23,6 +23,8 @@ mod published;
 mod queue;
 #[path = "../../src/saved.rs"]
 mod saved;
+#[path = "../../src/shared_files.rs"]
+mod shared_files;
 
 mod backend;
 mod explore;
@@ -32,6 +34,7 @@ mod models {
     mod peers;
     mod published;
     mod queue;
+    mod shared_files;
 }
 
 use group::*;
