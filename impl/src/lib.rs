@@ -234,7 +234,7 @@ pub use driver::errors::{CampaignError, ChangeError, StopReason, Stopped};
 pub use driver::followers::{Follower, Replication};
 pub use driver::leadership_transfers::TransferError;
 pub use driver::reads::{ReadError, ReadLevel};
-pub use driver::snapshots::SnapshotError;
+pub use driver::snapshot_work::SnapshotError;
 pub use driver::verifier::VerifyError;
 pub use machine::durable::DurableState;
 pub use machine::errors::ProposeError;
@@ -249,6 +249,7 @@ pub use node::{RunningNode, StartError};
 pub use runtime::clock;
 pub use runtime::limits::{Limits, LimitsError, SessionLimits};
 pub use telemetry::health::Unhealthy;
+pub use telemetry::obstacle::CommitObstacle;
 pub use telemetry::vitals::{Vitals, VitalsWatch};
 #[cfg(fuzzing)]
 #[doc(hidden)]

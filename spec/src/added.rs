@@ -8,9 +8,10 @@ use core::fmt;
 
 use crate::effects::Input;
 use crate::log::Snapshot;
-use crate::lost_snapshot;
+use crate::lost_snapshot::{self, LostSnapshotRules};
 use crate::message::{Body, Envelope, Message, NO_ROUND};
-use crate::types::{EntryId, NodeId, Term, WriteId};
+use crate::rules::Sound;
+use crate::types::{EntryId, Index, NodeId, Term, WriteId};
 
 /// Any input of [`Protocol::step_any`](crate::Protocol::step_any).
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
@@ -29,12 +30,25 @@ pub enum AnyInput {
 pub enum AddedInput {
     /// An added message has arrived.
     Receive(AddedEnvelope),
-    /// Some server has applied this entry, such as the node's own durable store before a restart. A
-    /// follower whose log has the entry commits it. Other roles refuse it (rule S17).
-    ///
-    /// The node's term must be at least the term in which the entry was committed. In a lower term, the node
-    /// could compact the entry, and then acknowledge a deposed leader's other entry at that index.
-    Committed(EntryId),
+    /// The node's own durable store has applied this entry, for example before a restart. A server whose log
+    /// has the entry commits it (rule S17).
+    Committed {
+        /// The entry.
+        entry: EntryId,
+        /// A term in which some server knew the entry to be committed. A server in a lower term refuses the
+        /// input. If your store obeys [`Node::storable_index`](crate::Node::storable_index), pass the node's term.
+        term: Term,
+    },
+    /// A message has arrived at a server whose snapshot is lost (rules S13, S14).
+    ReceiveWithoutSnapshot(Envelope),
+    /// The driver has a snapshot for a peer, which need not be on the disk. A leader sends it as an
+    /// InstallSnapshot, and any other server as a [copy](AddedBody::SnapshotCopy) (rule S18).
+    SendSnapshot {
+        /// The peer.
+        to: NodeId,
+        /// The last entry that the snapshot covers.
+        index: Index,
+    },
 }
 
 /// What a [`Message`] means.
@@ -62,6 +76,8 @@ pub enum AddedBody {
     },
     /// A snapshot for a server that has lost its own. Any member may send it (rule S15).
     SnapshotCopy(Snapshot),
+    /// The sender has lost its snapshot up to this entry, so the entry is committed (rule S16).
+    SnapshotLost(EntryId),
 }
 
 /// An added message with its sender and receiver.
@@ -89,16 +105,22 @@ pub struct AddedOutgoing {
 }
 
 impl AnyInput {
-    /// The input as the claims about an [`Input`] see it. Most added inputs look like a repeated report of
-    /// the disk, which justifies no vote, term, entry or commit.
+    /// The input as the claims about an [`Input`] see it. A message about a snapshot looks like a refused vote,
+    /// which justifies only a term. Most other added inputs look like a repeated report of the disk, which
+    /// justifies nothing.
     #[must_use]
     pub fn base(&self) -> Cow<'_, Input> {
         let received = match self {
             AnyInput::Base(input) => return Cow::Borrowed(input),
-            AnyInput::Added(AddedInput::Receive(envelope)) => envelope.as_inquiry(),
+            AnyInput::Added(AddedInput::Receive(envelope)) => {
+                Some(Input::Receive(envelope.as_base()))
+            }
+            AnyInput::Added(AddedInput::ReceiveWithoutSnapshot(envelope)) => {
+                Some(Input::Receive(envelope.clone())).filter(|it| Sound.takes_without_snapshot(it))
+            }
             AnyInput::Added(_) => None,
         };
-        Cow::Owned(received.map_or(Input::Persisted(WriteId::NONE), Input::Receive))
+        Cow::Owned(received.unwrap_or(Input::Persisted(WriteId::NONE)))
     }
 }
 
@@ -132,13 +154,14 @@ impl Message {
 
 impl AddedBody {
     /// The first version of the protocol between nodes that has this message. Send it to no older peer.
-    /// `None` for the three messages that travel as a [`Message`].
+    /// `None` for the messages that travel in an older form.
     #[must_use]
     pub fn first_version(&self) -> Option<u8> {
         match self {
             AddedBody::RemovalInquiry
             | AddedBody::RemovalInquiryReply { .. }
-            | AddedBody::SnapshotCopy(_) => None,
+            | AddedBody::SnapshotCopy(_)
+            | AddedBody::SnapshotLost(_) => None,
         }
     }
 
@@ -154,9 +177,9 @@ impl AddedBody {
 }
 
 impl AddedEnvelope {
-    pub(crate) fn as_inquiry(&self) -> Option<Envelope> {
-        let message = Message::new(self.term, self.body.as_pre_vote()?);
-        Some(Envelope { from: self.from, to: self.to, message })
+    pub(crate) fn as_base(&self) -> Envelope {
+        let body = self.body.as_pre_vote().unwrap_or(Body::RequestVoteReply { granted: false });
+        Envelope { from: self.from, to: self.to, message: Message::new(self.term, body) }
     }
 }
 
@@ -165,8 +188,14 @@ impl fmt::Display for AddedInput {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             AddedInput::Receive(envelope) => envelope.fmt(f),
-            AddedInput::Committed(entry) => {
-                write!(f, "the driver knows that {entry:?} is committed")
+            AddedInput::Committed { entry, term } => {
+                write!(f, "the driver knows that {entry:?} was committed by term {term}")
+            }
+            AddedInput::ReceiveWithoutSnapshot(Envelope { from, to, message }) => {
+                write!(f, "n{to} lacks its snapshot, and n{from} sends it {message:?}")
+            }
+            AddedInput::SendSnapshot { to, index } => {
+                write!(f, "the driver has a snapshot up to entry {index} for n{to}")
             }
         }
     }

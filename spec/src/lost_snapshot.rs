@@ -4,8 +4,8 @@
 //! Such a server lacks the state up to the beginning of its log. It still knows how it voted and where its
 //! log ends, so it judges candidates as before. But it is no copy of the data, so no commit may count it.
 //!
-//! The rules only withhold inputs and acknowledgements from [`Protocol`](crate::Protocol), as a slow timer
-//! and a lossy network do. So they add no state to a [`Node`](crate::Node), and no step to the protocol.
+//! A driver gives such a server no tick and no campaign, and passes its messages as
+//! [`ReceiveWithoutSnapshot`](crate::AddedInput::ReceiveWithoutSnapshot). The step then applies these rules.
 
 use crate::effects::Input;
 use crate::log::{Log, Snapshot};
@@ -49,12 +49,13 @@ impl LostSnapshotRules for Sound {}
 const COPY: Stamp = Stamp { round: u64::MAX, ..Stamp::NONE };
 
 /// The [`SnapshotCopy`](crate::AddedBody::SnapshotCopy) of this snapshot, in the form in which it travels.
+/// Replace its term by the sender's, if the receiver has named its own.
 #[must_use]
 pub fn copy(snapshot: Snapshot) -> Message {
     Message { term: snapshot.last.term, stamp: COPY, body: Body::InstallSnapshot { snapshot } }
 }
 
-/// Whether this message is a [`copy`]. It says nothing about who leads, so it is no input of the protocol.
+/// Whether this message is a [`copy`]. It says nothing about who leads, so it is an added message.
 #[must_use]
 pub fn is_copy(message: &Message) -> bool {
     message.stamp == COPY && matches!(message.body, Body::InstallSnapshot { .. })

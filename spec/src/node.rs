@@ -129,6 +129,14 @@ impl Node {
         self.durable_index
     }
 
+    /// The last entry that a state machine with a disk of its own may apply now. None while the term is not
+    /// durable: after a crash, the machine would know of a commit from a later term than its node's (rule S17).
+    #[must_use]
+    pub fn storable_index(&self) -> Option<Index> {
+        let has_term = self.unwritten.iter().all(|write| !write.hard_state);
+        has_term.then_some(self.commit_index.min(self.durable_index))
+    }
+
     /// The current role.
     #[must_use]
     pub fn role(&self) -> &Role {

@@ -8,6 +8,7 @@ use crate::configuration::{Configuration, reached_by_quorum};
 use crate::durable::{Durable, HardState, LogWrite, SnapshotWrite, Write};
 use crate::effects::{Effects, Input, Outgoing, Persist};
 use crate::log::Entries;
+use crate::lost_snapshot::LostSnapshotRules;
 use crate::message::{Body, Message, Stamp};
 use crate::node::{Node, PendingWrite};
 use crate::params::Params;
@@ -257,6 +258,8 @@ pub(crate) struct Step<'a, R> {
     pub(crate) snapshot_write: Option<SnapshotWrite>,
     /// The stamp of the received message. The reply repeats it.
     pub(crate) echo: Stamp,
+    /// Whether the server's snapshot is lost.
+    pub(crate) lacks_snapshot: bool,
     log_write: Option<LogWrite>,
     replies: Vec<(Pledge, NodeId, Body)>,
     at_once: Option<(NodeId, Body)>,
@@ -277,6 +280,7 @@ impl<'a, R: Rules> Step<'a, R> {
             effects,
             snapshot_write: None,
             echo: Stamp::NONE,
+            lacks_snapshot: false,
             log_write: None,
             replies: Vec::new(),
             at_once: None,
@@ -415,6 +419,8 @@ impl<'a, R: Rules> Step<'a, R> {
     /// Builds a reply. A reply to a leader's request repeats the request's stamp.
     fn answer(&self, to: NodeId, pledge: Pledge, body: Body) -> Outgoing {
         let answers_leader = matches!(body, Body::AppendEntriesReply(_));
+        let body = if self.lacks_snapshot { Sound.says_without_snapshot(body) } else { body };
+        let pledge = if self.lacks_snapshot && answers_leader { Pledge::Term } else { pledge };
         let mut reply = self.protocol.address(self.node, to, pledge, body);
         if answers_leader {
             reply.message.stamp = self.echo;

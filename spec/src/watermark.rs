@@ -8,7 +8,7 @@
 
 use crate::message::{AppendOutcome, Body, Envelope};
 use crate::node::Node;
-use crate::types::{Index, NodeId, Term, WriteId};
+use crate::types::{Index, NodeId, Term};
 
 /// A term and a length of the log.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
@@ -30,9 +30,9 @@ impl Watermark {
     /// What the server's own disk keeps for good. A later leader may truncate uncommitted entries.
     #[must_use]
     pub fn kept_by(node: &Node) -> Watermark {
-        let is_written = node.unwritten_up_to(None).hard_state == WriteId::NONE;
-        let term = if is_written { node.current_term } else { Term::default() };
-        Watermark { term, index: node.durable_index.min(node.commit_index) }
+        // Until the term is durable, a crash lets a leader of an earlier term truncate committed entries here.
+        let kept = |index| Watermark { term: node.current_term, index };
+        node.storable_index().map(kept).unwrap_or_default()
     }
 
     /// What the disk of a message's sender keeps for good (rule P1).

@@ -4,8 +4,8 @@ use quorate_spec::monitor::Monitor;
 use quorate_spec::property::{AddedClaim, Claim, TakenStep};
 use quorate_spec::{
     AddedBody, AddedEnvelope, AddedInput, AddedOutgoing, AnyInput, Durable, Effects, EntryId,
-    Index, Input, Instant, Message, MessageView, Moment, Node, Protocol, Refusal, Snapshot, Sound,
-    Term, WriteId, lost_snapshot,
+    Envelope, Index, Input, Instant, Message, MessageView, Moment, Node, Protocol, Refusal,
+    Snapshot, Sound, Term, WriteId, lost_snapshot,
 };
 
 use crate::common::*;
@@ -17,11 +17,11 @@ fn three_entries() -> Setup {
 }
 
 fn committed(index: u64, term: u64) -> AnyInput {
-    AddedInput::Committed(entry(index, term)).into()
+    AddedInput::Committed { entry: entry(index, term), term: Term(term) }.into()
 }
 
 /// Takes a step, which must break no claim.
-fn step(before: &Node, input: &AnyInput) -> (Node, Effects) {
+pub(crate) fn step(before: &Node, input: &AnyInput) -> (Node, Effects) {
     let (mut node, mut effects) = (before.clone(), Effects::default());
     let protocol = Protocol { rules: Sound, params: params() };
     let added = &protocol.step_any(&mut node, MOMENT, input.clone(), &mut effects);
@@ -46,13 +46,36 @@ fn a_follower_commits_a_known_entry_only_if_it_has_that_very_entry() {
 }
 
 #[test]
-fn a_candidate_and_a_leader_refuse_a_known_commit() {
+fn a_candidate_and_a_leader_take_a_known_commit_and_keep_their_roles() {
     let mut candidate = three_entries().start();
     candidate.be_pre_candidate();
     for before in [candidate.node, three_entries().lead(&[2]).node] {
         let (after, effects) = step(&before, &committed(2, 1));
-        assert_eq!((after, effects.refused), (before, vec![Refusal::NotInThatRole]));
+        assert_eq!((after.role(), effects.commit), (before.role(), Some(Index(2))));
     }
+}
+
+#[test]
+fn a_step_that_ignores_a_rule_for_snapshots_breaks_its_claim() {
+    let before = &three_entries().restart().node;
+    let broken = |input: AddedInput, taken: AnyInput, added: &[AddedOutgoing]| {
+        let ((after, effects), input) = (&step(before, &taken), &input.into());
+        TakenStep { now: MOMENT.now, before, input, after, effects, added }.judge(&params()).added
+    };
+    let (from, to, term) = (n(2), n(1), before.current_term());
+    let later = AddedInput::Committed { entry: entry(2, 1), term: term.next() };
+    assert_eq!(broken(later, committed(2, 1), &[]), Some(AddedClaim::KnownCommitInTerm));
+
+    let request = Envelope { from, to, message: Message::new(term, heartbeat(entry(3, 2), 0)) };
+    let lost = AddedInput::ReceiveWithoutSnapshot(request.clone());
+    let acknowledges = Input::Receive(request).into();
+    assert_eq!(broken(lost, acknowledges, &[]), Some(AddedClaim::LostSnapshotSilent));
+
+    let body = AddedBody::SnapshotCopy(Snapshot::new(entry(2, 1), voters(&[1])));
+    let envelope = AddedEnvelope { from: to, to: from, term, body };
+    let send = AddedInput::SendSnapshot { to: from, index: Index(2) };
+    let sent = [AddedOutgoing { needs: WriteId::NONE, envelope }];
+    assert_eq!(broken(send.clone(), send.into(), &sent), Some(AddedClaim::CopyCommitted));
 }
 
 #[test]
@@ -105,7 +128,7 @@ fn an_added_message_is_refused_for_the_same_reasons_as_any_other() {
         assert_eq!(after, node);
         effects.refused
     };
-    assert_eq!(refused(2, 1, Term(9)), []);
+    assert_eq!(refused(2, 1, node.current_term()), []);
     assert_eq!(refused(2, 3, Term(9)), [Refusal::AnotherIncarnation { to: n(3) }]);
     assert_eq!(refused(1, 1, Term(9)), [Refusal::Malformed]);
     assert_eq!(refused(2, 1, Term::LIMIT), [Refusal::TermTooHigh]);

@@ -13,6 +13,7 @@ mod durability;
 mod elections;
 mod findings;
 mod forwarded_reads;
+mod known_commit;
 mod laws;
 mod leases;
 mod log_laws;

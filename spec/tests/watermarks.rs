@@ -40,7 +40,7 @@ fn a_crash_never_takes_a_server_below_its_own_watermark() {
         server.receive(2, 2, append(entry(1, 1), &[2, 2], 2));
         (0..writes).for_each(|_| drop(server.sync_one()));
         let kept = Watermark::kept_by(&server.node);
-        assert_eq!(kept, [mark(0, 1), mark(2, 2)][writes]);
+        assert_eq!(kept, [mark(0, 0), mark(2, 2)][writes]);
         server.crash(server.now);
         assert!(!Watermark::at_start(&server.node).is_below(kept));
     }

@@ -17,7 +17,7 @@ use crate::driver::errors::{CampaignError, ChangeError, StopReason, Stopped};
 use crate::driver::followers::Follower;
 use crate::driver::leadership_transfers::TransferError;
 use crate::driver::reads::{ReadError, ReadLevel, ReadPath};
-use crate::driver::snapshots::SnapshotError;
+use crate::driver::snapshot_work::SnapshotError;
 use crate::driver::verifier::{SharedVerifyError, VerifyError};
 use crate::machine::Applied;
 use crate::machine::errors::ProposeError;
@@ -31,6 +31,7 @@ use crate::peers::AddressBook;
 use crate::runtime::members::Members;
 use crate::storage::record::Payload;
 use crate::telemetry::metrics::{Metrics, Sample};
+use crate::telemetry::obstacle::CommitObstacle;
 use crate::telemetry::vitals::VitalsWatch;
 use crate::transport::Transport;
 use crate::transport::forward::Forwarder;
@@ -262,6 +263,12 @@ impl Handle {
     #[must_use]
     pub fn has_lost_snapshot(&self) -> bool {
         self.metrics.stored.snapshot_lost.get() > 0
+    }
+
+    /// Why this leader commits nothing. `None` if the node commits, has nothing to commit, or does not lead.
+    #[must_use]
+    pub fn commit_obstacle(&self) -> Option<CommitObstacle> {
+        CommitObstacle::of(self.metrics.stored.commit_obstacle.get())
     }
 
     /// The node's metrics, as text for Prometheus. Serve it as

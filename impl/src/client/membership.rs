@@ -121,7 +121,7 @@ pub(super) enum Errand {
     /// Whether the other node is fit to lead, and has applied this entry. The answer is one byte.
     Fitness(Index),
     /// The asking node has lost its snapshot.
-    Snapshot(crate::driver::lost_snapshot::Lack),
+    Snapshot(crate::driver::snapshots::Lack),
 }
 
 impl Errand {

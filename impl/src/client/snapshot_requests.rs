@@ -8,7 +8,7 @@ use tracing::warn;
 
 use super::membership::{Errand, WeakHandle};
 use crate::driver::control::Control;
-use crate::driver::lost_snapshot::Lack;
+use crate::driver::snapshots::Lack;
 use crate::driver::upkeep::UpkeepEvent;
 
 /// The answer of a member that sends a snapshot. An earlier release answers otherwise.

@@ -53,7 +53,7 @@ pub(crate) struct LogWriter<D: DiskFolder> {
     pub(super) queue: VecDeque<(Box<Persist>, Vec<Record>)>,
     /// Snapshots that have a file.
     pub(super) states: BTreeMap<Index, EntryId>,
-    /// Snapshots that will never have a file, each with the reason.
+    /// Snapshots that have got no file, each with the reason.
     pub(super) abandoned: Vec<(EntryId, StorageError)>,
     pub(super) log: GroupEncoder,
     pub(super) syncs: Syncs,
@@ -138,6 +138,7 @@ impl<D: DiskFolder> quorate_sync::GroupWriter for LogWriter<D> {
                 self.report.send_modify(|it| it.abandoned = it.abandoned.max(last.index));
             }
             Job::Kept(last) => {
+                self.abandoned.retain(|(abandoned, _)| *abandoned != last);
                 self.states.insert(last.index, last);
                 self.report.send_modify(|it| it.kept = it.kept.max(last.index));
             }

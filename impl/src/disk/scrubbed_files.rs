@@ -110,7 +110,9 @@ impl<D: DiskFolder> StoredFiles for ScrubbedFiles<D> {
     }
 
     fn rewrite(&self, state: MachineState) -> io::Result<()> {
-        self.snapshots.rewrite(state)
+        // If the log writer has ended, the node stops anyway.
+        self.snapshots.rewrite(state)?.into_iter().for_each(|job| drop(self.jobs.send(job)));
+        Ok(())
     }
 }
 

@@ -126,10 +126,20 @@ impl<D: DiskFolder> SnapshotFiles<D> {
         Job::Abandoned(last, failure)
     }
 
-    /// Replaces a durable snapshot by another one with the same last entry. The old one stays whole until then.
-    pub(super) fn rewrite(&self, MachineState { last, bytes }: MachineState) -> io::Result<()> {
-        let is_needed = self.durable().iter().any(|state| state.last == last);
-        if is_needed { self.write(last, &bytes) } else { Ok(()) }
+    /// Replaces a durable or abandoned snapshot by another one with the same last entry. A durable one stays whole
+    /// until then. Returns what to tell the log writer.
+    pub(super) fn rewrite(&self, state: MachineState) -> io::Result<Option<Job>> {
+        if self.durable().iter().any(|it| it.last == state.last) {
+            return self.write(state.last, &state.bytes).map(|()| None);
+        }
+        if state.last.index <= self.lock().base {
+            return Ok(None);
+        }
+        self.hold(state.clone());
+        match self.keep(state) {
+            Job::Abandoned(_, why) | Job::Failed(why) => Err(io::Error::other(why)),
+            kept => Ok(Some(kept)),
+        }
     }
 
     /// The durable snapshots that a restart may need, the oldest first.

@@ -8,7 +8,7 @@ use tokio::sync::{mpsc, oneshot};
 use super::errors::ChangeError;
 use super::followers::Follower;
 use super::leadership_transfers;
-use super::snapshots::SnapshotAnswer;
+use super::snapshot_work::SnapshotAnswer;
 
 /// A request to the task that owns the node.
 #[derive(Debug)]

@@ -1,4 +1,4 @@
-//! Keeps the log from crowding out the snapshot that would cut it.
+//! Measures the room for the log, which must not crowd out the snapshot that would cut it.
 //!
 //! The next snapshot may be as large as the last one and all commands since. The log may have the free space
 //! beyond that and beyond the disk's reserve. When it has used half of this room, a snapshot is due. When it
@@ -14,7 +14,6 @@ use super::Driver;
 use super::upkeep::UpkeepEvent;
 use crate::machine::sessions::pieces::PIECE;
 use crate::runtime::host::NodeHost;
-use crate::runtime::safeguards::Safeguard;
 use crate::storage::space::Space;
 use crate::storage::stored_files::StoredFiles;
 use crate::telemetry::metrics::signed;
@@ -35,10 +34,9 @@ pub(super) struct LogRoom {
     /// The bytes of all chunks before the next snapshot began.
     chunks_before: u64,
     /// The commit index when the snapshot became due. A compaction to less does not count.
-    due: Option<Index>,
+    pub(super) due: Option<Index>,
     /// The bytes that the log may still take.
-    left: u64,
-    is_held: bool,
+    pub(super) left: u64,
     /// A held follower answers its leader again from then on.
     next_answer: Instant,
     next_warning: Instant,
@@ -52,7 +50,6 @@ impl LogRoom {
             chunks_before: u64::MAX,
             due: None,
             left: u64::MAX,
-            is_held: false,
             next_answer: Instant(0),
             next_warning: Instant(0),
         }
@@ -88,10 +85,9 @@ impl<H: NodeHost> Driver<H> {
         let Some(room) = &mut self.upkeep.room else { return };
         let state = if self.delivery.is_durable() { 0 } else { self.budget.state() };
         room.space.state.store(state, Relaxed);
-        let (compacted, commit) = (self.snapshots.compacted, self.node.commit_index());
+        let (compacted, commit) = (self.snapshots.compacted(), self.node.commit_index());
         let is_due = room.measure(compacted, self.upkeep.chunks.bytes());
-        let due = (is_due && commit > compacted).then(|| *room.due.get_or_insert(commit));
-        let is_full = room.left == 0;
+        room.due = room.due.or((is_due && commit > compacted).then_some(commit));
         if room.space.is_tight() && room.space.has_garbage.swap(false, Relaxed) {
             let chunks = self.upkeep.chunks.clone();
             let sweep = move |_: &dyn StoredFiles| {
@@ -100,29 +96,12 @@ impl<H: NodeHost> Driver<H> {
             };
             self.in_background(sweep, UpkeepEvent::Swept);
         }
-        due.into_iter().for_each(|last| self.want_compaction(last));
-        let is_held = is_full && self.may_hold_log();
-        if let Some(room) = &mut self.upkeep.room
-            && !std::mem::replace(&mut room.is_held, is_held)
-            && is_held
-        {
-            self.observer.metrics.stored.log_waits.inc();
+        let healed = self.upkeep.chunks.take_healed();
+        if healed > 0 {
+            self.observer.metrics.stored.damages.inc_by(healed);
+            self.observer.metrics.stored.repairs.inc_by(healed);
         }
         self.warn_of_small_disk();
-    }
-
-    /// The log waits only for a snapshot that can come. A follower needs further entries to learn of a commit,
-    /// and a disk that cannot hold the data still serves until it is full.
-    fn may_hold_log(&self) -> bool {
-        let node = &self.node;
-        let end = if node.is_leader() { node.log().last().index } else { node.commit_index() };
-        let is_hopeless =
-            |(first, _): (Instant, _)| self.clock.now() >= first.after(self.patience());
-        end > self.snapshots.compacted
-            && self.limits.entries_per_snapshot != u64::MAX
-            && !self.delivery.lacks_state
-            && !self.upkeep.repairs.failed.is_some_and(is_hopeless)
-            && Safeguard::HoldsLog.is_on()
     }
 
     fn warn_of_small_disk(&mut self) {
@@ -138,11 +117,6 @@ impl<H: NodeHost> Driver<H> {
         }
     }
 
-    /// Whether the log waits for a snapshot.
-    pub(super) fn is_log_held(&self) -> bool {
-        self.upkeep.room.as_ref().is_some_and(|room| room.is_held)
-    }
-
     /// How many proposals the next write may have.
     pub(super) fn proposals_per_write(&self) -> usize {
         let left = self.upkeep.room.as_ref().map_or(u64::MAX, |room| room.left);
@@ -153,8 +127,11 @@ impl<H: NodeHost> Driver<H> {
     /// While the log waits, a request with entries counts as lost. One in each heartbeat interval becomes a
     /// heartbeat, which keeps the leader in office. An answer to each would make the leader repeat it at once.
     pub(super) fn within_room(&mut self, mut packet: Packet) -> Option<Packet> {
-        let room =
-            self.upkeep.room.as_mut().filter(|room| room.is_held && !packet.records.is_empty());
+        let room = self
+            .upkeep
+            .room
+            .as_mut()
+            .filter(|_| self.snapshots.holds_log() && !packet.records.is_empty());
         let (Some(room), Body::AppendEntries { entries, .. }) =
             (room, &mut packet.envelope.message.body)
         else {

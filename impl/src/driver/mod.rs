@@ -6,15 +6,11 @@
 
 pub(crate) mod agreement;
 pub(crate) mod changes;
-mod compact;
 pub(crate) mod control;
 pub(crate) mod errors;
 pub(crate) mod followers;
-pub(crate) mod for_peers;
-mod known_commit;
 pub(crate) mod leadership_transfers;
 mod log_room;
-pub(crate) mod lost_snapshot;
 pub(crate) mod old_copies;
 mod operate;
 pub(crate) mod outbox;
@@ -22,21 +18,17 @@ mod perform;
 pub(crate) mod reads;
 mod receive;
 pub(crate) mod removal;
-mod repair;
 mod scrub;
+pub(crate) mod snapshot_work;
 pub(crate) mod snapshots;
 mod stuck;
-mod supply;
 pub(crate) mod upkeep;
 pub(crate) mod verifier;
 
-use std::collections::BTreeMap;
 use std::pin::Pin;
 use std::sync::Arc;
 
-use quorate_spec::{
-    Duration, Effects, Index, Input, Instant, Node, NodeId, Protocol, ReadView, Refusal, WriteId,
-};
+use quorate_spec::{Effects, Index, Input, Instant, Node, Protocol, ReadView, Refusal, WriteId};
 use quorate_sync::Published;
 use tokio::sync::{mpsc, watch};
 use tracing::{error, info, warn};
@@ -45,13 +37,12 @@ use crate::driver::agreement::PeerAgreement;
 use crate::driver::changes::Changes;
 use crate::driver::control::Control;
 use crate::driver::errors::StopReason;
-use crate::driver::for_peers::SnapshotsForPeers;
 use crate::driver::leadership_transfers::Transfers;
 use crate::driver::old_copies::OldCopyWatch;
 use crate::driver::outbox::PacketOutbox;
 use crate::driver::reads::{ReadRounds, WaitingReader};
 use crate::driver::removal::RemovalWatch;
-use crate::driver::snapshots::{SnapshotIndices, WantedSnapshots};
+use crate::driver::snapshots::{SnapshotEvent, Snapshots};
 use crate::driver::upkeep::Upkeep;
 use crate::driver::verifier::Verifier;
 use crate::machine::apply::ApplyQueue;
@@ -64,8 +55,7 @@ use crate::runtime::host::{NodeHost, Process};
 use crate::runtime::limits::Limits;
 use crate::runtime::random::SplitMix;
 use crate::storage::fetches::{Consumer, Fetched, Fetches};
-use crate::storage::record::{ContentSource, MachineState, Payload};
-use crate::storage::state::DamageReport;
+use crate::storage::record::{ContentSource, Payload};
 use crate::storage::{AnyStorage, StorageError, WriteProgress};
 use crate::telemetry::observer::Observer;
 use crate::transport::Packet;
@@ -96,11 +86,9 @@ pub(crate) struct Driver<H> {
     pub(crate) published: Arc<Published>,
     pub(crate) view: watch::Sender<ReadView>,
     pub(crate) effects: Effects,
-    pub(crate) snapshots: SnapshotIndices,
-    /// Snapshots being sent, by receiving peer.
-    pub(crate) snapshots_in_flight: BTreeMap<NodeId, SnapshotInFlight>,
-    pub(crate) wanted: WantedSnapshots,
-    pub(crate) for_peers: SnapshotsForPeers,
+    pub(crate) snapshots: Snapshots,
+    /// Since when this leader's writes wait at this commit index.
+    pub(crate) awaited_commit: Option<(Index, Instant)>,
     pub(crate) upkeep: Upkeep,
     pub(crate) budget: Arc<LogBudget>,
     /// The bytes of the entries that were written since the last compaction.
@@ -125,19 +113,6 @@ pub(crate) struct Inputs {
     pub(crate) taken: Vec<Proposal>,
     /// Reads taken from the queue for the next step.
     pub(crate) came: Vec<WaitingReader>,
-}
-
-/// A snapshot that is being sent to a peer.
-pub(crate) struct SnapshotInFlight {
-    /// The last entry that the snapshot covers.
-    last: Index,
-    /// The transport's byte counter when the transfer began.
-    begun: u64,
-    /// The transport's byte counter at the last check.
-    moved: u64,
-    /// When progress is checked next. A transfer without progress since the last check is given up.
-    until: Instant,
-    damage: DamageReport,
 }
 
 /// How many packets that have already arrived are handled before a deadline. Without them, a leader
@@ -178,10 +153,10 @@ impl<H: NodeHost> Driver<H> {
     /// writes and answers every waiting client.
     pub(crate) async fn run(mut self) -> StopReason {
         self.observer.begins(self.clock.now());
-        self.start_upkeep();
+        let mut handled = self.verifier.started().and_then(|()| self.start_upkeep());
         let mut ticked = false;
         let reason = loop {
-            if let Err(reason) = self.verifier.started() {
+            if let Err(reason) = handled {
                 break reason;
             }
             let event = self.next_event(ticked).await;
@@ -191,18 +166,12 @@ impl<H: NodeHost> Driver<H> {
                 DriverEvent::Reads => self.gather_reads().await,
                 _ => {}
             }
-            let handled = self
+            handled = self
                 .handle(event)
                 .and_then(|()| self.read())
-                .and_then(|()| self.tell_known_commit())
-                .and_then(|()| self.compact())
-                .and_then(|()| self.keep_up())
-                .and_then(|()| self.hand_over_if_stuck())
-                .and_then(|()| self.ask_for_snapshot_for_peer())
-                .and_then(|()| self.serve_wanted_snapshots());
-            if let Err(reason) = handled {
-                break reason;
-            }
+                .and_then(|()| self.poll_snapshots())
+                .and_then(|()| self.hand_over_if_stuck());
+            self.watch_commit();
         };
         self.observer.stalls.stop();
         self.view.send_modify(reads::forget_leader);
@@ -234,7 +203,7 @@ impl<H: NodeHost> Driver<H> {
     /// events get a turn.
     async fn next_event(&mut self, ticked: bool) -> DriverEvent {
         let (deadline, batch) = (self.next_deadline(), self.proposals_per_write());
-        let (is_held, has_state) = (self.is_log_held(), !self.delivery.lacks_state);
+        let (is_held, has_state) = (self.snapshots.holds_log(), !self.delivery.lacks_state);
         let Inputs { control, progress, packets, proposals, readers, snapshots, taken, came } =
             &mut self.inputs;
         let has_room = self.node.unwritten().len() < self.limits.unwritten_writes
@@ -246,8 +215,6 @@ impl<H: NodeHost> Driver<H> {
         });
         let sleep = until(deadline, now);
         let most = self.limits.waiting_reads.max(1);
-        // Takes the next snapshot only when the previous one is durable. Otherwise a state machine
-        // that is faster than the disk would fill the disk with snapshots.
         let is_kept = !self.snapshots.is_writing();
         tokio::select! {
             biased;
@@ -273,7 +240,7 @@ impl<H: NodeHost> Driver<H> {
     }
 
     fn handle(&mut self, event: DriverEvent) -> Result<(), StopReason> {
-        self.follow_founders();
+        self.follow_founders()?;
         match event {
             DriverEvent::Control(asked) => self.asked(asked),
             DriverEvent::Written(progress) => self.written(progress),
@@ -282,7 +249,7 @@ impl<H: NodeHost> Driver<H> {
                     let Some(packet) = self.inputs.packets.try_recv() else { break };
                     self.receive(packet)?;
                 }
-                self.give_up_stalled_snapshots()?;
+                self.check_transfers()?;
                 self.step(Input::Tick, ContentSource::Protocol)
             }
             DriverEvent::Packet(packet) => self.receive(packet),
@@ -299,41 +266,15 @@ impl<H: NodeHost> Driver<H> {
         }
     }
 
-    /// When the next timer is due: the protocol's, or a check on a snapshot transfer.
+    /// When the next timer is due. A node without its snapshot takes no ticks.
     fn next_deadline(&self) -> Instant {
-        let given_up = self.snapshots_in_flight.values().map(|moving| moving.until).min();
-        let protocol = self.deadline_with_upkeep(self.protocol.next_deadline(&self.node));
-        given_up.map_or(protocol, |at| at.min(protocol))
-    }
-
-    /// Reports snapshot transfers that have made no progress since the last check as failed. So are those
-    /// whose snapshot is damaged.
-    fn give_up_stalled_snapshots(&mut self) -> Result<(), StopReason> {
-        let (now, patience) = (self.clock.now(), self.patience());
-        let (mut over, mut damaged) = (Vec::new(), None);
-        for (peer, moving) in &mut self.snapshots_in_flight {
-            let is_damaged = moving.damage.is_reported();
-            damaged = damaged.max(is_damaged.then_some(moving.last));
-            if moving.until > now && !is_damaged {
-                continue;
-            }
-            let moved = self.outbox.moved(*peer);
-            if moved == moving.moved || is_damaged {
-                over.push((*peer, moving.last));
-            } else {
-                (moving.moved, moving.until) = (moved, now.after(patience));
-            }
+        let protocol = self.protocol.next_deadline(&self.node);
+        let soon = || self.clock.now().after(self.protocol.params.heartbeat_interval);
+        match (self.may_lack_state(), self.snapshots.is_busy()) {
+            (true, _) => soon(),
+            (false, true) => protocol.min(soon()),
+            (false, false) => protocol,
         }
-        for (peer, index) in over {
-            self.snapshots_in_flight.remove(&peer);
-            self.step(Input::SnapshotFailed { peer, index }, ContentSource::Protocol)?;
-        }
-        damaged.map_or(Ok(()), |last| self.transfer_has_found_damage(last))
-    }
-
-    /// How long a snapshot transfer may go without progress.
-    fn patience(&self) -> Duration {
-        Duration(PATIENCE * self.protocol.params.election_timeout.0)
     }
 
     /// Sends the messages that waited for these writes, then tells the node that the writes are
@@ -348,28 +289,18 @@ impl<H: NodeHost> Driver<H> {
             self.observer.persisted(persisted, now);
             self.transmit(now)?;
         }
-        // `run` reports this to the node through `compact`.
-        self.snapshots.durable = self.snapshots.durable.max(kept);
-        if abandoned > self.snapshots.finished {
+        if abandoned > self.upkeep.abandoned {
+            self.upkeep.abandoned = abandoned;
             self.observer.metrics.snapshots_failed.inc();
-            self.snapshot_has_failed()?;
             warn!(
                 index = abandoned.0,
                 "the disk has no room for the snapshot, or has lost a part of it, so the log was not compacted"
             );
         }
-        self.snapshots.finished = self.snapshots.finished.max(kept).max(abandoned);
-        failed.map_or(Ok(()), |error| Err(StopReason::Storage(error)))
-    }
-
-    /// Hands a snapshot to the storage. At most one of the node's own snapshots is written at a
-    /// time.
-    fn submit_snapshot(&mut self, state: MachineState) {
-        self.snapshots.submitted = self.snapshots.submitted.max(state.last.index);
-        if !state.bytes.is_stub() {
-            self.budget.set_state(state.bytes.len());
+        if self.snapshots.is_writing() {
+            self.tell_snapshots(SnapshotEvent::Reported { kept, abandoned })?;
         }
-        self.storage.keep(state);
+        failed.map_or(Ok(()), |error| Err(StopReason::Storage(error)))
     }
 
     /// Continues the work that waited for this fetch. Entries for a peer are sent by a step,
@@ -468,9 +399,6 @@ impl<H: NodeHost> Driver<H> {
         }
     }
 }
-
-/// How many election timeouts a snapshot transfer may go without progress.
-const PATIENCE: u64 = 8;
 
 /// The last report of a writer that has ended, marked as a failure.
 fn with_writer_gone(last: &WriteProgress) -> WriteProgress {

@@ -25,7 +25,7 @@ impl<H: NodeHost> Driver<H> {
             Control::Campaign(answer) if self.upkeep.choosing.is_some() => {
                 let _ = answer.send(None);
             }
-            Control::Campaign(answer) if !self.takes(&Input::Campaign) => {
+            Control::Campaign(answer) if self.snapshots.is_lost() => {
                 let _ = answer.send(Some(Refusal::CannotLead(self.node.id())));
             }
             Control::Campaign(answer) => {
@@ -54,8 +54,8 @@ impl<H: NodeHost> Driver<H> {
                 self.transfers.asked(&self.node, to, refused, answer, until);
                 self.transfers.answer_if_ended(&self.node, now);
             }
-            Control::Snapshot(answer) => self.operator_wants_snapshot(answer),
-            Control::Upkeep(event) => self.upkeep_event(event),
+            Control::Snapshot(answer) => self.operator_wants_snapshot(answer)?,
+            Control::Upkeep(event) => self.upkeep_event(event)?,
             Control::Added(envelope) => self.receive_added(envelope)?,
             Control::Shutdown => self.shut_down()?,
         }

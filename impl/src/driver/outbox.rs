@@ -25,8 +25,8 @@ pub(crate) struct RequestRoom<'a> {
     limits: &'a Limits,
     transport: &'a dyn Transport,
     peer: NodeId,
-    /// Finds the snapshot that replaces compacted entries. `None` if the peer may get no snapshot now.
-    snapshot: Option<&'a dyn Fn() -> Option<StateBytes>>,
+    /// Finds the snapshot that replaces compacted entries, if the peer may get it now.
+    snapshot: &'a dyn Fn() -> Option<StateBytes>,
     found: RefCell<RequestContents>,
 }
 
@@ -37,8 +37,6 @@ pub(crate) struct RequestContents {
     pub(crate) state: Option<StateBytes>,
     /// The first entry that has to be fetched.
     pub(crate) want: Option<EntryId>,
-    /// The peer needs a snapshot, and the log begins with a stub or with a damaged one.
-    pub(crate) lacks_snapshot: bool,
 }
 
 impl RequestRoom<'_> {
@@ -74,11 +72,8 @@ impl Room for &RequestRoom<'_> {
     }
 
     fn fits_snapshot(&self) -> bool {
-        let (Some(find), mut found) = (self.snapshot, self.found.borrow_mut()) else {
-            return false;
-        };
-        found.state = find();
-        found.lacks_snapshot = found.state.is_none();
+        let mut found = self.found.borrow_mut();
+        found.state = (self.snapshot)();
         found.state.is_some()
     }
 }
@@ -116,7 +111,7 @@ impl PacketOutbox {
         peer: NodeId,
         in_memory: EntriesInMemory<'a>,
         limits: &'a Limits,
-        snapshot: Option<&'a dyn Fn() -> Option<StateBytes>>,
+        snapshot: &'a dyn Fn() -> Option<StateBytes>,
     ) -> RequestRoom<'a> {
         let transport = &*self.transport;
         RequestRoom { in_memory, limits, transport, peer, snapshot, found: RefCell::default() }

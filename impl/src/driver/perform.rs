@@ -3,11 +3,14 @@
 
 use quorate_spec::durable::SnapshotWrite;
 use quorate_spec::{
-    AnyInput, Body, Effects, EntryId, Instant, Limit, Moment, Outgoing, Persist, ReadView, Refusal,
+    AddedBody, AddedOutgoing, AnyInput, Body, Effects, EntryId, Input, Instant, Limit, Moment,
+    Outgoing, Persist, ReadView, Refusal, lost_snapshot,
 };
 use tracing::trace_span;
 
-use super::{Driver, SnapshotInFlight};
+use super::Driver;
+use super::snapshot_work::sendable;
+use super::snapshots::SnapshotEvent;
 use crate::driver::errors::StopReason;
 use crate::driver::outbox::RequestContents;
 use crate::machine::apply::MissingEntry;
@@ -17,6 +20,7 @@ use crate::machine::schedule::BYTES_PER_ENTRY;
 use crate::runtime::host::NodeHost;
 use crate::storage::fetches::Consumer;
 use crate::storage::record::{Content, ContentSource, MachineState, Record};
+use crate::storage::state::StateBytes;
 use crate::telemetry::metrics::signed;
 use crate::telemetry::vitals::Vitals;
 
@@ -27,11 +31,10 @@ impl<H: NodeHost> Driver<H> {
         input: impl Into<AnyInput>,
         source: ContentSource,
     ) -> Result<(), StopReason> {
-        let input = input.into();
-        let now = if self.takes(&input.base()) {
-            self.take_step(input, source)?
-        } else {
-            self.clock.now()
+        let is_early = |it: &AnyInput| self.upkeep.choosing.is_some() && *it == Input::Tick.into();
+        let now = match self.snapshots.admit(input.into()).filter(|it| !is_early(it)) {
+            Some(input) => self.take_step(input, source)?,
+            None => self.clock.now(),
         };
         self.transmit(now)
     }
@@ -55,14 +58,15 @@ impl<H: NodeHost> Driver<H> {
         let found = (&self.agreement.standing.old_copies, &*self.removal.members);
         let old = self.old_copies.stepped((&self.node, &self.protocol.params), moment.now, found);
         self.observer.metrics.old_copies.set(signed(old as u64));
-        let performed = self.perform(&mut effects, source, moment.now);
+        let bytes = if let ContentSource::Snapshot(it) = &source { Some(it.clone()) } else { None };
+        let performed = self.perform(&mut effects, source, bytes.as_ref(), moment.now);
         self.effects = effects;
         performed?;
-        added.into_iter().for_each(|sent| self.outbox.post_added(sent));
+        added.into_iter().for_each(|sent| self.send_added(sent, bytes.as_ref()));
         let metrics = &self.observer.metrics;
         metrics.held.set(signed(self.outbox.held() as u64));
         metrics.waiting.set(signed(self.pending.len() as u64));
-        metrics.moving.set(signed(self.snapshots_in_flight.len() as u64));
+        metrics.moving.set(signed(self.snapshots.transfers() as u64));
         self.observer.show(Vitals::of(&self.node, self.published.last_applied()));
         self.changes.answer_if_ended(&self.node);
         self.transfers.answer_if_ended(&self.node, moment.now);
@@ -74,6 +78,7 @@ impl<H: NodeHost> Driver<H> {
         &mut self,
         effects: &mut Effects,
         source: ContentSource,
+        snapshot: Option<&StateBytes>,
         now: Instant,
     ) -> Result<(), StopReason> {
         if let Some(fatal) = effects.fatal {
@@ -85,7 +90,7 @@ impl<H: NodeHost> Driver<H> {
             installed = self.persist(persist, source)?;
         }
         let is_led_anew = effects.publish.is_some_and(|view| self.publish(view, now));
-        self.send(effects.send.drain(..));
+        self.send(effects.send.drain(..), snapshot);
         if let Some(snapshot) = effects.install.take() {
             let last = snapshot.last;
             let state = installed.filter(|state| state.last == last);
@@ -96,7 +101,11 @@ impl<H: NodeHost> Driver<H> {
         if let Some(index) = effects.commit {
             self.delivery.commit(index);
         }
-        self.delivery.persisted(self.node.durable_index());
+        if self.delivery.is_durable()
+            && let Some(index) = self.node.storable_index()
+        {
+            self.delivery.persisted(index);
+        }
         if self.delivery.is_behind() {
             self.deliver()?;
         }
@@ -115,7 +124,7 @@ impl<H: NodeHost> Driver<H> {
     }
 
     /// Sends each message, now or as soon as the write that it depends on is durable.
-    fn send(&mut self, messages: impl Iterator<Item = Outgoing>) {
+    fn send(&mut self, messages: impl Iterator<Item = Outgoing>, snapshot: Option<&StateBytes>) {
         for outgoing in messages {
             let records = match &outgoing.message.body {
                 // A removed server gets the entry that removes it, which may be long out of memory.
@@ -128,15 +137,36 @@ impl<H: NodeHost> Driver<H> {
                     };
                     entries.ids(prev.index).map(record).collect()
                 }
+                Body::InstallSnapshot { .. } => {
+                    self.send_snapshot(outgoing, snapshot);
+                    continue;
+                }
                 _ => Some(Vec::new()),
             };
             match records {
-                Some(records) => self.outbox.post(self.says(outgoing), records, None),
+                Some(records) => self.outbox.post(outgoing, records, None),
                 None => {
                     self.observer.metrics.dropped.inc();
                 }
             }
         }
+    }
+
+    fn send_added(&mut self, sent: AddedOutgoing, snapshot: Option<&StateBytes>) {
+        let AddedBody::SnapshotCopy(copy) = sent.envelope.body else {
+            return self.outbox.post_added(sent);
+        };
+        let (to, mut message) = (sent.envelope.to, lost_snapshot::copy(copy));
+        // Release 4 gets its own form, without the sender's term. It could credit that term to an earlier run.
+        if self.snapshots.request_of(to).is_some_and(|it| it.term.is_some()) {
+            message.term = sent.envelope.term;
+        }
+        self.send_snapshot(Outgoing { needs: sent.needs, to, message }, snapshot);
+    }
+
+    fn send_snapshot(&mut self, sent: Outgoing, bytes: Option<&StateBytes>) {
+        self.upkeep.sent.extend(bytes.map(|it| (sent.to, it.damage())));
+        self.outbox.post(sent, Vec::new(), bytes.cloned());
     }
 
     /// Publishes this view to readers. Returns whether its term or leader is new.
@@ -165,13 +195,15 @@ impl<H: NodeHost> Driver<H> {
         persist: Persist,
         source: ContentSource,
     ) -> Result<Option<MachineState>, StopReason> {
+        if persist.write.snapshot.is_some() {
+            (self.logged_bytes, self.compacted_padding) = (0, self.budget.padding());
+        }
         if let Some(SnapshotWrite::Install(snapshot)) = &persist.write.snapshot {
             let last = snapshot.last;
             let ContentSource::Snapshot(bytes) = source else {
                 return Err(StopReason::ContentMissing(last.index));
             };
-            (self.snapshots.durable, self.snapshots.compacted) = (last.index, last.index);
-            (self.logged_bytes, self.compacted_padding) = (0, self.budget.padding());
+            self.tell_snapshots(SnapshotEvent::Installed(last.index))?;
             let state = MachineState { last, bytes };
             self.submit_snapshot(state.clone());
             self.storage.submit(persist, Vec::new());
@@ -213,30 +245,23 @@ impl<H: NodeHost> Driver<H> {
             let consumer = Consumer::Peer(peer);
             loop {
                 let in_memory = self.fetches.in_memory(consumer, &*self.storage);
-                let snapshot = || self.for_peers.snapshot(&*self.storage, base);
-                let snapshot = self.may_get_snapshot(peer).then_some(&snapshot as &dyn Fn() -> _);
-                let room = self.outbox.room(peer, in_memory, &self.limits, snapshot);
+                let may_offer =
+                    self.snapshots.may_offer(peer, &self.node, self.agreement.book.is_some());
+                let snapshot = || may_offer.then(|| sendable(&*self.storage, base)).flatten();
+                let room = self.outbox.room(peer, in_memory, &self.limits, &snapshot);
                 let request = self.protocol.poll_transmit(&mut self.node, peer, now, &room);
                 self.verifier.poll(now, &self.node, request.as_ref())?;
-                let RequestContents { records, state, want, lacks_snapshot } = room.found();
-                // A snapshot for a peer that is down would be written again and again.
-                if lacks_snapshot && self.has_answered(peer, now) {
-                    self.for_peers.is_wanted = true;
-                }
+                let RequestContents { records, state, want } = room.found();
                 if let Some(first) = want {
                     self.fetches.begin(consumer, first, &*self.storage);
                 }
                 let Some(request) = request else { break };
-                if let Some(state) = &state {
-                    let (last, moved) = (self.node.log().base().index, self.outbox.moved(peer));
-                    // If no bytes have moved by then, the transfer has failed and is started again.
-                    let (until, damage) = (now.after(self.patience()), state.damage());
-                    self.snapshots_in_flight.insert(
-                        peer,
-                        SnapshotInFlight { last, begun: moved, moved, until, damage },
-                    );
+                if matches!(request.message.body, Body::InstallSnapshot { .. }) {
+                    self.tell_snapshots(SnapshotEvent::Offered(peer))?;
+                    self.send_snapshot(request, state.as_ref());
+                } else {
+                    self.outbox.post(request, records, None);
                 }
-                self.outbox.post(request, records, state);
             }
         }
         Ok(())

@@ -3,6 +3,7 @@
 use quorate_spec::{AddedBody, AddedEnvelope, AddedInput, Body, Input, MessageView};
 
 use super::Driver;
+use super::snapshots::SnapshotEvent;
 use crate::driver::errors::StopReason;
 use crate::peers::admission::Ruling;
 use crate::runtime::host::NodeHost;
@@ -11,12 +12,9 @@ use crate::transport::Packet;
 
 impl<H: NodeHost> Driver<H> {
     pub(super) fn receive(&mut self, packet: Packet) -> Result<(), StopReason> {
-        self.follow_founders();
+        self.follow_founders()?;
         let (own, envelope) = ((&self.node, &self.protocol.params), &packet.envelope);
-        if !packet.is_complete()
-            || self.resigns()
-            || self.agreement.refuses(self.node.id(), envelope.from)
-        {
+        if !packet.is_complete() || self.agreement.refuses(self.node.id(), envelope.from) {
             self.observer.metrics.dropped.inc();
             return Ok(());
         }
@@ -37,7 +35,12 @@ impl<H: NodeHost> Driver<H> {
             }
             _ => None,
         };
-        if !matches!(envelope.message.view(), MessageView::Added(AddedBody::SnapshotCopy(_))) {
+        if let MessageView::Added(body @ AddedBody::SnapshotCopy(_)) = envelope.message.view() {
+            let (from, to, term) = (envelope.from, envelope.to, envelope.message.term);
+            if self.snapshots.takes_copies() {
+                self.receive_added(AddedEnvelope { from, to, term, body })?;
+            }
+        } else {
             self.removal.received(&self.node, &envelope.message);
             let source = match state {
                 Some(bytes) => ContentSource::Snapshot(bytes),
@@ -46,7 +49,7 @@ impl<H: NodeHost> Driver<H> {
             };
             self.step(Input::Receive(envelope), source)?;
         }
-        copy.map_or(Ok(()), |state| self.take_copy(state))
+        copy.map_or(Ok(()), |it| self.tell_snapshots_of(SnapshotEvent::Arrived(it.last), Ok(&it)))
     }
 
     pub(super) fn receive_added(&mut self, envelope: AddedEnvelope) -> Result<(), StopReason> {

@@ -1,30 +1,25 @@
 //! Keeps a node's stored data whole, and within its disk. This file connects the parts to the driver:
-//!
-//! * `scrub.rs` finds damage, and `repair.rs` repairs it from the state machine.
-//! * `lost_snapshot.rs` runs a node that has started without its snapshot, and `supply.rs` helps such a peer.
-//! * `log_room.rs` keeps the log from taking the room of the next snapshot.
+//! `scrub.rs` finds damage, `log_room.rs` measures the disk, and `snapshots` decides what to do.
 
 use std::collections::BTreeMap;
 use std::io;
 use std::sync::Weak;
 
-use quorate_spec::{EntryId, Index, Instant, NodeId};
+use quorate_spec::{EntryId, Index, NodeId};
 use tokio::sync::{mpsc, oneshot};
-use tracing::Instrument;
+use tracing::{Instrument, info, warn};
 
 use super::Driver;
 use super::control::Control;
 use super::errors::StopReason;
-use super::known_commit::KnownCommit;
 use super::log_room::LogRoom;
-use super::lost_snapshot::Lack;
-use super::repair::Repairs;
 use super::scrub::Scrub;
-use super::supply::Supply;
-use crate::machine::snapshots::TakenSnapshot;
+use super::snapshot_work::SnapshotAnswer;
+use super::snapshots::{Lack, SnapshotEvent};
 use crate::peers::Register;
 use crate::runtime::host::NodeHost;
 use crate::storage::chunks::ChunkStore;
+use crate::storage::state::DamageReport;
 use crate::storage::stored_files::{Remedy, StoredFiles};
 use crate::telemetry::metrics::Metrics;
 
@@ -36,16 +31,18 @@ pub(crate) struct Upkeep {
     scrub_rate: u64,
     /// Tells the scrub of a shutdown.
     scrub: Option<oneshot::Sender<()>>,
-    /// The last entry of the node's snapshot, while that is lost and no other one is durable.
-    pub(super) lost: Option<EntryId>,
+    /// The last entry of the node's snapshot, if the node has started without it.
+    lost: Option<EntryId>,
     /// The register of a founder that may still borrow its first state.
     pub(super) choosing: Option<Register>,
     /// See [`Lack`].
-    pub(super) life: u64,
-    pub(super) repairs: Repairs,
-    pub(super) known_commit: KnownCommit,
-    /// The peers that have lost their snapshot.
-    pub(super) supplies: BTreeMap<NodeId, Supply>,
+    life: u64,
+    /// The operators who wait, each for a snapshot that covers this entry.
+    pub(super) operators: Vec<(Index, SnapshotAnswer)>,
+    /// Where the transport reports that it cannot read the latest snapshot for a peer.
+    pub(super) sent: BTreeMap<NodeId, DamageReport>,
+    /// The latest abandoned snapshot that was logged.
+    pub(super) abandoned: Index,
     /// `None` for a storage without files.
     pub(super) room: Option<LogRoom>,
 }
@@ -81,7 +78,6 @@ impl Upkeep {
             .as_ref()
             .and_then(Weak::upgrade)
             .map(|files| LogRoom::new(files.space()));
-        let repairs = Repairs::default();
         Upkeep {
             chunks,
             control,
@@ -90,9 +86,9 @@ impl Upkeep {
             lost,
             choosing: None,
             life: 0,
-            repairs,
-            known_commit: KnownCommit::default(),
-            supplies: BTreeMap::new(),
+            operators: Vec::new(),
+            sent: BTreeMap::new(),
+            abandoned: Index::ZERO,
             room,
         }
     }
@@ -104,11 +100,11 @@ impl Upkeep {
 }
 
 impl<H: NodeHost> Driver<H> {
-    pub(super) fn start_upkeep(&mut self) {
+    pub(super) fn start_upkeep(&mut self) -> Result<(), StopReason> {
         let register = self.agreement.book.as_ref().map(|book| book.register());
         self.upkeep.choosing = register.filter(|it| it.may_lack_state()).cloned();
         if self.upkeep.lost.is_some() {
-            self.begin_loss();
+            self.begin_loss()?;
         }
         let Upkeep { chunks, control, scrub_rate, .. } = &self.upkeep;
         if let Some(files) = chunks.owner().filter(|_| *scrub_rate > 0) {
@@ -119,6 +115,7 @@ impl<H: NodeHost> Driver<H> {
             self.upkeep.scrub = Some(tells);
             tokio::spawn(scrub.run(shutdown).in_current_span());
         }
+        self.tell_snapshots(SnapshotEvent::Started)
     }
 
     /// Lets the scrub make its last repairs, after which it asks for the shutdown again.
@@ -127,48 +124,69 @@ impl<H: NodeHost> Driver<H> {
         scrub.and_then(|it| it.send(()).ok()).ok_or(StopReason::Shutdown)
     }
 
-    /// Does what is due after an event.
-    pub(super) fn keep_up(&mut self) -> Result<(), StopReason> {
-        if self.upkeep.room.is_none() && self.upkeep.supplies.is_empty() {
-            return Ok(());
-        }
-        self.end_loss_if_replaced();
-        self.watch_room();
-        self.continue_repairs()?;
-        self.continue_supplies()
+    fn begin_loss(&mut self) -> Result<(), StopReason> {
+        (self.delivery.lacks_state, self.upkeep.life) = (true, self.host.unique());
+        self.observer.metrics.stored.snapshot_lost.set(1);
+        self.tell_snapshots(SnapshotEvent::Lost)
     }
 
-    /// The next deadline, given the protocol's deadline. A node without its snapshot takes no ticks, and a log
-    /// that waits for room needs them to try again.
-    pub(super) fn deadline_with_upkeep(&self, protocol: Instant) -> Instant {
-        let soon = || self.clock.now().after(self.protocol.params.heartbeat_interval);
-        match (self.may_lack_state(), self.is_log_held()) {
-            (true, _) => soon(),
-            (false, true) => protocol.min(soon()),
-            (false, false) => protocol,
-        }
+    /// Once the founders have chosen their first state, a founder that has borrowed it lacks its snapshot. No
+    /// packet or letter arrives before that choice.
+    pub(super) fn follow_founders(&mut self) -> Result<(), StopReason> {
+        let chosen = self.upkeep.choosing.take_if(|register| !register.choice().is_open());
+        if chosen.is_some_and(|it| it.choice().is_borrowed) { self.begin_loss() } else { Ok(()) }
+    }
+
+    pub(super) fn may_lack_state(&self) -> bool {
+        self.snapshots.is_lost() || self.upkeep.choosing.is_some()
     }
 
     /// The asking task may have ended, so a failed answer is ignored.
-    pub(super) fn upkeep_event(&mut self, event: UpkeepEvent) {
+    pub(super) fn upkeep_event(&mut self, event: UpkeepEvent) -> Result<(), StopReason> {
         match event {
-            UpkeepEvent::Damaged(remedy) => self.damage_found(remedy),
-            UpkeepEvent::Rewritten(last, outcome) => self.rewritten(last, outcome),
+            UpkeepEvent::Damaged(remedy) => self.tell_snapshots(SnapshotEvent::Damaged(remedy))?,
+            UpkeepEvent::Rewritten(last, Ok(())) => {
+                self.tell_snapshots(SnapshotEvent::Rewritten { last, is_durable: true })?;
+            }
+            UpkeepEvent::Rewritten(last, Err(error)) => {
+                warn!(index = last.0, %error, "the snapshot could not be written again");
+                self.observer.metrics.snapshots_failed.inc();
+                let event = SnapshotEvent::Rewritten { last, is_durable: false };
+                self.tell_snapshots_of(event, Err(&error.to_string()))?;
+            }
             UpkeepEvent::Swept => {}
             UpkeepEvent::Lack(answer) => drop(answer.send(self.lack())),
-            UpkeepEvent::Supply(peer, lack, answer) => {
-                let _ = answer.send(self.asked_for_snapshot(peer, lack));
-            }
+            UpkeepEvent::Supply(peer, lack, answer) => _ = answer.send(self.supplies(peer, lack)?),
         }
+        Ok(())
     }
 
-    /// The state machine has written a snapshot, or has failed to.
-    pub(super) fn upkeep_snapshot(&mut self, taken: &TakenSnapshot) {
-        self.supply_with(taken);
-        self.repair_with(taken);
-        if let Some(room) = &mut self.upkeep.room {
-            room.snapshot_ended(self.upkeep.chunks.bytes());
+    /// What to ask for, and the members to ask, the leader first. `None` once the machine has a state. There is
+    /// nobody to ask while the founders choose.
+    fn lack(&self) -> Option<(Lack, Vec<NodeId>)> {
+        if self.upkeep.choosing.is_some() {
+            return Some((Lack::default(), Vec::new()));
         }
+        let (mut lack, leader) = (self.snapshots.lack(&self.node)?, self.node.leader());
+        lack.life = self.upkeep.life;
+        let members = self.node.log().configuration().members();
+        let others = members.filter(|id| *id != self.node.id() && Some(*id) != leader);
+        Some((lack, leader.into_iter().chain(others).collect()))
+    }
+
+    fn supplies(&mut self, peer: NodeId, lack: Lack) -> Result<bool, StopReason> {
+        let is_stuck = self.observer.stalls.of_machine(self.clock.now()).is_some();
+        let is_refused = self.agreement.refuses(self.node.id(), peer);
+        if is_stuck || is_refused || !self.removal.members.contains(peer) {
+            return Ok(false);
+        }
+        let is_new = self.snapshots.request_of(peer).is_none();
+        self.tell_snapshots(SnapshotEvent::PeerAsks(peer, lack))?;
+        let helps = self.snapshots.request_of(peer).is_some();
+        if helps && is_new {
+            info!(%peer, "a peer has lost its snapshot, so the node takes one for it");
+        }
+        Ok(helps)
     }
 
     /// Works on the storage's files in the background, and brings the result back as an event.

@@ -7,7 +7,6 @@ pub(crate) mod salvage;
 mod settings;
 
 use std::any::Any;
-use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -34,7 +33,7 @@ use crate::driver::old_copies::OldCopyWatch;
 use crate::driver::outbox::PacketOutbox;
 use crate::driver::reads::{ReadPath, ReadRounds, forget_leader};
 use crate::driver::removal::RemovalWatch;
-use crate::driver::snapshots::{SnapshotIndices, WantedSnapshots};
+use crate::driver::snapshots::Snapshots;
 use crate::driver::upkeep::Upkeep;
 use crate::driver::verifier::Verifier;
 use crate::driver::{Drive, Driver, Inputs};
@@ -233,7 +232,7 @@ impl Builder {
         let driver = Driver {
             inputs,
             was_lone_proposal: false,
-            snapshots: SnapshotIndices::new(base.index),
+            snapshots: Snapshots::new(base.index),
             fetches: Fetches::new(&limits),
             outbox: PacketOutbox::new(id, Arc::clone(&transport), held, dropped),
             pending: PendingProposals::default(),
@@ -241,9 +240,7 @@ impl Builder {
             transfers: Transfers::default(),
             reads: ReadRounds::new(run),
             effects: Effects::default(),
-            snapshots_in_flight: BTreeMap::new(),
-            wanted: WantedSnapshots::default(),
-            for_peers: Default::default(),
+            awaited_commit: None,
             logged_bytes: 0,
             compacted_padding: 0,
             budget,

@@ -49,6 +49,8 @@ pub(crate) enum Safeguard {
     RepeatsSnapshots,
     /// The protocol learns of a commit that only the machine knows.
     TellsKnownCommit,
+    /// A snapshot that the storage has abandoned is written again, without a further entry.
+    RewritesAbandonedSnapshots,
 }
 
 #[cfg(test)]

@@ -26,7 +26,7 @@ pub(crate) trait StoredFiles: Send + Sync {
     /// Repairs a damaged file as far as the storage can. Returns what the node has to do.
     fn repair(&self, file: &StoredFile) -> Option<Remedy>;
 
-    /// Replaces the durable snapshot with the same last entry by this one.
+    /// Replaces the durable or abandoned snapshot with the same last entry by this one.
     fn rewrite(&self, state: MachineState) -> io::Result<()>;
 }
 

@@ -3,6 +3,7 @@
 pub(crate) mod health;
 pub(crate) mod metrics;
 pub(crate) mod observer;
+pub(crate) mod obstacle;
 pub(crate) mod stored_data;
 pub(crate) mod syncs;
 pub(crate) mod traffic;

@@ -17,6 +17,7 @@ pub(crate) struct StoredDataMetrics {
     pub(crate) snapshot_lost: Gauge,
     pub(crate) disk_lacking_bytes: Gauge,
     pub(crate) log_waits: Counter,
+    pub(crate) commit_obstacle: Gauge,
 }
 
 impl StoredDataMetrics {
@@ -36,6 +37,11 @@ impl StoredDataMetrics {
                 all,
                 "disk_lacking_bytes",
                 "Bytes by which the disk is too small for the data",
+            ),
+            commit_obstacle: add(
+                all,
+                "commit_obstacle",
+                "Why the leader cannot commit: 1 no acknowledgements, 2 a voter needs a snapshot, 3 that snapshot fails, 4 a full disk. Otherwise 0",
             ),
             log_waits: add(
                 all,

@@ -62,7 +62,7 @@ pub(crate) const NOT_CLAIMED: &str = "
   damage. Add the server under a new id.
 - **That pre-vote stops removed servers.** The promise not to vote protects the leader from them. A removed server that
   cannot hear of its removal campaigns forever.
-- **Founding a cluster from data, and the repair of a lost snapshot.** Neither the proof nor a slice covers them. They are only tested.
+- **Founding a cluster from data, and the repair of a lost snapshot.** Neither the proof nor a slice covers them. The one-server checks and the model of snapshots cover the repair.
 - **Your state machine.** It must give the same result on every node, and its snapshot must match its state.
 ";
 
@@ -154,7 +154,7 @@ other claims too. *In reach* means that messages pass in both directions between
 /// The head of the table of added claims.
 pub(super) const ADDED_CLAIMS: &str = "
 Each [added claim](spec/src/property/added.rs) is judged in every step, and fails together with a claim above. Only the one-server
-checks give a server the [added inputs](spec/src/added.rs). No step sends a message yet to which AddedTermPersisted applies.
+checks give a server the [added inputs](spec/src/added.rs).
 
 | added claim | what it says | part of |
 |---|---|---|

@@ -8,7 +8,9 @@ impl Rename for AddedInput {
     fn rename(&mut self, to: &dyn Fn(NodeId) -> NodeId) {
         match self {
             AddedInput::Receive(envelope) => envelope.rename(to),
-            AddedInput::Committed(_) => {}
+            AddedInput::Committed { .. } => {}
+            AddedInput::ReceiveWithoutSnapshot(envelope) => envelope.rename(to),
+            AddedInput::SendSnapshot { to: peer, .. } => peer.rename(to),
         }
     }
 }
@@ -17,7 +19,11 @@ impl Renumber for AddedInput {
     fn renumber(&mut self, to: Numbers<'_>) {
         match self {
             AddedInput::Receive(envelope) => envelope.renumber(to),
-            AddedInput::Committed(entry) => *entry = to.id(*entry),
+            AddedInput::Committed { entry, term } => {
+                (*entry, *term) = (to.id(*entry), (to.term)(*term))
+            }
+            AddedInput::ReceiveWithoutSnapshot(envelope) => envelope.message.renumber(to),
+            AddedInput::SendSnapshot { index, .. } => *index = (to.index)(*index),
         }
     }
 }
@@ -26,7 +32,9 @@ impl Rename for AddedEnvelope {
     fn rename(&mut self, to: &dyn Fn(NodeId) -> NodeId) {
         (self.from, self.to) = (to(self.from), to(self.to));
         match &mut self.body {
-            AddedBody::RemovalInquiry | AddedBody::RemovalInquiryReply { .. } => {}
+            AddedBody::RemovalInquiry
+            | AddedBody::RemovalInquiryReply { .. }
+            | AddedBody::SnapshotLost(_) => {}
             AddedBody::SnapshotCopy(snapshot) => snapshot.rename(to),
         }
     }
@@ -39,6 +47,7 @@ impl Renumber for AddedEnvelope {
             AddedBody::RemovalInquiry => {}
             AddedBody::RemovalInquiryReply { asked_in, .. } => *asked_in = (to.term)(*asked_in),
             AddedBody::SnapshotCopy(snapshot) => snapshot.renumber(to),
+            AddedBody::SnapshotLost(last) => *last = to.id(*last),
         }
     }
 }

@@ -317,7 +317,16 @@ impl AddedClaim {
                 "An added message carries its sender's term, and waits until that term is durable."
             }
             AddedClaim::KnownCommitSilent => {
-                "The news that an entry is committed changes nothing but the commit index."
+                "The news that an entry is committed changes nothing in a follower but the commit index."
+            }
+            AddedClaim::KnownCommitInTerm => {
+                "A server takes the news of a commit only in the term of its source, or in a later one."
+            }
+            AddedClaim::LostSnapshotSilent => {
+                "A server without its snapshot acknowledges nothing, and no message makes it campaign."
+            }
+            AddedClaim::CopyCommitted => {
+                "A copy of a snapshot ends with an entry that its sender has committed."
             }
         }
     }

@@ -81,7 +81,7 @@ impl<R: Rules> Step<'_, R> {
     }
 
     /// Enters a higher term as a follower without a vote. The promise not to vote stays in force.
-    fn adopt_term(&mut self, term: Term) {
+    pub(crate) fn adopt_term(&mut self, term: Term) {
         let before = self.node.current_term;
         self.node.voted_for = self.rules().vote_in_term(before, term, self.node.voted_for);
         self.node.current_term = term;

@@ -29,7 +29,9 @@ use crate::peers::Register;
 use crate::runtime::lock::lock;
 use crate::storage::chunks::ChunkStore;
 use crate::storage::record::{MachineState, Record};
-use crate::storage::{FetchFuture, Lookup, Storage, StorageError, Stretch, WriteProgress};
+use crate::storage::{
+    FetchFuture, Lookup, StateBytes, Storage, StorageError, Stretch, WriteProgress,
+};
 
 const FORMAT: Format = Format { seed: 7 };
 
@@ -55,6 +57,7 @@ struct SimDiskState {
     dirty: VecDeque<(Persist, Vec<Record>)>,
     /// Incremented whenever the disk is opened or loses power. Only the latest opening may write.
     opening: u64,
+    has_failed: bool,
     still_until: Option<Instant>,
     /// Nothing becomes durable while this is true.
     held: bool,
@@ -89,6 +92,7 @@ impl SimDisk {
             contents: DiskContents::default(),
             dirty: VecDeque::new(),
             opening: 0,
+            has_failed: false,
             still_until: None,
             held: false,
             harmed: None,
@@ -212,6 +216,10 @@ impl SimDisk {
         all
     }
 
+    pub(super) fn has_failed(&self) -> bool {
+        self.lock().has_failed
+    }
+
     /// Whether a snapshot up to this index is durable.
     pub(super) fn has_state(&self, index: Index) -> bool {
         self.lock().contents.states.contains_key(&index)
@@ -256,8 +264,10 @@ impl SimDiskState {
         self.contents.states.retain(|_, kept| kept.last == base);
         let (log, _) = opened.start(Arc::new(()));
         let state = |last| log.state(last).and_then(|state| state.bytes.to_vec().ok());
-        let lost =
-            self.contents.states.values().find(|it| state(it.last) != it.bytes.to_vec().ok());
+        // A snapshot for a peer may have replaced a stub.
+        let is_kept = |it: &StateBytes, found| it.is_stub() || it.to_vec().ok() == Some(found);
+        let mut states = self.contents.states.values();
+        let lost = states.find(|it| !state(it.last).is_some_and(|found| is_kept(&it.bytes, found)));
         let harmed = self.harmed.as_ref().map(|(index, _)| *index);
         if let Some(lost) = lost.filter(|it| Some(it.last.index) != harmed) {
             let wrong = Some(format!("{lost:?} was not recovered"));
@@ -339,6 +349,7 @@ impl Opening {
     }
 
     fn end(&self, writer: LogWriter<SimFolder>, ended: Result<(), StorageError>) {
+        self.disk.lock().has_failed = ended.is_err();
         writer.finish(ended);
         self.disk.0.changed.notify_waiters();
     }

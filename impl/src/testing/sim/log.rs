@@ -278,6 +278,26 @@ fn a_write_that_needs_an_abandoned_snapshot_fails() {
 }
 
 #[test]
+fn the_log_can_begin_with_an_abandoned_snapshot_that_was_written_again() {
+    let mut run = LogRun::new(1, None).expect("the disk is in order");
+    run.files.set_fault(Some(DiskFault::NoRoomFor("list")));
+    run.script.perform(&ScriptAction::Append(vec![100; 3]), &mut run.storage);
+    run.script.perform(&ScriptAction::Keep(1), &mut run.storage);
+    let state = run.states.queue.try_recv().expect("a snapshot was submitted");
+    assert!(run.states.jobs.send(run.states.snapshots.keep(state.clone())).is_ok());
+    run.work().expect("the log has room");
+    assert_eq!(run.storage.progress().borrow().abandoned, state.last.index);
+    run.files.set_fault(None);
+    let files = run.storage.chunks().owner().and_then(|it| it.upgrade()).expect("the log is open");
+    files.rewrite(state.clone()).expect("the disk has room again");
+    run.script.perform(&ScriptAction::Compact, &mut run.storage);
+    run.work().expect("the log has lost nothing");
+    assert_eq!(run.recoveries, 0, "the node goes on");
+    assert_eq!(run.storage.progress().borrow().persisted, run.script.last());
+    assert_eq!(run.storage.state(state.last), Some(state));
+}
+
+#[test]
 fn spare_segments_are_reused_until_a_restart_or_a_nearly_full_disk() {
     let spares_after = |run: &mut LogRun, actions: &[ScriptAction]| {
         for action in actions {

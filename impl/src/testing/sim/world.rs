@@ -255,6 +255,7 @@ impl SimWorld {
         if !state.is_live(id, life) {
             return;
         }
+        let has_failed = state.servers[&id].disk.has_failed();
         let unsynced = state.servers[&id].disk.possible().len() - 1;
         let broken = state.crash(id, &format!("stops: {reason}"));
         match reason {
@@ -264,7 +265,8 @@ impl SimWorld {
             StopReason::Storage(_) => {
                 state.journal.counts.add("nodes that stopped for a failed sync", 1);
             }
-            StopReason::Shutdown if unsynced == 0 => {
+            // A fault of the disk may hit the last writes.
+            StopReason::Shutdown if unsynced == 0 || has_failed => {
                 state.journal.counts.add("nodes that were shut down", 1);
             }
             other => {
@@ -346,12 +348,10 @@ impl SimWorld {
     pub(super) fn applies(&self, id: NodeId, entries: impl Iterator<Item = EntryId>) {
         let state = self.lock();
         let shown = state.servers[&id].handle.as_ref().map(Handle::view);
-        // A peer without its snapshot may say what is committed (rule S16).
-        let lost = state.servers.values().filter_map(|server| server.disk.harmed_up_to()).max();
         let committed = |entry: &EntryId| {
             let known = state.history.committed.get(&entry.index);
             known.is_some_and(|(term, _)| *term == entry.term)
-                && shown.is_none_or(|shown| lost.max(Some(shown.commit_index)) >= Some(entry.index))
+                && shown.is_none_or(|shown| shown.commit_index >= entry.index)
         };
         let wrong = entries.into_iter().find(|entry| !committed(entry));
         drop(state);

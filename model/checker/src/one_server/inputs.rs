@@ -133,7 +133,10 @@ impl<'a> Generator<'a> {
                 stray
             }
         };
-        Some((action, check.inputs.contains(group)))
+        // The same message leads a server with its snapshot to the same state.
+        let repeats = check.runs == 0
+            && matches!(action, Action::Added(AddedInput::ReceiveWithoutSnapshot(_)));
+        Some((action, check.inputs.contains(group) && !repeats))
     }
 
     fn sender(&self, choose: &mut Choices) -> Option<NodeId> {
@@ -203,16 +206,40 @@ impl<'a> Generator<'a> {
     /// Every added input and message.
     fn added(&self, choose: &mut Choices) -> Option<AddedInput> {
         let current = self.node.current_term();
-        let body = match choose.between(0, 3) {
-            0 => return Some(AddedInput::Committed(self.entry(current, choose))),
-            1 => AddedBody::RemovalInquiry,
-            2 => AddedBody::RemovalInquiryReply { asked_in: current, granted: choose.flag() },
+        let body = match choose.between(0, 6) {
+            0 => {
+                let (entry, term) = (self.entry(current, choose), self.term(0, choose)?);
+                return Some(AddedInput::Committed { entry, term });
+            }
+            1 => {
+                let index = Index(choose.between(0, self.node.log().last().index.0 + 1));
+                return Some(AddedInput::SendSnapshot { to: self.sender(choose)?, index });
+            }
+            2 => return self.without_snapshot(choose).map(AddedInput::ReceiveWithoutSnapshot),
+            3 => AddedBody::RemovalInquiry,
+            4 => AddedBody::RemovalInquiryReply { asked_in: current, granted: choose.flag() },
+            5 => AddedBody::SnapshotLost(self.entry(current, choose)),
             _ => {
-                AddedBody::SnapshotCopy(self.node.log().snapshot_at(self.node.log().last().index)?)
+                let members = self.node.log().configuration().clone();
+                AddedBody::SnapshotCopy(Snapshot::new(self.entry(current, choose), members))
             }
         };
         let (from, term) = (self.sender(choose)?, self.term(0, choose)?);
         Some(AddedInput::Receive(AddedEnvelope { from, to: ME, term, body }))
+    }
+
+    /// A request to a server whose snapshot is lost. Such a server always follows.
+    fn without_snapshot(&self, choose: &mut Choices) -> Option<Envelope> {
+        if self.node.is_leader() || self.node.campaign().is_some() {
+            return None;
+        }
+        let action = match choose.between(0, 3) {
+            0 => self.append_entries(choose)?,
+            1 => self.install_snapshot(choose)?,
+            2 => self.vote_request(choose)?,
+            _ => self.transfer(choose)?,
+        };
+        if let Action::Step(Input::Receive(envelope)) = action { Some(envelope) } else { None }
     }
 
     fn inquiry(&self, choose: &mut Choices) -> Option<Action> {

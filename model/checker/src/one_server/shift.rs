@@ -11,8 +11,8 @@ use quorate_spec::durable::Write;
 use quorate_spec::property::Claim;
 use quorate_spec::role::TRANSITIONS;
 use quorate_spec::{
-    AddedOutgoing, Body, Configuration, Persist, Proposed, ReadAnswer, ReadView, Refusal, Snapshot,
-    Token,
+    AddedInput, AddedOutgoing, Body, Configuration, Envelope, Persist, Proposed, ReadAnswer,
+    ReadView, Refusal, Snapshot, Token,
 };
 use quorate_spec::{
     Durable, Duration, Effects, EntryId, Fatal, Index, Input, Instant, Message, Moment, Node,
@@ -79,6 +79,11 @@ impl Shift {
     ) -> Option<Finding> {
         let (mut node, mut effects) = (self.node(step.params, step.before), used_effects());
         let input = match step.added_input {
+            Some(AddedInput::ReceiveWithoutSnapshot(it)) => {
+                let (from, to, message) =
+                    (self.id(it.from), self.id(it.to), self.message(&it.message));
+                AddedInput::ReceiveWithoutSnapshot(Envelope { from, to, message }).into()
+            }
             Some(added) => self.value(added.clone()).into(),
             None => self.input(step.input).into(),
         };

@@ -1,13 +1,13 @@
 //! Records what has happened in a one-server check, so that a pass shows what was at stake.
 
-use quorate_spec::{Body, Input};
+use quorate_spec::{AddedInput, Body, Input};
 
 use super::duties::ObservedStep;
 
 /// Whether something happens in a step.
 type Happens = fn(&ObservedStep) -> bool;
 
-const WITNESSES: [(&str, Happens); 17] = [
+const WITNESSES: [(&str, Happens); 19] = [
     ("grants a vote", |it| it.grants_vote()),
     ("wins an election", |it| it.after.is_leader() && !it.before.is_leader()),
     ("commits as leader", |it| it.before.is_leader() && it.effects.commit.is_some()),
@@ -49,7 +49,16 @@ const WITNESSES: [(&str, Happens); 17] = [
         it.effects.install.is_some() && it.before.unwritten().len() >= 2
     }),
     ("learns a commit from its driver", |it| {
-        it.added_input.is_some() && it.effects.commit.is_some()
+        matches!(it.added_input, Some(AddedInput::Committed { .. })) && it.effects.commit.is_some()
+    }),
+    ("learns a commit and a term from a peer's snapshot", |it| {
+        matches!(it.added_input, Some(AddedInput::Receive(_)))
+            && it.effects.commit.is_some()
+            && it.after.current_term() > it.before.current_term()
+    }),
+    ("takes entries without its snapshot", |it| {
+        matches!(it.added_input, Some(AddedInput::ReceiveWithoutSnapshot(_)))
+            && it.after.log() != it.before.log()
     }),
 ];
 

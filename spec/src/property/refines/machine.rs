@@ -89,13 +89,6 @@ impl Server {
         require("acknowledged", acknowledges.is_none_or(|index| index <= agreed))
     }
 
-    /// The step `learn`, for an entry that some server has applied.
-    pub(super) fn learn(&mut self, entry: EntryId) {
-        if self.log.term_at(entry.index) == Some(entry.term) {
-            self.learns = entry.index;
-        }
-    }
-
     fn vote(&mut self, candidate: NodeId, term: Term, last: EntryId) -> Result<(), Broken> {
         require("votes_for_term", self.term == term)?;
         require("vote_is_free", self.vote.is_none())?;

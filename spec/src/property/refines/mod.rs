@@ -17,12 +17,10 @@ pub mod message;
 mod polls;
 mod reads;
 
-use crate::added::{AddedInput, AnyInput};
 use crate::durable::Durable;
 use crate::effects::{Effects, Input};
 use crate::node::Node;
 use crate::params::Params;
-use crate::property::TakenStep;
 use crate::types::Instant;
 pub use clocks::{keeps_margin, may_request, may_serve};
 use machine::Server;
@@ -49,19 +47,6 @@ pub fn refines_at(
     polls::refines(params, now, before, input, after, effects)
 }
 
-/// Like [`refines_at`], for any input. An added input allows only the steps that are named here.
-pub(super) fn refines_any(params: &Params, step: &TakenStep<'_>) -> Result<(), Broken> {
-    let TakenStep { now, before, input, after, effects, .. } = *step;
-    let mut server = Server::of(before);
-    if let AnyInput::Added(AddedInput::Committed(entry)) = input {
-        server.learn(*entry);
-    }
-    let input = &input.base();
-    replay(server, before, input, after, effects)?;
-    clocks::refines(params, now, before, input, after, effects)?;
-    polls::refines(params, now, before, input, after, effects)
-}
-
 /// Like [`refines_at`], without the guards that only leases and non-disruption need.
 ///
 /// # Errors
@@ -72,16 +57,7 @@ pub fn refines(
     after: &Node,
     effects: &Effects,
 ) -> Result<(), Broken> {
-    replay(Server::of(before), before, input, after, effects)
-}
-
-fn replay(
-    mut server: Server,
-    before: &Node,
-    input: &Input,
-    after: &Node,
-    effects: &Effects,
-) -> Result<(), Broken> {
+    let mut server = Server::of(before);
     if let Input::Receive(envelope) = input {
         if envelope.to != before.id() {
             // A server that has lost its disk is another server, with another identity.

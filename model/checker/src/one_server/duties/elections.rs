@@ -30,6 +30,9 @@ pub(super) fn in_step(step: &ObservedStep, breaches: &mut Breaches) {
     } else if step.grants_vote() && roles[0] == RoleName::PreCandidate {
         let mut duty = breaches.duty(CLAIM, "campaigns against its own vote");
         duty.equal("role and term", (roles[1], term), (RoleName::Follower, was));
+    } else if before.campaign().is_some() && step.effects.commit.is_some() && !may_lead(after) {
+        let mut duty = breaches.duty(CLAIM, "campaigns although it has learned of its removal");
+        duty.equal("role and term", (roles[1], term), (RoleName::Follower, was));
     } else {
         // Other claims and `leader` judge when a server wins a round, and when a leader steps down.
         let mut duty = breaches.duty(CLAIM, "changes its term, role or leader without a cause");

@@ -3,7 +3,7 @@
 use quorate_spec::property::Claim;
 use quorate_spec::{AppendOutcome, Body, EntryId, Index, Message, Node};
 
-use super::added::known_commit;
+use super::added::{known_commit, lacks_snapshot};
 use super::{Breaches, ObservedStep};
 
 /// A server stops exactly if its leader contradicts an entry that the server knows to be committed.
@@ -29,7 +29,7 @@ pub(super) fn stops(step: &ObservedStep, breaches: &mut Breaches) {
 
 pub(super) fn in_step(step: &ObservedStep, breaches: &mut Breaches) {
     let ObservedStep { before, after, effects, .. } = *step;
-    let request = step.leader_request();
+    let (request, known) = (step.leader_request(), known_commit(step));
     let is_stale = |(_, it): &(_, &Message)| {
         let is_request =
             matches!(it.body, Body::AppendEntries { .. } | Body::InstallSnapshot { .. });
@@ -38,11 +38,15 @@ pub(super) fn in_step(step: &ObservedStep, breaches: &mut Breaches) {
     let (expected, commit) = match (request, step.message().filter(is_stale)) {
         (Some((from, message)), _) => {
             let (outcome, commit) = outcome(before, &message.body);
+            let withholds =
+                lacks_snapshot(step) && matches!(outcome, AppendOutcome::Accepted { .. });
+            let outcome = if withholds { AppendOutcome::Stale } else { outcome };
             (Some((from, message.stamp, outcome)), commit)
         }
-        (None, stale) => {
-            (stale.map(|(from, it)| (from, it.stamp, AppendOutcome::Stale)), known_commit(step))
-        }
+        (None, stale) => (
+            stale.map(|(from, it)| (from, it.stamp, AppendOutcome::Stale)),
+            known.unwrap_or(before.commit_index()),
+        ),
     };
     // An early acknowledgement may precede the answer.
     let answer = effects.send.iter().rev().find_map(|sent| match sent.message.body {
@@ -52,7 +56,7 @@ pub(super) fn in_step(step: &ObservedStep, breaches: &mut Breaches) {
     let does = "does not tell a leader exactly how far their logs agree";
     breaches.duty(Claim::ReplicationProgress, does).equal("answer", answer, expected);
 
-    if request.is_some() || !(before.is_leader() || after.is_leader()) {
+    if request.is_some() || known.is_some() || !(before.is_leader() || after.is_leader()) {
         let does = "does not learn exactly the commit that it is told of";
         let mut duty = breaches.duty(Claim::CommitProgress, does);
         duty.equal("commit index", after.commit_index(), commit);

@@ -1,0 +1,284 @@
+//! The part of [`Snapshots`] that serves peers: followers that lag behind the log, and members that have lost their
+//! snapshot. Any member helps the latter, because the cluster may have no leader until they are whole.
+//!
+//! Unless the stored snapshot will do, a peer gets the machine's next one. That waits neither for the storage nor
+//! for a commit, because the quorum may need this very peer.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use quorate_spec::lost_snapshot::LostSnapshotRules;
+use quorate_spec::role::{Pace, Progress};
+use quorate_spec::{
+    AddedBody, AddedEnvelope, AddedInput, EntryId, Index, Input, Instant, Node, NodeId, Sound, Term,
+};
+use serde::{Deserialize, Deserializer, Serialize};
+
+use super::{Facts, PATIENCE, Retry, SnapshotAction, Snapshots};
+use crate::runtime::safeguards::Safeguard;
+use crate::telemetry::obstacle::CommitObstacle;
+
+/// What a node without its snapshot tells its peers.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, Debug, Default, Serialize, Deserialize)]
+pub(crate) struct Lack {
+    /// The last entry of the lost snapshot.
+    pub(super) lost: EntryId,
+    /// The last entry of the node's log.
+    pub(super) last: Index,
+    /// Differs with each start of the node. What a helper has sent to an earlier one is of no use.
+    pub(crate) life: u64,
+    /// A term in which the node knew `lost` to be committed. Release 4 neither sends nor reads it.
+    #[serde(deserialize_with = "if_present")]
+    pub(crate) term: Option<Term>,
+}
+
+fn if_present<'a, D: Deserializer<'a>>(rest: D) -> Result<Option<Term>, D::Error> {
+    Option::deserialize(rest).or(Ok(None))
+}
+
+/// Each map has at most one entry for each member.
+#[derive(Clone, PartialEq, Eq, Hash, Debug, Default)]
+pub(super) struct PeerSnapshots {
+    requests: BTreeMap<NodeId, Request>,
+    transfers: BTreeMap<NodeId, Transfer>,
+    retry: Retry,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
+struct Request {
+    lack: Lack,
+    /// The peer asks again and again. It has lost interest if it is silent until then.
+    until: Instant,
+    is_served: bool,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
+struct Transfer {
+    last: Index,
+    term: Term,
+    /// The transport's counter at the beginning.
+    begun: u64,
+    /// The transfer is over if the counter is still `moved` at `until`.
+    moved: u64,
+    until: Instant,
+}
+
+impl Snapshots {
+    /// Whether the protocol may send the stored snapshot to this follower now.
+    pub(crate) fn may_offer(&self, peer: NodeId, node: &Node, introduces: bool) -> bool {
+        is_introduced(peer, node, introduces) && self.peers.on_its_way(peer, node).is_none()
+    }
+
+    /// The peer's request, if it may expect a snapshot from this node. Otherwise it asks another one.
+    pub(crate) fn request_of(&self, peer: NodeId) -> Option<Lack> {
+        self.peers.requests.get(&peer).map(|it| it.lack)
+    }
+
+    pub(crate) fn transfers(&self) -> usize {
+        self.peers.transfers.len()
+    }
+
+    /// The likeliest reason why this leader commits nothing.
+    pub(crate) fn obstacle(&self, node: &Node) -> CommitObstacle {
+        let is_whole = |id: NodeId| {
+            let has_log = |it: &Progress| it.last_contact.is_none() || !lags(it, node);
+            self.request_of(id).is_none() && progress(id, node).is_none_or(has_log)
+        };
+        if self.holds_log() && node.commit_index() == node.log().last().index {
+            CommitObstacle::DiskIsFull
+        } else if node.log().configuration().all_voters().all(is_whole) {
+            CommitObstacle::NoAcknowledgements
+        } else if self.peers.retry.failures > 0 && self.transfers() == 0 {
+            CommitObstacle::SnapshotFails
+        } else {
+            CommitObstacle::VoterNeedsSnapshot
+        }
+    }
+}
+
+impl PeerSnapshots {
+    pub(super) fn asks(
+        &mut self,
+        peer: NodeId,
+        lack: Lack,
+        facts: &Facts,
+    ) -> Option<SnapshotAction> {
+        let node = facts.node;
+        let is_served = match self.requests.remove(&peer) {
+            Some(known) => known.is_served && known.lack.life == lack.life,
+            None => self.on_its_way(peer, node).is_some_and(|it| it.last >= lack.lost.index),
+        };
+        let can_serve = Sound.may_apply_for_peer(node.log(), lack.lost)
+            && can_use(peer, lack, facts.applied, facts)
+            && self.retry.is_due(facts);
+        let helps = if is_served { self.transfers.contains_key(&peer) } else { can_serve };
+        if !helps {
+            return None;
+        }
+        self.requests.insert(peer, Request { lack, until: facts.in_timeouts(PATIENCE), is_served });
+        let (term, body) =
+            (lack.term.unwrap_or(lack.lost.term), AddedBody::SnapshotLost(lack.lost));
+        let news = AddedInput::Receive(AddedEnvelope { from: peer, to: node.id(), term, body });
+        (lack.lost.index > node.commit_index()).then(|| SnapshotAction::Step(news.into()))
+    }
+
+    /// The peers that wait for a snapshot up to `last`.
+    fn waiting(&self, last: Index, facts: &Facts) -> impl Iterator<Item = NodeId> {
+        let node = facts.node;
+        let lost = self.requests.iter().filter(move |(id, it)| {
+            !it.is_served && it.lack.lost.index <= last && can_use(**id, it.lack, last, facts)
+        });
+        // A snapshot for a follower that is down would be written again and again.
+        let lagging = followers(node)
+            .filter(move |(_, it)| lags(it, node) && has_answered(it, facts))
+            .filter(move |(id, _)| self.on_its_way(**id, node).is_none() && !(facts.is_sendable)())
+            .filter(move |_| Safeguard::RepeatsSnapshots.is_on() || last > node.log().base().index);
+        lost.map(|(id, _)| *id).chain(lagging.map(|(id, _)| *id))
+    }
+
+    pub(super) fn wait(&self, facts: &Facts) -> bool {
+        self.waiting(facts.applied, facts).next().is_some()
+    }
+
+    pub(super) fn want_snapshot(&self, facts: &Facts) -> bool {
+        self.wait(facts) && self.retry.is_due(facts)
+    }
+
+    pub(super) fn send(&mut self, index: Index, facts: &Facts) -> Vec<SnapshotAction> {
+        // A leader's snapshot may have overtaken this one.
+        let is_in_log = index >= facts.node.log().base().index;
+        let peers: BTreeSet<NodeId> = self.waiting(index, facts).filter(|_| is_in_log).collect();
+        let send = |to| {
+            self.begin(to, index, facts);
+            SnapshotAction::Step(AddedInput::SendSnapshot { to, index }.into())
+        };
+        peers.into_iter().map(send).collect()
+    }
+
+    pub(super) fn begin(&mut self, peer: NodeId, last: Index, facts: &Facts) {
+        let (moved, until) = ((facts.moved)(peer), facts.in_timeouts(PATIENCE));
+        let term = facts.node.current_term();
+        self.transfers.insert(peer, Transfer { last, term, begun: moved, moved, until });
+        self.requests.entry(peer).and_modify(|it| it.is_served = last >= it.lack.lost.index);
+    }
+
+    pub(super) fn end(&mut self, peer: NodeId) -> Option<Index> {
+        self.transfers.remove(&peer).map(|it| it.last)
+    }
+
+    /// From the second failure in a row on, a leader hands over if another voter has the data.
+    pub(super) fn failed(&mut self, facts: &Facts) -> Option<SnapshotAction> {
+        self.retry.fail(facts);
+        let log = facts.node.log();
+        let heirs = followers(facts.node)
+            .filter(|(id, _)| log.configuration().is_voter(**id) && !self.requests.contains_key(id))
+            .filter(|(_, it)| {
+                has_answered(it, facts) && it.match_index >= log.base().index.max(Index(1))
+            });
+        let (heir, _) = heirs.max_by_key(|(_, it)| it.match_index)?;
+        (self.retry.failures > 1)
+            .then(|| SnapshotAction::Step(Input::TransferLeadership(*heir).into()))
+    }
+
+    /// Ends stalled transfers and old requests. Tells the protocol of a transfer that it still waits for.
+    pub(super) fn expire(&mut self, facts: &Facts) -> Option<Input> {
+        self.requests.retain(|_, it| facts.now < it.until);
+        self.transfers.retain(|peer, it| {
+            if it.until <= facts.now {
+                let moved = (facts.moved)(*peer);
+                if moved == it.moved {
+                    // The snapshot was readable to the end.
+                    self.retry.failures = 0;
+                    return false;
+                }
+                (it.moved, it.until) = (moved, facts.in_timeouts(PATIENCE));
+            }
+            true
+        });
+        followers(facts.node).find_map(|(&peer, it)| {
+            let Pace::Snapshot(index) = it.pace else { return None };
+            (!self.transfers.contains_key(&peer)).then_some(Input::SnapshotFailed { peer, index })
+        })
+    }
+
+    /// Whether an active follower needs the entries up to `index`. A large snapshot takes a while to arrive. If the
+    /// log were cut meanwhile, the follower would need the next snapshot, and so on for as long as clients write.
+    pub(super) fn need_log(&self, index: Index, facts: &Facts) -> bool {
+        let needs = |(peer, it): (&NodeId, &Progress)| match self.on_its_way(*peer, facts.node) {
+            Some(sent) => {
+                sent.last < index && (has_answered(it, facts) || (facts.moved)(*peer) > sent.begun)
+            }
+            None => {
+                (Index(1)..index).contains(&it.match_index)
+                    && !lags(it, facts.node)
+                    && has_answered(it, facts)
+            }
+        };
+        followers(facts.node).any(needs) && !(facts.is_long)()
+    }
+
+    /// The snapshot that this leader has sent in its term, unless the follower has acknowledged it.
+    fn on_its_way(&self, peer: NodeId, node: &Node) -> Option<&Transfer> {
+        let sent = self.transfers.get(&peer).filter(|it| it.term == node.current_term())?;
+        (progress(peer, node)?.match_index < sent.last).then_some(sent)
+    }
+
+    pub(super) fn is_busy(&self) -> bool {
+        !self.requests.is_empty() || !self.transfers.is_empty()
+    }
+
+    /// Leaves out the requests of the peers that keep asking.
+    #[cfg(test)]
+    pub(super) fn timers(&mut self, asking: &[NodeId]) -> impl Iterator<Item = &mut Instant> {
+        let requests =
+            self.requests.iter_mut().filter(|it| !asking.contains(it.0)).map(|it| &mut it.1.until);
+        let transfers = self.transfers.values_mut().map(|it| &mut it.until);
+        requests.chain(transfers).chain(&mut self.retry.paused_until)
+    }
+}
+
+/// Only a leader's snapshot may end after the peer's log (rule S15).
+fn can_use(peer: NodeId, lack: Lack, last: Index, facts: &Facts) -> bool {
+    match facts.node.is_leader() {
+        true => is_introduced(peer, facts.node, facts.settings.introduces),
+        false => last <= lack.last,
+    }
+}
+
+/// A snapshot has a connection of its own, and must not overtake this leader's introduction.
+fn is_introduced(peer: NodeId, node: &Node, introduces: bool) -> bool {
+    let waits = introduces && Safeguard::IntroducesBeforeSnapshots.is_on();
+    progress(peer, node).is_some_and(|it| it.last_contact.is_some() || !waits)
+}
+
+fn followers(node: &Node) -> impl Iterator<Item = (&NodeId, &Progress)> {
+    node.leadership().into_iter().flat_map(|it| &it.peers)
+}
+
+fn progress(peer: NodeId, node: &Node) -> Option<&Progress> {
+    node.leadership()?.peers.get(&peer)
+}
+
+fn lags(follower: &Progress, node: &Node) -> bool {
+    follower.next_index <= node.log().base().index
+}
+
+fn has_answered(follower: &Progress, facts: &Facts) -> bool {
+    follower.last_contact.is_some_and(|at| facts.now < at.after(facts.settings.election_timeout))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn release_4_reads_a_request_and_its_own_have_no_term() -> postcard::Result<()> {
+        let (lost, last, life) = (EntryId { term: Term(2), index: Index(3) }, Index(4), 5_u64);
+        let lack = Lack { lost, last, life, term: Some(Term(6)) };
+        let (new, old) =
+            (postcard::to_allocvec(&lack)?, postcard::to_allocvec(&(lost, last, life))?);
+        assert_eq!(postcard::from_bytes(&new), Ok(lack));
+        assert_eq!(postcard::from_bytes(&new), Ok((lost, last, life)));
+        assert_eq!(postcard::from_bytes(&old), Ok(Lack { term: None, ..lack }));
+        Ok(())
+    }
+}
