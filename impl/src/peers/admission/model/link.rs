@@ -1,14 +1,17 @@
 //! What passes between two servers of the model, and the claims about it.
 
 use quorate_spec::watermark::denies_acknowledgement;
-use quorate_spec::{Body, Envelope, Input, Kind};
+use quorate_spec::{Body, Durable, Envelope, Input, Kind};
 
 use super::Scenario;
 use super::server::{Origin, SUSPECT, Server, WITNESS};
+use crate::peers::admission::evidence::Kept;
 use crate::peers::admission::{AdmissionEvent, AtAddress, Rejection, Ruling};
 
 /// No healthy server gets a verdict, or loses a connection or a packet to one.
 pub(super) const HEALTHY_IS_ADMITTED: &str = "HealthyIsAdmitted";
+/// What a server has noted of an intact disk is durable there. So no later crash can lead to a verdict.
+pub(super) const EVIDENCE_IS_TRUE: &str = "EvidenceIsTrue";
 /// A server that can know an old copy takes no packet from it.
 pub(super) const OLD_COPY_IS_REFUSED: &str = "OldCopyIsRefused";
 /// A copy that has heard such a server exchanges no packet with anybody, also after a restart.
@@ -59,6 +62,22 @@ impl Link<'_> {
             knows.entry = knows.entry.max(self.from.entry(node.commit_index()));
         }
         Some(())
+    }
+
+    pub(super) fn check_evidence(&mut self) {
+        let is_wrong = |server: &Server, peer: &Server| {
+            let Durable { hard_state, log } = &peer.disk.durable;
+            let mark = server.admission.history.marks.get(&peer.id());
+            let mark = mark.filter(|_| peer.disk.origin == Origin::Intact && !server.was_fooled);
+            mark.map(|it| it.kept).is_some_and(|Kept { term, vote, length, entry }| {
+                let has_vote = term < hard_state.current_term
+                    || term == hard_state.current_term
+                        && [None, hard_state.voted_for].contains(&vote);
+                !(has_vote && length <= log.last().index && log.covers(entry))
+            })
+        };
+        self.to
+            .show(EVIDENCE_IS_TRUE, is_wrong(self.from, self.to) || is_wrong(self.to, self.from));
     }
 
     fn is_witnessed(&self) -> bool {

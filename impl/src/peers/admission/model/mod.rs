@@ -16,7 +16,7 @@ use quorate_spec::{Input, NodeId};
 use stateright::{Model, Property};
 
 use self::link::*;
-use self::server::{Disk, Origin, SUSPECT, Server};
+use self::server::{Disk, NEW, Origin, SUSPECT, Server};
 use super::AdmissionEvent;
 use crate::peers::DirectoryId;
 use crate::peers::founding::DirectoryMatch;
@@ -37,6 +37,8 @@ enum Action {
     Restart(usize),
     /// Loses the writes that are not durable, and the history since its last save.
     Crash(usize),
+    /// The file `history` is new, and the file `evidence` is not.
+    CrashBetweenFiles(usize),
     SaveHistory(usize),
     StopForGood(usize),
     StartEmptiedToJoin(usize),
@@ -145,7 +147,7 @@ impl Scenario {
             }
             StopForGood(at) => next.running[at] = None,
             StartNewServer => {
-                let disk = Disk::empty(NodeId(3), Origin::Intact, BTreeSet::new());
+                let disk = Disk::empty(NEW, Origin::Intact, BTreeSet::new());
                 next.running[3] = Some(Server::start(disk, 100).into());
             }
             CopyDisk => next.shelf = Some(self.alone(state, 0, action)?),
@@ -172,6 +174,7 @@ impl Scenario {
             | RemoveSuspect(at)
             | Restart(at)
             | Crash(at)
+            | CrashBetweenFiles(at)
             | SaveHistory(at)
             | StartEmptiedToJoin(at)
             | StartEmptiedToFound(at) => next.running[at] = Some(self.alone(state, at, action)?),
@@ -188,10 +191,12 @@ impl Scenario {
         Some(self.result(fingerprint(&(pair, action, at_address)), || {
             let [mut from, mut to] = pair.map(|it| Server::clone(&it.1));
             let mut link = Link { scenario: self, from: &mut from, to: &mut to, at_address };
+            link.check_evidence();
             match action {
                 Action::Connect(..) => link.connect(),
                 _ => link.exchange(matches!(action, Action::RequestWithoutReply(..))),
             };
+            link.check_evidence();
             [from, to].map(|it| self.settled(it))
         }))
     }
@@ -236,7 +241,7 @@ fn act(mut server: Server, action: Action) -> Server {
         ProposeTwo(_) => _ = server.step(Input::Propose { count: 2 }),
         Compact(_) => _ = server.step(Input::SnapshotTaken { index: server.node.commit_index() }),
         AddLearner(_) => {
-            target.learners.insert(NodeId(3));
+            target.learners.insert(NEW);
             server.step(Input::ChangeMembers(target));
         }
         RemoveSuspect(_) => {
@@ -250,6 +255,10 @@ fn act(mut server: Server, action: Action) -> Server {
             server.save();
         }
         Restart(at) => return act(act(server, SaveHistory(at)), Crash(at)),
+        CrashBetweenFiles(at) => {
+            server.save_first_file();
+            return act(server, Crash(at));
+        }
         Crash(_) => {
             if server.disk.origin == Origin::Readmitted {
                 server.disk.origin = Origin::Copy;
@@ -305,6 +314,7 @@ impl Model for Scenario {
         let claim = Property::<Self>::always;
         let claims = [
             claim(HEALTHY_IS_ADMITTED, |_, it| !it.show(HEALTHY_IS_ADMITTED)),
+            claim(EVIDENCE_IS_TRUE, |_, it| !it.show(EVIDENCE_IS_TRUE)),
             claim(OLD_COPY_IS_REFUSED, |_, it| !it.show(OLD_COPY_IS_REFUSED)),
             claim(OLD_COPY_STAYS_OUT, |_, it| !it.show(OLD_COPY_STAYS_OUT)),
             claim(EMPTIED_IS_REFUSED, |_, it| !it.show(EMPTIED_IS_REFUSED)),

@@ -135,6 +135,7 @@ fn no_restart_is_accused_even_if_a_snapshot_overtakes_its_introduction() {
 fn no_crash_is_accused() {
     holds(crashes(1, &[&any(Campaign)]));
     holds(crashes(0, &[&[Campaign(2)]]).after(&[ProposeTwo(0)]));
+    holds(led_by(1, &[&any(Campaign), &[CrashBetweenFiles(1)]]));
     holds(crashes(1, &[&[ProposeTwo(1)], &[Compact(1)], &[Crash(1)]]));
 }
 

@@ -24,6 +24,8 @@ const NOW: Moment = Moment { now: Instant(100), draw: 0 };
 pub(super) const SUSPECT: NodeId = NodeId(0);
 /// The server that collects evidence about the suspect.
 pub(super) const WITNESS: NodeId = NodeId(1);
+/// The server that joins.
+pub(super) const NEW: NodeId = NodeId(3);
 
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 pub(super) enum Origin {
@@ -97,9 +99,7 @@ impl Server {
     pub(super) fn start(mut disk: Disk, process: u64) -> Server {
         let records = parse(disk.id, 1, &print(1, &disk.records)).expect("the register is intact");
         disk.records = Arc::new(records);
-        let [history, evidence] = disk.saved.0.print();
-        let mut history = PeerHistory::parse(&history).expect("the history is intact");
-        history.add_evidence(&evidence).expect("the evidence is intact");
+        let history = read(&disk.saved.0, &disk.saved.0);
         let node = PROTOCOL.start(disk.id, disk.durable.clone(), NOW);
         let mut server = Server {
             node: node.clone(),
@@ -122,6 +122,10 @@ impl Server {
 
     pub(super) fn save(&mut self) {
         self.disk.saved = (self.admission.history.clone(), self.knows.clone());
+    }
+
+    pub(super) fn save_first_file(&mut self) {
+        self.disk.saved.0 = read(&self.admission.history, &self.disk.saved.0);
     }
 
     pub(super) fn id(&self) -> NodeId {
@@ -214,14 +218,15 @@ impl Server {
         self.node.rebase(&PARAMS, Instant(1_000), NOW.now);
     }
 
-    /// Ends an action. With `is_one_pair`, only the witness keeps evidence, and only about the suspect. That is as if
+    /// Ends an action. With `is_one_pair`, only the witness and the new server keep evidence, and only about the suspect. That is as if
     /// the others had lost their history, and the scenarios give both servers each role.
     pub(super) fn settle(&mut self, is_one_pair: bool) {
         self.end_timers();
         for peer in self.admission.connected.clone() {
             self.admit(AdmissionEvent::Disconnected { peer, is_named: true });
         }
-        let is_kept = |id: &NodeId| !is_one_pair || (self.disk.id, *id) == (WITNESS, SUSPECT);
+        let is_kept =
+            |id: &NodeId| !is_one_pair || *id == SUSPECT && [WITNESS, NEW].contains(&self.disk.id);
         self.admission.history.marks.retain(|id, _| is_kept(id));
         self.admission
             .speakers
@@ -230,4 +235,11 @@ impl Server {
             self.save();
         }
     }
+}
+
+/// What a start reads, if the file `history` was saved from the first value and `evidence` from the second.
+fn read(first: &PeerHistory, second: &PeerHistory) -> PeerHistory {
+    let mut history = PeerHistory::parse(&first.print()[0]).expect("the history is intact");
+    history.add_evidence(&second.print()[1]).expect("the evidence is intact");
+    history
 }
