@@ -131,6 +131,10 @@ impl<M: NodeModel> Search<M> {
             search.properties().into_iter().partition(|it| it.expectation == Expectation::Always);
         let mut found = checker.discoveries();
         if let Some((claim, path)) = claims.iter().find_map(|it| found.remove_entry(it.name)) {
+            // While it looks for other properties, Stateright replaces the first run by longer ones.
+            if claims.len() + witnesses.len() > 1 {
+                return search.only(claim).run();
+            }
             return Err(Box::new(Counterexample { claim, search: search.only(claim), path }));
         }
         let stuck = search.waits.as_ref().map(|it| std::mem::take(&mut *lock(it)).stuck());
