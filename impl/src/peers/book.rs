@@ -154,6 +154,11 @@ impl AddressBook {
         last.is_some() && last != self.read().routes.own_address()
     }
 
+    /// Whether this node's cluster does not need that node, for example after its removal.
+    pub(crate) fn is_outsider(&self, id: NodeId) -> bool {
+        self.read().routes.is_outsider(id)
+    }
+
     /// Whether a node that was never met must first answer at its address. A node passes without this if
     /// it has no address here, or if a peer has met it with this directory.
     pub(crate) fn must_answer_first(&self, id: NodeId, directory: Option<DirectoryId>) -> bool {

@@ -97,7 +97,20 @@ impl Routes {
     /// Whether the node keeps a connection to this one. A node that is no member has to find the members.
     pub(super) fn is_wanted(&self, id: NodeId) -> bool {
         let is_outside = self.members.as_ref().is_some_and(|it| !it.contains(&self.me));
-        id != self.me && (self.is_named(id) || self.heard.contains_key(&id) || is_outside)
+        let is_sought = self.is_named(id) && !self.is_superseded(id);
+        id != self.me && (is_sought || self.heard.contains_key(&id) || is_outside)
+    }
+
+    /// Whether this node is a member, and the other one neither is a member nor is being added.
+    pub(super) fn is_outsider(&self, id: NodeId) -> bool {
+        self.is_shared(self.me) && !self.is_shared(id) && !self.trials.contains_key(&id)
+    }
+
+    /// Whether members have all addresses of this outsider, as after a replacement on the same machine.
+    fn is_superseded(&self, id: NodeId) -> bool {
+        let members = || self.members.iter().flatten();
+        let is_taken = |address: &String| members().any(|it| self.addresses(*it).contains(address));
+        self.is_outsider(id) && self.addresses(id).iter().all(is_taken)
     }
 
     /// The nodes to connect to, with their addresses.

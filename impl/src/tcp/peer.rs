@@ -183,10 +183,12 @@ async fn send_packets(shared: &TransportState, peer: &Peer) {
             Err(fault) => fault,
         };
         let (me, to, address) = (shared.me.id, peer.id, peer.address());
-        let attention = fault.needs_attention();
+        // The program's list may name a removed node for good.
+        let is_needed = !shared.book.is_outsider(to);
+        let attention = is_needed && fault.needs_attention();
         if peer.set_link(LinkState::Down(fault.clone())) && attention {
             tracing::warn!(node = %me, peer = %to, address, %fault, "no connection");
-        } else if !told && down.elapsed() > limits.silence {
+        } else if is_needed && !told && down.elapsed() > limits.silence {
             told = true;
             let seconds = down.elapsed().as_secs();
             tracing::warn!(node = %me, peer = %to, address, %fault, seconds, "no connection");
