@@ -49,12 +49,14 @@ impl<F: DiskFile> DurableMarker<F> {
         Ok(mark)
     }
 
-    /// Like [`DurableMarker::read`], for a mark that another thread writes.
+    /// Like [`DurableMarker::read`], for a mark that another thread writes. Reads from the disk, as a start does.
     pub(super) fn read_stored<D: DiskFolder<File = F>>(
         disk: &D,
         seed: u64,
     ) -> io::Result<Option<u64>> {
-        DurableMarker { file: disk.open(NAME)?, seed, page: D::PAGE as u64 }.read()
+        let file = disk.open(NAME)?;
+        file.uncache()?;
+        DurableMarker { file, seed, page: D::PAGE as u64 }.read()
     }
 
     /// The marked group. None if all slots are damaged. Earlier releases write to the first page.

@@ -18,7 +18,7 @@ mod perform;
 pub(crate) mod reads;
 mod receive;
 pub(crate) mod removal;
-mod scrub;
+pub(crate) mod scrub;
 pub(crate) mod snapshot_work;
 pub(crate) mod snapshots;
 mod stuck;

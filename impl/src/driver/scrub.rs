@@ -1,4 +1,4 @@
-//! Reads all that a restart would need, again and again at a bounded rate. So a node finds damage while its
+//! Reads all that a restart would need, once in each period and at a bounded rate. So a node finds damage while its
 //! state machine can still repair it.
 
 use std::collections::BTreeSet;
@@ -17,9 +17,13 @@ use crate::runtime::task::panics;
 use crate::storage::stored_files::{FileDamage, StoredFile, StoredFiles};
 use crate::telemetry::metrics::{Metrics, signed};
 
-/// The scrub rests for this many election timeouts before each pass. During a long pass, it looks at the small
-/// files and for missing ones just as often.
+/// The scrub looks at the small files and for missing ones after this many election timeouts, also during a pass.
 const REST: u32 = 5;
+
+const DEFAULT_PERIOD: Duration = Duration::from_secs(6 * 3_600);
+
+/// A pass over fewer bytes costs about as much as a look at the small files, so it has no default period.
+const SMALL_PASS_BYTES: u64 = 64 << 10;
 
 /// A shutdown waits for repairs for at most this many election timeouts.
 const LAST_REPAIRS: u32 = 20;
@@ -27,14 +31,25 @@ const LAST_REPAIRS: u32 = 20;
 /// The log names this many damaged files at a time. A cleaner may have removed thousands.
 const MOST_NAMED: usize = 8;
 
+/// How fast and how often the scrub reads.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct ScrubPace {
+    /// 0 turns the scrub off.
+    pub(crate) bytes_per_second: u64,
+    /// From the start of one pass to the start of the next. `None` is the default.
+    pub(crate) period: Option<Duration>,
+}
+
 /// The task of the scrub.
 pub(super) struct Scrub<H> {
     host: H,
     files: Weak<dyn StoredFiles>,
     control: mpsc::WeakSender<Control>,
     metrics: Arc<Metrics>,
-    bytes_per_second: u64,
+    pace: ScrubPace,
     election_timeout: Duration,
+    /// The start of the last pass, and the time from then to the next one. `None` if a pass is due.
+    pause: Option<(Instant, Duration)>,
     /// The files that wait for their repair.
     damaged: BTreeSet<StoredFile>,
 }
@@ -45,11 +60,11 @@ impl<H: NodeHost> Scrub<H> {
         files: Weak<dyn StoredFiles>,
         control: mpsc::WeakSender<Control>,
         metrics: Arc<Metrics>,
-        (bytes_per_second, election_timeout): (u64, quorate_spec::Duration),
+        (pace, election_timeout): (ScrubPace, quorate_spec::Duration),
     ) -> Scrub<H> {
         let (election_timeout, damaged) =
             (Duration::from_nanos(election_timeout.0), BTreeSet::new());
-        Scrub { host, files, control, metrics, bytes_per_second, election_timeout, damaged }
+        Scrub { host, files, control, metrics, pace, election_timeout, pause: None, damaged }
     }
 
     /// Runs until the storage is closed. After `shutdown`, it makes the last repairs, and then stops the node.
@@ -104,7 +119,11 @@ impl<H: NodeHost> Scrub<H> {
             self.check_all(self.damaged.clone()).await?;
         }
         self.check_all(self.list(true).await?).await?;
-        let mut looked = Instant::now();
+        if self.pause.is_some_and(|(began, period)| began.elapsed() < period) {
+            return Some(());
+        }
+        let (began, read_before) = (Instant::now(), self.metrics.stored.scrubbed_bytes.get());
+        let mut looked = began;
         for file in self.list(false).await? {
             if looked.elapsed() >= self.election_timeout.saturating_mul(REST) {
                 self.check_quickly().await?;
@@ -112,6 +131,9 @@ impl<H: NodeHost> Scrub<H> {
             }
             self.check(file).await?;
         }
+        let is_small = self.metrics.stored.scrubbed_bytes.get() - read_before < SMALL_PASS_BYTES;
+        let period = self.pace.period.or((!is_small).then_some(DEFAULT_PERIOD));
+        self.pause = period.map(|period| (began, period));
         self.metrics.stored.scrubs.inc();
         Some(())
     }
@@ -161,6 +183,8 @@ impl<H: NodeHost> Scrub<H> {
         FileDamage { path, error }: FileDamage,
     ) -> Option<()> {
         if self.damaged.insert(file.clone()) {
+            // The cause may have harmed other files too.
+            self.pause = None;
             self.metrics.stored.damages.inc();
             self.metrics.stored.damaged_files.set(signed(self.damaged.len() as u64));
             if self.damaged.len() <= MOST_NAMED {
@@ -182,6 +206,6 @@ impl<H: NodeHost> Scrub<H> {
     }
 
     async fn sleep_for(&self, bytes: u64) {
-        sleep(Duration::from_secs_f64(bytes as f64 / self.bytes_per_second as f64)).await;
+        sleep(Duration::from_secs_f64(bytes as f64 / self.pace.bytes_per_second as f64)).await;
     }
 }

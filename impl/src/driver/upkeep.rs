@@ -13,7 +13,7 @@ use super::Driver;
 use super::control::Control;
 use super::errors::StopReason;
 use super::log_room::LogRoom;
-use super::scrub::Scrub;
+use super::scrub::{Scrub, ScrubPace};
 use super::snapshot_work::SnapshotAnswer;
 use super::snapshots::{Lack, SnapshotEvent};
 use crate::peers::Register;
@@ -27,8 +27,7 @@ use crate::telemetry::metrics::Metrics;
 pub(crate) struct Upkeep {
     pub(super) chunks: ChunkStore,
     control: mpsc::WeakSender<Control>,
-    /// In bytes per second.
-    scrub_rate: u64,
+    scrub_pace: ScrubPace,
     /// Tells the scrub of a shutdown.
     scrub: Option<oneshot::Sender<()>>,
     /// The last entry of the node's snapshot, if the node has started without it.
@@ -67,7 +66,7 @@ impl Upkeep {
     pub(crate) fn new(
         chunks: ChunkStore,
         control: mpsc::WeakSender<Control>,
-        scrub_rate: u64,
+        scrub_pace: ScrubPace,
         lost: Option<EntryId>,
         metrics: &Metrics,
     ) -> Upkeep {
@@ -81,7 +80,7 @@ impl Upkeep {
         Upkeep {
             chunks,
             control,
-            scrub_rate,
+            scrub_pace,
             scrub: None,
             lost,
             choosing: None,
@@ -106,10 +105,10 @@ impl<H: NodeHost> Driver<H> {
         if self.upkeep.lost.is_some() {
             self.begin_loss()?;
         }
-        let Upkeep { chunks, control, scrub_rate, .. } = &self.upkeep;
-        if let Some(files) = chunks.owner().filter(|_| *scrub_rate > 0) {
+        let Upkeep { chunks, control, scrub_pace, .. } = &self.upkeep;
+        if let Some(files) = chunks.owner().filter(|_| scrub_pace.bytes_per_second > 0) {
             let (host, metrics) = (self.host.clone(), self.observer.metrics.clone());
-            let pace = (*scrub_rate, self.protocol.params.election_timeout);
+            let pace = (*scrub_pace, self.protocol.params.election_timeout);
             let scrub = Scrub::new(host, files, control.clone(), metrics, pace);
             let (tells, shutdown) = oneshot::channel();
             self.upkeep.scrub = Some(tells);

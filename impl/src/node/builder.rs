@@ -7,6 +7,7 @@ use std::time::Duration;
 use quorate_spec::{NodeId, Params};
 
 use crate::client::preferred::PreferredLeaders;
+use crate::driver::scrub::ScrubPace;
 use crate::driver::verifier::Verify;
 use crate::machine::StateMachine;
 use crate::machine::checkpoint::StoreOwner;
@@ -45,7 +46,7 @@ pub struct Builder {
     pub(super) clock: Arc<dyn Clock>,
     pub(super) network: NetLimits,
     pub(super) bytes_per_snapshot: u64,
-    pub(super) scrub_rate: u64,
+    pub(super) scrub: ScrubPace,
     pub(super) level: u32,
     pub(super) stuck_after: Duration,
     pub(super) preferred: PreferredLeaders,
@@ -78,7 +79,7 @@ impl Builder {
             clock: Arc::new(MonotonicClock::new()),
             network: NetLimits::default(),
             bytes_per_snapshot: 64 << 20,
-            scrub_rate: 4 << 20,
+            scrub: ScrubPace { bytes_per_second: 4 << 20, period: None },
             level: 0,
             stuck_after: Duration::from_secs(5),
             preferred: PreferredLeaders::default(),
@@ -125,10 +126,21 @@ impl Builder {
     /// Sets how many bytes a second the scrub reads. The default is 4 MiB, and 0 turns the scrub off.
     ///
     /// The scrub reads all files of a [`DiskStorage`](crate::disk::DiskStorage) that a restart would need, and
-    /// the node repairs the damaged ones. Between two passes, it rests for five election timeouts.
+    /// the node repairs the damaged ones. [`Builder::scrub_period`] sets how often.
     #[must_use]
     pub fn scrub_rate(self, bytes_per_second: u64) -> Builder {
-        Builder { scrub_rate: bytes_per_second, ..self }
+        Builder { scrub: ScrubPace { bytes_per_second, ..self.scrub }, ..self }
+    }
+
+    /// Sets the time from the start of one pass of the scrub to the start of the next. The default is six
+    /// hours, or zero while a pass reads less than 64 KiB.
+    ///
+    /// The first pass begins five election timeouts after the node's start, and the scrub rests at least that
+    /// long between two passes. It looks for missing files and reads the small ones just as often, whatever the
+    /// period is. If that finds damage, a pass begins at once.
+    #[must_use]
+    pub fn scrub_period(self, period: std::time::Duration) -> Builder {
+        Builder { scrub: ScrubPace { period: Some(period), ..self.scrub }, ..self }
     }
 
     /// Declares the newest level that your state machine knows. The default is 0. Raise the number in

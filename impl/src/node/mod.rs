@@ -222,7 +222,7 @@ impl Builder {
         let (reads, readers) =
             ReadPath::new(most, Arc::clone(&clock), Arc::clone(&published), applied);
         let upkeep =
-            Upkeep::new(storage.chunks(), requests.downgrade(), self.scrub_rate, lost, &metrics);
+            Upkeep::new(storage.chunks(), requests.downgrade(), self.scrub, lost, &metrics);
         let ends = ClientEnds { proposer, control: requests, reads, shown, preferred, stopped };
         let (progress, taken, came) = (storage.progress(), vec![], vec![]);
         let inputs =

@@ -83,6 +83,7 @@ async fn run(
     let (folder, began) = (tempfile::tempdir_in(folder)?, Instant::now());
     let build = |id| {
         let builder = Builder::new(id)
+            .scrub_period(Duration::ZERO)
             .params(Params::new(span(ELECTION_TIMEOUT), span(ELECTION_TIMEOUT / 10)));
         rate.into_iter().fold(builder, Builder::scrub_rate)
     };

@@ -119,6 +119,7 @@ fn start(
         .limits(plan.limits())
         .stuck_after(E * 3)
         .scrub_rate(if plan.scrubs { 1 << 20 } else { 0 })
+        .scrub_period(std::time::Duration::ZERO)
         .preferred_leaders((plan.preferred)(id));
     if plan.broken.is_none() {
         // This also checks requests and starts. A broken promise is for the cluster's claims to find.
