@@ -113,6 +113,7 @@ async fn a_greeting_that_contradicts_the_certificate_is_refused() {
     let root =
         CertificateDer::from_pem_slice(authority.root_pem().as_bytes()).expect("the text is PEM");
     roots.add(root).expect("the certificate belongs to an authority");
+    #[allow(deprecated, reason = "the provider that nodes use")]
     let client = ClientConfig::builder_with_provider(ring::default_provider().into())
         .with_protocol_versions(&[&TLS13])
         .expect("the library supports TLS 1.3")

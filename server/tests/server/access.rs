@@ -102,6 +102,7 @@ fn over_version(
 ) -> std::io::Result<String> {
     let mut roots = RootCertStore::empty();
     roots.add(trusted.clone()).expect("the certificate is valid");
+    #[allow(deprecated, reason = "the provider that nodes use")]
     let config =
         ClientConfig::builder_with_provider(Arc::new(rustls::crypto::ring::default_provider()));
     let config = config.with_protocol_versions(&[version]).expect("ring has it");
