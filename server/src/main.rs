@@ -77,6 +77,8 @@ enum ServerCommand {
     Members(operator::MembersCommand),
     /// Hands leadership over to another node
     Transfer(operator::TransferCommand),
+    /// Succeeds only if the other nodes can serve without this one. Run it before each planned stop
+    MayStop(operator::MayStop),
     /// Has one node take a snapshot now, so that it can free the disk space of its log
     Snapshot(operator::SnapshotCommand),
     /// Saves all keys to a file, while the cluster works
@@ -175,6 +177,7 @@ async fn run(command: ServerCommand) -> Result<(), CommandError> {
         ServerCommand::Status(status) => status.run().await,
         ServerCommand::Members(members) => members.run().await,
         ServerCommand::Transfer(transfer) => transfer.run().await,
+        ServerCommand::MayStop(question) => question.run().await,
         ServerCommand::Snapshot(snapshot) => snapshot.run().await,
         ServerCommand::Backup(backup) => backup.run().await,
         ServerCommand::Restore(restore) => restore.run().await,

@@ -18,6 +18,7 @@ use crate::admin::{Admin, MOST_TRANSFERS};
 use crate::serve::access::ClientAccess;
 use crate::serve::certificate::AuthorityExpiry;
 use crate::serve::options::ServeOptions;
+use crate::serve::sentinel_port::SentinelPort;
 use crate::serve::{self, NodeParts, addresses, clients, listen_on, memory};
 use crate::store::Store;
 use crate::store::entry::LeaderStamp;
@@ -34,6 +35,7 @@ pub(crate) struct KeyValueServer {
     security: Security,
     access: Arc<ClientAccess>,
     authority: AuthorityExpiry,
+    sentinel: Option<Arc<SentinelPort>>,
     clients: JoinHandle<()>,
     /// Everything else, which ends with this value.
     tasks: JoinSet<()>,
@@ -50,10 +52,10 @@ impl KeyValueServer {
         let operators = listener::listen(&options.admin, &security).await?;
         let (clients, admin) = (listener.local_addr()?, operators.local_addr()?);
         let access = Arc::new(ClientAccess::open(&options.access)?);
-        let monitors = match &options.monitor {
-            Some(address) => Some(listen_on(address, "--monitor").await?),
-            None => None,
-        };
+        let monitors = listen_if_set(options.monitor.as_deref(), "--monitor").await?;
+        let sentinels = listen_if_set(options.sentinel.as_deref(), "--sentinel").await?;
+        let allowed = memory::allowed();
+        options.doubts(allowed).iter().for_each(|doubt| warn!("{doubt}"));
 
         let (site, remembered) =
             (options.site(security.clone())?, addresses::remembered(&options.data)?);
@@ -63,9 +65,9 @@ impl KeyValueServer {
         let (mut tasks, most) = (JoinSet::new(), most_clients());
         let owner = (security.clone(), (cluster.clone(), NodeId(options.id)));
         let started = serve_admin(&mut tasks, (operators, monitors), owner, most);
-        let store = Store::new(options.notify_keyspace_events.unwrap_or_default());
-        let (clock, allowed) =
-            (Arc::new(ClusterClock::open(&options.data, store.clone())), memory::allowed());
+        let events = options.notify_keyspace_events.unwrap_or_default();
+        let store = Store::new(events, memory::for_clients(allowed));
+        let clock = Arc::new(ClusterClock::open(&options.data, store.clone()));
         let (max_memory, leaders) =
             (options.max_memory.unwrap_or(memory::for_data(allowed)), Arc::clone(&clock));
         let stamp = move || {
@@ -78,7 +80,12 @@ impl KeyValueServer {
         }
         info!(node = options.id, %clients, %admin, max_memory, "the node runs");
 
+        let advertised =
+            options.advertise_clients.clone().unwrap_or(addresses::reachable(clients, &peers));
+        let sentinel =
+            sentinels.as_ref().map(|it| sentinel_port(it, options, &advertised)).transpose()?;
         let parts = NodeParts {
+            sentinel: sentinel.clone(),
             node: node.handle().clone(),
             service: cluster.to_string(),
             store: store.clone(),
@@ -97,10 +104,9 @@ impl KeyValueServer {
             network: Arc::clone(&network),
             proposals: Arc::clone(&proposals),
             directory,
-            clients: options
-                .advertise_clients
-                .clone()
-                .unwrap_or(addresses::reachable(clients, &peers)),
+            clients: advertised,
+            naming: Default::default(),
+            has_met_peers: false.into(),
             access: Arc::clone(&access),
             transfers: Arc::new(Semaphore::new(MOST_TRANSFERS)),
         };
@@ -111,10 +117,12 @@ impl KeyValueServer {
         tasks.spawn(Arc::clone(&admin).keep_time());
         tasks.spawn(Arc::clone(&admin).discover_members());
         tasks.spawn(Arc::clone(&admin).report_seekers());
+        tasks.spawn(Arc::clone(&admin).watch_sentinels(options.election_timeout));
         started.send_replace(Some(admin));
-        let clients =
-            tokio::spawn(clients::accept(listener, proposals, Arc::clone(&access), stops, most));
-        Ok(KeyValueServer { node, security, access, authority, clients, tasks, stopping })
+        let accept =
+            clients::accept(listener, sentinels, proposals, Arc::clone(&access), stops, most);
+        let clients = tokio::spawn(accept);
+        Ok(KeyValueServer { node, security, access, authority, sentinel, clients, tasks, stopping })
     }
 
     /// Reads the password and the certificates again. New connections use them. After an error, the old ones stay.
@@ -177,6 +185,10 @@ impl KeyValueServer {
 
     /// Answers what clients have asked, and stops. The node may still fail meanwhile.
     pub(crate) async fn stop(self) -> Result<(), StopReason> {
+        let _hold = match &self.sentinel {
+            Some(port) => port.resign().await,
+            None => None,
+        };
         self.stopping.send_replace(true);
         if timeout(FAREWELL, self.clients).await.is_err() {
             warn!("some clients did not read their last replies");
@@ -187,6 +199,25 @@ impl KeyValueServer {
         }
         Ok(())
     }
+}
+
+async fn listen_if_set(
+    address: Option<&str>,
+    option: &str,
+) -> Result<Option<TcpListener>, CommandError> {
+    let Some(address) = address else { return Ok(None) };
+    listen_on(address, option).await.map(Some)
+}
+
+/// `clients` is the address at which clients reach the node's data.
+fn sentinel_port(
+    listener: &TcpListener,
+    options: &ServeOptions,
+    clients: &str,
+) -> std::io::Result<Arc<SentinelPort>> {
+    let reachable = addresses::reachable(listener.local_addr()?, clients);
+    let address = options.advertise_sentinel.clone().unwrap_or(reachable);
+    Ok(Arc::new(SentinelPort::new(NodeId(options.id), options.cluster.clone(), address)))
 }
 
 /// Serves operators and monitors from now on. Send the admin interface once the node has started.

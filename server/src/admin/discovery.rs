@@ -13,7 +13,7 @@ use tokio::time::{sleep, timeout};
 use super::nodes::AdminRequest;
 use super::report::NodeReport;
 use super::{Admin, PATIENCE};
-use crate::serve::sentinel::ClientAddress;
+use crate::serve::sentinel::{ClientAddress, MemberCounts};
 
 /// The time between two looks at the members and their connections.
 const LOOK: Duration = Duration::from_millis(250);
@@ -45,6 +45,10 @@ impl Admin {
                 let address = known.get(&id).map(|(_, address)| address.clone());
                 members.extend(address.map(|address| (id, ClientAddress { address, is_up })));
             }
+            let is_member = status.configuration.is_member(status.id) && !self.node.is_removed();
+            let all = if is_member { status.configuration.members().count() } else { 0 };
+            let unreachable = all.saturating_sub(members.values().filter(|it| it.is_up).count());
+            self.proposals.discovery.counts.send_replace(MemberCounts { all, unreachable });
             self.proposals.discovery.members.send_replace(members);
             self.proposals.announce_master(&mut master);
             sleep(LOOK).await;

@@ -5,12 +5,16 @@ mod clock;
 mod data;
 mod discovery;
 pub(crate) mod listener;
+mod master_choice;
 mod nodes;
+mod readiness;
 pub(crate) mod report;
+mod sentinels;
 pub(crate) mod stream;
 
 use std::path::PathBuf;
 use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
 use axum::extract::{DefaultBodyLimit, State};
@@ -19,7 +23,7 @@ use axum::response::{IntoResponse, Response};
 use axum::routing::{get, post};
 use axum::{Json, Router, middleware};
 use quorate::tcp::{ClusterId, LinkState, Security, TcpTransport};
-use quorate::{Handle, NodeId, ReadLevel, RoleName};
+use quorate::{Handle, NodeId, RoleName};
 use tokio::sync::Semaphore;
 use tokio::task::spawn_blocking;
 use tokio::time::timeout;
@@ -27,7 +31,7 @@ use tokio::time::timeout;
 pub(crate) use self::data::MOST_TRANSFERS;
 use self::report::{NodeReport, Problem};
 use crate::serve::access::ClientAccess;
-use crate::serve::proposals::{LOST_SNAPSHOT, OLD_COPY, Proposals};
+use crate::serve::proposals::Proposals;
 use crate::store::entry::LEVEL;
 
 /// What the admin interface works with.
@@ -40,6 +44,9 @@ pub(crate) struct Admin {
     pub(crate) directory: PathBuf,
     /// The address for Redis clients.
     pub(crate) clients: String,
+    pub(crate) naming: sentinels::SharedNaming,
+    /// Whether `/ready?peers` has succeeded in this run.
+    pub(crate) has_met_peers: AtomicBool,
     pub(crate) access: Arc<ClientAccess>,
     /// A permit for each backup or restore that may run.
     pub(crate) transfers: Arc<Semaphore>,
@@ -81,7 +88,7 @@ impl IntoResponse for Refused {
 fn monitoring() -> Router<Arc<Admin>> {
     Router::new()
         .route("/health", get(health))
-        .route("/ready", get(ready))
+        .route("/ready", get(readiness::ready))
         .route("/metrics", get(metrics))
 }
 
@@ -107,19 +114,6 @@ async fn health(State(admin): State<Arc<Admin>>) -> Result<&'static str, Refused
     let status = timeout(PATIENCE, admin.node.status()).await;
     let status = status.map_err(|_| Refused::unavailable("the node does not answer"))?;
     status.map(|_| "healthy\n").map_err(Refused::unavailable)
-}
-
-/// The node can serve clients: it has a leader, and has applied what was acknowledged.
-async fn ready(State(admin): State<Arc<Admin>>) -> Result<&'static str, Refused> {
-    if admin.proposals.is_old_copy() {
-        return Err(Refused::unavailable(OLD_COPY));
-    }
-    if admin.node.has_lost_snapshot() {
-        return Err(Refused::unavailable(LOST_SNAPSHOT));
-    }
-    let read = timeout(PATIENCE, admin.node.read(ReadLevel::ReadIndex)).await;
-    let read = read.map_err(|_| Refused::unavailable("the node reaches no leader"))?;
-    read.map(|_| "ready\n").map_err(Refused::unavailable)
 }
 
 async fn metrics(State(admin): State<Arc<Admin>>) -> impl IntoResponse {

@@ -30,6 +30,8 @@ pub(super) enum AdminRequest {
     Clock,
     /// From these addresses, Sentinel clients have asked for the leader.
     Seekers(Vec<IpAddr>),
+    /// Asks for the report of the node's Sentinel, with the addresses of its clients after this one.
+    Sentinel(Option<IpAddr>),
 }
 
 /// What the other node answers, as JSON. An error has an HTTP status and a text.
@@ -115,7 +117,8 @@ impl Admin {
 
     /// Only members may pass on what changes the cluster. A removed node still has its certificate.
     async fn check(&self, from: NodeId, errand: &AdminRequest) -> Result<(), Refused> {
-        if matches!(errand, AdminRequest::Report | AdminRequest::Clock) {
+        if matches!(errand, AdminRequest::Report | AdminRequest::Clock | AdminRequest::Sentinel(_))
+        {
             return Ok(());
         }
         let status = self.node.status().await.map_err(Refused::unavailable)?;
@@ -137,6 +140,7 @@ impl Admin {
             AdminRequest::ChangeMembers(change) => json(self.change_members(change).await),
             AdminRequest::Transfer(transfer) => json(self.transfer(transfer).await),
             AdminRequest::Clock => json(Ok(self.clock_report())),
+            AdminRequest::Sentinel(last_seeker) => json(self.sentinel_report(*last_seeker)),
             AdminRequest::Seekers(addresses) => {
                 addresses.iter().for_each(|it| self.proposals.discovery.seekers.add(*it));
                 json(Ok(()))
@@ -145,7 +149,7 @@ impl Admin {
     }
 
     /// Has a node do something.
-    async fn ask<T: DeserializeOwned>(
+    pub(super) async fn ask<T: DeserializeOwned>(
         &self,
         node: NodeId,
         errand: &AdminRequest,

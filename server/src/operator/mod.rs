@@ -3,6 +3,7 @@
 mod backup;
 mod client;
 mod forget;
+mod may_stop;
 mod readmit;
 mod recover;
 mod status;
@@ -17,6 +18,7 @@ pub(crate) use self::backup::{Backup, Restore};
 use self::client::AdminClient;
 pub(crate) use self::client::AdminTarget;
 pub(crate) use self::forget::Forget;
+pub(crate) use self::may_stop::MayStop;
 pub(crate) use self::readmit::Readmit;
 pub(crate) use self::recover::Recover;
 pub(crate) use self::status::StatusCommand;

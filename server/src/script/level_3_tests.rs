@@ -7,8 +7,9 @@ use quorate::StateMachine;
 use super::job::AttemptTerms;
 use super::tests::{apply, attempt_on, plain, reserve_for, snapshot_of, stamped_at};
 use crate::store::effects::{CONFLICT, DEFERRED};
+use crate::store::inbox::Inbox;
 use crate::store::replay::EXPIRED;
-use crate::store::subscribers::{Inbox, TopicKind};
+use crate::store::subscribers::TopicKind;
 use crate::store::{Data, Store};
 
 const LOCK: &str = "EVAL|return redis.call('set', 'lock', 'a', 'nx', 'px', 1000)|0";
@@ -136,7 +137,7 @@ fn a_script_that_lists_keys_reserves_only_its_own_database() {
 
 /// A store with one subscriber of all channels.
 fn subscribed(events: &str) -> (Store, Arc<Inbox>) {
-    let mut store = Store::new(events.parse().expect("these are classes of events"));
+    let mut store = Store::new(events.parse().expect("these are classes of events"), 1 << 20);
     let inbox = Inbox::new(1, Arc::new(|_| true));
     run(&mut store, 3, 1, "DBSIZE");
     assert!(store.subscribers().add(TopicKind::Pattern, &[b"*"[..].into()], &inbox));
@@ -144,8 +145,11 @@ fn subscribed(events: &str) -> (Store, Arc<Inbox>) {
 }
 
 fn payloads(inbox: &Inbox) -> Option<String> {
-    let taken = inbox.take(usize::MAX)?;
-    let payloads: Vec<_> = taken.iter().map(|it| String::from_utf8_lossy(&it.0.payload)).collect();
+    inbox.state().ok()?;
+    let mut taken = crate::resp::RespReplies::default();
+    inbox.take(&mut taken);
+    let text = String::from_utf8_lossy(&taken.bytes);
+    let payloads: Vec<_> = text.split("*4\r\n").filter_map(|it| it.lines().last()).collect();
     Some(payloads.join(" "))
 }
 
@@ -185,4 +189,35 @@ fn a_node_that_skips_entries_closes_its_subscribers() {
     let (mut store, inbox) = subscribed("");
     store.restore(&mut &snapshot_of(&started())[..]).expect("the snapshot is whole");
     assert_eq!(payloads(&inbox), None);
+}
+
+#[test]
+fn unread_messages_have_a_limit_that_closes_only_the_subscriber_that_is_behind() {
+    let ((mut store, stalled), quick) = (subscribed(""), Inbox::new(2, Arc::new(|_| true)));
+    assert!(store.subscribers().add(TopicKind::Pattern, &[b"n*"[..].into()], &quick));
+    let text = "x".repeat(10_000);
+    for sent in 0..200 {
+        run(&mut store, 3, 2, &format!("PUBLISH news {text}"));
+        assert!(store.subscribers().used_bytes() <= 1 << 20);
+        assert_eq!(payloads(&quick).as_ref(), Some(&text));
+        assert!(sent >= 100 || stalled.state().is_ok());
+    }
+    assert_eq!((payloads(&stalled), store.subscribers().used_bytes()), (None, 0));
+}
+
+#[test]
+fn keepttl_keeps_the_end_however_late_a_script_takes_effect() {
+    let left_after = |option: &str| {
+        let mut store = started();
+        run(&mut store, 3, 100, "SET k 1 PX 10000");
+        let text = format!(
+            "EVAL|local left = redis.call('pttl', 'k') redis.call('set', 'k', 2, {option})|0"
+        );
+        for start in (100..1_100).step_by(10) {
+            assert_eq!(script(&mut store, terms(3, start), start + 5, &text)[1], "+OK");
+        }
+        run(&mut store, 3, 1_100, "PTTL k")
+    };
+    assert_eq!(left_after("'keepttl'"), ":9000");
+    assert_eq!(left_after("'px', left"), ":9500", "a time to live counts from its entry");
 }

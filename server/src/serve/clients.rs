@@ -2,7 +2,7 @@
 
 use std::collections::VecDeque;
 use std::io::{self, Write};
-use std::net::IpAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::time::Duration;
@@ -15,8 +15,10 @@ use tokio::time::{sleep, timeout};
 use tracing::{debug, warn};
 
 use super::access::ClientAccess;
+use super::closings::CloseReason;
 use super::connection;
 use super::proposals::Proposals;
+use super::sentinel_port::SentinelPort;
 use super::socket::{ClientSocket, ClientStream};
 
 /// How long a TLS handshake may take.
@@ -30,6 +32,7 @@ pub(super) struct NewClient {
     pub(super) id: u64,
     pub(super) address: IpAddr,
     pub(super) proposals: Arc<Proposals>,
+    pub(super) sentinel: Option<Arc<SentinelPort>>,
     pub(super) access: Arc<ClientAccess>,
     pub(super) stopping: watch::Receiver<bool>,
     /// Whether the client has finished the handshake and given the password, as far as the port needs them.
@@ -39,6 +42,7 @@ pub(super) struct NewClient {
 /// Accepts clients until the server stops, then waits for their last replies.
 pub(crate) async fn accept(
     listener: TcpListener,
+    sentinel_listener: Option<TcpListener>,
     proposals: Arc<Proposals>,
     access: Arc<ClientAccess>,
     mut stops: watch::Receiver<bool>,
@@ -46,13 +50,16 @@ pub(crate) async fn accept(
 ) {
     let (mut served, mut id) = (JoinSet::new(), 0);
     // From the oldest on. Some have been admitted or have left since.
-    let mut strangers = VecDeque::<(AbortHandle, Arc<AtomicBool>)>::new();
+    let mut strangers = VecDeque::<(AbortHandle, IpAddr, Arc<AtomicBool>)>::new();
     loop {
-        let accepted = tokio::select! {
+        let (accepted, sentinel) = tokio::select! {
             biased;
             _ = stops.wait_for(|stopping| *stopping) => break,
             Some(_) = served.join_next() => continue,
-            accepted = listener.accept() => accepted,
+            accepted = listener.accept() => (accepted, None),
+            Some(accepted) = accept_at(sentinel_listener.as_ref()) => {
+                (accepted, proposals.discovery.port.clone())
+            }
         };
         let Ok((stream, from)) =
             accepted.inspect_err(|error| warn!(%error, "cannot accept a client, trying again"))
@@ -60,18 +67,22 @@ pub(crate) async fn accept(
             sleep(Duration::from_millis(100)).await;
             continue;
         };
+        let (address, closed) = (from.ip().to_canonical(), &proposals.counters.closed);
         if served.len() >= most || strangers.len() > 2 * most {
             strangers
-                .retain(|(task, is_admitted)| !task.is_finished() && !is_admitted.load(Relaxed));
+                .retain(|(task, _, is_admitted)| !task.is_finished() && !is_admitted.load(Relaxed));
         }
         if served.len() >= most {
             // Connections without the password must not keep out a client that has it.
-            let Some((oldest, _)) = strangers.pop_front() else {
+            let Some((oldest, stranger, _)) = strangers.pop_front() else {
+                closed.note(address, CloseReason::TooManyClients, "the node has too many clients");
                 let refusal = b"-ERR max number of clients reached\r\n";
                 // The client may have gone.
                 let _ = stream.into_std().and_then(|mut stream| stream.write_all(refusal));
                 continue;
             };
+            let why = "the node has too many clients, and this one has not given the password";
+            closed.note(stranger, CloseReason::TooManyClients, why);
             oldest.abort();
             served.join_next().await;
         }
@@ -81,17 +92,22 @@ pub(crate) async fn accept(
             Arc::new(AtomicBool::new(!access.has_password() && access.tls().is_none()));
         let client = NewClient {
             id,
-            address: from.ip().to_canonical(),
+            address,
+            sentinel,
             proposals: Arc::clone(&proposals),
             access: Arc::clone(&access),
             stopping: stops.clone(),
             is_admitted: Arc::clone(&is_admitted),
         };
         // An error only means that the client has gone.
-        strangers.push_back((served.spawn(serve(stream, client)), is_admitted));
+        strangers.push_back((served.spawn(serve(stream, client)), address, is_admitted));
     }
-    drop(listener);
+    drop((listener, sentinel_listener));
     while served.join_next().await.is_some() {}
+}
+
+async fn accept_at(listener: Option<&TcpListener>) -> Option<io::Result<(TcpStream, SocketAddr)>> {
+    Some(listener?.accept().await)
 }
 
 async fn serve(stream: TcpStream, client: NewClient) -> io::Result<()> {
@@ -100,10 +116,22 @@ async fn serve(stream: TcpStream, client: NewClient) -> io::Result<()> {
     let stream: Box<dyn ClientStream> = match client.access.tls() {
         None => Box::new(stream),
         Some(tls) => {
-            let shaken = timeout(HANDSHAKE, Box::pin(tls.accept(stream))).await?;
+            let shaken = timeout(HANDSHAKE, Box::pin(tls.accept(stream))).await;
+            let shaken = shaken.unwrap_or_else(|late| Err(late.into()));
             Box::new(shaken.inspect_err(|error| {
                 client.proposals.counters.refused_handshakes.fetch_add(1, Relaxed);
-                debug!(%error, "the TLS handshake of a client has failed");
+                let why = format!("the TLS handshake has failed: {error}");
+                match error.kind() {
+                    // The client has closed the connection, as a load balancer's check does.
+                    io::ErrorKind::UnexpectedEof | io::ErrorKind::ConnectionReset => {
+                        debug!("{why}")
+                    }
+                    _ => client.proposals.counters.closed.note(
+                        client.address,
+                        CloseReason::Handshake,
+                        &why,
+                    ),
+                }
             })?)
         }
     };

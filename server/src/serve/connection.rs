@@ -9,16 +9,17 @@ use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use quorate::ReadLevel;
 use tokio::sync::watch;
 use tokio::time::Instant;
-use tracing::debug;
 
 use super::access::ClientAccess;
 use super::budget::{ClientAccount, Holding};
 use super::caller::{Caller, CallerKind, NO_LEADER, Unanswered};
 use super::clients::NewClient;
+use super::closings::CloseReason;
 use super::mixing;
 use super::proposals::{Proposals, aside};
 use super::seekers::LookTimer;
-use super::socket::{ClientSocket, TOO_MUCH};
+use super::sentinel_port::SentinelPort;
+use super::socket::{ClientSocket, NO_MEMORY, TOO_MUCH};
 use super::subscriptions::{SUBSCRIBING, Subscriptions};
 use super::transaction::{Transaction, WatchList};
 use crate::commands::table::CommandSpec;
@@ -26,8 +27,8 @@ use crate::commands::{self, ParsedCommand};
 use crate::resp::RespReplies;
 use crate::resp::request::{self, Malformed};
 use crate::script::job::ScriptJob;
+use crate::store::inbox::{Inbox, InboxState};
 use crate::store::operation::StoreOperation;
-use crate::store::subscribers::Inbox;
 use crate::store::waiting::ClientRoom;
 
 /// A batch ends once its replies may have this many bytes.
@@ -37,6 +38,8 @@ const KEPT_REQUEST_BYTES: usize = 1 << 10;
 /// On its way to the log, a request exists so many times.
 const COPIES: usize = 3;
 
+const STOPS: &str = "the node stops";
+
 /// The commands of a batch, and where the request of each one ends.
 pub(super) type RequestEnds = Vec<(&'static CommandSpec, usize)>;
 
@@ -45,6 +48,8 @@ pub(super) struct Connection {
     pub(super) id: u64,
     pub(super) address: IpAddr,
     pub(super) proposals: Arc<Proposals>,
+    /// Set if the client has connected to the port for Sentinel.
+    pub(super) sentinel: Option<Arc<SentinelPort>>,
     pub(super) replies: RespReplies,
     pub(super) level: ReadLevel,
     pub(super) name: Vec<u8>,
@@ -74,14 +79,16 @@ pub(super) struct Connection {
 pub(super) async fn serve(
     mut socket: ClientSocket,
     account: &Arc<ClientAccount>,
-    NewClient { id, address, proposals, access, stopping, is_admitted }: NewClient,
+    NewClient { id, address, proposals, sentinel, access, stopping, is_admitted }: NewClient,
 ) -> io::Result<()> {
     let (for_replies, for_messages) = (Arc::clone(account), Arc::clone(account));
     let inbox = Inbox::new(id, Arc::new(move |bytes| for_messages.hold(Holding::Messages, bytes)));
-    let connection = Connection {
+    let subscribers = sentinel.as_ref().map_or(proposals.store.subscribers(), |it| &it.subscribers);
+    let mut connection = Connection {
         id,
         address,
-        subscriptions: Subscriptions::new(Arc::clone(proposals.store.subscribers()), inbox),
+        subscriptions: Subscriptions::new(Arc::clone(subscribers), inbox),
+        sentinel,
         level: proposals.reads,
         proposals,
         database: 0,
@@ -100,23 +107,25 @@ pub(super) async fn serve(
         is_overdue: false,
         is_sent_away: false,
     };
-    let served = async {
-        connection.converse(&mut socket, account, stopping).await?;
-        socket.close().await
-    };
     tokio::select! {
-        served = served => return served,
-        () = account.evicted() => {}
+        served = connection.converse(&mut socket, account, stopping) => served?,
+        () = account.evicted() => {
+            connection.close(CloseReason::Memory, NO_MEMORY);
+            if socket.drop_replies() {
+                socket.send_last_error(TOO_MUCH)?;
+            }
+        }
     }
-    if socket.drop_replies() {
-        socket.send(RespReplies::of_error(TOO_MUCH))?;
+    drop(connection);
+    tokio::select! {
+        closed = socket.close() => closed,
+        () = account.evicted() => Ok(()),
     }
-    socket.close().await
 }
 
 impl Connection {
     async fn converse(
-        mut self,
+        &mut self,
         socket: &mut ClientSocket,
         account: &ClientAccount,
         stopping: watch::Receiver<bool>,
@@ -124,57 +133,37 @@ impl Connection {
         let mut watching = stopping.clone();
         let mut stop = pin!(async { drop(watching.wait_for(|stopping| *stopping).await) });
         let (mut requests, mut done, mut is_stopping) = (Vec::new(), 0, false);
+        let port = self.proposals.discovery.port.clone().filter(|_| self.sentinel.is_none());
         while !self.is_over {
             if done == requests.len() {
-                if self.is_sent_away {
-                    break;
-                }
-                if requests.capacity() > KEPT_REQUEST_BYTES {
-                    requests = Vec::new();
-                }
-                requests.clear();
                 done = 0;
-                self.is_overdue = std::mem::take(&mut self.has_given_up);
-                match socket.take_requests(&mut requests) {
-                    Ok(()) => {}
-                    Err(Malformed::Http) => {
-                        debug!("closed a connection that spoke HTTP to the port for Redis clients");
-                        return Ok(());
-                    }
-                    Err(malformed) => {
-                        return socket.send(RespReplies::of_error(&format!(
-                            "ERR Protocol error: {malformed}"
-                        )));
-                    }
-                }
+                self.take_requests(socket, &mut requests)?;
             }
             let is_subscriber = self.subscriptions.len() > 0;
-            if is_subscriber {
-                self.take_messages(if socket.is_congested() { 0 } else { BATCH_REPLY_BYTES });
-                socket.send(std::mem::take(&mut self.replies.bytes))?;
-                if self.is_over {
-                    break;
-                }
+            if !self.is_over && (is_subscriber || socket.inbox != InboxState::Empty) {
+                self.send_messages(socket, !requests.is_empty())?;
+            }
+            if self.is_over {
+                break;
             }
             let queued =
                 self.transaction.as_ref().map_or(0, Transaction::bytes) + self.watched.bytes;
             let held = COPIES * (requests.len() + queued) + self.subscriptions.bytes;
             if socket.has_overflowed || !account.hold(Holding::Requests, held) {
                 account.hold(Holding::Requests, 0);
-                return socket.send(RespReplies::of_error(TOO_MUCH));
+                self.close(CloseReason::Memory, NO_MEMORY);
+                return socket.send_last_error(TOO_MUCH);
             }
+            let is_done = requests.is_empty() && socket.inbox != InboxState::InsideMessage;
             if !requests.is_empty() && !socket.is_congested() {
-                let answered = {
-                    let mut answer = pin!(self.answer(&requests[done..]));
-                    loop {
-                        tokio::select! {
-                            biased;
-                            answered = &mut answer => break answered,
-                            exchanged = socket.exchange() => exchanged?,
-                        }
-                    }
+                let Ok(_executing) = port.as_ref().map(|it| it.executing.try_read()).transpose()
+                else {
+                    // The node resigns as the master: see `SentinelPort::resign`.
+                    drop(stopping.clone().wait_for(|stopping| *stopping).await);
+                    self.close(CloseReason::Stop, STOPS);
+                    break;
                 };
-                done += answered;
+                done += socket.exchange_during(pin!(self.answer(&requests[done..]))).await?;
                 account.hold(Holding::Replies, 0);
                 socket.send(std::mem::take(&mut self.replies.bytes))?;
                 if !socket.is_drained() || done < requests.len() {
@@ -183,13 +172,18 @@ impl Connection {
                 }
             } else if requests.is_empty() && !socket.is_drained() {
                 tokio::task::yield_now().await;
-            } else if requests.is_empty() && (is_stopping || self.has_left.load(Relaxed)) {
+            } else if is_done && self.has_left.load(Relaxed) {
                 break;
+            } else if is_done && is_stopping {
+                self.close(CloseReason::Stop, STOPS);
             } else {
                 tokio::select! {
                     exchanged = socket.exchange() => exchanged?,
                     () = self.subscriptions.inbox.changed(), if is_subscriber => {}
                     () = &mut stop, if !is_stopping => {}
+                }
+                if socket.inbox != InboxState::Empty {
+                    tokio::task::yield_now().await;
                 }
             }
             if *stopping.borrow() || stopping.has_changed().is_err() {
@@ -200,12 +194,57 @@ impl Connection {
         Ok(())
     }
 
+    /// Replaces the answered requests by the next ones, or ends the connection.
+    fn take_requests(
+        &mut self,
+        socket: &mut ClientSocket,
+        requests: &mut Vec<u8>,
+    ) -> io::Result<()> {
+        if self.is_sent_away {
+            self.close(
+                CloseReason::NoCluster,
+                "it uses Sentinel, and should find a node that serves",
+            );
+            return Ok(());
+        }
+        if requests.capacity() > KEPT_REQUEST_BYTES {
+            *requests = Vec::new();
+        }
+        requests.clear();
+        self.is_overdue = std::mem::take(&mut self.has_given_up);
+        match socket.take_requests(requests) {
+            Ok(()) => {}
+            Err(Malformed::Http) => self.close(CloseReason::Protocol, "it speaks HTTP"),
+            Err(malformed) => {
+                self.close(
+                    CloseReason::Protocol,
+                    &malformed.to_string().replace(char::is_control, "?"),
+                );
+                socket.send_last_error(&format!("ERR Protocol error: {malformed}"))?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Ends the connection against the client's will, after the replies so far.
+    pub(super) fn close(&mut self, reason: CloseReason, why: &str) {
+        if !self.is_over {
+            self.proposals.counters.closed.note(self.address, reason, why);
+        }
+        self.is_over = true;
+    }
+
+    pub(super) fn is_admitted(&self) -> bool {
+        self.is_admitted.load(Relaxed)
+    }
+
     /// Answers the first requests, and returns the number of their bytes.
     async fn answer(&mut self, requests: &[u8]) -> usize {
         let mut at = 0;
         while !self.is_over && self.replies.bytes.len() < BATCH_REPLY_BYTES {
-            let (rest, is_admitted) = (&requests[at..], self.is_admitted.load(Relaxed));
-            if self.transaction.is_none() && is_admitted && !self.only_listens() {
+            let (rest, is_admitted) = (&requests[at..], self.is_admitted());
+            let has_data = is_admitted && self.sentinel.is_none();
+            if self.transaction.is_none() && has_data && !self.only_listens() {
                 let (operations, ends) = aside(rest.len(), || self.batch(rest));
                 if !ends.is_empty() {
                     // Sends the replies before the next batch begins to wait.
@@ -216,6 +255,11 @@ impl Connection {
                 break;
             };
             at += length;
+            if let Some(port) = self.sentinel.clone()
+                && Box::pin(self.answer_as_sentinel(&port, &words)).await
+            {
+                continue;
+            }
             let command = match commands::find(&words) {
                 Ok(command) => command,
                 Err(wrong) => {

@@ -50,7 +50,10 @@ impl Connection {
             ("PING" | "ECHO", [text]) => self.replies.bulk(text),
             ("RESET", _) => {
                 self.subscriptions.clear();
-                self.take_messages(usize::MAX);
+                self.take_messages();
+                if self.is_over {
+                    return true;
+                }
                 (self.transaction, self.watched, self.name, self.database) = Default::default();
                 self.is_admitted.store(!self.access.has_password(), Relaxed);
                 (self.level, self.replies.protocol) = (self.proposals.reads, RespVersion::Resp2);
@@ -133,7 +136,11 @@ impl Connection {
         name.into_iter().for_each(|name| self.name = name.to_vec());
         self.replies.protocol = protocol;
         let proto = if protocol == RespVersion::Resp3 { 3 } else { 2 };
-        self.replies.map(7);
+        let kind: &[_] = match self.sentinel {
+            Some(_) => &[("mode", "sentinel")],
+            None => &[("mode", "standalone"), ("role", self.proposals.shown_role("replica"))],
+        };
+        self.replies.map(5 + kind.len());
         for (name, text) in [("server", "redis"), ("version", REDIS_VERSION)] {
             self.replies.bulk(name);
             self.replies.bulk(text);
@@ -142,7 +149,7 @@ impl Connection {
             self.replies.bulk(name);
             self.replies.integer(number);
         }
-        for (name, text) in [("mode", "standalone"), ("role", "master")] {
+        for (name, text) in kind {
             self.replies.bulk(name);
             self.replies.bulk(text);
         }

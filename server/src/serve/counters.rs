@@ -2,12 +2,14 @@
 
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 
+use super::closings::ClosedClients;
 use crate::commands::table::{COMMANDS, CommandSpec};
 
 pub(super) struct ClientCounters {
     /// In the order of [`COMMANDS`].
     commands: Box<[AtomicU64]>,
     pub(super) connections: AtomicU64,
+    pub(super) closed: ClosedClients,
     pub(super) wrong_passwords: AtomicU64,
     pub(super) refused_handshakes: AtomicU64,
     /// Commands that got `TRYAGAIN` or `UNKNOWN`.
@@ -22,6 +24,7 @@ impl ClientCounters {
         ClientCounters {
             commands: COMMANDS.iter().map(|_| zero()).collect(),
             connections: zero(),
+            closed: ClosedClients::default(),
             wrong_passwords: zero(),
             refused_handshakes: zero(),
             unanswered: zero(),

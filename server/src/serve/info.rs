@@ -31,8 +31,7 @@ impl Proposals {
             "maxmemory_policy:noeviction".to_owned(),
         ];
         let replication = [
-            // Every node accepts writes, so clients must not look for another one.
-            "role:master".to_owned(),
+            format!("role:{}", self.shown_role("slave")),
             format!("node:{}", self.node.id()),
             format!("raft_role:{role}"),
             format!("raft_leader:{leader}"),
@@ -60,17 +59,28 @@ impl Proposals {
             ("Cluster", &["cluster_enabled:0".to_owned()]),
             ("Keyspace", &keyspace),
         ];
-        let is_asked = |name| {
-            let names = [name, "all", "default", "everything"];
-            asked.is_empty() || asked.iter().any(|word| keyword(word, &names).is_some())
-        };
-        let sections = sections.iter().filter(|(name, _)| is_asked(name));
-        let texts = sections.map(|(name, lines)| format!("# {name}\r\n{}\r\n", lines.join("\r\n")));
-        texts.collect::<Vec<_>>().join("\r\n")
+        chosen_sections(&sections, asked)
+    }
+
+    /// Every node accepts writes, so clients must not look for another one. But StackExchange.Redis picks any
+    /// master among the nodes that a Sentinel lists, so one that cannot serve has the `other` role.
+    pub(super) fn shown_role(&self, other: &'static str) -> &'static str {
+        if self.discovery.port.is_none() || self.serves() { "master" } else { other }
     }
 
     /// `--max-memory` as Redis shows it: 0 stands for no limit.
     pub(super) fn shown_max_memory(&self) -> u64 {
         if self.max_memory == u64::MAX { 0 } else { self.max_memory }
     }
+}
+
+/// The text of the sections that a client has asked for.
+pub(super) fn chosen_sections(sections: &[(&'static str, &[String])], asked: &[&[u8]]) -> String {
+    let is_asked = |name| {
+        let names = [name, "all", "default", "everything"];
+        asked.is_empty() || asked.iter().any(|word| keyword(word, &names).is_some())
+    };
+    let sections = sections.iter().filter(|(name, _)| is_asked(name));
+    let texts = sections.map(|(name, lines)| format!("# {name}\r\n{}\r\n", lines.join("\r\n")));
+    texts.collect::<Vec<_>>().join("\r\n")
 }

@@ -16,7 +16,8 @@ pub(crate) fn for_data(allowed: u64) -> u64 {
 }
 
 /// The memory for the requests and replies of all clients. It always holds one longest request or reply.
-pub(super) fn for_clients(allowed: u64) -> usize {
+/// Unread messages may take as much again.
+pub(crate) fn for_clients(allowed: u64) -> usize {
     (allowed / 8).clamp(GIB / 8, 2 * GIB) as usize
 }
 

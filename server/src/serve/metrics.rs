@@ -4,6 +4,7 @@ use std::sync::atomic::Ordering::Relaxed;
 
 use super::memory;
 use super::proposals::Proposals;
+use super::sentinel::MemberCounts;
 use crate::logging;
 
 /// The bytes of the data directory, and the free bytes of its disk.
@@ -19,7 +20,7 @@ impl Proposals {
         disk: Option<DiskUse>,
         certificate_expires: Option<u64>,
     ) -> String {
-        let (data, node, counters) = (self.store.now(), self.node.id(), &self.counters);
+        let (data, node) = (self.store.now(), self.node.id());
         let difference = self.clock.difference() as f64 / 1_000.0;
         let subscribers = self.store.subscribers();
         let topics = subscribers.counts().iter().sum::<usize>() as f64;
@@ -43,6 +44,12 @@ impl Proposals {
                 self.budget.used() as f64,
             ),
         ];
+        let MemberCounts { all, unreachable } = *self.discovery.counts.borrow();
+        gauges.extend([
+            ("message_bytes", "The memory of unread messages", subscribers.used_bytes() as f64),
+            ("members", "The voters and learners, or 0 if this node is no member", all as f64),
+            ("unreachable_members", "The members without a connection", unreachable as f64),
+        ]);
         if let Some(DiskUse { used, free }) = disk {
             gauges.push(("directory_bytes", "The size of the data directory", used as f64));
             gauges.push(("directory_free_bytes", "The free space of its disk", free as f64));
@@ -55,6 +62,17 @@ impl Proposals {
             let help = "When the first certificate of the authority expires, as a Unix time";
             ("authority_certificate_expiry_timestamp_seconds", help, time as f64)
         }));
+        let mut text = String::new();
+        for (name, help, value) in gauges {
+            text += &(head(name, "gauge", help)
+                + &format!("quorate_{name}{{node=\"{node}\"}} {value}\n"));
+        }
+        text + &self.counter_metrics() + &self.node.metrics()
+    }
+
+    fn counter_metrics(&self) -> String {
+        let (node, counters, subscribers) =
+            (self.node.id(), &self.counters, self.store.subscribers());
         let counts = [
             ("connections", "Connections of Redis clients", &counters.connections),
             ("wrong_passwords", "Wrong passwords of Redis clients", &counters.wrong_passwords),
@@ -82,14 +100,7 @@ impl Proposals {
         ];
         let counts = counts.map(|(name, help, count)| (name, help, count.load(Relaxed)));
         let dropped = ("dropped_log_lines", "Lines that stderr did not take", logging::dropped());
-        let head = |name: &str, kind: &str, help: &str| {
-            format!("# HELP quorate_{name} {help}.\n# TYPE quorate_{name} {kind}\n")
-        };
         let mut text = String::new();
-        for (name, help, value) in gauges {
-            text += &(head(name, "gauge", help)
-                + &format!("quorate_{name}{{node=\"{node}\"}} {value}\n"));
-        }
         for (name, help, count) in counts.into_iter().chain([dropped]) {
             text += &(head(name, "counter", help)
                 + &format!("quorate_{name}_total{{node=\"{node}\"}} {count}\n"));
@@ -99,6 +110,16 @@ impl Proposals {
             text +=
                 &format!("quorate_commands_total{{node=\"{node}\",command=\"{name}\"}} {count}\n");
         }
-        text + &self.node.metrics()
+        text += &head("closed_clients", "counter", "Clients whose connection the node has closed");
+        for (reason, count) in counters.closed.totals() {
+            text += &format!(
+                "quorate_closed_clients_total{{node=\"{node}\",reason=\"{reason}\"}} {count}\n"
+            );
+        }
+        text
     }
+}
+
+fn head(name: &str, kind: &str, help: &str) -> String {
+    format!("# HELP quorate_{name} {help}.\n# TYPE quorate_{name} {kind}\n")
 }

@@ -7,9 +7,11 @@ mod caller;
 mod catalogue;
 pub(crate) mod certificate;
 pub(crate) mod clients;
+mod closings;
 mod connection;
 mod connection_commands;
 mod counters;
+mod doubts;
 mod expiry;
 mod gathering;
 mod group_queue;
@@ -22,6 +24,7 @@ pub(crate) mod proposals;
 mod scripts;
 mod seekers;
 pub(crate) mod sentinel;
+pub(crate) mod sentinel_port;
 mod socket;
 mod subscriber_care;
 mod subscriptions;
@@ -40,6 +43,7 @@ use self::counters::ClientCounters;
 use self::options::ServeOptions;
 use self::proposals::Proposals;
 use self::sentinel::Discovery;
+use self::sentinel_port::SentinelPort;
 use crate::CommandError;
 use crate::store::Store;
 use crate::time::ClusterClock;
@@ -49,6 +53,7 @@ pub(crate) struct NodeParts {
     pub(crate) node: Handle,
     /// The name of the master, for Sentinel clients.
     pub(crate) service: String,
+    pub(crate) sentinel: Option<Arc<SentinelPort>>,
     pub(crate) store: Store,
     pub(crate) clock: Arc<ClusterClock>,
     pub(crate) authority: AuthorityExpiry,
@@ -59,10 +64,12 @@ pub(crate) struct NodeParts {
 
 /// Starts the tasks that execute commands, and those that look after expiry and subscribers.
 pub(crate) fn start(
-    NodeParts { node, service, store, clock, authority, allowed_memory, max_memory }: NodeParts,
+    parts: NodeParts,
     options: &ServeOptions,
     tasks: &mut JoinSet<()>,
 ) -> Arc<Proposals> {
+    let NodeParts { node, service, sentinel, store, clock, authority, allowed_memory, max_memory } =
+        parts;
     let (scripts, jobs) = mpsc::unbounded_channel();
     let proposals = Arc::new(Proposals {
         node,
@@ -78,7 +85,7 @@ pub(crate) fn start(
         writers: Default::default(),
         readers: Default::default(),
         scripts,
-        discovery: Discovery::new(service),
+        discovery: Discovery::new(service, sentinel),
         authority,
         script_time: Default::default(),
     });

@@ -39,6 +39,13 @@ pub(crate) struct ServeOptions {
     /// The address that SENTINEL and `status` give to clients, if they cannot reach this node at `--clients`
     #[arg(long, value_name = "HOST:PORT", value_parser = address)]
     pub(crate) advertise_clients: Option<String>,
+    /// An address that answers only as a Redis Sentinel, with the password and the certificate for clients.
+    /// It names the same node for as long as that node serves
+    #[arg(long, value_name = "HOST:PORT", value_parser = address)]
+    pub(crate) sentinel: Option<String>,
+    /// The address that the other Sentinels give to clients, if they cannot reach this node at `--sentinel`
+    #[arg(long, value_name = "HOST:PORT", value_parser = address)]
+    pub(crate) advertise_sentinel: Option<String>,
     /// The address for operators. One that other machines reach needs certificates
     #[arg(long, default_value = "127.0.0.1:8379", value_name = "HOST:PORT", value_parser = address)]
     pub(crate) admin: String,
@@ -70,6 +77,9 @@ pub(crate) struct ServeOptions {
     /// The time between two heartbeats of a leader. The default is a tenth of the election timeout
     #[arg(long, value_name = "TIME", value_parser = duration)]
     pub(crate) heartbeat: Option<Duration>,
+    /// How often the node reads all its files to find damage, such as 30min or 7d. The default is 6h
+    #[arg(long, value_name = "TIME", value_parser = period)]
+    pub(crate) scrub_period: Option<Duration>,
     /// The keyspace notifications that this node sends to its subscribers, in the letters of Redis:
     /// KEA for all, Ex for keys that expire
     #[arg(long, value_name = "LETTERS")]
@@ -153,6 +163,12 @@ fn duration(text: &str) -> Result<Duration, String> {
     })
 }
 
+/// Reads a time such as `6h`. Zero is refused, because it could mean both always and never.
+fn period(text: &str) -> Result<Duration, String> {
+    let time = humantime::parse_duration(text.trim()).ok().filter(|time| !time.is_zero());
+    time.ok_or_else(|| format!("`{text}` is no time above zero: write for example 30min or 6h"))
+}
+
 /// Nodes of all versions need the same limits, whatever the library's default becomes.
 pub(crate) const SESSIONS: SessionLimits =
     SessionLimits { sessions: 4_096, open_commands: 64, answer_bytes: SHORT_REPLIES };
@@ -191,6 +207,7 @@ impl ServeOptions {
         let limits = Limits { sessions: SESSIONS, ..Limits::default() };
         let node = Builder::new(NodeId(self.id));
         let node = if self.verify { node.verify(&self.data) } else { node };
+        let node = self.scrub_period.into_iter().fold(node, Builder::scrub_period);
         node.level(LEVEL).limits(limits).params(self.params())
     }
 

@@ -105,7 +105,7 @@ impl Proposals {
         Ok(())
     }
 
-    pub(super) fn refuse_if_removed(&self) -> Result<(), Unanswered> {
+    pub(crate) fn refuse_if_removed(&self) -> Result<(), Unanswered> {
         match () {
             () if self.node.is_removed() => Err(Unanswered::Refused(REMOVED)),
             () if self.is_old_copy() => Err(Unanswered::Refused(OLD_COPY)),

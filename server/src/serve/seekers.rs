@@ -48,8 +48,12 @@ impl Seekers {
         self.addresses.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
+    pub(crate) fn is_lost(&self) -> bool {
+        self.is_lost.load(Relaxed)
+    }
+
     fn must_leave(&self, address: IpAddr) -> bool {
-        self.is_lost.load(Relaxed) && self.addresses().contains(&address)
+        self.is_lost() && self.addresses().contains(&address)
     }
 }
 
@@ -114,6 +118,13 @@ impl Connection {
         let lost = async {
             while !self.must_leave() {
                 self.look.next().await;
+                // The client must have its answer before the Sentinels name another node.
+                if may_write
+                    && self.proposals.discovery.port.is_some()
+                    && self.proposals.node.is_removed()
+                {
+                    break;
+                }
             }
         };
         tokio::select! {

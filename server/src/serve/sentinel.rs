@@ -1,13 +1,15 @@
-//! Answers `ROLE`, and the commands of Redis Sentinel with which clients find a node. The leader is the
+//! Answers `ROLE`, and the commands of Redis Sentinel at the port for data. The leader is the
 //! master, and every other member is both a replica and a sentinel.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use quorate::NodeId;
 use tokio::sync::watch;
 
 use super::proposals::Proposals;
 use super::seekers::Seekers;
+use super::sentinel_port::SentinelPort;
 use crate::commands::ErrorReply;
 use crate::resp::RespReplies;
 
@@ -16,16 +18,28 @@ pub(crate) struct Discovery {
     /// The name of the only master: that of the cluster.
     pub(super) service: String,
     pub(crate) members: watch::Sender<BTreeMap<NodeId, ClientAddress>>,
+    pub(crate) counts: watch::Sender<MemberCounts>,
+    /// The latest leader that this node has reached.
+    last_master: watch::Sender<Option<NodeId>>,
     pub(crate) seekers: Seekers,
+    pub(crate) port: Option<Arc<SentinelPort>>,
+}
+
+/// Both are 0 at a node that is no member.
+#[derive(Clone, Copy, Default)]
+pub(crate) struct MemberCounts {
+    pub(crate) all: usize,
+    pub(crate) unreachable: usize,
 }
 
 impl Discovery {
-    pub(super) fn new(service: String) -> Discovery {
-        Discovery { service, members: Default::default(), seekers: Seekers::default() }
+    pub(super) fn new(service: String, port: Option<Arc<SentinelPort>>) -> Discovery {
+        let (members, counts, last_master, seekers) = Default::default();
+        Discovery { service, members, counts, last_master, seekers, port }
     }
 }
 
-#[derive(Clone)]
+#[derive(Clone, PartialEq, Eq)]
 pub(crate) struct ClientAddress {
     /// `HOST:PORT`.
     pub(crate) address: String,
@@ -34,13 +48,18 @@ pub(crate) struct ClientAddress {
 }
 
 impl ClientAddress {
-    fn host_and_port(&self) -> [&str; 2] {
+    pub(super) fn host_and_port(&self) -> [&str; 2] {
         let (host, port) = self.address.rsplit_once(':').unwrap_or_default();
         [host.trim_matches(['[', ']']), port]
     }
 
     /// Replies what Sentinel knows of a server with this role.
-    fn describe(&self, [name, role]: [&str; 2], more: &[[&str; 2]], replies: &mut RespReplies) {
+    pub(super) fn describe(
+        &self,
+        [name, role]: [&str; 2],
+        more: &[[&str; 2]],
+        replies: &mut RespReplies,
+    ) {
         let [host, port] = self.host_and_port();
         let flags =
             if self.is_up { role.to_owned() } else { format!("s_down,{role},disconnected") };
@@ -56,6 +75,9 @@ impl Proposals {
         let (Discovery { service, members, .. }, leader) =
             (&self.discovery, self.node.view().leader);
         let master = leader.and_then(|id| members.borrow().get(&id).cloned()).filter(|it| it.is_up);
+        if master.is_some() {
+            self.discovery.last_master.send_replace(leader);
+        }
         let Some(old) = last else { return *last = master };
         let new = master.unwrap_or_else(|| ClientAddress { is_up: false, ..old.clone() });
         let (from, to) = (old.host_and_port().join(" "), new.host_and_port().join(" "));
@@ -86,6 +108,10 @@ impl Proposals {
         let is_known = arguments.get(1).is_none_or(|asked| *asked == service.as_bytes());
         let others = members.len().saturating_sub(1).to_string();
         let counts = [["num-slaves", &*others], ["num-other-sentinels", &*others]];
+        let master = match name {
+            "SENTINEL|GET-MASTER-ADDR-BY-NAME" => master.or_else(|| self.interim_master(&members)),
+            _ => master,
+        };
         match (name.trim_start_matches("SENTINEL|"), master.filter(|_| is_known)) {
             ("GET-MASTER-ADDR-BY-NAME", None) => replies.null_array(),
             ("GET-MASTER-ADDR-BY-NAME", Some(master)) => {
@@ -118,12 +144,32 @@ impl Proposals {
         Ok(())
     }
 
+    /// The master during an election, because null would mean an unknown name. A node that is cut off has none,
+    /// so that its clients ask another node.
+    fn interim_master<'a>(
+        &self,
+        members: &'a BTreeMap<NodeId, ClientAddress>,
+    ) -> Option<&'a ClientAddress> {
+        let last = self.discovery.last_master.borrow().filter(|id| members.contains_key(id));
+        let (last, counts) = (last.unwrap_or(self.node.id()), *self.discovery.counts.borrow());
+        let may_elect = last != self.node.id() && 2 * counts.unreachable < counts.all;
+        members.get(&last).filter(|_| self.serves() || may_elect)
+    }
+
+    /// Whether clients should use this node. An election of ordinary length does not change that.
+    pub(crate) fn serves(&self) -> bool {
+        let has_data = self.refuse_if_removed().is_ok() && !self.node.has_lost_snapshot();
+        has_data && !self.discovery.seekers.is_lost() && self.node.vitals().health().is_ok()
+    }
+
     /// `ROLE`. All offsets are this node's last applied entry, or 0 for other nodes.
     pub(super) fn answer_role(&self, replies: &mut RespReplies) {
         let (members, leader) = (self.discovery.members.borrow().clone(), self.node.view().leader);
         let applied = self.node.vitals().now().applied.0.cast_signed();
-        if leader == Some(self.node.id()) {
-            let followers = || members.iter().filter(|(id, it)| Some(**id) != leader && it.is_up);
+        // Clients check that the node which a Sentinel names is a master.
+        let is_named = self.discovery.port.as_ref().is_some_and(|port| port.names_itself());
+        if leader == Some(self.node.id()) || is_named {
+            let followers = || members.iter().filter(|(id, it)| **id != self.node.id() && it.is_up);
             replies.array(3);
             replies.bulk("master");
             replies.integer(applied);

@@ -13,7 +13,9 @@ use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::time::timeout;
 
 use super::budget::{ClientAccount, Holding};
+use crate::resp::RespReplies;
 use crate::resp::request::{Malformed, RequestScanner};
+use crate::store::inbox::InboxState;
 
 /// Requests are executed in batches of about this size. A longer entry would need several rounds of
 /// replication.
@@ -32,6 +34,9 @@ const STRANGER_BYTES: usize = 4 << 10;
 /// The reply with which a client loses its connection when memory for clients runs out.
 pub(super) const TOO_MUCH: &str = "ERR this client holds too much memory in requests and unread replies: \
                                    send less at a time, and read the replies";
+
+/// The same for the log.
+pub(super) const NO_MEMORY: &str = "it holds too much memory in requests and unread replies";
 
 /// A TCP connection, with or without TLS.
 pub(super) trait ClientStream: AsyncRead + AsyncWrite + Unpin + Send {}
@@ -52,6 +57,9 @@ pub(super) struct ClientSocket {
     pub(super) has_left: Arc<AtomicBool>,
     /// Requests were dropped for lack of memory, so no later one may run.
     pub(super) has_overflowed: bool,
+    /// The messages that wait behind the output.
+    pub(super) inbox: InboxState,
+    pub(super) has_had_messages: bool,
     /// What the client sends is discarded.
     is_deaf: bool,
     /// The client has read part of a reply, and not yet its end.
@@ -98,6 +106,8 @@ impl ClientSocket {
             needs_more: true,
             has_left: Arc::default(),
             has_overflowed: false,
+            inbox: InboxState::Empty,
+            has_had_messages: false,
             is_deaf: false,
             is_inside_reply: false,
             is_unflushed: false,
@@ -106,7 +116,26 @@ impl ClientSocket {
 
     /// Whether the client has to read before further requests may run.
     pub(super) fn is_congested(&self) -> bool {
-        self.output.rest().len() >= if self.is_stranger() { STRANGER_BYTES } else { UNSENT_BYTES }
+        let most = if self.is_stranger() { STRANGER_BYTES } else { UNSENT_BYTES };
+        match self.inbox {
+            InboxState::Empty => self.output.rest().len() >= most,
+            InboxState::BeforeMessage => self.has_unsent(),
+            InboxState::InsideMessage => true,
+        }
+    }
+
+    pub(super) fn has_unsent(&self) -> bool {
+        !self.output.rest().is_empty()
+    }
+
+    /// Queues the error with which the connection ends, unless it would become part of a message.
+    pub(super) fn send_last_error(&mut self, error: &str) -> io::Result<()> {
+        match self.inbox {
+            InboxState::InsideMessage => Ok(()),
+            InboxState::Empty | InboxState::BeforeMessage => {
+                self.send(RespReplies::of_error(error))
+            }
+        }
     }
 
     fn is_stranger(&self) -> bool {
@@ -170,6 +199,20 @@ impl ClientSocket {
         Ok(())
     }
 
+    /// Reads and writes until the work is done.
+    pub(super) async fn exchange_during<T>(
+        &mut self,
+        mut work: Pin<&mut impl Future<Output = T>>,
+    ) -> io::Result<T> {
+        loop {
+            tokio::select! {
+                biased;
+                done = &mut work => return Ok(done),
+                exchanged = self.exchange() => exchanged?,
+            }
+        }
+    }
+
     /// Takes no further requests. Those that were read stay.
     pub(super) fn stop_reading(&mut self) {
         self.is_deaf = true;
@@ -190,8 +233,10 @@ impl ClientSocket {
 
     /// Drops all replies that wait. Returns whether the client could read another one.
     pub(super) fn drop_replies(&mut self) -> bool {
+        // The output may begin with the last piece of a message.
+        let may_cut_message = self.has_had_messages && self.has_unsent();
         self.output = ByteQueue::default();
-        !self.is_inside_reply
+        !self.is_inside_reply && !may_cut_message
     }
 
     /// Reads at most `room` bytes. Returns whether something has happened.

@@ -1,15 +1,19 @@
 //! The commands of a subscriber, and the messages on its connection.
 
 use std::collections::BTreeSet;
+use std::io;
 use std::sync::Arc;
 
-use super::connection::Connection;
+use super::closings::CloseReason;
+use super::connection::{BATCH_REPLY_BYTES, Connection};
 use super::proposals::aside;
+use super::socket::{ClientSocket, NO_MEMORY};
 use crate::commands::ErrorReply;
 use crate::resp::{REPLY_TOO_LONG, RespReplies, RespVersion};
+use crate::store::inbox::{Inbox, InboxState, PIECE_BYTES};
 use crate::store::operation::StoreOperation;
 use crate::store::pattern;
-use crate::store::subscribers::{Inbox, MOST_PATTERNS, Subscribers, Topic, TopicKind};
+use crate::store::subscribers::{MOST_PATTERNS, Subscribers, Topic, TopicKind};
 
 /// The most bytes of a connection's subscriptions. Each counts as its name and [`OVERHEAD`].
 const SUBSCRIBED_BYTES: usize = 16 << 20;
@@ -66,19 +70,48 @@ impl Connection {
         self.replies.protocol == RespVersion::Resp2 && self.subscriptions.len() > 0
     }
 
-    /// Adds about `most` bytes of waiting messages to the replies. Ends the connection if it has missed one.
-    pub(super) fn take_messages(&mut self, most: usize) {
-        let Some(deliveries) = self.subscriptions.inbox.take(most) else {
-            self.is_over = true;
-            return;
-        };
-        for (message, pattern) in deliveries {
-            self.replies.push(3 + usize::from(pattern.is_some()));
-            self.replies.bulk(if pattern.is_some() { "pmessage" } else { "message" });
-            pattern.iter().for_each(|pattern| self.replies.bulk(pattern));
-            self.replies.bulk(&message.channel);
-            self.replies.bulk(&message.payload);
+    /// Sends some messages, as far as the system takes them at once. The rest stays in the shared memory.
+    pub(super) fn send_messages(
+        &mut self,
+        socket: &mut ClientSocket,
+        has_requests: bool,
+    ) -> io::Result<()> {
+        // The messages must keep up with a client that publishes to itself.
+        let pieces = if has_requests { BATCH_REPLY_BYTES / PIECE_BYTES } else { 4 };
+        for _ in 0..pieces {
+            let before = self.inbox_state();
+            if before == InboxState::Empty || socket.has_unsent() {
+                socket.inbox = before;
+                break;
+            }
+            self.subscriptions.inbox.take(&mut self.replies);
+            (socket.inbox, socket.has_had_messages) = (self.inbox_state(), true);
+            socket.send(std::mem::take(&mut self.replies.bytes))?;
+            // Requests get their turn after a long message.
+            if before == InboxState::InsideMessage && socket.inbox != before {
+                break;
+            }
         }
+        Ok(())
+    }
+
+    /// Adds all waiting messages to the replies.
+    pub(super) fn take_messages(&mut self) {
+        while !self.is_over && self.inbox_state() != InboxState::Empty {
+            let length = self.replies.bytes.len();
+            self.subscriptions.inbox.take(&mut self.replies);
+            if length > PIECE_BYTES && !self.has_room(length) {
+                self.close(CloseReason::Memory, NO_MEMORY);
+            }
+        }
+    }
+
+    /// Ends the connection if it has missed a message.
+    fn inbox_state(&mut self) -> InboxState {
+        self.subscriptions.inbox.state().unwrap_or_else(|why| {
+            self.close(CloseReason::MissedMessage, why);
+            InboxState::Empty
+        })
     }
 
     /// Executes one of [`SUBSCRIBING`].
@@ -115,15 +148,21 @@ impl Connection {
         // A read of all keys also lets those expire whose time is over.
         let reads = [StoreOperation::Size];
         let caught_up = match self.caller(false, false) {
-            Ok(caller) => self.unless_lost(self.proposals.current(&reads, &caller), false).await,
+            _ if self.sentinel.is_some() => Ok(()),
+            Ok(caller) => {
+                self.unless_lost(self.proposals.current(&reads, &caller), false).await.map(drop)
+            }
             Err(overdue) => Err(overdue),
         };
         if let Err(error) = self.heed(caught_up, 1) {
             // Libraries subscribe again on a new connection, but not after an error.
-            self.is_over = true;
+            self.close(
+                CloseReason::NoCluster,
+                "it subscribes, and this node cannot follow the cluster",
+            );
             return self.proposals.refuse_if_removed().map_err(|_| error.to_string());
         }
-        self.take_messages(usize::MAX);
+        self.take_messages();
         if self.is_over {
             return Ok(());
         }
@@ -151,7 +190,7 @@ impl Connection {
         for topic in topics {
             self.subscriptions.remove(kind, &topic);
             // No message may follow the confirmation.
-            self.take_messages(usize::MAX);
+            self.take_messages();
             if self.is_over {
                 return;
             }

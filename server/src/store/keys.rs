@@ -41,6 +41,19 @@ pub(super) struct Keys {
     pub(super) journal: Option<KeyJournal>,
 }
 
+/// The keys that expire in a span of time. They share their memory with the database.
+pub(super) struct ExpiringKeys {
+    ends: RedBlackTreeSetSync<(ClusterMillis, Box<[u8]>)>,
+    span: std::ops::Range<ClusterMillis>,
+}
+
+impl ExpiringKeys {
+    pub(super) fn iter(&self) -> impl Iterator<Item = &[u8]> {
+        let [start, end] = [self.span.start, self.span.end].map(|time| (time, Box::default()));
+        self.ends.range(start..end).map(|(_, key)| &key[..])
+    }
+}
+
 impl Keys {
     pub(super) fn time(&self) -> ClusterMillis {
         self.time
@@ -114,6 +127,12 @@ impl Keys {
     pub(super) fn expiring_before(&self, until: ClusterMillis) -> impl Iterator<Item = &[u8]> {
         let coming = self.ends.range((self.time, Box::default())..);
         coming.take_while(move |(end, _)| *end < until).map(|(_, key)| &key[..])
+    }
+
+    /// Like [`Keys::expiring_before`], for later use. `None` if no key expires.
+    pub(super) fn expiring(&self, until: ClusterMillis) -> Option<ExpiringKeys> {
+        self.expiring_before(until).next()?;
+        Some(ExpiringKeys { ends: self.ends.clone(), span: self.time..until })
     }
 
     /// Moves the time forward, never back.

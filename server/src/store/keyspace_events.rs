@@ -10,6 +10,7 @@ use super::entry::ClusterMillis;
 use super::execution::BatchRun;
 use super::hashes::HashWrite;
 use super::operation::{Expiry, StoreOperation as Op, Text};
+use super::outbox::{ChannelMessage, OutboxItem};
 use super::properties::any_read;
 use super::replay::ScriptBatch;
 use super::strings::StringWrite;
@@ -26,7 +27,7 @@ pub(crate) struct KeyspaceEvents(u16);
 /// An event, after the letter of its class.
 type KeyEvent = (char, &'static str);
 
-const EXPIRED: KeyEvent = ('x', "expired");
+pub(super) const EXPIRED: KeyEvent = ('x', "expired");
 const EXPIRE: KeyEvent = ('g', "expire");
 const DELETE: KeyEvent = ('g', "del");
 
@@ -53,6 +54,23 @@ impl KeyspaceEvents {
 
     pub(crate) fn has_expiry(self) -> bool {
         self.has(EXPIRED.0)
+    }
+
+    /// The messages for one event of a key.
+    pub(super) fn messages<'a>(
+        self,
+        database: u8,
+        key: &'a [u8],
+        event: &'a str,
+    ) -> impl Iterator<Item = ChannelMessage<'a>> {
+        let by_key = self.has('K').then(|| {
+            let channel = [format!("__keyspace@{database}__:").as_bytes(), key].concat();
+            ChannelMessage::new(channel, event.as_bytes())
+        });
+        let by_event = self.has('E').then(|| {
+            ChannelMessage::new(format!("__keyevent@{database}__:{event}").into_bytes(), key)
+        });
+        by_key.into_iter().chain(by_event)
     }
 }
 
@@ -123,12 +141,9 @@ impl Data {
         if !self.outbox.events().has_expiry() {
             return;
         }
-        for (database, keys) in (0..).zip(self.databases.clone()) {
-            for key in keys.expiring_before(until) {
-                if self.outbox.has_overflowed() {
-                    return;
-                }
-                self.notify(database, key, EXPIRED);
+        for (database, keys) in (0..).zip(self.databases.iter()) {
+            if let Some(keys) = keys.expiring(until) {
+                self.outbox.add(OutboxItem::Expired { database, keys });
             }
         }
     }
@@ -150,14 +165,9 @@ impl Data {
         expired.into_iter().for_each(|(database, key)| self.notify(database, key, EXPIRED));
     }
 
-    fn notify(&mut self, database: u8, key: &[u8], (class, name): KeyEvent) {
-        let events = self.outbox.events();
-        if events.has(class) && events.has('K') {
-            let channel = [format!("__keyspace@{database}__:").as_bytes(), key].concat();
-            self.outbox.add(&channel, name.as_bytes());
-        }
-        if events.has(class) && events.has('E') {
-            self.outbox.add(format!("__keyevent@{database}__:{name}").as_bytes(), key);
+    fn notify(&mut self, database: u8, key: &[u8], (class, event): KeyEvent) {
+        if self.outbox.events().has(class) {
+            self.outbox.add(OutboxItem::Changed { database, key: key.into(), event });
         }
     }
 }

@@ -2,6 +2,7 @@
 
 mod apply;
 pub(crate) mod backup;
+mod burst;
 mod data;
 pub(crate) mod decimal;
 pub(crate) mod effects;
@@ -12,6 +13,7 @@ mod fixtures;
 mod freeing;
 pub(crate) mod hashes;
 mod in_place;
+pub(crate) mod inbox;
 mod keys;
 pub(crate) mod keyspace_events;
 mod level;
@@ -72,9 +74,9 @@ struct SharedStore {
 }
 
 impl Store {
-    /// An empty store whose subscribers can get these events.
-    pub(crate) fn new(events: KeyspaceEvents) -> Store {
-        let subscribers = Arc::new(Subscribers::new(events));
+    /// An empty store whose subscribers can get these events. Their unread messages may take `message_bytes`.
+    pub(crate) fn new(events: KeyspaceEvents, message_bytes: usize) -> Store {
+        let subscribers = Arc::new(Subscribers::new(events, message_bytes));
         Store(Arc::new(SharedStore { subscribers, ..SharedStore::default() }))
     }
 

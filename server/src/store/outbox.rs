@@ -1,30 +1,61 @@
 //! Collects the messages of the entries that are being applied. The outbox is part of the data, so a
 //! transaction or script that changes nothing also publishes nothing. No snapshot holds it.
 
+use std::borrow::Cow;
 use std::sync::Arc;
 
 use rpds::ListSync;
 
-use super::keyspace_events::KeyspaceEvents;
-use super::subscribers::Subscribers;
+use super::keys::ExpiringKeys;
+use super::keyspace_events::{EXPIRED, KeyspaceEvents};
+use super::subscribers::{MessageSource, Subscribers};
 
 /// The most bytes in the outbox. Past them, all subscribers lose their connections.
 const OUTBOX_BYTES: usize = 128 << 20;
-/// What a message counts as, beside its channel and its payload.
+/// What an item counts as, beside its texts.
 const OVERHEAD: usize = 128;
 
-pub(crate) struct ChannelMessage {
-    pub(crate) channel: Box<[u8]>,
-    pub(crate) payload: Box<[u8]>,
+pub(super) struct ChannelMessage<'a> {
+    pub(super) channel: Cow<'a, [u8]>,
+    pub(super) payload: &'a [u8],
 }
 
-impl ChannelMessage {
-    pub(super) fn new(channel: &[u8], payload: &[u8]) -> Arc<ChannelMessage> {
-        Arc::new(ChannelMessage { channel: channel.into(), payload: payload.into() })
+impl<'a> ChannelMessage<'a> {
+    pub(super) fn new(channel: impl Into<Cow<'a, [u8]>>, payload: &'a [u8]) -> ChannelMessage<'a> {
+        ChannelMessage { channel: channel.into(), payload }
+    }
+}
+
+/// What has happened. Its messages are made only at their delivery.
+pub(super) enum OutboxItem {
+    Published { channel: Box<[u8]>, payload: Box<[u8]> },
+    Changed { database: u8, key: Box<[u8]>, event: &'static str },
+    Expired { database: u8, keys: ExpiringKeys },
+}
+
+impl OutboxItem {
+    fn source(&self) -> MessageSource {
+        match self {
+            OutboxItem::Published { .. } | OutboxItem::Changed { .. } => MessageSource::Writes,
+            OutboxItem::Expired { .. } => MessageSource::Expiry,
+        }
     }
 
-    pub(super) fn weight(&self) -> usize {
-        OVERHEAD + self.channel.len() + self.payload.len()
+    fn messages(
+        &self,
+        events: KeyspaceEvents,
+    ) -> Box<dyn Iterator<Item = ChannelMessage<'_>> + '_> {
+        match self {
+            OutboxItem::Published { channel, payload } => {
+                Box::new(std::iter::once(ChannelMessage::new(&channel[..], payload)))
+            }
+            OutboxItem::Changed { database, key, event } => {
+                Box::new(events.messages(*database, key, event))
+            }
+            OutboxItem::Expired { database, keys } => Box::new(
+                keys.iter().flat_map(move |key| events.messages(*database, key, EXPIRED.1)),
+            ),
+        }
     }
 }
 
@@ -34,7 +65,7 @@ pub(super) struct Outbox {
     /// `None` if this node has no subscribers, so that messages cost nothing.
     subscribers: Option<Arc<Subscribers>>,
     /// The latest one first.
-    messages: ListSync<Arc<ChannelMessage>>,
+    items: ListSync<OutboxItem>,
     bytes: usize,
 }
 
@@ -53,20 +84,24 @@ impl Outbox {
     pub(super) fn publish(&mut self, channel: &[u8], payload: &[u8]) -> usize {
         let receivers = self.subscribers.as_ref().map(|it| it.receivers(channel));
         if receivers.is_some() {
-            self.add(channel, payload);
+            self.add(OutboxItem::Published { channel: channel.into(), payload: payload.into() });
         }
         receivers.unwrap_or(0)
     }
 
-    pub(super) fn add(&mut self, channel: &[u8], payload: &[u8]) {
+    pub(super) fn add(&mut self, item: OutboxItem) {
         if !self.has_overflowed() {
-            let message = ChannelMessage::new(channel, payload);
-            self.bytes += message.weight();
-            self.messages.push_front_mut(message);
+            let texts = match &item {
+                OutboxItem::Published { channel, payload } => channel.len() + payload.len(),
+                OutboxItem::Changed { key, .. } => key.len(),
+                OutboxItem::Expired { .. } => 0,
+            };
+            self.bytes += OVERHEAD + texts;
+            self.items.push_front_mut(item);
         }
     }
 
-    pub(super) fn has_overflowed(&self) -> bool {
+    fn has_overflowed(&self) -> bool {
         self.bytes > OUTBOX_BYTES
     }
 
@@ -75,7 +110,15 @@ impl Outbox {
         if self.has_overflowed() {
             return subscribers.close_all("too many messages came at once");
         }
-        self.messages.reverse_mut();
-        self.messages.iter().for_each(|message| subscribers.deliver(message));
+        self.items.reverse_mut();
+        let (mut items, round) = (self.items.iter().peekable(), subscribers.begin_round());
+        while let Some(source) = items.peek().map(|item| item.source()) {
+            let alike = std::iter::from_fn(|| items.next_if(|item| item.source() == source));
+            subscribers.deliver(
+                alike.flat_map(|it| it.messages(subscribers.events)),
+                source,
+                round,
+            );
+        }
     }
 }

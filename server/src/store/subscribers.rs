@@ -1,39 +1,47 @@
-//! The subscribers of this node, and the messages that wait for each of them.
+//! The subscribers of this node, and which of them get a message.
 //!
 //! A subscriber gets every message for its channels, in the order of the log. Where it would miss one, its
 //! inbox is closed instead.
 
-use std::collections::{BTreeMap, BTreeSet, HashMap, VecDeque};
-use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::ops::Range;
+use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering::Relaxed};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use tokio::sync::Notify;
 use tracing::warn;
 
+pub(crate) use super::burst::Topic;
+use super::burst::{Burst, TopicMessages};
+use super::inbox::Inbox;
 use super::keyspace_events::KeyspaceEvents;
 use super::outbox::ChannelMessage;
 use super::pattern;
-use super::waiting::ClientRoom;
+use crate::resp::RespReplies;
 
-/// An inbox with more bytes takes no further message.
-const INBOX_BYTES: usize = 32 << 20;
+/// A burst ends after so many messages or bytes. Subscribers read it while the node makes the next one.
+const BURST_MESSAGES: usize = 512;
+const BURST_BYTES: usize = 1 << 20;
 /// The most different patterns at a node. Every message is compared with each of them.
 pub(crate) const MOST_PATTERNS: usize = 4_096;
 /// The most steps of these comparisons for one message. Each pattern gets an equal share.
 const MATCHING_STEPS: u64 = 1 << 22;
 
 /// What a subscription names.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub(crate) enum TopicKind {
     Channel,
     Pattern,
 }
 
-/// The name of a channel, or a pattern.
-pub(crate) type Topic = Arc<[u8]>;
-
-/// A message, and the pattern by which a subscriber gets it.
-pub(crate) type Delivery = (Arc<ChannelMessage>, Option<Topic>);
+/// Where messages come from.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum MessageSource {
+    Writes,
+    /// The node alone decides how fast these come, so they show no subscriber to be slow.
+    Expiry,
+    /// These have no place in the order of the log, so a pattern that begins with `*` does not get them.
+    BesideTheLog,
+}
 
 /// The inboxes for one topic, by the ids of their connections.
 type Inboxes = BTreeMap<u64, Arc<Inbox>>;
@@ -45,6 +53,10 @@ pub(crate) struct Subscribers {
     topics: Mutex<Topics>,
     /// Counts the inboxes that were closed.
     pub(crate) closed: AtomicU64,
+    /// Numbers the rounds and the bursts.
+    next_number: AtomicU64,
+    used_bytes: Arc<AtomicUsize>,
+    most_bytes: usize,
 }
 
 #[derive(Default)]
@@ -53,18 +65,18 @@ struct Topics {
     patterns: BTreeMap<Topic, Inboxes>,
 }
 
-/// The messages for one connection.
-pub(crate) struct Inbox {
-    id: u64,
-    /// With their bytes. `None` once the inbox is closed.
-    waiting: Mutex<Option<(VecDeque<Delivery>, usize)>>,
-    room: ClientRoom,
-    changed: Notify,
-}
+/// The subscribers of each topic, and the places of its messages. Channels come before patterns.
+type MatchedTopics<'a> = BTreeMap<(TopicKind, &'a Topic), (&'a Inboxes, Vec<Range<usize>>)>;
 
 impl Subscribers {
-    pub(crate) fn new(events: KeyspaceEvents) -> Subscribers {
-        Subscribers { events, ..Subscribers::default() }
+    /// Unread messages may take `most_bytes`.
+    pub(crate) fn new(events: KeyspaceEvents, most_bytes: usize) -> Subscribers {
+        Subscribers { events, most_bytes, ..Subscribers::default() }
+    }
+
+    /// The memory of all unread messages.
+    pub(crate) fn used_bytes(&self) -> usize {
+        self.used_bytes.load(Relaxed)
     }
 
     pub(crate) fn is_empty(&self) -> bool {
@@ -129,119 +141,135 @@ impl Subscribers {
         matching.map(|(_, it)| it).chain(topics.channels.get(channel)).map(Inboxes::len).sum()
     }
 
-    /// Delivers a message of the log.
-    pub(super) fn deliver(&self, message: &Arc<ChannelMessage>) {
-        self.deliver_where(message, |_| true);
+    /// The number for messages that come at once.
+    pub(super) fn begin_round(&self) -> u64 {
+        self.next_number.fetch_add(1, Relaxed)
     }
 
-    /// Delivers a message of this node alone, such as an event of Sentinel. It has no place in the order of
-    /// the log, so a pattern that begins with `*` does not get it.
+    /// Delivers an event of Sentinel at the port for data.
     pub(crate) fn deliver_local(&self, channel: &str, payload: &str) {
         let message = ChannelMessage::new(channel.as_bytes(), payload.as_bytes());
-        self.deliver_where(&message, |pattern| !pattern.starts_with(b"*"));
+        self.deliver_burst(&[message], MessageSource::BesideTheLog, self.begin_round());
     }
 
-    fn deliver_where(&self, message: &Arc<ChannelMessage>, may_match: impl Fn(&[u8]) -> bool) {
-        let topics = lock(&self.topics);
-        let exact = topics.channels.get(&message.channel[..]).into_iter().flat_map(Inboxes::values);
-        exact.for_each(|inbox| self.push(inbox, (Arc::clone(message), None)));
-        for (pattern, inboxes) in topics.patterns.iter().filter(|(it, _)| may_match(it)) {
-            let Some(is_match) = topics.covers(pattern, &message.channel) else {
-                self.close(inboxes.values(), "their pattern takes too long to match");
-                continue;
-            };
-            for inbox in inboxes.values().filter(|_| is_match) {
-                self.push(inbox, (Arc::clone(message), Some(Arc::clone(pattern))));
+    /// Delivers a message to subscribers that get none from the log.
+    pub(crate) fn publish_local(&self, channel: &str, payload: &str) {
+        let message = ChannelMessage::new(channel.as_bytes(), payload.as_bytes());
+        self.deliver_burst(&[message], MessageSource::Writes, self.begin_round());
+    }
+
+    pub(super) fn deliver<'a>(
+        &self,
+        messages: impl Iterator<Item = ChannelMessage<'a>>,
+        source: MessageSource,
+        round: u64,
+    ) {
+        let (mut messages, mut burst, mut bytes) = (messages.peekable(), Vec::new(), 0);
+        while let Some(message) = messages.next() {
+            bytes += message.channel.len() + message.payload.len();
+            burst.push(message);
+            if burst.len() == BURST_MESSAGES || bytes >= BURST_BYTES || messages.peek().is_none() {
+                self.deliver_burst(&burst, source, round);
+                burst.clear();
+                bytes = 0;
             }
         }
     }
 
-    fn push(&self, inbox: &Arc<Inbox>, delivery: Delivery) {
-        if let Err(why) = inbox.push(delivery) {
-            self.close([inbox], why);
+    fn deliver_burst(&self, messages: &[ChannelMessage<'_>], source: MessageSource, round: u64) {
+        let topics = lock(&self.topics);
+        let (bytes, matched) = self.encode_matching(&topics, messages, source);
+        let (mut lists, mut readers) = (Vec::with_capacity(matched.len()), BTreeMap::new());
+        for ((kind, topic), (inboxes, places)) in matched {
+            let length: usize = places.iter().map(Range::len).sum();
+            for (id, inbox) in inboxes {
+                let (_, own, backlog) = readers.entry(id).or_insert((inbox, Vec::new(), 0));
+                own.push(lists.len());
+                *backlog += if source == MessageSource::Expiry { 0 } else { length };
+            }
+            let pattern = (kind == TopicKind::Pattern).then(|| Arc::clone(topic));
+            lists.push(TopicMessages { pattern, places: places.into() });
         }
+        let burst =
+            Burst::new(self.next_number.fetch_add(1, Relaxed), bytes, lists, &self.used_bytes);
+        for (inbox, own, backlog) in readers.into_values() {
+            if let Err(why) = inbox.push(&burst, &own, round, backlog) {
+                self.close([inbox], why);
+            }
+        }
+        drop(burst);
+        while self.used_bytes() > self.most_bytes
+            && let Some(oldest) = topics.inboxes().filter_map(|it| it.oldest_burst()).min()
+        {
+            let last = topics.inboxes().filter(|it| it.oldest_burst() == Some(oldest));
+            self.close(last, "the memory for messages is used up, and it is furthest behind");
+        }
+    }
+
+    /// The bytes of the messages that have a subscriber, and their topics.
+    fn encode_matching<'a>(
+        &self,
+        topics: &'a Topics,
+        messages: &[ChannelMessage<'_>],
+        source: MessageSource,
+    ) -> (Vec<u8>, MatchedTopics<'a>) {
+        let (mut encoded, mut matched) = (RespReplies::default(), MatchedTopics::new());
+        let may_match = |it: &Topic| source != MessageSource::BesideTheLog || !it.starts_with(b"*");
+        for ChannelMessage { channel, payload } in messages {
+            let start = encoded.bytes.len();
+            let mut add = |kind, topic: &'a Topic, inboxes: &'a Inboxes| {
+                if encoded.bytes.len() == start {
+                    encoded.bulk(channel);
+                    encoded.bulk(payload);
+                }
+                let (_, places) = matched.entry((kind, topic)).or_insert((inboxes, Vec::new()));
+                places.push(start..encoded.bytes.len());
+            };
+            if let Some((topic, inboxes)) = topics.channels.get_key_value(&channel[..]) {
+                add(TopicKind::Channel, topic, inboxes);
+            }
+            for (pattern, inboxes) in topics.patterns.iter().filter(|(it, _)| may_match(it)) {
+                match topics.covers(pattern, channel) {
+                    Some(true) => add(TopicKind::Pattern, pattern, inboxes),
+                    Some(false) => {}
+                    None => {
+                        self.close(inboxes.values(), "its pattern takes too long to match");
+                    }
+                }
+            }
+        }
+        (encoded.bytes, matched)
     }
 
     /// Ends the connections of all subscribers. `why` is for the log.
-    pub(crate) fn close_all(&self, why: &str) {
-        let topics = lock(&self.topics);
-        let all = topics.channels.values().chain(topics.patterns.values());
-        self.close(all.flat_map(Inboxes::values), why);
-    }
-
-    fn close<'a>(&self, inboxes: impl IntoIterator<Item = &'a Arc<Inbox>>, why: &str) {
-        let subscribers = inboxes.into_iter().filter(|inbox| inbox.close()).count();
+    pub(crate) fn close_all(&self, why: &'static str) {
+        let subscribers = self.close(lock(&self.topics).inboxes(), why);
         if subscribers > 0 {
-            self.closed.fetch_add(subscribers as u64, Relaxed);
             warn!(subscribers, "closed the connections of subscribers, because {why}");
         }
+    }
+
+    /// Returns how many were open. Each connection logs the reason.
+    fn close<'a>(
+        &self,
+        inboxes: impl IntoIterator<Item = &'a Arc<Inbox>>,
+        why: &'static str,
+    ) -> usize {
+        let subscribers = inboxes.into_iter().filter(|inbox| inbox.close(why)).count();
+        self.closed.fetch_add(subscribers as u64, Relaxed);
+        subscribers
     }
 }
 
 impl Topics {
+    /// An inbox comes once for each of its topics.
+    fn inboxes(&self) -> impl Iterator<Item = &Arc<Inbox>> {
+        self.channels.values().chain(self.patterns.values()).flat_map(Inboxes::values)
+    }
+
     fn covers(&self, pattern: &[u8], channel: &[u8]) -> Option<bool> {
         pattern::covers(pattern, channel, MATCHING_STEPS / self.patterns.len() as u64)
     }
-}
-
-impl Inbox {
-    /// `room` says whether so many bytes may wait.
-    pub(crate) fn new(id: u64, room: ClientRoom) -> Arc<Inbox> {
-        let waiting = Mutex::new(Some(Default::default()));
-        Arc::new(Inbox { id, waiting, room, changed: Notify::new() })
-    }
-
-    /// Waits until a message has come or the inbox was closed, since the last such wait.
-    pub(crate) async fn changed(&self) {
-        self.changed.notified().await;
-    }
-
-    /// Takes the first messages, until they have `most` bytes. `None` if the inbox is closed.
-    pub(crate) fn take(&self, most: usize) -> Option<Vec<Delivery>> {
-        let mut waiting = lock(&self.waiting);
-        let ((queue, bytes), mut taken) = (waiting.as_mut()?, Vec::new());
-        let before = *bytes;
-        while before - *bytes < most
-            && let Some(delivery) = queue.pop_front()
-        {
-            *bytes -= weight(&delivery);
-            taken.push(delivery);
-        }
-        if !taken.is_empty() {
-            (self.room)(*bytes);
-            queue.shrink_to(64.max(2 * queue.len()));
-            if !queue.is_empty() {
-                self.changed.notify_one();
-            }
-        }
-        Some(taken)
-    }
-
-    /// After an error, the caller must close the inbox.
-    fn push(&self, delivery: Delivery) -> Result<(), &'static str> {
-        let Some((queue, bytes)) = &mut *lock(&self.waiting) else { return Ok(()) };
-        let was_full = *bytes > INBOX_BYTES;
-        *bytes += weight(&delivery);
-        queue.push_back(delivery);
-        self.changed.notify_one();
-        match () {
-            () if was_full => Err("they read their messages too slowly"),
-            () if !(self.room)(*bytes) => Err("the memory for clients is used up"),
-            () => Ok(()),
-        }
-    }
-
-    /// Returns whether the inbox was open.
-    fn close(&self) -> bool {
-        let was_open = lock(&self.waiting).take().is_some();
-        (self.room)(0);
-        self.changed.notify_one();
-        was_open
-    }
-}
-
-fn weight((message, pattern): &Delivery) -> usize {
-    message.weight() + pattern.as_ref().map_or(0, |pattern| pattern.len())
 }
 
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {

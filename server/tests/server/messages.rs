@@ -139,6 +139,7 @@ fn a_reader_that_is_too_slow_gets_a_beginning_without_a_gap_and_then_the_end() {
     }
     let got = until_closed(&mut slow);
     assert!(got.len() < sent);
+    assert_eq!(crate::warnings::closed_clients(&cluster, 1, "missed_message"), Some(1.0));
     assert!(got.iter().enumerate().all(|(at, it)| it.contains(&format!("\n{at}:x"))));
     client.check(&[("PUBLISH news last", ":1")]);
     assert_eq!(next(&mut quick), "message news last");
@@ -184,4 +185,45 @@ fn subscriptions_have_limits_and_end_with_their_connection() {
     let mut costly = subscriber(&cluster, 1, &format!("PSUBSCRIBE *{}b", "a".repeat(1_000)));
     other.call(&format!("PUBLISH {} x", "a".repeat(10_000)));
     assert_eq!(until_closed(&mut costly), [""; 0]);
+}
+
+#[test]
+fn one_long_message_reaches_more_subscribers_than_the_memory_has_copies_for() {
+    let mut cluster = Cluster::plan_founding("fan", &[1]);
+    // The clients get 128 MiB.
+    cluster.set_shell(1, "ulimit -d 1048576");
+    cluster.start_all();
+    let command = |number| match number % 2 {
+        0 => "SUBSCRIBE news".to_owned(),
+        _ => format!("PSUBSCRIBE [n{number}]ews"),
+    };
+    let mut all: Vec<_> = (0..40).map(|it| subscriber(&cluster, 1, &command(it))).collect();
+    let text: String = (1_000_000..2_300_000).map(|it| it.to_string()).collect();
+    assert_eq!(Client::new(cluster.port(1)).call(&format!("PUBLISH news {text}")), ":40\r\n");
+    for client in &mut all {
+        assert!(client.call("PING").trim_end().ends_with(&text), "no reply splits the message");
+        assert_eq!(next(client), "pong ");
+    }
+    assert_eq!(cluster.metric(1, "quorate_message_bytes"), Some(0.0));
+}
+
+#[test]
+fn a_subscriber_gets_all_events_of_keys_that_expire_together() {
+    let cluster = cluster(&[1], &["--notify-keyspace-events", "KEx"]);
+    let mut listener = subscriber(&cluster, 1, "PSUBSCRIBE *");
+    // With long names, few keys make 80 MB of events.
+    let mut client = Client::new(cluster.port(1));
+    let key = |number: u32| format!("{number:04}{}", "x".repeat(20_000));
+    for half in [0..1_000, 1_000..2_000] {
+        client.call("MULTI");
+        half.for_each(|number| drop(client.call(&format!("SET {} 1 PX 1", key(number)))));
+        assert!(client.call("EXEC").starts_with("*1000"));
+    }
+    eventually("all have expired", || client.call("DBSIZE").starts_with(":0").then_some(()));
+    client.call("PUBLISH news end");
+    for key in (0..2_000).map(key) {
+        assert!(next(&mut listener) == format!("pmessage * __keyspace@0__:{key} expired"));
+        assert!(next(&mut listener) == format!("pmessage * __keyevent@0__:expired {key}"));
+    }
+    assert_eq!(next(&mut listener), "pmessage * news end");
 }

@@ -71,3 +71,17 @@ fn a_node_that_is_cut_off_sends_away_only_the_machines_that_have_asked_for_the_m
     assert!(writer.try_reply().is_err_and(|it| it.kind() == std::io::ErrorKind::UnexpectedEof));
     reader.check(&[("GET a", "$1\r\n1")]);
 }
+
+#[test]
+fn a_node_names_an_address_during_an_election() {
+    let mut cluster = Cluster::found("shop", &[1, 2, 3]);
+    cluster.operate(1, &["transfer", "1"]);
+    let ask = "SENTINEL GET-MASTER-ADDR-BY-NAME shop";
+    says(&cluster, 2, "SENTINEL MASTER shop", "num-slaves 2");
+    says(&cluster, 2, ask, &cluster.port(1).to_string());
+    cluster.kill(1);
+    eventually("another node leads", || {
+        assert!(words(&cluster, 2, ask).starts_with("127.0.0.1 "), "null means an unknown name");
+        cluster.status(2)["leader"].as_u64().filter(|id| *id != 1)
+    });
+}

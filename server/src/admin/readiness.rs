@@ -1,0 +1,60 @@
+//! Answers `/ready`: whether the node can serve clients, and with `?peers`, whether its peers can rely on it.
+
+use std::sync::Arc;
+use std::sync::atomic::Ordering::Relaxed;
+
+use axum::extract::{RawQuery, State};
+use quorate::{NodeId, ReadLevel};
+use tokio::time::timeout;
+
+use super::nodes::AdminRequest;
+use super::report::NodeReport;
+use super::{Admin, PATIENCE, Refused};
+use crate::serve::proposals::{LOST_SNAPSHOT, OLD_COPY};
+
+/// The node can serve clients: it has a leader, and has applied what was acknowledged.
+pub(super) async fn ready(
+    State(admin): State<Arc<Admin>>,
+    RawQuery(query): RawQuery,
+) -> Result<&'static str, Refused> {
+    if admin.proposals.is_old_copy() {
+        return Err(Refused::unavailable(OLD_COPY));
+    }
+    if admin.node.has_lost_snapshot() {
+        return Err(Refused::unavailable(LOST_SNAPSHOT));
+    }
+    let read = timeout(PATIENCE, admin.node.read(ReadLevel::ReadIndex)).await;
+    read.map_err(|_| Refused::unavailable("the node reaches no leader"))?
+        .map_err(Refused::unavailable)?;
+    // Only once in a run: a later fault of a peer must not take this node away from its clients.
+    if query.as_deref() == Some("peers") && !admin.has_met_peers.load(Relaxed) {
+        admin.meet_peers().await?;
+        admin.has_met_peers.store(true, Relaxed);
+    }
+    Ok("ready\n")
+}
+
+impl Admin {
+    /// Asks each voter that the leader reaches. An answer needs the connections in both directions.
+    async fn meet_peers(&self) -> Result<(), Refused> {
+        let leader = self
+            .node
+            .view()
+            .leader
+            .ok_or_else(|| Refused::unavailable("the node reaches no leader"))?;
+        let leader = self.report_of(leader).await?;
+        for id in leader.voters.iter().filter(|id| !leader.unreachable.contains_key(id)) {
+            if *id != leader.id && !leader.old_copies.contains(id) {
+                self.report_of(NodeId(*id)).await?;
+            }
+        }
+        Ok(())
+    }
+
+    async fn report_of(&self, id: NodeId) -> Result<NodeReport, Refused> {
+        let report = timeout(PATIENCE, self.ask(id, &AdminRequest::Report)).await;
+        report.ok().and_then(Result::ok).ok_or_else(|| {
+            Refused::unavailable(format!("node {id} and this node do not reach each other yet"))
+        })
+    }
+}

@@ -1,0 +1,230 @@
+//! Asks the other nodes' Sentinels how they are, for `master_choice.rs` and for this node's port.
+
+use std::collections::BTreeMap;
+use std::net::IpAddr;
+use std::sync::Arc;
+use std::time::Duration;
+
+use axum::http::StatusCode;
+use quorate::{NodeId, ReadLevel};
+use serde::{Deserialize, Serialize};
+use tokio::sync::watch;
+use tokio::task::JoinSet;
+use tokio::time::{Instant, sleep_until, timeout, timeout_at};
+use tracing::info;
+
+use super::master_choice::{ChoiceEvent, Fitness, MasterChoice, Naming};
+use super::nodes::AdminRequest;
+use super::{Admin, PATIENCE, Refused};
+use crate::serve::sentinel::ClientAddress;
+use crate::serve::sentinel_port::{SentinelNode, SentinelView};
+
+/// The time between two questions to a peer.
+const ROUND: Duration = Duration::from_millis(200);
+/// The most addresses of clients in one answer.
+const MOST_SEEKERS: usize = 512;
+
+/// The naming with which this node answers its peers.
+#[derive(Default)]
+pub(crate) struct SharedNaming(watch::Sender<Option<Naming>>);
+
+/// What a node with a port for Sentinel says of itself.
+#[derive(Serialize, Deserialize, Default)]
+#[serde(default)]
+pub(super) struct SentinelReport {
+    clients: String,
+    sentinel: String,
+    serves: bool,
+    has_resigned: bool,
+    naming: Option<Naming>,
+    /// The machines with Sentinel clients that the asking node has not heard of yet.
+    seekers: Vec<IpAddr>,
+}
+
+/// What this node knows of one node's Sentinel.
+#[derive(Default)]
+struct WatchedSentinel {
+    report: Option<SentinelReport>,
+    declines: bool,
+    /// Whether the last question could not be sent.
+    is_unreachable: bool,
+    /// The rounds since it last served, and since it last answered. A pause of this process adds none.
+    idle_rounds: u32,
+    silent_rounds: u32,
+    is_asked: bool,
+    last_seeker: Option<IpAddr>,
+}
+
+/// What this node knows of all Sentinels, its own included.
+struct SentinelSurvey {
+    choice: MasterChoice,
+    nodes: BTreeMap<NodeId, WatchedSentinel>,
+    questions: JoinSet<(NodeId, Result<SentinelReport, Refused>)>,
+    /// The rounds in an election timeout, and at least those in a second.
+    patience: u32,
+}
+
+impl Admin {
+    /// Runs until the node stops, if it has a port for Sentinel.
+    pub(crate) async fn watch_sentinels(self: Arc<Admin>, election_timeout: Duration) {
+        let Some(port) = &self.proposals.discovery.port else { return };
+        let patience =
+            election_timeout.max(Duration::from_secs(1)).div_duration_f32(ROUND).round() as u32;
+        let choice = MasterChoice::new(self.node.id().0);
+        let mut survey =
+            SentinelSurvey { choice, nodes: BTreeMap::new(), questions: JoinSet::new(), patience };
+        while let Ok(status) = self.node.status().await {
+            let end = Instant::now() + ROUND;
+            survey.ask(&self, status.configuration.members().collect());
+            survey.collect(&self, end).await;
+            survey.choose(&self).await;
+            let naming = survey.choice.naming();
+            let before = self.naming.0.send_replace(naming);
+            if let Some(Naming { epoch, node }) = naming.filter(|_| naming != before) {
+                info!(master = node, epoch, "the port for Sentinel names this master");
+            }
+            // While a majority answers, a long election is no reason to send clients away.
+            let voters = &status.configuration.voters;
+            let quorum = voters.len() / 2 + 1;
+            let has_cluster = !self.proposals.discovery.seekers.is_lost()
+                || voters.iter().filter(|id| survey.hears(**id)).count() >= quorum;
+            let is_member = self.proposals.refuse_if_removed().is_ok();
+            port.show(survey.view(quorum).filter(|_| has_cluster && is_member));
+            sleep_until(end).await;
+        }
+    }
+
+    /// `last_seeker` is the last address in this node's earlier reports to the asking node.
+    pub(super) fn sentinel_report(
+        &self,
+        last_seeker: Option<IpAddr>,
+    ) -> Result<SentinelReport, Refused> {
+        let discovery = &self.proposals.discovery;
+        let port =
+            discovery.port.as_ref().ok_or_else(|| Refused::conflict("no port for Sentinel"))?;
+        let (serves, seekers) = (self.proposals.serves(), discovery.seekers.addresses());
+        let known = seekers.iter().rposition(|it| Some(*it) == last_seeker).map_or(0, |at| at + 1);
+        Ok(SentinelReport {
+            clients: self.clients.clone(),
+            sentinel: port.address.clone(),
+            serves,
+            has_resigned: port.has_resigned(),
+            naming: *self.naming.0.borrow(),
+            seekers: seekers.range(known..).take(MOST_SEEKERS).copied().collect(),
+        })
+    }
+}
+
+impl SentinelSurvey {
+    /// Begins a round. A removed master stays in it, so that it has time to answer its last requests.
+    fn ask(&mut self, admin: &Arc<Admin>, mut ids: Vec<NodeId>) {
+        let master = self.choice.naming().map(|it| NodeId(it.node));
+        let removed = master.filter(|id| !ids.contains(id));
+        ids.extend(removed);
+        self.nodes.retain(|id, _| ids.contains(id));
+        for id in ids {
+            let node = self.nodes.entry(id).or_default();
+            node.idle_rounds = node.idle_rounds.saturating_add(1);
+            node.silent_rounds = node.silent_rounds.saturating_add(1);
+            node.is_unreachable |= Some(id) == removed;
+            if node.is_asked || Some(id) == removed {
+                continue;
+            }
+            node.is_asked = true;
+            let (admin, request) = (Arc::clone(admin), AdminRequest::Sentinel(node.last_seeker));
+            self.questions.spawn(async move {
+                let answer = timeout(PATIENCE, admin.ask(id, &request)).await;
+                (id, answer.unwrap_or_else(|late| Err(Refused::unavailable(late))))
+            });
+        }
+    }
+
+    /// Takes the answers that come before `end`.
+    async fn collect(&mut self, admin: &Admin, end: Instant) {
+        while let Ok(Some(Ok((id, answer)))) = timeout_at(end, self.questions.join_next()).await {
+            if let Ok(report) = &answer {
+                self.choice = self.choice.step(ChoiceEvent::Heard(report.naming));
+                report.seekers.iter().for_each(|it| admin.proposals.discovery.seekers.add(*it));
+            }
+            if let Some(node) = self.nodes.get_mut(&id) {
+                node.note(answer);
+            }
+        }
+    }
+
+    async fn choose(&mut self, admin: &Admin) {
+        let Some(NodeId(leader)) = admin.node.view().leader else { return };
+        let nodes = self.nodes.iter().map(|(id, it)| (id.0, it.fitness(self.patience))).collect();
+        let next = self.choice.step(ChoiceEvent::Surveyed { leader, nodes: &nodes });
+        if next == self.choice {
+            return;
+        }
+        // A leader that is cut off must not take over.
+        if let Ok(Ok(_)) = timeout(PATIENCE, admin.node.read(ReadLevel::ReadIndex)).await {
+            self.choice = next;
+        }
+    }
+
+    fn hears(&self, id: NodeId) -> bool {
+        self.nodes
+            .get(&id)
+            .is_some_and(|it| !it.is_unreachable && it.silent_rounds <= self.patience)
+    }
+
+    /// `None` if there is no master, or if its address is unknown.
+    fn view(&self, quorum: usize) -> Option<SentinelView> {
+        let naming = self.choice.naming()?;
+        let (mut nodes, mut is_agreed) = (BTreeMap::new(), true);
+        for (id, node) in &self.nodes {
+            let Some(report) = &node.report else { continue };
+            let serves = node.fitness(self.patience) == Fitness::Serves;
+            is_agreed &= !serves || report.naming == Some(naming);
+            let data = ClientAddress { address: report.clients.clone(), is_up: serves };
+            let sentinel =
+                ClientAddress { address: report.sentinel.clone(), is_up: self.hears(*id) };
+            nodes.insert(*id, SentinelNode { data, sentinel });
+        }
+        let (master, epoch) = (NodeId(naming.node), naming.epoch);
+        nodes.contains_key(&master).then_some(SentinelView {
+            master,
+            epoch,
+            is_agreed,
+            quorum,
+            nodes,
+        })
+    }
+}
+
+impl WatchedSentinel {
+    fn note(&mut self, answer: Result<SentinelReport, Refused>) {
+        self.is_asked = false;
+        self.is_unreachable = matches!(answer, Err(Refused(StatusCode::MISDIRECTED_REQUEST, _)));
+        match answer {
+            Ok(report) => {
+                if report.serves {
+                    self.idle_rounds = 0;
+                }
+                self.last_seeker = report.seekers.last().copied().or(self.last_seeker);
+                (self.declines, self.silent_rounds) = (report.has_resigned, 0);
+                self.report = Some(report);
+            }
+            // An older version answers like a node without the port.
+            Err(Refused(StatusCode::CONFLICT, _)) => {
+                *self = WatchedSentinel { declines: true, ..WatchedSentinel::default() };
+            }
+            // After a restart, the node has another list.
+            Err(_) => self.last_seeker = None,
+        }
+    }
+
+    fn fitness(&self, patience: u32) -> Fitness {
+        // A node with a connection may only be busy.
+        let patience = if self.is_unreachable { patience } else { 2 * patience };
+        match self.report {
+            _ if self.declines => Fitness::Declines,
+            _ if self.idle_rounds > patience => Fitness::Failed,
+            Some(_) => Fitness::Serves,
+            None => Fitness::Unheard,
+        }
+    }
+}

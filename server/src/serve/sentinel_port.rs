@@ -1,0 +1,328 @@
+//! Answers at `--sentinel`, as a Redis Sentinel does. `admin/master_choice.rs` decides which node it names.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use quorate::NodeId;
+use tokio::sync::{OwnedRwLockWriteGuard, RwLock, watch};
+use tokio::time::{sleep, timeout};
+
+use super::closings::CloseReason;
+use super::connection::Connection;
+use super::sentinel::ClientAddress;
+use crate::commands::{self, ErrorReply, REDIS_VERSION, keyword, shown, wrong_arguments};
+use crate::resp::RespReplies;
+use crate::store::keyspace_events::KeyspaceEvents;
+use crate::store::subscribers::Subscribers;
+
+/// The commands that this port shares with the port for data.
+const SHARED_COMMANDS: [&str; 12] = [
+    "AUTH",
+    "HELLO",
+    "PING",
+    "ECHO",
+    "QUIT",
+    "RESET",
+    "CLIENT",
+    "COMMAND",
+    "SUBSCRIBE",
+    "PSUBSCRIBE",
+    "UNSUBSCRIBE",
+    "PUNSUBSCRIBE",
+];
+const SUBCOMMANDS: [&str; 9] = [
+    "MASTERS",
+    "MYID",
+    "HELP",
+    "GET-MASTER-ADDR-BY-NAME",
+    "MASTER",
+    "REPLICAS",
+    "SLAVES",
+    "SENTINELS",
+    "CKQUORUM",
+];
+const NO_VIEW: &str = "this node does not know which node serves";
+/// The memory for events that subscribers have not read.
+const EVENT_BYTES: usize = 1 << 20;
+/// How long a request waits for a node's first view, and how long each step of a resignation may take.
+const PATIENCE: Duration = Duration::from_secs(3);
+/// The time for clients to read their last replies, before an event makes them close their connections.
+const LAST_REPLIES: Duration = Duration::from_millis(100);
+
+/// The Sentinel of this node.
+pub(crate) struct SentinelPort {
+    me: NodeId,
+    service: String,
+    /// Where clients reach this port.
+    pub(crate) address: String,
+    pub(super) subscribers: Arc<Subscribers>,
+    /// `None` while the node cannot know who serves.
+    view: watch::Sender<Option<SentinelView>>,
+    /// Each connection for data holds this while it executes requests.
+    pub(super) executing: Arc<RwLock<()>>,
+    has_resigned: watch::Sender<bool>,
+}
+
+/// What a Sentinel tells its clients.
+#[derive(Clone, PartialEq, Eq)]
+pub(crate) struct SentinelView {
+    /// One of `nodes`.
+    pub(crate) master: NodeId,
+    pub(crate) epoch: u64,
+    /// Whether all nodes that serve name this master.
+    pub(crate) is_agreed: bool,
+    pub(crate) quorum: usize,
+    pub(crate) nodes: BTreeMap<NodeId, SentinelNode>,
+}
+
+/// The two ports of a node.
+#[derive(Clone, PartialEq, Eq)]
+pub(crate) struct SentinelNode {
+    pub(crate) data: ClientAddress,
+    pub(crate) sentinel: ClientAddress,
+}
+
+impl SentinelPort {
+    pub(crate) fn new(me: NodeId, service: String, address: String) -> SentinelPort {
+        let subscribers = Arc::new(Subscribers::new(KeyspaceEvents::default(), EVENT_BYTES));
+        let (view, executing, has_resigned) = Default::default();
+        SentinelPort { me, service, address, subscribers, view, executing, has_resigned }
+    }
+
+    pub(super) fn names_itself(&self) -> bool {
+        self.view.borrow().as_ref().is_some_and(|view| view.master == self.me)
+    }
+
+    pub(crate) fn has_resigned(&self) -> bool {
+        *self.has_resigned.borrow()
+    }
+
+    /// Has the Sentinels name another node, if they name this one. No request runs while the result exists.
+    ///
+    /// At `+switch-master`, some clients close busy connections and send the requests again. So the node
+    /// first answers the requests that run, and holds all later ones back.
+    pub(crate) async fn resign(&self) -> Option<OwnedRwLockWriteGuard<()>> {
+        let must_wait = |view: &Option<SentinelView>| {
+            view.as_ref().is_some_and(|view| {
+                let has_successor = view.others(self.me).any(|(_, node)| node.data.is_up);
+                has_successor && (view.master == self.me || !view.is_agreed)
+            })
+        };
+        let mut hold = None;
+        if must_wait(&self.view.borrow()) {
+            hold = timeout(PATIENCE, Arc::clone(&self.executing).write_owned()).await.ok();
+            sleep(LAST_REPLIES).await;
+        }
+        self.has_resigned.send_replace(true);
+        // Without a successor in time, the clients see the stop as a crash.
+        let _ = timeout(PATIENCE, self.view.subscribe().wait_for(|view| !must_wait(view))).await;
+        hold
+    }
+
+    /// Answers with this view from now on, and tells the subscribers what has changed.
+    pub(crate) fn show(&self, view: Option<SentinelView>) {
+        match (self.view.send_replace(view.clone()), view) {
+            (_, None) => self.subscribers.close_all(NO_VIEW),
+            (Some(old), Some(new)) if old != new => self.announce(&old, &new),
+            (_, Some(_)) => {}
+        }
+    }
+
+    fn announce(&self, old: &SentinelView, new: &SentinelView) {
+        let publish = |event: &str, text: String| self.subscribers.publish_local(event, &text);
+        let place = |address: &ClientAddress| address.host_and_port().join(" ");
+        let down = |is_up: bool| if is_up { "-sdown" } else { "+sdown" };
+        let (service, from, to) = (&self.service, place(old.address()), place(new.address()));
+        if from != to {
+            publish("+switch-master", format!("{service} {from} {to}"));
+        }
+        // node-redis looks for the master after this event, but not after `+switch-master`.
+        if from != to || old.address().is_up != new.address().is_up {
+            publish(down(new.address().is_up), format!("master {service} {to}"));
+        }
+        let publish_change = |role: &str, before: Option<&ClientAddress>, now: &ClientAddress| {
+            let text = format!("{role} {} {} @ {service} {to}", now.address, place(now));
+            match before.filter(|before| before.address == now.address) {
+                None => publish(&format!("+{role}"), text),
+                Some(before) if before.is_up != now.is_up => publish(down(now.is_up), text),
+                Some(_) => {}
+            }
+        };
+        for (id, node) in new.others(self.me) {
+            publish_change("sentinel", old.nodes.get(id).map(|it| &it.sentinel), &node.sentinel);
+        }
+        for (id, node) in new.others(new.master) {
+            let before = old.nodes.get(id).filter(|_| *id != old.master);
+            publish_change("slave", before.map(|it| &it.data), &node.data);
+        }
+        for (_, node) in old.nodes.iter().filter(|(id, _)| !new.nodes.contains_key(id)) {
+            let removed = ClientAddress { is_up: false, ..node.data.clone() };
+            publish_change("slave", Some(&node.data), &removed);
+        }
+    }
+
+    /// `SENTINEL`. `arguments` begin with the subcommand.
+    fn answer(
+        &self,
+        view: &SentinelView,
+        arguments: &[&[u8]],
+        replies: &mut RespReplies,
+    ) -> Result<(), ErrorReply> {
+        let (first, rest) = arguments.split_first().ok_or_else(|| wrong_arguments("SENTINEL"))?;
+        let unknown = || format!("ERR unknown subcommand '{}'. Try SENTINEL HELP.", shown(first));
+        let (name, service) = (keyword(first, &SUBCOMMANDS).ok_or_else(unknown)?, &self.service);
+        if rest.len() != usize::from(!["MASTERS", "MYID", "HELP"].contains(&name)) {
+            return Err(wrong_arguments(&format!("SENTINEL|{name}")));
+        }
+        let is_known = rest.iter().all(|asked| *asked == service.as_bytes());
+        match name {
+            "GET-MASTER-ADDR-BY-NAME" if !is_known => replies.null_array(),
+            _ if !is_known => {
+                return Err(format!(
+                    "ERR No such master with that name: use the cluster's, {service}"
+                ));
+            }
+            "GET-MASTER-ADDR-BY-NAME" => {
+                replies.array(2);
+                view.address().host_and_port().iter().for_each(|part| replies.bulk(part));
+            }
+            "MASTER" => view.describe_master(service, replies),
+            "MASTERS" => {
+                replies.array(1);
+                view.describe_master(service, replies);
+            }
+            "REPLICAS" | "SLAVES" => view.describe_replicas(replies),
+            "SENTINELS" => {
+                replies.array(view.others(self.me).count());
+                for (id, SentinelNode { sentinel, .. }) in view.others(self.me) {
+                    sentinel.describe(
+                        [&sentinel.address, "sentinel"],
+                        &[["runid", &run_id(*id)]],
+                        replies,
+                    );
+                }
+            }
+            "CKQUORUM" => match view.nodes.values().filter(|it| it.sentinel.is_up).count() {
+                up if up >= view.quorum => replies.simple(&format!("OK {up} usable Sentinels")),
+                up => return Err(format!("NOQUORUM {up} usable Sentinels")),
+            },
+            "MYID" => replies.bulk(run_id(self.me)),
+            _ => {
+                replies.array(SUBCOMMANDS.len());
+                SUBCOMMANDS.iter().for_each(|name| replies.simple(name));
+            }
+        }
+        Ok(())
+    }
+
+    fn info(&self, view: &SentinelView, asked: &[&[u8]]) -> String {
+        let server = [
+            format!("redis_version:{REDIS_VERSION}"),
+            format!("quorate_version:{}", env!("CARGO_PKG_VERSION")),
+            "redis_mode:sentinel".to_owned(),
+            format!("process_id:{}", std::process::id()),
+            format!("run_id:{}", run_id(self.me)),
+        ];
+        let master = format!(
+            "master0:name={},status={},address={},slaves={},sentinels={}",
+            self.service,
+            if view.address().is_up { "ok" } else { "sdown" },
+            view.address().address,
+            view.nodes.len() - 1,
+            view.nodes.len()
+        );
+        let sentinel = ["sentinel_masters:1".to_owned(), "sentinel_tilt:0".to_owned(), master];
+        super::info::chosen_sections(&[("Server", &server), ("Sentinel", &sentinel)], asked)
+    }
+}
+
+impl SentinelView {
+    fn address(&self) -> &ClientAddress {
+        &self.nodes[&self.master].data
+    }
+
+    fn others(&self, except: NodeId) -> impl Iterator<Item = (&NodeId, &SentinelNode)> {
+        self.nodes.iter().filter(move |(id, _)| **id != except)
+    }
+
+    fn describe_master(&self, service: &str, replies: &mut RespReplies) {
+        let others = (self.nodes.len() - 1).to_string();
+        let more = [
+            ["runid", &run_id(self.master)],
+            ["role-reported", "master"],
+            ["config-epoch", &self.epoch.to_string()],
+            ["num-slaves", &others],
+            ["num-other-sentinels", &others],
+            ["quorum", &self.quorum.to_string()],
+        ];
+        self.address().describe([service, "master"], &more, replies);
+    }
+
+    fn describe_replicas(&self, replies: &mut RespReplies) {
+        let [host, port] = self.address().host_and_port();
+        replies.array(self.nodes.len() - 1);
+        for (id, SentinelNode { data, .. }) in self.others(self.master) {
+            let more = [
+                ["runid", &run_id(*id)],
+                ["role-reported", "slave"],
+                ["master-link-status", if data.is_up { "ok" } else { "err" }],
+                ["master-host", host],
+                ["master-port", port],
+                ["slave-priority", "100"],
+            ];
+            data.describe([&data.address, "slave"], &more, replies);
+        }
+    }
+}
+
+fn run_id(node: NodeId) -> String {
+    format!("{:040x}", node.0)
+}
+
+impl Connection {
+    /// Answers a request at the port for Sentinel. Returns false if the answer is that of the port for data.
+    pub(super) async fn answer_as_sentinel(
+        &mut self,
+        port: &SentinelPort,
+        words: &[&[u8]],
+    ) -> bool {
+        if self.proposals.serves() && self.proposals.node.view().leader.is_some() {
+            // A node that has just found its cluster still has to ask the other Sentinels.
+            let _ = timeout(PATIENCE, port.view.subscribe().wait_for(Option::is_some)).await;
+        }
+        let Some(view) = port.view.borrow().clone() else {
+            // Clients keep a Sentinel for as long as it answers.
+            self.replies.error(&format!("LOADING {NO_VIEW}: ask another Sentinel"));
+            self.close(CloseReason::NoCluster, NO_VIEW);
+            return true;
+        };
+        if !self.is_admitted()
+            || self.only_listens()
+            || keyword(words[0], &SHARED_COMMANDS).is_some()
+        {
+            return false;
+        }
+        match keyword(words[0], &["SENTINEL", "INFO", "ROLE"]) {
+            Some("SENTINEL") => {
+                self.proposals.discovery.seekers.add(self.address);
+                let answered = port.answer(&view, &words[1..], &mut self.replies);
+                answered.unwrap_or_else(|error| self.replies.error(&error));
+            }
+            Some("INFO") => self.replies.text(&port.info(&view, &words[1..])),
+            Some(_) => {
+                self.replies.array(2);
+                self.replies.bulk("sentinel");
+                self.replies.array(1);
+                self.replies.bulk(&port.service);
+            }
+            None => self.replies.error(&format!(
+                "ERR unknown command '{}': this port is only for Sentinel, and the data is at {}",
+                shown(words[0]),
+                view.address().address
+            )),
+        }
+        commands::find(words).into_iter().for_each(|it| self.proposals.counters.count(it));
+        true
+    }
+}

@@ -1,0 +1,160 @@
+//! Real Sentinel clients write through transfers, stops, kills, a partition and a removal: `.ci/long clients`.
+//!
+//! A *writer* is a program that gets `SENTINELS`, `PASSWORD` and `LIBRARY`. In each of four loops, it sends
+//! `INCR LIBRARY:LOOP` to the master `shop`, prints `LOOP VALUE` or `LOOP error`, and sleeps for 20 ms.
+
+use std::io::{BufRead, BufReader};
+use std::process::{Command, Stdio};
+use std::sync::{Arc, Mutex};
+use std::time::Instant;
+
+use crate::cluster::{Process, eventually};
+use crate::sentinel_port::{Sentinels, others};
+
+const TARGET: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../target");
+const PROGRAMS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/libraries");
+
+/// What one loop has seen.
+#[derive(Clone, Copy, Default)]
+struct LoopTally {
+    value: u64,
+    writes: u64,
+    errors: u64,
+    /// The errors since the last value. Each may stand for one write.
+    unsettled: u64,
+    doubled: u64,
+    lost: u64,
+}
+
+impl LoopTally {
+    fn note(&mut self, value: Option<u64>) {
+        let Some(value) = value else {
+            self.errors += 1;
+            self.unsettled += 1;
+            return;
+        };
+        self.lost += u64::from(value <= self.value);
+        self.doubled += value.saturating_sub(self.value + 1 + self.unsettled);
+        (self.value, self.writes, self.unsettled) = (value, self.writes + 1, 0);
+    }
+}
+
+struct LibraryWriter {
+    library: String,
+    loops: Arc<Mutex<[LoopTally; 4]>>,
+    _process: Process,
+}
+
+impl LibraryWriter {
+    fn start(library: &str, command: &str, nodes: &Sentinels, password: &str) -> LibraryWriter {
+        let mut shell = Command::new("sh");
+        shell.args(["-c", &format!("exec {command}")]).current_dir(PROGRAMS).stdout(Stdio::piped());
+        shell.env("SENTINELS", nodes.ports.map(|port| format!("127.0.0.1:{port}")).join(" "));
+        shell.env("NODE_PATH", format!("{TARGET}/client-libraries/node_modules"));
+        shell.envs([("LIBRARY", library), ("PASSWORD", password), ("TARGET", TARGET)]);
+        let mut process = Process(shell.spawn().unwrap());
+        let loops = Arc::<Mutex<[LoopTally; 4]>>::default();
+        let (output, shared) =
+            (BufReader::new(process.0.stdout.take().unwrap()), Arc::clone(&loops));
+        std::thread::spawn(move || {
+            for line in output.lines().map_while(Result::ok) {
+                let (number, value) = line.split_once(' ').unwrap();
+                shared.lock().unwrap()[number.parse::<usize>().unwrap()].note(value.parse().ok());
+            }
+        });
+        LibraryWriter { library: library.to_owned(), loops, _process: process }
+    }
+
+    /// Waits until each loop has written so often.
+    fn wait_for_writes(&self, count: u64) {
+        let before = *self.loops.lock().unwrap();
+        eventually(&format!("{} writes", self.library), || {
+            let now = *self.loops.lock().unwrap();
+            now.iter().zip(before).all(|(now, old)| now.writes >= old.writes + count).then_some(())
+        });
+    }
+
+    /// Waits until the library writes again. Prints and checks what it has seen since the last event.
+    fn recover(&self, event: &str, may_double: bool) {
+        let began = Instant::now();
+        self.wait_for_writes(2);
+        let (library, time) = (&self.library, began.elapsed());
+        self.wait_for_writes(50);
+        let (mut errors, mut doubled) = (0, 0);
+        for tally in self.loops.lock().unwrap().iter_mut() {
+            assert_eq!(tally.lost, 0, "{library}");
+            errors += std::mem::take(&mut tally.errors);
+            doubled += std::mem::take(&mut tally.doubled);
+        }
+        println!("{event}: {library} writes after {time:.1?}, {errors} errors, {doubled} doubled");
+        assert!(may_double || doubled == 0, "{event}: {library} has written twice");
+    }
+}
+
+/// `libraries` has the name and the command of each writer.
+fn survive(libraries: &[(&str, &str)], password: &'static str) {
+    let mut nodes = Sentinels::start(password);
+    let start =
+        |(name, command): &(&str, &str)| LibraryWriter::start(name, command, &nodes, password);
+    let writers: Vec<_> = libraries.iter().map(start).collect();
+    let recover = |event: &str, may_double| {
+        std::thread::scope(|scope| {
+            for writer in &writers {
+                scope.spawn(move || writer.recover(event, may_double));
+            }
+        });
+    };
+    recover("start", false);
+    for _ in 0..20 {
+        nodes.cluster.operate(1, &["transfer"]);
+        writers.iter().for_each(|writer| writer.wait_for_writes(15));
+    }
+    recover("20 transfers", false);
+    for event in ["KILL", "TERM", "KILL", "TERM", "partition", "removal"] {
+        nodes.wait_until_whole();
+        let master = nodes.master(&[1, 2, 3]);
+        let ([other, _], id) = (others(master), master.to_string());
+        nodes.cluster.operate(other, &["transfer", &id]);
+        match event {
+            "KILL" => nodes.cluster.kill(master),
+            "TERM" => nodes.cluster.stop(master),
+            "partition" => nodes.links.cut_off(master),
+            _ => drop(nodes.cluster.operate(other, &["members", "remove", &id])),
+        }
+        recover(event, ["KILL", "partition"].contains(&event));
+        nodes.links.cut_off(0);
+        if ["KILL", "TERM"].contains(&event) {
+            nodes.cluster.start(master);
+        }
+    }
+}
+
+/// `QUORATE_WRITERS='NAME=COMMAND;…'` runs your own writers instead.
+#[test]
+#[ignore = "a stage of .ci/long"]
+fn clients_in_python_and_node_double_no_write_at_a_planned_change() {
+    if let Ok(own) = std::env::var("QUORATE_WRITERS") {
+        let writers = own.split(';').map(|it| it.split_once('=').expect("it is NAME=COMMAND"));
+        return survive(&writers.collect::<Vec<_>>(), "word");
+    }
+    let python = r#""$TARGET/client-libraries/python/bin/python" -B writer.py"#;
+    let node = "node writer.test.cjs";
+    survive(&[("redis-py", python), ("ioredis", node), ("node-redis", node)], "word");
+}
+
+#[test]
+#[ignore = "a stage of .ci/long"]
+fn clients_in_go_double_no_write_at_a_planned_change() {
+    let go = r#""$TARGET/go-writer""#;
+    // Debian's go-redis sends no password to a Sentinel.
+    survive(&[("go-redis", go), ("redigo", go)], "");
+}
+
+#[test]
+fn a_tally_tells_a_doubled_write_from_one_that_got_an_error() {
+    let mut tally = LoopTally::default();
+    [Some(1), None, Some(3), None, Some(4), Some(6), Some(6)]
+        .into_iter()
+        .for_each(|it| tally.note(it));
+    assert_eq!((tally.errors, tally.doubled, tally.lost), (2, 1, 1));
+}

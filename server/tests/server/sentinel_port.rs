@@ -1,0 +1,236 @@
+//! The port for Sentinel alone. Some tests send the requests of a library that CI cannot install.
+
+use std::net::Shutdown;
+use std::thread;
+
+use crate::client::{Client, request};
+use crate::cluster::{Cluster, eventually, free_port};
+use crate::links::Links;
+
+/// Three nodes of the cluster `shop`, with ports for Sentinel.
+pub(crate) struct Sentinels {
+    pub(crate) cluster: Cluster,
+    pub(crate) ports: [u16; 3],
+    pub(crate) links: Links,
+    password: &'static str,
+}
+
+/// The texts and numbers of a reply, without its lengths.
+fn words(reply: &str) -> String {
+    reply
+        .lines()
+        .filter(|line| !line.starts_with(['*', '$', '%', '>']))
+        .collect::<Vec<_>>()
+        .join(" ")
+}
+
+/// The two nodes beside this one.
+pub(crate) fn others(id: u64) -> [u64; 2] {
+    [id % 3 + 1, (id + 1) % 3 + 1]
+}
+
+impl Sentinels {
+    /// An empty password is none.
+    pub(crate) fn start(password: &'static str) -> Sentinels {
+        let mut cluster = Cluster::plan_founding("shop", &[1, 2, 3]);
+        let (ports, links) = ([(); 3].map(|()| free_port()), Links::between(&mut cluster));
+        for (id, port) in (1..).zip(ports) {
+            cluster.add_arguments(id, &["--sentinel", &format!("127.0.0.1:{port}")]);
+            if !password.is_empty() {
+                cluster.set_shell(id, &format!("export QUORATE_PASSWORD={password}"));
+            }
+        }
+        cluster.start_all();
+        let sentinels = Sentinels { cluster, ports, links, password };
+        sentinels.wait_until_whole();
+        sentinels
+    }
+
+    pub(crate) fn wait_until_whole(&self) {
+        for id in 1..=3 {
+            eventually("the Sentinel sees both replicas", || {
+                let replicas = self.ask(id, "SENTINEL REPLICAS shop")?;
+                (replicas.matches("flags slave").count() == 2).then_some(())
+            });
+        }
+    }
+
+    /// Waits until these nodes all name the same one among them.
+    pub(crate) fn master(&self, ids: &[u64]) -> u64 {
+        let names = |id, master| {
+            self.ask(id, "SENTINEL get-master-addr-by-name shop") == Some(self.place(master))
+        };
+        eventually("the Sentinels agree", || {
+            ids.iter().copied().find(|master| ids.iter().all(|id| names(*id, *master)))
+        })
+    }
+
+    fn place(&self, id: u64) -> String {
+        format!("127.0.0.1 {}", self.cluster.port(id))
+    }
+
+    fn connect(&self, id: u64) -> Client {
+        Client::new(self.ports[id as usize - 1])
+    }
+
+    fn ask(&self, id: u64, command: &str) -> Option<String> {
+        let mut client = Client::try_new(self.ports[id as usize - 1]).ok()?;
+        client.send([request(["AUTH", self.password]), request(command.split(' '))].concat());
+        client.try_reply().and_then(|_| client.try_reply()).ok().map(|reply| words(&reply))
+    }
+
+    fn listen(&self, id: u64, command: &str) -> Client {
+        let mut client = self.connect(id);
+        assert!(client.call(command).ends_with(":1\r\n"));
+        client
+    }
+}
+
+fn next_with(listener: &mut Client, part: &str) -> String {
+    eventually(part, || Some(words(&listener.reply())).filter(|it| it.contains(part)))
+}
+
+/// go-redis 9 closes its busy connections at each `+switch-master` and each other address, and sends again.
+#[test]
+fn transfers_and_the_restart_of_another_node_change_no_master() {
+    let mut nodes = Sentinels::start("");
+    let master = nodes.master(&[1, 2, 3]);
+    let [witness, restarted] = others(master);
+    let mut listener = nodes.listen(witness, "SUBSCRIBE +switch-master");
+    for leader in [witness, restarted, master, witness, master, restarted] {
+        nodes.cluster.operate(1, &["transfer", &leader.to_string()]);
+        assert_eq!(nodes.master(&[1, 2, 3]), master);
+        Client::new(nodes.cluster.port(master)).check(&[("ROLE", "*3\r\n$6\r\nmaster")]);
+    }
+    nodes.cluster.stop(restarted);
+    nodes.cluster.start(restarted);
+    nodes.wait_until_whole();
+    assert_eq!(nodes.master(&[1, 2, 3]), master);
+    assert_eq!(words(&listener.call("PING")), "pong ", "no event has come");
+}
+
+#[test]
+fn a_master_that_stops_names_its_successor_and_applies_only_what_it_answers() {
+    let mut nodes = Sentinels::start("");
+    let master = nodes.master(&[1, 2, 3]);
+    let mut listener = nodes.listen(master, "SUBSCRIBE +switch-master");
+    let mut writers = [(); 4].map(|()| Client::new(nodes.cluster.port(master)));
+    let sockets = writers.each_ref().map(|it| it.stream().try_clone().unwrap());
+    let write = |client: &mut Client| {
+        std::io::Write::write_all(&mut client.stream(), b"INCR n\r\n").ok()?;
+        client.try_reply().ok()
+    };
+    let answered: usize = thread::scope(|scope| {
+        let counts = writers.each_mut().map(|client| {
+            client.insist("SET n 0 NX");
+            scope.spawn(move || {
+                std::iter::from_fn(|| write(client)).filter(|it| it.starts_with(':')).count()
+            })
+        });
+        nodes.cluster.signal(master, "TERM");
+        next_with(&mut listener, &format!("shop {}", nodes.place(master)));
+        // As go-redis does. The node may have closed them already.
+        sockets.iter().for_each(|socket| drop(socket.shutdown(Shutdown::Both)));
+        counts.into_iter().map(|it| it.join().unwrap()).sum()
+    });
+    assert!(nodes.cluster.ends(master));
+    let next = nodes.cluster.port(nodes.master(&others(master)));
+    assert_eq!(words(&Client::new(next).insist("GET n")), answered.to_string());
+}
+
+/// Lettuce's `MasterReplica` listens to `*`, and then asks for the master and its replicas. Jedis takes the
+/// address from the event.
+#[test]
+fn lettuce_and_jedis_hear_of_a_killed_master_which_returns_as_a_replica() {
+    let mut nodes = Sentinels::start("");
+    let old = nodes.master(&[1, 2, 3]);
+    let [witness, _] = others(old);
+    let mut lettuce = nodes.connect(witness);
+    lettuce.check(&[("HELLO 3", "%6"), ("PSUBSCRIBE *", ">3")]);
+    let mut jedis = nodes.listen(witness, "SUBSCRIBE +switch-master");
+    Client::new(nodes.cluster.port(witness)).insist("PUBLISH +switch-master data");
+    nodes.cluster.kill(old);
+    let new = nodes.master(&others(old));
+    let event = format!("+switch-master shop {} {}", nodes.place(old), nodes.place(new));
+    assert_eq!(next_with(&mut lettuce, "+switch-master"), format!("pmessage {event}"));
+    assert_eq!(words(&jedis.reply()), format!("message {event}"));
+    for (command, id, flags) in [("MASTER", new, "master"), ("SLAVES", old, "s_down")] {
+        let reply = nodes.ask(witness, &format!("SENTINEL {command} shop")).unwrap();
+        assert!(
+            reply.contains(&format!("port {} flags {flags}", nodes.cluster.port(id))),
+            "{reply}"
+        );
+    }
+    nodes.cluster.start(old);
+    next_with(&mut lettuce, "-sdown sentinel ");
+    assert_eq!(nodes.master(&[1, 2, 3]), new);
+}
+
+#[test]
+fn stack_exchange_redis_finds_a_sentinel_with_a_password_and_without_data() {
+    let nodes = Sentinels::start("word");
+    let mut client = nodes.connect(1);
+    client.check(&[
+        ("SENTINEL MASTERS", "-NOAUTH"),
+        ("AUTH word\nCLIENT SETNAME host\nCLIENT SETINFO lib-name SE.Redis", "+OK\r\n+OK\r\n+OK"),
+        ("SENTINEL MASTERS", "*1\r\n"),
+        ("INFO replication", "$0\r\n"),
+        ("PING", "+PONG"),
+        ("ROLE", "*2\r\n$8\r\nsentinel\r\n*1\r\n$4\r\nshop"),
+        ("SENTINEL get-master-addr-by-name other", "*-1"),
+        ("SENTINEL MASTER other", "-ERR No such master"),
+        ("SENTINEL MASTER", "-ERR wrong number"),
+        ("SENTINEL", "-ERR wrong number"),
+        ("SENTINEL FAILOVER shop", "-ERR unknown subcommand"),
+        ("SENTINEL CKQUORUM shop", "+OK"),
+        ("SENTINEL MYID", "$40"),
+    ]);
+    for command in ["CONFIG GET timeout", "CLUSTER NODES", "GET a", "SET a 1", "MULTI", "EVAL x 0"]
+    {
+        client.check(&[(command, "-ERR unknown command")]);
+    }
+    assert!(client.call("INFO server").contains("redis_mode:sentinel\r\n"));
+    assert!(words(&client.call("HELLO 3")).contains("mode sentinel"));
+    let listed = words(&client.call("SENTINEL SENTINELS shop"));
+    assert_eq!(nodes.ports.map(|it| listed.contains(&format!("port {it} "))), [false, true, true]);
+}
+
+#[test]
+fn a_master_that_is_cut_off_or_removed_sends_its_clients_to_the_others() {
+    for is_removed in [false, true] {
+        let nodes = Sentinels::start("");
+        let old = nodes.master(&[1, 2, 3]);
+        let mut listener = nodes.listen(old, "SUBSCRIBE +odown");
+        let mut writer = Client::new(nodes.cluster.port(old));
+        match is_removed {
+            true => drop(
+                nodes.cluster.operate(others(old)[0], &["members", "remove", &old.to_string()]),
+            ),
+            false => nodes.links.cut_off(old),
+        }
+        let new = nodes.master(&others(old));
+        assert_eq!(listener.try_reply().unwrap_err().kind(), std::io::ErrorKind::UnexpectedEof);
+        nodes.connect(old).check(&[("SENTINEL MASTERS", "-LOADING")]);
+        assert!(writer.call("INFO replication").contains("role:slave"));
+        assert!(writer.call("SET a 1").contains("nothing was changed"));
+        assert_eq!(writer.try_reply().unwrap_err().kind(), std::io::ErrorKind::UnexpectedEof);
+        if !is_removed {
+            nodes.links.cut_off(0);
+            assert_eq!(nodes.master(&[1, 2, 3]), new);
+        }
+    }
+}
+
+#[test]
+fn a_node_names_itself_while_the_leader_has_no_such_port() {
+    let (mut cluster, port) = (Cluster::found("shop", &[1]), free_port());
+    let member = cluster.plan(2);
+    cluster.add_arguments(2, &["--sentinel", &format!("127.0.0.1:{port}")]);
+    cluster.start(2);
+    cluster.operate(1, &["members", "add", "--learner", &member]);
+    eventually("node 2 is the master", || {
+        Client::new(port)
+            .call("SENTINEL get-master-addr-by-name shop")
+            .find(&cluster.port(2).to_string())
+    });
+}
