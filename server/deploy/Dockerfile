@@ -15,6 +15,6 @@ COPY server/deploy/quorate-pod /usr/local/bin/quorate-pod
 USER 10001:10001
 ENV QUORATE_DATA=/var/lib/quorate
 VOLUME /var/lib/quorate
-EXPOSE 6379 7000 9379
+EXPOSE 6379 7000 9379 26379
 ENTRYPOINT ["quorate"]
 CMD ["serve"]

@@ -13,6 +13,26 @@ groups:
         for: 1m
         labels: { severity: critical }
         annotations: { summary: "{{ $labels.instance }} does not answer" }
+      - alert: QuorateMemberMissing
+        # An evicted pod is no target, so `up` does not show it.
+        expr: >
+          count by (job) (quorate_members > 0) < max by (job) (quorate_members)
+          or max by (job) (quorate_unreachable_members) > 0
+        for: 3m
+        labels: { severity: critical }
+        annotations: { summary: "A member of {{ $labels.job }} is gone or cut off: see quorate status" }
+      - alert: QuorateClusterMissing
+        # Beside other clusters, a missing one is remembered for a day.
+        expr: >
+          (max by (job) (max_over_time(up{job=~"quorate.*"}[1d])) unless on (job) up{job=~"quorate.*"})
+          or on () absent(up{job=~"quorate.*"})
+        for: 2m
+        labels: { severity: critical }
+        annotations: { summary: 'Prometheus finds no node of {{ or $labels.job "any Quorate cluster" }}' }
+      - alert: QuorateClientsClosed
+        expr: increase(quorate_closed_clients_total{reason=~"memory|too_many_clients|missed_message"}[10m]) > 0
+        labels: { severity: warning }
+        annotations: { summary: "{{ $labels.instance }} closes connections of clients: {{ $labels.reason }}" }
       - alert: QuorateCommandsUnanswered
         expr: increase(quorate_unanswered_commands_total[1m]) > 0
         for: 2m

@@ -8,6 +8,8 @@ spec:
   replicas: 3
   # No founder is ready before all run, so a start in order would never end.
   podManagementPolicy: Parallel
+  # With Parallel, a rolling update deletes a ready pod beside a sick one. `quorate-rollout` replaces the pods instead.
+  updateStrategy: {type: OnDelete, rollingUpdate: null}
   selector:
     matchLabels: {app: quorate}
   template:
@@ -50,6 +52,7 @@ spec:
             - {name: QUORATE_CLUSTER, value: shop-4f1c09}
             - {name: QUORATE_LISTEN, value: "0.0.0.0:7000"}
             - {name: QUORATE_CLIENTS, value: "0.0.0.0:6379"}
+            - {name: QUORATE_SENTINEL, value: "0.0.0.0:26379"}
             - {name: QUORATE_MONITOR, value: "0.0.0.0:9379"}
             - {name: QUORATE_ADMIN, value: "127.0.0.1:8379"}
             - {name: QUORATE_LOG_FORMAT, value: json}
@@ -57,6 +60,7 @@ spec:
               valueFrom: {secretKeyRef: {name: quorate, key: password}}
           ports:
             - {name: redis, containerPort: 6379}
+            - {name: sentinel, containerPort: 26379}
             - {name: peers, containerPort: 7000}
             - {name: monitor, containerPort: 9379}
           # The service may send new clients for a moment after the pod's deletion.
@@ -73,8 +77,9 @@ spec:
             periodSeconds: 10
             timeoutSeconds: 5
             failureThreshold: 6
+          # A new pod counts for the disruption budget only once its peers have found its new address.
           readinessProbe:
-            httpGet: {path: /ready, port: monitor}
+            httpGet: {path: "/ready?peers", port: monitor}
             periodSeconds: 2
             timeoutSeconds: 5
             failureThreshold: 3
@@ -120,6 +125,7 @@ spec:
   selector: {app: quorate}
   ports:
     - {name: redis, port: 6379, targetPort: redis}
+    - {name: sentinel, port: 26379, targetPort: sentinel}
 ---
 apiVersion: policy/v1
 kind: PodDisruptionBudget
@@ -140,7 +146,7 @@ spec:
     matchLabels: {app: quorate}
   policyTypes: [Ingress]
   ingress:
-    - ports: [{port: redis}, {port: monitor}]
+    - ports: [{port: redis}, {port: sentinel}, {port: monitor}]
     - ports: [{port: peers}]
       from:
         - podSelector:

@@ -19,16 +19,16 @@ const NAMESPACE: &str = "shop";
 const PASSWORD: &str = "the secret";
 const MOST_PODS: usize = 5;
 /// `kubectl exec POD -- COMMAND`, with the variables that `Pods::start` has saved.
-const KUBECTL_EXEC: &str = r#"kubectl() ( source "$2.variables" && shift 3 && "$@" )"#;
+const KUBECTL_EXEC: &str = r#"kubectl() ( source "$2.variables" && until [ "$1" = -- ]; do shift; done && shift && "$@" )"#;
 
 #[test]
 fn the_page_founds_a_cluster_replaces_a_lost_pod_and_grows() {
     let Some(mut pods) = Pods::new() else { return };
     let page = examples(&read("docs/kubernetes.md"));
-    let lost = page.iter().position(|it| it.command.contains("delete pvc")).unwrap();
-    page[..lost].iter().for_each(|example| pods.kubectl(example));
+    let backup = page.iter().position(|it| it.command.contains("quorate backup")).unwrap();
+    page[..backup].iter().for_each(|example| pods.kubectl(example));
     assert_eq!(pods.redis(2, &["set", "colour", "blue"]), "OK");
-    page[lost..].iter().for_each(|example| pods.kubectl(example));
+    page[backup..].iter().for_each(|example| pods.kubectl(example));
 
     // A founder and a replacement keep their ids, although the list of founders is out of date.
     assert_eq!(pods.running.len(), MOST_PODS);
@@ -106,6 +106,7 @@ fn the_objects_fit_together() {
     let objects = objects();
     let (set, container) = (&objects[0]["spec"], container(&objects));
     assert_eq!(set["podManagementPolicy"].as_str(), Some("Parallel"));
+    assert_eq!(set["updateStrategy"]["type"].as_str(), Some("OnDelete"));
     let peers = objects.iter().find(|it| it["metadata"]["name"] == set["serviceName"]).unwrap();
     assert_eq!(peers["spec"]["clusterIP"].as_str(), Some("None"));
     assert_eq!(peers["spec"]["publishNotReadyAddresses"].as_bool(), Some(true));
@@ -206,7 +207,10 @@ impl Pods {
                 (0..count).for_each(|pod| self.wait_until_it_runs(pod));
             }
             ["exec", ..] => {
-                let printed = self.shell(command);
+                if command.contains("quorate restore") {
+                    assert_eq!(self.redis(0, &["del", "colour"]), "1");
+                }
+                let printed = self.shell(&command.replace("/tmp/", "in-the-pod-"));
                 assert!(is_as_shown(output, &printed), "{command} printed {printed}");
             }
             _ => panic!("the test cannot play {command}"),

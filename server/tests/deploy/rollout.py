@@ -1,0 +1,101 @@
+"""Updates the pods of the manifests beside a sick pod, and with stale DNS. `.ci/kubernetes` runs it."""
+
+import os
+import subprocess
+import sys
+
+from platform_under_test import PASSWORD, PODS, Kubelet, api, passes, run, start_control_plane
+
+SET = "/apis/apps/v1/namespaces/default/statefulsets/quorate"
+BUDGET = "/apis/policy/v1/namespaces/default/poddisruptionbudgets/quorate"
+
+
+class CheckedKubelet(Kubelet):
+    """Writes once while each pod is away."""
+
+    def terminate(self, name: str) -> None:
+        super().terminate(name)
+        address = next(pod.address for pod in self.pods.values() if pod.is_ready)
+        reply = run(f"REDISCLI_AUTH={PASSWORD} redis-cli -h {address} incr deletions").strip()
+        assert reply == str(len(self.deleted)), f"no write without {name}: {reply}"
+
+
+kubelet = CheckedKubelet()
+
+
+def wait_for_healthy(count: int) -> None:
+    kubelet.until(
+        f"{count} of 3 pods are ready",
+        lambda: len(kubelet.pods) == 3 and api("GET", BUDGET)["status"]["currentHealthy"] == count,
+    )
+
+
+def set_image(tag: str) -> None:
+    run(f"kubectl set image statefulset/quorate quorate=quorate:{tag}")
+    generation = api("GET", SET)["metadata"]["generation"]
+    kubelet.until(
+        "the controller has acted",
+        lambda: api("GET", SET)["status"]["observedGeneration"] == generation,
+    )
+    kubelet.step()
+
+
+def roll_out(timeout: int) -> tuple[int, list[str]]:
+    """The exit code of the script, and the pods that it has evicted."""
+    before = len(kubelet.deleted)
+    script = subprocess.Popen("quorate-rollout", env={**os.environ, "ROLLOUT_TIMEOUT": str(timeout)})
+    kubelet.until("the script ends", lambda: script.poll() is not None)
+    return script.returncode, kubelet.deleted[before:]
+
+
+def may_drain(name: str) -> bool:
+    eviction = {"apiVersion": "policy/v1", "kind": "Eviction", "metadata": {"name": name}}
+    return api("POST", f"{PODS}/{name}/eviction?dryRun=All", eviction) is not None
+
+
+def in_pod(name: str, command: str) -> bool:
+    words = ["kubectl", "--namespace", "default", "exec", name, "--", *command.split()]
+    return subprocess.call(words) == 0
+
+
+def a_sick_pod_keeps_the_ready_ones() -> None:
+    assert may_drain("quorate-2")
+    kubelet.broken.add("quorate-1")
+    run("kubectl delete pod quorate-1 --wait=false")
+    kubelet.until("the pod is gone", lambda: kubelet.deleted)
+    wait_for_healthy(2)
+    set_image("bad")
+    assert kubelet.deleted == ["quorate-1"]
+    assert not may_drain("quorate-2")
+    assert roll_out(timeout=5) == (1, ["quorate-1"])
+    kubelet.broken.clear()
+    set_image("good")
+    assert roll_out(timeout=120) == (0, ["quorate-1", "quorate-0", "quorate-2"])
+
+
+def stale_dns_keeps_the_leader() -> None:
+    """The new quorate-0 reaches the leader, but quorate-2 does not find it."""
+    wait_for_healthy(3)
+    kubelet.until("quorate-1 leads", lambda: in_pod("quorate-1", "quorate transfer 2"))
+    kubelet.stale.add("quorate-2")
+    set_image("next")
+    assert roll_out(timeout=15) == (1, ["quorate-0"])
+    kubelet.until("quorate-0 serves", lambda: passes(kubelet.pods["quorate-0"].address, "/ready"))
+    wait_for_healthy(2)
+    assert not may_drain("quorate-1")
+    assert not in_pod("quorate-1", "quorate may-stop")
+    kubelet.stale.clear()
+    assert roll_out(timeout=120) == (0, ["quorate-1", "quorate-2"])
+    assert roll_out(timeout=120) == (0, [])
+
+
+start_control_plane()
+# The manifests must also apply on top of those of the last release.
+released, manifests = sys.argv[1:]
+run(f"kubectl create namespace old && kubectl --namespace old apply --filename {released}")
+run(f"kubectl --namespace old apply --filename {manifests}")
+run(f"kubectl apply --filename {manifests}")
+wait_for_healthy(3)
+a_sick_pod_keeps_the_ready_ones()
+stale_dns_keeps_the_leader()
+print(f"The cluster took a write during each of {len(kubelet.deleted)} deletions.")
