@@ -84,7 +84,7 @@ fn problem(node: &NodeReport, leader: &NodeReport, fit: &[&NodeReport]) -> Optio
     };
     if has_lost_data {
         Some("has lost data".to_owned())
-    } else if node.leader != Some(leader.id) {
+    } else if node.leader != Some(leader.id) || node.diverged_leader.is_some() {
         Some("does not follow the leader".to_owned())
     } else if needs_snapshot
         || leader.committed.saturating_sub(node.applied.min(node.durable)) > MOST_LAG
@@ -117,11 +117,12 @@ mod tests {
 
     #[test]
     fn each_fault_of_another_voter_keeps_one_of_three_but_not_one_of_five() {
-        let faults: [fn(&mut Vec<NodeReport>); 8] = [
+        let faults: [fn(&mut Vec<NodeReport>); 9] = [
             |nodes| drop(nodes.remove(2)),
             |nodes| nodes[2].has_lost_snapshot = true,
             |nodes| nodes[0].old_copies = [3].into(),
             |nodes| nodes[2].leader = None,
+            |nodes| nodes[2].diverged_leader = Some(1),
             |nodes| nodes[2].applied = 0,
             |nodes| nodes[2].durable = 0,
             |nodes| nodes[2].unreachable = [(2, String::new())].into(),
