@@ -4,7 +4,15 @@ import os
 import subprocess
 import sys
 
-from platform_under_test import PASSWORD, PODS, Kubelet, api, passes, run, start_control_plane
+from platform_under_test import (
+    PASSWORD,
+    PODS,
+    Kubelet,
+    api,
+    passes,
+    run,
+    start_control_plane,
+)
 
 SET = "/apis/apps/v1/namespaces/default/statefulsets/quorate"
 BUDGET = "/apis/policy/v1/namespaces/default/poddisruptionbudgets/quorate"
