@@ -48,6 +48,11 @@ groups:
         for: 1m
         labels: { severity: critical }
         annotations: { summary: "The disk of {{ $labels.instance }} is too small for its data" }
+      - alert: QuorateLeaderCannotCommit
+        expr: quorate_commit_obstacle > 0
+        for: 1m
+        labels: { severity: critical }
+        annotations: { summary: "{{ $labels.instance }} leads and cannot commit: `quorate status` says why" }
       - alert: QuorateDamageNotRepaired
         expr: quorate_damaged_files > 0 or quorate_snapshot_lost > 0
         for: 10m

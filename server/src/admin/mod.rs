@@ -171,6 +171,7 @@ impl Admin {
             old_copies: numbers(&mut self.node.old_copies().into_iter()),
             diverged_leader: self.node.diverged_leader().map(|id| id.0),
             has_lost_snapshot: self.node.has_lost_snapshot(),
+            commit_obstacle: self.node.commit_obstacle().map(|it| it.to_string()),
             followers: followers.iter().map(|it| (it.id.0, it.into())).collect(),
         })
     }

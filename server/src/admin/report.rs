@@ -56,6 +56,9 @@ pub(crate) struct NodeReport {
     pub(crate) diverged_leader: Option<u64>,
     /// Whether the node has lost its snapshot, and waits for a peer to send one.
     pub(crate) has_lost_snapshot: bool,
+    /// Why this leader cannot commit.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) commit_obstacle: Option<String>,
     /// What a leader knows of the other members. Older versions report nothing.
     #[serde(default)]
     pub(crate) followers: BTreeMap<u64, FollowerReport>,

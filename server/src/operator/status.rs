@@ -127,7 +127,7 @@ fn text(rows: &BTreeMap<u64, MemberReport>) -> String {
     text
 }
 
-/// Names the nodes that have lost data, and what helps. `nodes` are those that have answered.
+/// Names the nodes that have lost data or cannot commit, and what helps. `nodes` are those that have answered.
 fn losses(nodes: &[&NodeReport], old_copies: &BTreeSet<&u64>) -> String {
     let is_present = |id: &u64| !old_copies.contains(id);
     let latest = nodes.iter().max_by_key(|node| (is_present(&node.id), node.term, node.last));
@@ -174,6 +174,11 @@ fn losses(nodes: &[&NodeReport], old_copies: &BTreeSet<&u64>) -> String {
             "\nnode {} has lost its snapshot: check its disk. {outlook}",
             node.id
         ));
+    }
+    for node in nodes {
+        if let Some(why) = &node.commit_obstacle {
+            text.push_str(&format!("\nnode {} leads and cannot commit, because {why}", node.id));
+        }
     }
     text
 }

@@ -218,6 +218,36 @@ fn a_lost_snapshot_is_named_in_the_status_and_to_clients() {
 }
 
 #[test]
+fn a_leader_that_cannot_commit_says_why_and_stays_healthy() {
+    let mut cluster = filled("blocked", &ALL);
+    cluster.kill(1);
+    assert_eq!(Client::new(cluster.port(2)).insist("SET 0 value-0"), "+OK\r\n");
+    assert!([2, 3].iter().all(|id| cluster.status(*id)["commit_obstacle"].is_null()));
+    [2, 3].into_iter().for_each(|id| cluster.kill(id));
+    harm(&cluster, 1, "chunk", Harm::FlipValue(1));
+    cluster.start(1);
+    cluster.status(1);
+    // Node 1 can store no chunk while a folder has this name.
+    let obstacle = cluster.directory(1).join("node/states/chunk.part");
+    fs::create_dir(&obstacle).expect("the directory is writable");
+    cluster.start(2);
+    eventually("the leader says why", || {
+        let table = cluster.command(2, &["status"]).output().ok()?.stdout;
+        let why = "node 2 leads and cannot commit, because a voter needs a snapshot";
+        let is_measured =
+            cluster.http_get(2, "/metrics")?.contains("quorate_commit_obstacle{node=\"2\"} 2");
+        (is_measured && String::from_utf8_lossy(&table).contains(why)).then_some(())
+    });
+    let health = cluster.http_get(2, "/health").expect("the node answers");
+    assert!(health.contains(" 200 "), "{health}");
+    fs::remove_dir(obstacle).expect("the folder is empty");
+    has_all_keys(&cluster, 1);
+    eventually("the leader commits", || {
+        cluster.status(2)["commit_obstacle"].is_null().then_some(())
+    });
+}
+
+#[test]
 fn all_nodes_replace_removed_files_before_they_stop() {
     for parts in [&[SEGMENT][..], &["chunk", "list"]] {
         let mut cluster = filled("cleaned", &ALL);
