@@ -16,6 +16,7 @@ use super::member_change::{MemberChange, MemberError};
 use super::preferred::PreferredLeaders;
 use crate::driver::control::Control;
 use crate::driver::reads::{ReadLevel, ReadPath};
+use crate::machine::level::ClusterLevel;
 use crate::peers::AddressBook;
 use crate::peers::admission::AdmissionEvent;
 use crate::peers::book::Trial;
@@ -141,6 +142,7 @@ pub(super) struct WeakHandle {
     reads: ReadPath,
     pub(super) view: watch::Receiver<ReadView>,
     members: Arc<Members>,
+    level: watch::Receiver<ClusterLevel>,
     book: Option<AddressBook>,
     pub(super) forwarder: Option<Forwarder>,
     /// Held until the driver has the change. So no change undoes another.
@@ -193,6 +195,7 @@ impl WeakHandle {
             reads,
             view,
             members,
+            level: handle.level.clone(),
             book,
             forwarder,
             turn,
@@ -277,6 +280,7 @@ impl WeakHandle {
             let mut trials = Vec::new();
             for (id, address) in &change.add {
                 trials.push(reach(book, *id, address).await?);
+                self.check_level(*id).await?;
             }
             trials.into_iter().for_each(Trial::accept);
             let _ = timeout(SHORT_PATIENCE, book.wait_until(|book| !book.is_unsaved())).await;
@@ -284,6 +288,24 @@ impl WeakHandle {
         self.compact_for(change.add.keys().copied().collect()).await;
         // Meanwhile, another leader may have changed the members.
         self.plan(change).await
+    }
+
+    /// A node below the cluster's level would stop at that level's entry, perhaps as a voter. Silence proves nothing.
+    async fn check_level(&self, id: NodeId) -> Result<(), MemberError> {
+        let (level, end) = (*self.level.borrow(), Instant::now() + 5 * SHORT_PATIENCE);
+        let forwarder = self.forwarder.as_ref().filter(|_| !ClusterLevel::known(0).covers(level));
+        while let Some(forwarder) = forwarder.filter(|_| Instant::now() < end) {
+            match timeout(SHORT_PATIENCE, forwarder.known_level(id)).await {
+                Ok(Some(known)) if known.covers(level) => break,
+                Ok(Some(_)) => {
+                    return Err(MemberError::Refused(format!(
+                        "node {id} runs an older version than the cluster needs: upgrade it first"
+                    )));
+                }
+                _ => sleep(PAUSE).await,
+            }
+        }
+        Ok(())
     }
 
     async fn plan(&self, change: &MemberChange) -> Result<Target, MemberError> {

@@ -4,7 +4,9 @@ use std::time::Duration;
 
 use quorate::memory::{MemoryDisk, Network};
 use quorate::spec::Configuration;
-use quorate::{Limits, NodeId, ReadLevel, Replica, ReplicaError, RunningNode, State, TypedMachine};
+use quorate::{
+    Handle, Limits, NodeId, ReadLevel, Replica, ReplicaError, RunningNode, State, TypedMachine,
+};
 use serde::{Deserialize, Serialize};
 
 use crate::patience::{eventually, eventually_async, soon};
@@ -160,5 +162,24 @@ async fn an_export_restores_with_its_level_and_an_older_program_refuses_it() -> 
     let (restored, node) = Replica::<Second<1>>::open(restore, at("restored")).await?;
     assert_eq!(restored.with_timeout(Duration::MAX).write(SecondCommand::Remove).await?, 0);
     node.shutdown().await;
+    Ok(())
+}
+
+#[tokio::test]
+async fn only_a_program_that_knows_the_level_of_the_cluster_becomes_a_member() -> Outcome {
+    let folder = tempfile::tempdir()?;
+    let at = |name| site(&folder.path().join(name));
+    let joining = |name| quorate::Site { begin: quorate::Begin::Join, ..at(name) };
+    let first = builder(1).open(at("1"), TypedMachine::<Second<1>>::default()).await?;
+    eventually("the level rises", || (first.handle().level() == 1).then_some(())).await;
+    let old = builder(2).open(joining("2"), TypedMachine::<First>::default()).await?;
+    let new = builder(3).open(joining("3"), TypedMachine::<Second<1>>::default()).await?;
+    let add = |node: &Handle| {
+        first.handle().add_member(node.id(), node.address(node.id()).expect("it listens"))
+    };
+    let refused =
+        soon("the change ends", add(old.handle())).await.expect_err("the program is too old");
+    assert!(refused.to_string().contains("upgrade it first"), "{refused}");
+    soon("the change ends", add(new.handle())).await?;
     Ok(())
 }
