@@ -57,6 +57,13 @@ fn the_proof_command_shows_a_phantom_leader_without_a_lease_rule() {
     }
 }
 
+#[test]
+fn without_the_promise_the_theorem_about_disruption_is_false() {
+    let text = said(&["proof", "--without", "promise_on_contact"]);
+    let (_, run) = text.split_once("after which NonDisruption is false").expect(&text);
+    assert!(run.contains(". hear: ") && run.contains(". campaign: "), "{run}");
+}
+
 /// A mutant of such a rule breaks Refines in one of its slices, unless the list has the reason why not.
 #[test]
 fn refines_catches_every_mutant_of_a_lease_or_pre_vote_rule_that_is_not_listed() {

@@ -3,6 +3,7 @@
 use std::path::PathBuf;
 use std::time::Instant;
 
+use quorate_proof::Disruption;
 use quorate_proof::certificates::{CERTIFICATES, ObligationResult, check_all};
 use quorate_proof::phantom::{self, LEASE_RULES, MARGIN, Phantom, THEOREM};
 use quorate_proof::runs::{Refutation, refute};
@@ -101,10 +102,15 @@ fn without(theory: &Theory, guard: &str) -> Result<(Vec<ObligationRow>, u8), Usa
     }
     let (weaker, is_for_leases) = (theory.without(guard), LEASE_RULES.contains(&guard));
     let phantom = is_for_leases.then(|| phantom::find(&weaker, phantom::RUNS)).flatten();
-    let refuted = match &phantom {
+    let mut refuted = match &phantom {
         Some(Phantom { run, .. }) => [(run.obligation.clone(), run.clone())].into(),
         None => refute(&weaker),
     };
+    let disruption =
+        Disruption::RULES.contains(&guard).then(|| Disruption::find(&weaker)).flatten();
+    if let Some(Disruption { run, .. }) = &disruption {
+        refuted.entry(run.obligation.clone()).or_insert_with(|| run.clone());
+    }
     let Some(shortest) = refuted.values().min_by_key(|broken| broken.steps.len()) else {
         say!("No run without {guard} has broken the invariant: the proof may not need it");
         return Ok((Vec::new(), VIOLATED));
@@ -119,8 +125,11 @@ fn without(theory: &Theory, guard: &str) -> Result<(Vec<ObligationRow>, u8), Usa
     };
     say!("{}\n", sentences(refuted.keys().map(|name| [name.clone(), about(name)])));
     phantom.as_ref().map_or_else(|| tell(shortest), tell_phantom);
-    let row = |name: &String| ObligationRow { name: name.clone(), proved: false, error: None };
-    Ok((refuted.keys().map(row).collect(), AS_DECLARED))
+    disruption.iter().for_each(tell_disruption);
+    let theorems = [phantom.map(|_| THEOREM), disruption.map(|_| Disruption::THEOREM)];
+    let theorems = theorems.into_iter().flatten().map(|name| format!("theorem.{name}"));
+    let row = |name| ObligationRow { name, proved: false, error: None };
+    Ok((refuted.into_keys().chain(theorems).map(row).collect(), AS_DECLARED))
 }
 
 fn tell(Refutation { obligation, steps }: &Refutation) {
@@ -136,9 +145,22 @@ fn tell_phantom(Phantom { run, about, lease }: &Phantom) {
         "A run after which {THEOREM} is false. A promise lasts 1 instant, and a lease {lease}. Every \
          server has promised at instant 0."
     );
+    tell_steps(run, about);
+    say!("\nThe last step serves a read by a lease, although a later term has a leader.");
+}
+
+fn tell_disruption(Disruption { run, about }: &Disruption) {
+    let (theorem, timeout) = (Disruption::THEOREM, Disruption::TIMEOUT);
+    say!("\nA run after which {theorem} is false. An election timeout lasts {timeout} instants.");
+    tell_steps(run, about);
+    say!(
+        "\nThe last step ends a term, although no round of pre-votes found a quorum without a leader."
+    );
+}
+
+fn tell_steps(run: &Refutation, about: &[String]) {
     say!("");
     for (i, (step, about)) in run.steps.iter().zip(about).enumerate() {
         say_folded!(" {:>2}. {step}\n     {about}", i + 1);
     }
-    say!("\nThe last step serves a read by a lease, although a later term has a leader.");
 }

@@ -36,7 +36,7 @@ const WEAKER: &str = "Two parts of these claims are only checked: that a read se
 pub const PROVED: [Proved; 10] = [
     Proved::new(Claim::ElectionSafety, "ElectionSafety", LARGER),
     Proved::new(Claim::VoteOncePerTerm, "OneVote", LARGER),
-    Proved::new(Claim::EntryIdentity, "LogMatching", LARGER),
+    Proved::new(Claim::EntryIdentity, "OneEntry", LARGER),
     Proved::new(Claim::LogMatching, "LogMatching", LARGER),
     Proved::new(Claim::LeaderCompleteness, "LeaderCompleteness", LARGER),
     Proved::new(Claim::StateMachineSafety, "StateMachineSafety", LARGER),
@@ -62,8 +62,8 @@ pub const PROVED: [Proved; 10] = [
         Claim::NonDisruption,
         "NonDisruption",
         "a leader that steps down by check-quorum, and a returning server that has missed a whole \
-         change of voters. The theorem says only that no term rises without a handover while a quorum \
-         grants no pre-vote",
+         change of voters. The theorem says that no term rises while a quorum keeps hearing its leader, \
+         unless that leader hands over",
     ),
 ];
 
@@ -117,5 +117,5 @@ You have to trust only [these assumptions](spec/proof/README.md). Step 9 of [the
 - **Translation, Composition**: Refines accepts only steps of the machine, and such servers together run as the machine. Tests support both.
 - **Driver**: a node performs the effects of a step in their order, and reads its clock at the right moments. It calls an entry committed only if some server has applied it.
 - **Messages, Disks**: no message is forged, and a disk keeps what it has reported durable.
-- **Clocks, Margin**: for leases, your clocks keep their declared bound, from which rule L12 gives the axiom about clocks. For NonDisruption, no reading recurs after a restart.
+- **Clocks, Margin**: for leases, your clocks keep their declared bound, from which rule L12 gives the axiom about clocks. For NonDisruption, a clock never goes back, not even across a restart.
 ";

@@ -232,7 +232,7 @@ impl<'m> Page<'m> {
             }
             let (i, j) =
                 (reply.stamp.sent.map_or(0, |at| at.0 as Thing), promise(after).min(self.now()));
-            self.take("hear", &[("n", n), ("t", t), ("i", i), ("j", j)])?;
+            self.take("hear", &[("n", n), ("t", t), ("i", i), ("j", j), ("h", j)])?;
             for r in 0..self.reads_before_message {
                 if self.reads[r].0 == t {
                     self.take("confirm", &[("n", n), ("r", r)])?;

@@ -56,4 +56,4 @@ theorem axioms (C : Cluster) : Axioms C where
     · exact fun _ _ meet Q R q r => let ⟨n, inR, inQ⟩ := meet R Q r q; ⟨n, inQ, inR⟩
     · exact fun _ _ Q R ⟨meet, q, r⟩ => Classical.epsilon_spec (meet Q R q r)
   Times := ⟨fun _ _ _ ⟨a, b⟩ => Nat.le_trans a b, fun _ _ ⟨a, b⟩ => Nat.le_antisymm a b, fun _ => .refl⟩
-  Drift i j c n := C.drift c n i j
+  Drift := ⟨fun i j c n => C.drift c n i j, fun i j n => C.steady n i j⟩

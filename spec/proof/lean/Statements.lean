@@ -72,8 +72,10 @@ structure Cluster where
   expiry : Server → Time → Time
   /-- The same for a promise not to vote. -/
   release : Server → Time → Time
-  /-- The only assumption here: a lease ends before every promise that began no earlier. -/
+  /-- The first of two assumptions: a lease ends before every promise that began no earlier. -/
   drift : ∀ c n i j, i ≤ j → expiry c i ≤ release n j
+  /-- The second: no clock goes back, so a later promise ends no earlier. -/
+  steady : ∀ n i j, i ≤ j → release n i ≤ release n j
 
 /-- The configuration in force at the end of a log. -/
 def Cluster.members (C : Cluster) : Log → Configuration
@@ -120,7 +122,9 @@ structure State where
   leased : Read → Prop                           -- the read was answered by a lease
   polled : Server → Term → Time → Log → Prop     -- the server began a round of pre-votes in this term, then, with this log
   backed : Server → Server → Term → Time → Prop  -- the first granted a pre-vote to that round of the second
-  lonely : Server → Time → Prop                  -- then or later, the server neither led nor had a promise in force
+  granted : Server → Time                        -- when the server granted its latest pre-vote
+  in_contact : Server → Time → Prop              -- the server heard a leader less than an election timeout before then
+  elected : Term → Time                          -- when the leader of the term was elected
   resigned : Term → Prop                         -- the leader of the term has stepped down or crashed
   lost : Term → Prop                             -- a quorum has granted its pre-votes to a round of this term:
   rival : Term → Server                          -- the server that polled
@@ -148,11 +152,19 @@ def replaced (C : Cluster) (s : State) (p : Log) (t : Term) : Prop :=
 def idle (C : Cluster) (s : State) (n : Server) : Prop :=
   s.won n (s.term n) → s.resigned (s.term n)
 
+/-- Since `i`, `m` has never been without a leader's request for an election timeout. -/
+def hears (C : Cluster) (s : State) (m : Server) (i : Time) : Prop :=
+  ∀ (k : Time), i ≤ k ∧ k ≤ s.now → s.in_contact m k
+
+/-- `m` has led term `t` since before `i`. -/
+def leads (C : Cluster) (s : State) (m : Server) (t : Term) (i : Time) : Prop :=
+  s.won m t ∧ s.elected t ≺ i ∧ s.term m ≤ t ∧ ¬s.resigned t
+
 /-- Since each round of term `t` began, all servers of some quorum have led or kept hearing a leader. That
 quorum is of the round's configuration, or of one whose quorums meet the round's. -/
 def defended (C : Cluster) (s : State) (t : Term) : Prop :=
   ∀ (c : Server) (i : Time) (l : Log), s.polled c t i l → (∃ (p : Log) (R : Quorum), C.meet (config l) p
-    ∧ C.quorum p R ∧ (∀ (m : Server), member m R → ¬s.lonely m i))
+    ∧ C.quorum p R ∧ (∀ (m : Server), member m R → hears C s m i ∨ leads C s m t i))
 
 structure Initially (C : Cluster) (s : State) : Prop where
   Nothing : (∀ (n : Server) (l : Log), s.term n = zero ∧ s.log n = empty ∧ s.commit_index n = empty
@@ -164,7 +176,7 @@ structure Initially (C : Cluster) (s : State) : Prop where
   NoLease : ∀ (n : Server) (t : Term) (i : Time) (c : Server) (r : Read), ¬s.heard n t i ∧ ¬s.told t
     ∧ ¬s.heir c t ∧ ¬s.leased r
   NoPoll : (∀ (c : Server) (t : Term) (i : Time) (l : Log) (n : Server), ¬s.polled c t i l ∧ ¬s.backed n c t i
-    ∧ ¬s.lonely n i) ∧ (∀ (t : Term), ¬s.resigned t ∧ ¬s.lost t)
+    ∧ ¬s.in_contact n i) ∧ (∀ (t : Term), ¬s.resigned t ∧ ¬s.lost t)
 
 inductive Step (C : Cluster) (s : State) : State → Prop
   /-- A server hears of a later term. -/
@@ -206,6 +218,7 @@ inductive Step (C : Cluster) (s : State) : State → Prop
       start := update s.start t l
       first := update s.first t y
       electors := update s.electors t Q
+      elected := update s.elected t s.now
       created := fun y' => s.created y' ∨ y' = y }
   /-- A leader appends a command. -/
   | append (l : Log) (t : Term) (y : Log)
@@ -292,16 +305,18 @@ inductive Step (C : Cluster) (s : State) : State → Prop
   | tick (i : Time)
     (_ : s.now ≤ i)
     : Step C s { s with now := i }
-  /-- A server answers a request that the leader has made at `i`. It received it at `j`, and promised then. -/
-  | hear (t : Term) (i j : Time) (n : Server)
+  /-- A server answers a request that the leader has made at `i`. It received it at `j`. Its promise begins at
+  `h`. -/
+  | hear (t : Term) (i j : Time) (n : Server) (h : Time)
     (_ : s.led t ∧ i ≤ s.now ∧ j ≤ s.now)
     (confirms : s.term n ≤ t)
     (lease_start : i ≤ j)
-    (promise_on_contact : s.promise n ≤ j)
+    (promise_on_contact : h = j ∧ s.promise n ≤ h)
     : Step C s { s with
       term := update s.term n t
-      promise := update s.promise n j
-      heard := fun n' t' k => s.heard n' t' k ∨ n' = n ∧ t' = t ∧ k ≤ i }
+      promise := update s.promise n h
+      heard := fun n' t' k => s.heard n' t' k ∨ n' = n ∧ t' = t ∧ k ≤ i
+      in_contact := fun n' k => s.in_contact n' k ∨ n' = n ∧ s.now ≺ k ∧ k ≺ C.release n j }
   /-- A leader tells a server to campaign. -/
   | hand_over (t : Term)
     (_ : s.led t)
@@ -336,7 +351,7 @@ inductive Step (C : Cluster) (s : State) : State → Prop
   | poll (l : Log) (c : Server)
     (_ : s.created l)
     : Step C s { s with
-      polled := fun c' t' i' l' => s.polled c' t' i' l' ∨ c' = c ∧ t' = s.term c ∧ i' = s.now ∧ l' = l }
+      polled := fun c' t' h' l' => s.polled c' t' h' l' ∨ c' = c ∧ t' = s.term c ∧ h' = s.now ∧ l' = l }
   /-- A server grants a pre-vote, to another server or to itself. -/
   | pre_vote (c : Server) (t : Term) (i : Time) (l : Log) (n : Server)
     (_ : s.polled c t i l)
@@ -344,7 +359,7 @@ inductive Step (C : Cluster) (s : State) : State → Prop
     (leader_may_vote : idle C s n)
     : Step C s { s with
       backed := fun n' c' t' i' => s.backed n' c' t' i' ∨ n' = n ∧ c' = c ∧ t' = t ∧ i' = i
-      lonely := fun n' k => s.lonely n' k ∨ n' = n ∧ k ≤ s.now ∧ C.release n (s.promise n) ≤ s.now ∧ idle C s n }
+      granted := update s.granted n s.now }
   /-- A server counts the pre-votes of a quorum. It may campaign then. -/
   | tally (c : Server) (t : Term) (i : Time) (l : Log) (Q : Quorum)
     (_ : s.polled c t i l)
@@ -370,8 +385,11 @@ structure Theorems (C : Cluster) (s : State) : Prop where
   /-- No two servers ever apply different entries at the same index, whether they lead or follow. -/
   CommitIndex : ∀ (n : Server) (a : Log) (m : Server) (b : Log), s.applied n a ∧ s.applied m b
     ∧ length a = length b → a = b
-  /-- If two logs end with the same term at the same index, they are the same. -/
-  LogMatching : ∀ (p q : Log), s.created p ∧ s.created q ∧ last p = last q ∧ length p = length q → p = q
+  /-- If the logs of two leaders end with the same term at the same index, they are the same. -/
+  OneEntry : ∀ (p q : Log), s.created p ∧ s.created q ∧ last p = last q ∧ length p = length q → p = q
+  /-- If two servers hold entries of the same term at the same index, their logs agree up to there. -/
+  LogMatching : ∀ (a : Log) (n : Server) (b : Log) (m : Server), a ⊑ s.log n ∧ b ⊑ s.log m ∧ last a = last b
+    ∧ length a = length b → a = b
   /-- A read covers everything that was committed when the leader received it. -/
   ReadIndex : ∀ (r : Read) (p : Log), s.answered r ∧ s.known r p → p ⊑ s.index r
   /-- If a leader serves a read by its lease, no later term had a leader when it looked at its clock. -/
@@ -385,8 +403,8 @@ structure Theorems (C : Cluster) (s : State) : Prop where
   /-- A server votes for at most one candidate a term. The machine never forgets a vote: Refines and
   VoteDurability check that the code does not. -/
   OneVote : ∀ (n : Server) (t : Term) (c d : Server), s.voted n t c ∧ s.voted n t d → c = d
-  /-- With pre-vote, no server gets beyond a term if some quorum has granted no pre-vote since each round
-  began, unless the term's leader hands over. A leader grants none, nor does a server in its promise. -/
+  /-- With pre-vote, no server gets beyond a term while a quorum keeps hearing its leader, unless that leader
+  hands over. -/
   NonDisruption : ∀ (t : Term) (n : Server), C.polling ∧ defended C s t ∧ ¬s.told t → s.term n ≤ t
 
 -- The part from the page ends here.
@@ -410,7 +428,8 @@ structure Everything : Prop where
     (List.range 6).countP Q ≥ 3 → (List.range 6).countP R ≥ 3 → ∃ n, Q n ∧ R n
   /-- The theorems are not empty. Three servers elect a leader after a round of pre-votes. The leader commits
   an entry, serves a lease read and enters a joint configuration. A returning server polls, while the premise
-  of NonDisruption holds. -/
+  of NonDisruption holds. Later, server 1 wins term 2, and begins with the committed entry. -/
   a_run : ∃ C s p, C.founders = ⟨[0, 1, 2], []⟩ ∧ Reachable C s ∧ s.won 0 1 ∧ s.committed p ∧ p ≠ empty
     ∧ s.leased 0 ∧ s.known 0 p ∧ s.created (⟨1, 0, some ⟨[2, 3, 4], [0, 1, 2]⟩⟩ :: p)
     ∧ (∃ i l, s.polled 2 1 i l) ∧ C.polling ∧ defended C s 1 ∧ ¬s.told 1
+    ∧ ∃ s', Reachable C s' ∧ s'.won 0 1 ∧ s'.leased 0 ∧ s'.committed p ∧ s'.won 1 2 ∧ s'.start 2 = p

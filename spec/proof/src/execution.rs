@@ -26,9 +26,11 @@ impl<'m> Execution<'m> {
         execution
     }
 
-    /// Goes back to the beginning. The logs keep their numbers.
+    /// Goes back to the beginning. The logs keep their numbers, and pre-vote stays in use.
     pub fn rewind(&mut self) {
+        let polling = self.universe.value(self.machine.polling, &[]);
         self.universe.clear();
+        self.universe.set(self.machine.polling, &[], polling);
         self.universe.set(self.machine.created, &[0], 1);
     }
 

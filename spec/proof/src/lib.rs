@@ -11,6 +11,7 @@
 
 pub mod certificates;
 pub mod clauses;
+mod disruption;
 pub mod execution;
 pub mod formula;
 pub mod ground;
@@ -21,3 +22,5 @@ pub mod reader;
 pub mod runs;
 pub mod theory;
 pub mod universe;
+
+pub use disruption::Disruption;

@@ -54,7 +54,7 @@ pub const RUNS: u64 = 200_000;
 const LENGTH: usize = 24;
 
 /// A step with the values of its variables.
-type Taken<'t> = (&'t str, Vec<(&'t str, Thing)>);
+pub(crate) type Taken<'t> = (&'t str, Vec<(&'t str, Thing)>);
 
 /// A run that ends with a phantom leader.
 #[derive(Clone, Debug)]
@@ -73,7 +73,8 @@ pub struct Phantom {
 /// If the page lacks a step that the search takes.
 #[must_use]
 pub fn find(theory: &Theory, runs: u64) -> Option<Phantom> {
-    let steered = steered(theory);
+    let conditions = STEERED.map(|(name, text, _)| (name, text));
+    let steered = steered(theory, conditions.into_iter().chain([LATE_READ]));
     let (machine, plain) = (AbstractMachine::new(&steered), AbstractMachine::new(theory));
     let lease = if theory.axioms.iter().any(|axiom| axiom.name == MARGIN) { 1 } else { 2 };
     let size = UniverseSize { lease, instants: 4, ..UniverseSize::timed(3, 4, vec![vec![0b111]]) };
@@ -82,10 +83,23 @@ pub fn find(theory: &Theory, runs: u64) -> Option<Phantom> {
     for term in 1..walk.universe.things("Term") {
         walk.universe.entry(0, term, None);
     }
-    let mut steps = (1..=runs).find_map(|seed| search(&mut walk, &mut Xorshift(seed)))?;
-    // From here on, only the page's own conditions count.
-    let mut run = Execution { machine: &plain, values: vec![0; plain.variables], ..walk };
-    while let Some(shorter) = (0..steps.len()).rev().find_map(|at| without(&mut run, &steps, at)) {
+    let steps = (1..=runs).find_map(|seed| search(&mut walk, &mut Xorshift(seed)))?;
+    let (run, about) = shortened(&plain, walk, steps, THEOREM)?;
+    Some(Phantom { run, about, lease })
+}
+
+/// The steps that the run needs to break the theorem, and what each does. Only the conditions of `plain`
+/// count here.
+pub(crate) fn shortened<'m>(
+    plain: &'m AbstractMachine<'m>,
+    walk: Execution<'m>,
+    mut steps: Vec<Taken<'m>>,
+    theorem: &str,
+) -> Option<(Refutation, Vec<String>)> {
+    let mut run = Execution { machine: plain, values: vec![0; plain.variables], ..walk };
+    while let Some(shorter) =
+        (0..steps.len()).rev().find_map(|at| without(&mut run, &steps, at, theorem))
+    {
         steps = shorter;
     }
     run.rewind();
@@ -98,12 +112,16 @@ pub fn find(theory: &Theory, runs: u64) -> Option<Phantom> {
         shown.push(step.shown(&run.values, &run.universe));
         about.push(step.step.about.clone());
     }
-    Some(Phantom { run: Refutation { obligation: obligation?, steps: shown }, about, lease })
+    Some((Refutation { obligation: obligation?, steps: shown }, about))
 }
 
-fn steered(theory: &Theory) -> Theory {
+/// The theory with a further condition for each of these steps.
+pub(crate) fn steered<'a>(
+    theory: &Theory,
+    conditions: impl IntoIterator<Item = (&'a str, &'a str)>,
+) -> Theory {
     let mut steered = theory.clone();
-    for (name, text) in STEERED.map(|(name, text, _)| (name, text)).into_iter().chain([LATE_READ]) {
+    for (name, text) in conditions {
         let formula = steered.names.formula(text, &mut Scope::new(), Free::Keep);
         let formula = formula.expect("the condition uses the names of the page");
         let step = steered.steps.iter_mut().find(|step| step.name == name);
@@ -138,7 +156,11 @@ fn search<'m>(walk: &mut Execution<'m>, random: &mut Xorshift) -> Option<Vec<Tak
 }
 
 /// Takes this step with random values, if it is possible and changes something.
-fn any<'m>(walk: &mut Execution<'m>, name: &str, random: &mut Xorshift) -> Option<Taken<'m>> {
+pub(crate) fn any<'m>(
+    walk: &mut Execution<'m>,
+    name: &str,
+    random: &mut Xorshift,
+) -> Option<Taken<'m>> {
     let step = walk.machine.step(name);
     let mut start = |_: &str, number: usize| random.below(number);
     step.search.find(&mut walk.values, &walk.universe, &mut start).then_some(())?;
@@ -148,11 +170,16 @@ fn any<'m>(walk: &mut Execution<'m>, name: &str, random: &mut Xorshift) -> Optio
     Some((&step.step.name, given))
 }
 
-/// The run without one of its steps, if it still ends with a phantom leader.
-fn without<'t>(run: &mut Execution<'_>, steps: &[Taken<'t>], at: usize) -> Option<Vec<Taken<'t>>> {
+/// The run without one of its steps, if it still breaks the theorem.
+fn without<'t>(
+    run: &mut Execution<'_>,
+    steps: &[Taken<'t>],
+    at: usize,
+    theorem: &str,
+) -> Option<Vec<Taken<'t>>> {
     let mut shorter = steps.to_vec();
     shorter.remove(at);
     run.rewind();
     let is_possible = shorter.iter().all(|(name, given)| run.take(name, given).is_ok());
-    (is_possible && run.breaks(THEOREM)).then_some(shorter)
+    (is_possible && run.breaks(theorem)).then_some(shorter)
 }

@@ -2,6 +2,7 @@
 
 #![allow(missing_docs)]
 
+use quorate_proof::Disruption;
 use quorate_proof::phantom::{self, LEASE_RULES};
 use quorate_proof::runs::{AbstractMachine, RunTime, Xorshift, refute};
 use quorate_proof::theory::{PAGE, Theory};
@@ -53,4 +54,14 @@ fn without_any_one_rule_about_leases_a_run_ends_with_a_phantom_leader() {
         assert!(elections >= 2 && steps.len() <= 18, "{rule}: {steps:#?}");
     }
     assert!(phantom::find(&theory, 2_000).is_none());
+}
+
+/// The premise of the theorem does not assume what these guards bring about.
+#[test]
+fn without_the_promise_or_a_rule_of_pre_vote_a_term_ends_although_a_quorum_hears_its_leader() {
+    let theory = theory();
+    for rule in Disruption::RULES {
+        assert!(Disruption::find(&theory.without(rule)).is_some(), "no run needs {rule}");
+    }
+    assert!(Disruption::find(&theory).is_none());
 }
