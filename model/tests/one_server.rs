@@ -7,7 +7,7 @@ use quorate_checker::search::parallel::in_parallel;
 use quorate_model::ledger::unrefined::breaks_refines;
 use quorate_spec::property::{Claim, ClaimSet};
 use quorate_spec::{
-    Configuration, EntryId, Index, Instant, NodeId, Refusal, Rules, Sound, WriteId,
+    Configuration, Duration, EntryId, Index, Instant, NodeId, Refusal, Rules, Sound, WriteId,
 };
 use quorate_testbed::rules::guards::Guards;
 use quorate_testbed::rules::mutants::Mutation::{self, *};
@@ -36,6 +36,31 @@ fn run(arguments: &str) -> (i32, String, String) {
     let output = command.args(arguments.split(' ')).output().unwrap();
     let [out, errors] = [output.stdout, output.stderr].map(|it| String::from_utf8(it).unwrap());
     (output.status.code().unwrap(), out, errors)
+}
+
+#[test]
+fn a_duration_that_is_cut_to_32_bits_is_caught() {
+    struct Cuts(&'static str);
+    impl Cuts {
+        fn at(&self, place: &str, span: Duration) -> Duration {
+            if self.0 == place { Duration(span.0 % (1 << 32)) } else { span }
+        }
+    }
+    impl Rules for Cuts {
+        fn promise_on_contact(&self, promised: Instant, now: Instant, e: Duration) -> Instant {
+            Sound.promise_on_contact(promised, now, self.at("contact", e))
+        }
+        fn promise_on_restart(&self, now: Instant, e: Duration) -> Instant {
+            Sound.promise_on_restart(now, self.at("restart", e))
+        }
+        fn lease_end(&self, start: Instant, lease: Duration) -> Instant {
+            Sound.lease_end(start, self.at("lease", lease))
+        }
+    }
+    for place in ["contact", "restart", "lease"] {
+        let reasons = reasons(&under("random", Cuts(place)));
+        assert!(reasons.contains("a multiple of 2³² ticks"), "{place}: {reasons}");
+    }
 }
 
 #[test]

@@ -13,7 +13,7 @@ pub(super) fn section() -> String {
 
 A slice is a chosen example. The {checks} checks of `quorate-model check one-server` search one real server and its disk against every message, timer,
 disk report and crash. They judge Refines and the other claims about one server, {claims} in all. They add *duties*: which events move each timer, and that
-each request gets its result or a true refusal. They also repeat steps with numbers across 2³² and near their limits.
+each request gets its result or a true refusal. They also repeat steps with numbers across 2³² and near their limits, and with durations beyond 2³².
 
 The result holds for **each server, in clusters of up to seven, within the bounds** that `list one-server` prints. Each check takes the inputs of one job, and only
 random runs mix them all. Safety of a cluster follows only by the proof, under its assumptions Composition and Translation. [The other limits](docs/one-server.md) have a page.

@@ -178,16 +178,29 @@ impl<'a> Judge<'a> {
 
     /// The shift for the step with this input.
     fn shift(&self, before: &Node, input: &impl Hash, after: &Node) -> Option<Shift> {
+        // Long durations would pass the end of a shifted clock.
+        self.model.slow.as_ref()?;
         Shift::choose(self.seed ^ quick_hash(input), before, after)
     }
 
     /// A step must accept every input, so a panic breaks Refines.
     fn take_alone(&mut self, action: &Action) -> Outcome {
-        catch_unwind(AssertUnwindSafe(|| self.perform(action))).unwrap_or_else(|_| {
+        catch_unwind(AssertUnwindSafe(|| self.perform_twice(action))).unwrap_or_else(|_| {
             let why = "The step or its check panics.".to_owned();
             let findings = vec![Finding { claim: Claim::Refines, why, guard: None, duty: None }];
             Outcome { findings, ..Outcome::default() }
         })
+    }
+
+    /// Judges some actions again with long durations.
+    fn perform_twice(&mut self, action: &Action) -> Outcome {
+        let mut outcome = self.perform(action);
+        if let Some(model) = self.model.slow_for(self.seed).filter(|_| outcome.findings.is_empty())
+        {
+            let mut judge = Judge { model, state: self.state, spare: None, seed: self.seed };
+            outcome.findings = with_long_durations(judge.perform(action).findings);
+        }
+        outcome
     }
 
     fn perform(&mut self, action: &Action) -> Outcome {
@@ -312,7 +325,20 @@ fn is_vote(sent: &Outgoing) -> bool {
     vote_in(&Envelope { from: ME, to: sent.to, message: sent.message.clone() }).is_some()
 }
 
+fn with_long_durations(mut findings: Vec<Finding>) -> Vec<Finding> {
+    for Finding { why, .. } in &mut findings {
+        let when = "This happens if each duration in the settings is a multiple of 2³² ticks.";
+        *why = format!("{why} {when}").trim_start().to_owned();
+    }
+    findings
+}
+
 impl Model {
+    /// The model with long durations, for one of 16 hashes of a state.
+    fn slow_for(&self, hash: u64) -> Option<&Model> {
+        self.slow.as_deref().filter(|_| hash.is_multiple_of(16))
+    }
+
     /// The duties that the server neglects between two steps.
     pub(super) fn at_rest(&self, state: &State) -> Vec<Finding> {
         let protocol = &self.protocol;
@@ -321,6 +347,13 @@ impl Model {
         let senders = self.senders(state).into_iter();
         let mut breaches = slice_duties::at_rest(protocol, Limit { entries: 1 }, &due, senders);
         breaches.extend(duties::at_rest(protocol, state).found);
-        breaches.into_iter().map(Finding::from).collect()
+        let findings = |all: Vec<Breach>| all.into_iter().map(Finding::from).collect();
+        match self.slow_for(quick_hash(state)).filter(|_| breaches.is_empty()) {
+            // The duties of slices try each age of a request, and these would be billions.
+            Some(slow) => {
+                with_long_durations(findings(duties::at_rest(&slow.protocol, state).found))
+            }
+            None => findings(breaches),
+        }
     }
 }

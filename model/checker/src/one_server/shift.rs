@@ -4,6 +4,8 @@
 //! raises terms, indices, write ids, rounds of reads, server ids and the clock. Each of them then lies
 //! on both sides of a power of two, or just below its limit. A hash of the step chooses the shift.
 //! The second step also gets effects that were used before, as a driver's are.
+//!
+//! Longer durations change a step's result. So a step with [`long_durations`] is judged, and not compared.
 
 use std::mem::discriminant;
 
@@ -15,8 +17,8 @@ use quorate_spec::{
     ReadView, Refusal, Snapshot, Token,
 };
 use quorate_spec::{
-    Durable, Duration, Effects, EntryId, Fatal, Index, Input, Instant, Message, Moment, Node,
-    NodeId, Numbers, Outgoing, Params, Protocol, Rename, Renumber, Rules, Term, WriteId,
+    Durable, Duration, Effects, EntryId, Fatal, Index, Input, Instant, Lease, Message, Moment,
+    Node, NodeId, Numbers, Outgoing, Params, Protocol, Rename, Renumber, Rules, Term, WriteId,
 };
 use quorate_testbed::draws::Draws;
 
@@ -28,6 +30,18 @@ use super::state::{NOW, forever};
 
 /// More than any number of a search.
 const MARGIN: u64 = 4 * FAR;
+
+/// The same settings with durations that are 0 in 32 bits. In nanoseconds, they last 4 to 17 seconds.
+pub(super) fn long_durations(params: Params) -> Params {
+    let long = |units: u64| Duration(units << 32);
+    Params {
+        heartbeat_interval: long(1),
+        lease: params.lease.map(|lease| Lease { duration: long(2), ..lease }),
+        election_jitter: long(3),
+        election_timeout: long(4),
+        ..params
+    }
+}
 
 /// What is added to each kind of number. Term 0, index 0 and round 0 stand for none, and stay 0.
 #[derive(Clone, Copy, Debug)]

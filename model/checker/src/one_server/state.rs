@@ -11,6 +11,7 @@ use quorate_testbed::server::{PRESENT, ServerDisk};
 
 use super::bounds::OneServerCheck;
 use super::members::Membership;
+use super::shift::long_durations;
 use crate::server::fingerprint::Fingerprint;
 use crate::server::make_requests_due;
 
@@ -64,13 +65,18 @@ pub(super) struct Model {
     pub(super) check: OneServerCheck,
     pub(super) protocol: Protocol<Guards>,
     pub(super) members: Membership,
+    /// The same server with durations beyond 32 bits. That model has none itself.
+    pub(super) slow: Option<Box<Model>>,
     classes: Vec<usize>,
 }
 
 impl Model {
     pub(super) fn new(check: OneServerCheck, rules: &Guards, members: Membership) -> Model {
-        let protocol = Protocol { rules: rules.silent(), params: check.params() };
-        Model { check, protocol, classes: members.classes(), members }
+        let with = |params, slow| {
+            let protocol = Protocol { rules: rules.silent(), params };
+            Model { check, protocol, classes: members.classes(), members: members.clone(), slow }
+        };
+        with(check.params(), Some(Box::new(with(long_durations(check.params()), None))))
     }
 
     /// Whether runs go on from this state. The step that leaves the bounds is still judged.
