@@ -78,7 +78,7 @@ export class LaneView {
     const rows = Array.from({ length: servers }, (_, server) => {
       const cells = el("td", { class: "cells" });
       const what = el("td", { class: "unseen" });
-      return { cells, what, row: el("tr", {}, el("th", { scope: "row" }, name(server)), what, cells), seen: null };
+      return { cells, what, row: el("tr", {}, el("th", { scope: "row" }, name(server)), what, cells), seen: null, skipped: 0 };
     });
     const head = el("tr", {}, ["server", "role", "latest log entries, by term"].map((text) => el("th", { scope: "col" }, text)));
     return { root: el("table", { class: "logs" }, el("thead", { class: "unseen" }, head), el("tbody", {}, rows.map((it) => it.row))), rows };
@@ -105,19 +105,22 @@ export class LaneView {
         this.claims.replaceChildren(`✕ No longer true: “${worst.sentence}” (`, el("a", { href: `#audit=${worst.claim}` }, worst.claim), `${more})`);
       }
     }
-    views.forEach((view, server) => this.drawLog(server, view));
+    const last = Math.max(...views.map((view) => view.log.reduce((sum, [, many]) => sum + many, view.base)));
+    views.forEach((view, server) => this.drawLog(server, view, Math.max(0, last - cellsShown())));
   }
 
-  drawLog(server, view) {
+  // Every row leaves out the same first indices, so that the entries of one index stand in one column.
+  drawLog(server, view, skipped) {
     const row = this.logs.rows[server];
-    if (row.seen === view) return;
+    if (row.seen === view && row.skipped === skipped) return;
+    row.skipped = skipped;
     row.seen = view;
     say(row.what, role(view, server));
-    const key = JSON.stringify([view.base, view.log, view.commit, view.configurations]);
+    const key = JSON.stringify([skipped, view.base, view.log, view.commit, view.configurations]);
     if (row.key === key) return;
     row.key = key;
     const terms = view.log.flatMap(([term, many]) => Array(many).fill(term));
-    const first = Math.max(0, terms.length - cellsShown());
+    const first = Math.max(0, skipped - view.base);
     const cells = terms.slice(first).map((term, i) => {
       const index = view.base + first + i + 1;
       const committed = index <= view.commit;
@@ -126,10 +129,12 @@ export class LaneView {
       const reign = this.lane.leaders.findIndex((it) => it.term === term);
       return el("span", { class: "cell", "data-colour": reign < 0 ? null : reign % 2, "data-committed": committed, title: words }, members ? `${term}m` : String(term));
     });
-    const snapshot = view.base > 0 ? [el("span", { class: "cell base", title: `a snapshot has replaced the entries up to ${view.base}` }, `▤ ${view.base}`)] : [];
-    const more = [el("span", { class: "more" }, first > 0 ? `+${first}` : "")];
+    const title = `a snapshot has replaced the entries up to ${view.base}`;
+    const snapshot = Array.from({ length: Math.max(0, view.base - skipped) }, () => el("span", { class: "cell base", title }, "▤"));
+    const earlier = Math.min(skipped, view.base + terms.length);
+    const more = [el("span", { class: "more", title: view.base > 0 ? title : null }, earlier > 0 ? `${view.base > 0 ? "▤" : "+"}${earlier}` : "")];
     const empty = terms.length + view.base === 0 ? [el("span", { class: "more" }, "empty")] : [];
-    row.cells.replaceChildren(...snapshot, ...more, ...cells, ...empty,
+    row.cells.replaceChildren(...more, ...snapshot, ...cells, ...empty,
       el("span", { class: "unseen" }, `${view.base + terms.length} entries, ${view.commit} committed`));
   }
 }

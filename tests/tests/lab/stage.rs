@@ -29,6 +29,22 @@ async fn each_scene_comes_to_its_conclusion() {
 }
 
 #[tokio::test]
+async fn the_entries_of_one_index_stand_in_one_column() {
+    let Some(page) = Lab::open().await else { return };
+    let cells = "[...document.querySelector('.logs').querySelectorAll('.cell[title^=entry]')]\
+                 .map((it) => [it.title.split(',')[0], Math.round(it.getBoundingClientRect().left)])";
+    for scene in ["snapshot", "phantom", "pre-vote"] {
+        page.visit(&format!("#scene={scene}&t=0")).await;
+        page.press(Key::End + "").await;
+        let cells: Vec<(String, i64)> =
+            serde_json::from_value(page.evaluate(cells).await).expect("a list");
+        let aligned = cells.iter().all(|a| cells.iter().all(|b| (a.0 == b.0) == (a.1 == b.1)));
+        assert!(aligned && !cells.is_empty(), "{scene}: {cells:?}");
+    }
+    page.close().await;
+}
+
+#[tokio::test]
 async fn a_scene_starts_by_itself_and_stops_at_its_question() {
     let Some(page) = Lab::open().await else { return };
     page.visit("#scene=pre-vote").await;
