@@ -23,6 +23,7 @@ const UNHASHED: &[&str] = &[
     "checker/search/explain.rs",
     "checker/search/narrate.rs",
     "checker/search/progress.rs",
+    "checker/search/whole.rs",
     "checker/state_space/render.rs",
     "testbed/rules/exempt.rs",
     "testbed/rules/mutants.rs",

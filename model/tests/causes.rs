@@ -1,8 +1,11 @@
 //! A trace and its page show the cause of a violation.
 
+use quorate_model::explorer::explain;
+use quorate_testbed::rules::mutants::Mutation;
 use serde_json::Value;
 
 use crate::common::{checked, quorate_model};
+use crate::real_runs::{counterexample, scenarios};
 
 /// The explanation on the page, for the run that `check` finds.
 fn page(line: &str) -> String {
@@ -52,6 +55,59 @@ fn the_page_of_a_lease_shows_the_clocks_and_the_true_cause() {
         restart.contains("has restarted") && !restart.contains("on every server's clock"),
         "{restart}"
     );
+}
+
+#[test]
+fn too_long_a_lease_is_blamed_although_the_new_leader_has_renewed_a_promise() {
+    let page = page("--voters 3 --led --lease-ticks 2 --drift 2 --only LinearizableRead");
+    let told = ["Drift ended n1's promise in step 2", "The lease is too long", "2 + 2 > 3"];
+    assert!(told.iter().all(|it| page.contains(it)) && !page.contains("in force"), "{page}");
+    let timeline = &page.parse::<Value>().unwrap()[0]["timeline"];
+    let count = |covers: &Value| covers.to_string().matches("true").count();
+    assert_eq!(
+        [&timeline["bars"][1]["covers"], &timeline["overlap"]].map(count),
+        [2, 2],
+        "{timeline}"
+    );
+}
+
+#[test]
+fn each_unsafe_lease_gets_its_own_cause_and_no_other() {
+    let causes = [
+        ("--lease-ticks 2 --skew 1 --crashes 1", "too long"),
+        ("--lease --no-promise", "made no promise"),
+        ("--lease --crashes 2 --pending-writes 0 --mutant PromiseLostAtRestart", "has restarted"),
+        ("--lease --no-pre-vote --mutant VotesInsidePromise", "was in force"),
+        ("--lease --commit-quorum 1", "must meet every quorum"),
+        ("--lease --transfers 1 --mutant LeaseWhileTransferring", "by handover"),
+    ];
+    for (flags, cause) in causes {
+        let page = page(&format!("--led {flags} --claim LinearizableRead"));
+        assert!(
+            causes.iter().all(|(_, it)| page.contains(it) == (*it == cause)),
+            "{flags}: {page}"
+        );
+    }
+}
+
+#[test]
+fn the_page_of_a_mutant_names_what_happened_in_its_run() {
+    for (mutation, says, not) in [
+        (Mutation::LeaseFromAnswer, "count from the sending of the request", "too long"),
+        (Mutation::LeaseOneTickLonger, "although the settings say 1 tick", "in force"),
+        (Mutation::LeaseBeforeOwnCommit, "has not committed an entry of its own term", "clock"),
+        (Mutation::ObeysPastLeaders, "the order came from n0 in term 1", "must hold no lease"),
+        (Mutation::ReadsBeforeOwnCommit, "n0 committed entry 1 in step 3", "in step 7"),
+        (Mutation::CountsOldVotes, "n1 had not voted for n0 in term 2", "voted twice"),
+        (Mutation::ChangesInOneStep, "In step 7, n0 changed the voters", "not a quorum"),
+        (Mutation::NewMajorityDecides, "That is not a quorum", "without a joint"),
+    ] {
+        let found = counterexample(&scenarios().find(|it| it.mutation == Some(mutation)).unwrap());
+        let explained = explain(found.walk, &found.trace.actions()).unwrap();
+        let text =
+            explained.iter().find(|it| it.claim == found.claim.name()).unwrap().sentences.join(" ");
+        assert!(text.contains(says) && !text.contains(not), "{mutation:?}: {text}");
+    }
 }
 
 #[test]

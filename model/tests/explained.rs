@@ -109,10 +109,7 @@ fn conflicting_commits_are_explained_by_the_servers_that_store_them() {
 fn violations_of_leases_and_reads_are_explained() {
     let (text, marks) = why(Mutation::LeaseOneTickLonger, Claim::LeaseExclusive);
     assert!(text.contains("n0 holds a lease of term 1"), "{text}");
-    assert!(
-        text.contains("its promise has ended by its own clock, and it is now in term 2"),
-        "{text}"
-    );
+    assert!(text.contains("Skew ended n2's promise in step 6"), "{text}");
     assert!(has(&marks, "n0", "holds a lease") && has(&marks, "n2", "voted for n1 in term 2"));
     let (text, _) = why(Mutation::LeaseOneTickLonger, Claim::LinearizableRead);
     assert!(text.contains(

@@ -117,6 +117,19 @@ fn the_first_difference_between_two_pages_is_found() {
 }
 
 #[test]
+fn a_larger_slice_counts_only_if_the_claim_was_at_stake() {
+    let (mut record, claim) = (Record::built_in(), Claim::LogMatching);
+    let lists = |record: &Record| {
+        ledger::rows(claim, record)
+            .iter()
+            .any(|[title, text]| title == "larger slices" && text.contains("Holds"))
+    };
+    assert!(lists(&record));
+    record.deep.results.iter_mut().for_each(|it| it.witnesses.clear());
+    assert!(!lists(&record));
+}
+
+#[test]
 fn an_explained_claim_names_its_slices_mutants_and_commands() {
     let disruption = plain(Claim::NonDisruption);
     let fails = disruption.lines().find(|line| line.starts_with("fails in: ")).expect("a line");
@@ -127,7 +140,8 @@ fn an_explained_claim_names_its_slices_mutants_and_commands() {
         assert!(safety.contains(part), "{part}: {safety}");
     }
     assert!(!safety.contains("isolated-naive"), "no rival can appear there: {safety}");
-    assert!(plain(Claim::NonDisruption).contains("not with: commands"));
+    assert!(disruption.contains("not with: membership changes"), "{disruption}");
+    assert!(disruption.contains("node-rejoin"), "{disruption}");
     // A mutant dies in the first slice. No mutant breaks the second claim, so a small slice is named.
     let [check, explore] = &commands(Claim::VoteOncePerTerm)[..] else {
         panic!("the claim has two commands")

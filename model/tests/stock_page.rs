@@ -2,6 +2,7 @@
 
 #![cfg(unix)]
 
+use quorate_testbed::server::narrate::joined;
 use serde_json::Value;
 
 use crate::common::refusal;
@@ -50,6 +51,32 @@ fn the_link_leads_to_the_counterexample_and_back() {
         });
         assert!(printed.contains("in Stateright's Explorer: http://127.0.0.1:"), "{printed}");
     }
+}
+
+#[test]
+fn a_link_of_release_4_shows_the_printed_run_with_its_diagram_and_its_verdict() {
+    let line = "election-async --mutant VotesForEveryone --claim ElectionSafety --stateright";
+    let path = [0, 0, 1, 3, 3, 3, 3];
+    let (printed, (status, steps)) = served(&Vec::from_iter(line.split(' ')), |at| {
+        let step =
+            |n: usize| body(at, &format!("/.states/{}", joined(&path[..n], "/")))[path[n]].take();
+        assert!(get(at, "/.states/0/999").contains("404") && get(at, "/.states/x").contains("404"));
+        (body(at, "/.status"), Vec::from_iter((1..path.len()).map(step)))
+    });
+    let printed = joined(printed.split_whitespace(), " ");
+    for (number, step) in (1..).zip(&steps) {
+        assert!(
+            printed.contains(&format!("{number}. {}", step["action"].as_str().unwrap())),
+            "{step}"
+        );
+        assert!(
+            step["svg"].to_string().contains("RequestVote t1")
+                && !step.to_string().contains("is over")
+        );
+    }
+    let first = &status["properties"][0];
+    assert!(first[1] == "ElectionSafety" && first[2] == joined(path, "/"), "{status}");
+    assert!(status["properties"].to_string().contains("Sometimes"), "{status}");
 }
 
 #[test]

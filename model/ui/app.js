@@ -217,6 +217,7 @@ function showStepper() {
   at('first').disabled = at('back').disabled = view.at === 0;
   at('last').disabled = at('forth').disabled = view.at === last;
   const {step} = view.path[view.at];
+  at('logs-title').textContent = 'The logs ' + (view.at ? 'after step ' + view.at : 'at the start');
   at('now').textContent = step ? step.sentence : 'The state before the first step';
 }
 
@@ -248,7 +249,10 @@ function showPath() {
     row.dataset.step = i;
     return row;
   });
-  at('path').replaceChildren(...items);
+  const [list, row] = [at('path'), items[view.at]];
+  list.replaceChildren(...items);
+  // Only the list scrolls, so that the page stays where it is.
+  list.scrollTop = Math.min(row.offsetTop, Math.max(list.scrollTop, row.offsetTop + row.offsetHeight - list.clientHeight));
 }
 
 function showNext() {

@@ -32,7 +32,7 @@ function showGrid(state, step, marks) {
     cell.scope = scope || 'col';
     return cell;
   };
-  const heads = ['server', 'term', 'vote'].concat(indices.map(String), ['commit', 'on disk']);
+  const heads = ['server', 'term', 'vote'].concat(indices.map((index) => 'index ' + index), ['commit', 'on disk', 'notes']);
   at('grid').tHead.replaceChildren(make('tr', '', ...heads.map((text) => head(text))));
   const rows = state.nodes.map((node) => gridRow(node, indices, leaders, changed, marks));
   if (state.committed.length) rows.unshift(everCommitted(state.committed, indices));
@@ -51,13 +51,13 @@ function everCommitted(committed, indices) {
     return make('td', '', make('span', 'entry committed t' + (entry.term % 6), 't' + entry.term + by));
   });
   const most = Math.max(...committed.map((entry) => entry.index));
-  return make('tr', 'ever', name, ...cells, make('td', '', String(most)), make('td', ''));
+  return make('tr', 'ever', name, ...cells, make('td', '', String(most)), make('td', ''), make('td', ''));
 }
 
 function gridRow(node, indices, leaders, changed, marks) {
   const here = marks.filter((one) => one.server === node.name).map((one) => make('span', 'counted', one.says));
   const role = mark(make('span', 'role role-' + node.role, node.role), changed, node.name, 'role');
-  const name = make('th', 'server', node.name, role, ...here);
+  const name = make('th', 'server', node.name, role);
   name.scope = 'row';
   const cell = (part, fields, ...content) => mark(make('td', '', ...content), changed, node.name, part, fields);
   const cells = [];
@@ -76,7 +76,8 @@ function gridRow(node, indices, leaders, changed, marks) {
   const row = make('tr', here.length ? 'marked' : '', name,
     cell('term', null, String(node.term)),
     cell('vote', null, node.vote || '–'), ...cells,
-    cell('log', ['commit index'], String(node.commit)), cell('log', ['on disk up to'], String(node.durable)));
+    cell('log', ['commit index'], String(node.commit)), cell('log', ['on disk up to'], String(node.durable)),
+    make('td', '', ...here));
   if ((changed.get(node.name + '.log') || []).includes('log')) row.classList.add('log-changed');
   row.dataset.server = node.name;
   return row;

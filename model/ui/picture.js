@@ -1,5 +1,5 @@
 // Draws a violation as a picture: the servers, and the sets of servers that were counted. Where two
-// majorities overlap, the servers in both are marked.
+// majorities overlap, the servers in both are marked. A lease is drawn over time instead.
 
 const [NODE, WIDTH, HEIGHT] = [30, 460, 330];
 
@@ -59,3 +59,35 @@ function picture(state, why) {
   ];
 }
 
+
+/** A lease, the promises and the later leader as bars, with a column for the state after each step. */
+function timeline({bars, overlap, ticks, inequality}) {
+  const [left, top, row] = [112, 44, 42];
+  const column = (WIDTH - left) / overlap.length;
+  const [x, bottom] = [(step) => left + step * column, top + bars.length * row];
+  const text = (className, across, down, words) => shape('text', {class: className, x: across, y: down}, String(words));
+  const spans = (className, covers, y, height) => covers.flatMap((covered, step) => {
+    if (!covered || covers[step - 1]) return [];
+    const width = (covers.concat(false).indexOf(false, step) - step) * column;
+    return [shape('rect', {class: className, x: x(step), y, width, height})];
+  });
+  const every = Math.ceil(16 / column);
+  const axis = ticks.flatMap((tick, step) => [
+    shape('line', {x1: x(step), x2: x(step), y1: top - 4, y2: bottom}),
+    ...(step % every ? [] : [text('term', x(step + .5), 14, step), text('term', x(step + .5), 32, tick)]),
+  ]);
+  const rows = bars.flatMap(({kind, label, covers, notes}, i) => {
+    const y = top + i * row;
+    return [text('side', left - 8, y + 24, label), ...spans('bar ' + kind, covers, y + 14, 12),
+      ...notes.flatMap(([step, word], nth) => [shape('circle', {cx: x(step), cy: y + 20, r: 3}),
+        text('term what', x(step), y + (nth % 2 ? 38 : 10), word)])];
+  });
+  const says = 'Overlap: the old lease is valid beside a new leader';
+  return [
+    shape('svg', {class: 'timeline', viewBox: '0 0 ' + WIDTH + ' ' + (bottom + 24), role: 'img',
+      'aria-label': says + ', from step ' + overlap.indexOf(true)},
+    ...spans('overlap', overlap, top - 4, bottom - top + 4), text('side term', left - 8, 14, 'after step'),
+    text('side term', left - 8, 32, 'ticks so far'), ...axis, ...rows, text('side wrong', WIDTH, bottom + 17, says + ' ↑')),
+    ...(inequality ? [make('p', 'inequality', inequality)] : []),
+  ];
+}

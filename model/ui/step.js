@@ -83,7 +83,7 @@ function showRefused(refused) {
 
 /** The false claims, sorted by when they became false. */
 function explanations(state) {
-  const target = view.served.mutant && view.served.mutant.claim;
+  const target = view.served.claim || (view.served.mutant && view.served.mutant.claim);
   const rank = (one) => one.step - (one.claim === target ? .5 : 0);
   return state.explained.slice().sort((a, b) => rank(a) - rank(b));
 }
@@ -100,7 +100,7 @@ function showWhy(state) {
   if (!shown) return;
   const [first] = explanations(state);
   at('headline').textContent = shown.title;
-  at('picture').replaceChildren(...picture(state, shown));
+  at('picture').replaceChildren(...(shown.timeline ? timeline(shown.timeline) : picture(state, shown)));
   at('why-title').textContent = shown.step && shown.step === view.at ? '✗ This step breaks ' + shown.claim :
     '✗ ' + shown.claim + ' is false ' + (shown.step ? 'since step ' + shown.step : 'from the start');
   at('why-sentences').replaceChildren(...shown.sentences.map((text) => make('li', '', text)));

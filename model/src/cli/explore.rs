@@ -2,6 +2,8 @@
 
 use std::path::{Path, PathBuf};
 
+use quorate_checker::ClusterCheck;
+use quorate_checker::cluster::disruption::preface;
 use quorate_checker::links::pattern::Pattern;
 use quorate_checker::links::run::check as check_pattern;
 use quorate_checker::links::story::stories;
@@ -21,7 +23,11 @@ use super::question::{Question, searched};
 use super::show::{
     Destination, ONLY_COUNTEREXAMPLES, answer, finish, introduce, is_itf, is_scenario, write,
 };
+use super::traces::ClaimRoute;
 use super::{AS_DECLARED, Usage, claim_named, input, links, mutation_named, slice_named};
+
+/// A page that opens at the start waits for no larger search.
+const DISRUPTION_STATES: usize = 200_000;
 
 #[derive(clap::Args)]
 pub(super) struct Arguments {
@@ -113,10 +119,15 @@ pub(super) fn run(arguments: &Arguments) -> Result<u8, Usage> {
 /// Opens a user's cluster. If the arguments suggest a violation, this searches for it first.
 fn open_cluster(mut question: Question<'_>, arguments: &Arguments) -> Result<u8, Usage> {
     let (given, Question { mutation, claim, steps, .. }) = (&arguments.cluster, &question);
-    let cluster = given.cluster(arguments.slice.as_deref(), claim.filter(|_| steps.is_none()))?;
+    let name = arguments.slice.as_deref();
+    let mut cluster = given.cluster(name, claim.filter(|_| steps.is_none()))?;
+    if *claim == Some(Claim::NonDisruption) && cluster.slice(*mutation)?.established.is_none() {
+        // The steps belong to the search for a disruption.
+        cluster = given.cluster(name, *claim)?;
+    }
     let (slice, to) = (cluster.slice(*mutation)?, destination(arguments)?);
     let suspects =
-        mutation.is_some() || claim.is_some() || slice.quorums != QuorumSizes::MAJORITIES;
+        mutation.is_some() || cluster.names_claims() || slice.quorums != QuorumSizes::MAJORITIES;
     let searches =
         suspects || given.has_limits() || given.time_limit.is_some() || to.export.is_some();
     question.slice = Some(slice);
@@ -124,7 +135,12 @@ fn open_cluster(mut question: Question<'_>, arguments: &Arguments) -> Result<u8,
         given.fit_stateright()?;
     }
     if question.steps.is_some() || slice.actors || !searches {
-        cluster.print_notes(&slice);
+        cluster.print_notes();
+        if let Some(second) =
+            cluster.disruption(question.mutation).filter(|_| question.steps.is_none())
+        {
+            tell_disruption(second);
+        }
         return answer(&question, slice.actors, &to);
     }
     let outcome = given.search(&cluster, question.mutation)?;
@@ -147,6 +163,16 @@ fn open_cluster(mut question: Question<'_>, arguments: &Arguments) -> Result<u8,
         ..question
     };
     answer(&question, false, &Destination { told: true, ..to })
+}
+
+/// Answers the question that the pages of the cluster itself do not ask.
+fn tell_disruption(second: ClusterCheck) {
+    let Ok(outcome) = searched(|| second.max_states(DISRUPTION_STATES).run()) else { return };
+    say_folded!("{}\n{}", preface(outcome.details().0), outcome.verdict());
+    if let Some(found) = outcome.violation().and_then(|it| ClaimRoute::found(it, None)) {
+        say!("This command opens that run:\n{found}");
+    }
+    say!("The pages below show the other claims.\n");
 }
 
 /// Opens a run of a one-server check.

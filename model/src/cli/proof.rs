@@ -154,7 +154,7 @@ fn tell_disruption(Disruption { run, about }: &Disruption) {
     say!("\nA run after which {theorem} is false. An election timeout lasts {timeout} instants.");
     tell_steps(run, about);
     say!(
-        "\nThe last step ends a term, although no round of pre-votes found a quorum without a leader."
+        "\nThe last step ends a term, although a quorum heard its leader in each round of pre-votes."
     );
 }
 

@@ -2,14 +2,15 @@
 //! prints for the same arguments.
 
 use quorate_checker::search::actors::ActorTrace;
-use quorate_checker::search::shortest::Trace;
+use quorate_checker::search::check::TRACE_LIMIT;
+use quorate_checker::search::shortest::{Trace, shortest_of};
 use quorate_checker::slices;
 use quorate_checker::state_space::slice::{Declared, Slice};
 use quorate_model::explorer::{ActorWalk, Counterexample, SliceWalk};
 use quorate_spec::property::{Claim, ClaimSet};
 use quorate_testbed::rules::mutants::Mutation;
 
-use super::{Usage, spinner};
+use super::{Usage, grouped, spinner};
 
 /// The slice that is explored unless another one is named.
 const DEFAULT: &str = "replication";
@@ -63,10 +64,15 @@ impl Question<'_> {
         if !self.is_search() {
             return Ok(Answer::Start(first));
         }
-        let search =
-            |slice: &Slice| Counterexample::of_any(SliceWalk::of(*slice, self.mutation), wanted);
+        let mut is_whole = true;
+        let search = |slice: &Slice| {
+            let walk = SliceWalk::of(*slice, self.mutation);
+            let (search, trace) = shortest_of(walk.model(), wanted, TRACE_LIMIT);
+            is_whole &= !search.stopped;
+            Counterexample::along(walk, wanted, trace?)
+        };
         let found = searched(|| slices.iter().find_map(search));
-        found.map(Answer::Violation).ok_or_else(|| self.nothing_fails(&slices))
+        found.map(Answer::Violation).ok_or_else(|| self.nothing_fails(&slices, is_whole))
     }
 
     /// The answer of the actor model: the walk, and the run if there is one to show.
@@ -97,11 +103,13 @@ impl Question<'_> {
                 return Ok((walk, Some((way, claim))));
             }
         }
+        let is_whole = family.iter().all(|it| it.pinned.is_some_and(|it| it < TRACE_LIMIT as u64));
         if self.claim.is_some() {
-            return Err(self.nothing_fails(&family));
+            return Err(self.nothing_fails(&family, is_whole));
         }
+        let most = grouped(TRACE_LIMIT as u64);
         say_folded!(
-            "No claim fails in the actor model of {name}. The Explorer opens at the start.\n"
+            "No claim fails in the actor model of {name}, in a search of up to {most} states. The Explorer opens at the start.\n"
         );
         Ok((walk(&family[0])?, None))
     }
@@ -133,9 +141,14 @@ impl Question<'_> {
         self.claim.map(outdated).map_or(Ok(()), Err)
     }
 
-    fn nothing_fails(&self, slices: &[Slice]) -> Usage {
+    fn nothing_fails(&self, slices: &[Slice], is_whole: bool) -> Usage {
         let names = slices.iter().map(|slice| slice.name).collect::<Vec<_>>().join(", ");
         Usage(match (self.mutation, self.claim) {
+            _ if !is_whole => format!(
+                "a search of up to {} states has found no violation in {names}, so there is no trace to show. \
+                 `check` gives a verdict",
+                grouped(TRACE_LIMIT as u64)
+            ),
             (Some(mutation), claim) => format!(
                 "slice {names} does not catch {}{}: leave the slice out, or choose {}",
                 mutation.name(),

@@ -20,7 +20,7 @@ pub(super) struct Rows {
 impl Rows {
     pub(super) fn new(slices: &[Slice], verbose: bool) -> Rows {
         let verdicts: Vec<String> =
-            slices.iter().map(|slice| Verdict::from(slice.declared).to_string()).collect();
+            slices.iter().map(|slice| marked(slice.declared.into(), slice)).collect();
         let columns = Columns([
             ("slice", Text(longest(slices.iter().map(|slice| slice.name).chain(["slice"])))),
             ("verdict", Text(longest(verdicts.iter().map(String::as_str).chain(["EXHAUSTED"])))),
@@ -37,20 +37,32 @@ impl Rows {
         }
         self.columns.print([
             run.slice.name.to_owned(),
-            run.verdict().to_string(),
+            marked(run.verdict(), &run.slice),
             grouped(run.unique),
             format!("{:.1}", run.seconds),
         ]);
         if self.verbose {
             say_folded!("   {}\n   {}", run.slice.bounds(), details(run));
+        } else if run.slice.is_custom() {
+            say_folded!("   {}", run.slice.bounds_in_words());
         }
     }
+}
+
+/// The verdict, with a mark on a violation that the slice is there to show.
+fn marked(verdict: Verdict, slice: &Slice) -> String {
+    let is_expected = matches!(verdict, Verdict::Violated(_)) && verdict.is(slice.declared);
+    format!("{verdict}{}", if is_expected { " (expected)" } else { "" })
 }
 
 /// How the search went.
 fn details(run: &SliceResult) -> String {
     let mut parts = vec![
-        format!("{} claims", run.slice.claims.iter().count()),
+        format!(
+            "{} claims, {} of them settled while at stake",
+            run.slice.claims.iter().count(),
+            run.at_stake().iter().count()
+        ),
         format!("{} states including duplicates", grouped(run.generated)),
     ];
     parts.extend(run.depth.map(|depth| format!("depth {depth}")));

@@ -2,6 +2,7 @@
 
 use std::net::SocketAddr;
 use std::path::Path;
+use std::sync::Arc;
 
 use quorate_checker::search::narrate;
 use quorate_model::explorer::{
@@ -134,9 +135,11 @@ pub(super) fn finish<W: Walk>(
         match to.page {
             Page::Quorate => say!("{end} in the Explorer: {}", link(&walks[0], to.at, actions)),
             Page::Stateright => {
-                let link = stateright_link(&walks[0], to.at, actions).ok_or_else(|| {
+                let first = Arc::new(walks.remove(0));
+                let link = stateright_link(&first, to.at, actions).ok_or_else(|| {
                     Usage("Stateright's page needs a model, and this is a single run: leave out --stateright".to_owned())
                 })?;
+                walks.insert(0, Arc::into_inner(first).expect("a link keeps no walk"));
                 say!("{end} in Stateright's Explorer: {link}");
             }
         }

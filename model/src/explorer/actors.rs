@@ -4,20 +4,21 @@ use quorate_checker::actors::{ActorAction, ActorState, Actors, node_id};
 use quorate_checker::search::actors::{ActorTrace, shortest};
 use quorate_checker::search::check::TRACE_LIMIT;
 use quorate_checker::search::narrate::neglected;
+use quorate_checker::state_space::action::Action;
+use quorate_checker::state_space::model::SliceModel;
 use quorate_checker::state_space::slice::{NetworkModel, Slice};
 use quorate_checker::state_space::state::State;
 use quorate_spec::Envelope;
 use quorate_spec::property::{Claim, ClaimSet};
 use quorate_testbed::rules::guards::Guards;
 use quorate_testbed::rules::mutants::Mutation;
-use quorate_testbed::server::narrate::message;
 use stateright::actor::ActorModelAction;
 use stateright::{Expectation, Model};
 
 use super::link;
 use super::refused::Trial;
 use super::slice::{header, leases, verdicts};
-use super::story::{self, StepEvent, StepStory};
+use super::story::{self, StepStory};
 use super::walk::{ClaimView, HeldLease, MutantView, PageHeader, Walk};
 
 /// The actor model of a slice, to explore step by step.
@@ -81,6 +82,7 @@ impl ActorWalk {
         if let Some((mutation, claim)) = self.mutation.zip(self.broken(way, wanted)) {
             self.header.mutant = Some(MutantView::of(mutation, claim));
         }
+        self.header.claim = self.broken(way, wanted).map(Claim::name);
         self.initial = way.initial.clone();
         self.header.trace = link::hash(self, &self.header, &way.actions());
     }
@@ -138,6 +140,18 @@ impl Walk for ActorWalk {
         Some((self.reduced, self.mutation))
     }
 
+    fn raft(&self) -> Option<&SliceModel> {
+        Some(&self.model.raft)
+    }
+
+    fn direct(&self, action: &ActorAction) -> Option<Action> {
+        self.model.direct_action(action)
+    }
+
+    fn initials(&self) -> Vec<ActorState> {
+        self.model.init_states()
+    }
+
     fn trial(&self) -> Option<Trial> {
         Some(Trial::of_slice(&self.model.raft.slice, self.mutation))
     }
@@ -151,12 +165,6 @@ impl Walk for ActorWalk {
             unreachable!("actors neither crash nor draw numbers by Stateright's own means")
         };
         let (from, to) = (node_id(envelope.src), node_id(envelope.dst));
-        let lost = Envelope { from, to, message: envelope.msg.clone() };
-        StepStory {
-            sentence: format!("a message from n{from} to n{to} is lost: {}", message(&lost)),
-            events: vec![StepEvent::At(to, "a message is lost".to_owned())],
-            sources: Vec::new(),
-            served: None,
-        }
+        story::of_loss(&Envelope { from, to, message: envelope.msg.clone() })
     }
 }

@@ -106,7 +106,7 @@ fn place(steps: &[Vec<StepEvent>]) -> (Vec<PlacedEvent<'_>>, Vec<(usize, usize)>
     (placed, rows)
 }
 
-/// Where the message was sent. A reduction may have changed the message since. The last message of
+/// Where the message was sent. The times in a message age on its way. The last message of
 /// the same kind between the two servers is the right one then.
 fn origin(placed: &mut [PlacedEvent], arrived: &Interned<Envelope>) -> Option<(usize, usize)> {
     let kind = arrived.message.body.kind();

@@ -1,12 +1,12 @@
 //! Explains why a claim is false: which servers were counted, and which quorum was needed.
 
+use quorate_checker::state_space::slice::Slice;
 use quorate_checker::state_space::state::State;
 use quorate_spec::property::Claim;
 use quorate_spec::property::cluster::quorums_intersect;
 use quorate_spec::property::membership::may_lead;
 use quorate_spec::small::Set;
 use quorate_spec::{Configuration, EntryId, Index, Node, NodeId, Rules};
-use quorate_testbed::rules::quorums::reaches;
 use quorate_testbed::server::narrate::configuration as signs;
 use serde::Serialize;
 
@@ -14,6 +14,7 @@ use super::decisions::{Decisions, LeaderCommit, WonElection};
 use super::guards::AskedGuards;
 use super::story::StepEvent;
 use super::tally::{capital, committed, list, needs, shown, won};
+use super::timeline::Timeline;
 use super::view::name;
 use super::walk::HeldLease;
 
@@ -30,6 +31,9 @@ pub struct Explanation {
     pub sentences: Vec<String>,
     /// The servers to highlight, with the reason.
     pub marks: Vec<ServerLabel>,
+    /// The lease and the promises over time, if a lease has outlasted its leader.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub timeline: Option<Timeline>,
     /// The function that checks the claim, with its path from the root of the repository.
     pub decided_by: String,
 }
@@ -54,8 +58,12 @@ pub(super) struct Evidence<'a, R> {
     pub after: &'a State,
     /// The elections and commits of each step up to this one.
     pub counted: &'a [Decisions],
-    /// The servers that may serve lease reads after the step.
-    pub leases: &'a [HeldLease],
+    /// The servers that may serve lease reads, in each of `states`.
+    pub leases: &'a [Vec<HeldLease>],
+    /// The start, and the state after each step up to this one.
+    pub states: &'a [State],
+    /// The slice, unless the run is a recorded one.
+    pub slice: Option<&'a Slice>,
     /// The highest index at which the step has served a read, if that is known.
     pub served: Option<Index>,
     /// The server that acted in the step, if there is one.
@@ -77,6 +85,7 @@ pub(super) struct Evidence<'a, R> {
 pub(super) struct Draft {
     sentences: Vec<String>,
     marks: Vec<ServerLabel>,
+    pub(super) timeline: Option<Timeline>,
 }
 
 impl Draft {
@@ -111,13 +120,14 @@ impl<R: Rules> Evidence<'_, R> {
         if known.is_none() {
             told = self.compared(claim);
         }
-        let (entry, Draft { sentences, marks }) = (claim.entry(), told);
+        let (entry, Draft { sentences, marks, timeline }) = (claim.entry(), told);
         Explanation {
             claim: claim.name().to_owned(),
             title: self.title(claim),
             step: self.step,
             sentences,
             marks,
+            timeline,
             decided_by: format!("{}: {}", entry.file, entry.function),
         }
     }
@@ -130,50 +140,16 @@ impl<R: Rules> Evidence<'_, R> {
         self.counted.iter().flat_map(|counted| &counted.commits)
     }
 
-    /// Explains two leaders in one term by their votes, and by the servers that voted for both.
-    fn two_leaders(&self, told: &mut Draft) -> Option<()> {
-        let latest = self.elections().last()?;
-        let other =
-            self.elections().find(|it| it.term == latest.term && it.leader != latest.leader);
-        let both = [other?, latest];
-        for election in both {
-            told.say(won(election));
-            let says = format!("counted for n{} in term {}", election.leader, election.term);
-            told.mark(election.voters(), &says);
-            let (configuration, voters) = (&election.configuration, election.voters());
-            if !reaches(election.quorum, configuration, &|id| voters.contains(&id)) {
-                told.say(format!("That is not a quorum: a quorum needs {}.", needs(configuration)));
-            }
-        }
-        let [a, b] = both.map(WonElection::voters);
-        let shared: Set<NodeId> = a.intersection(&b).copied().collect();
-        let same = both[0].configuration == both[1].configuration;
-        if shared.is_empty() {
-            told.say(if same && latest.quorum.is_some() {
-                "No server voted for both. A quorum of this size is not a majority, so two groups \
-                 of voters can each elect a leader."
-            } else if same {
-                "No server voted for both. Two majorities of one configuration always share a \
-                 server, so at least one leader had no majority."
-            } else if both.iter().any(|it| it.configuration.is_joint()) || latest.quorum.is_some() {
-                "No server voted for both. In two configurations that can be in force at once, all \
-                 quorums must overlap."
-            } else {
-                "No server voted for both, because the two leaders used different configurations. \
-                 With a joint configuration in between, the two majorities would have shared a \
-                 server."
-            });
-        } else {
-            told.mark(shared.iter().copied(), "counted for both");
-            let votes = if shared.len() == 1 { "its vote was" } else { "their votes were" };
-            let term = latest.term;
-            told.say(format!(
-                "Both leaders counted {}, and a server has one vote per term. But {votes} \
-                 counted twice in term {term}.",
-                list(&shared),
-            ));
-        }
-        Some(())
+    /// The server after this step, or at the start.
+    pub(super) fn node(&self, step: usize, id: NodeId) -> &Node {
+        &self.states[step].servers[id.0 as usize].node
+    }
+
+    /// Whether the diagram has this label at the server in this step.
+    pub(super) fn has_label(&self, step: usize, id: NodeId, label: &str) -> bool {
+        self.events[step - 1]
+            .iter()
+            .any(|it| matches!(it, StepEvent::At(at, says) if *at == id && says == label))
     }
 
     /// Explains an election or a commit in this step that had no quorum.
@@ -206,7 +182,7 @@ impl<R: Rules> Evidence<'_, R> {
         let apart = |(a, b): &(&Node, &Node)| {
             !quorums_intersect(rules, a.log().configuration(), b.log().configuration())
         };
-        let (a, b) = pairs.into_iter().find(apart)?;
+        let (a, b) = pairs.filter(apart).min_by_key(|(a, b)| a.id() == b.id())?;
         let servers = self.after.servers.len() as u64;
         let side = |bits: u64| (0..servers).filter(|id| bits >> id & 1 == 1).map(NodeId).collect();
         let wins = |node: &Node, votes: &Set<NodeId>| {
@@ -230,6 +206,7 @@ impl<R: Rules> Evidence<'_, R> {
             "The two sets share no server. The claim fails whether or not these servers would vote \
              so: in two configurations that can be in force at once, all quorums must overlap.",
         );
+        self.direct_change(told);
         Some(())
     }
 
@@ -383,7 +360,7 @@ impl<R: Rules> Evidence<'_, R> {
         told.say(format!("Servers with {} {place}: {}.", shown(entry), list(&holders)));
         let others = configuration.all_voters().filter(|id| !holders.contains(id)).collect();
         told.say(format!(
-            "Without them, {} count as a quorum of {}.",
+            "Without them, the votes of {} count as a quorum of {}.",
             list(&others),
             signs(&configuration)
         ));
@@ -398,7 +375,7 @@ impl<R: Rules> Evidence<'_, R> {
         let changed = servers.filter(|(was, is)| was.node != is.node || was.disk != is.disk);
         let changed: Set<NodeId> = changed.map(|(was, _)| was.node.id()).collect();
         let entry = claim.entry();
-        told.say(format!("{} (thesis {})", entry.sentence, entry.thesis));
+        told.say(format!("The claim demands: {} (thesis {})", entry.sentence, entry.thesis));
         if !entry.caveat.is_empty() {
             told.say(entry.caveat);
         }

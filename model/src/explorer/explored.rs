@@ -9,7 +9,7 @@ use stateright::{Model, Property};
 
 use super::diagram;
 use super::fields::StepView;
-use super::path::{Past, PathState, PathStep, json};
+use super::path::{PathState, PathStep, json};
 use super::refused::RefusedView;
 use super::story::StepEvent;
 use super::walk::Walk;
@@ -61,8 +61,13 @@ struct Beside {
 
 fn beside<W: Walk>(shown: &PathState<W>) -> String {
     let PathState { walk, state, .. } = shown;
-    let cluster = walk.cluster(state);
-    let refused = walk.trial().map(|trial| trial.of(&cluster, &walk.arriving(state)));
+    let (shortened, cluster) = (walk.cluster(state), shown.cluster());
+    let mut arriving = walk.arriving(state);
+    if shortened.net != cluster.net {
+        arriving.retain(|it| !shortened.net.contains(it));
+        arriving.extend(cluster.net.iter().filter(|it| cluster.budget.is_open(it.from, it.to)));
+    }
+    let refused = walk.trial().map(|trial| trial.of(&cluster, &arriving));
     json(&Beside { refused: refused.unwrap_or_default(), svg: drawing(shown) })
 }
 
@@ -137,9 +142,7 @@ impl<W: Walk> Model for Explored<W> {
         let Choice::Step(action) = choice else { return None };
         let steps = self.steps(last);
         let step = steps.iter().find(|step| step.action == action)?;
-        let past = Past { before: last.clone(), step: Arc::clone(step) };
-        let walk = Arc::clone(&last.walk);
-        Some(PathState { walk, state: step.next.clone(), past: Some(Arc::new(past)) })
+        Some(last.then(Arc::clone(step)))
     }
 
     fn properties(&self) -> Vec<Property<Self>> {

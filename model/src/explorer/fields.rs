@@ -121,7 +121,7 @@ fn lines(lines: &[String]) -> String {
 }
 
 /// The positions of new messages. If a message of the same kind between the same servers has
-/// disappeared, a reduction has only shortened it.
+/// disappeared, it has only aged.
 fn sent(before: &[MessageView], after: &[MessageView]) -> Vec<usize> {
     let mut gone: Vec<_> = before.iter().filter(|message| !after.contains(message)).collect();
     let fresh = after.iter().enumerate().filter(|(_, message)| !before.contains(message));

@@ -42,6 +42,7 @@ fn answer<W: Walk>(mut browser: &TcpStream, routes: &Routes<W>, remote: bool) ->
     let [method, path, rest] = [(); 3].map(|()| words.next().unwrap_or_default());
     match routes.of(path) {
         Route::File(kind, content) => respond(browser, "200 OK", kind, content),
+        Route::Json(text) => respond(browser, "200 OK", "application/json", &text),
         Route::Redirect(to) => {
             respond(browser, &format!("302 Found\r\nLocation: {to}"), "text/plain", "")
         }

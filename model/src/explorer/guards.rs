@@ -67,7 +67,7 @@ impl<R: Rules> Evidence<'_, R> {
 }
 
 /// The message that is sent in an event, if there is one.
-fn sent(event: &StepEvent) -> Option<Envelope> {
+pub(super) fn sent(event: &StepEvent) -> Option<Envelope> {
     match event {
         StepEvent::Passes(envelope) | StepEvent::Leaves(envelope) | StepEvent::IsLost(envelope) => {
             Some((**envelope).clone())

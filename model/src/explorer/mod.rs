@@ -17,6 +17,7 @@ mod actors;
 mod address;
 mod decisions;
 mod diagram;
+mod elections;
 mod explanation;
 mod explored;
 mod export;
@@ -25,6 +26,7 @@ mod front;
 mod guards;
 mod import;
 mod itf;
+mod leases;
 mod link;
 mod one_server;
 mod page;
@@ -40,8 +42,10 @@ mod scenario;
 mod slice;
 mod source;
 mod stock;
+mod stock_page;
 mod story;
 mod tally;
+mod timeline;
 mod title;
 mod tours;
 mod trace;
@@ -51,8 +55,10 @@ mod walk;
 
 use std::io;
 use std::net::SocketAddr;
+use std::sync::Arc;
 use std::thread;
 
+use quorate_testbed::server::narrate::joined;
 use stateright::Model;
 
 pub use actors::ActorWalk;
@@ -81,6 +87,7 @@ pub use scenario::{Regression, RegressionError, Replayed};
 pub use slice::{Counterexample, SliceWalk};
 pub(crate) use source::SOURCES;
 pub use source::{FunctionSource, find, instead};
+pub use stock_page::{StockPage, stock_page};
 pub use story::{StepEvent, StepStory};
 pub(crate) use tally::capital;
 pub use tours::{Tour, with_tours};
@@ -101,9 +108,14 @@ pub fn link<W: Walk>(walk: &W, at: SocketAddr, actions: &[W::Action]) -> String 
 
 /// The link to the same state on Stateright's page. `None` for a recorded run, which has no model.
 #[must_use]
-pub fn stateright_link<W: Walk>(walk: &W, at: SocketAddr, actions: &[W::Action]) -> Option<String> {
-    let hash = hash(walk, &walk.header(), actions)?;
-    Some(format!("{}{}", url(at), stock::translated_to(walk, &link::indices(&hash)?)?))
+pub fn stateright_link<W: Walk>(
+    walk: &Arc<W>,
+    at: SocketAddr,
+    actions: &[W::Action],
+) -> Option<String> {
+    let hash = hash(&**walk, &walk.header(), actions)?;
+    let path = stock_page(Arc::clone(walk))?.path_of(walk, &link::indices(&hash)?)?;
+    Some(format!("{}#/steps/{}", url(at), joined(path, "/")))
 }
 
 /// Why the Explorer cannot start, and what to do.

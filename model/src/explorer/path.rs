@@ -5,6 +5,7 @@ use std::fmt;
 use std::hash::{Hash, Hasher};
 use std::sync::{Arc, OnceLock};
 
+use quorate_checker::state_space::state::State;
 use quorate_spec::property::{Claim, ClaimSet};
 use quorate_testbed::rules::guards::Guards;
 use quorate_testbed::rules::mutants::claim_named;
@@ -13,7 +14,7 @@ use serde::Serialize;
 use super::decisions::Decisions;
 use super::explanation::{Evidence, Explanation};
 use super::source::SOURCES;
-use super::story::{StepEvent, StepStory};
+use super::story::{self, StepEvent, StepStory};
 use super::view::{self, StateView};
 use super::walk::Walk;
 
@@ -30,7 +31,9 @@ pub struct PathState<W: Walk> {
 /// The last step of a path, and the path before it.
 pub(super) struct Past<W: Walk> {
     pub(super) before: PathState<W>,
-    pub(super) step: Arc<PathStep<W>>,
+    step: Arc<PathStep<W>>,
+    /// The state after the step with whole messages, and the step's description if they change it.
+    whole: OnceLock<(State, Option<StepStory>)>,
 }
 
 /// A step, with its description once it is needed.
@@ -47,7 +50,43 @@ impl<W: Walk> PathStep<W> {
     }
 }
 
+impl<W: Walk> Past<W> {
+    fn whole(&self) -> &(State, Option<StepStory>) {
+        self.whole.get_or_init(|| {
+            let (walk, PathStep { action, next, .. }) = (&self.before.walk, &*self.step);
+            let shortened = walk.cluster(next);
+            let Some(model) = walk.raft() else { return (shortened, None) };
+            let before = self.before.cluster();
+            let Some(action) = walk.direct(action) else {
+                let after = model.with_messages_of(before.clone(), &shortened);
+                let lost = before.net.iter().find(|it| !after.net.contains(it));
+                return (after, lost.map(|it| story::of_loss(it)));
+            };
+            let (real, after) = model.whole_step(&before, action, &shortened);
+            let told = (real != action).then(|| story::of_slice(model, &before, real, &after));
+            (after, told)
+        })
+    }
+}
+
 impl<W: Walk> PathState<W> {
+    /// The path with one more step.
+    pub(super) fn then(&self, step: Arc<PathStep<W>>) -> PathState<W> {
+        let (walk, state) = (Arc::clone(&self.walk), step.next.clone());
+        let past = Past { before: self.clone(), step, whole: OnceLock::new() };
+        PathState { walk, state, past: Some(Arc::new(past)) }
+    }
+
+    /// The actions of the path.
+    pub(super) fn actions(&self) -> Vec<W::Action> {
+        self.way().iter().filter_map(|it| Some(it.past.as_ref()?.step.action.clone())).collect()
+    }
+
+    /// The servers, and the messages as they were sent on this path.
+    pub(super) fn cluster(&self) -> State {
+        self.past.as_ref().map_or_else(|| self.walk.cluster(&self.state), |it| it.whole().0.clone())
+    }
+
     /// The states of the path, from the start to this one.
     pub(super) fn way(&self) -> Vec<&PathState<W>> {
         let mut way = vec![self];
@@ -61,14 +100,15 @@ impl<W: Walk> PathState<W> {
     /// The description of the last step. `None` at the start.
     pub(super) fn told(&self) -> Option<&StepStory> {
         let past = self.past.as_deref()?;
-        Some(past.step.told(&self.walk, &past.before.state))
+        past.whole().1.as_ref().or_else(|| Some(past.step.told(&self.walk, &past.before.state)))
     }
 
     /// What the page shows about the state.
     #[must_use]
     pub fn view(&self) -> StateView {
-        let cluster = self.walk.cluster(&self.state);
-        let mut view = view::state(&cluster, self.walk.verdicts(&self.state));
+        let mut view =
+            view::state(&self.walk.cluster(&self.state), self.walk.verdicts(&self.state));
+        view.messages = view::messages(&self.cluster());
         for lease in self.walk.leases(&self.state) {
             view.nodes[lease.holder.0 as usize].lease = Some(lease.says());
         }
@@ -83,13 +123,14 @@ impl<W: Walk> PathState<W> {
     }
 
     /// Explains each false claim by the step that made it false, earliest first.
-    fn explained(&self) -> Vec<Explanation> {
+    pub(super) fn explained(&self) -> Vec<Explanation> {
         let way = self.way();
         let wrong: Vec<ClaimSet> = way.iter().map(|shown| shown.false_claims()).collect();
         let since = |claim| wrong.iter().rposition(|it| !it.contains(claim)).map_or(0, |at| at + 1);
         let broken = self.false_claims().iter().map(|claim| (since(claim), claim));
         let broken: BTreeSet<(usize, Claim)> = broken.collect();
-        let clusters: Vec<_> = way.iter().map(|it| it.walk.cluster(&it.state)).collect();
+        let clusters: Vec<_> = way.iter().map(|it| it.cluster()).collect();
+        let leases: Vec<_> = way.iter().map(|it| it.walk.leases(&it.state)).collect();
         let trial = self.walk.trial();
         let mutation = trial.and_then(|trial| trial.mutation);
         let sizes = trial.map(|trial| trial.quorums).unwrap_or_default();
@@ -115,7 +156,9 @@ impl<W: Walk> PathState<W> {
                 before: &clusters[before],
                 after: &clusters[step],
                 counted: &counted[..step],
-                leases: &self.walk.leases(&way[step].state),
+                leases: &leases[..=step],
+                states: &clusters[..=step],
+                slice: self.walk.raft().map(|model| &model.slice),
                 served: way[step].told().and_then(|told| told.served),
                 actor: events(step).first().and_then(StepEvent::actor),
                 rules: trial.map(|_| &rules),
@@ -145,6 +188,7 @@ fn of_one_server(claim: Claim, step: usize, sentences: Vec<String>) -> Explanati
         step,
         sentences,
         marks: Vec::new(),
+        timeline: None,
         decided_by: "model/checker/src/one_server/judge.rs".to_owned(),
     }
 }
@@ -157,6 +201,7 @@ fn of_invariant(name: String, step: usize) -> Explanation {
             "The invariant {name:?} is false in this state, and in no earlier one."
         )],
         marks: Vec::new(),
+        timeline: None,
         decided_by: "your test".to_owned(),
         claim: name,
         step,

@@ -17,7 +17,7 @@ impl<R: Rules> Evidence<'_, R> {
         }
         if !self.missing.is_empty() {
             self.missing.iter().for_each(|sentence| told.say(sentence));
-            told.say(claim.entry().sentence);
+            told.say(format!("The claim demands: {}", claim.entry().sentence));
             return Some(());
         }
         let reason = match claim {

@@ -6,8 +6,11 @@
 use std::net::SocketAddr;
 use std::sync::{Arc, OnceLock};
 
+use quorate_testbed::server::narrate::joined;
+
+use super::stock_page::{StockPage, stock_page};
 use super::walk::Walk;
-use super::{link, page, stock};
+use super::{link, page};
 
 /// A page of the Explorer.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -22,20 +25,21 @@ pub enum Page {
 pub(super) enum Route<'a> {
     /// The type and the content of a file.
     File(&'static str, &'static str),
+    Json(String),
     Redirect(String),
     NotFound,
     /// The reply of this server for this path.
     Relay(SocketAddr, &'a str),
     /// A file of this server, with its type and a change.
-    Edit(SocketAddr, &'a str, &'static str, fn(&str) -> String),
+    Edit(SocketAddr, &'a str, &'static str, Box<dyn Fn(&str) -> String + 'a>),
 }
 
 pub(super) struct Routes<W> {
     walks: Vec<Arc<W>>,
     /// The server behind Quorate's page.
     own: SocketAddr,
-    /// The server behind Stateright's page, which starts with the first request. It has the first walk's model.
-    stock: OnceLock<Option<SocketAddr>>,
+    /// Stateright's page, from its first request on. It has the first walk's model.
+    stock: OnceLock<Option<Box<dyn StockPage<W>>>>,
     home: Page,
 }
 
@@ -44,7 +48,7 @@ impl<W: Walk> Routes<W> {
         Routes { walks, own, stock: OnceLock::new(), home }
     }
 
-    pub(super) fn of<'a>(&self, path: &'a str) -> Route<'a> {
+    pub(super) fn of<'a>(&'a self, path: &'a str) -> Route<'a> {
         let path = path.split('?').next().unwrap_or_default().trim_start_matches('/');
         let (page, path) = match path.split_once('/') {
             Some(("quorate", rest)) => (Page::Quorate, rest),
@@ -55,32 +59,56 @@ impl<W: Walk> Routes<W> {
         let steps = path.strip_prefix("from").map(|it| link::indices(&format!("#/steps{it}")));
         match (page, steps) {
             (Page::Quorate, Some(steps)) => {
-                let hash = steps.and_then(|steps| stock::translated_from(walk, &steps));
+                let hash = steps.and_then(|steps| self.stock()?.link_back(&steps));
                 Route::Redirect(format!("/quorate/{}", hash.as_deref().unwrap_or("#/steps/0")))
             }
             (Page::Stateright, Some(steps)) => {
-                let hash = steps.and_then(|steps| {
-                    let tour = self.walks.get(*steps.first()?)?;
-                    stock::translated_to(&**tour, &steps)
-                        .filter(|_| tour.searched() == walk.searched())
+                let path = steps.and_then(|steps| {
+                    let tour = self
+                        .walks
+                        .get(*steps.first()?)
+                        .filter(|it| it.searched() == walk.searched())?;
+                    self.stock()?.path_of(tour, &steps)
                 });
-                Route::Redirect(format!("/stateright/{}", hash.as_deref().unwrap_or("#/steps/0")))
+                Route::Redirect(format!(
+                    "/stateright/#/steps/{}",
+                    joined(path.unwrap_or(vec![0]), "/")
+                ))
             }
             (Page::Quorate, None) => match page::FILES.iter().find(|(name, ..)| *name == path) {
                 Some((_, kind, content)) => Route::File(kind, content),
                 None => Route::Relay(self.own, path),
             },
-            (Page::Stateright, None) => {
-                match (*self.stock.get_or_init(|| stock::start(walk)), path) {
-                    (None, _) => Route::NotFound,
-                    (Some(server), "") => Route::Edit(server, path, "text/html", with_link),
-                    (Some(server), "app.js") => {
-                        Route::Edit(server, path, "text/javascript", relative)
-                    }
-                    (Some(server), _) => Route::Relay(server, path),
-                }
-            }
+            (Page::Stateright, None) => self.of_stock(path).unwrap_or(Route::NotFound),
         }
+    }
+
+    fn stock(&self) -> Option<&dyn StockPage<W>> {
+        self.stock.get_or_init(|| stock_page(Arc::clone(&self.walks[0]))).as_deref()
+    }
+
+    fn of_stock<'a>(&'a self, path: &'a str) -> Option<Route<'a>> {
+        let page = self.stock()?;
+        if let Some(steps) = path.strip_prefix(".states") {
+            let numbers = steps.split('/').filter(|it| !it.is_empty()).map(|it| it.parse().ok());
+            return Some(Route::Json(
+                page.states(&numbers.collect::<Option<Vec<_>>>()?)?.to_string(),
+            ));
+        }
+        let completed = move |status: &str| {
+            let mut status = status.parse().unwrap_or_default();
+            page.complete(&mut status);
+            status.to_string()
+        };
+        let styled = |sheet: &str| format!("{sheet}{}", include_str!("../../ui/stock.css"));
+        let server = page.server()?;
+        Some(match path {
+            "" => Route::Edit(server, path, "text/html", Box::new(with_link)),
+            "app.js" => Route::Edit(server, path, "text/javascript", Box::new(relative)),
+            "app.css" => Route::Edit(server, path, "text/css", Box::new(styled)),
+            ".status" => Route::Edit(server, path, "application/json", Box::new(completed)),
+            _ => Route::Relay(server, path),
+        })
     }
 }
 

@@ -4,6 +4,7 @@
 use quorate_checker::cluster::saved::SavedRun;
 use quorate_checker::search::narrate;
 use quorate_checker::search::shortest::Trace;
+use quorate_checker::state_space::action::Action;
 use quorate_checker::state_space::model::SliceModel;
 use quorate_checker::state_space::state::State;
 use quorate_spec::property::Claim;
@@ -98,6 +99,14 @@ impl Walk for SavedWalk {
 
     fn neglected(&self, at: &usize, claim: Claim) -> Vec<String> {
         narrate::neglected(&self.model, self.state(*at), claim)
+    }
+
+    fn raft(&self) -> Option<&SliceModel> {
+        Some(&self.model)
+    }
+
+    fn direct(&self, action: &usize) -> Option<Action> {
+        Some(self.trace.steps[action - 1].0)
     }
 
     fn trial(&self) -> Option<Trial> {

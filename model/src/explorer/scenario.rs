@@ -87,7 +87,8 @@ impl Regression {
         claim: Claim,
         trace: &Trace,
     ) -> Regression {
-        let steps = trace.steps.iter().map(|(action, _)| words(*action)).collect();
+        let whole = SliceModel::new(*slice, Guards::of(mutation)).whole_trace(trace);
+        let steps = whole.actions().into_iter().map(words).collect();
         Regression { slice: slice.name.to_owned(), mutation, claim, steps }
     }
 
@@ -145,7 +146,9 @@ impl Regression {
             let mut seen = HashSet::new();
             for trace in std::mem::take(&mut traces) {
                 for (action, state) in model.plain_steps(trace.end()) {
-                    if words(action) == *line && seen.insert(state.clone()) {
+                    if names(model, &trace, action, &state).any(|it| it == *line)
+                        && seen.insert(state.clone())
+                    {
                         traces.push(trace.then(action, state));
                     }
                 }
@@ -160,17 +163,15 @@ impl Regression {
     /// Returns the new state after each possible action.
     #[must_use]
     pub fn follow(&self, model: &SliceModel, initial: &State) -> Vec<Option<(Action, State)>> {
-        let mut at = initial.clone();
+        let mut trace = Trace::new(initial.clone());
         let bare = |text: &str| text.split("; what is sent").next().unwrap_or_default().to_owned();
         let step = |step: &String| {
-            let possible = model.plain_steps(&at);
-            let said = |action: &Action| words(*action);
-            let exact = possible.iter().find(|(action, _)| said(action) == *step);
-            let close = || possible.iter().find(|(action, _)| bare(&said(action)) == bare(step));
+            let possible = model.plain_steps(trace.end());
+            let said = |(action, after): &(Action, State)| names(model, &trace, *action, after);
+            let exact = possible.iter().find(|it| said(it).any(|it| it == *step));
+            let close = || possible.iter().find(|it| said(it).any(|it| bare(&it) == bare(step)));
             let taken = exact.or_else(close).cloned();
-            if let Some((_, next)) = &taken {
-                at = next.clone();
-            }
+            trace.steps.extend(taken.clone());
             taken
         };
         self.steps.iter().map(step).collect()
@@ -189,6 +190,17 @@ impl Regression {
         let violation = self.violation(&SliceModel::new(slice, guards));
         violation.map_or_else(|end| end, |trace| Replayed::Violated(trace.steps.len()))
     }
+}
+
+/// The words for a step after this trace. Scenarios of release 4 and before name a shortened message.
+fn names(
+    model: &SliceModel,
+    trace: &Trace,
+    action: Action,
+    after: &State,
+) -> impl Iterator<Item = String> + use<> {
+    let whole = || model.whole_step(model.whole_trace(trace).end(), action, after).0;
+    matches!(action, Action::Deliver(..)).then(whole).into_iter().chain([action]).map(words)
 }
 
 impl fmt::Display for Regression {

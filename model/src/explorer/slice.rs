@@ -70,6 +70,7 @@ impl Counterexample {
     pub fn along(mut walk: SliceWalk, wanted: ClaimSet, trace: Trace) -> Option<Counterexample> {
         let claim = walk.model.false_claims(trace.end()).intersection(wanted).iter().next()?;
         walk.header.mutant = walk.mutation.map(|mutation| MutantView::of(mutation, claim));
+        walk.header.claim = Some(claim.name());
         walk.initial = trace.initial.clone();
         walk.header.trace = link::hash(&walk, &walk.header, &trace.actions());
         let mut found = Counterexample { walk, claim, trace };
@@ -125,7 +126,7 @@ pub(super) fn header(kind: &'static str, slice: &Slice, mutation: Option<Mutatio
         kind,
         slice: slice.name.to_owned(),
         about: slice.about.to_owned(),
-        bounds: slice.bounds(),
+        bounds: slice.bounds_in_words(),
         mutant: mutation.map(|mutation| MutantView::of(mutation, mutation.killer())),
         ..PageHeader::default()
     }
@@ -185,6 +186,18 @@ impl Walk for SliceWalk {
 
     fn searched(&self) -> Option<(Slice, Option<Mutation>)> {
         Some((Slice { actors: false, ..self.model.slice }, self.mutation))
+    }
+
+    fn raft(&self) -> Option<&SliceModel> {
+        Some(&self.model)
+    }
+
+    fn direct(&self, action: &Action) -> Option<Action> {
+        Some(*action)
+    }
+
+    fn initials(&self) -> Vec<State> {
+        self.model.plain_initials()
     }
 
     fn trial(&self) -> Option<Trial> {

@@ -1,31 +1,26 @@
-//! The model behind Stateright's own page: the one that `check --stateright` searches, with each claim as a
-//! property. Its states are reduced, so "Run to completion" counts the same states as `check`.
+//! The search behind Stateright's own page: the model that `check --stateright` searches, with each claim as
+//! a property. Its states are reduced, so "Run to completion" counts the same states as `check`. The page
+//! shows none of them: see `stock_page`.
 
 use std::fmt::Debug;
 use std::hash::Hash;
 use std::net::SocketAddr;
+use std::sync::Arc;
 use std::{process, thread};
 
-use quorate_checker::actors::{ActorAction, ActorState, Actors, Timer};
-use quorate_checker::search::narrate;
+use quorate_checker::actors::{ActorState, Actors};
 use quorate_checker::search::progress::resident_memory;
-use quorate_checker::search::shortest::{Trace, steps_to};
 use quorate_checker::search::usable_memory::usable_memory;
-use quorate_checker::state_space::action::Action;
 use quorate_checker::state_space::model::SliceModel;
 use quorate_checker::state_space::properties::{Judged, properties};
-use quorate_checker::state_space::render::table;
 use quorate_checker::state_space::state::State;
 use quorate_spec::property::Claim;
-use quorate_testbed::rules::guards::Guards;
-use quorate_testbed::server::narrate::joined;
-use stateright::{Model, Path, Property};
+use stateright::{Expectation, Model, Property};
 
-use super::walk::Walk;
-use super::{choose, clean_up, link};
+use super::{choose, clean_up};
 
 /// A model of a slice that Stateright searches.
-trait Searched:
+pub(super) trait Searched:
     Model<
         State: Clone + PartialEq + Debug + Hash + Send + Sync,
         Action: Clone + PartialEq + Debug + Send + Sync,
@@ -38,13 +33,10 @@ trait Searched:
 
     fn cluster(&self, state: &Self::State) -> State;
 
-    /// The action in a few words.
-    fn words(&self, action: &Self::Action) -> String;
+    fn state(&self, cluster: &State) -> Self::State;
 
-    /// The sequence diagram of a path, if the model has one.
-    fn diagram(&self, _path: Path<Self::State, Self::Action>) -> Option<String> {
-        None
-    }
+    /// The `sometimes` properties.
+    fn examples(&self) -> Vec<Property<Self>>;
 }
 
 impl Searched for SliceModel {
@@ -56,8 +48,39 @@ impl Searched for SliceModel {
         state.clone()
     }
 
-    fn words(&self, action: &Action) -> String {
-        narrate::words(*action)
+    fn state(&self, cluster: &State) -> State {
+        cluster.clone()
+    }
+
+    fn examples(&self) -> Vec<Property<Self>> {
+        let slice = &self.slice;
+        let elects = slice.established.is_none() && slice.max_term > u64::from(slice.led);
+        let campaigns = Property::sometimes("a server campaigns", |_, state: &State| {
+            state.servers.iter().any(|it| it.node.campaign().is_some())
+        });
+        let leads = Property::sometimes("a server leads the last term", |model: &Self, state| {
+            state
+                .servers
+                .iter()
+                .any(|it| it.node.is_leader() && it.node.current_term().0 == model.slice.max_term)
+        });
+        let commits = Property::sometimes("an entry is committed", |_, state: &State| {
+            !state.history.committed.is_empty()
+        });
+        let joins = Property::sometimes("a joint configuration is in force", |_, state: &State| {
+            state.servers.iter().any(|it| it.node.log().configuration().is_joint())
+        });
+        let leases = Property::sometimes("a leader holds a lease", |model: &Self, state| {
+            !model.lease_readers(state).is_empty()
+        });
+        let all = [
+            slice.established.is_some().then_some(campaigns),
+            elects.then_some(leads),
+            slice.appends.then_some(commits),
+            (!slice.changes.is_empty()).then_some(joins),
+            slice.lease.and(Some(leases)),
+        ];
+        all.into_iter().flatten().collect()
     }
 }
 
@@ -70,29 +93,48 @@ impl Searched for Actors {
         Actors::cluster(self, state)
     }
 
-    fn words(&self, action: &ActorAction) -> String {
-        // The direct model calls a request that leaves a delayed one.
-        let sends = matches!(action, ActorAction::Timeout(_, Timer::Send(_)));
-        let direct = self.direct_action(action).filter(|_| !sends);
-        direct.map_or_else(|| self.format_action(action), |it| it.to_string())
+    fn state(&self, cluster: &State) -> ActorState {
+        Actors::state(self, cluster)
     }
 
-    /// Arrows would be wrong if servers changed their names along the path.
-    fn diagram(&self, path: Path<ActorState, ActorAction>) -> Option<String> {
-        self.stateright.as_svg(path).filter(|_| !renames(&self.raft))
+    fn examples(&self) -> Vec<Property<Self>> {
+        self.properties()
+            .into_iter()
+            .filter(|it| it.expectation == Expectation::Sometimes)
+            .collect()
     }
-}
-
-fn renames(model: &SliceModel) -> bool {
-    model.slice.symmetric && !model.slice.alike().is_empty()
 }
 
 /// The page shows the name of this type.
-struct Quorate<M>(M);
+pub(super) struct Quorate<M: Searched> {
+    pub(super) model: Arc<M>,
+    examples: Vec<Property<M>>,
+}
+
+impl<M: Searched> Quorate<M> {
+    pub(super) fn new(model: Arc<M>) -> Quorate<M> {
+        Quorate { examples: model.examples(), model }
+    }
+
+    /// Starts Stateright's server, and returns its address.
+    pub(super) fn start(&self) -> Option<SocketAddr> {
+        let (at, served) =
+            (choose("127.0.0.1:0", false).ok()?, Quorate::new(Arc::clone(&self.model)));
+        let threads = thread::available_parallelism().map_or(1, usize::from);
+        thread::spawn(move || drop(served.checker().threads(threads).serve(at)));
+        thread::spawn(end_before_memory_runs_out);
+        Some(at)
+    }
+
+    /// Stateright takes only functions without captures, so each position needs its own.
+    fn example<const AT: usize>(&self, state: &M::State) -> bool {
+        (self.examples[AT].condition)(&self.model, state)
+    }
+}
 
 impl<M: Searched> Judged for Quorate<M> {
     fn is_true(&self, state: &M::State, claim: Claim) -> bool {
-        self.0.raft().holds(&self.0.cluster(state), claim)
+        self.model.raft().holds(&self.model.cluster(state), claim)
     }
 }
 
@@ -101,69 +143,30 @@ impl<M: Searched> Model for Quorate<M> {
     type Action = M::Action;
 
     fn init_states(&self) -> Vec<M::State> {
-        self.0.init_states()
+        self.model.init_states()
     }
 
     fn actions(&self, state: &M::State, actions: &mut Vec<M::Action>) {
-        self.0.actions(state, actions);
+        self.model.actions(state, actions);
     }
 
     fn next_state(&self, last: &M::State, action: M::Action) -> Option<M::State> {
-        self.0.next_state(last, action)
+        self.model.next_state(last, action)
     }
 
     fn properties(&self) -> Vec<Property<Self>> {
-        properties(self.0.raft().slice.claims)
+        let conditions = [
+            Self::example::<0>,
+            Self::example::<1>,
+            Self::example::<2>,
+            Self::example::<3>,
+            Self::example::<4>,
+            Self::example::<5>,
+        ];
+        let examples = self.examples.iter().enumerate();
+        let examples = examples.map(|(at, it)| Property::sometimes(it.name, conditions[at]));
+        examples.chain(properties(self.model.raft().slice.claims)).collect()
     }
-
-    fn format_action(&self, action: &M::Action) -> String {
-        self.0.words(action)
-    }
-
-    /// The state after the step, as a table, and the claims that are false there.
-    fn format_step(&self, last: &M::State, action: M::Action) -> Option<String> {
-        let (raft, after) = (self.0.raft(), self.0.cluster(&self.next_state(last, action)?));
-        let broken = raft.false_claims(&after);
-        let broken =
-            broken.iter().map(|it| format!("{it} is false here: {}\n", it.entry().sentence));
-        let note = "\nStates that differ only in the names of servers count as one, so a step may rename \
-                    them. Quorate's page keeps the names, and so does --no-symmetry.";
-        Some(format!(
-            "{}\n{}{}",
-            table(&after),
-            joined(broken, ""),
-            if renames(raft) { note } else { "" }
-        ))
-    }
-
-    fn as_svg(&self, path: Path<M::State, M::Action>) -> Option<String> {
-        self.0.diagram(path)
-    }
-}
-
-/// Evaluates an expression with the model of a walk. `None` if the walk has none.
-macro_rules! with_model {
-    ($walk:expr, $model:ident => $body:expr) => {{
-        let (slice, mutation) = $walk.searched()?;
-        if slice.actors {
-            let $model = Actors::new(slice, Guards::of(mutation));
-            $body
-        } else {
-            let $model = SliceModel::new(slice, Guards::of(mutation));
-            $body
-        }
-    }};
-}
-
-/// Starts Stateright's server for the model of this walk, and returns its address.
-pub(super) fn start<W: Walk>(walk: &W) -> Option<SocketAddr> {
-    let at = choose("127.0.0.1:0", false).ok()?;
-    let threads = thread::available_parallelism().map_or(1, usize::from);
-    with_model!(walk, model => {
-        thread::spawn(move || drop(Quorate(model).checker().threads(threads).serve(at)));
-    });
-    thread::spawn(end_before_memory_runs_out);
-    Some(at)
 }
 
 /// The page would take a stopped search for a complete one. So the whole process ends instead.
@@ -175,68 +178,4 @@ fn end_before_memory_runs_out() {
     eprintln!("INCOMPLETE: Stateright's search needs more memory. `check` needs far less.");
     clean_up();
     process::exit(3);
-}
-
-/// The hash of the link to Stateright's page, for a path of Quorate's page. Under a broken rule, the
-/// reduced model may lack the last steps.
-pub(super) fn translated_to<W: Walk>(walk: &W, steps: &[usize]) -> Option<String> {
-    let route: Vec<usize> = [0].into_iter().chain(steps.get(1..)?.iter().copied()).collect();
-    let trace = Trace::follow(&route, &[walk.initial()], |it| walk.steps(it)).ok()?;
-    let states = [&trace.initial].into_iter().chain(trace.steps.iter().map(|(_, state)| state));
-    let clusters: Vec<State> = states.map(|state| walk.cluster(state)).collect();
-    let numbers = with_model!(walk, model => numbers(&model, &clusters))?;
-    Some(format!("#/steps/{}", joined(numbers, "/")))
-}
-
-fn numbers<M: Searched>(model: &M, clusters: &[State]) -> Option<Vec<usize>> {
-    let mut stored = clusters.iter().map(|it| model.raft().reduced(it.clone()));
-    let (first, mut initial) = (stored.next()?, model.init_states().into_iter().enumerate());
-    let (start, mut state) = initial.find(|(_, state)| model.cluster(state) == first)?;
-    let mut numbers = vec![start];
-    for target in stored {
-        if model.cluster(&state) == target {
-            continue;
-        }
-        let mut next = successors(model, &state).enumerate().filter_map(|(at, it)| Some((at, it?)));
-        let Some((number, next)) = next.find(|(_, it)| model.cluster(it) == target) else { break };
-        numbers.push(number);
-        state = next;
-    }
-    Some(numbers)
-}
-
-/// The result of each action, in Stateright's order.
-fn successors<'a, M: Searched>(
-    model: &'a M,
-    state: &M::State,
-) -> impl Iterator<Item = Option<M::State>> + use<'a, M> {
-    let (mut actions, state) = (Vec::new(), state.clone());
-    model.actions(&state, &mut actions);
-    actions.into_iter().map(move |action| model.next_state(&state, action))
-}
-
-/// The hash of the link to Quorate's page, for a path of Stateright's page.
-pub(super) fn translated_from<W: Walk>(walk: &W, steps: &[usize]) -> Option<String> {
-    let actions = with_model!(walk, model => plain_actions(walk, &model, steps))?;
-    link::hash(walk, &walk.header(), &actions)
-}
-
-fn plain_actions<W: Walk, M: Searched>(
-    walk: &W,
-    model: &M,
-    steps: &[usize],
-) -> Option<Vec<W::Action>> {
-    let stored = |state: &W::State| model.raft().reduced(walk.cluster(state));
-    let mut state = model.init_states().into_iter().nth(*steps.first()?)?;
-    let mut trace = Trace::new(walk.initial());
-    for number in &steps[1..] {
-        state = successors(model, &state).nth(*number)??;
-        let target = model.cluster(&state);
-        let Some(more) = steps_to(trace.end(), &target, |it| walk.steps(it), stored, |_| true)
-        else {
-            break;
-        };
-        trace.steps.extend(more);
-    }
-    Some(trace.actions())
 }

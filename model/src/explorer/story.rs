@@ -11,7 +11,7 @@ use quorate_spec::property::history::Event;
 use quorate_spec::{AppendOutcome, Body, Envelope, Index, Message, NodeId, RoleName};
 use quorate_testbed::rules::coverage::ACTION_KINDS;
 use quorate_testbed::rules::spec_functions::{SpecFunction, StateChange};
-use quorate_testbed::server::narrate::log;
+use quorate_testbed::server::narrate::{log, message};
 
 /// The labels of events that an explanation looks for.
 pub(super) const TICK: &str = "tick";
@@ -162,6 +162,21 @@ pub(super) fn of_slice(
     StepStory { sentence: narrate::step(model, before, action, after), events, sources, served }
 }
 
+/// Describes the step in which the network loses this message.
+pub(super) fn of_loss(lost: &Envelope) -> StepStory {
+    StepStory {
+        sentence: format!(
+            "a message from n{} to n{} is lost: {}",
+            lost.from,
+            lost.to,
+            message(lost)
+        ),
+        events: vec![StepEvent::At(lost.to, "a message is lost".to_owned())],
+        sources: Vec::new(),
+        served: None,
+    }
+}
+
 /// Describes a step by comparing the two states. A message counts as sent if it is under way only
 /// afterwards.
 #[must_use]
@@ -188,6 +203,10 @@ fn notes(before: &State, after: &State, id: NodeId) -> Vec<StepEvent> {
     } else if was.current_term() != term {
         notes.push(format!("term {term}"));
     }
+    let vote = is.voted_for().filter(|_| was.hard_state() != is.hard_state());
+    notes.extend(vote.map(|it| {
+        if it == id { "votes for itself".to_owned() } else { format!("votes for n{it}") }
+    }));
     if (was.log().last(), was.log().base()) != (is.log().last(), is.log().base()) {
         notes.push(format!("log {}", log(is.log())));
     }
@@ -215,8 +234,5 @@ pub(super) fn label(envelope: &Envelope) -> String {
         _ => String::new(),
     };
     let Message { term, body, .. } = &envelope.message;
-    // The reductions use term 0 for a request that can only be refused. Only pre-votes really have it.
-    let is_pre_vote = matches!(body, Body::PreVote { .. } | Body::PreVoteReply { .. });
-    let when = if term.0 == 0 && !is_pre_vote { "stale".to_owned() } else { format!("t{term}") };
-    format!("{:?} {when}{details}", body.kind())
+    format!("{:?} t{term}{details}", body.kind())
 }

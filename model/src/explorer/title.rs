@@ -26,13 +26,14 @@ impl<R: Rules> Evidence<'_, R> {
             (Claim::LinearizableRead, _) if self.reads_ahead() => "A read returns uncommitted data",
             (Claim::LinearizableRead, _) => "A read returns old data",
             (Claim::LeaseExclusive, _) => "A deposed leader still holds a lease",
+            (Claim::ConfirmationSound, _) => "A leader counts a reply for more than it confirms",
             (Claim::NonDisruption, _) => "A healthy leader is disturbed",
             (Claim::NoDeadlock, _) => "The cluster can never work again",
             _ if !self.missing.is_empty() => "The cluster makes no progress",
             (Claim::LogMatching, _) => "Two logs contradict each other",
             (Claim::VoteDurability, _) => "A vote was sent before it was on disk",
             (Claim::AckDurability, _) => "An entry was acknowledged before it was on disk",
-            (Claim::PromiseKept, _) => "A promise not to vote is missing",
+            (Claim::PromiseKept, _) => "A promise not to vote is missing or cut short",
             _ => return format!("{claim} is broken"),
         };
         title.to_owned()

@@ -155,7 +155,7 @@ pub(super) fn state(state: &State, mut claims: Vec<ClaimView>) -> StateView {
     StateView {
         served: None,
         nodes: state.servers.iter().map(|server| node(state, server)).collect(),
-        messages: state.net.iter().map(|envelope| message_view(state, envelope)).collect(),
+        messages: messages(state),
         cut: cut.map(|(from, to)| format!("n{from} ↛ n{to}")).collect(),
         left: left
             .map(|(one, many, n)| format!("{n} {}", if n == 1 { one } else { many }))
@@ -291,6 +291,10 @@ fn write(write: &Write) -> String {
         });
     }
     parts.join("; ")
+}
+
+pub(super) fn messages(state: &State) -> Vec<MessageView> {
+    state.net.iter().map(|envelope| message_view(state, envelope)).collect()
 }
 
 fn message_view(state: &State, envelope: &Envelope) -> MessageView {

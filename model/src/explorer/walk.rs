@@ -5,6 +5,8 @@ use std::fmt;
 use std::hash::Hash;
 
 use quorate_checker::server::intern::Interned;
+use quorate_checker::state_space::action::Action;
+use quorate_checker::state_space::model::SliceModel;
 use quorate_checker::state_space::slice::Slice;
 use quorate_checker::state_space::state::State;
 use quorate_spec::property::Claim;
@@ -71,6 +73,21 @@ pub trait Walk: Send + Sync + 'static {
         None
     }
 
+    /// The model that takes the steps. `None` for the trace of a simulation or of one server.
+    fn raft(&self) -> Option<&SliceModel> {
+        None
+    }
+
+    /// The action in that model. `None` if it has no such action.
+    fn direct(&self, _action: &Self::Action) -> Option<Action> {
+        None
+    }
+
+    /// All states in which a run of the model may begin.
+    fn initials(&self) -> Vec<Self::State> {
+        vec![self.initial()]
+    }
+
     /// The rules with which refused inputs can be found. `None` if they are unknown.
     fn trial(&self) -> Option<Trial> {
         None
@@ -127,6 +144,9 @@ pub struct PageHeader {
     pub mutant: Option<MutantView>,
     /// The hash part of the link to the counterexample.
     pub trace: Option<String>,
+    /// The claim that the counterexample breaks.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub claim: Option<&'static str>,
     /// The counterexample as a regression scenario. Only a slice has one.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub scenario: Option<String>,

@@ -105,7 +105,7 @@ impl Break {
             rule: SpecFunction::of_guard(mutation.guard()).key(),
             instead: instead(mutation),
             slice: slice.name,
-            bounds: slice.bounds(),
+            bounds: slice.bounds_in_words(),
         };
         Some(Break { run: staged(&broken, &explained, lanes, &trace.initial, ends), broken })
     }
@@ -195,6 +195,7 @@ impl StageLane {
             let at = number as i64 * STEP;
             match step {
                 Some((action, after)) => {
+                    let (action, after) = walk.model().whole_step(&before, action, &after);
                     lane.step(walk, at, &before, action, &after);
                     before = after;
                 }

@@ -27,7 +27,7 @@ pub fn rows(claim: Claim, Record { results, deep }: &Record) -> Vec<[String; 2]>
         ("details", entry.caveat.to_owned()),
         ("proved", sentence(claim)),
         ("one server", super::one_server::sentence(claim)),
-        ("at stake", at_stake(claim, holds.len() + fails.len())),
+        ("at stake", at_stake(claim)),
         ("holds in", named(&holds)),
         ("fails in", named(&fails)),
     ];
@@ -65,8 +65,8 @@ pub fn commands(claim: Claim, record: &Record) -> Vec<String> {
     [format!("check {}", names.join(" "))].into_iter().chain(shown).collect()
 }
 
-/// Where the claim counts, and in how many slices it is checked without counting.
-fn at_stake(claim: Claim, counting: usize) -> String {
+/// Where the claim counts.
+fn at_stake(claim: Claim) -> String {
     let witnesses = joined(stakes::witnesses(claim).iter().map(|it| format!("{it:?}")), " or ");
     if witnesses.is_empty() {
         return witnesses;
@@ -80,10 +80,7 @@ fn at_stake(claim: Claim, counting: usize) -> String {
         }
         _ => text,
     };
-    match slices::regular().iter().filter(|it| it.claims.contains(claim)).count() - counting {
-        0 => text,
-        others => format!("{text} The claim also holds in {others} slices that do not count."),
-    }
+    text + " Other slices do not count."
 }
 
 fn named(slices: &[Slice]) -> String {
@@ -115,10 +112,14 @@ fn widest(slices: &[Slice]) -> (String, String) {
         ("transfers", most(|slice| slice.transfers.into())),
     ];
     bounds.extend(counts.iter().filter(|(_, n)| *n > 0).map(|(what, n)| format!("{n} {what}")));
-    bounds.push(format!("PULL-{}", slices.iter().map(parked).max().unwrap_or(0)));
+    bounds.push(format!(
+        "{} at a time (PULL-{})",
+        counted(most(parked), "late message"),
+        most(parked)
+    ));
     let features: [(&str, Feature); 5] = [
         ("a node's settings", Slice::runs_a_node),
-        ("ASYNC", |slice| slice.network == NetworkModel::Async),
+        ("any number of late messages (ASYNC)", |slice| slice.network == NetworkModel::Async),
         ("pre-vote", |slice| slice.election.pre_vote),
         ("leases and clocks", |slice| slice.lease.is_some()),
         ("cut links", |slice| !slice.cuts.is_empty()),
@@ -156,6 +157,9 @@ fn larger(claim: Claim, deep: &ResultFile) -> String {
         let group = match deep.of(slice.name) {
             Some(found) if found.claims.iter().any(|name| name == claim.name()) => {
                 let fails = found.verdict == format!("VIOLATED {claim}");
+                if !fails && !stakes::is_at_stake(claim, slice, |it| found.reached(it)) {
+                    continue;
+                }
                 let verdict = if fails { "Fails on purpose" } else { "Holds" };
                 match (found.specification == SPECIFICATION, found.bounds == slice.bounds()) {
                     (true, true) => format!("{verdict} in"),

@@ -8,6 +8,7 @@
 #![allow(missing_docs)]
 
 mod actors;
+mod first_screen;
 #[path = "../../../model/tests/common/mutants.rs"]
 mod mutants;
 mod stock;

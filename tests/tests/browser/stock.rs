@@ -14,6 +14,8 @@ async fn staterights_page_opens_at_the_counterexample_and_runs_to_completion() {
     page.visit(&served.link).await;
     page.click("#stateright").await;
     page.until(&shows("ElectionSafety is false here")).await;
+    page.until(&shows("Counterexample found: Always ElectionSafety")).await;
+    page.until("document.querySelector('svg.diagram') !== null").await;
     page.until(&shows("Searching: Always VoteOncePerTerm")).await;
     assert_eq!(page.evaluate("document.title").await, "Stateright Explorer");
 

@@ -2,7 +2,7 @@
 //!
 //! Each smaller cluster is searched for the same few steps as the cluster itself. Fewer states within
 //! these steps are evidence, not a promise: some features only begin to matter later. A smaller cluster
-//! counts only if it keeps the question alive: a probe must find in it every event and every claim at
+//! is proposed only if a probe finds in it every event and every claim at
 //! stake that the cluster itself is known to have.
 
 use std::fmt;
@@ -85,7 +85,7 @@ impl Advice {
         // A probe that was cut short knows too little of the question.
         let is_known = has_time(2);
         let keeps =
-            |slice: Slice| is_known && keeps_question(check, &known, slice, &|| has_time(1));
+            |slice: Slice| is_known && has_known_events(check, &known, slice, &|| has_time(1));
         bounds.retain(|(_, slice)| keeps(*slice));
         let led = changed(&check.settings, &[("led", "true".to_owned())]);
         if !check.slice.led && led.is_some_and(|it| it.max_term > 1 && keeps(it)) {
@@ -108,7 +108,7 @@ impl fmt::Display for Advice {
             let steps = counted(steps, "step");
             write!(
                 f,
-                "\nThese bounds keep the question, and save the most states within {steps}:"
+                "\nA smaller cluster may pass although yours fails.\nThese bounds save the most states within {steps}:"
             )?;
         }
         for SmallerBound { flag, factor, .. } in &self.bounds {
@@ -168,7 +168,7 @@ fn measured(
 }
 
 /// Whether the other cluster has the unsafe settings of the check, and all that is `known` to happen in it.
-fn keeps_question(
+fn has_known_events(
     check: &Prepared,
     known: &Coverage,
     other: Slice,

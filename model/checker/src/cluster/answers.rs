@@ -15,7 +15,7 @@ pub(super) fn known_answers(check: &Prepared) -> Vec<String> {
     }
     if let Some(name) = rules.mutation().map(|it| it.name()) {
         return vec![format!(
-            "`quorate-model check one-server --mutant {name}` shows a wrong step of this mutant."
+            "`quorate-model check one-server --mutant {name}` looks for a wrong step of this mutant."
         )];
     }
     let recorded = slices::all().into_iter().filter(|it| contains(it, slice));
@@ -28,7 +28,7 @@ pub(super) fn known_answers(check: &Prepared) -> Vec<String> {
         && hazards(slice, &rules).iter().all(Option::is_none)
         && slice.runs_a_node();
     let one_server = is_sound.then(|| {
-        "`quorate-model check one-server` answers the question of safety for each server, in clusters of up \
+        "`quorate-model check one-server` checks the safety of each server, in clusters of up \
          to seven, within its bounds. It says nothing of a whole cluster's progress."
             .to_owned()
     });

@@ -63,6 +63,18 @@ impl RunEvent {
     }
 }
 
+/// The event for people. Programs read its name in the JSON, but some names sound like a violation.
+pub(super) fn in_words(name: &'static str) -> &'static str {
+    match name {
+        "rival leaders" => "leaders of different terms",
+        "a lease beside a rival" => "a new leader after the old one's lease has ended",
+        "a read beside a rival" => "a read that waits at a deposed leader",
+        "a write lost in a crash" => "a crash before a write reached the disk",
+        "logs that diverge" => "an entry that a later leader must replace",
+        name => name,
+    }
+}
+
 /// Whether the slice lets the cluster elect. With flaky servers, the leader has to stay.
 fn elects(slice: &Slice) -> bool {
     slice.established.is_none()

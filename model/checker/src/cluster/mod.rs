@@ -5,6 +5,7 @@
 mod actors;
 mod advice;
 mod answers;
+pub mod disruption;
 mod events;
 mod exhaustive;
 mod invariant;
@@ -15,6 +16,7 @@ mod probe;
 mod remedy;
 pub mod review;
 pub mod saved;
+mod scope;
 mod sequel;
 mod simulation;
 mod violation;
@@ -237,6 +239,12 @@ impl ClusterCheck {
                 check.settings.put(reduction, false);
             }
         }
+        if check.names_disruption() {
+            return Err(SettingError::new(
+                "only",
+                "actors do not check NonDisruption: call `run` instead",
+            ));
+        }
         Ok(ClusterActors::new(check.prepare()?))
     }
 
@@ -252,6 +260,13 @@ impl ClusterCheck {
     #[doc(hidden)]
     pub fn slice(&self) -> Result<Slice, SettingError> {
         Ok(self.prepare()?.slice)
+    }
+
+    /// The notes about the settings.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn notes(&self) -> Vec<&'static str> {
+        self.prepare().map(|it| it.notes).unwrap_or_default()
     }
 
     /// A check of these settings, with one rule broken if there is a mutant.

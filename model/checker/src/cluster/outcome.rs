@@ -32,7 +32,7 @@ pub enum Ending {
 }
 
 /// What a check has found. It prints the cluster, the reductions and the verdict. Then it prints the trace of
-/// a violation, or else what happened and what never did.
+/// a violation, or else what happened and what never did. `{:#}` prints the bounds with the codes of `CLAIMS.md`.
 #[must_use = "a check that nobody looks at cannot fail: call `assert_holds`"]
 pub struct CheckOutcome {
     slice: Slice,
@@ -81,7 +81,7 @@ impl CheckOutcome {
             invariants: check.invariants.len(),
             changed_rules: check.rules.as_ref().map(|_| changed.iter().copied().collect()),
             about_majorities: check.claims_about_majorities(),
-            setting_notes: settings.notes(&slice),
+            setting_notes: check.notes.clone(),
             review,
             continued: None,
             error: None,
@@ -229,7 +229,11 @@ impl CheckOutcome {
 
     fn describe(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let plain = Slice { symmetric: false, reduced: false, forgets: false, ..self.slice };
-        writeln!(f, "Cluster: {}", plain.bounds())?;
+        writeln!(
+            f,
+            "Cluster: {}",
+            if f.alternate() { plain.bounds() } else { plain.bounds_in_words() }
+        )?;
         self.setting_notes.iter().try_for_each(|note| writeln!(f, "Note: {note}"))?;
         if let Some(review) = &self.review {
             let invariants = (self.invariants > 0).then(|| counted(self.invariants, "invariant"));
@@ -256,7 +260,10 @@ impl CheckOutcome {
         }
     }
 
-    fn verdict(&self) -> String {
+    /// The result in one line.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn verdict(&self) -> String {
         let within = match self.checked_steps {
             Some(steps) => format!("no violation within {}", counted(steps, "step")),
             None => "no depth was checked completely".to_owned(),

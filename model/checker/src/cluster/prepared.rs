@@ -11,6 +11,7 @@ use quorate_testbed::server::PRESENT;
 use quorate_testbed::server::narrate::joined;
 
 use super::ClusterCheck;
+use super::disruption::REPLACED;
 use super::invariant::{MOST_INVARIANTS, OwnInvariant};
 use crate::slices::custom::{ClusterSettings, SettingError, quorums};
 use crate::slices::refutable;
@@ -23,6 +24,8 @@ pub(super) struct Prepared {
     /// The settings of the slice, including those that this file has added.
     pub(super) settings: ClusterSettings,
     pub(super) slice: Slice,
+    /// What the user should know about the settings.
+    pub(super) notes: Vec<&'static str>,
     pub(super) guards: Guards,
     pub(super) rules: Option<SharedRules>,
     pub(super) changed: ChangedRules,
@@ -41,7 +44,7 @@ impl ClusterCheck {
     pub(super) fn prepare(&self) -> Result<Prepared, SettingError> {
         self.unknown.clone().map_or(Ok(()), Err)?;
         self.check_invariants()?;
-        let mut settings = self.settings.clone();
+        let mut settings = self.first_settings()?;
         let mut slice = settings.slice()?;
         if self.rules.is_some() || !self.invariants.is_empty() {
             // The reductions rely on what the sound rules and the claims can observe.
@@ -67,7 +70,10 @@ impl ClusterCheck {
             return Err(SettingError::new(name, "nothing is left to check: keep a claim"));
         }
         let (rules, invariants) = (self.rules.clone(), self.invariants.clone());
+        let mut notes = settings.notes(&slice);
+        notes.extend((self.names_disruption() && slice.established.is_some()).then_some(REPLACED));
         let prepared = Prepared {
+            notes,
             settings,
             slice,
             guards: guards.sized(slice.quorums),

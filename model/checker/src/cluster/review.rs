@@ -10,9 +10,10 @@ use quorate_testbed::rules::mutants::Mutation;
 use quorate_testbed::server::narrate::joined;
 use serde::Serialize;
 
-use super::events::{Asked, EVENTS, RunEvent};
+use super::events::{Asked, EVENTS, RunEvent, in_words};
 use super::outcome::Ending;
 use super::remedy::Shortfall;
+use super::scope::Restriction;
 use crate::search::check::{SliceResult, Verdict};
 use crate::slices::custom::ClusterSettings;
 use crate::state_space::slice::Slice;
@@ -44,6 +45,8 @@ pub struct Review {
     pub warnings: Vec<CheckWarning>,
     /// Questions that the check leaves open, and how to ask them.
     pub notes: Vec<String>,
+    /// What the bounds rule out.
+    pub limits: Vec<Restriction>,
 }
 
 impl Review {
@@ -104,9 +107,13 @@ impl Review {
             let differs = checked.iter().any(differs);
             review.rule_made_a_difference = Some(differs);
             if !differs {
-                review.warn(idle_mutant(mutation));
+                review.warn(idle_mutant(mutation, is_whole));
             } else if is_whole {
-                review.notes.push(harmless_mutant(mutation, ClaimSet::of(claim.as_slice())));
+                review.notes.push(harmless_mutant(
+                    mutation,
+                    ClaimSet::of(claim.as_slice()),
+                    is_whole,
+                ));
             }
         }
         Some(review)
@@ -126,6 +133,7 @@ impl Review {
             never_happened: never.iter().map(|it| it.name).collect(),
             at_stake: at_stake.into_iter().map(Claim::name).collect(),
             not_at_stake: others.into_iter().map(Claim::name).collect(),
+            limits: Restriction::common_to(seen.iter().map(|(slice, _)| *slice)),
             ..Review::default()
         }
     }
@@ -145,22 +153,23 @@ pub(super) fn is_risked(claim: Claim, slice: &Slice, coverage: &Coverage) -> boo
 }
 
 /// The warning about a mutant whose rule has changed nothing.
-pub(super) fn idle_mutant(mutation: Mutation) -> String {
+pub(super) fn idle_mutant(mutation: Mutation, is_whole: bool) -> String {
     format!(
         "the broken rule never made a difference. {}",
-        harmless_mutant(mutation, ClaimSet::NONE)
+        harmless_mutant(mutation, ClaimSet::NONE, is_whole)
     )
 }
 
 /// The note about a mutant that has passed. `only` are the claims that the user has chosen, if any.
-pub(super) fn harmless_mutant(mutation: Mutation, only: ClaimSet) -> String {
+pub(super) fn harmless_mutant(mutation: Mutation, only: ClaimSet, is_whole: bool) -> String {
     let (name, slice) = (mutation.name(), mutation.slices()[0]);
     let what = match only.is_empty() {
         true => "breaks no claim".to_owned(),
         false => format!("does not break {}", joined(only.iter(), " or ")),
     };
+    let place = if is_whole { "here" } else { "in the runs that were tried" };
     format!(
-        "{name} {what} here. The slice {slice} catches it: `quorate-model mutants {name}` runs that."
+        "{name} {what} {place}. The slice {slice} catches it: `quorate-model mutants {name}` runs that."
     )
 }
 
@@ -170,7 +179,9 @@ impl fmt::Display for Review {
             (self.rule_made_a_difference == Some(made))
                 .then_some("a difference by the changed rule")
         };
-        let list = |events: &[&str], made| joined(events.iter().copied().chain(rule(made)), ", ");
+        let list = |events: &[&'static str], made| {
+            joined(events.iter().copied().map(in_words).chain(rule(made)), ", ")
+        };
         let happened = Some(list(&self.happened, true)).filter(|it| !it.is_empty());
         write!(f, "Happened: {}", happened.as_deref().unwrap_or("nothing of note"))?;
         if let Some(never) = Some(list(&self.never_happened, false)).filter(|it| !it.is_empty()) {
@@ -182,6 +193,12 @@ impl fmt::Display for Review {
                 f,
                 "\nClaims at stake: {risked}. Further claims, which nothing put to the test: {others}."
             )?;
+        }
+        if !self.limits.is_empty() {
+            write!(f, "\nThe limits of this result, each with the flag that changes it:")?;
+        }
+        for Restriction { text, flag } in &self.limits {
+            write!(f, "\n  {text:<44} {flag}")?;
         }
         self.notes.iter().try_for_each(|note| write!(f, "\n{note}"))
     }

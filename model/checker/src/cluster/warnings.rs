@@ -5,6 +5,7 @@ use quorate_testbed::rules::coverage::Coverage;
 use quorate_testbed::rules::mutants::Mutation;
 use quorate_testbed::server::narrate::{counted, joined, names};
 
+use super::disruption::unasked;
 use super::events::{
     Asked, ELECTION, EVENTS, LEASE_BESIDE_RIVAL, RIVAL_LEADERS, RunEvent, has_open_term,
 };
@@ -90,7 +91,10 @@ impl Shortfall<'_> {
         }
         if review.rule_made_a_difference == Some(false) {
             all.push(match self.guards.mutation() {
-                Some(mutation) => CheckWarning { text: idle_mutant(mutation), flag: None },
+                Some(mutation) => CheckWarning {
+                    text: idle_mutant(mutation, self.ending == Ending::Exhausted),
+                    flag: None,
+                },
                 None => {
                     let text = "your rules never made a difference here.".to_owned();
                     self.warning(text, ANY, &|_, seen| seen.has_difference())
@@ -179,7 +183,10 @@ impl Shortfall<'_> {
         let has_passed = !matches!(self.ending, Ending::Limit(_));
         if let Some(mutation) = mutation.filter(|_| review.rule_made_a_difference == Some(true)) {
             let only = self.settings.get("only").map_or(ClaimSet::NONE, |_| slice.claims);
-            notes.extend(has_passed.then(|| harmless_mutant(mutation, only)));
+            notes.extend(
+                has_passed
+                    .then(|| harmless_mutant(mutation, only, self.ending == Ending::Exhausted)),
+            );
         }
         if let Some(id) = slice.wiped.filter(|_| mutation != Some(Mutation::AnswersForTheLost)) {
             notes.push(format!(
@@ -189,16 +196,11 @@ impl Shortfall<'_> {
         }
         let suggests = slice.election != Protections::FULL || !slice.cuts.is_empty();
         if suggests && slice.established.is_none() && slice.voters() > 1 {
-            notes.push(UNASKED_DISRUPTION.to_owned());
+            notes.push(unasked(self.settings, slice));
         }
         notes
     }
 }
-
-/// The note of a check in which a server could disturb the leader, and no claim says that it must not.
-pub(super) const UNASKED_DISRUPTION: &str = "Any leader may be deposed here, so this check says nothing about \
-    a server that disturbs a working leader. A check of its own asks that of n1: --flaky 1, with your flags for \
-    the election.";
 
 /// A sentence for each of the settings that Raft is not safe under, if the slice has it.
 pub(super) fn hazards(slice: &Slice, rules: &impl quorate_spec::Rules) -> [Option<String>; 3] {

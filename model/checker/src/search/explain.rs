@@ -52,7 +52,8 @@ impl SliceModel {
         };
         let Some((id, operation)) = acts else { return ActionMessages::default() };
         let outcome = self.act(state, id, operation);
-        let Aftermath { lost, reads, reasons } = self.put(&mut during, id, outcome, action.fates());
+        let Aftermath { lost, reads, reasons } =
+            self.put(&mut during, id, outcome, self.real_fates(action));
         let fated = |(position, envelope)| (envelope, action.fates().of(position));
         let sent = outcome.sent.iter().copied().enumerate().map(fated);
         let sent = sent.chain(lost.into_iter().map(|answer| (answer, Fate::Lost))).collect();

@@ -15,3 +15,4 @@ pub mod resources;
 pub mod result;
 pub mod shortest;
 pub mod usable_memory;
+mod whole;

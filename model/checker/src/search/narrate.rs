@@ -102,6 +102,7 @@ fn answer(event: &Event) -> Option<String> {
 /// A line for each step of the trace, numbered from `first`. Ticks in a row share a line.
 #[must_use]
 pub fn steps(model: &SliceModel, trace: &Trace, first: usize) -> String {
+    let trace = model.whole_trace(trace);
     let is_tick =
         |(action, _): &(Action, State)| matches!(action, Action::Advance(_) | Action::AdvanceAll);
     let (mut text, mut before, mut number) = (String::new(), &trace.initial, first);
@@ -146,7 +147,7 @@ fn prelude(model: &SliceModel) -> &'static str {
 pub fn trace(model: &SliceModel, trace: &Trace, claim: Claim) -> String {
     let (mut text, before) = (prelude(model).to_owned() + &steps(model, trace, 1), trace.end());
     // Writing into a String cannot fail.
-    let _ = write!(text, "\n{}", table(before));
+    let _ = write!(text, "\n{}", table(model.whole_trace(trace).end()));
     let committed = before.history.last_committed();
     for (id, index) in model.lease_readers(before) {
         let behind = format!(", though {committed} is committed");
@@ -176,7 +177,12 @@ fn in_last_step(model: &SliceModel, trace: &Trace, claim: Claim) -> impl Iterato
 pub fn invariant(model: &SliceModel, trace: &Trace, name: &str) -> String {
     let (name, also) = (format!("the invariant {name:?}"), model.false_claims(trace.end()));
     let ending = ending(trace.steps.len(), &name, also);
-    format!("{}{}\n{}\n{ending}", prelude(model), steps(model, trace, 1), table(trace.end()))
+    format!(
+        "{}{}\n{}\n{ending}",
+        prelude(model),
+        steps(model, trace, 1),
+        table(model.whole_trace(trace).end())
+    )
 }
 
 /// A sentence for each duty of this claim that a server neglects in this state.

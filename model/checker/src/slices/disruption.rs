@@ -3,6 +3,7 @@
 
 use quorate_spec::property::Claim;
 
+use super::node::NODE;
 use super::{BASE, flaky};
 use crate::state_space::slice::{Cuts, Cutting, Declared, NetworkModel, Protections, Slice};
 
@@ -49,6 +50,18 @@ pub(super) fn slices() -> Vec<Slice> {
             cutting: Cutting::Heals,
             crashes: 1,
             pending: 1,
+            ..base
+        },
+        Slice {
+            name: "node-rejoin",
+            about: "with a node's settings, n2 is cut off and comes back, beside a command and a crash",
+            cuts: cut_off,
+            cutting: Cutting::Heals,
+            commands: 1,
+            crashes: 1,
+            pending: 1,
+            node: NODE.node,
+            window: NODE.window,
             ..base
         },
         Slice {

@@ -139,6 +139,7 @@ const FIRST: &[&str] = &[
     "node-pipeline",
     "node-snapshot",
     "node-read",
+    "node-rejoin",
     "node-transfer",
     "node-shrink",
     "node-grow",

@@ -32,6 +32,9 @@ impl Fates {
     /// Every message is lost.
     pub(crate) const ALL_LOST: Fates = Fates(u128::MAX / 3);
 
+    /// Every message is parked.
+    pub(crate) const ALL_PARKED: Fates = Fates(Fates::ALL_LOST.0 << 1);
+
     /// Up to this many messages of the acting server, each combination of fates is an action. With more
     /// messages, only those that lead to different states are.
     pub(crate) const MOST_COMBINED: usize = 10;

@@ -27,6 +27,8 @@ pub(super) struct Plan {
     pub(super) cluster: Option<DescribedCluster>,
     /// Slices of the catalogue, or a user's cluster for Stateright.
     pub(super) slices: Vec<Slice>,
+    /// The second search of a user's cluster for Stateright.
+    pub(super) disruption: Option<Slice>,
     pub(super) servers: Vec<OneServerCheck>,
     pub(super) patterns: Vec<&'static Pattern>,
     /// The time for each slice, for each one-server check, and for all patterns together.
@@ -76,8 +78,14 @@ impl Plan {
         }
         arguments.cluster.fit_stateright()?;
         arguments.resources.fit(&[slice])?;
-        cluster.print_notes(&slice);
-        Ok(Plan { slices: vec![slice], time_limit: Some(arguments.cluster.time()), ..self })
+        cluster.print_notes();
+        let disruption = cluster.disruption(self.mutation).and_then(|it| it.slice().ok());
+        Ok(Plan {
+            slices: vec![slice],
+            disruption,
+            time_limit: Some(arguments.cluster.time()),
+            ..self
+        })
     }
 
     fn with_catalogue(mut self, arguments: &Arguments) -> Result<Plan, Usage> {

@@ -46,7 +46,7 @@ pub(super) fn all(plan: &Plan, results: &Results, arguments: &Arguments) -> Resu
     let report =
         WholeReport { report, one_server, review, interrupted: interrupted(), not_run: *not_run };
     let code = match cluster {
-        Some(outcome) => of_cluster(outcome, plan.mutation),
+        Some(outcome) => of_cluster(outcome, plan.mutation, arguments.verbose),
         None => of_catalogue(plan, results, arguments),
     };
     let review = cluster.as_ref().map_or(review, |outcome| outcome.review().0);
@@ -63,15 +63,31 @@ pub(super) fn all(plan: &Plan, results: &Results, arguments: &Arguments) -> Resu
         say!("--strict: the check fails, because something that you asked for never happened.");
         return Ok(VIOLATED);
     }
+    if plan.is_whole {
+        say!("\n{}", overall(code, slices.len() + servers.len() + cells.len()));
+    }
     Ok(code)
 }
 
-fn of_cluster(outcome: &CheckOutcome, mutation: Option<Mutation>) -> u8 {
+/// The last line of the default checks.
+fn overall(code: u8, checks: usize) -> String {
+    match code {
+        AS_DECLARED => {
+            format!("PASSED: all {checks} checks have their expected result, within their bounds.")
+        }
+        INCOMPLETE => {
+            "INCOMPLETE: some checks did not finish, so there is no overall result.".to_owned()
+        }
+        _ => "FAILED: some result above is not the expected one.".to_owned(),
+    }
+}
+
+fn of_cluster(outcome: &CheckOutcome, mutation: Option<Mutation>, verbose: bool) -> u8 {
     resources::tell_continued("The check", outcome.continued());
     if let Some(mutation) = mutation {
         say_folded!("{}: {}", mutation.name(), mutation.about());
     }
-    say_folded!("{outcome}");
+    say_folded!("{}", if verbose { format!("{outcome:#}") } else { outcome.to_string() });
     if let Some(found) = outcome.violation().and_then(|it| ClaimRoute::found(it, mutation)) {
         if Benign::CLAIMS.contains(found.claim) {
             say!("This claim is about progress. --skip progress checks safety alone.");

@@ -3,6 +3,7 @@
 use std::time::{Duration, Instant};
 
 use quorate_checker::CheckOutcome;
+use quorate_checker::cluster::disruption::preface;
 use quorate_checker::cluster::review::Review;
 use quorate_checker::links::pattern::COMBINATIONS;
 use quorate_checker::links::run::PatternResult;
@@ -24,6 +25,8 @@ use crate::cli::{Usage, links, resources, threads};
 pub(super) struct Results {
     pub(super) cluster: Option<CheckOutcome>,
     pub(super) slices: Vec<SliceResult>,
+    /// A second search that has found no disruption.
+    undisturbed: Option<SliceResult>,
     /// What happened in the slices.
     pub(super) review: Option<Review>,
     /// The time for the slices.
@@ -60,7 +63,10 @@ impl Results {
                 has_subdirectories,
                 ..SliceRuns::on(threads)
             };
-            results.slices = check_in_turns(&chosen, &runs, arguments, &mut recorder);
+            match plan.disruption {
+                Some(second) => results.check_both(chosen[0], second, &runs, arguments.verbose),
+                None => results.slices = check_in_turns(&chosen, &runs, arguments, &mut recorder),
+            }
             Ok(())
         };
         match arguments.resources.with(search) {
@@ -71,11 +77,27 @@ impl Results {
         resources::refuse(results.cluster.as_ref().and_then(CheckOutcome::error))?;
         results.slices.iter().try_for_each(|run| resources::refuse(run.error.as_ref()))?;
         results.review = Review::of_slices(&results.slices, plan.mutation, plan.claim);
+        if let Some((review, second)) = results.review.as_mut().zip(results.undisturbed.as_ref()) {
+            review.add_undisturbed_slice(second);
+        }
         results.add_servers_and_links(plan, arguments);
         if interrupted().is_some() {
             results.not_run += chosen.len() - results.slices.len();
         }
         Ok(Ok(results))
+    }
+
+    /// Checks a user's cluster, and then searches for a disruption. The cluster gets one row and one verdict.
+    fn check_both(&mut self, first: Slice, second: Slice, runs: &SliceRuns, verbose: bool) {
+        self.slices = runs.check(&[first], |_| {});
+        if self.slices.iter().all(|run| run.complaint().is_none()) {
+            self.undisturbed = runs.check(&[second], |_| {}).pop();
+        }
+        if let Some(disturbed) = self.undisturbed.take_if(|run| !run.violations.is_empty()) {
+            say_folded!("{}\n", preface(&second));
+            self.slices = vec![disturbed];
+        }
+        self.slices.iter().for_each(|run| Rows::new(&[run.slice], verbose).print(run));
     }
 
     fn add_servers_and_links(&mut self, plan: &Plan, arguments: &Arguments) {
@@ -105,8 +127,7 @@ fn check_in_turns(
     arguments: &Arguments,
     recorder: &mut Option<DeepRecorder>,
 ) -> Vec<SliceResult> {
-    let verbose = arguments.verbose || chosen.iter().any(Slice::is_custom);
-    let (rows, mut checked) = (Rows::new(chosen, verbose), Vec::new());
+    let (rows, mut checked) = (Rows::new(chosen, arguments.verbose), Vec::new());
     let is_refused = |run: &SliceResult| resources::refuse(run.error.as_ref()).is_err();
     // One violation answers the question for one claim, and a failed disk or worker would fail again. So
     // these slices take turns.

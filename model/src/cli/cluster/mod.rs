@@ -228,8 +228,18 @@ impl DescribedCluster {
     }
 
     /// Prints the notes about the settings. The outcome of a search prints them itself.
-    pub(super) fn print_notes(&self, slice: &Slice) {
-        self.settings.notes(slice).into_iter().for_each(note);
+    pub(super) fn print_notes(&self) {
+        ClusterCheck::of(self.settings.clone(), None).notes().into_iter().for_each(note);
+    }
+
+    /// The search for a disruption, if the cluster needs one beside that of its slice.
+    pub(super) fn disruption(&self, mutation: Option<Mutation>) -> Option<ClusterCheck> {
+        ClusterCheck::of(self.settings.clone(), mutation).disruption()
+    }
+
+    /// Whether the user has chosen the claims.
+    pub(super) fn names_claims(&self) -> bool {
+        self.settings.get("only").is_some()
     }
 
     fn refuse(&self, error: &SettingError) -> Usage {

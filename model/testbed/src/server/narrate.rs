@@ -164,7 +164,11 @@ pub fn changes(before: &Node, after: &Node) -> Vec<String> {
     let mut clauses = Vec::new();
     let same_role = before.role().name() == after.role().name();
     let same_term = before.current_term() == term;
+    let has_first_entry = before.log().last().term < term && after.log().last().term == term;
     match after.role() {
+        Role::Follower { leader: None } if !same_role && same_term && has_first_entry => {
+            clauses.push(format!("n{id} wins term {term}, and steps down at once"));
+        }
         Role::Follower { .. } if !same_role => {
             clauses.push(format!("n{id} steps back to follower in term {term}"));
         }
@@ -187,7 +191,10 @@ pub fn changes(before: &Node, after: &Node) -> Vec<String> {
     if (was.last(), was.base()) != (is.last(), is.base()) {
         clauses.push(format!("n{id}'s log is now {}", log(is)));
     }
-    if before.commit_index() != after.commit_index() {
+    if after.commit_index() < before.commit_index() {
+        clauses.push(format!("n{id}'s commit index falls back to {}", after.commit_index()));
+    }
+    if after.commit_index() > before.commit_index() {
         clauses.push(format!("n{id} commits up to {}", after.commit_index()));
     }
     clauses

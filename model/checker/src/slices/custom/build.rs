@@ -1,6 +1,6 @@
 //! Builds the slice that some settings describe. The defaults are a node's settings.
 
-use quorate_spec::property::{Claim, ClaimSet};
+use quorate_spec::property::ClaimSet;
 use quorate_testbed::rules::guards::Guards;
 use quorate_testbed::rules::quorums::QuorumSizes;
 
@@ -135,11 +135,9 @@ impl ClusterSettings {
         slice.forgets &= majorities || slice.clocks.is_none();
         let (possible, only) = (refutable(slice), self.claims("only")?);
         if let Some(claim) = only.iter().find(|claim| !possible.contains(*claim)) {
-            let advice = match claim {
-                Claim::NonDisruption => {
-                    "--flaky names the servers that time out beside a leader".to_owned()
-                }
-                _ => format!("`quorate-model claims {claim}` shows clusters that can"),
+            let advice = match slice.established {
+                Some(_) => "with --flaky, only NonDisruption is checked".to_owned(),
+                None => format!("`quorate-model claims {claim}` shows clusters that can"),
             };
             let message = format!("nothing in this cluster can break {claim}; {advice}");
             return Err(SettingError::new("only", message));

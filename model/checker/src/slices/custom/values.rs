@@ -68,7 +68,7 @@ impl ClusterSettings {
         self.claims("skip").is_ok_and(|skipped| skipped.contains(claim))
     }
 
-    pub(super) fn claims(&self, name: &str) -> Checked<ClaimSet> {
+    pub(crate) fn claims(&self, name: &str) -> Checked<ClaimSet> {
         let claim = |text: &str| {
             if name == "skip" && text.trim().eq_ignore_ascii_case("progress") {
                 return Ok(Benign::CLAIMS);

@@ -86,7 +86,7 @@ impl BenignRun<'_> {
                     self.ids().filter(|it| self.is_reached(id, *it) && last(*it) > last(id));
                 match candidates().find(could_win) {
                     Some(id) => format!(
-                        "nobody becomes leader, although n{id} reaches a quorum that could vote for it"
+                        "nobody leads in the end, although n{id} reaches a quorum that could vote for it"
                     ),
                     None => format!(
                         "nobody becomes leader: n{id} reaches a quorum, but the log of {} is more up to date",
@@ -151,8 +151,8 @@ impl BenignRun<'_> {
         match lack {
             Some(lack) => format!("n{leader} leads and commits, but {lack}"),
             None => format!(
-                "n{leader} leads and commits. But the rest of the claim fails, perhaps only while a \
-                 follower's disk is stalled: `quorate-model claims {claim}` lists its parts"
+                "n{leader} leads and commits. But the rest of the claim fails: \
+                 `quorate-model claims {claim}` lists its parts"
             ),
         }
     }
