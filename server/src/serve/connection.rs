@@ -183,7 +183,7 @@ impl Connection {
                     () = &mut stop, if !is_stopping => {}
                 }
                 if socket.inbox != InboxState::Empty {
-                    tokio::task::yield_now().await;
+                    self.proposals.message_turns.wait().await;
                 }
             }
             if *stopping.borrow() || stopping.has_changed().is_err() {

@@ -88,6 +88,7 @@ pub(crate) fn start(
         discovery: Discovery::new(service, sentinel),
         authority,
         script_time: Default::default(),
+        message_turns: Default::default(),
     });
     tasks.spawn(expiry::remove_expired(Arc::clone(&proposals)));
     tasks.spawn(subscriber_care::close_if_cut_off(Arc::clone(&proposals)));

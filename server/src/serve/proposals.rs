@@ -19,6 +19,7 @@ use super::gathering::SHARED_BYTES;
 use super::group_queue::GroupQueue;
 use super::scripts::{QueuedJob, ScriptTime};
 use super::sentinel::Discovery;
+use super::subscriptions::MessageTurns;
 use crate::resp::{LONGEST_REPLY, RespReplies};
 use crate::store::effects::DEFERRED;
 use crate::store::entry::{self, ClientBatch, ClusterMillis, CommandBatch, TimedBatch};
@@ -50,6 +51,7 @@ pub(crate) struct Proposals {
     pub(crate) discovery: Discovery,
     pub(super) authority: AuthorityExpiry,
     pub(super) script_time: ScriptTime,
+    pub(super) message_turns: MessageTurns,
 }
 
 /// How long a command may take while the cluster does commit.

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use tokio::time::sleep;
 
-use super::caller::{Caller, Unanswered};
+use super::caller::{Caller, NO_LEADER, Unanswered};
 use super::proposals::Proposals;
 
 /// How often a node asks whether it still has its cluster.
@@ -20,10 +20,16 @@ pub(super) async fn close_if_cut_off(proposals: Arc<Proposals>) {
         sleep(PROBE).await;
         // Longer than an election takes, which costs no message.
         let caller = Caller { patience: proposals.patience * 3 / 4, ..Caller::server() };
+        let has_worked = proposals.store.watch_work();
         if !subscribers.is_empty()
             && let Err(Unanswered::Refused(why)) = proposals.catch_up(&caller).await
         {
-            subscribers.close_all(why);
+            // The probe also waits for this node's own work, such as many keys that expire.
+            let is_only_busy =
+                why == NO_LEADER && has_worked() && proposals.node.view().leader.is_some();
+            if !is_only_busy {
+                subscribers.close_all(why);
+            }
         }
     }
 }

@@ -4,6 +4,8 @@ use std::collections::BTreeSet;
 use std::io;
 use std::sync::Arc;
 
+use tokio::sync::Semaphore;
+
 use super::closings::CloseReason;
 use super::connection::{BATCH_REPLY_BYTES, Connection};
 use super::proposals::aside;
@@ -23,6 +25,23 @@ const LONGEST_PATTERN: usize = 1 << 10;
 /// The commands that change subscriptions.
 pub(super) const SUBSCRIBING: [&str; 4] =
     ["SUBSCRIBE", "PSUBSCRIBE", "UNSUBSCRIBE", "PUNSUBSCRIBE"];
+
+/// Lets only a few subscribers work off their backlogs at a time. Otherwise each step of a write would wait
+/// in the runtime's queue behind all of them.
+pub(super) struct MessageTurns(Semaphore);
+
+impl Default for MessageTurns {
+    fn default() -> MessageTurns {
+        MessageTurns(Semaphore::new(8))
+    }
+}
+
+impl MessageTurns {
+    pub(super) async fn wait(&self) {
+        let _turn = self.0.acquire().await;
+        tokio::task::yield_now().await;
+    }
+}
 
 /// What one connection has subscribed to.
 pub(super) struct Subscriptions {
@@ -76,8 +95,13 @@ impl Connection {
         socket: &mut ClientSocket,
         has_requests: bool,
     ) -> io::Result<()> {
-        // The messages must keep up with a client that publishes to itself.
-        let pieces = if has_requests { BATCH_REPLY_BYTES / PIECE_BYTES } else { 4 };
+        let pieces = match socket.inbox {
+            // The messages must keep up with a client that publishes to itself.
+            _ if has_requests => BATCH_REPLY_BYTES / PIECE_BYTES,
+            // The connection has not waited for a turn.
+            InboxState::Empty => 1,
+            InboxState::BeforeMessage | InboxState::InsideMessage => 8,
+        };
         for _ in 0..pieces {
             let before = self.inbox_state();
             if before == InboxState::Empty || socket.has_unsent() {

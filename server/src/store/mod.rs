@@ -39,6 +39,7 @@ mod writes;
 use std::collections::BTreeMap;
 use std::io::{self, Read, Write};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 
 use quorate::{Command, Response, StateMachine};
 use tokio::sync::watch;
@@ -71,6 +72,8 @@ struct SharedStore {
     nodes: watch::Sender<Arc<Nodes>>,
     waiting: WaitingClients,
     subscribers: Arc<Subscribers>,
+    /// Rises at the start and at the end of each `apply`.
+    work_marks: AtomicU64,
 }
 
 impl Store {
@@ -94,6 +97,12 @@ impl Store {
     /// The present state, which does not change any more.
     pub(crate) fn now(&self) -> Arc<Data> {
         self.0.data.borrow().clone()
+    }
+
+    /// Returns a test of whether the state machine has been at work at any moment since this call.
+    pub(crate) fn watch_work(&self) -> impl Fn() -> bool {
+        let before = self.0.work_marks.load(Relaxed);
+        move || before % 2 == 1 || self.0.work_marks.load(Relaxed) != before
     }
 
     /// Follows the state.
@@ -195,6 +204,7 @@ pub(crate) fn count(keys: u64) -> String {
 
 impl StateMachine for Store {
     fn apply(&mut self, commands: &[Command<'_>]) -> Vec<Response> {
+        self.0.work_marks.fetch_add(1, Relaxed);
         let (entries, bytes) =
             (commands.iter().map(decode), commands.iter().map(|it| it.bytes.len()));
         let mut applied = AppliedEntries::default();
@@ -224,6 +234,7 @@ impl StateMachine for Store {
             // The client may have gone.
             let _ = client.send(replies);
         }
+        self.0.work_marks.fetch_add(1, Relaxed);
         applied.responses
     }
 

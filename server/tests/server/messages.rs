@@ -227,3 +227,13 @@ fn a_subscriber_gets_all_events_of_keys_that_expire_together() {
     }
     assert_eq!(next(&mut listener), "pmessage * news end");
 }
+
+#[test]
+fn a_node_that_is_busy_with_one_entry_keeps_its_subscribers() {
+    let cluster = cluster(&[1], &[]);
+    let mut listener = subscriber(&cluster, 1, &format!("PSUBSCRIBE *{}b", "a".repeat(500)));
+    let (mut client, channel) = (Client::new(cluster.port(1)), "a".repeat(4_000) + "b");
+    // Each match takes two million steps, so the entry takes seconds.
+    client.send(format!("MULTI\r\n{}EXEC\r\n", format!("PUBLISH {channel} x\r\n").repeat(40)));
+    assert!((0..40).all(|_| next(&mut listener).ends_with("b x")));
+}
