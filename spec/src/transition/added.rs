@@ -51,6 +51,7 @@ impl<R: Rules> Step<'_, R> {
             return self.refuse(Refusal::NotCommitted);
         }
         self.node.commit_index = entry.index;
+        self.announce_commit();
         // The news may include a removal, as a leader's dismissal does.
         if self.node.campaign().is_some() && self.may_stand().is_err() {
             self.become_follower(None, Cause::LeaderAppears);

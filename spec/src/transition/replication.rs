@@ -131,7 +131,7 @@ impl<R: Rules> Step<'_, R> {
 
     /// Brings the next heartbeat forward for every follower that keeps up, to a hundredth of the
     /// interval from now. Under load, the next entries carry the commit index before that.
-    fn announce_commit(&mut self) {
+    pub(crate) fn announce_commit(&mut self) {
         let interval = self.params().heartbeat_interval.0;
         let backdated = self.now().0.checked_sub(interval - interval / 100).map(Instant);
         let Role::Leader(leadership) = &mut self.node.role else { return };
