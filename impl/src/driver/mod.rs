@@ -249,7 +249,6 @@ impl<H: NodeHost> Driver<H> {
                     let Some(packet) = self.inputs.packets.try_recv() else { break };
                     self.receive(packet)?;
                 }
-                self.check_transfers()?;
                 self.step(Input::Tick, ContentSource::Protocol)
             }
             DriverEvent::Packet(packet) => self.receive(packet),

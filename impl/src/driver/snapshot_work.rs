@@ -36,6 +36,7 @@ const NO_ROOM: &str = "the disk has no room for it. Make room, and try again aft
 impl<H: NodeHost> Driver<H> {
     /// Does what is due after any event of the driver.
     pub(super) fn poll_snapshots(&mut self) -> Result<(), StopReason> {
+        self.check_transfers()?;
         let was_held = self.snapshots.holds_log();
         loop {
             self.watch_room();
@@ -95,7 +96,7 @@ impl<H: NodeHost> Driver<H> {
     }
 
     /// Reports the snapshots that the transport could not read.
-    pub(super) fn check_transfers(&mut self) -> Result<(), StopReason> {
+    fn check_transfers(&mut self) -> Result<(), StopReason> {
         while let Some((&peer, _)) = self.upkeep.sent.iter().find(|(_, it)| it.is_reported()) {
             warn!("the snapshot is damaged, so the node takes a new one: check the disk");
             self.upkeep.sent.remove(&peer);
@@ -122,7 +123,12 @@ impl<H: NodeHost> Driver<H> {
             },
             node: &self.node,
             now: self.observer.woken().unwrap_or_else(|| self.clock.now()),
-            applied: self.published.last_applied(),
+            // The founders may yet reject this machine's state.
+            applied: self
+                .upkeep
+                .choosing
+                .as_ref()
+                .map_or(self.published.last_applied(), |_| Index::ZERO),
             needs_room: room.and_then(|it| it.due),
             is_full: room.is_some_and(|it| it.left == 0),
             is_long: &is_long,

@@ -30,7 +30,7 @@ pub(super) struct StoredSnapshots {
     /// The latest one that the protocol knows.
     compacted: Index,
     is_rewriting: bool,
-    /// The latest damaged snapshot, while the log may begin with it.
+    /// The latest damaged snapshot, while the log may begin with it. The storage may still be writing it.
     damaged: Option<Index>,
     /// The log is damaged, up to this entry at most.
     damaged_log: Option<Index>,
@@ -122,8 +122,6 @@ impl StoredSnapshots {
 
     pub(super) fn damaged(&mut self, remedy: Remedy, node: &Node) {
         match remedy {
-            // The storage's report is on the way. The scrub comes again.
-            Remedy::Snapshot(last) if last > self.durable => {}
             Remedy::Snapshot(last) => self.damaged = self.damaged.max(Some(last)),
             Remedy::Compaction => _ = self.damaged_log.get_or_insert(node.log().last().index),
         }
@@ -182,6 +180,7 @@ impl StoredSnapshots {
         facts: &Facts,
     ) -> Option<SnapshotAction> {
         self.is_rewriting = false;
+        self.damaged.take_if(|damaged| is_durable && *damaged == last);
         if is_durable { self.kept(last) } else { self.failed(last, facts) }
     }
 
@@ -190,7 +189,6 @@ impl StoredSnapshots {
         if last < self.compacted {
             return None;
         }
-        self.damaged.take_if(|damaged| *damaged == last);
         (self.durable, self.loss) = (last, Loss::None);
         (self.retry, self.holds_until) = Default::default();
         self.answer(last, true)
@@ -229,7 +227,7 @@ impl StoredSnapshots {
         // A leader may have replaced the end of the log.
         let within_log = |last: Index| last.min(facts.node.log().last().index);
         self.damaged_log = self.damaged_log.map(within_log).filter(|last| *last > compacted);
-        if index <= compacted || index > facts.node.commit_index() || self.damaged == Some(index) {
+        if index <= compacted || index > facts.node.commit_index() || self.damaged >= Some(index) {
             return None;
         }
         let is_urgent = self.damaged.or(self.damaged_log).or(facts.needs_room).is_some();
@@ -242,16 +240,19 @@ impl StoredSnapshots {
 
     /// Whether the machine has a state that is worth a snapshot, and the storage is free for it.
     pub(super) fn is_ready(&self, facts: &Facts) -> bool {
-        !self.is_writing() && facts.applied >= self.submitted.max(Index(1))
+        self.lack(facts.node).is_none()
+            && !self.is_writing()
+            && facts.applied >= self.submitted.max(Index(1))
     }
 
     pub(super) fn wants_snapshot(&self, facts: &Facts) -> bool {
         let is_reached = |last: Index| self.durable < last && last <= facts.applied;
-        let is_needed = self.damaged == Some(self.durable)
+        let is_needed = self.damaged >= Some(self.durable)
             || self.damaged_log.is_some_and(is_reached)
             || facts.needs_room.is_some_and(is_reached);
         let can_store = facts.settings.can_rewrite || facts.applied > self.submitted;
-        let may_try = facts.settings.is_on && can_store && self.retry.is_due(facts);
+        let is_on = facts.settings.is_on || self.loss == Loss::Restored;
+        let may_try = is_on && can_store && self.retry.is_due(facts);
         self.requested.is_some() || is_needed && may_try
     }
 

@@ -27,6 +27,8 @@ pub(super) struct Observed {
     pub(super) failures: u8,
     /// The requests that the node has accepted, and has not served.
     pub(super) requests: BTreeMap<NodeId, Lack>,
+    /// The latest snapshot for each peer, while any transfer counts as running.
+    pub(super) sent: BTreeMap<NodeId, Index>,
 }
 
 impl Member {
@@ -107,6 +109,7 @@ impl Member {
     }
 
     pub(super) fn judge_transfer(&mut self, to: NodeId, last: Index) {
+        self.observed.sent.insert(to, last);
         let is_stranger = self.followers().any(|(id, it)| id == to && it.last_contact.is_none());
         self.require("SendsWhatHelps", !is_stranger);
         let lost = self.observed.requests.get(&to).map(|it| it.lost.index);
@@ -114,7 +117,7 @@ impl Member {
         self.observed.requests.retain(|id, it| *id != to || last < it.lost.index);
     }
 
-    /// The node has just answered a peer's request. `was_known` if it had accepted an earlier one.
+    /// The node has just answered a peer's request. `was_known` if the request is no news to it.
     pub(super) fn judge_answer(&mut self, peer: NodeId, lack: Lack, was_known: bool) {
         let helps = self.snapshots.request_of(peer).is_some();
         let is_sent = self.running(peer) >= Some(lack.lost.index);
@@ -138,6 +141,7 @@ impl Member {
     }
 
     pub(super) fn judge_rest(&mut self) {
+        self.observed.sent.retain(|_, _| self.snapshots.transfers() > 0);
         let (commit, base, latest) = (self.node.commit_index(), self.base(), self.latest());
         // From entry 2 on, the entries of term 1 were replaced, and term 3 has committed the others.
         let is_sound =
@@ -197,7 +201,10 @@ impl Member {
         let helps = self.files.get(&latest) > Some(&File::Rotten)
             || ends.any(|end| latest < end && end <= self.applied);
         let is_new = self.settings.can_rewrite || self.applied > latest.max(self.report[1]);
-        helps && is_new && self.settings.is_on && !self.observed.disk_pauses
+        helps
+            && is_new
+            && (self.settings.is_on || self.observed.is_lost)
+            && !self.observed.disk_pauses
     }
 
     pub(super) fn is_storing(&self) -> bool {
@@ -205,7 +212,8 @@ impl Member {
     }
 
     fn knows_damage(&self) -> bool {
-        self.damaged_log.is_some() || self.files.values().any(|it| *it > File::Rotten)
+        let mut files = self.files.values().chain(self.keeping.iter().map(|it| &it.1));
+        self.damaged_log.is_some() || files.any(|it| *it > File::Rotten)
     }
 
     fn must_cut(&self) -> bool {

@@ -36,6 +36,8 @@ pub(super) enum Fault {
     MachineFails,
     StorageFails,
     SnapshotRots,
+    /// A snapshot rots while it is being stored and sent.
+    NewSnapshotRots,
     LogRots,
     DiskFills,
     LogGrowsLong,
@@ -120,6 +122,7 @@ impl RunningMembers {
                 it.latest() > Index::ZERO && it.files[&it.latest()] == File::Data
             }
             Fault::LogRots => it.damaged_log.is_none() && it.node.log().last().index > it.base(),
+            Fault::NewSnapshotRots => !it.keeping.is_empty() && !it.sending.is_empty(),
             Fault::DiskFills => !it.is_full,
             Fault::LogGrowsLong => it.node.is_leader() && it.latest() > it.base(),
             Fault::TransfersAreLost => !it.sending.is_empty(),
@@ -145,7 +148,10 @@ impl RunningMembers {
                 let lack = Lack { life: it.life, ..it.snapshots.lack(&it.node).expect("it asks") };
                 let helper = self.member(to);
                 let life = helper.snapshots.request_of(id(at)).map(|it| it.life);
-                let was_known = life == Some(lack.life);
+                let is_offered = helper.node.is_leader()
+                    && !helper.snapshots.may_offer(id(at), &helper.node, false)
+                    && helper.observed.sent.get(&id(at)) >= Some(&lack.lost.index);
+                let was_known = life.map_or(is_offered, |life| life == lack.life);
                 if life.is_some() && !was_known {
                     // The helper cannot know which run of the peer has got its snapshot.
                     helper.sending.entry(id(at)).and_modify(|sent| sent.has_stalled = true);
@@ -196,6 +202,10 @@ impl RunningMembers {
             Fault::LogRots => {
                 it.damaged_log = Some(it.node.log().last().index);
                 it.tell(SnapshotEvent::Damaged(Remedy::Compaction));
+            }
+            Fault::NewSnapshotRots => {
+                it.keeping[0].1 = File::Rotten;
+                it.sending.values_mut().for_each(|sent| sent.is_readable = false);
             }
             Fault::DiskFills => it.is_full = true,
             Fault::LogGrowsLong => it.is_long = true,
@@ -257,7 +267,8 @@ impl RunningMembers {
             return self.exchange(from, to, sent.message, NOW);
         }
         // Otherwise the node has given the transfer up, or has replaced the files.
-        let file = it.files.get_mut(&sent.last).filter(|file| **file >= File::Rotten);
+        let queued = it.keeping.iter_mut().find(|it| it.0 == sent.last).map(|it| &mut it.1);
+        let file = it.files.get_mut(&sent.last).or(queued).filter(|file| **file >= File::Rotten);
         if let Some(file) = file.filter(|_| !sent.has_stalled) {
             *file = File::Unreadable;
             (it.observed.disk_pauses, it.observed.peers_pause) = (true, true);

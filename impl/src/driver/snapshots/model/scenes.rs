@@ -236,8 +236,14 @@ fn a_leader_with_a_quorum_keeps_its_log_or_hands_over() {
 
 #[test]
 #[ignore = "takes minutes: `.ci/long` runs it"]
-fn larger_scenes_have_one_more_fault() {
-    all_hold([own_disk(), lagging_follower(), lost_snapshot(), three_of_three()].concat(), 1);
+fn larger_scenes_of_own_disks_and_lagging_followers() {
+    all_hold([own_disk(), lagging_follower()].concat(), 1);
+}
+
+#[test]
+#[ignore = "takes minutes: `.ci/long` runs it"]
+fn larger_scenes_of_lost_snapshots() {
+    all_hold(lost_snapshot(), 1);
 }
 
 #[test]
@@ -276,4 +282,27 @@ fn the_pause_doubles_up_to_64_election_timeouts_and_the_log_waits_for_8() {
         let timers = member.snapshots.stored.timers().map(|at| (at.0 - NOW.0) / E.0);
         assert_eq!(Vec::from_iter(timers), [pause, 8]);
     }
+}
+
+#[test]
+fn a_snapshot_that_rots_on_its_way_to_the_disk_is_replaced() {
+    holds(Scene {
+        faults: &[NewSnapshotRots],
+        most_faults: 1,
+        witnesses: &[UNREADABLE],
+        ..durable_leader()
+    });
+}
+
+#[test]
+fn an_abandoned_copy_is_written_again_although_snapshots_are_off() {
+    let (settings, starts) =
+        (SnapshotSettings { is_on: false, ..PLAIN }, vec![vec![whole(2, 2), lost(1, 3)]]);
+    holds(Scene {
+        settings,
+        starts,
+        faults: &[StorageFails],
+        witnesses: &[REWRITES],
+        ..lost_follower()
+    });
 }
