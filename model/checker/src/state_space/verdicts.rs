@@ -17,7 +17,7 @@ use crate::server::ServerModel;
 use crate::server::breach::Breach;
 use crate::server::duties;
 use crate::server::fingerprint::Fingerprint;
-use crate::server::intern::{ByAddress, Interned};
+use crate::server::intern::ByAddress;
 use crate::state_space::model::SliceModel;
 use crate::state_space::progress::Benign;
 use crate::state_space::slots::CacheMemory;
@@ -58,14 +58,12 @@ pub(crate) struct Verdicts {
 /// processor's cache.
 #[derive(Clone, Copy)]
 struct Summary {
-    /// A hash of the commit index and the log, in memory and on disk.
+    /// A hash of the commit index and the log, in memory and on disk. A leader after the first adds its term.
     logs: Fingerprint,
     /// A hash of the term and the log on disk. A leader adds its log and its match indexes.
     matches: Fingerprint,
     neglected: ClaimSet,
     has_lease: bool,
-    /// The term that the server leads, or 0.
-    leads: Term,
 }
 
 static OWNERS: AtomicU64 = AtomicU64::new(1);
@@ -138,23 +136,25 @@ fn summary(model: &SliceModel, ByAddress(server): ByAddress<Server>) -> Summary 
     let believed = node.leadership().map(|it| {
         (node.log(), Vec::from_iter(it.peers.iter().map(|(id, peer)| (*id, peer.match_index))))
     });
+    let leads = Some(node.current_term()).filter(|term| node.is_leader() && *term > Term(1));
     Summary {
-        logs: Fingerprint::of("logs", &(node.id(), node.log(), node.commit_index(), on_disk)),
+        logs: Fingerprint::of(
+            "logs",
+            &(node.id(), node.log(), node.commit_index(), on_disk, leads),
+        ),
         matches: Fingerprint::of("matches", &(node.id(), node.current_term(), believed, on_disk)),
         neglected: ClaimSet::of(&Vec::from_iter(model.breaches(&server).iter().map(|it| it.claim))),
         has_lease: model.silent.protocol.read_view(node).lease_read(PRESENT).is_ok(),
-        leads: if node.is_leader() { node.current_term() } else { Term(0) },
     }
 }
 
 fn decide(model: &SliceModel, state: &State) -> ClaimSet {
     let Verdicts { summaries, of_logs, of_matches, .. } = &model.verdicts;
     let (mut logs, mut matches) = (state.history.fingerprint(), Fingerprint::default());
-    let (mut broken, mut has_lease, mut led) = (ClaimSet::NONE, false, Term(0));
+    let (mut broken, mut has_lease) = (ClaimSet::NONE, false);
     for it in state.servers.iter().map(|server| summaries.of(model, ByAddress(*server))) {
         (logs, matches) = (logs + it.logs, matches + it.matches);
         (broken, has_lease) = (broken.union(it.neglected), has_lease | it.has_lease);
-        led = led.max(it.leads);
     }
     of_logs.prefetch(&logs);
     of_matches.prefetch(&matches);
@@ -170,22 +170,28 @@ fn decide(model: &SliceModel, state: &State) -> ClaimSet {
         }
         broken
     };
-    broken = broken.union(of_logs.get_or(logs, |_| failing(ABOUT_LOGS)));
+    broken = broken.union(of_logs.get_or(logs, |_| failing(ABOUT_LOGS).union(incomplete(state))));
     broken = broken.union(of_matches.get_or(matches, |_| failing(ABOUT_MATCHES)));
     if has_lease || !state.history.reads.is_empty() {
         broken = broken.union(failing(ABOUT_READS));
     }
-    // The election has been judged. But an earlier leader can commit after it.
-    if led > Term(1) {
-        let is_complete = |server: &Interned<Server>| {
-            let node = &server.node;
-            !node.is_leader() || state.history.is_complete(node.current_term(), node.log())
-        };
-        broken.require(Claim::LeaderCompleteness, state.servers.iter().all(is_complete));
-    }
     if model.slice.claims.contains(Claim::NonDisruption) {
         let undisturbed = leader_undisturbed(&state.servers[0].node, Term(1));
         broken.require(Claim::NonDisruption, undisturbed);
+    }
+    broken
+}
+
+/// The election has been judged. But an earlier leader can commit after it.
+fn incomplete(state: &State) -> ClaimSet {
+    let mut broken = ClaimSet::NONE;
+    for node in state.servers.iter().map(|server| &server.node) {
+        let term = node.current_term();
+        let is_later_leader = node.is_leader() && term > Term(1);
+        broken.require(
+            Claim::LeaderCompleteness,
+            !is_later_leader || state.history.is_complete(term, node.log()),
+        );
     }
     broken
 }

@@ -9,7 +9,7 @@ use crate::search::resources::{Resources, SearchError};
 use crate::state_space::slots::CacheMemory;
 
 /// Caches may have this many bytes, and [`CACHE_BYTES_A_STATE`] for each state.
-const CACHE_BYTES: u64 = 96 << 20;
+const CACHE_BYTES: u64 = 256 << 20;
 const CACHE_BYTES_A_STATE: u64 = 4;
 
 /// For each byte by which the process grows in the last fifth of its limit, the tables give up this

@@ -42,9 +42,14 @@ impl Stepper<'_> {
     ) {
         self.saw(action);
         let sent = self.parts.effects[step.effect].len();
+        if sent == 0 {
+            return self.successor(now, |it, next| {
+                prepare(next);
+                it.store(next, id, step);
+            });
+        }
         let all = match self.model.slice.network {
             NetworkModel::Async => &[Fates::ON_THEIR_WAY],
-            NetworkModel::Pull { .. } if sent == 0 => &[Fates::ON_THEIR_WAY],
             NetworkModel::Pull { .. } if sent > Fates::MOST_COMBINED => {
                 return self.with_each_plain_fate(now, action);
             }
@@ -100,6 +105,7 @@ impl Stepper<'_> {
     }
 
     /// Stores a step of server `id`. Then delivers, loses or parks each message.
+    #[inline(always)]
     pub(super) fn put(
         &mut self,
         state: &mut NumberedState,
@@ -107,6 +113,15 @@ impl Stepper<'_> {
         step: NumberedResult,
         passage: &mut Passage,
     ) {
+        self.store(state, id, step);
+        let sent = self.parts.effects[step.effect];
+        if !sent.is_empty() {
+            self.pass(state, sent, passage);
+        }
+    }
+
+    #[inline(always)]
+    fn store(&mut self, state: &mut NumberedState, id: usize, step: NumberedResult) {
         let Effect { events, broken, moved, .. } = *self.parts.effects.value(step.effect);
         (state.servers[id], state.broken) = (step.server, state.broken.union(broken));
         self.parts.servers.prefetch(step.server);
@@ -118,7 +133,10 @@ impl Stepper<'_> {
         if !moved.is_nothing() {
             self.move_times(state, id, moved);
         }
-        let (sent, first) = (self.parts.effects[step.effect], passage.sent);
+    }
+
+    fn pass(&mut self, state: &mut NumberedState, sent: &[Id], passage: &mut Passage) {
+        let first = passage.sent;
         passage.sent += sent.len();
         for (message, at) in sent.iter().copied().zip(first..) {
             let asynchronous = self.model.slice.network == NetworkModel::Async;
