@@ -163,7 +163,9 @@ async fn a_lease_that_is_too_long_never_reaches_a_reader() {
         tokio::select! { _ = a.stopped() => a, _ = b.stopped() => b, _ = c.stopped() => c }
     };
     let leader = soon(first).await;
-    assert_eq!((leader.view().leader, leader.view().lease_until), (Some(leader.id()), None));
+    // The first lease comes in one view with the first commit. A node that stops takes back only the lease.
+    let view = leader.view();
+    assert_eq!((view.leader, view.lease_until, view.commit_index.0), (None, None, 0));
     assert_eq!(saved_guard(leader), Some("lease_end"));
     for node in nodes {
         soon(node.shutdown()).await;

@@ -105,7 +105,7 @@ impl<R: Rules> Evidence<'_, R> {
             let (old, new) = (list(&pair[0].voters), list(&pair[1].voters));
             Some(format!(
                 "In step {step}, n{id} changed the voters from {old} directly to {new}, without a joint \
-                 configuration. A joint one needs a majority of the old voters and one of the new voters."
+                 configuration. A joint one needs a majority of the old voters and a majority of the new voters."
             ))
         };
         let ids = || self.after.servers.iter().map(|server| server.node.id());

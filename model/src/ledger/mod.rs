@@ -6,6 +6,7 @@
 //! `quorate-model claims --check` runs all checks again.
 
 mod claim;
+mod decisions;
 mod machine;
 pub mod matrix;
 mod one_server;
@@ -39,6 +40,7 @@ pub fn page(record: &Record) -> String {
         text::NOT_CLAIMED,
         &proved::section(),
         &one_server::section(),
+        decisions::SECTION,
         &Matrix::find(1).section(),
         text::CLAIMS,
     ]

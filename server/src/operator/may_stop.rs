@@ -69,7 +69,7 @@ fn majority_without(leaving: u64, nodes: &[NodeReport]) -> Result<Vec<u64>, Stri
         }
     }
     if fit.len() <= leader.voters.len() / 2 {
-        return Err(format!("the others would be no majority{problems}"));
+        return Err(format!("the others would not be a majority{problems}"));
     }
     Ok(fit.iter().map(|it| it.id).collect())
 }

@@ -7,8 +7,8 @@ use super::show;
 use crate::CommandError;
 use crate::admin::report::Readmission;
 
-const RISK: &str = "If its directory was ever restored or copied, the node has forgotten votes or entries. The \
-    cluster can then lose acknowledged writes. Replacing the node is always safe.";
+const RISK: &str = "If the node runs on a copy or a restored volume, it has forgotten votes or entries. The \
+    cluster can then lose acknowledged writes.";
 
 #[derive(Args, Debug)]
 pub(crate) struct Readmit {
@@ -26,13 +26,15 @@ impl Readmit {
         let Readmit { node: id, yes, target } = self;
         if !yes {
             return Err(format!(
-                "node {id} was not readmitted. {RISK} Add --yes to accept the risk"
+                "node {id} was not readmitted. {RISK} Replace the node, or add --yes to accept the risk"
             )
             .into());
         }
         let client = AdminClient::new(&target)?;
         let request = client.post("/readmit", serde_json::to_vec(&Readmission { id })?);
         let done: Readmission = client.supervise("Readmitting", request).await?;
-        show(&target, &done, || format!("Node {id} is readmitted. {RISK}"))
+        show(&target, &done, || {
+            format!("Node {id} is readmitted. Let it catch up before you restart it. {RISK}")
+        })
     }
 }

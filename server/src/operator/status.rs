@@ -153,7 +153,7 @@ fn losses(nodes: &[&NodeReport], old_copies: &BTreeSet<&u64>) -> String {
         text.push_str(&format!(
             "\nnode {id} runs on an old copy of its directory: entries or votes that it has acknowledged \
              are gone. Put its present directory back, or {remedy}\n\
-             If its directory was never restored or copied: quorate readmit {id}"
+             If it never ran on a copy or a restored volume: quorate readmit {id} --admin ITS-ADDRESS"
         ));
     }
     for (id, leader) in nodes.iter().filter_map(|node| Some((node.id, node.diverged_leader?))) {

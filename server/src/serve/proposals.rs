@@ -63,7 +63,8 @@ pub(super) const PAUSE: Duration = Duration::from_millis(5);
 const LOOK: Duration = Duration::from_millis(100);
 
 const REMOVED: &str = "this node was removed from the cluster. Connect to a member";
-pub(crate) const OLD_COPY: &str = "this node runs on an old copy of its directory, and has to be replaced. Connect to another member";
+pub(crate) const OLD_COPY: &str =
+    "this node runs on an old copy of its directory, and cannot serve. Connect to another member";
 pub(crate) const LOST_SNAPSHOT: &str =
     "this node has lost its snapshot, and waits for another member to send one";
 
