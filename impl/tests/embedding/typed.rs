@@ -21,7 +21,8 @@ async fn writes_count_once_across_lost_answers_an_election_and_a_restart() -> Ou
     let (leader, mut writers) = (nodes[0].handle().id(), JoinSet::new());
     nodes[1].write(String::new()).await?;
     cluster.network().cut(leader, nodes[1].handle().id());
-    for node in nodes[1..].iter().cycle().take(300).cloned() {
+    for node in nodes[1..].iter().cycle().take(300) {
+        let node = node.clone();
         writers.spawn(async move { node.write("a".into()).await });
     }
     sleep(Duration::from_secs(1)).await;

@@ -36,6 +36,8 @@ pub(super) struct SentinelReport {
     sentinel: String,
     serves: bool,
     has_resigned: bool,
+    /// Whether its port refuses clients, because the node was removed or runs on an old copy.
+    is_shut_out: bool,
     naming: Option<Naming>,
     /// The machines with Sentinel clients that the asking node has not heard of yet.
     seekers: Vec<IpAddr>,
@@ -108,6 +110,7 @@ impl Admin {
             clients: self.clients.clone(),
             sentinel: port.address.clone(),
             serves,
+            is_shut_out: self.proposals.refuse_if_removed().is_err(),
             has_resigned: port.has_resigned(),
             naming: *self.naming.0.borrow(),
             seekers: seekers.range(known..).take(MOST_SEEKERS).copied().collect(),
@@ -168,6 +171,7 @@ impl SentinelSurvey {
     fn hears(&self, id: NodeId) -> bool {
         self.nodes
             .get(&id)
+            .filter(|it| it.report.as_ref().is_none_or(|it| !it.is_shut_out))
             .is_some_and(|it| !it.is_unreachable && it.silent_rounds <= self.patience)
     }
 

@@ -234,3 +234,25 @@ fn a_node_names_itself_while_the_leader_has_no_such_port() {
             .find(&cluster.port(2).to_string())
     });
 }
+
+#[test]
+fn the_sentinel_of_an_old_copy_is_not_usable() {
+    let mut all = Sentinels::start("");
+    all.cluster.operate(1, &["transfer", "1"]);
+    crate::ghosts::keep_copy(&all.cluster, 3);
+    all.cluster.operate(1, &["transfer", "3"]);
+    all.cluster.stop(3);
+    crate::ghosts::exchange(&all.cluster, 3);
+    all.cluster.start(3);
+    // The copy answers the questions of its peers by then.
+    eventually("the status has the copy's own word", || {
+        let status = all.cluster.quorate(1, &["status"]).ok()?;
+        (status["3"]["node"]["old_copies"] == serde_json::json!([3])).then_some(())
+    });
+    for _ in 0..10 {
+        thread::sleep(std::time::Duration::from_millis(100));
+        eventually("two Sentinels count", || {
+            all.ask(1, "SENTINEL CKQUORUM shop").filter(|it| it.contains("OK 2 usable"))
+        });
+    }
+}
