@@ -46,6 +46,7 @@ pub struct Builder {
     pub(super) clock: Arc<dyn Clock>,
     pub(super) network: NetLimits,
     pub(super) bytes_per_snapshot: u64,
+    pub(super) recent_bytes: Option<usize>,
     pub(super) scrub: ScrubPace,
     pub(super) level: u32,
     pub(super) stuck_after: Duration,
@@ -79,6 +80,7 @@ impl Builder {
             clock: Arc::new(MonotonicClock::new()),
             network: NetLimits::default(),
             bytes_per_snapshot: 64 << 20,
+            recent_bytes: None,
             scrub: ScrubPace { bytes_per_second: 4 << 20, period: None },
             level: 0,
             stuck_after: Duration::from_secs(5),
@@ -121,6 +123,13 @@ impl Builder {
     #[must_use]
     pub fn bytes_per_snapshot(self, bytes: u64) -> Builder {
         Builder { bytes_per_snapshot: bytes, ..self }
+    }
+
+    /// Sets [`DiskOptions::recent_bytes`](crate::disk::DiskOptions::recent_bytes) for [`Builder::open`]: how much
+    /// of the log's end stays in memory. A peer that is further behind gets its entries from the disk.
+    #[must_use]
+    pub fn recent_bytes(self, bytes: usize) -> Builder {
+        Builder { recent_bytes: Some(bytes), ..self }
     }
 
     /// Sets how many bytes a second the scrub reads. The default is 4 MiB, and 0 turns the scrub off.

@@ -255,7 +255,8 @@ impl Builder {
         // error should name the directory.
         let listening = || TcpTransport::listen(&cluster, id, &listen, &security, &limits);
         let early = if is_new { Some(listening().await?) } else { None };
-        let disk = DiskOptions::new(cluster.number(), id, configuration);
+        let mut disk = DiskOptions::new(cluster.number(), id, configuration);
+        disk.recent_bytes = self.recent_bytes.unwrap_or(disk.recent_bytes);
         let mut bytes = None;
         if is_new && matches!(begin, Begin::Found(_)) {
             (machine, bytes) = self.create_with_state(&directory, disk.clone(), machine).await?;

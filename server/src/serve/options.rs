@@ -169,6 +169,9 @@ fn period(text: &str) -> Result<Duration, String> {
     time.ok_or_else(|| format!("`{text}` is no time above zero: write for example 30min or 6h"))
 }
 
+/// The end of the log that stays in memory. It holds about 100,000 writes of short keys.
+const RECENT_BYTES: usize = 16 << 20;
+
 /// Nodes of all versions need the same limits, whatever the library's default becomes.
 pub(crate) const SESSIONS: SessionLimits =
     SessionLimits { sessions: 4_096, open_commands: 64, answer_bytes: SHORT_REPLIES };
@@ -205,7 +208,7 @@ impl ServeOptions {
     /// The configuration of the node.
     pub(crate) fn builder(&self) -> Builder {
         let limits = Limits { sessions: SESSIONS, ..Limits::default() };
-        let node = Builder::new(NodeId(self.id));
+        let node = Builder::new(NodeId(self.id)).recent_bytes(RECENT_BYTES);
         let node = if self.verify { node.verify(&self.data) } else { node };
         let node = self.scrub_period.into_iter().fold(node, Builder::scrub_period);
         node.level(LEVEL).limits(limits).params(self.params())
