@@ -5,6 +5,7 @@ use std::time::{Duration, Instant};
 
 use serde_bytes::Bytes;
 
+use super::forecast::{JobForecasts, ScriptForecast};
 use super::{ScriptEnd, ScriptEngine, ScriptInput, exceeded};
 use crate::commands::table::CommandGroup;
 use crate::commands::{self, ParsedCommand, ScriptCommand};
@@ -68,6 +69,8 @@ pub(crate) struct JobAttempt {
     pub(crate) answered: usize,
     /// The calls as a batch for the log. `None` if there are none, so the replies hold anyway.
     pub(crate) batch: Option<Vec<u8>>,
+    /// The digest of each script whose forecast was wrong.
+    pub(crate) missed: Vec<String>,
 }
 
 /// The condition of a transaction.
@@ -87,22 +90,19 @@ impl ScriptJob {
         &self,
         data: &mut Data,
         AttemptTerms { time, level, is_late }: AttemptTerms,
+        forecasts: JobForecasts,
         engine: &mut dyn ScriptEngine,
     ) -> JobAttempt {
         data.advance(time);
-        let time = data.time();
-        data.set_script_time(Some(time));
-        let limit = data.bytes() + MOST_GROWTH;
-        let (calls, ending) = Default::default();
-        let mut log = CallLog { data, time, level, limit, calls, count: 0, work: WORK, ending };
-        let (replies, answered) = self.run(&mut log, engine);
+        let mut log = CallLog::new(data, level, MOST_GROWTH);
+        let (replies, answered) = self.run(&mut log, forecasts, engine);
         if !is_late {
             log.guard_ends();
         }
         log.data.set_script_time(None);
         let batch = (log.count > 0)
-            .then(|| entry::calls(time, is_late && level >= 3, log.count, &log.calls));
-        JobAttempt { replies, answered, batch }
+            .then(|| entry::calls(log.time, is_late && level >= 3, log.count, &log.calls));
+        JobAttempt { replies, answered, batch, missed: log.missed }
     }
 
     pub(crate) fn begins_with_multi(&self) -> bool {
@@ -124,7 +124,12 @@ impl ScriptJob {
         self.requests.truncate(length);
     }
 
-    fn run(&self, log: &mut CallLog<'_>, engine: &mut dyn ScriptEngine) -> (Vec<u8>, usize) {
+    fn run(
+        &self,
+        log: &mut CallLog<'_>,
+        mut forecasts: JobForecasts,
+        engine: &mut dyn ScriptEngine,
+    ) -> (Vec<u8>, usize) {
         let (mut replies, mut database) = (RespReplies::new(self.protocol), self.database);
         if let Some(watched) = self.transaction.as_ref().filter(|watched| !watched.is_empty())
             && log.call(&mut database, self.protocol, unchanged(watched)).as_deref()
@@ -136,16 +141,17 @@ impl ScriptJob {
         let (began, mut answered) = (Instant::now(), 0);
         let mut requests = commands::known(&self.requests);
         while let Some(request) = requests.next() {
-            let before = (log.data.clone(), log.calls.len(), log.count, log.work);
+            let before = log.checkpoint();
             let mut perform = |parsed| match parsed {
                 ParsedCommand::Store(operation) => {
                     Some(log.call(&mut database, self.protocol, operation))
                 }
-                ParsedCommand::Script(_) if began.elapsed() > LONGEST_TRANSACTION => {
-                    Some(Err(exceeded("its transaction has run for 3 s")))
-                }
                 ParsedCommand::Script(script) => {
-                    Some(log.script(script, database, self.protocol, engine))
+                    let forecast = forecasts.scripts.pop_front().flatten();
+                    Some(match began.elapsed() > LONGEST_TRANSACTION {
+                        true => Err(exceeded("its transaction has run for 3 s")),
+                        false => log.script(script, database, self.protocol, forecast, engine),
+                    })
                 }
                 // The connection answers these.
                 ParsedCommand::Connection | ParsedCommand::Wrong(_) => None,
@@ -154,8 +160,7 @@ impl ScriptJob {
                 let queued = requests.by_ref().take_while(|it| it.command.name != "EXEC");
                 let Some((reply, count)) = executed(queued.filter_map(|it| perform(it.parsed)))
                 else {
-                    log.calls.truncate(before.1);
-                    (*log.data, _, log.count, log.work) = before;
+                    log.roll_back(before);
                     break;
                 };
                 answered += count + 1;
@@ -171,14 +176,14 @@ impl ScriptJob {
                 }
                 Ok(reply) => replies.bytes.extend(reply),
                 Err(error) => {
-                    log.calls.truncate(before.1);
-                    (*log.data, _, log.count, log.work) = before;
+                    log.roll_back(before);
                     replies.error(&error);
                 }
             }
             answered += 1;
             let is_full = log.calls.len() + replies.bytes.len() > SLICE_BYTES
-                || log.work < WORK - (WORK >> 6);
+                || log.work < WORK - (WORK >> 6)
+                || forecasts.is_partial && forecasts.scripts.is_empty();
             if self.transaction.is_none() && (is_failed || is_full || began.elapsed() > SLICE) {
                 break;
             }
@@ -203,7 +208,7 @@ fn executed(ends: impl Iterator<Item = ScriptEnd>) -> Option<(Vec<u8>, usize)> {
 }
 
 /// Executes and records calls.
-struct CallLog<'a> {
+pub(super) struct CallLog<'a> {
     data: &'a mut Data,
     time: ClusterMillis,
     level: u32,
@@ -215,9 +220,36 @@ struct CallLog<'a> {
     work: u64,
     /// The keys that got an end which does not move with the entry, and their databases.
     ending: BTreeSet<(u8, Vec<u8>)>,
+    missed: Vec<String>,
 }
 
-impl CallLog<'_> {
+/// A state to which a [`CallLog`] can return.
+struct CallCheckpoint {
+    data: Data,
+    call_bytes: usize,
+    count: usize,
+    work: u64,
+}
+
+impl<'a> CallLog<'a> {
+    /// Begins calls at the data's time, which may add so many bytes.
+    pub(super) fn new(data: &'a mut Data, level: u32, most_growth: u64) -> CallLog<'a> {
+        let (time, limit) = (data.time(), data.bytes() + most_growth);
+        data.set_script_time(Some(time));
+        let (calls, ending, missed) = Default::default();
+        CallLog { data, time, level, limit, calls, count: 0, work: WORK, ending, missed }
+    }
+
+    fn checkpoint(&self) -> CallCheckpoint {
+        let (data, call_bytes) = (self.data.clone(), self.calls.len());
+        CallCheckpoint { data, call_bytes, count: self.count, work: self.work }
+    }
+
+    fn roll_back(&mut self, to: CallCheckpoint) {
+        self.calls.truncate(to.call_bytes);
+        (*self.data, self.count, self.work) = (to.data, to.count, to.work);
+    }
+
     /// Adds a call that fails if one of these keys has ended before the entry. Nodes of level 2 know it too.
     fn guard_ends(&mut self) {
         let lasts = |(database, key): &(u8, Vec<u8>)| {
@@ -233,7 +265,7 @@ impl CallLog<'_> {
     }
 
     /// Returns the reply.
-    fn call(
+    pub(super) fn call(
         &mut self,
         database: &mut u8,
         protocol: RespVersion,
@@ -253,12 +285,9 @@ impl CallLog<'_> {
                 OUT_OF_MEMORY => exceeded("it adds more than 64 MiB of data"),
                 _ => exceeded("it visits or copies too much data"),
             })?;
-        self.calls.extend(entry::encode(&ScriptCall {
-            database: *database,
-            protocol,
-            operation,
-            seen,
-        }));
+        let call = ScriptCall { database: *database, protocol, operation, seen };
+        self.calls = postcard::to_extend(&call, std::mem::take(&mut self.calls))
+            .expect("a call is plain data");
         (*database, self.work, self.count) = (run.database, run.work, self.count + 1);
         if self.count > MOST_CALLS || self.calls.len() > LONGEST_REQUEST {
             return Err(exceeded(
@@ -273,10 +302,11 @@ impl CallLog<'_> {
         command: ScriptCommand<'_>,
         mut database: u8,
         protocol: RespVersion,
+        forecast: Option<ScriptForecast>,
         engine: &mut dyn ScriptEngine,
     ) -> ScriptEnd {
+        let digest = digest_of(&command);
         let ScriptCommand { script, is_digest, inputs, may_write } = command;
-        let digest = if is_digest { commands::shown(script).to_lowercase() } else { sha1(script) };
         let (scripts, is_load) = (self.data.scripts().clone(), inputs.is_none());
         let known = scripts.get(digest.as_bytes());
         if is_digest {
@@ -293,9 +323,13 @@ impl CallLog<'_> {
         let (body, is_read_only) = without_shebang(source)?;
         let run = ScriptInput { digest: &digest, source: Bytes::new(body), inputs, protocol };
         let may_write = may_write && !is_read_only;
-        let reply = engine.run(&run, &mut |protocol, words| {
-            self.answer(&mut database, protocol, words, may_write)
-        })?;
+        let confirmed = forecast.and_then(|it| self.confirm(it, &digest, database, may_write));
+        let reply = match confirmed {
+            Some(reply) => reply,
+            None => engine.run(&run, &mut |protocol, words| {
+                self.answer(&mut database, protocol, words, may_write)
+            })?,
+        };
         if is_load && self.level >= 3 {
             let pinned = self.call(&mut database, protocol, StoreOperation::PinScript(script))?;
             if pinned.starts_with(b"-") {
@@ -307,8 +341,26 @@ impl CallLog<'_> {
         Ok(if is_load { format!("$40\r\n{digest}\r\n").into() } else { reply })
     }
 
+    /// Returns the script's result if the forecast is right. A wrong one changes nothing.
+    fn confirm(
+        &mut self,
+        forecast: ScriptForecast,
+        digest: &str,
+        mut database: u8,
+        may_write: bool,
+    ) -> Option<Vec<u8>> {
+        let before = self.checkpoint();
+        let result = forecast
+            .confirm(&mut |protocol, words| self.answer(&mut database, protocol, words, may_write));
+        if result.is_none() {
+            self.roll_back(before);
+            self.missed.push(digest.to_owned());
+        }
+        result
+    }
+
     /// Answers `redis.call`.
-    fn answer(
+    pub(super) fn answer(
         &mut self,
         database: &mut u8,
         protocol: RespVersion,
@@ -344,8 +396,15 @@ impl CallLog<'_> {
     }
 }
 
+pub(super) fn digest_of(command: &ScriptCommand<'_>) -> String {
+    match command.is_digest {
+        true => commands::shown(command.script).to_lowercase(),
+        false => sha1(command.script),
+    }
+}
+
 /// The source after a first line such as `#!lua flags=no-writes`, and whether that line forbids writes.
-fn without_shebang(source: &[u8]) -> Result<(&[u8], bool), String> {
+pub(super) fn without_shebang(source: &[u8]) -> Result<(&[u8], bool), String> {
     if !source.starts_with(b"#!") {
         return Ok((source, false));
     }

@@ -6,6 +6,8 @@ use mlua::chunk::ChunkMode;
 use mlua::{Function, Lua, LuaOptions, StdLib, Table, Value};
 
 use super::convert::{self, ReplyWriter};
+use super::forecast::{ForecastRequest, ScriptForecast};
+use super::job::SLICE;
 use super::{CallHandler, ScriptEnd, ScriptEngine, ScriptInput, cjson, exceeded};
 use crate::commands::REDIS_VERSION;
 use crate::resp::{RespReplies, RespVersion};
@@ -119,6 +121,10 @@ impl ScriptEngine for Interpreter {
             *self = Interpreter::new().map_err(|error| exceeded(&error.to_string()))?;
         }
         end
+    }
+
+    fn forecast(&mut self, request: ForecastRequest<'_>) -> Vec<Option<ScriptForecast>> {
+        request.run(self, SLICE)
     }
 }
 

@@ -5,21 +5,26 @@
 
 mod cjson;
 mod convert;
+mod forecast;
+#[cfg(test)]
+mod forecast_tests;
 pub(crate) mod job;
 #[cfg(test)]
 mod level_3_tests;
 mod lua;
+pub(crate) mod planner;
 #[cfg(test)]
 mod tests;
 pub(crate) mod worker;
 
 use serde::{Deserialize, Serialize};
 
+use self::forecast::{ForecastRequest, ScriptForecast};
 use crate::resp::RespVersion;
 use crate::store::operation::Text;
 
 /// A script and its inputs.
-#[derive(Serialize, Deserialize)]
+#[derive(Clone, Serialize, Deserialize)]
 pub(crate) struct ScriptInput<'a> {
     digest: &'a str,
     #[serde(borrow)]
@@ -40,6 +45,9 @@ type CallHandler<'a> = &'a mut dyn FnMut(RespVersion, &[&[u8]]) -> Result<Vec<u8
 /// The interpreter, in this process or in another one.
 pub(crate) trait ScriptEngine {
     fn run(&mut self, script: &ScriptInput<'_>, call: CallHandler<'_>) -> ScriptEnd;
+
+    /// The forecasts for the first scripts of the request. Empty if the interpreter has failed.
+    fn forecast(&mut self, request: ForecastRequest<'_>) -> Vec<Option<ScriptForecast>>;
 }
 
 /// The error of a script that has passed a limit.

@@ -17,7 +17,7 @@ use crate::store::operation::StoreOperation;
 use crate::store::{Data, Store, kept_replies};
 
 /// Commands with `;` between them. The words of a script are separated by `|`, and other words by spaces.
-fn requests(text: &str) -> Vec<u8> {
+pub(super) fn requests(text: &str) -> Vec<u8> {
     let mut requests = RespReplies::default();
     for command in text.split(';') {
         let words: Vec<_> = command.split(if command.contains('|') { '|' } else { ' ' }).collect();
@@ -78,7 +78,12 @@ pub(super) fn attempt_on(data: &mut Data, terms: AttemptTerms, text: &str) -> (S
         protocol: RespVersion::Resp2,
         transaction: None,
     };
-    let attempt = job.attempt(data, terms, &mut Interpreter::new().expect("the prelude runs"));
+    let attempt = job.attempt(
+        data,
+        terms,
+        Default::default(),
+        &mut Interpreter::new().expect("the prelude runs"),
+    );
     (shown(&attempt.replies), attempt.batch.unwrap_or_default())
 }
 
@@ -172,6 +177,7 @@ fn a_script_reaches_neither_the_system_nor_the_next_script() {
     let attempt = job.attempt(
         &mut Data::default(),
         terms,
+        Default::default(),
         &mut Interpreter::new().expect("the prelude runs"),
     );
     assert_eq!(shown(&attempt.replies), "*2 $-1 *1 $8 function");

@@ -7,7 +7,7 @@ use std::os::unix::net::UnixStream;
 use std::os::unix::process::CommandExt;
 use std::path::PathBuf;
 use std::process::{Child, Command, Stdio};
-use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
 use std::time::Duration;
 
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
@@ -16,6 +16,7 @@ use serde::{Deserialize, Serialize};
 use serde_bytes::Bytes;
 use tracing::warn;
 
+use super::forecast::{ForecastRequest, ScriptForecast};
 use super::lua::Interpreter;
 use super::{CallHandler, ScriptEnd, ScriptEngine, ScriptInput, exceeded};
 use crate::CommandError;
@@ -26,6 +27,8 @@ use crate::store::operation::Text;
 pub(crate) const COMMAND: &str = "script-worker";
 /// The processor time of one script. A busy machine does not shorten it.
 const PROCESSOR_TIME: Duration = Duration::from_secs(1);
+/// The same for all forecasts of a request. Its scripts then run one by one, each with its full time.
+const FORECAST_TIME: Duration = Duration::from_millis(50);
 const LOOK: Duration = Duration::from_millis(100);
 /// The exit code of a worker whose script has used that time up.
 const TIMED_OUT: i32 = 3;
@@ -34,6 +37,13 @@ const PATIENCE: Duration = Duration::from_secs(120);
 /// The memory of the whole worker: the interpreter's, and a request and a reply on their way.
 const MOST_BYTES: u64 = 512 << 20;
 
+/// What the node asks of an idle worker.
+#[derive(Serialize, Deserialize)]
+enum WorkerTask<'a> {
+    Run(#[serde(borrow)] ScriptInput<'a>),
+    Forecast(#[serde(borrow)] ForecastRequest<'a>),
+}
+
 /// What a worker sends. The node answers a call with the bytes of the reply.
 #[derive(Serialize, Deserialize)]
 enum WorkerMessage<'a> {
@@ -41,6 +51,7 @@ enum WorkerMessage<'a> {
     End(#[serde(borrow)] Result<Text<'a>, &'a str>),
     /// A limit that the system has refused.
     Unlimited(&'a str),
+    Forecasts(Vec<Option<ScriptForecast>>),
 }
 
 /// Runs scripts in a worker, which it starts when it needs one.
@@ -52,16 +63,30 @@ struct WorkerProcess {
     link: BufReader<UnixStream>,
 }
 
-impl ScriptEngine for ScriptWorker {
-    fn run(&mut self, script: &ScriptInput<'_>, call: CallHandler<'_>) -> ScriptEnd {
+impl ScriptWorker {
+    /// Sends the task, and returns the worker that has it.
+    fn begin(&mut self, task: &WorkerTask<'_>) -> io::Result<WorkerProcess> {
         // The write fails if the worker was killed while it was idle.
-        let sent = |mut worker: WorkerProcess| send(&mut worker.link, script).map(|()| worker);
+        let sent = |mut worker: WorkerProcess| send(&mut worker.link, task).map(|()| worker);
         let worker = self.0.take().and_then(|worker| sent(worker).ok());
-        let mut worker =
-            worker.map_or_else(|| WorkerProcess::start().and_then(sent), Ok).map_err(|error| {
-                warn!(%error, "cannot start the process for scripts");
-                format!("ERR cannot start the process for scripts: {error}")
-            })?;
+        worker.map_or_else(|| WorkerProcess::start().and_then(sent), Ok)
+    }
+}
+
+impl ScriptEngine for ScriptWorker {
+    fn forecast(&mut self, request: ForecastRequest<'_>) -> Vec<Option<ScriptForecast>> {
+        // A lasting failure is reported when the scripts run one by one.
+        let Ok(mut worker) = self.begin(&WorkerTask::Forecast(request)) else { return Vec::new() };
+        let Ok(forecasts) = worker.forecasts() else { return Vec::new() };
+        self.0 = Some(worker);
+        forecasts
+    }
+
+    fn run(&mut self, script: &ScriptInput<'_>, call: CallHandler<'_>) -> ScriptEnd {
+        let mut worker = self.begin(&WorkerTask::Run(script.clone())).map_err(|error| {
+            warn!(%error, "cannot start the process for scripts");
+            format!("ERR cannot start the process for scripts: {error}")
+        })?;
         match worker.converse(call) {
             Ok(Ok(end)) => {
                 self.0 = Some(worker);
@@ -101,12 +126,8 @@ impl WorkerProcess {
                 WorkerMessage::End(end) => {
                     return Ok(Ok(end.map(|it| it.to_vec()).map_err(str::to_owned)));
                 }
-                WorkerMessage::Unlimited(limit) => {
-                    warn!(
-                        limit,
-                        "the system refuses a limit for the process of scripts, which runs without it"
-                    );
-                }
+                WorkerMessage::Unlimited(limit) => warn_of_refusal(limit),
+                WorkerMessage::Forecasts(_) => return Err(io::ErrorKind::InvalidData.into()),
                 WorkerMessage::Call(_, words) if words.is_empty() => {
                     return Err(io::ErrorKind::InvalidData.into());
                 }
@@ -115,6 +136,18 @@ impl WorkerProcess {
                         Ok(reply) => send(&mut self.link, &Bytes::new(&reply))?,
                         Err(stopped) => return Ok(Err(stopped)),
                     }
+                }
+            }
+        }
+    }
+
+    fn forecasts(&mut self) -> io::Result<Vec<Option<ScriptForecast>>> {
+        loop {
+            match postcard::from_bytes(&receive(&mut self.link)?).map_err(io::Error::other)? {
+                WorkerMessage::Forecasts(forecasts) => return Ok(forecasts),
+                WorkerMessage::Unlimited(limit) => warn_of_refusal(limit),
+                WorkerMessage::Call(..) | WorkerMessage::End(_) => {
+                    return Err(io::ErrorKind::InvalidData.into());
                 }
             }
         }
@@ -133,7 +166,13 @@ impl Drop for WorkerProcess {
     }
 }
 
-/// Counts the beginnings and the ends of scripts, so it is odd while one runs.
+fn warn_of_refusal(limit: &str) {
+    warn!(limit, "the system refuses a limit for the process of scripts, which runs without it");
+}
+
+/// Whether the latest task asks for forecasts.
+static IS_FORECAST: AtomicBool = AtomicBool::new(false);
+/// Counts the beginnings and the ends of tasks, so it is odd while one runs.
 static TURNS: AtomicU64 = AtomicU64::new(0);
 
 /// The command `script-worker`. It ends when the node closes the connection.
@@ -147,7 +186,16 @@ pub(crate) fn serve() -> Result<(), CommandError> {
         send(&mut link, &WorkerMessage::Unlimited(&refused))?;
     }
     while let Ok(request) = receive(&mut link) {
-        let script = postcard::from_bytes(&request).map_err(|error| error.to_string())?;
+        let task = postcard::from_bytes(&request).map_err(|error| error.to_string())?;
+        IS_FORECAST.store(matches!(task, WorkerTask::Forecast(_)), Relaxed);
+        let script = match task {
+            WorkerTask::Run(script) => script,
+            WorkerTask::Forecast(request) => {
+                let forecasts = timed(|| interpreter.forecast(request));
+                send(&mut link, &WorkerMessage::Forecasts(forecasts))?;
+                continue;
+            }
+        };
         let mut call = |protocol, words: &[&[u8]]| {
             let call =
                 WorkerMessage::Call(protocol, words.iter().map(|it| Bytes::new(it)).collect());
@@ -157,15 +205,21 @@ pub(crate) fn serve() -> Result<(), CommandError> {
                 .map(|it| it.to_vec())
                 .map_err(|it| it.to_string())
         };
-        TURNS.fetch_add(1, Relaxed);
-        let end = interpreter.run(&script, &mut call);
-        TURNS.fetch_add(1, Relaxed);
+        let end = timed(|| interpreter.run(&script, &mut call));
         send(
             &mut link,
             &WorkerMessage::End(end.as_deref().map(Bytes::new).map_err(String::as_str)),
         )?;
     }
     Ok(())
+}
+
+/// Runs a task whose time [`watch_time`] limits.
+fn timed<T>(task: impl FnOnce() -> T) -> T {
+    TURNS.fetch_add(1, Relaxed);
+    let result = task();
+    TURNS.fetch_add(1, Relaxed);
+    result
 }
 
 /// Sets the limits of this process, and returns those that the system refuses. Scripts have no function for
@@ -187,9 +241,10 @@ fn watch_time() {
     let (mut turn, mut began) = (0, used());
     loop {
         std::thread::sleep(LOOK);
+        let limit = if IS_FORECAST.load(Relaxed) { FORECAST_TIME } else { PROCESSOR_TIME };
         if std::mem::replace(&mut turn, TURNS.load(Relaxed)) != turn {
             began = used();
-        } else if turn % 2 == 1 && used() - began > PROCESSOR_TIME {
+        } else if turn % 2 == 1 && used() - began > limit {
             std::process::exit(TIMED_OUT);
         }
     }

@@ -11,6 +11,7 @@ use tokio::sync::watch;
 use tokio::time::Instant;
 
 use super::access::ClientAccess;
+use super::batching::RequestBatch;
 use super::budget::{ClientAccount, Holding};
 use super::caller::{Caller, CallerKind, NO_LEADER, Unanswered};
 use super::clients::NewClient;
@@ -27,6 +28,7 @@ use crate::commands::{self, ParsedCommand};
 use crate::resp::RespReplies;
 use crate::resp::request::{self, Malformed};
 use crate::script::job::ScriptJob;
+use crate::store::cost::PendingWrites;
 use crate::store::inbox::{Inbox, InboxState};
 use crate::store::operation::StoreOperation;
 use crate::store::waiting::ClientRoom;
@@ -64,8 +66,8 @@ pub(super) struct Connection {
     pub(super) look: LookTimer,
     room: ClientRoom,
     has_left: Arc<AtomicBool>,
-    /// The longest request of the last batch. This node may not have applied that batch yet.
-    written: usize,
+    /// The writes of the last batch. This node may not have applied that batch yet.
+    pub(super) written: PendingWrites,
     /// A request has waited in vain for a majority, since the connection last took requests.
     has_given_up: bool,
     /// The requests at hand have waited behind such a request, so they get their error at once.
@@ -102,7 +104,7 @@ pub(super) async fn serve(
         look: LookTimer::new(),
         room: Arc::new(move |bytes| for_replies.hold(Holding::Replies, bytes)),
         has_left: Arc::clone(&socket.has_left),
-        written: 0,
+        written: PendingWrites::default(),
         has_given_up: false,
         is_overdue: false,
         is_sent_away: false,
@@ -245,10 +247,10 @@ impl Connection {
             let (rest, is_admitted) = (&requests[at..], self.is_admitted());
             let has_data = is_admitted && self.sentinel.is_none();
             if self.transaction.is_none() && has_data && !self.only_listens() {
-                let (operations, ends) = aside(rest.len(), || self.batch(rest));
-                if !ends.is_empty() {
+                let batch = aside(rest.len(), || self.batch(rest));
+                if !batch.ends.is_empty() {
                     // Sends the replies before the next batch begins to wait.
-                    return at + self.execute(operations, rest, &ends).await;
+                    return at + self.execute(batch, rest).await;
                 }
             }
             let Some((words, length)) = aside(rest.len(), || request::arguments(rest)) else {
@@ -317,66 +319,29 @@ impl Connection {
         }
     }
 
-    /// The operations of the store with which the requests begin. If they begin with scripts, there are ends
-    /// but no operations. The same holds if they keep changing between commands, scripts and transactions.
-    fn batch<'a>(&mut self, requests: &'a [u8]) -> (Vec<StoreOperation<'a>>, RequestEnds) {
-        let (mut operations, mut ends, mut at) = (Vec::new(), Vec::new(), 0);
-        let (data, mut longest, mut cost) = (self.proposals.store.now(), 0, 0_usize);
-        for request in commands::known(requests) {
-            match request.parsed {
-                ParsedCommand::Script(_) if operations.is_empty() => {}
-                ParsedCommand::Store(StoreOperation::Select(_)) => break,
-                ParsedCommand::Store(operation) if operations.len() == ends.len() => {
-                    let written = self.written.max(longest);
-                    cost = cost.saturating_add(data.cost(self.database, &operation, written));
-                    if cost > BATCH_REPLY_BYTES && !operations.is_empty() {
-                        break;
-                    }
-                    if !operation.is_read() {
-                        longest = longest.max(request.length);
-                    }
-                    operations.push(operation);
-                }
-                ParsedCommand::Store(_) | ParsedCommand::Script(_) => match self.mixed(requests) {
-                    Some(ends) => return (Vec::new(), ends),
-                    None => break,
-                },
-                _ if request.command.name == "MULTI" => match self.mixed(requests) {
-                    Some(ends) => return (Vec::new(), ends),
-                    None => break,
-                },
-                _ => break,
-            }
-            at += request.length;
-            ends.push((request.command, at));
-        }
-        if !operations.is_empty() {
-            self.written = longest;
-        }
-        (operations, ends)
-    }
-
     /// Executes the first requests of a batch or all, and replies to them. Returns the number of their bytes.
-    async fn execute(
-        &mut self,
-        operations: Vec<StoreOperation<'_>>,
-        requests: &[u8],
-        ends: &RequestEnds,
-    ) -> usize {
+    async fn execute(&mut self, batch: RequestBatch<'_>, requests: &[u8]) -> usize {
+        let RequestBatch { operations, ends, has_local } = batch;
+        let requests = &requests[..ends[ends.len() - 1].1];
         let outcome = if operations.is_empty() {
-            let requests = requests[..ends[ends.len() - 1].1].to_vec();
+            let requests = requests.to_vec();
             let (database, protocol) = (self.database, self.replies.protocol);
             let job = ScriptJob { requests, database, protocol, transaction: None };
             Box::pin(self.submit_scripts(job, ends.len())).await
         } else {
             self.submit(operations, false).await
         };
-        let (replies, count) = outcome.unwrap_or_else(|error| {
+        let (replies, mut count) = outcome.unwrap_or_else(|error| {
             // A client that has left must not find its later requests applied.
             self.is_over |= self.has_left.load(Relaxed);
-            (mixing::failures(ends, &error.to_string()), ends.len())
+            (mixing::failures(&ends, &error.to_string()), ends.len())
         });
-        self.add_replies(replies);
+        if has_local {
+            let bytes = requests.len() + replies.len();
+            count = aside(bytes, || self.add_replies_with_local(requests, &replies, count));
+        } else {
+            self.add_replies(replies);
+        }
         if count == 0 {
             // The job has given back its first transaction, which then runs by itself.
             self.answer_alone(ends[0].0, &[]);

@@ -21,8 +21,8 @@ pub(super) const SHARED_BYTES: usize = 16 << 10;
 /// The longest wait for the group before. That one may be far from its quorum, or have none.
 const LONGEST_WAIT: Duration = Duration::from_millis(10);
 /// The least clients of a large group, and the longest wait for them. It is never longer than their round.
-const LARGE_GROUP: usize = 8;
-const LONGEST_LINGER: Duration = Duration::from_millis(2);
+pub(super) const LARGE_GROUP: usize = 8;
+pub(super) const LONGEST_LINGER: Duration = Duration::from_millis(2);
 
 /// The group that has ended last.
 struct EndedGroup {

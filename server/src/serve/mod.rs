@@ -2,6 +2,7 @@
 
 pub(crate) mod access;
 pub(crate) mod addresses;
+mod batching;
 pub(crate) mod budget;
 mod caller;
 mod catalogue;

@@ -21,6 +21,7 @@ use super::scripts::{QueuedJob, ScriptTime};
 use super::sentinel::Discovery;
 use super::subscriptions::MessageTurns;
 use crate::resp::{LONGEST_REPLY, RespReplies};
+use crate::store::cost::{BatchCost, PendingWrites};
 use crate::store::effects::DEFERRED;
 use crate::store::entry::{self, ClientBatch, ClusterMillis, CommandBatch, TimedBatch};
 use crate::store::execution::{BatchRun, WORK};
@@ -190,10 +191,12 @@ impl Proposals {
         let mut room = |length| length <= LONGEST_REPLY && (caller.room)(length);
         let now = self.now().max(data.time());
         let mut run = BatchRun::new(caller.protocol, caller.database, now, &mut room);
-        let cost = |read: &StoreOperation<'_>| {
-            data.cost(caller.database, read, 0).saturating_add(read.bytes())
-        };
-        let count = aside(reads.iter().map(cost).fold(0, usize::saturating_add), || {
+        let mut cost = BatchCost::new(&data, caller.database, run.level, PendingWrites::default());
+        for read in reads {
+            cost.add(read);
+            cost.add_bytes(read.bytes());
+        }
+        let count = aside(cost.bytes(), || {
             // After a long read, this may be the last holder of many removed keys.
             let data = data;
             if caller.is_transaction {

@@ -7,12 +7,14 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use tokio::sync::{mpsc, oneshot};
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, sleep, timeout};
 
 use super::caller::{Caller, CallerKind, NO_LEADER, NOT_UPGRADED, Unanswered};
+use super::gathering::{LARGE_GROUP, LONGEST_LINGER};
 use super::proposals::{PAUSE, Proposals, aside};
 use crate::resp::{REPLY_TOO_LONG, RespReplies};
 use crate::script::job::{AttemptTerms, JobAttempt, SLICE, SLICE_BYTES, ScriptJob};
+use crate::script::planner::ForecastPlanner;
 use crate::script::worker::ScriptWorker;
 use crate::store::effects::{CONFLICT, DEFERRED, places_of};
 use crate::store::entry::{ClientBatch, CommandBatch, LEVEL, encode};
@@ -115,6 +117,7 @@ pub(super) async fn run(
     mut arrivals: mpsc::UnboundedReceiver<QueuedJob>,
 ) {
     let (mut queue, mut worker) = (VecDeque::new(), ScriptWorker::default());
+    let mut planner = ForecastPlanner::default();
     loop {
         if queue.is_empty() {
             let Some(job) = arrivals.recv().await else { return };
@@ -131,14 +134,34 @@ pub(super) async fn run(
         if queue.is_empty() && !reserved.is_empty() {
             sleep(PAUSE).await;
         }
+        let began = Instant::now();
         let holder = proposals.reserve_for(&queue).await;
         let attempts = tokio::task::block_in_place(|| {
-            proposals.script_time.count(|| proposals.attempt(&mut queue, &mut worker))
+            proposals.script_time.count(|| proposals.attempt(&mut queue, &mut planner, &mut worker))
         });
+        let members = attempts.len();
         for job in proposals.settle(attempts, holder).await.into_iter().rev() {
             queue.push_front(job);
         }
         reserved.into_iter().rev().for_each(|job| queue.push_front(job));
+        if members >= LARGE_GROUP && queue.is_empty() {
+            let patience = LONGEST_LINGER.min(began.elapsed());
+            let _ = timeout(patience, gather(&mut arrivals, &mut queue, members)).await;
+        }
+    }
+}
+
+/// Waits for the next jobs of so many clients that were just answered: `gathering.rs` says why. Safe to cancel.
+async fn gather(
+    arrivals: &mut mpsc::UnboundedReceiver<QueuedJob>,
+    queue: &mut VecDeque<QueuedJob>,
+    answered: usize,
+) {
+    let wanted = MOST_JOBS.min(arrivals.len() + answered);
+    while queue.len() < wanted
+        && let Some(job) = arrivals.recv().await
+    {
+        queue.push_back(job);
     }
 }
 
@@ -183,20 +206,32 @@ impl Proposals {
     fn attempt(
         &self,
         queue: &mut VecDeque<QueuedJob>,
+        planner: &mut ForecastPlanner,
         worker: &mut ScriptWorker,
     ) -> Vec<(QueuedJob, JobAttempt)> {
         let (mut data, mut attempts) = (self.store.draft(), Vec::new());
+        let (level, asked) = (self.node.level(), Instant::now());
+        data.advance(self.clock.guess());
+        let jobs = queue.iter().take(MOST_JOBS).map(|queued| &queued.job);
+        let mut all = planner.forecast(jobs, &data, level, worker).into_iter();
         let (began, mut bytes) = (Instant::now(), 0);
         while began.elapsed() < SLICE
             && bytes < SLICE_BYTES
-            && attempts.len() < MOST_JOBS
+            && let Some(forecasts) = all.next()
             && let Some(queued) = queue.pop_front()
         {
-            let (time, level) = (self.clock.guess(), self.node.level());
+            // Forecasts hold for the time of the group, and all jobs have arrived by then.
+            let shares_time = !forecasts.is_empty() || asked.elapsed() < SLICE;
+            let time = if shares_time { data.time() } else { self.clock.guess() };
             let is_late =
                 queued.expired >= BEFORE_LATE || level < 3 && queued.lost >= BEFORE_LATE_AT_LEVEL_2;
-            let attempt =
-                queued.job.attempt(&mut data, AttemptTerms { time, level, is_late }, worker);
+            let attempt = queued.job.attempt(
+                &mut data,
+                AttemptTerms { time, level, is_late },
+                forecasts,
+                worker,
+            );
+            attempt.missed.iter().for_each(|digest| planner.note_miss(digest));
             bytes += attempt.batch.as_ref().map_or(0, Vec::len) + attempt.replies.len() / 16;
             match attempt.batch {
                 Some(_) => attempts.push((queued, attempt)),

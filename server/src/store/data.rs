@@ -5,7 +5,6 @@ use std::sync::Arc;
 use super::Nodes;
 use super::effects::KeyReservation;
 use super::entry::{ClusterMillis, LeaderStamp};
-use super::execution::FRAMING;
 use super::keys::Keys;
 use super::operation::{StoreOperation, Text, UnixMillis};
 use super::outbox::Outbox;
@@ -144,26 +143,6 @@ impl Data {
                 None => is_near(keys.coming_ends().next()),
             })
         })
-    }
-
-    /// About how many bytes the operation replies or copies at most, if values of up to `written` bytes may
-    /// be set first.
-    pub(crate) fn cost(
-        &self,
-        database: u8,
-        operation: &StoreOperation<'_>,
-        written: usize,
-    ) -> usize {
-        let keys = self.keys(database);
-        let length = |key: &Text<'_>| match keys.longest() {
-            // Saves the look-up.
-            longest @ ..1024 => longest,
-            _ => keys.get(key).map_or(0, KeyRecord::content_bytes),
-        };
-        let copied = operation
-            .copied_keys()
-            .map(|names| names.iter().map(|key| length(key).max(written) + FRAMING).sum());
-        copied.unwrap_or(usize::MAX)
     }
 }
 

@@ -15,11 +15,11 @@ use crate::resp::request::integer;
 use crate::resp::{REPLY_TOO_LONG, RespVersion};
 
 /// `HSCAN` replies a hash of so many fields at once, as Redis does.
-const SMALL: usize = 128;
+pub(super) const SMALL: usize = 128;
 /// The most fields that `HRANDFIELD` repeats.
 const MOST_SAMPLES: u64 = 1 << 20;
 /// A field is drawn among so many that follow a random place. That evens out the gaps between places.
-const NEIGHBOURS: usize = 16;
+pub(super) const NEIGHBOURS: usize = 16;
 
 /// The fields of a hash. A clone costs nothing and does not change any more.
 #[derive(Clone, Default)]
@@ -28,6 +28,8 @@ pub(super) struct Fields {
     bytes: u64,
     /// The position of the next new field. Replies list fields in the order of their creation.
     next: u64,
+    /// No field has more bytes in its name and value. It may differ from node to node.
+    longest: usize,
 }
 
 /// An operation that reads a hash. It is part of the log's format.
@@ -78,6 +80,10 @@ impl Fields {
         self.bytes
     }
 
+    pub(super) fn longest(&self) -> usize {
+        self.longest
+    }
+
     pub(super) fn in_order(&self) -> Vec<&KeyRecord> {
         let mut fields: Vec<&KeyRecord> = self.records.iter().collect();
         fields.sort_unstable_by_key(|field| field.version());
@@ -91,6 +97,7 @@ impl Fields {
         let field = KeyRecord::new(name, value, None).with_version(position);
         self.bytes = self.bytes - freed + field.weight();
         self.next = self.next.max(position.saturating_add(1));
+        self.longest = self.longest.max(name.len() + value.len());
         self.records.insert(field);
         before.is_none()
     }
@@ -99,7 +106,7 @@ impl Fields {
         self.set_at(self.next, name, value)
     }
 
-    fn get(&self, name: &[u8]) -> Option<&[u8]> {
+    pub(super) fn get(&self, name: &[u8]) -> Option<&[u8]> {
         self.records.get(name).map(KeyRecord::value)
     }
 
@@ -108,6 +115,40 @@ impl Fields {
         self.bytes -= freed;
         self.records.remove(name);
         true
+    }
+
+    /// Returns whether a field was written or removed. After an error, none was.
+    fn write(&mut self, write: &HashWrite<'_>, run: &mut BatchRun<'_>) -> StoreResult<bool> {
+        let mut is_changed = true;
+        match write {
+            HashWrite::Set { pairs, counts } => {
+                let new = pairs.iter().filter(|(name, value)| self.set(name, value)).count();
+                if *counts { run.reply_count(new) } else { run.replies.ok() }
+            }
+            HashWrite::SetIfAbsent(name, value) => {
+                is_changed = self.get(name).is_none() && self.set(name, value);
+                run.replies.integer(is_changed.into());
+            }
+            HashWrite::Delete(names) => {
+                let count = names.iter().filter(|name| self.remove(name)).count();
+                is_changed = count > 0;
+                run.reply_count(count);
+            }
+            HashWrite::Increment(name, amount) => {
+                let before = self.get(name).map_or(Some(0), integer);
+                let sum = before.ok_or("ERR hash value is not an integer")?.checked_add(*amount);
+                let sum = sum.ok_or("ERR increment or decrement would overflow")?;
+                self.set(name, sum.to_string().as_bytes());
+                run.replies.integer(sum);
+            }
+            HashWrite::IncrementFloat(name, amount) => {
+                let before = self.get(name).unwrap_or(b"0");
+                let sum = decimal::sum(before, amount, "ERR hash value is not a float")?;
+                self.set(name, sum.as_bytes());
+                run.replies.bulk(sum);
+            }
+        }
+        Ok(is_changed)
     }
 
     /// The fields that `HRANDFIELD` replies.
@@ -216,45 +257,25 @@ impl Keys {
         write: &HashWrite<'_>,
         run: &mut BatchRun<'_>,
     ) -> StoreResult {
-        let mut fields = self.fields(key)?;
-        let mut is_changed = true;
-        match write {
-            HashWrite::Set { pairs, counts } => {
-                let new = pairs.iter().filter(|(name, value)| fields.set(name, value)).count();
-                if *counts { run.reply_count(new) } else { run.replies.ok() }
-            }
-            HashWrite::SetIfAbsent(name, value) => {
-                is_changed = fields.get(name).is_none() && fields.set(name, value);
-                run.replies.integer(is_changed.into());
-            }
-            HashWrite::Delete(names) => {
-                let count = names.iter().filter(|name| fields.remove(name)).count();
-                is_changed = count > 0;
-                run.reply_count(count);
-            }
-            HashWrite::Increment(name, amount) => {
-                let before = fields.get(name).map_or(Some(0), integer);
-                let sum = before.ok_or("ERR hash value is not an integer")?.checked_add(*amount);
-                let sum = sum.ok_or("ERR increment or decrement would overflow")?;
-                fields.set(name, sum.to_string().as_bytes());
-                run.replies.integer(sum);
-            }
-            HashWrite::IncrementFloat(name, amount) => {
-                let before = fields.get(name).unwrap_or(b"0");
-                let sum = decimal::sum(before, amount, "ERR hash value is not a float")?;
-                fields.set(name, sum.as_bytes());
-                run.replies.bulk(sum);
-            }
+        let found = self.get(key).map(|it| it.fields().map(|_| it.end()).ok_or(WRONG_TYPE));
+        let (exists, end) = (found.is_some(), found.transpose()?.flatten());
+        let (mut fields, discarded) = (Fields::default(), self.discarded);
+        if exists {
+            // A write to a clone would copy a path of the trie.
+            self.swap_fields(key, &mut fields);
         }
-        if fields.records.len() == 0 {
+        let bytes = fields.bytes;
+        let outcome = fields.write(write, run);
+        if outcome.is_ok() && fields.records.len() == 0 {
             self.remove(key);
-        } else if is_changed {
-            // The new record shares its fields with the old one.
-            let discarded = self.discarded;
-            self.put(KeyRecord::hash(key, fields, self.get(key).and_then(KeyRecord::end)));
+            self.discarded = self.discarded.wrapping_add(bytes);
+        } else if outcome == Ok(true) {
+            self.put(KeyRecord::hash(key, fields, end));
             self.discarded = discarded;
+        } else if exists {
+            self.swap_fields(key, &mut fields);
         }
-        Ok(())
+        outcome.map(drop)
     }
 }
 

@@ -3,11 +3,12 @@
 
 use super::data::Data;
 use super::entry::{ClientBatch, StoreEntry};
+use super::hashes::HashWrite;
 use super::operation::{StoreOperation, Text};
 
 /// The most bytes of all entries together.
 pub(super) const MOST_BYTES: usize = 64 << 10;
-/// The most keys that the operations name, and the most that expire.
+/// The most keys and fields that the operations name, and the most that expire.
 const MOST_KEYS: usize = 256;
 /// The longest value that an operation may replace, and the longest name of a key that expires.
 const LONGEST_CONTENT: usize = 4 << 10;
@@ -18,11 +19,16 @@ impl Data {
         let mut keys = 0;
         let mut is_small_batch = |batch: &ClientBatch<'_>| {
             let ClientBatch::Commands(batch) = batch else { return false };
-            let mut is_small = |key: &Text<'_>| {
-                keys += 1;
-                keys <= MOST_KEYS && self.is_small_key(batch.database, key)
+            let is_simple = |operation| {
+                let Some((names, count)) = simple_keys(operation) else { return false };
+                keys += count;
+                let is_small = |key: &Text<'_>| {
+                    self.is_small_key(batch.database, key)
+                        || matches!(operation, StoreOperation::WriteHash { .. })
+                            && self.has_small_fields(batch.database, key)
+                };
+                keys <= MOST_KEYS && names.iter().all(is_small)
             };
-            let is_simple = |it| simple_keys(it).is_some_and(|keys| keys.iter().all(&mut is_small));
             !batch.is_transaction && batch.operations.iter().all(is_simple)
         };
         let is_small_entry = |entry: &StoreEntry<'_>| {
@@ -36,6 +42,12 @@ impl Data {
         self.restore.is_none() && entries.iter().all(is_small_entry)
     }
 
+    /// A hash with an end may expire first, and a write then frees all of it.
+    fn has_small_fields(&self, database: u8, key: &[u8]) -> bool {
+        let lasting = self.keys(database).items.get(key).filter(|it| it.end().is_none());
+        lasting.and_then(|it| it.fields()).is_some_and(|it| it.longest() <= LONGEST_CONTENT)
+    }
+
     /// A key that has expired counts too, because a write frees it.
     fn is_small_key(&self, database: u8, key: &[u8]) -> bool {
         let keys = self.keys(database);
@@ -44,14 +56,23 @@ impl Data {
     }
 }
 
-/// The keys of an operation that looks at nothing else.
-fn simple_keys<'a, 'b>(operation: &'a StoreOperation<'b>) -> Option<&'a [Text<'b>]> {
+/// The keys of an operation that looks at nothing else, and the number of keys or fields that it touches.
+fn simple_keys<'a, 'b>(operation: &'a StoreOperation<'b>) -> Option<(&'a [Text<'b>], usize)> {
     match operation {
         StoreOperation::Get(key)
         | StoreOperation::Set { key, .. }
         | StoreOperation::Increment { key, .. }
-        | StoreOperation::DeleteIfEqual { key, .. } => Some(std::slice::from_ref(key)),
-        StoreOperation::Delete(keys) => Some(keys),
+        | StoreOperation::DeleteIfEqual { key, .. } => Some((std::slice::from_ref(key), 1)),
+        StoreOperation::Delete(keys) => Some((keys, keys.len())),
+        StoreOperation::WriteHash { key, write } => {
+            let fields = match write {
+                HashWrite::Set { pairs, .. } => pairs.len(),
+                HashWrite::Delete(names) => names.len(),
+                HashWrite::SetIfAbsent(..) | HashWrite::Increment(..) => 1,
+                HashWrite::IncrementFloat(..) => return None,
+            };
+            Some((std::slice::from_ref(key), fields))
+        }
         _ => None,
     }
 }
@@ -96,6 +117,29 @@ mod tests {
         assert!(!stays(store, vec![set(b"long", &long)]));
         assert!(stays(store, vec![set(b"key", b"short")]));
         assert!(!stays(store, vec![set(b"long", b"short")]), "this frees the long value");
+    }
+
+    fn set_fields<'a>(names: &'a [[u8; 8]], value: &'a [u8]) -> Vec<StoreOperation<'a>> {
+        let pairs = names.iter().map(|name| (Bytes::new(name), Bytes::new(value))).collect();
+        let write = HashWrite::Set { pairs, counts: true };
+        vec![StoreOperation::WriteHash { key: Bytes::new(b"hash"), write }]
+    }
+
+    #[test]
+    fn a_few_short_fields_of_a_large_hash_change_in_place() {
+        let names = Vec::from_iter((0..=MOST_KEYS as u64).map(u64::to_le_bytes));
+        let expire = StoreOperation::Expire { key: Bytes::new(b"hash"), at: Some(99) };
+        for obstacle in [set_fields(&names[..1], &[0; LONGEST_CONTENT]), vec![expire]] {
+            let store = &mut Store::default();
+            assert!(!stays(store, set_fields(&names, b"old")));
+            let held = Data::clone(&store.now());
+            assert!(stays(store, set_fields(&names[1..], b"new")));
+            let fields = held.keys(0).get(b"hash").and_then(KeyRecord::fields);
+            assert_eq!(fields.and_then(|it| it.get(&names[1])), Some(&b"old"[..]));
+            assert_eq!(store.now().bytes(), held.bytes());
+            stays(store, obstacle);
+            assert!(!stays(store, set_fields(&names[..1], b"new")));
+        }
     }
 
     #[test]

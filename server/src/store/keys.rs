@@ -4,6 +4,7 @@
 use rpds::{RedBlackTreeMapSync, RedBlackTreeSetSync};
 
 use super::entry::ClusterMillis;
+use super::hashes::Fields;
 use super::keyspace_events::{KeyChange, KeyJournal};
 use super::record::{KeyRecord, place};
 use super::trie::RecordSet;
@@ -29,6 +30,8 @@ pub(super) struct Keys {
     pub(super) discarded: u64,
     /// No content is longer. It may differ from node to node.
     longest: usize,
+    /// The same for the names.
+    longest_name: usize,
     /// The version of the keys that are written next.
     pub(super) generation: u64,
     /// While a script's effects are applied: its time. The script sees its own keys as of then.
@@ -80,6 +83,18 @@ impl Keys {
 
     pub(super) fn longest(&self) -> usize {
         self.longest
+    }
+
+    pub(super) fn longest_name(&self) -> usize {
+        self.longest_name
+    }
+
+    /// Exchanges the fields of a stored hash, and changes nothing else about its key.
+    pub(super) fn swap_fields(&mut self, key: &[u8], fields: &mut Fields) {
+        if let Some(stored) = self.items.get_mut(key).and_then(KeyRecord::fields_mut) {
+            self.bytes = self.bytes - stored.bytes() + fields.bytes();
+            std::mem::swap(stored, fields);
+        }
     }
 
     /// The key, unless it has ended.
@@ -179,6 +194,7 @@ impl Keys {
         self.ended += usize::from(self.has_ended(&record));
         self.bytes += record.weight();
         self.longest = self.longest.max(record.content_bytes());
+        self.longest_name = self.longest_name.max(record.key().len());
         self.items.insert(record);
     }
 
@@ -202,7 +218,7 @@ impl Keys {
             items.iter().for_each(|record| self.note_removal(record.place(), record.version()));
         }
         self.discarded = self.discarded.wrapping_add(self.bytes);
-        (self.ends, self.ended, self.bytes, self.longest) = Default::default();
+        (self.ends, self.ended, self.bytes, self.longest, self.longest_name) = Default::default();
     }
 
     /// Removes at most so many keys whose end is before this moment, the earliest first. Returns their number.

@@ -3,10 +3,12 @@
 mod apply;
 pub(crate) mod backup;
 mod burst;
+pub(crate) mod cost;
 mod data;
 pub(crate) mod decimal;
 pub(crate) mod effects;
 pub(crate) mod entry;
+pub(crate) mod excerpt;
 pub(crate) mod execution;
 #[cfg(test)]
 mod fixtures;

@@ -112,6 +112,20 @@ impl<'a> Op<'a> {
         }
     }
 
+    /// A bound on the growth that the store would measure. With that much room, it keeps no copy for an undo.
+    pub(super) fn most_measured_growth(&self) -> Option<u64> {
+        let Op::WriteHash { key, write } = self else { return None };
+        let fields = match write {
+            HashWrite::Set { pairs, .. } => {
+                pairs.iter().map(|(name, value)| weight(name, value.len(), false)).sum()
+            }
+            HashWrite::SetIfAbsent(name, value) => weight(name, value.len(), false),
+            HashWrite::Increment(name, _) => weight(name, 20, false),
+            HashWrite::IncrementFloat(..) | HashWrite::Delete(_) => return None,
+        };
+        Some(weight(key, 0, false) + fields)
+    }
+
     /// The end that the operation gives a key, unless that may lie before the entry's time.
     pub(super) fn expiry(&self) -> Option<Expiry> {
         match self {
@@ -140,7 +154,7 @@ impl<'a> Op<'a> {
     }
 
     /// The keys that the operation reads or changes for a client. `None` stands for all.
-    pub(super) fn keys(&self) -> Option<KeyNames<'a>> {
+    pub(crate) fn keys(&self) -> Option<KeyNames<'a>> {
         Some(match self {
             Op::Get(key) | Op::Kind(key) | Op::Length(key) => smallvec![*key],
             Op::TimeToLive { key, .. }
@@ -178,29 +192,30 @@ impl<'a> Op<'a> {
         })
     }
 
-    /// The keys whose content the operation replies or copies, once for each time. `None` if that does not
-    /// bound its work.
+    /// The keys whose whole content the operation replies or copies, once for each time. `None` if that does
+    /// not describe its work. It then gets a batch of its own, unless `cost.rs` has an estimate.
     #[deny(clippy::wildcard_enum_match_arm, clippy::match_wildcard_for_single_variants)]
     pub(super) fn copied_keys(&self) -> Option<KeyNames<'a>> {
         let nothing = Some(smallvec![]);
         match self {
-            Op::Common { .. } | Op::Names(_) | Op::Scan { .. } => None,
-            Op::Get(_) | Op::GetAll(_) | Op::Range { .. } | Op::GetAndExpire { .. } => self.keys(),
+            Op::Common { .. } | Op::Names(_) | Op::Scan { .. } | Op::Range { .. } => None,
+            Op::Get(_) | Op::GetAll(_) | Op::GetAndExpire { .. } => self.keys(),
             Op::Set { reply, .. } => match reply {
                 SetReply::Before => self.keys(),
                 SetReply::Done | SetReply::Number => nothing,
             },
             Op::WriteString { write, .. } => match write {
-                StringWrite::SetRange(4_096.., _) => None,
-                StringWrite::Append(_)
-                | StringWrite::SetRange(..)
-                | StringWrite::IncrementFloat(_)
-                | StringWrite::Take => self.keys(),
+                StringWrite::SetRange(..) => None,
+                StringWrite::Append(_) | StringWrite::IncrementFloat(_) | StringWrite::Take => {
+                    self.keys()
+                }
             },
-            Op::ReadHash { key, read } => match read {
-                HashRead::Sample { .. } | HashRead::Scan { .. } => None,
-                HashRead::GetSome(names) => Some(smallvec![*key; names.len()]),
-                HashRead::Get(_) | HashRead::All { .. } => self.keys(),
+            Op::ReadHash { read, .. } => match read {
+                HashRead::Get(_)
+                | HashRead::GetSome(_)
+                | HashRead::Sample { .. }
+                | HashRead::Scan { .. } => None,
+                HashRead::All { .. } => self.keys(),
                 HashRead::Exists(_) | HashRead::Length(_) | HashRead::Size => nothing,
             },
             Op::WriteHash { write, .. } => match write {

@@ -111,6 +111,14 @@ impl KeyRecord {
         }
     }
 
+    pub(super) fn fields_mut(&mut self) -> Option<&mut Fields> {
+        let KeyRecord::Long(long) = self else { return None };
+        match &mut Arc::make_mut(long).content {
+            SharedContent::Hash(fields) => Some(fields),
+            SharedContent::Text(_) => None,
+        }
+    }
+
     /// The reply of `TYPE`.
     pub(super) fn kind(&self) -> &'static str {
         if self.fields().is_some() { "hash" } else { "string" }

@@ -10,8 +10,9 @@ use super::record::{KeyRecord, PLACE_BITS, PLACES, place};
 /// A branch chooses its child by so many bits of the place.
 const DIGIT_BITS: u32 = 4;
 const CHILDREN: usize = 1 << DIGIT_BITS;
-/// A longer leaf becomes a branch, unless all bits of the place are used.
-const LEAF_RECORDS: usize = 12;
+/// A longer leaf becomes a branch, unless all bits of the place are used. With fewer records, the new
+/// branch and its tiny leaves would take more memory than a short key does.
+const LEAF_RECORDS: usize = 24;
 
 /// Records with different keys.
 #[derive(Clone, Default)]
@@ -41,6 +42,24 @@ impl RecordSet {
             node = &children[digit(place, bits)];
         }
         search(node.records(), place, key).ok().map(|at| &node.records()[at].1)
+    }
+
+    /// Copies the path to the record, as far as a clone shares it. The record must keep its key.
+    pub(super) fn get_mut(&mut self, key: &[u8]) -> Option<&mut KeyRecord> {
+        let (place, mut node, mut bits) = (place(key), &mut self.root, PLACE_BITS);
+        loop {
+            match node {
+                TrieNode::Empty => return None,
+                TrieNode::Leaf(records) => {
+                    let at = search(records, place, key).ok()?;
+                    return Some(&mut Arc::make_mut(records)[at].1);
+                }
+                TrieNode::Branch(children) => {
+                    bits -= DIGIT_BITS;
+                    node = &mut Arc::make_mut(children)[digit(place, bits)];
+                }
+            }
+        }
     }
 
     pub(super) fn insert(&mut self, record: KeyRecord) {

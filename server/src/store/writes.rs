@@ -26,7 +26,9 @@ impl Data {
         if !self.has_room(run.database, std::slice::from_ref(operation), limit) {
             return false;
         }
-        let is_measured = operation.growth(&|_| 0).is_none();
+        let surely_fits =
+            operation.most_measured_growth().is_some_and(|most| self.bytes() + most <= limit);
+        let is_measured = !surely_fits && operation.growth(&|_| 0).is_none();
         let before = is_measured.then(|| (self.clone(), run.replies.bytes.len()));
         self.execute(operation, run);
         match before {

@@ -26,6 +26,7 @@ mod messages;
 mod operating;
 mod operations;
 mod page;
+mod pipelines;
 mod released;
 mod requests;
 mod scripts;

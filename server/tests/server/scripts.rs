@@ -49,6 +49,18 @@ fn a_script_that_passes_a_limit_gets_an_error_and_changes_nothing() {
     assert_eq!(Client::new(cluster.port(1)).insist("DBSIZE"), ":0\r\n");
 }
 
+/// Only a stored script gets a forecast, which here ends the worker.
+#[test]
+fn a_stored_script_that_never_ends_gets_its_error_and_changes_nothing() {
+    let cluster = Cluster::found("forecast", &[1]);
+    let mut client = Client::new(cluster.port(1));
+    let script = "local n = redis.call('incr', KEYS[1]) while ARGV[1] == 'loop' do end return n";
+    assert_eq!(client.eval_patiently(script, "1 n end"), ":1\r\n");
+    let reply = client.eval_patiently(script, "1 n loop");
+    assert!(reply.contains("more than 1 s of processor time"), "{reply}");
+    assert_eq!(client.eval_patiently(script, "1 n end"), ":2\r\n");
+}
+
 /// Plain writes to the same key would win every race against a slow script, unless it reserved the key.
 #[test]
 fn scripts_at_all_nodes_and_plain_writes_lose_no_increment_and_all_finish() {

@@ -1,0 +1,220 @@
+//! Chooses the scripts of a group that get a forecast (`forecast.rs`), and collects their keys.
+
+use std::collections::HashMap;
+
+use serde_bytes::Bytes;
+
+use super::ScriptEngine;
+use super::forecast::{ForecastRequest, ForecastSource, ForecastStep, JobForecasts};
+use super::job::{ScriptJob, digest_of, without_shebang};
+use crate::commands::{self, ParsedCommand, ScriptCommand};
+use crate::resp::RespVersion;
+use crate::store::Data;
+use crate::store::excerpt::DataExcerpt;
+use crate::store::operation::{StoreOperation, Text};
+
+/// A request is full with so many steps or bytes. The calls of more steps would rarely fit into one entry.
+const MOST_STEPS: usize = 256;
+const MOST_BYTES: usize = 256 << 10;
+/// A command with more keys or bytes is left out, and so is a longer source.
+const MOST_KEYS: usize = 64;
+const LONGEST_COMMAND: usize = 32 << 10;
+/// For so many runs, a script gets no forecast after a wrong one, and at most.
+const PAUSE_RUNS: u32 = 8;
+const LONGEST_PAUSE_RUNS: u32 = 1_024;
+const MOST_PAUSED: usize = 1_024;
+
+/// Asks for forecasts, except for scripts whose forecasts have failed lately.
+#[derive(Default)]
+pub(crate) struct ForecastPlanner {
+    /// By digest, the number of runs that still get no forecast.
+    paused: HashMap<String, u32>,
+}
+
+impl ForecastPlanner {
+    /// The forecasts for the first jobs, if these run in their order on this data. Covers at least one job.
+    pub(crate) fn forecast<'a>(
+        &mut self,
+        mut queued: impl Iterator<Item = &'a ScriptJob>,
+        data: &'a Data,
+        level: u32,
+        engine: &mut dyn ScriptEngine,
+    ) -> Vec<JobForecasts> {
+        let mut plan = GroupPlan::new(data, level);
+        for job in queued.by_ref() {
+            plan.add_job(job, self);
+            if plan.is_full() {
+                break;
+            }
+        }
+        let GroupPlan { request, mut jobs, planned, .. } = plan;
+        if planned.is_empty() {
+            // Without forecasts, the size of a request does not limit the group.
+            jobs.extend(queued.map(|_| JobForecasts::default()));
+            return jobs;
+        }
+        let digests: Vec<String> = request.sources.iter().map(|it| it.digest.clone()).collect();
+        let forecasts = engine.forecast(request);
+        if forecasts.is_empty() {
+            // Any of these scripts may have ended the worker.
+            digests.iter().for_each(|digest| self.pause(digest, LONGEST_PAUSE_RUNS));
+        } else if let Some(first_left) = planned.get(forecasts.len()) {
+            // The worker has used the group's time up.
+            jobs.truncate(first_left.job + 1);
+            jobs[first_left.job].scripts.truncate(first_left.position);
+            jobs[first_left.job].is_partial = true;
+            jobs.pop_if(|job| job.scripts.is_empty());
+        }
+        for (script, forecast) in planned.iter().zip(forecasts) {
+            if forecast.is_none() {
+                self.note_miss(&digests[script.source]);
+            }
+            jobs[script.job].scripts[script.position] = forecast;
+        }
+        jobs
+    }
+
+    /// Notes that a forecast for this script was of no use.
+    pub(crate) fn note_miss(&mut self, digest: &str) {
+        self.pause(digest, PAUSE_RUNS);
+    }
+
+    fn pause(&mut self, digest: &str, runs: u32) {
+        if self.paused.len() >= MOST_PAUSED {
+            self.paused.clear();
+        }
+        let left = self.paused.entry(digest.to_owned()).or_default();
+        *left = LONGEST_PAUSE_RUNS.min(*left + runs);
+    }
+
+    /// Counts a run of the script, and returns whether that run may get a forecast.
+    fn count_run(&mut self, digest: &str) -> bool {
+        let Some(left @ 1..) = self.paused.get_mut(digest) else { return true };
+        *left -= 1;
+        false
+    }
+}
+
+/// A request while it grows.
+struct GroupPlan<'a> {
+    data: &'a Data,
+    request: ForecastRequest<'a>,
+    jobs: Vec<JobForecasts>,
+    planned: Vec<PlannedScript>,
+    /// By a command's text and whether that is a digest: the position in the request's sources.
+    sources: HashMap<(Text<'a>, bool), Option<usize>>,
+    /// By database and key: whether the worker will know the key after the steps so far.
+    keys: HashMap<(u8, Text<'a>), bool>,
+    /// The bytes of all commands and sources so far.
+    bytes: usize,
+}
+
+/// Where the forecast for a step belongs.
+struct PlannedScript {
+    job: usize,
+    position: usize,
+    source: usize,
+}
+
+impl<'a> GroupPlan<'a> {
+    fn new(data: &'a Data, level: u32) -> GroupPlan<'a> {
+        let excerpt = DataExcerpt::new(data);
+        let request = ForecastRequest { excerpt, level, sources: Vec::new(), steps: Vec::new() };
+        let (jobs, planned, sources, keys) = Default::default();
+        GroupPlan { data, request, jobs, planned, sources, keys, bytes: 0 }
+    }
+
+    fn is_full(&self) -> bool {
+        self.request.steps.len() >= MOST_STEPS
+            || self.bytes + self.request.excerpt.bytes() >= MOST_BYTES
+    }
+
+    fn add_job(&mut self, job: &'a ScriptJob, planner: &mut ForecastPlanner) {
+        let (mut forecasts, mut database) = (JobForecasts::default(), job.database);
+        for request in commands::known(&job.requests) {
+            if self.is_full() {
+                forecasts.is_partial =
+                    self.planned.last().is_some_and(|it| it.job == self.jobs.len());
+                break;
+            }
+            self.bytes += request.length;
+            let is_short = request.length <= LONGEST_COMMAND;
+            match request.parsed {
+                ParsedCommand::Store(StoreOperation::Select(chosen)) => database = chosen,
+                ParsedCommand::Store(write) if !write.is_read() => {
+                    let keys = write.keys().unwrap_or_default();
+                    let is_known = self.add_keys(database, &keys, is_short);
+                    if is_known {
+                        self.request.steps.push((database, ForecastStep::Write(write)));
+                    }
+                }
+                ParsedCommand::Script(command) => {
+                    let source = if is_short { self.source_of(&command) } else { None };
+                    let source =
+                        source.filter(|at| planner.count_run(&self.request.sources[*at].digest));
+                    if let Some(source) = self.add_script(command, source, database, job.protocol) {
+                        let (job, position) = (self.jobs.len(), forecasts.scripts.len());
+                        self.planned.push(PlannedScript { job, position, source });
+                    }
+                    forecasts.scripts.push_back(None);
+                }
+                ParsedCommand::Store(_) | ParsedCommand::Connection | ParsedCommand::Wrong(_) => {}
+            }
+        }
+        self.jobs.push(forecasts);
+    }
+
+    /// Returns the source if the script has become a step.
+    fn add_script(
+        &mut self,
+        command: ScriptCommand<'a>,
+        source: Option<usize>,
+        database: u8,
+        protocol: RespVersion,
+    ) -> Option<usize> {
+        let (inputs, may_write) = (command.inputs?, command.may_write);
+        let is_known = self.add_keys(database, &inputs.0, source.is_some());
+        let source = source.filter(|_| is_known)?;
+        self.request
+            .steps
+            .push((database, ForecastStep::Script { source, inputs, protocol, may_write }));
+        Some(source)
+    }
+
+    /// Copies the keys of a command, and returns whether the worker can run it. If not, the worker misses the
+    /// command's writes, so no later step may use these keys.
+    fn add_keys(&mut self, database: u8, keys: &[Text<'a>], is_wanted: bool) -> bool {
+        let mut is_known = is_wanted && keys.len() <= MOST_KEYS;
+        for key in keys {
+            if !is_known {
+                break;
+            }
+            let copy = || self.request.excerpt.add(self.data, database, key);
+            is_known = *self.keys.entry((database, *key)).or_insert_with(copy);
+        }
+        if !is_known {
+            self.keys.extend(keys.iter().take(MOST_KEYS).map(|key| ((database, *key), false)));
+        }
+        is_known
+    }
+
+    fn source_of(&mut self, command: &ScriptCommand<'a>) -> Option<usize> {
+        *self.sources.entry((command.script, command.is_digest)).or_insert_with(|| {
+            let digest = digest_of(command);
+            let stored = self.data.scripts().get(digest.as_bytes())?;
+            let source = if command.is_digest { stored } else { &command.script[..] };
+            let (body, is_read_only) = without_shebang(source).ok()?;
+            // A second run draws again, so a random branch that spoils its forecast would be taken too rarely.
+            if body.len() > LONGEST_COMMAND || body.windows(6).any(|word| word == b"random") {
+                return None;
+            }
+            self.bytes += body.len();
+            self.request.sources.push(ForecastSource {
+                digest,
+                body: Bytes::new(body),
+                is_read_only,
+            });
+            Some(self.request.sources.len() - 1)
+        })
+    }
+}

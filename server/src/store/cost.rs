@@ -1,0 +1,172 @@
+//! Estimates how many bytes the operations of a batch reply, copy or visit. The estimate decides where a batch
+//! ends and on which thread it runs, but no reply. So it may differ from node to node.
+
+use super::data::Data;
+use super::execution::{FRAMING, VISIT};
+use super::hashes::{Fields, HashRead, NEIGHBOURS, SMALL};
+use super::keys::Keys;
+use super::operation::{StoreOperation as Op, Text};
+use super::record::KeyRecord;
+use super::strings::StringWrite;
+
+/// If no value is longer, the longest one stands for all. That saves the look-up.
+const SHORT_BYTES: usize = 1 << 10;
+/// A pattern counts as one more visit of each name for so many of its bytes.
+const PATTERN_BYTES: usize = 16;
+
+/// Bounds, in bytes, on writes that the data does not show yet.
+#[derive(Clone, Copy, Default)]
+pub(crate) struct PendingWrites {
+    /// The longest name, string or field.
+    longest: usize,
+    appended: usize,
+    total: usize,
+}
+
+/// The cost of a batch so far.
+pub(crate) struct BatchCost<'a> {
+    data: &'a Data,
+    database: u8,
+    level: u32,
+    /// The writes of the batch before, which this node may not have applied.
+    earlier: PendingWrites,
+    own: PendingWrites,
+    bytes: usize,
+}
+
+impl<'a> BatchCost<'a> {
+    pub(crate) fn new(data: &'a Data, database: u8, level: u32, earlier: PendingWrites) -> Self {
+        BatchCost { data, database, level, earlier, own: PendingWrites::default(), bytes: 0 }
+    }
+
+    pub(crate) fn bytes(&self) -> usize {
+        self.bytes
+    }
+
+    pub(crate) fn writes(&self) -> PendingWrites {
+        self.own
+    }
+
+    pub(crate) fn add_bytes(&mut self, bytes: usize) {
+        self.bytes = self.bytes.saturating_add(bytes);
+    }
+
+    pub(crate) fn add(&mut self, operation: &Op<'_>) {
+        if let Op::Select(database) = operation {
+            self.database = *database;
+        }
+        self.add_bytes(match operation.copied_keys() {
+            Some(names) => sum(names.iter().map(|key| self.of_content(key))),
+            None => self.of_part(operation),
+        });
+    }
+
+    /// Lets later operations count with what this one may write.
+    pub(crate) fn note_write(&mut self, operation: &Op<'_>, request_bytes: usize) {
+        let beyond_request = match operation {
+            _ if operation.is_read() => return,
+            Op::WriteString { write: StringWrite::SetRange(offset, _), .. } => size(*offset),
+            Op::WriteString { write: StringWrite::Append(bytes), .. } => {
+                self.own.appended += bytes.len();
+                0
+            }
+            Op::Rename { from, .. } | Op::Copy { from, .. } => {
+                self.fields(from).map_or_else(|| self.string_bytes(from), Fields::longest)
+            }
+            _ => 0,
+        };
+        self.own.longest = self.own.longest.max(request_bytes.saturating_add(beyond_request));
+        self.own.total += request_bytes;
+    }
+
+    /// The cost of an operation whose arguments decide how much it touches.
+    fn of_part(&self, operation: &Op<'_>) -> usize {
+        let keys = self.keys();
+        match operation {
+            Op::Range { key, start, end } if (*start < 0) == (*end < 0) => {
+                self.of_content(key).min(size(end.abs_diff(*start)).saturating_add(FRAMING))
+            }
+            Op::Range { key, .. } => self.of_content(key),
+            Op::WriteString { key, write: StringWrite::SetRange(offset, _) } => {
+                self.of_content(key).max(size(*offset))
+            }
+            Op::Common { first, second, .. } => {
+                let appended = self.earlier.appended + self.own.appended;
+                let side = |key| self.of_value(self.string_bytes(key)).saturating_add(appended);
+                side(first).saturating_mul(side(second))
+            }
+            Op::Names(pattern) => {
+                let stored = self.of_visits(keys.stored(), keys.longest_name());
+                matched(stored.saturating_add(self.earlier.total + self.own.total), Some(pattern))
+            }
+            Op::Scan { page, .. } => {
+                matched(self.of_visits(size(page.count), keys.longest_name()), page.pattern)
+            }
+            Op::ReadHash { key, read } => self.of_fields(self.fields(key), read),
+            _ => usize::MAX,
+        }
+    }
+
+    fn of_fields(&self, fields: Option<&Fields>, read: &HashRead<'_>) -> usize {
+        let longest = fields.map_or(0, Fields::longest);
+        let of_field = |name: &Text<'_>| {
+            self.of_value(match longest {
+                ..SHORT_BYTES => longest,
+                _ => fields.and_then(|it| it.get(name)).map_or(0, <[u8]>::len),
+            })
+        };
+        match read {
+            HashRead::Get(name) => of_field(name),
+            HashRead::GetSome(names) => sum(names.iter().map(of_field)),
+            HashRead::Scan { page, .. } => {
+                matched(self.of_visits(size(page.count).max(SMALL), longest), page.pattern)
+            }
+            // Before level 3, it visits every field.
+            HashRead::Sample { count, .. } if self.level >= 3 => {
+                let wanted = size(count.map_or(1, i64::unsigned_abs));
+                self.of_visits(wanted.saturating_mul(NEIGHBOURS).max(SMALL), longest)
+            }
+            _ => usize::MAX,
+        }
+    }
+
+    fn of_content(&self, key: &[u8]) -> usize {
+        self.of_value(match self.keys().longest() {
+            longest @ ..SHORT_BYTES => longest,
+            _ => self.keys().get(key).map_or(0, KeyRecord::content_bytes),
+        })
+    }
+
+    fn of_visits(&self, count: usize, longest: usize) -> usize {
+        count.saturating_mul(self.of_value(longest).max(size(VISIT)))
+    }
+
+    /// A pending write may replace the stored value with a longer one.
+    fn of_value(&self, stored_bytes: usize) -> usize {
+        stored_bytes.max(self.earlier.longest).max(self.own.longest).saturating_add(FRAMING)
+    }
+
+    fn string_bytes(&self, key: &[u8]) -> usize {
+        self.keys().get(key).map_or(0, |record| record.value().len())
+    }
+
+    fn fields(&self, key: &[u8]) -> Option<&'a Fields> {
+        self.keys().get(key)?.fields()
+    }
+
+    fn keys(&self) -> &'a Keys {
+        self.data.keys(self.database)
+    }
+}
+
+fn matched(bytes: usize, pattern: Option<Text<'_>>) -> usize {
+    bytes.saturating_mul(1 + pattern.map_or(0, |it| it.len() / PATTERN_BYTES))
+}
+
+fn sum(costs: impl Iterator<Item = usize>) -> usize {
+    costs.fold(0, usize::saturating_add)
+}
+
+fn size(number: u64) -> usize {
+    usize::try_from(number).unwrap_or(usize::MAX)
+}
