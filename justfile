@@ -146,7 +146,7 @@ scale *ARGUMENTS:
 waits *ARGUMENTS:
     cargo bench -p quorate-server --bench waits --locked -- {{ARGUMENTS}}
 
-# The key-value server, etcd and Valkey in one run, by turns (a minute; needs valkey-server or redis-server, and takes etcd if it is there)
+# The key-value server, etcd and Valkey in one run, by turns (four minutes; needs Valkey or Redis, and takes etcd if it is there)
 [group('benchmarks')]
 compare *ARGUMENTS:
     cargo bench -p quorate-server --bench compare -- {{ARGUMENTS}}

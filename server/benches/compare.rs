@@ -2,6 +2,7 @@
 //!
 //! All run as processes on this machine. One client loads them by turns, and talks to the leaders. It speaks
 //! just enough of both protocols, so it costs each server about the same share of the processors.
+//! `one_node` then compares single servers, also with scripts and pipelines.
 
 #[path = "../tests/server/client.rs"]
 #[allow(dead_code, reason = "the tests use the rest")]
@@ -12,13 +13,14 @@ mod cluster;
 #[path = "../../bench/src/median.rs"]
 #[allow(unreachable_pub, reason = "its own crate exports it")]
 mod median;
+mod one_node;
 
 use std::io;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 
-use clap::Parser;
+use clap::{Parser, ValueEnum};
 use comfy_table::{Table, presets};
 use serde_json::json;
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
@@ -26,7 +28,7 @@ use tokio::net::TcpStream;
 use tokio::task::JoinSet;
 
 use self::client::Client;
-use self::cluster::{Cluster, Process, eventually, free_port, is_installed};
+use self::cluster::{Cluster, Process, QUORATE, eventually, free_port, is_installed};
 use self::median::median;
 
 const KEYS: u64 = 10_000;
@@ -34,16 +36,22 @@ const VALUE: [u8; 256] = [b'x'; 256];
 
 #[derive(Parser)]
 struct CompareOptions {
-    /// The connections, each with one request at a time
+    /// The connections to three nodes, each with one request at a time
     #[arg(long, default_value_t = 64, value_parser = clap::value_parser!(u64).range(1..))]
     clients: u64,
     /// The length of a turn
     #[arg(long, default_value = "2", value_parser = length_of_turn)]
     seconds: Duration,
-    /// The turns of each server, for writes and for reads. The figures are their medians
+    /// The turns of each server, for each row. The figures are their medians
     #[arg(long, default_value_t = 5, value_parser = clap::value_parser!(u64).range(1..))]
     rounds: u64,
-    /// Another build of `quorate`, whose three nodes take turns too
+    /// Prints only this table
+    #[arg(long, value_name = "TABLE")]
+    only: Option<ComparedTable>,
+    /// The build of `quorate` to measure
+    #[arg(long, default_value = QUORATE, hide_default_value = true)]
+    program: PathBuf,
+    /// Another build of `quorate`, whose nodes take turns too
     #[arg(long, value_name = "PROGRAM")]
     against: Vec<PathBuf>,
     /// Prints JSON
@@ -52,6 +60,25 @@ struct CompareOptions {
     /// Cargo passes this
     #[arg(long, hide = true)]
     bench: bool,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, ValueEnum)]
+enum ComparedTable {
+    ThreeNodes,
+    OneNode,
+}
+
+impl CompareOptions {
+    fn programs(&self) -> impl Iterator<Item = &PathBuf> {
+        [&self.program].into_iter().chain(&self.against)
+    }
+
+    /// What the tables call these programs.
+    fn names(&self) -> impl Iterator<Item = String> {
+        let name =
+            |program: &PathBuf| program.file_name().unwrap_or_default().display().to_string();
+        ["Quorate".to_owned()].into_iter().chain(self.against.iter().map(name))
+    }
 }
 
 fn length_of_turn(text: &str) -> Result<Duration, &'static str> {
@@ -82,18 +109,26 @@ fn main() -> io::Result<()> {
     if !is_installed(redis) {
         return Err(io::Error::other("install valkey-server or redis-server"));
     }
-    if let Some(missing) = options.against.iter().find(|program| !program.is_file()) {
-        let advice = "give --against an absolute path";
+    if let Some(missing) = options.programs().find(|program| !program.is_file()) {
+        let advice = "give an absolute path";
         return Err(io::Error::other(format!("{} is no file: {advice}", missing.display())));
     }
-    let (cluster, mut running) = (Cluster::found("compare", &[1, 2, 3]), Vec::new());
-    let mut contenders = vec![Contender::of("three Quorate".to_owned(), &cluster)];
-    let found = |program: &PathBuf| Cluster::found_with(program, "compare", &[1, 2, 3]);
-    let others: Vec<Cluster> = options.against.iter().map(found).collect();
-    for (program, other) in options.against.iter().zip(&others) {
-        let name = program.file_name().unwrap_or_default().display();
-        contenders.push(Contender::of(format!("three {name}"), other));
+    if options.only != Some(ComparedTable::OneNode) {
+        compare_three_nodes(redis, &options)?;
     }
+    if options.only != Some(ComparedTable::ThreeNodes) {
+        one_node::compare(redis, &options)?;
+    }
+    Ok(())
+}
+
+fn compare_three_nodes(redis: &str, options: &CompareOptions) -> io::Result<()> {
+    let found = |program: &PathBuf| Cluster::found_with(program, "compare", &[1, 2, 3]);
+    let clusters: Vec<Cluster> = options.programs().map(found).collect();
+    let (cluster, mut running) = (&clusters[0], Vec::new());
+    let named = options.names().zip(&clusters);
+    let mut contenders: Vec<Contender> =
+        named.map(|(name, it)| Contender::of(format!("three {name}"), it)).collect();
     match is_installed("etcd") {
         true => contenders.push(start_etcd(cluster.folder.path(), &mut running)?),
         false => eprintln!("etcd is not installed, so it is left out"),
@@ -102,32 +137,54 @@ fn main() -> io::Result<()> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
     let mut rows: Vec<Row<'_>> = Vec::new();
     for (kind, writes) in [("writes", true), ("reads", false)] {
-        let mut rounds = Vec::new();
-        for round in 1..=options.rounds {
-            eprintln!("{kind}: round {round} of {}", options.rounds);
-            // The previous server may still be busy, so every other round has the reverse order.
-            let mut figures = vec![[0.0; 4]; contenders.len()];
-            let last = contenders.len() - 1;
-            for at in (0..=last).map(|at| if round % 2 == 0 { last - at } else { at }) {
-                figures[at] = runtime.block_on(turn(&contenders[at], writes, &options))?;
-            }
-            rounds.push(figures);
-        }
-        for (at, contender) in contenders.iter().enumerate() {
-            let [rate, p50, p99, cpu] =
-                [0, 1, 2, 3].map(|figure| median(rounds.iter().map(|it| it[at][figure]).collect()));
-            let [ratio, cpu_ratio] = [0, 3].map(|figure| {
-                median(rounds.iter().map(|round| round[0][figure] / round[at][figure]).collect())
-            });
-            rows.push((kind, &contender.name, [rate, p50, p99, cpu, ratio, cpu_ratio]));
-        }
+        let rounds = in_turns(kind, contenders.len(), options, |at| {
+            runtime.block_on(turn(&contenders[at], writes, options))
+        })?;
+        rows.extend(rows_of(kind, &contenders, &rounds));
     }
-    if options.json {
-        print_json(&rows)
-    } else {
-        print_table(&rows)
-    }
+    print_rows(&rows, options);
     Ok(())
+}
+
+/// For each round, the figures of each of so many servers.
+fn in_turns(
+    kind: &str,
+    servers: usize,
+    options: &CompareOptions,
+    mut turn: impl FnMut(usize) -> io::Result<[f64; 4]>,
+) -> io::Result<Vec<Vec<[f64; 4]>>> {
+    let mut rounds = Vec::new();
+    for round in 1..=options.rounds {
+        eprintln!("{kind}: round {round} of {}", options.rounds);
+        // The previous server may still be busy, so every other round has the reverse order.
+        let mut figures = vec![[0.0; 4]; servers];
+        for at in (0..servers).map(|at| if round % 2 == 0 { servers - 1 - at } else { at }) {
+            figures[at] = turn(at)?;
+        }
+        rounds.push(figures);
+    }
+    Ok(rounds)
+}
+
+fn rows_of<'a>(
+    kind: &'a str,
+    contenders: &'a [Contender],
+    rounds: &[Vec<[f64; 4]>],
+) -> Vec<Row<'a>> {
+    let mut rows: Vec<Row<'a>> = Vec::new();
+    for (at, contender) in contenders.iter().enumerate() {
+        let [rate, p50, p99, cpu] =
+            [0, 1, 2, 3].map(|figure| median(rounds.iter().map(|it| it[at][figure]).collect()));
+        let [ratio, cpu_ratio] = [0, 3].map(|figure| {
+            median(rounds.iter().map(|round| round[0][figure] / round[at][figure]).collect())
+        });
+        rows.push((kind, &contender.name, [rate, p50, p99, cpu, ratio, cpu_ratio]));
+    }
+    rows
+}
+
+fn print_rows(rows: &[Row<'_>], options: &CompareOptions) {
+    if options.json { print_json(rows) } else { print_table(rows) }
 }
 
 fn print_json(rows: &[Row<'_>]) {

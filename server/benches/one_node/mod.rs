@@ -1,0 +1,138 @@
+//! The second table of `just compare`: one node beside one Valkey, under the load of `valkey-benchmark`.
+
+use std::fs::read_to_string;
+use std::io;
+use std::path::PathBuf;
+use std::process::Command;
+
+use serde_json::json;
+
+use crate::client::Client;
+use crate::cluster::{Cluster, is_installed};
+use crate::median::median;
+use crate::{CompareOptions, Contender, in_turns, print_rows, rows_of, start_redis, ticks};
+
+const CLIENTS: u64 = 50;
+const FIRST_WRITES: u64 = 1_500_000;
+const KEY: &str = "key:__rand_int__";
+const GET_AND_SET: &str = "redis.call('get', KEYS[1]) return redis.call('set', KEYS[1], ARGV[1])";
+const INCREMENT: &str = "return redis.call('incr', KEYS[1])";
+
+/// The requests of one row.
+struct NodeWorkload<'a> {
+    name: &'a str,
+    pipeline: u64,
+    words: &'a [&'a str],
+}
+
+pub(crate) fn compare(redis: &str, options: &CompareOptions) -> io::Result<()> {
+    let tool = &redis.replace("-server", "-benchmark");
+    if !is_installed(tool) {
+        eprintln!("{tool} is not installed, so the table for one node is left out");
+        return Ok(());
+    }
+    let found = |program: &PathBuf| Cluster::found_with(program, "compare", &[1]);
+    let clusters: Vec<Cluster> = options.programs().map(found).collect();
+    let mut running = Vec::new();
+    let mut contenders: Vec<Contender> = options.names().zip(&clusters).map(contender).collect();
+    contenders.push(start_redis(redis, clusters[0].folder.path(), &mut running)?);
+    let value = &"x".repeat(100)[..];
+    let fill = NodeWorkload { name: "memory", pipeline: 16, words: &["SET", KEY, value] };
+    let growth = contenders.iter().map(|it| fill.growth_per_key(tool, it));
+    let growth = growth.collect::<io::Result<Vec<f64>>>()?;
+    let workloads: [(_, _, &[&str]); 6] = [
+        ("script: GET and SET", 1, &["EVAL", GET_AND_SET, "1", KEY, value]),
+        ("script: INCR of one key", 1, &["EVAL", INCREMENT, "1", "counter"]),
+        ("SET", 1, fill.words),
+        ("SET, -P 16", 16, fill.words),
+        ("GET, -P 16", 16, &["GET", KEY]),
+        ("HSET of one hash, -P 16", 16, &["HSET", "hash", "field:__rand_int__", value]),
+    ];
+    let mut rows = Vec::new();
+    for (name, pipeline, words) in workloads {
+        let rounds = NodeWorkload { name, pipeline, words }.rounds(tool, &contenders, options)?;
+        rows.extend(rows_of(name, &contenders, &rounds));
+    }
+    print_rows(&rows, options);
+    for (Contender { name, .. }, bytes) in contenders.iter().zip(&growth) {
+        let ratio = growth[0] / bytes;
+        if options.json {
+            println!(
+                "{}",
+                json!({"kind": "memory", "server": name, "bytes": bytes, "ratio": ratio})
+            );
+        } else {
+            println!("{name} grows by {bytes:.0} bytes for each key ({ratio:.2}*)");
+        }
+    }
+    Ok(())
+}
+
+/// The node, and its process for scripts.
+fn contender((name, cluster): (String, &Cluster)) -> Contender {
+    let (port, node) = (cluster.port(1), cluster.process_id(1));
+    Client::new(port).eval_patiently("return 1", "0");
+    let all = std::fs::read_dir("/proc").into_iter().flatten().flatten();
+    let all = all.filter_map(|entry| entry.file_name().to_str()?.parse().ok());
+    let children = all.filter(|process| status(*process, "PPid:") == Some(node.into()));
+    let processes = [node].into_iter().chain(children).collect();
+    Contender { name: format!("one {name}"), is_etcd: false, port, processes }
+}
+
+/// A number from the status of a process.
+fn status(process: u32, name: &str) -> Option<u64> {
+    let text = read_to_string(format!("/proc/{process}/status")).ok()?;
+    text.lines().find_map(|line| line.strip_prefix(name))?.split_whitespace().next()?.parse().ok()
+}
+
+impl NodeWorkload<'_> {
+    /// Fills the server, and returns the growth of its resident memory in bytes a key.
+    fn growth_per_key(&self, tool: &str, contender: &Contender) -> io::Result<f64> {
+        eprintln!("{}: filling {}", self.name, contender.name);
+        let resident = || status(contender.processes[0], "VmRSS:").unwrap_or(0) as f64 * 1024.0;
+        let before = resident();
+        self.turn(tool, contender, FIRST_WRITES)?;
+        let keys = Client::new(contender.port).call("DBSIZE");
+        let keys: f64 = keys[1..].trim_end().parse().map_err(io::Error::other)?;
+        Ok((resident() - before) / keys)
+    }
+
+    /// The tool counts requests and not time, so a server's rates so far decide the length of its next turn.
+    fn rounds(
+        &self,
+        tool: &str,
+        contenders: &[Contender],
+        options: &CompareOptions,
+    ) -> io::Result<Vec<Vec<[f64; 4]>>> {
+        let least = 20 * CLIENTS * self.pipeline;
+        let warm_up = |contender| Ok(vec![self.turn(tool, contender, 4 * least)?[0]]);
+        let mut rates = contenders.iter().map(warm_up).collect::<io::Result<Vec<_>>>()?;
+        in_turns(self.name, contenders.len(), options, |at| {
+            let requests = median(rates[at].clone()) * options.seconds.as_secs_f64();
+            let figures = self.turn(tool, &contenders[at], least.max(requests as u64))?;
+            rates[at].push(figures[0]);
+            Ok(figures)
+        })
+    }
+
+    /// The same figures as [`crate::turn`] returns.
+    fn turn(&self, tool: &str, contender: &Contender, requests: u64) -> io::Result<[f64; 4]> {
+        let (port, pipeline, before) = (contender.port, self.pipeline, ticks(contender));
+        let load = format!(
+            "-h 127.0.0.1 -p {port} -c {CLIENTS} -r 1000000 -n {requests} -P {pipeline} --csv"
+        );
+        let output = Command::new(tool).args(load.split(' ')).args(self.words).output()?;
+        let cpu = (ticks(contender) - before) * 10_000.0 / requests as f64;
+        let text = String::from_utf8_lossy(&output.stdout);
+        let cells = text.lines().last().unwrap_or_default().rsplit(',');
+        let numbers: Vec<f64> = cells.map_while(|it| it.trim_matches('"').parse().ok()).collect();
+        match numbers[..] {
+            [_most, p99, _p95, p50, _least, _mean, rate] => Ok([rate, p50, p99, cpu]),
+            _ => Err(io::Error::other(format!(
+                "{tool} has printed no latencies for {}. It needs version 6.2 or later: {}",
+                contender.name,
+                String::from_utf8_lossy(&output.stderr)
+            ))),
+        }
+    }
+}
