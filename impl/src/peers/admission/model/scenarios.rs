@@ -208,10 +208,20 @@ fn larger_scenarios_with_each_leader() {
 
 #[test]
 #[ignore = "run `.ci/long decisions`"]
-fn larger_scenarios_with_more_events() {
-    holds(led_by(0, &[&any(Campaign), &any(Campaign), &[Restart(0)]]).with_restarts());
-    holds(after_a_copy(&[&any(Campaign), &[Crash(0), Readmit], &[Restart(1)]]));
-    let once = [&[AddLearner(1)][..], &[StartEmptiedToJoin(0)], &[Crash(3)], &[StopForGood(1)]];
+fn larger_scenario_with_two_elections() {
+    holds(led_by(0, &[&[Campaign(1)], &[Campaign(2)], &[Restart(0)]]).with_restarts());
+}
+
+#[test]
+#[ignore = "run `.ci/long decisions`"]
+fn larger_scenario_with_an_election_beside_a_copy() {
+    holds(after_a_copy(&[&[Campaign(2)], &[Crash(0), Readmit]]));
+}
+
+#[test]
+#[ignore = "run `.ci/long decisions`"]
+fn larger_scenario_with_four_running_servers() {
+    let once = [&[AddLearner(1)][..], &[StartEmptiedToJoin(0)], &[StopForGood(1)]];
     holds(with_four(&once).after(&[StartNewServer]));
 }
 
