@@ -223,7 +223,7 @@ impl Numbered<'_> {
         let name = CommandName { session: self.session.id, serial: self.serial, open_from };
         // Count the attempt first: if its future is dropped, the attempt stays open.
         self.open_attempts.fetch_add(1, Ordering::SeqCst);
-        let entry = sessions::named(name, self.command.clone());
+        let entry = sessions::named(name, &self.command);
         let outcome = handle.submit_again(entry, &self.begun, None).await;
         let Err(error) = &outcome else { return outcome };
         let Some(instead) = error.if_another_attempt_is_open() else { return outcome };

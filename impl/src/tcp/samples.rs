@@ -218,7 +218,7 @@ impl Samples {
         let last = Piece { first: Some(Index(300)), offset: 4, is_last: true, bytes: text };
         for (kind, bytes, request) in [
             ("Plain", envelope::plain(text.to_vec()), LoggedRequest::Plain(text)),
-            ("Named", envelope::named(name, text.to_vec()), LoggedRequest::Named(name, text)),
+            ("Named", envelope::named(name, text), LoggedRequest::Named(name, text)),
             ("Open", envelope::open(), LoggedRequest::Open),
             ("Close", envelope::close(session), LoggedRequest::Close(session)),
             ("Piece", envelope::piece(piece), LoggedRequest::Piece(piece)),

@@ -60,7 +60,7 @@ pub fn entry(bytes: &[u8]) -> bool {
     if let Some(request) = request {
         let written = match request {
             LoggedRequest::Plain(command) => envelope::plain(command.to_vec()),
-            LoggedRequest::Named(name, command) => envelope::named(name, command.to_vec()),
+            LoggedRequest::Named(name, command) => envelope::named(name, command),
             LoggedRequest::Open => envelope::open(),
             LoggedRequest::Close(session) => envelope::close(session),
             LoggedRequest::Piece(piece) => envelope::piece(piece),

@@ -44,9 +44,11 @@ pub(crate) fn plain(command: Vec<u8>) -> Payload {
 }
 
 /// Encodes a command of a session.
-pub(crate) fn named(name: CommandName, command: Vec<u8>) -> Payload {
+pub(crate) fn named(name: CommandName, command: &[u8]) -> Payload {
     let CommandName { session, serial, open_from } = name;
-    with_trailer(command, &[session.0, serial, open_from], NAMED)
+    let mut bytes = Vec::with_capacity(command.len() + NAMED_TRAILER);
+    bytes.extend_from_slice(command);
+    with_trailer(bytes, &[session.0, serial, open_from], NAMED)
 }
 
 /// Encodes the request to open a session.
@@ -161,7 +163,7 @@ mod tests {
     fn every_request_survives_encoding() {
         let name = CommandName { session: SessionId(7), serial: u64::MAX, open_from: 3 };
         assert_eq!(read(&plain(b"go".to_vec())), Some(LoggedRequest::Plain(b"go")));
-        assert_eq!(read(&named(name, b"go".to_vec())), Some(LoggedRequest::Named(name, b"go")));
+        assert_eq!(read(&named(name, b"go")), Some(LoggedRequest::Named(name, b"go")));
         assert_eq!(read(&open()), Some(LoggedRequest::Open));
         assert_eq!(read(&close(SessionId(9))), Some(LoggedRequest::Close(SessionId(9))));
         for (first, is_last) in [(None, false), (Some(Index(7)), false), (Some(Index(7)), true)] {

@@ -91,7 +91,7 @@ fn written(script: &Script) -> Vec<(Vec<(EntryId, Payload)>, bool)> {
             Entry::Close { nth } => close(named(nth, &opened)),
             Entry::Named { nth, serial, open_from, command } => super::named(
                 CommandName { session: named(nth, &opened), serial, open_from },
-                vec![command],
+                &[command],
             ),
         };
         (EntryId { term: Term(1), index: Index(index) }, payload)

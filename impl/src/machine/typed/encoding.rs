@@ -148,8 +148,9 @@ fn take_all<T: DeserializeOwned>(mut bytes: &[u8]) -> Result<T, String> {
 /// Decodes one value, and leaves the bytes after it.
 fn take<T: DeserializeOwned>(bytes: &mut &[u8]) -> Result<T, String> {
     // Some types, such as URLs, need their whole text in this buffer. ciborium adds up to 3 bytes.
-    let mut scratch = vec![0; bytes.len() + 4];
-    ciborium::de::from_reader_with_buffer(bytes, &mut scratch).map_err(|error| match error {
+    let (mut short, length) = ([0; 512], bytes.len() + 4);
+    let scratch = if length <= short.len() { &mut short[..] } else { &mut vec![0; length][..] };
+    ciborium::de::from_reader_with_buffer(bytes, scratch).map_err(|error| match error {
         Error::Semantic(_, why) => why,
         Error::Syntax(at) => format!("byte {at} is no CBOR"),
         Error::Io(_) => "the bytes end too early".to_owned(),
