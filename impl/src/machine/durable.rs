@@ -107,6 +107,9 @@ impl<M: StateMachine> Sessions<M> {
     ) -> Result<EntryId, String> {
         let (base, end) = (log.base(), log.last().index);
         let is_real = snapshot.as_ref().is_some_and(|it| !it.is_stub());
+        if !is_real && let Some(typed) = self.typed_parts() {
+            typed.check_unused()?;
+        }
         if let Some(replaced) = self.awaited_replacement() {
             // An interrupted restore may have left a peer's checkpoint.
             if !replaced.is_saved() {

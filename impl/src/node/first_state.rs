@@ -52,6 +52,10 @@ impl Builder {
     ) -> Result<(M, Option<u64>), NodeError> {
         let source = self.first_state.clone();
         if source == FirstState::UnownedStore && machine.durable_state().is_none() {
+            // Before the directory exists, so that the corrected program can still found the cluster.
+            if let Some(typed) = machine.typed_parts() {
+                typed.check_unused().map_err(|why| explain(FirstStateError::Machine(why)))?;
+            }
             return Ok((machine, None));
         }
         // The store must stay as it is if the node cannot start.

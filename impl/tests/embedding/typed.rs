@@ -5,14 +5,15 @@ use std::time::Duration;
 
 use quorate::testing::Simulation;
 use quorate::{
-    Limits, ProposeError, ReadLevel, Replica, ReplicaError, SessionLimits, State, TypedMachine,
+    Begin, Limits, NodeId, ProposeError, ReadLevel, Replica, ReplicaError, Salvage, SessionLimits,
+    Site, State, TypedMachine,
 };
 use serde::{Deserialize, Serialize};
 use tokio::task::JoinSet;
 use tokio::time::sleep;
 
 use crate::patience::PATIENCE;
-use crate::rig::{Outcome, Sum, alone, builder, entries, replica, three_sums};
+use crate::rig::{Outcome, Sum, alone, builder, entries, replica, site, three_sums};
 
 #[tokio::test(start_paused = true)]
 async fn writes_count_once_across_lost_answers_an_election_and_a_restart() -> Outcome {
@@ -163,4 +164,29 @@ fn the_simulation_passes_a_sound_state_and_fails_one_that_cannot_be_stored() {
     });
     let found = spoiled.run(0).expect_err("no snapshot succeeds").to_string();
     assert!(found.contains("the state cannot be stored"), "{found}");
+}
+
+#[tokio::test]
+async fn a_machine_with_data_starts_only_as_the_first_state_of_a_cluster() -> Outcome {
+    let folder = tempfile::tempdir()?;
+    let [old, new, other] = ["old", "new", "other"].map(|name| site(&folder.path().join(name)));
+    let (sum, node) = Replica::<Sum>::open(builder(1), old.clone()).await?;
+    sum.with_timeout(PATIENCE).write("five!".into()).await?;
+    node.shutdown().await;
+    let (Site { directory, cluster, .. }, machine) = (old.clone(), TypedMachine::<Sum>::default());
+    let salvage = Salvage { directory, cluster, id: NodeId(1), sessions: SessionLimits::default() };
+    salvage.read(machine.clone()).await?;
+
+    // A founder would forget the data, a restart would apply its log twice, and a new member would differ.
+    for site in [new.clone(), old, Site { begin: Begin::Join, ..other }] {
+        let error = builder(1).open(site, machine.clone()).await.expect_err("it holds data");
+        assert!(error.to_string().contains("found_from_machine"), "{error}");
+    }
+    // The second machine is a restart.
+    for machine in [machine, TypedMachine::default()] {
+        let node = builder(1).found_from_machine().open(new.clone(), machine).await?;
+        assert_eq!(replica::<Sum>(node.handle()).read(|sum| sum.0).await?, 5);
+        node.shutdown().await;
+    }
+    Ok(())
 }

@@ -21,7 +21,7 @@ use crate::machine::{Command, Response, StateMachine};
 /// keep large data in an `Arc` or a persistent map. A clone must not change with its original.
 ///
 /// Commands, answers and snapshots are stored as CBOR, with the names of fields and variants. Like JSON, CBOR
-/// cannot tell `Some(None)` or `Some(())` from `None`: use an enum instead. `docs/typed.md` says how the types
+/// cannot tell `Some(None)` or `Some(())` from `None`: use an enum instead. `docs/embed/new-versions.md` says how the types
 /// may change between versions of your program.
 pub trait State: Clone + Default + Serialize + DeserializeOwned + Send + Sync + 'static {
     /// What changes the value.
@@ -66,6 +66,8 @@ struct SharedValue<S> {
     state: S,
     /// Stays true if `apply` has panicked in the middle of a command.
     is_torn: bool,
+    /// Whether a command or a snapshot has reached the value.
+    is_used: bool,
 }
 
 /// What a node knows of its typed machine.
@@ -73,6 +75,16 @@ struct SharedValue<S> {
 pub struct TypedParts {
     pub(crate) level: u32,
     value: Arc<dyn Any + Send + Sync>,
+    is_used: bool,
+}
+
+impl TypedParts {
+    /// For a start without a snapshot. The node would serve data that neither its disk nor its peers have.
+    pub(crate) fn check_unused(self) -> Result<(), String> {
+        let why = "this `TypedMachine` already holds data. Use a new one. To begin a new cluster with \
+                   that data, call `Builder::found_from_machine`, with an empty directory";
+        if self.is_used { Err(why.to_owned()) } else { Ok(()) }
+    }
 }
 
 impl<S: State> TypedMachine<S> {
@@ -114,7 +126,7 @@ impl<S: State> StateMachine for TypedMachine<S> {
                     type_name::<S::Command>()
                 )
             })?;
-            value.is_torn = true;
+            (value.is_torn, value.is_used) = (true, true);
             if !stamp.is_empty() {
                 value.state.apply_stamp(stamp);
             }
@@ -134,12 +146,13 @@ impl<S: State> StateMachine for TypedMachine<S> {
         let mut bytes = Vec::new();
         state.read_to_end(&mut bytes)?;
         let state = encoding::decode_state(&bytes).map_err(io::Error::other)?;
-        *self.blocking_write() = SharedValue { state, is_torn: false };
+        *self.blocking_write() = SharedValue { state, is_torn: false, is_used: true };
         Ok(())
     }
 
     fn typed_parts(&self) -> Option<TypedParts> {
-        Some(TypedParts { level: S::LEVEL, value: self.0.clone() })
+        let is_used = self.0.try_read().map_or(true, |value| value.is_used);
+        Some(TypedParts { level: S::LEVEL, value: self.0.clone(), is_used })
     }
 }
 
