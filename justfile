@@ -4,7 +4,7 @@
 default:
     @just --list --unsorted
 
-# Check the specification exhaustively (`--all` takes more slices, `--deep` also the larger ones)
+# Check the specification exhaustively (`--all` takes more slices, `--deep` also the deep slices)
 check *SLICES:
     cargo run --release -p quorate-model -- check {{SLICES}}
 
@@ -16,7 +16,7 @@ explore *ARGUMENTS:
 lab *ARGUMENTS:
     cargo run --release -p quorate-model -- lab {{ARGUMENTS}}
 
-# All tests, also those in a browser (`just claims` checks all slices but the larger ones)
+# All tests, also those in a browser (`just claims` checks all slices but the deep slices)
 test:
     cargo test --all-features
 
@@ -41,7 +41,7 @@ planted *ARGUMENTS:
 
 recorders := "cargo test --all-features --test spec --test actors --test runs --test mutants"
 
-# Rewrite counts, results and traces, but accept no new verdict (`--deep` adds the larger slices; names choose checks)
+# Rewrite counts, results and traces, but accept no new verdict (`--deep` adds the deep slices; names choose checks)
 [group('the protocol')]
 record *ARGUMENTS:
     {{recorders}} --no-run
@@ -103,13 +103,12 @@ miri:
     MIRIFLAGS=-Zmiri-many-seeds=0..16 cargo +nightly miri test -p quorate-sync --lib --target-dir target/miri
     QUICKCHECK_TESTS=3 PROPTEST_CASES=3 MIRIFLAGS=-Zmiri-disable-isolation cargo +nightly miri test -p quorate --lib --target-dir target/miri -- codec disk::format:: durable_marker:: record:: envelope letter laws:: tcp::frame
 
-# The benchmarks of docs/measurements.md, except `restart`, `waits` and `search`, one after the other
+# The benchmarks of docs/reference/measurements.md, except `restart`, `waits`, `search` and TLS, one after the other
 [group('benchmarks')]
 measure: (bench "--seconds" "1") (bench "--scrub") failover catch-up far (scale "100000" "1000000") compare peers
     cargo bench -p quorate-spec --bench round
     cargo run --release -p quorate-bench --bin append
     cargo run --release -p quorate-bench --bin transport
-    cargo run --release -p quorate-bench --bin transport -- tls
 
 # Three nodes on this machine's disk and loopback: rates, latencies, costs (half a minute)
 [group('benchmarks')]
@@ -151,10 +150,10 @@ waits *ARGUMENTS:
 compare *ARGUMENTS:
     cargo bench -p quorate-server --bench compare -- {{ARGUMENTS}}
 
-# Quorate and openraft in one run, by turns (three minutes; see peers/README.md)
+# Quorate and openraft in one run, by turns (three minutes; see bench/openraft/README.md)
 [group('benchmarks')]
 peers *ARGUMENTS:
-    cargo run --release --locked --manifest-path peers/Cargo.toml -- {{ARGUMENTS}}
+    cargo run --release --locked --manifest-path bench/openraft/Cargo.toml -- {{ARGUMENTS}}
 
 # How the search uses threads, memory and processes (40 minutes; `just search replication` takes ten)
 [group('benchmarks')]
@@ -173,7 +172,7 @@ pictures:
     cargo test -p quorate-tests -F browser --test lab -- --ignored recording
     cargo test -p quorate-tests -F browser --test browser -- --ignored screenshots
 
-# Write the figures of docs/math.md anew
+# Write the figures of docs/internals/math.md anew
 [group('pages and pictures')]
 figures:
     cargo run --release -p quorate-model -- math plots --out docs/math

@@ -1,7 +1,7 @@
 # shellcheck shell=bash
 # Runs stages with time budgets. `.ci/run` and `.ci/long` include this file.
 export CARGO_TERM_COLOR=never
-# A test that lacks a tool or a right fails: see impl/tests/common/skip.rs.
+# A test that lacks a tool or a right fails: see tests/support/src/skip.rs.
 export FAIL_ON_SKIP=1
 # `.ci/test-programs` installs programs here that Debian lacks.
 export PATH=$PWD/target/programs:$PATH

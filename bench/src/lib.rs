@@ -1,5 +1,5 @@
 //! What the benchmarks share: a cluster on this machine, a store on the disk, and ways to measure. The
-//! programs are in `src/bin`. `peers/` uses this crate too.
+//! programs are in `src/bin`. `bench/openraft/` uses this crate too.
 
 #![allow(missing_docs, reason = "the crate is not published")]
 #![allow(
@@ -12,11 +12,10 @@ pub mod cluster;
 pub mod latencies;
 pub mod load;
 pub mod machine;
-mod median;
 #[cfg(feature = "programs")]
 pub mod store;
 
-pub use self::median::median;
+pub use quorate_test_support::median::median;
 
 /// Any error of a task.
 pub type Failure = Box<dyn std::error::Error + Send + Sync>;

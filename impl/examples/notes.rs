@@ -1,4 +1,4 @@
-//! A list of notes that three processes replicate. `docs/tutorial.md` explains it.
+//! A list of notes that three processes replicate. `docs/embed/tutorial.md` explains it.
 
 use std::error::Error;
 use std::io::{self, Write};

@@ -267,8 +267,26 @@ pub use quorate_spec::{
 mod documents {
     #[doc = include_str!("../../README.md")]
     struct Readme;
-    #[doc = include_str!("../../docs/embedding.md")]
-    struct Embedding;
-    #[doc = include_str!("../../docs/typed.md")]
+    #[doc = include_str!("../../docs/embed/tutorial.md")]
+    struct Tutorial;
+    #[doc = include_str!("../../docs/embed/typed.md")]
     struct Typed;
+    #[doc = include_str!("../../docs/embed/state-machine.md")]
+    struct StateMachine;
+    #[doc = include_str!("../../docs/embed/writes-and-reads.md")]
+    struct WritesAndReads;
+    #[doc = include_str!("../../docs/embed/leader-task.md")]
+    struct LeaderTask;
+    #[doc = include_str!("../../docs/embed/members.md")]
+    struct Members;
+    #[doc = include_str!("../../docs/embed/snapshots.md")]
+    struct Snapshots;
+    #[doc = include_str!("../../docs/embed/tests.md")]
+    struct Tests;
+    #[doc = include_str!("../../docs/embed/backups.md")]
+    struct Backups;
+    #[doc = include_str!("../../docs/embed/new-versions.md")]
+    struct NewVersions;
+    #[doc = include_str!("../../docs/embed/running.md")]
+    struct Running;
 }

@@ -1,8 +1,6 @@
 //! The warnings in a node's log. This is a program of its own, because a process remembers whether
 //! anyone listens to a log line.
 
-#[path = "common/patience.rs"]
-mod patience;
 #[path = "common/tcp.rs"]
 mod settings;
 
@@ -18,6 +16,7 @@ use quorate::testing::NoState;
 use quorate::transport::{Packet, Transport};
 use quorate::{Begin, Builder, Params, Site, TcpNode};
 use quorate_spec::{Body, Envelope, Message, NodeId, Term};
+use quorate_test_support::patience::{eventually, soon};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::task::JoinSet;
@@ -25,8 +24,6 @@ use tokio::time::{Duration, Instant};
 use tracing::field::{Field, Visit};
 use tracing::span::{Attributes, Id, Record};
 use tracing::{Event, Level, Metadata, Subscriber};
-
-use self::patience::{eventually, soon};
 
 /// Stores all warnings.
 #[derive(Clone, Default)]

@@ -1,9 +1,6 @@
 //! Memory stays bounded, whatever a frame claims and however large a snapshot is. This test is a
 //! program of its own, because it counts every allocation of the process.
 
-#[path = "common/patience.rs"]
-mod patience;
-
 use std::io::{self, Read, Write};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -13,8 +10,7 @@ use quorate::tcp::codec::{MAX_HEAD, VERSION, decode};
 use quorate::tcp::{Addresses, ClusterId, Security};
 use quorate::{Begin, Builder, Command, Limits, Response, Site, StateMachine};
 use quorate_spec::{Body, Entries, EntryId, Envelope, Index, Message, NodeId, Term};
-
-use self::patience::eventually_async;
+use quorate_test_support::patience::eventually_async;
 
 #[global_allocator]
 static PEAK: PeakAlloc = PeakAlloc;

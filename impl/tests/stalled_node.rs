@@ -12,18 +12,15 @@ use quorate::tcp::codec::{VERSION, encode};
 use quorate::tcp::{Arrivals, LinkState, NetLimits, Security, TcpTransport};
 use quorate::transport::{Packet, Transport};
 use quorate_spec::{Body, Entries, EntryId, Envelope, Index, Message, NodeId, Term};
+use quorate_test_support::patience::{PATIENCE, soon};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::sync::Mutex;
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 
-#[path = "common/patience.rs"]
-mod patience;
 #[path = "common/tcp.rs"]
 mod settings;
-
-use patience::{PATIENCE, soon};
 
 #[global_allocator]
 static MEMORY: PeakAlloc = PeakAlloc;

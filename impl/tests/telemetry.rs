@@ -13,17 +13,15 @@ use quorate::clock::span;
 use quorate::tcp::{Addresses, ClusterId, NetLimits, Security};
 use quorate::{Begin, Builder, Command, Limits, Response, Site, StateMachine, TcpNode};
 use quorate_spec::{NodeId, Params};
+use quorate_test_support::patience::{eventually, eventually_async, soon};
 use tracing::field::{Field, Visit};
 use tracing::span::{Attributes, Id, Record};
 use tracing::{Event, Level, Metadata, Subscriber};
 
 #[path = "common/members.rs"]
 mod members;
-#[path = "common/patience.rs"]
-mod patience;
 
 use members::are_voters;
-use patience::{eventually, eventually_async, soon};
 
 /// Stores the name and the fields of every span.
 #[derive(Clone, Default)]

@@ -135,13 +135,14 @@ fn my_machine_survives_faults() {
 #[test]
 fn the_guide_shows_the_test_above() {
     let bare = |text: &str| text.split_whitespace().collect::<String>();
-    let (page, here) =
-        (include_str!("../../docs/embedding.md"), bare(include_str!("testing_kit.rs")));
-    let code = |from, until| {
+    let here = bare(include_str!("testing_kit.rs"));
+    let machine = include_str!("../../docs/embed/state-machine.md");
+    let tests = include_str!("../../docs/embed/tests.md");
+    let code = |page: &str, from: &str, until: &str| {
         let (_, rest) = page.split_once(from).expect("the guide has this code");
         let (code, _) = rest.split_once(until).expect("the code ends");
         bare(code)
     };
-    assert!(here.contains(&code("/// A register", "#[tokio::main]")));
-    assert!(here.contains(&code("use quorate::testing::Simulation;", "```")));
+    assert!(here.contains(&code(machine, "/// A register", "#[tokio::main]")));
+    assert!(here.contains(&code(tests, "use quorate::testing::Simulation;\n\n", "```")));
 }

@@ -3,17 +3,12 @@
 //! Each figure comes from runs of `quorate-model check`, each in a process of its own. The runs of a
 //! slice take turns, and a ratio is the median of the rounds.
 
-#[path = "../../bench/src/median.rs"]
-#[allow(unreachable_pub, reason = "its own crate exports it")]
-mod median;
-
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
 use clap::Parser;
+use quorate_test_support::median::median;
 use serde::{Deserialize, Serialize};
-
-use self::median::median;
 
 /// Stateright runs only slices of up to this many states, and only they get several rounds.
 const SMALL: u64 = 5_000_000;

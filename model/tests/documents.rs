@@ -6,7 +6,7 @@
 //! - After `<!-- broken by MUTANT -->`, the reader has broken a rule by hand. The mutant does the same.
 //! - `sed` and `git` run in a copy of the rules. So does the checker, and it writes its files there.
 //! - After `<!-- saved as NAME -->`, the next block is a file in that folder.
-//! - The commands of `operating.md`, `kubernetes.md` and `tutorial.md` have tests of their own, in `server/tests`.
+//! - The commands of `docs/operate` and the tutorial have tests of their own, in `server/tests`.
 
 #![allow(missing_docs)]
 
@@ -16,6 +16,9 @@ use std::process::{Command, Stdio};
 
 /// The last line of a command that waits for its end.
 const WAITS: &str = "Press Ctrl-C to stop.";
+
+/// The number of commands that run here. It reveals a page or a block that is no longer found.
+const COMMANDS: usize = 37;
 
 /// How a command begins, and the program that it runs.
 const PROGRAMS: [(&str, &str); 4] = [
@@ -176,13 +179,29 @@ fn root() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("..")
 }
 
+fn pages_below(folder: &Path) -> Vec<PathBuf> {
+    let mut pages = Vec::new();
+    for entry in std::fs::read_dir(folder).expect("the folder exists") {
+        let path = entry.expect("the entry can be read").path();
+        if path.is_dir() {
+            pages.extend(pages_below(&path));
+        } else if path.extension().is_some_and(|extension| extension == "md") {
+            pages.push(path);
+        }
+    }
+    pages
+}
+
+fn is_run_by_server_tests(page: &Path) -> bool {
+    let is_for_operators = page.parent().is_some_and(|folder| folder.ends_with("docs/operate"));
+    is_for_operators || page.ends_with("docs/embed/tutorial.md")
+}
+
 fn documents() -> Vec<PathBuf> {
-    let entries = std::fs::read_dir(root().join("docs")).expect("the folder exists");
-    let paths = entries.map(|entry| entry.expect("the entry can be read").path());
-    let pages = paths.filter(|path| path.extension().is_some_and(|extension| extension == "md"));
-    let of_nodes = ["operating.md", "kubernetes.md", "tutorial.md"];
-    let pages = pages.filter(|path| !of_nodes.iter().any(|page| path.ends_with(page)));
-    pages.chain([root().join("README.md")]).collect()
+    let mut pages = pages_below(&root().join("docs"));
+    pages.retain(|page| !is_run_by_server_tests(page));
+    pages.push(root().join("README.md"));
+    pages
 }
 
 #[test]
@@ -208,7 +227,7 @@ fn every_command_prints_what_its_document_shows() {
             assert!(same, "{path} shows for {command}:\n{shown}\nIt is now:\n{printed}");
         }
     }
-    assert!(ran >= 12, "{ran} commands ran");
+    assert_eq!(ran, COMMANDS, "if you have added or removed a command, change COMMANDS");
 }
 
 #[test]
@@ -239,7 +258,7 @@ fn every_program_of_the_page_on_checking_is_a_test() {
     let read = |path: &str| std::fs::read_to_string(root().join(path)).expect("the file exists");
     let tests = ["invariant", "rule", "stateright"]
         .map(|name| read(&format!("model/example/tests/{name}.rs")));
-    let page = read("docs/checking.md");
+    let page = read("docs/check/your-rules.md");
     assert_eq!(blocks(&page, "rust").len(), tests.len());
     for (program, test) in blocks(&page, "rust").into_iter().zip(tests) {
         assert!(test.contains(program), "no test has this program:\n{program}");

@@ -124,7 +124,7 @@ fn a_request_that_would_check_nothing_is_refused() {
     let path = file.to_str().unwrap();
     let refused =
         |command: &str| refusal(&command.replace("FILE", path).split(' ').collect::<Vec<_>>());
-    assert!(refused("check isolated --deep --record FILE").contains("only larger slices"));
+    assert!(refused("check isolated --deep --record FILE").contains("only deep slices"));
     assert!(refused("check links --deep --record FILE").contains("not to cut links"));
     assert!(refused("check links --mutant NoPromise").contains("not to cut links"));
     assert!(refused("check single --claim LeaseExclusive").contains("is not checked in single"));

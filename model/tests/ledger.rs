@@ -122,7 +122,7 @@ fn a_larger_slice_counts_only_if_the_claim_was_at_stake() {
     let lists = |record: &Record| {
         ledger::rows(claim, record)
             .iter()
-            .any(|[title, text]| title == "larger slices" && text.contains("Holds"))
+            .any(|[title, text]| title == "deep slices" && text.contains("Holds"))
     };
     assert!(lists(&record));
     record.deep.results.iter_mut().for_each(|it| it.witnesses.clear());

@@ -14,8 +14,6 @@ mod enumeration;
 mod everything;
 mod explained;
 mod explore;
-#[path = "../../tests/interface/facts.rs"]
-mod facts;
 mod failures;
 mod generated;
 mod hosts;
@@ -51,10 +49,12 @@ mod tables;
 mod verdicts;
 mod violation;
 
-// The programs of docs/checking.md. `.ci/outside` also builds them outside the workspace.
+// The programs of docs/check/your-rules.md. `.ci/outside` also builds them outside the workspace.
 #[path = "../example/tests/invariant.rs"]
 mod example_invariant;
 #[path = "../example/tests/rule.rs"]
 mod example_rule;
 #[path = "../example/tests/stateright.rs"]
 mod example_stateright;
+
+use quorate_test_support::facts;

@@ -315,6 +315,22 @@ fn math_jitter_marks_the_recommended_window() {
 }
 
 #[test]
+fn math_jitter_advises_a_wider_window_for_four_servers() {
+    let of = |nodes: &str| {
+        said(&["math", "jitter", "--nodes", nodes, "--window=10,15", "--runs=2", "--rtt=2ms"])
+    };
+    let text = of("4");
+    let marked: Vec<&str> = text.lines().filter(|line| line.contains('◀')).collect();
+    assert!(marked.len() == 4 && marked.iter().all(|line| line.contains(" 15 RTT ")), "{text}");
+    for part in ["20ms to 50ms", "election_jitter to Duration(30000000)", "in 9.7 % with 4 servers"]
+    {
+        assert!(text.contains(part), "{part}: {text}");
+    }
+    assert!(of("3,4,5").contains("20ms to 50ms"));
+    assert!(of("6").contains("20ms to 40ms"));
+}
+
+#[test]
 fn the_json_report_has_the_same_rows_as_the_table() {
     let file = tempfile::NamedTempFile::new().expect("a file");
     let path = file.path().to_str().expect("UTF-8");

@@ -60,8 +60,7 @@ fn codes(text: &str) -> BTreeSet<String> {
 /// A reader who looks up a bug finds its mutant, or the reason why it has none.
 #[test]
 fn every_bug_has_either_a_mutant_or_a_reason_for_none() {
-    let readme = include_str!("../../spec/README.md");
-    let (_, tables) = readme.split_once("## Rules cited").expect("the section is there");
+    let tables = include_str!("../../docs/audit/known-bugs.md");
     let rows = tables.lines().filter_map(|line| line.strip_prefix("| ")?.split(" |").next());
     let marked: BTreeSet<String> =
         rows.clone().filter(|row| row.ends_with('†')).flat_map(codes).collect();
@@ -74,14 +73,17 @@ fn every_bug_has_either_a_mutant_or_a_reason_for_none() {
     assert_eq!(exempt.len(), reasons.len(), "a bug is listed twice");
     assert_eq!(mutants.intersection(&reasons).collect::<Vec<_>>(), [""; 0]);
     assert_eq!(&mutants | &reasons, listed);
-    assert_eq!(marked, reasons, "the README marks the bugs without a mutant");
+    assert_eq!(marked, reasons, "the page marks the bugs without a mutant");
 }
 
-/// A mutant cites a bug of the README with a source of that very bug, or else a rule or the thesis.
+/// A mutant cites a known bug with a source of that very bug, or else a rule or the thesis.
 #[test]
 fn every_source_of_a_mutant_belongs_to_its_bug() {
-    let readme = include_str!("../../spec/README.md");
-    let row = |code: &str| readme.lines().find(|line| line.starts_with(&format!("| {code} |")));
+    let tables = concat!(
+        include_str!("../../spec/README.md"),
+        include_str!("../../docs/audit/known-bugs.md")
+    );
+    let row = |code: &str| tables.lines().find(|line| line.starts_with(&format!("| {code} |")));
     for mutant in Mutation::ALL {
         let mut bug = None;
         for citation in mutant.bugs().split(", ") {

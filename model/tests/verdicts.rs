@@ -338,7 +338,7 @@ fn each_row_of_the_list_stands_alone() {
 /// Each row of the table at the top of the page has a safe and an unsafe command.
 #[test]
 fn the_first_questions_of_the_manual_have_their_answers() {
-    let page = include_str!("../../docs/checking.md");
+    let page = include_str!("../../docs/check/your-cluster.md");
     let rows =
         page.lines().filter(|line| line.starts_with('|') && line.matches("`check ").count() == 2);
     let commands = |row: &'static str| {

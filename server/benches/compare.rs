@@ -10,9 +10,6 @@ mod client;
 #[path = "../tests/server/cluster.rs"]
 #[allow(dead_code, reason = "the tests use the rest")]
 mod cluster;
-#[path = "../../bench/src/median.rs"]
-#[allow(unreachable_pub, reason = "its own crate exports it")]
-mod median;
 mod one_node;
 
 use std::io;
@@ -22,6 +19,7 @@ use std::time::{Duration, Instant};
 
 use clap::{Parser, ValueEnum};
 use comfy_table::{Table, presets};
+use quorate_test_support::median::median;
 use serde_json::json;
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
 use tokio::net::TcpStream;
@@ -29,7 +27,6 @@ use tokio::task::JoinSet;
 
 use self::client::Client;
 use self::cluster::{Cluster, Process, QUORATE, eventually, free_port, is_installed};
-use self::median::median;
 
 const KEYS: u64 = 10_000;
 const VALUE: [u8; 256] = [b'x'; 256];

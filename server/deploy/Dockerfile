@@ -1,4 +1,4 @@
-# The key-value server. docs/kubernetes.md says how to build and use this image.
+# The key-value server. docs/operate/kubernetes.md says how to build and use this image.
 FROM rust:1.90-bookworm AS build
 WORKDIR /source
 COPY . .

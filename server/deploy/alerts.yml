@@ -1,5 +1,5 @@
 # Alert rules for Prometheus. Scrape each cluster's nodes at --monitor, in a job whose name begins with "quorate".
-# docs/operating.md has the remedies.
+# docs/operate/recover.md has the remedies.
 groups:
   - name: quorate
     rules:

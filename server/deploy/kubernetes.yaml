@@ -1,4 +1,4 @@
-# Three nodes on Kubernetes. docs/kubernetes.md says how to start them, and how to replace a lost one.
+# Three nodes on Kubernetes. docs/operate/kubernetes.md says how to start them, and how to replace a lost one.
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:

@@ -60,7 +60,8 @@ fn code_below(folder: &Path) -> Vec<String> {
     entries.flat_map(text).collect()
 }
 
-/// A reader finds every code of a comment in the README, and the README lists no unused codes.
+/// A reader finds every code of a comment in the README or among the known bugs, and neither lists an
+/// unused code.
 #[test]
 fn the_readme_explains_every_rule_and_bug_that_a_comment_cites() {
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).ancestors().nth(2).unwrap();
@@ -70,7 +71,9 @@ fn the_readme_explains_every_rule_and_bug_that_a_comment_cites() {
     let cited: BTreeSet<String> = code.flat_map(|text| codes(&text)).collect();
     let readme = std::fs::read_to_string(root.join("spec/README.md")).unwrap();
     let (_, tables) = readme.split_once("## Rules cited").expect("the section is there");
-    let rows = tables.lines().filter_map(|line| line.strip_prefix("| ")?.split(" |").next());
+    let bugs = std::fs::read_to_string(root.join("docs/audit/known-bugs.md")).unwrap();
+    let lines = tables.lines().chain(bugs.lines());
+    let rows = lines.filter_map(|line| line.strip_prefix("| ")?.split(" |").next());
     let listed: BTreeSet<String> = rows.flat_map(codes).collect();
     assert_eq!(cited, listed);
 }

@@ -20,9 +20,6 @@
 mod page;
 mod recording;
 mod search;
-#[cfg(all(unix, feature = "browser"))]
-#[path = "../../impl/tests/common/skip.rs"]
-mod skip;
 mod strategy;
 
 #[cfg(all(unix, feature = "browser"))]

@@ -8,12 +8,11 @@ use std::process::{Child, Command, Stdio};
 use std::thread;
 use std::time::{Duration, Instant};
 
+use quorate_test_support::skip::skipped;
 use serde_json::{Value, json};
 use thirtyfour::prelude::*;
 use thirtyfour::{ChromiumLikeCapabilities, LoggingPrefsLogLevel};
 use tokio::sync::{Mutex, MutexGuard};
-
-use crate::skip::skipped;
 
 /// Much longer than any step takes, even on a slow machine. This limit only turns a hang into a failure.
 pub const PATIENCE: Duration = Duration::from_secs(120);

@@ -14,20 +14,18 @@ mod child;
 mod copies;
 #[path = "../../impl/tests/common/journal.rs"]
 mod journal;
-#[path = "../../impl/tests/common/patience.rs"]
-mod patience;
 #[path = "../../impl/tests/open/rig.rs"]
 mod rig;
-#[path = "../../impl/tests/common/skip.rs"]
-mod skip;
 
 use std::process::Command;
+
+use quorate_test_support::patience;
 
 /// The command `strace`, which makes system calls of the writer fail. `None` skips the test.
 fn strace() -> Option<Command> {
     let tried = Command::new("strace").args(["-f", "-o", "/dev/null", "true"]).status();
     if !tried.is_ok_and(|status| status.success()) {
-        crate::skip::skipped(
+        quorate_test_support::skip::skipped(
             "strace is missing, or may not trace. Install strace, and allow ptrace",
         );
         return None;

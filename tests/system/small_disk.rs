@@ -8,9 +8,9 @@ use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 
 use quorate::tcp::Addresses;
 use quorate::{Begin, Builder, Command, NodeId, Response, Site, StateMachine, TcpNode};
+use quorate_test_support::skip::skipped;
 
 use crate::rig::{eventually, eventually_async, metric, noise, site};
-use crate::skip::skipped;
 
 const DISKS: &str = "QUORATE_TEST_DISKS";
 const SLOTS: usize = 512;

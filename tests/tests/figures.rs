@@ -5,8 +5,8 @@ use std::path::Path;
 
 use quorate_testbed::rules::mutants::Mutation;
 
-/// The pages with measured figures.
-const SOURCES: [&str; 2] = ["docs/measurements.md#", "peers/README.md#"];
+/// The page with all measured figures.
+const SOURCE: &str = "docs/reference/measurements.md#";
 
 fn read(page: &str) -> String {
     fs::read_to_string(Path::new(env!("CARGO_MANIFEST_DIR")).join("..").join(page)).unwrap()
@@ -33,9 +33,7 @@ fn numbers(text: &str) -> impl Iterator<Item = &str> {
 fn unsourced(text: &str) -> (usize, Vec<String>) {
     let (mut compared, mut wrong) = (0, Vec::new());
     for paragraph in text.split("\n\n").flat_map(|it| it.split("\n- ")) {
-        let links = paragraph
-            .split(['(', ')'])
-            .filter(|it| SOURCES.iter().any(|page| it.starts_with(page)));
+        let links = paragraph.split(['(', ')']).filter(|it| it.starts_with(SOURCE));
         let sources: String = links.map(section).collect();
         for figure in numbers(paragraph).filter(|_| !sources.is_empty()) {
             let decimals = figure.split_once('.').map(|(_, decimals)| decimals.len());
@@ -76,6 +74,6 @@ fn the_figures_of_the_readme_stand_in_their_sources() {
     let (compared, wrong) = unsourced(&read("README.md"));
     assert_eq!(wrong, Vec::<String>::new());
     assert!(compared >= 5, "only {compared} figures link to a source");
-    let planted = "A write took [61,234 ms](docs/measurements.md#a-new-node-joins).";
+    let planted = "A write took [61,234 ms](docs/reference/measurements.md#a-new-node-joins).";
     assert_eq!(unsourced(planted), (1, vec!["61,234".to_owned()]));
 }

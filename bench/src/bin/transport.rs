@@ -65,7 +65,9 @@ async fn start(
 }
 
 fn certificate(id: NodeId) -> Result<Tls, Failure> {
-    let folder = std::env::var("QUORATE_CERTIFICATES")?;
+    let folder = std::env::var("QUORATE_CERTIFICATES").map_err(
+        |_| "set QUORATE_CERTIFICATES to a folder with certificates for the cluster `bench`",
+    )?;
     let file = |name: String| std::fs::read(Path::new(&folder).join(name));
     let (root, chain) = (file("authority.pem".to_owned())?, file(format!("node-{id}.pem"))?);
     Ok(Tls::from_pem(&root, &chain, &file(format!("node-{id}.key"))?)?)

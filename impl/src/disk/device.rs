@@ -1,6 +1,6 @@
 //! What the log and the snapshots expect of a disk, and the real disk.
 //!
-//! `docs/log-format.md` lists the promises of a disk. The simulation has another one, which breaks
+//! `docs/internals/log-format.md` lists the promises of a disk. The simulation has another one, which breaks
 //! them.
 
 use std::fs::{self, File, OpenOptions};

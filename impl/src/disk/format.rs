@@ -1,4 +1,4 @@
-//! Encodes and decodes the records of the log. `docs/log-format.md` describes the format.
+//! Encodes and decodes the records of the log. `docs/internals/log-format.md` describes the format.
 
 use std::sync::Arc;
 

@@ -12,7 +12,7 @@ use crate::disk::{log_storage, small_files};
 use crate::peers::Register;
 use crate::peers::files::{REGISTER, sealed};
 
-/// The format of the directories that this version reads and writes: `docs/log-format.md`.
+/// The format of the directories that this version reads and writes: `docs/internals/log-format.md`.
 pub(super) const FORMAT: u64 = 6;
 
 pub(super) const IDENTITY: &str = "identity";

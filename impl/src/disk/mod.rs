@@ -8,7 +8,7 @@
 //!    └──── fetch ────▶ a thread that may wait ─▶ RecordPlaces ─▶ the log
 //! ```
 //!
-//! `docs/log-format.md` describes the files, and which damage is detected.
+//! `docs/internals/log-format.md` describes the files, and which damage is detected.
 //!
 //! **Undetected damage.** After a power failure, the mark may be an older one. If the very end of
 //! the log has rotted since, it looks like a part that the crash tore, although it was

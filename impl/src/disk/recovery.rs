@@ -3,7 +3,7 @@
 //! The result is the state after the last complete group of writes. An incomplete group after it is
 //! cut off if nothing shows that it was ever durable. So are the old bytes of a reused file.
 //! Any other damage is refused.
-//! `docs/log-format.md` has the rule.
+//! `docs/internals/log-format.md` has the rule.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;

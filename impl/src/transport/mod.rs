@@ -70,7 +70,7 @@ pub type Disconnection = Pin<Box<dyn Future<Output = ()> + Send>>;
 ///
 /// Only the built-in transport refuses an emptied node or an old copy, waits for all founders, and compares the
 /// settings of peers. With your own, **a node that returns under its id without its data can lose acknowledged
-/// writes**. `docs/embedding.md` lists your duties.
+/// writes**. `docs/embed/transport.md` lists your duties.
 ///
 /// [`conformance`] checks a transport of your own.
 pub trait Transport: Send + Sync + 'static {

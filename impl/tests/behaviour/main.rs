@@ -14,8 +14,6 @@ mod levels;
 #[path = "../common/members.rs"]
 mod members;
 mod membership;
-#[path = "../common/patience.rs"]
-mod patience;
 mod promises;
 mod questions;
 mod reads;
@@ -29,3 +27,5 @@ mod solo;
 mod transfers;
 mod watched_storage;
 mod watching;
+
+use quorate_test_support::patience;

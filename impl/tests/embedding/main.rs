@@ -3,9 +3,9 @@
 
 mod leading;
 mod machines;
-#[path = "../common/patience.rs"]
-mod patience;
 mod rig;
 mod sessions;
 mod typed;
 mod upgrades;
+
+use quorate_test_support::patience;

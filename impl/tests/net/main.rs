@@ -9,8 +9,6 @@ mod far;
 mod journal;
 mod letters;
 mod nodes;
-#[path = "../common/patience.rs"]
-mod patience;
 mod proxy;
 mod released;
 mod rig;
@@ -20,3 +18,5 @@ mod snapshots;
 mod strangers;
 mod tcp;
 mod tls;
+
+use quorate_test_support::patience;

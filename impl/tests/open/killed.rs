@@ -13,6 +13,7 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::thread;
 use std::time::{Duration, Instant};
 
+use quorate_test_support::random::Random;
 use tempfile::TempDir;
 
 use crate::patience::PATIENCE;
@@ -276,18 +277,6 @@ impl History {
             }
         }
         Ok(())
-    }
-}
-
-/// Pseudo-random numbers, the same in each run.
-struct Random(u64);
-
-impl Random {
-    fn below(&mut self, bound: usize) -> usize {
-        // The constants of Knuth's MMIX generator. Only its high bits are good.
-        self.0 =
-            self.0.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);
-        (self.0 >> 33) as usize % bound
     }
 }
 

@@ -17,8 +17,6 @@ mod interrupted;
 mod journal;
 mod killed;
 mod members;
-#[path = "../common/patience.rs"]
-mod patience;
 mod refusals;
 mod rig;
 mod rot;
@@ -34,3 +32,5 @@ mod varying_snapshots;
 #[cfg(target_os = "linux")]
 mod volumes;
 mod wiped;
+
+use quorate_test_support::patience;

@@ -24,7 +24,12 @@ pub(crate) struct Nodes {
 impl Nodes {
     /// Three nodes that were never started.
     pub(crate) fn new() -> Nodes {
-        let peers = Addresses::new(ALL.map(|id| (NodeId(id), "127.0.0.1:1")));
+        Nodes::expecting(&ALL)
+    }
+
+    /// Each node knows of these peers from its start, and of others once they have started.
+    pub(crate) fn expecting(ids: &[u64]) -> Nodes {
+        let peers = Addresses::new(ids.iter().map(|id| (NodeId(*id), "127.0.0.1:1")));
         let folder = tempfile::tempdir().expect("a temporary directory can be created");
         Nodes { folder, peers, running: BTreeMap::new() }
     }

@@ -30,7 +30,7 @@ pub(super) struct Arguments {
     /// The results of the default slices, which this command writes too
     #[arg(long, value_name = "FILE", default_value = "model/results.json")]
     results: PathBuf,
-    /// The results of the larger slices, which `check --deep --record` writes
+    /// The results of the deep slices, which `check --deep --record` writes
     #[arg(long, value_name = "FILE", default_value = "model/deep.json")]
     deep: PathBuf,
     /// The number of checker threads (default: one for each core)

@@ -61,7 +61,7 @@ fn print_all(arguments: &Arguments) {
             "SLICES: small clusters. `quorate-model check` runs these, and `check NAME` runs one",
         ),
         (others, "MORE SLICES: `check --all` adds these"),
-        (deep, "LARGER SLICES: `check --deep` adds these"),
+        (deep, "DEEP SLICES: `check --deep` adds these"),
         (rest, "OTHER SLICES: the ones above cover what these would check. They run only by name"),
     ] {
         chosen.sort_by_key(|slice| slice.name);
@@ -70,7 +70,7 @@ fn print_all(arguments: &Arguments) {
     }
     let about = |it: &OneServerCheck| it.about.to_owned() + &more(format!("\n{}", it.bounds()));
     print(
-        "ONE SERVER against every input: `quorate-model check one-server` runs all but the `-more`",
+        "ONE SERVER against every kind of input: `check one-server` runs all but the `-more`",
         quorate_checker::one_server::all().iter().map(|it| [it.name.to_owned(), about(it)]),
     );
     let patterns = PATTERNS.iter();
@@ -89,8 +89,8 @@ fn print_all(arguments: &Arguments) {
     );
     if arguments.verbose {
         print(
-            "BUGS WITHOUT A MUTANT: no single rule could be broken this way. spec/README.md \
-             describes them",
+            "BUGS WITHOUT A MUTANT: no single rule could be broken this way. \
+             docs/audit/known-bugs.md describes them",
             EXEMPT.iter().map(|(bugs, why)| [bugs.join(" "), (*why).to_owned()]),
         );
     }

@@ -24,13 +24,13 @@ const DEEP: &str = "model/deep.json";
 const COUNTEREXAMPLES: &str = "model/counterexamples.txt";
 const LEDGER: &str = "CLAIMS.md";
 /// The pages that quote the counts of slices.
-const PAGES: [&str; 2] = ["README.md", "docs/audit.md"];
+const PAGES: [&str; 2] = ["README.md", "docs/audit/one-claim.md"];
 
 #[derive(clap::Args)]
 pub(super) struct Arguments {
-    /// Record only these slices and one-server checks (default: all but the larger slices, and the mutants)
+    /// Record only these slices and one-server checks (default: all but the deep slices, and the mutants)
     names: Vec<String>,
-    /// Then also record the larger slices that have no present result. This takes hours
+    /// Then also record the deep slices that have no present result. This takes hours
     #[arg(long)]
     deep: bool,
     /// The number of checker threads (default: one for each core)
@@ -44,7 +44,7 @@ pub(super) fn run(arguments: &Arguments) -> Result<u8, Usage> {
     let mut files = RecordedFiles::read()?;
     let check = if arguments.names.is_empty() { CatalogueRun::whole } else { CatalogueRun::part };
     let mut code = files.accept(check(&slices, &servers, threads))?;
-    // Each larger slice is saved by itself, so an interruption loses only one.
+    // Each deep slice is saved by itself, so an interruption loses only one.
     for slice in slices::larger().into_iter().filter(|_| arguments.deep) {
         let is_present = files.record.deep.of(slice.name).is_some_and(|it| it.is_present(&slice));
         if code == AS_DECLARED && !is_present {

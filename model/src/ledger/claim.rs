@@ -40,7 +40,7 @@ pub fn rows(claim: Claim, Record { results, deep }: &Record) -> Vec<[String; 2]>
         rows.push(("not with", absent));
         rows.push(("reached", reached(&holds, results)));
     }
-    rows.push(("larger slices", larger(claim, deep)));
+    rows.push(("deep slices", larger(claim, deep)));
     rows.push(("mutants", mutants(claim)));
     let rows = rows.into_iter().filter(|(_, text)| !text.is_empty());
     rows.map(|(title, text)| [title.to_owned(), text]).collect()
@@ -103,15 +103,17 @@ fn widest(slices: &[Slice]) -> (String, String) {
         format!("{} servers", most(|slice| slice.servers as u64)),
         format!("{} terms", most(|slice| slice.max_term)),
     ];
-    let counts: [(&str, u64); 6] = [
-        ("crashes", most(|slice| slice.crashes.into())),
-        ("commands", most(|slice| slice.commands.into())),
-        ("membership changes", most(|slice| slice.changes.len() as u64)),
-        ("snapshots", most(|slice| slice.snapshots.into())),
-        ("reads", most(|slice| slice.reads.into())),
-        ("transfers", most(|slice| slice.transfers.into())),
+    let counts: [(&str, &str, u64); 6] = [
+        ("crash", "crashes", most(|slice| slice.crashes.into())),
+        ("command", "commands", most(|slice| slice.commands.into())),
+        ("membership change", "membership changes", most(|slice| slice.changes.len() as u64)),
+        ("snapshot", "snapshots", most(|slice| slice.snapshots.into())),
+        ("read", "reads", most(|slice| slice.reads.into())),
+        ("transfer", "transfers", most(|slice| slice.transfers.into())),
     ];
-    bounds.extend(counts.iter().filter(|(_, n)| *n > 0).map(|(what, n)| format!("{n} {what}")));
+    for (one, several, n) in counts.into_iter().filter(|(.., n)| *n > 0) {
+        bounds.push(format!("{n} {}", if n > 1 { several } else { one }));
+    }
     bounds.push(format!(
         "{} at a time (PULL-{})",
         counted(most(parked), "late message"),
@@ -126,7 +128,7 @@ fn widest(slices: &[Slice]) -> (String, String) {
     ];
     let has = |feature: Feature| slices.iter().any(feature);
     bounds.extend(features.iter().filter(|(_, f)| has(*f)).map(|(name, _)| (*name).to_owned()));
-    let absent = counts.iter().filter(|(_, n)| *n == 0).map(|(what, _)| *what);
+    let absent = counts.iter().filter(|(.., n)| *n == 0).map(|(_, what, _)| *what);
     let absent = absent.chain(features.iter().filter(|(_, f)| !has(*f)).map(|(name, _)| *name));
     (bounds.join(", "), absent.collect::<Vec<_>>().join(", "))
 }
@@ -150,7 +152,7 @@ fn reached(slices: &[Slice], results: &ResultFile) -> String {
     text + "."
 }
 
-/// The results of the larger slices, and whether they apply to the current specification.
+/// The results of the deep slices, and whether they apply to the current specification.
 fn larger(claim: Claim, deep: &ResultFile) -> String {
     let mut groups: BTreeMap<String, Vec<&str>> = BTreeMap::new();
     for slice in slices::larger().iter().filter(|slice| slice.claims.contains(claim)) {

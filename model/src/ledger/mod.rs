@@ -35,24 +35,29 @@ pub(crate) use text::NOT_CLAIMED;
 /// The text of `CLAIMS.md`.
 #[must_use]
 pub fn page(record: &Record) -> String {
-    let mut text = [
+    [
         text::INTRODUCTION,
+        &claim_rows(&record.results),
+        text::LEGEND,
+        &deep_slices(&record.deep),
+        &added_claims(),
+        text::ASSUMPTIONS,
         text::NOT_CLAIMED,
         &proved::section(),
         &one_server::section(),
         decisions::SECTION,
         &Matrix::find(1).section(),
-        text::CLAIMS,
+        text::COMMANDS,
     ]
-    .concat();
-    text.push_str(&larger_slices(&record.deep));
-    text.push_str(
-        "| claim | what it says | result | mutants | protocol |\n|---|---|---|--:|---|\n",
-    );
+    .concat()
+}
+
+fn claim_rows(results: &ResultFile) -> String {
+    let mut text = String::new();
     for entry in Claim::ALL.map(Claim::entry) {
         let (name, file, sentence) = (entry.claim.name(), entry.file, entry.sentence);
         let mutants = mutants_of(entry.claim).count();
-        let result = result(entry.claim, &record.results);
+        let result = result(entry.claim, results);
         let code = entry.constrains.iter().map(|path| {
             let module = path.rsplit('/').next().unwrap_or(path);
             format!("[{module}](spec/src/{path}.rs)")
@@ -61,16 +66,19 @@ pub fn page(record: &Record) -> String {
         // Writing into a String cannot fail.
         let _ = writeln!(text, "| [{name}]({file}) | {sentence} | {result} | {mutants} | {code} |");
     }
-    text.push_str(text::ADDED_CLAIMS);
-    for claim in AddedClaim::ALL {
-        let _ = writeln!(text, "| {claim} | {} | {} |", claim.sentence(), claim.part_of());
-    }
-    text.push_str(text::ASSUMPTIONS);
     text
 }
 
-/// How many of the larger slices were checked with the present specification.
-fn larger_slices(record: &ResultFile) -> String {
+fn added_claims() -> String {
+    let mut text = text::ADDED_CLAIMS.to_owned();
+    for claim in AddedClaim::ALL {
+        let _ = writeln!(text, "| {claim} | {} | {} |", claim.sentence(), claim.part_of());
+    }
+    text
+}
+
+/// How many of the deep slices were checked with the present specification.
+fn deep_slices(record: &ResultFile) -> String {
     let deep = slices::larger();
     let found = deep.iter().filter_map(|slice| Some((slice, record.of(slice.name)?)));
     let (fresh, old): (Vec<_>, Vec<_>) = found.partition(|(slice, found)| found.is_of(slice));
@@ -82,9 +90,9 @@ fn larger_slices(record: &ResultFile) -> String {
     };
     let (fresh, all) = (fresh.len(), deep.len());
     format!(
-        "The table leaves out {all} larger slices, which are not part of CI.\n\
+        "The table leaves out {all} *deep slices*, which are too large for CI.\n\
          {fresh} of them were checked with the present specification.{older}\n\
-         `just record --deep` checks those that are missing.\n\n"
+         `just record --deep` checks each deep slice that has no present result.\n"
     )
 }
 

@@ -4,19 +4,18 @@ use quorate_checker::one_server::{self, CLAIMS};
 use quorate_checker::state_space::progress::Benign;
 use quorate_spec::property::Claim;
 
-/// The part of `CLAIMS.md`. `docs/one-server.md` has the details.
+/// The part of `CLAIMS.md`. `docs/audit/one-server.md` has the details.
 pub(super) fn section() -> String {
     let (checks, claims) = (one_server::first().len(), CLAIMS.iter().count());
     format!(
         "
-### One server against every input
+### One server against every kind of input
 
-A slice is a chosen example. The {checks} checks of `quorate-model check one-server` search one real server and its disk against every message, timer,
-disk report and crash. They judge Refines and the other claims about one server, {claims} in all. They add *duties*: which events move each timer, and that
-each request gets its result or a true refusal. They also repeat steps with numbers across 2³² and near their limits, and with durations beyond 2³².
+A slice is a chosen example. The {checks} checks of `quorate-model check one-server` instead give one real server every kind of input, in clusters of up to seven, within bounds.
+They judge Refines and the other claims about one server, {claims} in all. The safety of a whole cluster follows from that only by the proof.
 
-The result holds for **each server, in clusters of up to seven, within the bounds** that `list one-server` prints. Each check takes the inputs of one job, and only
-random runs mix them all. Safety of a cluster follows only by the proof, under its assumptions Composition and Translation. [The other limits](docs/one-server.md) have a page.
+These checks have gaps. A language model read them, and wrote 20 bugs aimed at those gaps. The checks catch 19, but caught only 3 before they were extended for these bugs.
+[Their page](docs/audit/one-server.md) explains the method, and lists the limits.
 "
     )
 }

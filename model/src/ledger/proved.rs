@@ -29,7 +29,7 @@ impl Proved {
 const LARGER: &str = "the code in larger clusters and longer runs than those checked or simulated";
 
 /// What the theorems leave out of their claims.
-const WEAKER: &str = "Two parts of these claims are only checked: that a read sees only committed entries, and \
+const WEAKER: &str = "Two parts of the proved claims are only checked too: that a read sees only committed entries, and \
                       that a server never returns to an earlier term.";
 
 /// The claims that are proved of the algorithm. All others are only checked.
@@ -54,9 +54,9 @@ pub const PROVED: [Proved; 10] = [
         claim: Claim::QuorumIntersection,
         theorem: "QuorumIntersection",
         tools: "Lean; cvc5 assumes that majorities meet",
-        neither: "`is_quorum` with more than seven servers. The theorem is about logs with all committed \
-                  entries, which every winner has. A slice that adds or removes one voter shows little: \
-                  its majorities meet anyway",
+        neither: "`is_quorum` with more than seven servers. The theorem covers only servers whose logs have \
+                  all committed entries, as every winner of an election does. A slice that adds or removes \
+                  one voter shows little, because its majorities overlap even without joint consensus",
     },
     Proved::new(
         Claim::NonDisruption,
@@ -87,11 +87,16 @@ pub(super) fn section() -> String {
 ## What is proved, and what is checked
 
 **The algorithm is proved without bounds; the code is checked against it within bounds.** The [proof](spec/proof/README.md) is about an abstract machine, for any number of
-servers, terms, entries, membership changes, restarts and transfers. The machine assumes that consecutive configurations have intersecting quorums. Lean's kernel checks every theorem with real lists, and proves that assumption for joint consensus. cvc5 re-proves each step of the
-argument from the proof's axioms. We know of no other machine-checked proof of Raft's leases across joint changes, restarts and transfers. Grove (SOSP 2023) has one for primary/backup.
+servers, terms, entries, membership changes, restarts and transfers. The machine assumes that the quorums of consecutive configurations intersect.
 
-The claim Refines checks that each step of the code is a sequence of steps of that machine: in the slices, in random runs of larger clusters, and in a node with [`--verify`](docs/verify.md).
-{broken} mutants of other safety claims break it too, and [a list](model/src/ledger/unrefined.rs) says why the rest of those do not. Claims that this table lacks are only checked. {WEAKER}
+Two independent tools check the proof. Lean checks every theorem, with logs as real lists, and also proves that assumption for joint consensus. The solver cvc5 proves each step of the
+argument again, from the proof's axioms.
+
+The claim Refines checks that each step of the code is a sequence of steps of that machine: in the slices, in random runs of larger clusters, and in a node with [`--verify`](docs/audit/running-node.md).
+Refines can fail: of the mutants that break another safety claim, {broken} break Refines too. The others take only steps that the proof allows, for example by refusing
+more votes than necessary. [A list](model/src/ledger/unrefined.rs) gives the reason for each.
+
+The table has the proved claims. All other claims are only checked within bounds. {WEAKER}
 
 | claim | theorem | checked by | what remains open |
 |---|---|---|---|
@@ -111,11 +116,12 @@ The claim Refines checks that each step of the code is a sequence of steps of th
 
 /// The assumptions of the proof's page, in short. A test compares the names.
 pub const LEFT_TO_TRUST: &str = "
-You have to trust only [these assumptions](spec/proof/README.md). Step 9 of [the audit](docs/audit.md) repeats both opinions without our own checker.
+You have to trust only [these assumptions](spec/proof/README.md). You can [repeat both independent checks](docs/audit/proof.md) without our own checker.
 
 - **Checker**: Lean's kernel is right, and [one Lean file](spec/proof/lean/Statements.lean) says what you mean by Raft.
-- **Translation, Composition**: Refines accepts only steps of the machine, and such servers together run as the machine. Tests support both.
-- **Driver**: a node performs the effects of a step in their order, and reads its clock at the right moments. It calls an entry committed only if some server has applied it.
+- **Translation, Composition**: Refines, which is written in Rust, accepts only steps that the machine allows. And if each server takes only such steps, the whole cluster behaves like the machine. Tests support both.
+- **Driver**: a node performs the effects of a step in their order, and reads its clock after a request has arrived. A lease read looks at the clock after the read has arrived, and before it loads the published lease. The code needs one more condition: a node tells the protocol that an entry is committed only if some server has applied that entry.
 - **Messages, Disks**: no message is forged, and a disk keeps what it has reported durable.
-- **Clocks, Margin**: for leases, your clocks keep their declared bound, from which rule L12 gives the axiom about clocks. For NonDisruption, a clock never goes back, not even across a restart.
+- **Clocks, Margin**: for leases, every clock keeps its declared drift and granularity, never goes back, and counts the time in which its machine is suspended. All servers have the same election timeout.
+  The safety margin of [rule L12](spec/README.md) then makes a lease end before a follower may vote again. This last step is [tested](spec/tests/margin.rs) and checked within bounds, but not proved: Lean and cvc5 assume it. For NonDisruption, a clock never goes back, not even across a restart.
 ";

@@ -1,5 +1,5 @@
 //! Stores the results of slices in a file. `model/results.json` covers `check --all`, and
-//! `model/deep.json` covers the larger slices. Each result contains the hashes of
+//! `model/deep.json` covers the deep slices. Each result contains the hashes of
 //! the specification and of the model that it applies to.
 
 use std::path::Path;
@@ -30,7 +30,7 @@ pub struct ResultFile {
 pub struct Record {
     /// The results of `check --all`.
     pub results: ResultFile,
-    /// The results of the larger slices.
+    /// The results of the deep slices.
     pub deep: ResultFile,
 }
 

@@ -1,28 +1,38 @@
-//! The fixed texts of `CLAIMS.md`: what is not claimed, and the assumptions.
+//! The fixed texts of `CLAIMS.md`.
 
-/// The words that a reader needs, and the commands that show more.
+/// The words that a reader needs, and the head of the table of claims.
 pub(super) const INTRODUCTION: &str = "\
 # Claims
 
-A *claim* is a property that must always hold, for example \"a term has at most one leader\". A *slice* is a small
-cluster with fixed limits. The checker visits every reachable state of a slice, and checks there each claim that the
-slice's features can break. Only the slices `lease-…-past` end early, at their violation. A *mutant* is the
-specification with one safety rule broken, usually the way a real system once shipped it.
+A *claim* is a property that must always hold. The checker tests it in every reachable state of *slices*: small clusters with fixed bounds.
+Each slice checks only the claims that its features can break.
+A *mutant* is the protocol with one rule broken on purpose, which a claim must catch.
 
-[docs/audit.md](docs/audit.md) leads you through one claim in ten minutes. `quorate-model` stands for
-`cargo run --release -p quorate-model --`:
+After the table come the assumptions, what is not claimed, and what is also proved. To test a row yourself, [audit one claim](docs/audit/one-claim.md).
+
+## All claims
+
+| claim | what it says | result | mutants | protocol |
+|---|---|---|--:|---|
+";
+
+/// The commands that show more.
+pub(super) const COMMANDS: &str = "
+## Repeat the checks
+
+`quorate-model` stands for `cargo run --release -p quorate-model --`.
 
 | command | shows |
 |---|---|
 | `quorate-model check actors` | a good start: Stateright actors with a node's elections, joint consensus, and lease reads on drifting clocks, all at once |
 | `quorate-model check actors --mutant VotesForEveryone --claim ElectionSafety` | that this check can fail: two leaders in one term |
 | `quorate-model explore --actors` | the same model in your browser |
-| `quorate-model claims NAME` | one claim: its code, slices, bounds, witnesses, mutants and larger slices |
+| `quorate-model claims NAME` | one claim: its code, slices, bounds, witnesses, mutants and deep slices |
 | `quorate-model list -v` | every slice with its bounds, every mutant, and the real bugs without a mutant |
 | `quorate-model check` | a result for every claim, from the smaller slices |
-| `quorate-model check --all` | the results of all slices except the larger slices |
+| `quorate-model check --all` | the results of all slices except the deep slices |
 | `quorate-model check --all --stateright` | the same results, found by Stateright |
-| `quorate-model check --deep` | the larger slices too |
+| `quorate-model check --deep` | the deep slices too |
 | `quorate-model coverage` | which features are checked together, with a node's settings |
 | `quorate-model mutants` | how each mutant is caught |
 | `quorate-model proof` | what is proved without bounds, and under which assumptions |
@@ -31,23 +41,24 @@ specification with one safety rule broken, usually the way a real system once sh
 The [plain actor model](model/actors/README.md) is an independent check: it shares only the specification with this checker, and
 states its own properties. `cargo run -p quorate-actors` runs it. The counts on this page leave it out.
 
-`just record` runs every check and writes this page. `cargo test --all-features` fails if the recorded results belong to another specification or other
-slices. `quorate-model claims --check` also fails if they belong to another model, or if a result or a line differs; `.ci/long` runs it.
+`just record` runs every check and writes this page. Each recorded result has a hash of the specification's code, and a hash of the checker's model.
+`cargo test --all-features` fails if the specification or a slice has changed since then. `quorate-model claims --check` repeats the checks. It also fails if the model
+has changed, or if a result or a line of this page differs. `.ci/long` runs it.
 ";
 
-/// What the checks do not show. `docs/audit.md` links to this heading.
+/// What the checks do not show. `docs/audit/the-checker.md` links to this heading.
 pub(crate) const NOT_CLAIMED: &str = "
 ## What is not claimed
 
 - **Correctness of the code beyond the bounds.** Each result applies to small clusters, with a few terms, entries and
   crashes. Only the algorithm is proved without bounds.
 - **All features at once, or a node's default limits.** The slices `node-…` have settings that a node accepts, with the
-  smallest limits. They combine every pair of features, some pairs among two servers only, or among five with cut links and without an election.
+  smallest limits. They combine every pair of features. Some pairs are checked with only two servers, or with five servers that have cut links and hold no election.
   The other slices reach more terms and messages, with settings that a node refuses. Random simulations combine everything
   (`model/lab/src/simulation`, `impl/src/testing/sim`).
 - **That your clocks keep their bound.** A lease is computed from the drift that you declare. If the clocks drift more,
-  or do not count the time in which a machine is suspended, lease reads may be stale. The `lease-*-past` slices show
-  how. Reads that ask a quorum need no clock.
+  or do not count the time in which a machine is suspended, lease reads may be stale. The slices `lease-…-past` show
+  how: their lease is one tick too long for their clocks. Reads that ask a quorum need no clock.
 - **Progress under every schedule.** NoDeadlock says that some fault-free run makes progress, not that every run does.
 - **Progress under every cut.** Under the patterns `constrained-election` and `chained-constrained`, no server can win
   an election. The server that reaches a quorum lacks an entry, and the servers that have the entry reach no quorum
@@ -55,7 +66,7 @@ pub(crate) const NOT_CLAIMED: &str = "
 - **That every command is committed, or that every log catches up.** The claims say this of some fault-free run, and of
   the servers that the leader reaches in both directions. They do not say how long it takes.
 - **One leader at a time.** An old leader may still believe that it leads while a later term has a new one. This is
-  legal in Raft. A check fails if it never meets such a state.
+  legal in Raft. The checker must reach such a state, to show that its bounds are wide enough.
 - **Two statements that were published as invariants of Raft, although correct Raft breaks them** (etcd-io/raft#515):
   \"a more up-to-date log is more correct\", and \"a server would still vote for the candidate that it voted for\".
 - **Safety for a server that lost its disk and returns under its old id.** The mutant `AnswersForTheLost` shows the
@@ -77,22 +88,23 @@ pub(super) const ASSUMPTIONS: &str = "
 - Servers do not lie. Malformed messages are refused.
 - What fsync reported is durable, and the clock never goes back. Both depend on your machines, so no test here can show
   them.
-- The driver performs the effects of a step in their order. The checker does not show this. Tests break each such
-  promise of the driver and see it noticed (`impl/tests/behaviour/promises.rs`).
+- Leases also need bounded clock drift. The proof's assumption *Clocks*, below, has the conditions.
+- The *driver*, the code around the protocol, performs the effects of a step in their order. The checker does not show this. Tests break each such
+  rule of the driver on purpose, and must then detect the fault (`impl/tests/behaviour/promises.rs`).
 - Only `spec` changes the protocol's state. The compiler ensures it: the fields of `Node` are private to that crate.
 
 **About the bounds of a slice**
 
-- **Terms**: no election timeout passes in the last term.
+- **Terms**: a server in the slice's last term starts no further election.
 - **ASYNC**: any number of messages may be under way. Each may arrive late, out of order, repeatedly or never.
 - **Stateright actors** (`model/checker/src/actors`): each server is an actor. Stateright carries the
   messages, fires the timers and chooses what comes next. A request leaves only while the network has room, but a
   reply, or a message that a step sends unasked, always leaves. So several messages can be under way. Each is lost or
-  arrives once, at any time, and two equal messages count as one. Such a slice fails if its features never
+  arrives once, at any time, and two equal messages count as one. If the bounds also say ASYNC, that network applies instead. A slice with actors fails if its features never
   occur together, for example a lease in a joint configuration. With three voters and check-quorum, it also fails if no
   candidates compete.
-- **PULL-K**: a request contains its sender's present state, and arrives at once or never. So does each reply, and each
-  answer to a reply. At most K messages at a time may arrive later. So PULL-0 misses stale messages, and PULL-1 misses two stale messages at once.
+- **PULL-K**: a request is built from its sender's present state. Each request, each reply and each answer to a reply normally arrives at once or is lost.
+  At most K messages at a time may be delayed instead. So PULL-0 misses bugs that need a late message, and PULL-1 misses bugs that need two at once.
 - **Naive election** is the election of thesis §3.4 alone. **Pre-vote** is §9.6. The **promise** not to vote within an
   election timeout of hearing a leader is §4.2.3. With **check-quorum** (§6.2), a leader without a quorum steps down.
 - **A window of N**: a leader sends at most N requests with entries before it gets a reply. A request may also
@@ -100,37 +112,37 @@ pub(super) const ASSUMPTIONS: &str = "
 - **A node's settings**: the parameters pass `Params::validate`, the window is 2, and a lease comes from `Lease::longest`.
   The slice fails if no leader reaches its limit of uncommitted entries.
   One setting stays abstract: a state does not store when a request left, so a heartbeat or a retransmission may be due at
-  any moment. That contains every run of a node. For each server state, the checker polls with every age of the last request,
-  and demands either nothing or the request that the model sends (`model/checker/src/server/duties.rs`). Timers still count
-  in ticks, and the heartbeat interval is 1 or 2 of them. Without a node's settings, the interval and the catch-up lag are 0.
+  any moment. The model therefore allows every timing that a node can have. To confirm this, the checker asks each server for its next request at every
+  possible age of its last one. The server must send nothing, or the request that the model sends (`model/checker/src/server/duties.rs`). Timers still count
+  in ticks, and the heartbeat interval is 1 or 2 of them. Without a node's settings, the interval is 0, and a server must have every committed entry to become a voter.
 - **No AppendEntries**: leaders send neither entries nor heartbeats.
 - **n0 leads term 1 at the beginning**: every server has its first entry and knows that the entry is committed.
 - **No vote late**: votes, pre-votes and their replies arrive at once or never.
 - **Time**: without clocks, any timer may fire at any moment, and a promise may end at any moment. No server then holds
   a lease. Where a leader is established, only the timers of the named servers fire.
-- **Clocks**: time counts in ticks, and an election timeout (E) has 3 to 5. In some slices two clocks never differ by more
-  than N ticks, so one clock can gain 2 N on another. In the others, one clock can gain at most N on another. N is 1 or 2.
+- **Clocks**: time counts in ticks, and an election timeout (E) lasts 3 to 5 ticks. In slices with *skew*, two clocks never differ by more
+  than N ticks, so one clock can gain 2 N on another. In slices with *drift*, one clock can gain at most N on another. N is 1 or 2, and the checker prints it as ε.
   Each assumption has two models: an exact one with a clock for each server, and one with a single clock whose timers
-  fire up to N ticks early or late. The second allows every run of the first, and more: each timer errs anew, so the errors
-  may add up without limit (`model/checker/src/server/clocks.rs`).
+  fire up to N ticks early or late. The second allows every run of the first, and more: each timer has an error of its own, so the errors
+  may add up without limit (`model/checker/src/server/clocks.rs`). For example, `lease-drift-e3-d1-global` has drift, E = 3, N = 1 and the single clock.
 
 **About the reductions**, which treat several states as one
 
 - **Canonical names**: states that differ only in the names of equivalent servers are one state. This is exact.
-- **Dead messages dropped**: a message without effect is removed. In every slice, the checker delivers the message first:
-  to the server as it is, after a crash, in the next term, and to a leader that has heard more since. It keeps the message
-  if it changes anything there. These are samples of the server's future, not all of it
+- **Dead messages dropped**: a message without effect is removed. Before it removes a message, the checker tries it on the receiver:
+  in its present state, after a crash, in the next term, and as a leader that has since received more replies. It keeps the message
+  if any of these trials changes anything. These are samples of the server's future, not all of it
   (`model/checker/src/state_space/reduce/delivery.rs`).
-- **Late messages shortened**: a request that can only be refused loses its content, and one such request stands for all on
-  its link. With clocks, a late request or reply also loses the entries, index and timestamp that its receiver already has
-  (`model/checker/src/state_space/reduce/late_messages.rs`). The checker delivers both forms first, as above.
-- **Spent votes forgotten**: a state forgets votes and leaders that can no longer matter. This is exact under the sound
+- **Late messages shortened**: a request that can only be refused loses its content, and all such requests between the same two
+  servers count as one. With clocks, a late request or reply also loses the entries, index and timestamp that its receiver already has
+  (`model/checker/src/state_space/reduce/late_messages.rs`). The checker first tries the whole and the shortened message on the receiver, as above.
+- **Spent votes forgotten**: a state forgets votes and leaders that can no longer matter. This is exact under the correct
   rules. Each violation is replayed on states that forget nothing. If that fails, the search runs again without forgetting.
-- **Writes at once**: if no crash is left to come, every write is durable at once. This is a restriction. The slices
+- **Writes at once**: once a run has used up the slice's crashes, every write is durable at once. This is a restriction. The slices
   with crashes cover what happens before a write is reported.
 - **Times forgotten**: a state forgets times that can no longer matter (`model/checker/src/state_space/reduce/old_times.rs`).
 - **What is compared**: `model/tests/reductions.rs` compares the verdicts of small slices with and without the first
-  four, for each claim but Refines and each mutant. `.ci/long` runs it. *Writes at once* may hide a violation, so the test
+  four reductions, for each claim but Refines and each mutant. `.ci/long` runs it. *Writes at once* may hide a violation, so the test
   shows only that it invents none. *Times forgotten* is compared without mutants, and for LeaseExclusive and
   LinearizableRead alone (`model/tests/clocks.rs`).
 - **Hash collisions**: two states with the same 96-bit fingerprint count as one, and the second is not visited. If
@@ -139,22 +151,23 @@ pub(super) const ASSUMPTIONS: &str = "
   recorded result has its own estimate.
 ";
 
-/// The introduction to the table of claims.
-pub(super) const CLAIMS: &str = "
-## All claims
-
-Each name links to the file with the function that judges the claim, and the last column to the protocol code that is judged. *Holds*
-counts the slices of `check --all` that were exhausted with the claim at stake: a mutant breaks it there, or its
-[witness](model/checker/src/state_space/stakes.rs) occurs. *Fails on purpose* means that a slice leaves out a
-protection, to show what the protection is for. *Mutants* counts those that this claim must catch. A mutant often breaks
-other claims too. *In reach* means that messages pass in both directions between the leader and the server.
+/// How to read the table of claims.
+pub(super) const LEGEND: &str = "
+- **Claim** links to the file with the function that judges the claim. **Protocol** links to the code that is judged.
+- **Holds in** counts the slices of `check --all` in which the claim holds in every state and is *at stake*. A claim is at stake if a mutant breaks it in that slice, or if its
+  [witness](model/checker/src/state_space/stakes.rs) occurs there. A witness is a situation that tests the claim, such as two candidates in one term.
+- **Fails on purpose** means that a slice leaves out a protection, to show what the protection is for. Only the slices `lease-…-past` stop at their violation. All others are searched to the end.
+- **Mutants** counts the mutants that this claim must catch. Many repeat [a bug of a real system](docs/audit/known-bugs.md). A mutant often breaks other claims too.
+- **In reach** means that messages pass in both directions between the leader and the server.
 
 ";
 
 /// The head of the table of added claims.
 pub(super) const ADDED_CLAIMS: &str = "
-Each [added claim](spec/src/property/added.rs) is judged in every step, and fails together with a claim above. Only the one-server
-checks give a server the [added inputs](spec/src/added.rs).
+### Added claims
+
+The [added inputs](spec/src/added.rs) of the protocol concern lost snapshots and durable state machines. Only the one-server checks deliver them.
+Each [added claim](spec/src/property/added.rs) about these inputs is judged in every step. If it fails, so does the claim in the last column.
 
 | added claim | what it says | part of |
 |---|---|---|

@@ -1,4 +1,4 @@
-//! Draws the figures of `docs/math.md`. They have their own background, so they are readable on a
+//! Draws the figures of `docs/internals/math.md`. They have their own background, so they are readable on a
 //! dark page too. The seed determines every byte.
 
 mod jitter;

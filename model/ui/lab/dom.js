@@ -48,7 +48,7 @@ export const calm = () => matchMedia("(prefers-reduced-motion: reduce)").matches
 export const name = (server) => `n${server}`;
 
 // The real systems that had a bug, or else the source of the broken rule. The codes of the list in
-// spec/README.md are left out.
+// docs/audit/known-bugs.md are left out.
 export function origin(bugs) {
   const places = bugs.split(", ").map((it) => it.replace(/^[A-Z]\d+( |$)/, "")).filter(Boolean);
   const real = places.some((it) => !/^(thesis|rule|operator) /.test(it));

@@ -5,11 +5,11 @@ use std::io;
 use std::path::PathBuf;
 use std::process::Command;
 
+use quorate_test_support::median::median;
 use serde_json::json;
 
 use crate::client::Client;
 use crate::cluster::{Cluster, is_installed};
-use crate::median::median;
 use crate::{CompareOptions, Contender, in_turns, print_rows, rows_of, start_redis, ticks};
 
 const CLIENTS: u64 = 50;

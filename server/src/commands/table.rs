@@ -1,4 +1,4 @@
-//! The one table of all commands. The server, `COMMAND`, the metrics and `docs/commands.md` follow it.
+//! The one table of all commands. The server, `COMMAND`, the metrics and `docs/reference/commands.md` follow it.
 
 use self::CommandAccess::{Other, Read, Write};
 use self::CommandGroup::{
@@ -224,7 +224,7 @@ mod tests {
                 shown.map(|it| format!("`{}`", it.usage().replace('|', "\\|"))).collect();
             list += &format!("| {:?} | {} |\n", group[0].group, usages.join("<br>"));
         }
-        let file = concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/commands.md");
+        let file = concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/reference/commands.md");
         let page = std::fs::read_to_string(file)?;
         let (before, rest) =
             page.split_once("| group | commands |").expect("the page has the list");

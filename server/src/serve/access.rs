@@ -165,7 +165,7 @@ fn read_tls(chain: &Path, key: &Path) -> Result<ClientTls, CommandError> {
     let private = PrivateKeyDer::from_pem_slice(&read_pem(key)?).map_err(|_| {
         format!("{} holds no unencrypted private key in the PEM format", key.display())
     })?;
-    #[allow(deprecated, reason = "docs/dependencies.md says why TLS stays with ring")]
+    #[allow(deprecated, reason = "docs/internals/dependencies.md says why TLS stays with ring")]
     let builder = ServerConfig::builder_with_provider(Arc::new(crypto::ring::default_provider()));
     let config = builder.with_safe_default_protocol_versions()?.with_no_client_auth();
     let config = config.with_single_cert(certificates, private).map_err(|error| {

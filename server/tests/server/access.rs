@@ -238,7 +238,8 @@ fn clients_of_both_versions_of_tls_accept_the_certificate_of_the_manual() {
         return;
     }
     let mut cluster = Cluster::plan_founding("manual", &[1]);
-    let examples = crate::page::examples(include_str!("../../../docs/operating.md"));
+    let examples =
+        crate::page::examples(include_str!("../../../docs/operate/tls-and-passwords.md"));
     let example = examples.iter().find(|it| it.command.contains("-out clients.pem"));
     let (mut bash, folder) = (std::process::Command::new("bash"), cluster.folder.path().to_owned());
     bash.args(["-c", &example.expect("the page has it").command]).current_dir(&folder);

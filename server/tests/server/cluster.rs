@@ -1,8 +1,5 @@
 //! Starts nodes as processes, and uses the `quorate` command on them.
 
-#[path = "../../../impl/tests/common/skip.rs"]
-mod skip;
-
 use std::collections::BTreeMap;
 use std::io::{Read, Write};
 use std::net::TcpListener;
@@ -11,10 +8,9 @@ use std::process::{Child, Command, Stdio};
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
+pub(crate) use quorate_test_support::skip::skipped;
 use serde_json::Value;
 use tempfile::TempDir;
-
-pub(crate) use self::skip::skipped;
 
 /// The program under test.
 pub(crate) const QUORATE: &str = env!("CARGO_BIN_EXE_quorate");

@@ -4,6 +4,8 @@
 use std::process::{Command, Stdio};
 use std::time::{SystemTime, UNIX_EPOCH};
 
+use quorate_test_support::random::Random;
+
 use crate::client::{Client, request};
 use crate::cluster::{Cluster, Process, eventually, free_port, has, is_installed, skipped};
 
@@ -86,19 +88,15 @@ const SCRIPTS: [&str; 21] = [
 
 /// Chooses commands.
 struct Script {
-    state: u64,
+    random: Random,
     /// Valkey 9 has all commands and errors that the server has. Of others, only the codes of errors count.
     is_valkey: bool,
     durations: u64,
 }
 
 impl Script {
-    /// SplitMix64.
     fn below(&mut self, count: usize) -> usize {
-        self.state = self.state.wrapping_add(0x9E37_79B9_7F4A_7C15);
-        let mixed = (self.state ^ self.state >> 30).wrapping_mul(0xBF58_476D_1CE4_E5B9);
-        let mixed = (mixed ^ mixed >> 27).wrapping_mul(0x94D0_49BB_1331_11EB);
-        (mixed ^ mixed >> 31) as usize % count
+        self.random.below(count)
     }
 
     fn pick<'a>(&mut self, all: &[&'a str]) -> &'a str {
@@ -279,7 +277,7 @@ fn a_cluster_answers_as_valkey_does_also_after_a_restart() {
     let number =
         |name, usual| std::env::var(name).map_or(usual, |it| it.parse().expect("it is a number"));
     let (rounds, mut compared) = (number("QUORATE_ROUNDS", 30), 0);
-    let mut script = Script { state: number("QUORATE_SEED", 1), is_valkey, durations: 0 };
+    let mut script = Script { random: Random(number("QUORATE_SEED", 1)), is_valkey, durations: 0 };
     let looks = ["GET", "HGETALL", "TTL"];
     let state: Vec<_> =
         KEYS.iter().flat_map(|key| looks.map(|look| request([look, key]))).collect();

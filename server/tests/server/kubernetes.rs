@@ -1,4 +1,4 @@
-//! Runs the pods of `deploy/kubernetes.yaml` as processes, and the commands of `docs/kubernetes.md` on them.
+//! Runs the pods of `deploy/kubernetes.yaml` as processes, and the commands of `docs/operate/kubernetes.md` on them.
 //!
 //! Each pod has a loopback address, which stands for its name and for `0.0.0.0`, and a folder for its volume.
 
@@ -24,7 +24,7 @@ const KUBECTL_EXEC: &str = r#"kubectl() ( source "$2.variables" && until [ "$1" 
 #[test]
 fn the_page_founds_a_cluster_replaces_a_lost_pod_and_grows() {
     let Some(mut pods) = Pods::new() else { return };
-    let page = examples(&read("docs/kubernetes.md"));
+    let page = examples(&read("docs/operate/kubernetes.md"));
     let backup = page.iter().position(|it| it.command.contains("quorate backup")).unwrap();
     page[..backup].iter().for_each(|example| pods.kubectl(example));
     assert_eq!(pods.redis(2, &["set", "colour", "blue"]), "OK");

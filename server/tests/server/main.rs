@@ -8,8 +8,6 @@ mod connections;
 mod damage;
 mod differential;
 mod every_command;
-#[path = "../../../tests/interface/facts.rs"]
-mod facts;
 mod failover;
 mod ghosts;
 mod healing;
@@ -40,3 +38,5 @@ mod tutorial;
 mod verify;
 mod versions;
 mod warnings;
+
+use quorate_test_support::facts;

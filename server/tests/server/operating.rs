@@ -1,10 +1,10 @@
-//! Runs every command of `docs/operating.md`, in the order of the page.
+//! Runs every command of the operator's pages, in the order of `PAGES`.
 //!
 //! Each address `10.0.0.N` of the page is a machine, which has a loopback address and a folder here.
 //! A command with `$ID` founds a cluster: it runs on all new machines that its `--members` name. One
 //! with `--join` runs on the machine of its `--id`, and every other command on machine 1.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, File};
 use std::net::TcpListener;
 use std::path::{Path, PathBuf};
@@ -14,6 +14,26 @@ use tempfile::TempDir;
 
 use crate::cluster::{Process, QUORATE, eventually, has, has_openssl_3};
 use crate::page::{Example, examples, is_as_shown};
+
+/// The pages below `docs/`, in the order in which they run. Each continues with the cluster of the one before.
+const PAGES: [&str; 11] = [
+    // Founds the cluster, and writes its one key.
+    "operate/deploy.md",
+    "operate/monitor.md",
+    "operate/upgrade.md",
+    "reference/admin-routes.md",
+    // Replaces node 3.
+    "operate/members.md",
+    // Each of these two moves the key to a new cluster.
+    "operate/recover.md",
+    "operate/backups.md",
+    "operate/old-copies.md",
+    // These two only name metrics.
+    "operate/corruption.md",
+    "reference/flags-and-limits.md",
+    // After this page, commands need certificates.
+    "operate/tls-and-passwords.md",
+];
 
 /// The machines of the page, and what runs on each. Machine 0 runs `quorate dev`.
 struct Machines {
@@ -30,8 +50,7 @@ fn every_command_for_operators_does_what_its_page_says() {
     if !(has("redis-cli", "redis-tools") && has("curl", "curl") && has_openssl_3()) {
         return;
     }
-    let page = concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/operating.md");
-    let page = fs::read_to_string(page).expect("the page exists");
+    let page = PAGES.map(read).join("\n");
     let (examples, mut machines) = (examples(&page), Machines::new());
     let mut printed = String::new();
     for example in &examples {
@@ -39,7 +58,9 @@ fn every_command_for_operators_does_what_its_page_says() {
         printed.push_str(&machines.run(example));
     }
 
-    let metrics = page.split('`').filter(|word| word.starts_with("quorate_"));
+    // A path such as `quorate_sync::Disk` is no metric.
+    let metrics =
+        page.split('`').filter(|word| word.starts_with("quorate_") && !word.contains("::"));
     for metric in metrics.map(|metric| metric.split('{').next().unwrap_or(metric)) {
         assert!(printed.contains(&format!("\n{metric}")), "no node has the metric {metric}");
     }
@@ -51,8 +72,43 @@ fn every_command_for_operators_does_what_its_page_says() {
     for command in commands.filter_map(|line| line.strip_prefix("  ")?.split(' ').next()) {
         let is_it = |example: &Example| example.command.split_whitespace().any(|it| it == command);
         let is_known = ["", "help"].contains(&command) || examples.iter().any(is_it);
-        assert!(is_known, "the page has no `{command}`");
+        assert!(is_known, "no page has `{command}`");
     }
+}
+
+#[test]
+fn no_page_for_operators_has_commands_that_no_test_runs() {
+    for entry in fs::read_dir(docs().join("operate")).expect("the folder exists") {
+        let name = entry.expect("the entry can be read").file_name();
+        let page = format!("operate/{}", name.to_string_lossy());
+        // `kubernetes.rs` runs that page.
+        let is_run = PAGES.contains(&page.as_str()) || page == "operate/kubernetes.md";
+        assert!(is_run || examples(&read(&page)).is_empty(), "add {page} to PAGES");
+    }
+}
+
+#[test]
+fn the_manual_has_a_section_for_each_admin_route() {
+    let mut routes = BTreeSet::new();
+    for call in include_str!("../../src/admin/mod.rs").split(".route(").skip(1) {
+        let (path, handler) = call.split_once(',').expect("a route has two arguments");
+        let (method, _) = handler.split_once('(').expect("the handler begins with its method");
+        let (method, path) = (method.trim().to_uppercase(), path.trim().trim_matches('"'));
+        routes.insert(format!("### `{method} {path}`"));
+    }
+    let page = read("reference/admin-routes.md");
+    let sections: BTreeSet<String> =
+        page.lines().filter(|line| line.starts_with("### `")).map(str::to_owned).collect();
+    assert!(!routes.is_empty(), "the routes have moved to another file");
+    assert_eq!(sections, routes);
+}
+
+fn docs() -> PathBuf {
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs")
+}
+
+fn read(page: &str) -> String {
+    fs::read_to_string(docs().join(page)).expect("the page exists")
 }
 
 impl Machines {

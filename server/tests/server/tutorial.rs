@@ -1,4 +1,4 @@
-//! Runs the commands of `docs/tutorial.md` in one shell. The library's example `notes` stands for what cargo builds there.
+//! Runs the commands of `docs/embed/tutorial.md` in one shell. The library's example `notes` stands for what cargo builds there.
 
 use std::fs::{self, File};
 use std::os::unix::fs::symlink;
@@ -12,7 +12,7 @@ use tempfile::TempDir;
 use crate::cluster::{Process, QUORATE, eventually, skipped};
 use crate::page::{examples, is_as_shown};
 
-const PAGE: &str = include_str!("../../../docs/tutorial.md");
+const PAGE: &str = include_str!("../../../docs/embed/tutorial.md");
 
 /// A shell, which ends together with the nodes that it has started.
 struct Shell(Process);
@@ -27,7 +27,11 @@ impl Drop for Shell {
 #[test]
 fn the_page_shows_the_example() {
     let program = include_str!("../../../impl/examples/notes.rs");
-    assert!(PAGE.contains(&format!("```rust\n{program}```\n")), "copy the example into the page");
+    assert!(PAGE.contains("cp ../quorate/impl/examples/notes.rs src/main.rs\n"));
+    let (_, rest) = PAGE.split_once("```rust\nuse quorate::State;\n").unwrap();
+    let (state, _) = rest.split_once("```").unwrap();
+    assert!(state.contains("impl State"), "the page shows no state");
+    assert!(program.contains(state), "copy the example's state into the page");
 }
 
 #[test]

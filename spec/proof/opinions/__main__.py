@@ -1,4 +1,4 @@
-"""Gets two further opinions on the proof in spec/proof/README.md: from the solver cvc5, and from Lean."""
+"""Runs two independent checks of the proof in spec/proof/README.md: the solver cvc5, and Lean."""
 
 from __future__ import annotations
 

@@ -7,8 +7,6 @@
 mod recording;
 mod rooms;
 mod site;
-#[path = "../../../impl/tests/common/skip.rs"]
-mod skip;
 mod stage;
 
 use std::net::SocketAddr;

@@ -9,9 +9,8 @@ use std::thread;
 
 use quorate_lab::scenes::{SCENES, SceneSetup, run};
 use quorate_model::lab::save;
+use quorate_test_support::skip::skipped;
 use quorate_tests::Page;
-
-use crate::skip::skipped;
 
 /// The most that all files may have together, compressed.
 const MOST: usize = 2_000_000;

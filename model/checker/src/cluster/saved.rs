@@ -4,8 +4,7 @@
 //! the rules differ from the sound ones, and the name of the invariant that is false at the end.
 
 use std::fmt;
-use std::fs::File;
-use std::io::{self, ErrorKind, Write};
+use std::io::{self, Write};
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex};
 
@@ -105,16 +104,9 @@ impl SavedRun {
 
     /// Writes a new file in the temporary directory.
     pub(super) fn write_temporary(&self) -> io::Result<PathBuf> {
-        let mut number = 0;
-        loop {
-            number += 1;
-            let path =
-                std::env::temp_dir().join(format!("quorate-{}-{number}.json", std::process::id()));
-            match File::create_new(&path) {
-                Err(error) if error.kind() == ErrorKind::AlreadyExists => {}
-                file => return file?.write_all(self.to_string().as_bytes()).map(|()| path),
-            }
-        }
+        let mut file = tempfile::Builder::new().prefix("quorate-").suffix(".json").tempfile()?;
+        file.write_all(self.to_string().as_bytes())?;
+        Ok(file.into_temp_path().keep()?)
     }
 }
 

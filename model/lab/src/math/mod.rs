@@ -4,7 +4,7 @@
 //!
 //! Formulas give the results where possible. [`cluster`] measures the rest: it runs production's
 //! transition functions with a clock, delays and disks. `quorate-model math` prints the results,
-//! and `docs/math.md` explains them.
+//! and `docs/internals/math.md` explains them.
 
 pub mod binomial;
 pub mod cluster;

@@ -17,23 +17,23 @@ use super::{Usage, writable};
 pub(super) struct Arguments {
     /// The slices to check. A prefix such as `lease` selects all slices whose names begin with it, and
     /// `actors` selects the Stateright actor models.
-    /// `one-server` checks one server against every input, in clusters of up to seven.
+    /// `one-server` checks one server against every kind of input, in clusters of up to seven.
     /// `links` checks the table of cut links, and `links/one-link` explains why one pattern is not
     /// live or stable. Default: slices that together check every claim, `one-server`, and the table
     /// for three servers. With the flags below, one slice is the start of your own cluster
     names: Vec<String>,
-    /// Check all slices except the larger ones, all one-server checks, and the whole table of cut links
+    /// Check all slices except the deep slices, all one-server checks, and the whole table of cut links
     #[arg(long, conflicts_with_all = ["names", "deep"])]
     all: bool,
-    /// Check all slices, also those with larger bounds
+    /// Check all slices, also the deep slices, which have larger bounds
     #[arg(long)]
     deep: bool,
     /// With --deep: add each result to this file as soon as it is available, and skip slices that
     /// already have a result there for the current specification and bounds
     #[arg(long, value_name = "FILE", requires = "deep")]
     record: Option<PathBuf>,
-    /// Let Stateright search, as a second opinion. It takes longer, and its traces need not be the
-    /// shortest ones
+    /// Let Stateright search, as an independent check. It takes longer, and its traces need not be
+    /// the shortest ones
     #[arg(long)]
     stateright: bool,
     /// Break one safety rule first, and see which claims fail
@@ -45,7 +45,7 @@ pub(super) struct Arguments {
     /// Write the report to this file as JSON; `-` is standard output
     #[arg(long, value_name = "FILE")]
     json: Option<PathBuf>,
-    /// Fail with exit code 12 if something that you asked for never happened
+    /// Fail with exit code 12 at a warning, for example if something that you asked for never happened
     #[arg(long)]
     strict: bool,
     /// Also print the bounds of each slice, how the search went, and which claims were at stake

@@ -99,7 +99,7 @@ impl Plan {
         // The patterns with five servers would take a third of a first check.
         let by_default = PATTERNS.iter().filter(|it| more || it.servers == 3);
         self.patterns = if all { by_default.collect() } else { named };
-        // Stateright has no second opinion on one server, and a record has only larger slices.
+        // Stateright cannot run the one-server checks, and a record has only deep slices.
         if all && !arguments.stateright && arguments.record.is_none() {
             use quorate_checker::one_server::{all, first};
             self.servers = if more { all() } else { first() };
@@ -132,7 +132,7 @@ impl Plan {
     /// Names the options that none of the named checks uses.
     fn note_unused(&self, arguments: &Arguments) {
         if arguments.deep && self.slices.iter().all(|slice| !slice.deep) {
-            note("--deep has no effect, because none of the named checks is a larger slice.");
+            note("--deep has no effect, because none of the named checks is a deep slice.");
         }
         if self.slices.is_empty() && self.servers.is_empty() {
             let options = [
@@ -202,9 +202,8 @@ fn narrow(
     arguments: &Arguments,
 ) -> Result<Vec<Slice>, Usage> {
     if arguments.record.is_some() && chosen.iter().all(|slice| !slice.deep) {
-        let advice =
-            "name one of those that `quorate-model list` shows under LARGER SLICES, or none";
-        return Err(Usage(format!("--record checks only larger slices: {advice}")));
+        let advice = "name one of those that `quorate-model list` shows under DEEP SLICES, or none";
+        return Err(Usage(format!("--record checks only deep slices: {advice}")));
     }
     let Some(claim) = claim else { return Ok(chosen) };
     chosen.retain(|slice| slice.claims.contains(claim));

@@ -12,6 +12,10 @@ use super::units::{TimeUnit, shown, time};
 use super::{SEED, percent, percents, watched};
 use crate::cli::{AS_DECLARED, Usage, folded, grouped, table, writable, write_report};
 
+/// The recommended window for four servers, in round trips. All three survivors must agree, so with
+/// [`RULE`] more than one first vote in ten would split.
+const WINDOW_FOR_FOUR: f64 = 15.0;
+
 #[derive(clap::Args)]
 pub(super) struct Arguments {
     /// The numbers of servers
@@ -52,7 +56,8 @@ struct JitterReport {
 
 pub(super) fn run(arguments: &Arguments) -> Result<u8, Usage> {
     writable(&arguments.json)?;
-    let recommended = arguments.rtt.map(recommend).transpose()?;
+    let widest = arguments.nodes.iter().copied().map(recommended_window).fold(RULE, f64::max);
+    let recommended = arguments.rtt.map(|rtt| recommend(rtt, widest)).transpose()?;
     let mut settings = Vec::new();
     for &servers in &arguments.nodes {
         for pre_vote in [true, false] {
@@ -67,14 +72,20 @@ pub(super) fn run(arguments: &Arguments) -> Result<u8, Usage> {
     let rows = watched("math jitter", &settings, run);
     print(&rows, arguments.rtt);
     if let (Some(rtt), Some(params)) = (arguments.rtt, &recommended) {
-        say!("\n{}", advice(rtt, params));
+        say!("\n{}", advice(rtt, params, &arguments.nodes, widest));
     }
     write_report(&arguments.json, &JitterReport { seed: arguments.seed, rows, recommended })?;
     Ok(AS_DECLARED)
 }
 
-fn recommend(rtt: Duration) -> Result<Params, Usage> {
-    recommended(rtt).map_err(|error| Usage(format!("no parameters for that round trip: {error}")))
+fn recommended_window(servers: u64) -> f64 {
+    if servers == 4 { WINDOW_FOR_FOUR } else { RULE }
+}
+
+fn recommend(rtt: Duration, window: f64) -> Result<Params, Usage> {
+    let params = recommended(rtt)
+        .map_err(|error| Usage(format!("no parameters for that round trip: {error}")))?;
+    Ok(Params { election_jitter: Duration((rtt.0 as f64 * window).round() as u64), ..params })
 }
 
 /// Prints a table about split votes, and one about the time without a leader.
@@ -102,8 +113,8 @@ fn print(rows: &[JitterRow], rtt: Option<Duration>) {
     say!("How long the cluster has no leader, in {unit}:\n\n{times}\n");
     say_folded!(
         " {runs} runs in each row, with 95 % confidence intervals. A lost term has no leader. The \
-             election timeout is 10 RTT, and the heartbeat interval is 1 RTT. The arrow marks the \
-             recommended window."
+             election timeout is 10 RTT, and the heartbeat interval is 1 RTT. An arrow marks each row \
+             with the recommended window: 10 RTT, or 15 RTT for four servers."
     );
 }
 
@@ -123,22 +134,28 @@ fn setting(Setting { servers, pre_vote, window }: &Setting) -> [String; 4] {
         servers.to_string(),
         if *pre_vote { "on" } else { "off" }.to_owned(),
         format!("{window} RTT"),
-        if *window == RULE { "◀" } else { "" }.to_owned(),
+        if *window == recommended_window(*servers) { "◀" } else { "" }.to_owned(),
     ]
 }
 
 /// The recommended parameters, in words and as code.
-fn advice(rtt: Duration, params: &Params) -> String {
+fn advice(rtt: Duration, params: &Params, sizes: &[u64], window: f64) -> String {
     let Params { election_timeout, election_jitter, heartbeat_interval, pre_vote, .. } = *params;
-    let longest = shown(Duration(election_timeout.0 + election_jitter.0));
+    let longest = shown(Duration(election_timeout.0.saturating_add(election_jitter.0)));
     let (shortest, heartbeat) = (shown(election_timeout), shown(heartbeat_interval));
-    let splits = [3, 5, 7].map(|servers| {
-        let setting = Setting { servers, pre_vote, window: RULE };
+    let splits = sizes.iter().map(|&servers| {
+        let setting = Setting { servers, pre_vote, window };
         format!("{} with {servers}", percent(setting.split_vote()))
     });
+    // `Params::new` makes the window as wide as the election timeout.
+    let wider = if election_jitter == election_timeout {
+        String::new()
+    } else {
+        format!("\n Then set its field election_jitter to Duration({}).", election_jitter.0)
+    };
     folded(&format!(
         "for a round trip of {}: a heartbeat every {heartbeat}, election timeouts from {shortest} to {longest}\n \
-         in nanoseconds: Params::new(Duration({}), Duration({}))\n \
+         in nanoseconds: Params::new(Duration({}), Duration({})){wider}\n \
          The first vote splits in {} servers.\n \
          Measure your worst link at its worst moment, and include the disks on both sides. If your \
          machines sometimes pause for longer than {shortest}, the cluster loses its leader each time. \
@@ -146,6 +163,6 @@ fn advice(rtt: Duration, params: &Params) -> String {
         shown(rtt),
         election_timeout.0,
         heartbeat_interval.0,
-        splits.join(", ")
+        splits.collect::<Vec<_>>().join(", ")
     ))
 }

@@ -26,7 +26,7 @@ enum MathCommand {
     Jitter(jitter::Arguments),
     /// Show how long a commit takes with slow servers
     Latency(latency::Arguments),
-    /// Write the figures of docs/math.md
+    /// Write the figures of docs/internals/math.md
     Plots(plots::Arguments),
 }
 

@@ -1,5 +1,5 @@
 //! Lists the real bugs that no mutant represents, with the reason: no guard of the specification
-//! could be broken that way. `spec/README.md` describes every bug, and a test compares the two
+//! could be broken that way. `docs/audit/known-bugs.md` describes every bug, and a test compares the two
 //! lists.
 
 /// The codes of the bugs, and the reason.

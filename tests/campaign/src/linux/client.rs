@@ -6,10 +6,10 @@ use std::thread;
 use std::time::Duration;
 
 use quorate_campaign::register::{Action, EMPTY, Operation, Outcome, Value};
+use quorate_test_support::random::Random;
 
 use super::connection::{Connection, Reply};
 use super::pulse::Pulse;
-use super::random::Random;
 
 /// The registers that all clients share. The last one takes the long values.
 pub(crate) const KEYS: [&str; 6] = ["a", "b", "c", "d", "e", "long"];

@@ -4,11 +4,11 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
 use clap::ValueEnum;
+use quorate_test_support::random::Random;
 
 use super::cluster::Cluster;
 use super::members::Operated;
 use super::pulse::Pulse;
-use super::random::Random;
 use super::tools::Failure;
 
 /// Silent connections to each node: more than the handshakes that a node takes at a time.
@@ -207,7 +207,7 @@ impl Fault {
     }
 
     /// How long the cluster may take until every node acknowledges writes again. On a busy machine, a
-    /// correct cluster needs at most half of it: see `docs/measurements.md`.
+    /// correct cluster needs at most half of it.
     pub(crate) fn patience(self) -> Duration {
         Duration::from_secs(match self {
             // The processes start again, and check their disks first.

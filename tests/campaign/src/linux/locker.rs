@@ -5,10 +5,10 @@ use std::thread::sleep;
 use std::time::Duration;
 
 use quorate_campaign::locks::LockHold;
+use quorate_test_support::random::Random;
 
 use super::connection::{Connection, Reply};
 use super::pulse::Pulse;
-use super::random::Random;
 
 /// The lock's time to live, in milliseconds. It outlasts an election.
 const LIFE: u64 = 3_000;

@@ -9,7 +9,6 @@ mod locker;
 mod members;
 mod network;
 mod pulse;
-mod random;
 mod renewer;
 mod report;
 mod rot;

@@ -1,0 +1,7 @@
+//! What the tests and benchmarks of several crates share.
+
+pub mod facts;
+pub mod median;
+pub mod patience;
+pub mod random;
+pub mod skip;
