@@ -82,6 +82,9 @@ async fn dropped_messages_are_counted_in_both_directions() {
 async fn metrics_are_rendered_in_the_prometheus_text_format() {
     let limits = Limits { entries_per_snapshot: 2, ..Limits::default() };
     let solo = Solo::start(1, limits, Recorder::default());
+    // A jump of a whole election timeout would be a pause, if it came while the node is at work.
+    solo.clock.advance(Duration(params().election_timeout.0 / 2));
+    solo.handle().status().await.expect("the node runs");
     solo.lead().await;
     for command in ["one", "two", "three"] {
         solo.handle().propose(command).await.expect("the node leads");
