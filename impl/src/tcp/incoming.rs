@@ -347,7 +347,7 @@ async fn pass_to_inbox(shared: &TransportState, body: &[u8], from: NodeId) -> Re
     if (claimed, to) != (from, shared.me.id) {
         return Err(Fault::Impersonation { from, claimed, to });
     }
-    shared.visits.came(from, 1, 0);
+    shared.visits.came(from);
     shared.inbox.put(packet, room).await.map_err(|_| Fault::Closed)
 }
 

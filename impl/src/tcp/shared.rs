@@ -117,6 +117,8 @@ struct Visit {
 #[derive(Default)]
 pub(crate) struct Visits {
     heard: Mutex<BTreeMap<NodeId, Visit>>,
+    /// The snapshot bytes of known nodes whose connection for packets has not opened yet.
+    early_bytes: Mutex<BTreeMap<NodeId, u64>>,
     turned_away: AtomicU64,
     last_turned_away: Mutex<Option<(SocketAddr, Fault)>>,
 }
@@ -125,8 +127,9 @@ impl Visits {
     /// The node has connected to send packets. Returns how its process relates to the earlier ones.
     pub(crate) fn began(&self, greeting: &Greeting, from: SocketAddr) -> PeerProcess {
         let Identity { id, incarnation, .. } = greeting.sender;
-        let new = Heard { incarnation, from, packets: 0, snapshot_bytes: 0, ended: None };
         let mut heard = lock(&self.heard);
+        let snapshot_bytes = lock(&self.early_bytes).remove(&id).unwrap_or(0);
+        let new = Heard { incarnation, from, packets: 0, snapshot_bytes, ended: None };
         let visit = heard.entry(id).or_insert(Visit { heard: new, earlier: None, told: false });
         let last = visit.heard.incarnation;
         visit.heard = Heard { incarnation, from, ended: None, ..visit.heard.clone() };
@@ -156,11 +159,19 @@ impl Visits {
         Some(suppressed)
     }
 
-    /// Packets or a part of a snapshot have arrived from the node.
-    pub(crate) fn came(&self, id: NodeId, packets: u64, snapshot_bytes: usize) {
+    /// A packet has arrived from the node.
+    pub(crate) fn came(&self, id: NodeId) {
         if let Some(Visit { heard, .. }) = lock(&self.heard).get_mut(&id) {
-            heard.packets += packets;
-            heard.snapshot_bytes += snapshot_bytes as u64;
+            heard.packets += 1;
+        }
+    }
+
+    /// A part of a snapshot has arrived from the node, on a connection of its own.
+    pub(crate) fn snapshot_came(&self, id: NodeId, bytes: usize, is_known: bool) {
+        match lock(&self.heard).get_mut(&id) {
+            Some(visit) => visit.heard.snapshot_bytes += bytes as u64,
+            None if is_known => *lock(&self.early_bytes).entry(id).or_default() += bytes as u64,
+            None => {}
         }
     }
 
@@ -191,5 +202,26 @@ impl Visits {
 
     pub(crate) fn refusals(&self) -> (u64, Option<(SocketAddr, Fault)>) {
         (self.turned_away.load(Ordering::Relaxed), lock(&self.last_turned_away).clone())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::tcp::ClusterId;
+
+    #[test]
+    fn snapshot_bytes_before_the_connection_for_packets_count_unless_a_stranger_sent_them() {
+        let (cluster, id) = (ClusterId::new("test").expect("the name is valid"), NodeId(1));
+        let sender =
+            Identity { cluster, id, incarnation: Incarnation(1), directory: None, founders: None };
+        for (is_known, counted) in [(true, 12), (false, 7)] {
+            let visits = Visits::default();
+            visits.snapshot_came(id, 5, is_known);
+            let greeting = Greeting::new(&sender, NodeId(2), Purpose::Messages);
+            visits.began(&greeting, ([127, 0, 0, 1], 1).into());
+            visits.snapshot_came(id, 7, is_known);
+            assert_eq!(visits.heard()[&id].snapshot_bytes, counted);
+        }
     }
 }

@@ -290,6 +290,7 @@ async fn a_transfer_continues_after_a_crash_of_the_receiver() {
     let arrived = next_state(&mut two).await.state.expect("the packet has a snapshot");
     assert_eq!(Some(&arrived), sent.state.as_ref());
     assert!(arrived.to_vec().expect("the damaged chunk was replaced") == bytes_of(&sent));
+    eventually("node 1 is connected", || two.transport.status().heard.remove(&ONE)).await;
     assert_eq!(came(&two), (16 << 20) - there + damaged);
     storage.close().await;
 }

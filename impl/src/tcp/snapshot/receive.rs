@@ -219,7 +219,8 @@ impl IncomingSnapshot<'_> {
                 return Err(SnapshotFault::WrongLength.into());
             }
             bytes.extend_from_slice(part);
-            self.shared.visits.came(self.from, 0, part.len());
+            let is_known = self.shared.book.is_named(self.from);
+            self.shared.visits.snapshot_came(self.from, part.len(), is_known);
             self.shown.came(part.len());
         }
         let (is_known, before, pauses) = (self.is_known, self.stored, self.pauses.clone());
