@@ -90,7 +90,7 @@ fn print_all(arguments: &Arguments) {
     if arguments.verbose {
         print(
             "BUGS WITHOUT A MUTANT: no single rule could be broken this way. \
-             docs/audit/known-bugs.md describes them",
+             See docs/audit/known-bugs.md",
             EXEMPT.iter().map(|(bugs, why)| [bugs.join(" "), (*why).to_owned()]),
         );
     }
