@@ -175,7 +175,12 @@ async fn a_machine_with_data_starts_only_as_the_first_state_of_a_cluster() -> Ou
     node.shutdown().await;
     let (Site { directory, cluster, .. }, machine) = (old.clone(), TypedMachine::<Sum>::default());
     let salvage = Salvage { directory, cluster, id: NodeId(1), sessions: SessionLimits::default() };
-    salvage.read(machine.clone()).await?;
+    salvage.clone().read(machine.clone()).await?;
+    let twice = salvage.read(machine.clone()).await.expect_err("the log would be applied twice");
+    assert!(twice.to_string().contains("already holds data"), "{twice}");
+    let resumed = builder(1).found_from_machine().open(old.clone(), machine.clone()).await;
+    let resumed = resumed.expect_err("an existing directory takes no first state");
+    assert!(resumed.to_string().contains("already holds data"), "{resumed}");
 
     // A founder would forget the data, a restart would apply its log twice, and a new member would differ.
     for site in [new.clone(), old, Site { begin: Begin::Join, ..other }] {
