@@ -120,8 +120,7 @@ impl<D: DiskFolder> SnapshotFiles<D> {
         }
         // Frees the chunks for the log. The log writer refuses any write that needs this snapshot.
         states.held.remove(&last.index);
-        drop(states);
-        bytes.drop_here();
+        drop((states, bytes));
         self.chunks.sweep();
         Job::Abandoned(last, failure)
     }
@@ -218,8 +217,7 @@ impl<D: DiskFolder> SnapshotFiles<D> {
         states.written.retain(|written| *written >= index);
         let needed = states.held.split_off(&index);
         let obsolete = std::mem::replace(&mut states.held, needed);
-        drop(states);
-        obsolete.into_values().for_each(|state| state.bytes.drop_here());
+        drop((states, obsolete));
         self.space.has_garbage.store(true, Relaxed);
     }
 

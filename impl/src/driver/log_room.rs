@@ -14,6 +14,7 @@ use super::Driver;
 use super::upkeep::UpkeepEvent;
 use crate::machine::sessions::pieces::PIECE;
 use crate::runtime::host::NodeHost;
+use crate::storage::chunks::ChunkStore;
 use crate::storage::space::Space;
 use crate::storage::stored_files::StoredFiles;
 use crate::telemetry::metrics::signed;
@@ -89,12 +90,7 @@ impl<H: NodeHost> Driver<H> {
         let is_due = room.measure(compacted, self.upkeep.chunks.bytes());
         room.due = room.due.or((is_due && commit > compacted).then_some(commit));
         if room.space.is_tight() && room.space.has_garbage.swap(false, Relaxed) {
-            let chunks = self.upkeep.chunks.clone();
-            let sweep = move |_: &dyn StoredFiles| {
-                chunks.abandon_transfers();
-                UpkeepEvent::Swept
-            };
-            self.in_background(sweep, UpkeepEvent::Swept);
+            self.free_chunks(ChunkStore::abandon_transfers);
         }
         let healed = self.upkeep.chunks.take_healed();
         if healed > 0 {
@@ -102,6 +98,22 @@ impl<H: NodeHost> Driver<H> {
             self.observer.metrics.stored.repairs.inc_by(healed);
         }
         self.warn_of_small_disk();
+    }
+
+    /// Counts a snapshot that the storage could not write, and gives its room back. The storage has tried that
+    /// too, but the driver may still have held the snapshot then.
+    pub(super) fn snapshot_not_stored(&self) {
+        self.observer.metrics.snapshots_failed.inc();
+        self.free_chunks(ChunkStore::sweep);
+    }
+
+    fn free_chunks(&self, sweep: fn(&ChunkStore)) {
+        let chunks = self.upkeep.chunks.clone();
+        let work = move |_: &dyn StoredFiles| {
+            sweep(&chunks);
+            UpkeepEvent::Swept
+        };
+        self.in_background(work, UpkeepEvent::Swept);
     }
 
     fn warn_of_small_disk(&mut self) {

@@ -290,7 +290,7 @@ impl<H: NodeHost> Driver<H> {
         }
         if abandoned > self.upkeep.abandoned {
             self.upkeep.abandoned = abandoned;
-            self.observer.metrics.snapshots_failed.inc();
+            self.snapshot_not_stored();
             warn!(
                 index = abandoned.0,
                 "the disk has no room for the snapshot, or has lost a part of it, so the log was not compacted"

@@ -149,7 +149,7 @@ impl<H: NodeHost> Driver<H> {
             }
             UpkeepEvent::Rewritten(last, Err(error)) => {
                 warn!(index = last.0, %error, "the snapshot could not be written again");
-                self.observer.metrics.snapshots_failed.inc();
+                self.snapshot_not_stored();
                 let event = SnapshotEvent::Rewritten { last, is_durable: false };
                 self.tell_snapshots_of(event, Err(&error.to_string()))?;
             }

@@ -142,6 +142,10 @@ impl SnapshotChunk {
         }
     }
 
+    pub(super) fn is_in_memory(&self) -> bool {
+        matches!(self.location, Location::Memory(_))
+    }
+
     /// Whether the bytes are right. Reads them if nobody has done it since the node started.
     fn is_intact(&self) -> bool {
         self.was_intact() == Some(true) || self.read().is_ok()

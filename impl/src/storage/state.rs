@@ -13,8 +13,8 @@ use fastcdc::v2020::FastCDC;
 use crate::runtime::background::{BYTES_PER_PAUSE, pause};
 use crate::storage::chunks::{ChunkName, ChunkStore, SnapshotChunk};
 
-/// Snapshots with more bytes than this are freed on another thread. It takes a while, and the last
-/// owner may be the task that owns the node.
+/// Snapshots with more bytes than this in memory are freed on another thread. It takes a while, and the last
+/// owner may be the task that owns the node. Chunks on a disk are released at once, so the next sweep finds them.
 const LARGE: u64 = 4 << 20;
 
 /// All bytes of the snapshot of a state machine that has the state in its own store.
@@ -103,13 +103,6 @@ impl StateBytes {
 
     pub(crate) fn names(&self) -> impl Iterator<Item = ChunkName> + '_ {
         self.chunks().iter().map(|chunk| chunk.name)
-    }
-
-    /// Drops this clone. If it is the last one, the chunks are released when this returns.
-    pub(crate) fn drop_here(self) {
-        if let Some(mut whole) = Arc::into_inner(self.0) {
-            whole.chunks.clear();
-        }
     }
 
     /// Whether both are clones of each other. Equal bytes elsewhere do not count.
@@ -225,7 +218,7 @@ pub(crate) fn drop_in_background(of: impl Send + 'static) {
 
 impl Drop for ChunkList {
     fn drop(&mut self) {
-        if self.length > LARGE {
+        if self.length > LARGE && self.chunks.iter().any(|chunk| chunk.is_in_memory()) {
             drop_in_background(std::mem::take(&mut self.chunks));
         }
     }
@@ -362,6 +355,17 @@ mod tests {
         let errors = (0..10).filter(|at| cutter.write_all(&bytes(600 + at)).is_err()).count();
         assert!((1..10).contains(&errors), "{errors} errors");
         assert!(cutter.finish().is_err());
+    }
+
+    #[test]
+    fn the_first_sweep_after_a_large_snapshot_frees_its_files() {
+        let store = ChunkStore::on(Arc::new(FullOnce::default()), MEAN_LENGTH, Vec::new());
+        let (chunk, _) = store.put(&[1; 300], 0).expect("the disk has room for one chunk");
+        let state = StateBytes::of(vec![chunk; 1 << 20]);
+        assert!(state.len() > LARGE);
+        drop(state);
+        store.sweep();
+        assert_eq!(store.bytes(), 0);
     }
 
     #[test]

@@ -8,11 +8,13 @@ use std::thread;
 use std::time::Duration;
 
 use quorate_spec::{
-    Body, Configuration, EntryId, Envelope, Index, Message, NodeId, Snapshot, Term,
+    Body, Configuration, Durable, EntryId, Envelope, Index, Message, NodeId, Persist, Snapshot,
+    Term,
 };
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::tcp::{ReadHalf, WriteHalf};
 use tokio::net::{TcpListener, TcpStream};
+use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
 
 use super::dice::Dice;
@@ -23,7 +25,10 @@ use crate::disk::{Register, log_storage};
 use crate::runtime::background::is_slow;
 use crate::runtime::lock::lock;
 use crate::storage::chunks::{ChunkFiles, ChunkName};
-use crate::storage::{ChunkStore, StateBytes, Storage};
+use crate::storage::{
+    ChunkStore, FetchFuture, Lookup, MachineState, Record, StateBytes, Storage, Stretch,
+    WriteProgress,
+};
 use crate::tcp::{
     self, Addresses, Arrivals, ClusterId, NetLimits, Security, SnapshotFault, TcpOptions,
     TcpTransport,
@@ -348,6 +353,53 @@ impl StateMachine for Constant {
     }
 }
 
+/// Finishes each snapshot while the driver still holds it, as happens when the system preempts the driver.
+struct Overtaking<S>(S);
+
+impl<S: Storage> Storage for Overtaking<S> {
+    fn keep(&mut self, state: MachineState) {
+        let (last, progress) = (state.last.index, self.0.progress());
+        self.0.keep(state);
+        let is_writing =
+            |it: &WriteProgress| it.kept.max(it.abandoned) < last && it.failed.is_none();
+        while is_writing(&progress.borrow()) {
+            thread::sleep(Duration::from_millis(1));
+        }
+    }
+
+    fn recovered(&self) -> Durable {
+        self.0.recovered()
+    }
+
+    fn chunks(&self) -> ChunkStore {
+        self.0.chunks()
+    }
+
+    fn progress(&self) -> watch::Receiver<WriteProgress> {
+        self.0.progress()
+    }
+
+    fn submit(&mut self, persist: Persist, records: Vec<Record>) {
+        self.0.submit(persist, records);
+    }
+
+    fn state(&self, last: EntryId) -> Option<MachineState> {
+        self.0.state(last)
+    }
+
+    fn read(&self, id: EntryId) -> Lookup<Record> {
+        self.0.read(id)
+    }
+
+    fn fetch(&self, stretch: Stretch) -> FetchFuture {
+        self.0.fetch(stretch)
+    }
+
+    async fn close(self) {
+        self.0.close().await;
+    }
+}
+
 #[tokio::test]
 async fn a_full_disk_stops_the_snapshot_and_not_the_node() {
     // The disk is full at the first chunk, after some chunks, and after all chunks.
@@ -360,7 +412,7 @@ async fn a_full_disk_stops_the_snapshot_and_not_the_node() {
         files.set_fault(Some(fault));
         let limits = Limits { entries_per_snapshot: 10, ..Limits::default() };
         let wire = crate::memory::Network::new(0).attach(RECEIVER, 1);
-        let node = Builder::new(RECEIVER).limits(limits).start(storage, wire, Constant);
+        let node = Builder::new(RECEIVER).limits(limits).start(Overtaking(storage), wire, Constant);
         let node = node.expect("the parameters are valid");
         let handle = node.handle();
         let base = async || handle.status().await.expect("the node runs").base.index;
