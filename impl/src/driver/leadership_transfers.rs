@@ -16,7 +16,7 @@ pub enum TransferError {
     /// The other node did not take over within an election timeout, so this node continues to lead.
     /// The other node may still take over if the message that asks it to is delayed.
     #[error(
-        "n{to} did not take over, and this node still leads: check that n{to} runs and can be \
+        "n{to} did not take over, so the leader stays the same: check that n{to} runs and can be \
          reached, then retry"
     )]
     GivenUp {

@@ -10,8 +10,9 @@ use super::files::{EVIDENCE, HISTORY};
 use super::register::{DirectoryId, NotNoted};
 
 /// What an operator has to do about a node on an old copy.
-pub(crate) const REMEDY: &str = "It must not vote, so it takes no part in the cluster. Put its present \
-    directory back, or remove the node from the cluster and add one with a new id on an empty directory";
+pub(crate) const REMEDY: &str = "It must not vote, so it takes no part in the cluster. Put back the \
+    directory that it used before the copy, or remove the node from the cluster and add one with a new id \
+    on an empty directory";
 
 impl AddressBook {
     /// Takes a step with the latest register, and wakes all who watch the book.

@@ -73,13 +73,13 @@ pub enum Objection {
     /// The node has another directory than before. In your own program, [`forget`](crate::disk::forget)
     /// does what the command in the message does.
     #[error(
-        "this id was used with another data directory before. Its disk was emptied or replaced, or \
-         another server used the id first. A server that has lost its votes must not vote: remove this \
-         id from the cluster, and add the server again under a new id, with an empty directory. If a \
-         majority of the members lost their disks, the members cannot be changed: put an old disk back, \
-         or found a new cluster, under a new name, with the data of a node that still has it. If this id \
-         never had another directory, stop the refusing node and make it forget the id \
-         (`quorate forget ID --data DIRECTORY`)"
+        "this id was used with another data directory before. The refused node's disk was emptied or \
+         replaced, or another server used its id first. A server that has lost its votes must not vote: \
+         remove the refused node's id from the cluster, and add the server again under a new id, with an \
+         empty directory. If a majority of the members lost their disks, the members cannot be changed: \
+         put an old disk back, or found a new cluster, under a new name, with the data of a node that \
+         still has it. If this id never had another directory, stop the refusing node and make it forget \
+         the id (`quorate forget ID --data DIRECTORY`)"
     )]
     OtherDirectory,
     /// This node could not save the other node's directory.

@@ -71,6 +71,13 @@ impl Admin {
         if leader != Some(self.node.id()) {
             return Err(not_leader());
         }
+        // An attempt would hold all writes back for an election timeout.
+        if let Some(to) = to.filter(|to| self.node.old_copies().contains(&NodeId(*to))) {
+            return Err(Refused::conflict(format!(
+                "node {to} cannot lead, because it runs on an old copy of its directory: look at \
+                 `quorate status`"
+            )));
+        }
         if to.map(NodeId) != leader {
             self.node.transfer(to.map(NodeId)).await.map_err(Refused::conflict)?;
         }

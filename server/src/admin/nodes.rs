@@ -20,6 +20,7 @@ use super::report::{
     Leader, MemberReport, MembersRequest, Membership, NodeReport, TransferRequest,
 };
 use super::{Admin, PATIENCE, Refused};
+use crate::serve::proposals::OLD_COPY;
 
 /// What one node asks of another, as JSON.
 #[derive(Serialize, Deserialize, Debug)]
@@ -189,9 +190,12 @@ impl Admin {
 
     /// The leader. Waits for one until `end`.
     async fn leader(&self, end: Instant) -> Result<NodeId, Refused> {
+        if self.proposals.is_old_copy() {
+            return self.node.view().leader.ok_or_else(|| Refused::unavailable(OLD_COPY));
+        }
         let mut view = self.node.watch();
         let led = timeout_at(end, view.wait_for(|view| view.leader.is_some())).await;
-        let none = || Refused::unavailable("the cluster has no leader: look at `quorate status`");
+        let none = || Refused::unavailable("this node knows no leader: look at `quorate status`");
         let view = led.map_err(|_| none())?;
         view.map_err(Refused::unavailable)?.leader.ok_or_else(none)
     }

@@ -63,7 +63,8 @@ fn majority_without(leaving: u64, nodes: &[NodeReport]) -> Result<Vec<u64>, Stri
     let (mut fit, mut problems) = (Vec::<&NodeReport>::new(), String::new());
     for id in leader.voters.iter().filter(|id| **id != leaving) {
         let node = nodes.iter().find(|it| it.id == *id);
-        match node.map_or(Some("does not answer".to_owned()), |it| problem(it, leader, &fit)) {
+        match node.map_or(Some("does not answer".to_owned()), |it| problem(it, leader, nodes, &fit))
+        {
             Some(problem) => problems.push_str(&format!(". Node {id} {problem}")),
             None => fit.extend(node),
         }
@@ -74,9 +75,15 @@ fn majority_without(leaving: u64, nodes: &[NodeReport]) -> Result<Vec<u64>, Stri
     Ok(fit.iter().map(|it| it.id).collect())
 }
 
-fn problem(node: &NodeReport, leader: &NodeReport, fit: &[&NodeReport]) -> Option<String> {
+fn problem(
+    node: &NodeReport,
+    leader: &NodeReport,
+    all: &[NodeReport],
+    fit: &[&NodeReport],
+) -> Option<String> {
+    // A follower that takes the node for an old copy would elect no leader with it.
     let has_lost_data =
-        node.has_lost_snapshot || [node, leader].iter().any(|it| it.old_copies.contains(&node.id));
+        node.has_lost_snapshot || all.iter().any(|it| it.old_copies.contains(&node.id));
     let needs_snapshot =
         leader.followers.get(&node.id).is_some_and(|it| it.replication == "snapshot");
     let is_apart = |other: &&&NodeReport| {
@@ -117,10 +124,11 @@ mod tests {
 
     #[test]
     fn each_fault_of_another_voter_keeps_one_of_three_but_not_one_of_five() {
-        let faults: [fn(&mut Vec<NodeReport>); 9] = [
+        let faults: [fn(&mut Vec<NodeReport>); 10] = [
             |nodes| drop(nodes.remove(2)),
             |nodes| nodes[2].has_lost_snapshot = true,
             |nodes| nodes[0].old_copies = [3].into(),
+            |nodes| nodes[1].old_copies = [3].into(),
             |nodes| nodes[2].leader = None,
             |nodes| nodes[2].diverged_leader = Some(1),
             |nodes| nodes[2].applied = 0,

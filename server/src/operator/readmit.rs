@@ -34,7 +34,10 @@ impl Readmit {
         let request = client.post("/readmit", serde_json::to_vec(&Readmission { id })?);
         let done: Readmission = client.supervise("Readmitting", request).await?;
         show(&target, &done, || {
-            format!("Node {id} is readmitted. Let it catch up before you restart it. {RISK}")
+            format!(
+                "Node {id} is readmitted. Let it catch up before you restart it. A peer that runs release 4 \
+                 still refuses it: upgrade that peer, and repeat this command. {RISK}"
+            )
         })
     }
 }

@@ -152,7 +152,7 @@ fn losses(nodes: &[&NodeReport], old_copies: &BTreeSet<&u64>) -> String {
         };
         text.push_str(&format!(
             "\nnode {id} runs on an old copy of its directory: entries or votes that it has acknowledged \
-             are gone. Put its present directory back, or {remedy}\n\
+             are gone. Put back the directory that it used before the copy, or {remedy}\n\
              If it never ran on a copy or a restored volume: quorate readmit {id} --admin ITS-ADDRESS"
         ));
     }

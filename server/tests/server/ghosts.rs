@@ -73,6 +73,13 @@ fn a_follower_on_an_old_copy_is_named_and_its_present_directory_is_welcome() {
         let reply = Client::new(cluster.port(old)).call(request);
         assert!(reply.starts_with("-TRYAGAIN") && reply.contains("old copy"), "{reply}");
     }
+    let transfer = ["transfer", &old.to_string()];
+    for id in ALL {
+        eventually("a transfer names the old copy", || {
+            let refused = cluster.quorate(id, &transfer).expect_err("an old copy cannot lead");
+            refused.contains("old copy").then_some(())
+        });
+    }
 
     cluster.kill(old);
     exchange(&cluster, old);
@@ -80,6 +87,8 @@ fn a_follower_on_an_old_copy_is_named_and_its_present_directory_is_welcome() {
     cluster.wait_until_ready(old);
     write(&cluster, 3);
     assert_eq!(cluster.status(leader)["old_copies"], json!([]));
+    eventually("the repaired node counts again", || cluster.quorate(leader, &["may-stop"]).ok());
+    eventually("the repaired node may lead", || cluster.quorate(old, &transfer).ok());
 }
 
 #[test]
