@@ -100,6 +100,20 @@ fn the_flag_of_each_warning_makes_its_event_happen() {
 }
 
 #[test]
+fn a_claim_that_fails_on_purpose_was_at_stake() {
+    let (code, report, text) = checked("lease-drift-e3-d1-past");
+    assert_eq!((code, strings(&report["at_stake"])), (0, vec!["LeaseExclusive"]), "{text}");
+}
+
+#[test]
+fn the_margin_of_a_lease_is_called_kept_only_under_the_sound_rules() {
+    for (flags, is_kept) in [("", true), ("--mutant LeaseOneTickLonger", false)] {
+        let (_, _, text) = checked(&format!("lease-smallest {flags}"));
+        assert_eq!(text.contains("≤ 3 kept"), is_kept, "{text}");
+    }
+}
+
+#[test]
 fn a_bound_or_a_short_simulation_says_what_it_has_not_reached() {
     for (limit, flag) in
         [("--max-steps 2", "--max-steps"), ("--simulate --runs 1 --max-steps 2", "--runs")]

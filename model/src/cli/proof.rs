@@ -57,7 +57,7 @@ pub(super) fn run(arguments: &Arguments) -> Result<u8, Usage> {
 fn prove(theory: &Theory, began: Instant) -> (Vec<ObligationRow>, u8) {
     say_folded!(
         "Proved for any number of servers, terms, entries, membership changes, restarts and transfers, \
-         and for any clock drift within the declared bound:"
+         under the assumptions below:"
     );
     say!("\n{}\n", listed(&theory.theorems));
     say!("Assumed:\n");

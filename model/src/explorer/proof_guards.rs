@@ -7,7 +7,7 @@ pub fn meaning(guard: &str) -> Option<&'static str> {
 }
 
 const MEANINGS: &[(&str, &str)] = &[
-    ("Drift", "A lease ends before every promise behind it, for all clocks within the bound."),
+    ("Drift", "A lease ends no later than any promise behind it, for all clocks within the bound."),
     ("acknowledged", "A follower acknowledges only what the leader's request has confirmed."),
     ("adopts_term", "A request for a pre-vote changes no term."),
     ("become_candidate", "A server raises its term by itself only by one, and votes for itself."),

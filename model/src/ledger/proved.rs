@@ -43,12 +43,15 @@ pub const PROVED: [Proved; 10] = [
     Proved::new(
         Claim::LinearizableRead,
         "ReadIndex",
-        "the code beyond the bounds; for lease reads (theorem LeaseRead), clocks that break the declared bound",
+        "the code beyond the bounds, and clocks that break the declared bound. The theorem LeaseRead proves \
+         that a lease read is never stale, under the assumption Margin. That a read sees only committed \
+         entries is checked, and not proved",
     ),
     Proved::new(
         Claim::LeaseExclusive,
         "LeaseExclusive",
-        "the code beyond the bounds, and clocks that break the declared bound",
+        "the code beyond the bounds, and clocks that break the declared bound. The theorem rests on the \
+         assumption Margin",
     ),
     Proved {
         claim: Claim::QuorumIntersection,

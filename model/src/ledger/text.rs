@@ -58,7 +58,8 @@ pub(crate) const NOT_CLAIMED: &str = "
   (`model/lab/src/simulation`, `impl/src/testing/sim`).
 - **That your clocks keep their bound.** A lease is computed from the drift that you declare. If the clocks drift more,
   or do not count the time in which a machine is suspended, lease reads may be stale. The slices `lease-…-past` show
-  how: their lease is one tick too long for their clocks. Reads that ask a quorum need no clock.
+  two leases at once, because their lease is one tick too long for their clocks. `check --led --lease-ticks 2 --drift 2 --claim LinearizableRead` shows a stale read.
+  Reads that ask a quorum need no clock.
 - **Progress under every schedule.** NoDeadlock says that some fault-free run makes progress, not that every run does.
 - **Progress under every cut.** Under the patterns `constrained-election` and `chained-constrained`, no server can win
   an election. The server that reaches a quorum lacks an entry, and the servers that have the entry reach no quorum
@@ -121,7 +122,7 @@ pub(super) const ASSUMPTIONS: &str = "
 - **Time**: without clocks, any timer may fire at any moment, and a promise may end at any moment. No server then holds
   a lease. Where a leader is established, only the timers of the named servers fire.
 - **Clocks**: time counts in ticks, and an election timeout (E) lasts 3 to 5 ticks. In slices with *skew*, two clocks never differ by more
-  than N ticks, so one clock can gain 2 N on another. In slices with *drift*, one clock can gain at most N on another. N is 1 or 2, and the checker prints it as ε.
+  than N ticks, so a clock that begins N ticks behind another can gain 2 N on it. In slices with *drift*, one clock can gain at most N on another. N is 1 or 2, and the checker prints it as ε.
   Each assumption has two models: an exact one with a clock for each server, and one with a single clock whose timers
   fire up to N ticks early or late. The second allows every run of the first, and more: each timer has an error of its own, so the errors
   may add up without limit (`model/checker/src/server/clocks.rs`). For example, `lease-drift-e3-d1-global` has drift, E = 3, N = 1 and the single clock.
@@ -156,7 +157,7 @@ pub(super) const LEGEND: &str = "
 - **Claim** links to the file with the function that judges the claim. **Protocol** links to the code that is judged.
 - **Holds in** counts the slices of `check --all` in which the claim holds in every state and is *at stake*. A claim is at stake if a mutant breaks it in that slice, or if its
   [witness](model/checker/src/state_space/stakes.rs) occurs there. A witness is a situation that tests the claim, such as two candidates in one term.
-- **Fails on purpose** means that a slice leaves out a protection, to show what the protection is for. Only the slices `lease-…-past` stop at their violation. All others are searched to the end.
+- **Fails on purpose** means that a slice leaves out a protection, such as the safety margin of a lease, to show what the protection is for. Only the slices `lease-…-past` stop at their violation. All others are searched to the end.
 - **Mutants** counts the mutants that this claim must catch. Many repeat [a bug of a real system](docs/audit/known-bugs.md). A mutant often breaks other claims too.
 - **In reach** means that messages pass in both directions between the leader and the server.
 

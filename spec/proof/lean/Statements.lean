@@ -72,7 +72,7 @@ structure Cluster where
   expiry : Server → Time → Time
   /-- The same for a promise not to vote. -/
   release : Server → Time → Time
-  /-- The first of two assumptions: a lease ends before every promise that began no earlier. -/
+  /-- The first of two assumptions: a lease outlasts no promise that began with it or later. -/
   drift : ∀ c n i j, i ≤ j → expiry c i ≤ release n j
   /-- The second: no clock goes back, so a later promise ends no earlier. -/
   steady : ∀ n i j, i ≤ j → release n i ≤ release n j

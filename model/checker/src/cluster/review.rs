@@ -57,7 +57,7 @@ impl Review {
             (event.concerns)(slice)
                 && (!matches!(event.asked, Asked::By(_)) || check.setting_of(event).is_some())
         };
-        let mut review = Review::of(&[(slice, &coverage)], &is_listed);
+        let mut review = Review::of(&[(slice, &coverage)], &is_listed, &[]);
         if check.guards.repaired().is_some() {
             review.rule_made_a_difference = Some(check.rules_differ(states));
         }
@@ -94,7 +94,9 @@ impl Review {
             let is_tuning = matches!(event.asked, Asked::By(names) if names != ["late-messages"]);
             !is_tuning && checked.iter().any(|run| (event.concerns)(&run.slice))
         };
-        let mut review = Review::of(&seen, &is_listed);
+        let broken =
+            Vec::from_iter(checked.iter().flat_map(|run| &run.violations).map(|it| it.claim));
+        let mut review = Review::of(&seen, &is_listed, &broken);
         if let Some(claim) = claim.filter(|it| !review.at_stake.contains(&it.name())) {
             let advice = format!("`quorate-model claims {claim}` shows the slices that do");
             review.warn(format!("nothing here put {claim} at stake. {advice}."));
@@ -119,14 +121,21 @@ impl Review {
         Some(review)
     }
 
-    fn of(seen: &[(&Slice, &Coverage)], is_listed: &dyn Fn(&RunEvent) -> bool) -> Review {
+    /// `broken` are the claims that have failed on purpose.
+    fn of(
+        seen: &[(&Slice, &Coverage)],
+        is_listed: &dyn Fn(&RunEvent) -> bool,
+        broken: &[Claim],
+    ) -> Review {
         let occurs = |event: &&RunEvent| {
             seen.iter().any(|(slice, coverage)| (event.concerns)(slice) && event.is_in(coverage))
         };
         let (happened, never): (Vec<_>, Vec<_>) =
             EVENTS.iter().filter(|it| is_listed(it)).partition(occurs);
         let checked = seen.iter().fold(ClaimSet::NONE, |all, (slice, _)| all.union(slice.claims));
-        let risks = |claim: &Claim| seen.iter().any(|(slice, it)| is_risked(*claim, slice, it));
+        let risks = |claim: &Claim| {
+            broken.contains(claim) || seen.iter().any(|(slice, it)| is_risked(*claim, slice, it))
+        };
         let (at_stake, others): (Vec<_>, Vec<_>) = checked.iter().partition(risks);
         Review {
             happened: happened.iter().map(|it| it.name).collect(),

@@ -104,7 +104,10 @@ fn of_cluster(outcome: &CheckOutcome, mutation: Option<Mutation>, verbose: bool)
 fn of_catalogue(plan: &Plan, results: &Results, arguments: &Arguments) -> u8 {
     let Results { slices, servers, cells, not_run, .. } = results;
     slices.iter().for_each(|run| resources::tell_continued(run.slice.name, run.continued));
-    leases::print(slices);
+    // The table judges the settings, so it would call a mutant's lease safe.
+    if plan.mutation.is_none() {
+        leases::print(slices);
+    }
     slices.iter().for_each(|run| traces::print(run, plan.mutation));
     let mut code = if servers.is_empty() { AS_DECLARED } else { plan.question().conclude(servers) };
     let is_cut_short = *not_run > 0 || slices.iter().any(|it| it.verdict() == Verdict::Incomplete);
