@@ -60,10 +60,12 @@ fn majority_without(leaving: u64, nodes: &[NodeReport]) -> Result<Vec<u64>, Stri
     if leader.is_changing {
         return Err("a change of the members is in progress".to_owned());
     }
+    let staying = Vec::from_iter(nodes.iter().filter(|it| it.id != leaving));
     let (mut fit, mut problems) = (Vec::<&NodeReport>::new(), String::new());
     for id in leader.voters.iter().filter(|id| **id != leaving) {
         let node = nodes.iter().find(|it| it.id == *id);
-        match node.map_or(Some("does not answer".to_owned()), |it| problem(it, leader, nodes, &fit))
+        match node
+            .map_or(Some("does not answer".to_owned()), |it| problem(it, leader, &staying, &fit))
         {
             Some(problem) => problems.push_str(&format!(". Node {id} {problem}")),
             None => fit.extend(node),
@@ -78,12 +80,12 @@ fn majority_without(leaving: u64, nodes: &[NodeReport]) -> Result<Vec<u64>, Stri
 fn problem(
     node: &NodeReport,
     leader: &NodeReport,
-    all: &[NodeReport],
+    staying: &[&NodeReport],
     fit: &[&NodeReport],
 ) -> Option<String> {
     // A follower that takes the node for an old copy would elect no leader with it.
-    let has_lost_data =
-        node.has_lost_snapshot || all.iter().any(|it| it.old_copies.contains(&node.id));
+    let has_lost_data = node.has_lost_snapshot
+        || staying.iter().chain([&leader]).any(|it| it.old_copies.contains(&node.id));
     let needs_snapshot =
         leader.followers.get(&node.id).is_some_and(|it| it.replication == "snapshot");
     let is_apart = |other: &&&NodeReport| {
@@ -144,6 +146,13 @@ mod tests {
             assert_eq!(majority_without(3, &three), Ok(vec![1, 2]));
             assert_eq!(majority_without(1, &five), Ok(vec![2, 4, 5]));
         }
+    }
+
+    #[test]
+    fn the_only_follower_that_still_refuses_a_readmitted_node_may_stop() {
+        let mut nodes = healthy(3);
+        nodes[1].old_copies = [3].into();
+        assert_eq!(majority_without(2, &nodes), Ok(vec![1, 3]));
     }
 
     #[test]
