@@ -20,6 +20,10 @@ use crate::common::quorate_model;
 /// How long `.ci/long` draws clusters.
 const LONG: Duration = Duration::from_secs(300);
 
+/// Progress is hardest where these settings meet, so every second cluster has many of them and few others.
+const UPHEAVALS: [&str; 8] =
+    ["voters", "learners", "led", "change", "transfers", "wipe", "cut", "cutting"];
+
 /// A cluster with these settings. Panics name its flags.
 fn slice_of(settings: &ClusterSettings) -> Result<Slice, String> {
     let check = ClusterCheck::of(settings.clone(), None);
@@ -38,8 +42,13 @@ fn cluster(seed: u64) -> ClusterSettings {
     let rarity = 3 + draws.below(4);
     let mut values: Vec<(&SettingRow, String)> = Vec::new();
     for row in SETTINGS {
-        // These choose claims and add no run, so they are rare.
-        let rarity = if matches!(row.form, Form::List("CLAIMS", _)) { 20 } else { rarity };
+        let rarity = match row.form {
+            // These choose claims and add no run, so they are rare.
+            Form::List("CLAIMS", _) => 20,
+            _ if seed.is_multiple_of(2) => rarity,
+            _ if UPHEAVALS.contains(&row.name) => 2,
+            _ => 20,
+        };
         if draws.below(rarity) == 0 {
             values.push((row, value(row, &mut draws)));
         }
@@ -132,7 +141,19 @@ fn promised(mut settings: ClusterSettings, slice: &Slice) -> Result<ClusterSetti
         let skipped = settings.get("skip").into_iter().chain(["progress"]);
         settings.set("skip", &joined(skipped, ",")).unwrap();
     }
+    if promotes_wiped(slice) {
+        let skipped = settings.get("skip").into_iter().chain(["ReconfigCompletes"]);
+        settings.set("skip", &joined(skipped, ",")).unwrap();
+    }
     slice_of(&settings).map(|_| settings).map_err(|_| "only".to_owned())
+}
+
+/// Whether a change can wait for the lost server to catch up, which it does by design.
+fn promotes_wiped(slice: &Slice) -> bool {
+    slice.wiped.is_some_and(|id| {
+        slice.changes.iter().any(|to| to.voters.contains(&id))
+            && quorums::configurations(slice).iter().any(|it| !it.is_voter(NodeId(id)))
+    })
 }
 
 /// Whether some servers always reach each other, and are a quorum of every configuration.

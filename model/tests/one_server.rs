@@ -159,7 +159,7 @@ const CATCHES: &[(&str, &[Mutation])] = &[
         LeavesToOldVoters, OthersLeaveJointBehind,
     ]),
     ("pace", &[
-        CompactsUncommitted,
+        CompactsUncommitted, LearnerOvertakesVoters,
     ]),
 ];
 

@@ -197,8 +197,9 @@ fn in_seeded_clusters_every_pass_of_a_mutant_without_new_states_says_so() {
         let check =
             ClusterCheck::of(settings.clone(), Some(*mutation)).threads(1).max_states(10_000);
         let Some(outcome) = check.run().ok().filter(|it| it.holds()) else { continue };
-        let sound =
-            Search::default().run(&SliceModel::new(settings.slice().unwrap(), Guards::sound()));
+        // With reads and without that reduction, the sound rules have no end of states either.
+        let search = Search { limit: outcome.states() as usize + 1, ..Search::default() };
+        let sound = search.run(&SliceModel::new(settings.slice().unwrap(), Guards::sound()));
         let is_idle = sound.unique as u64 == outcome.states();
         let says = outcome.warnings().iter().any(|it| it.contains("never made a difference"));
         assert_eq!(says, is_idle, "{mutation:?} {outcome}");
@@ -376,4 +377,53 @@ fn the_first_questions_of_the_manual_have_their_answers() {
         count += 1;
     }
     assert_eq!(count, 5);
+}
+
+#[test]
+fn a_transfer_that_cut_links_prevent_is_no_violation() {
+    for cluster in [
+        // The old leader is cut off during its transfer.
+        "--cut 0-1,0-2",
+        "--wipe 0",
+        // The target reaches no quorum.
+        "--voters 4 --terms 1 --cut 1-2,1-3",
+        // The target n1 reaches the new voter, and completes its own removal.
+        "--voters 2 --terms 1 --change 2 --cut 0-2",
+        // The target hears of a later term, which the leader does not.
+        "--cut 0-2 --no-pre-vote",
+    ] {
+        let (code, _, text) =
+            checked(&format!("--led --transfers 1 --only TransferProgress {cluster}"));
+        assert!(code == 0 && text.contains("EXHAUSTED"), "{cluster}: {text}");
+    }
+}
+
+#[test]
+fn a_lack_of_progress_is_explained_by_its_own_cause() {
+    let transfer = "--transfers 1 --only TransferProgress --no-node-settings";
+    let promotion = "--learners 1 --change 0,1,2,3";
+    let overtaken = format!("{promotion} --mutant LearnerOvertakesVoters");
+    for (what, fault, cause) in [
+        (transfer, "--cut 1-2 --mutant HandsOverTooEarly", "does not make n1 the leader"),
+        (transfer, "--cut 1-2 --mutant ProposesWhileTransferring", "accepts a command during"),
+        (transfer, "--cut 0-2 --mutant TransferStarvesTarget", "steps down if n1 misses"),
+        (
+            transfer,
+            "--cut 0-1,0-2 --no-check-quorum --mutant NeverGivesUpTransfer",
+            "n0's transfer to",
+        ),
+        (promotion, "--wipe 3", "links cut: all of n3 If"),
+        (transfer, "--cut 1:2 --mutant HandsOverTooEarly", "links cut: n1↛n2 If"),
+        (promotion, "--wipe 3", "waits for the new voter n3, which it cannot reach"),
+        (&overtaken, "--only CommitProgress", "stalls, commits stop"),
+        (
+            &overtaken,
+            "--only NoDeadlock --wipe 1 --no-check-quorum",
+            "log of n3 is more up to date",
+        ),
+    ] {
+        let (code, _, text) = checked(&format!("--led {what} {fault}"));
+        let text = Vec::from_iter(text.split_whitespace()).join(" ");
+        assert!(code == 12 && text.contains(cause), "{fault}: {text}");
+    }
 }

@@ -446,6 +446,13 @@ pub trait Rules {
         true
     }
 
+    /// A leader that has inherited entries sends none to a non-voter until it has committed an entry of its
+    /// own term (rule J14). An earlier leader may have begun to promote that server. With a later term in
+    /// its log than any voter, the server would refuse a vote that they need, and could not campaign itself.
+    fn sends_to_non_voter(&self, inherits: bool, committed: Option<Term>, current: Term) -> bool {
+        !inherits || committed == Some(current)
+    }
+
     // Snapshots: thesis §5.1 and §5.3.
 
     /// A server's own snapshot covers only committed entries (rule S1, bug G16). It must cover more

@@ -6,7 +6,9 @@ use std::cell::RefCell;
 
 use crate::common::*;
 use quorate_spec::role::Pace;
-use quorate_spec::{Duration, EntryId, Index, Input, Instant, Limit, Params, Room, Token};
+use quorate_spec::{
+    Configuration, Duration, EntryId, Index, Input, Instant, Limit, Params, Room, Token,
+};
 
 /// A leader of three with this window for each peer. n2 has acknowledged the no-op, n3 has not
 /// answered.
@@ -376,4 +378,30 @@ fn without_a_window_a_peer_that_has_everything_waits_for_the_next_heartbeat() {
     let mut server = leader(0);
     server.receive(2, 1, accepted(1));
     assert_eq!(server.poll(2), None);
+}
+
+/// A new leader of three voters and the learner n4, which was elected with this log.
+fn leader_with_learner(log: Vec<u64>) -> Server {
+    let configuration = Configuration { learners: voters(&[4]).voters, ..voters(&[1, 2, 3]) };
+    Setup { configuration, log, ..Setup::default() }.lead(&[2])
+}
+
+/// Rule J14.
+#[test]
+fn a_learner_gets_only_heartbeats_until_the_first_commit_of_the_term() {
+    let mut server = leader_with_learner(vec![1]);
+    assert_eq!(server.poll_append(2), Some((entry(1, 1), vec![2], 0)));
+    assert_eq!(server.poll_append(4), Some((entry(1, 1), vec![], 0)));
+    server.receive(4, 2, accepted(1));
+    assert_eq!(server.poll_append(4), None);
+    server.now += HEARTBEAT;
+    assert_eq!(server.poll_append(4), Some((entry(1, 1), vec![], 0)));
+    server.receive(2, 2, accepted(2));
+    assert_eq!(server.poll_append(4), Some((entry(1, 1), vec![2], 2)));
+}
+
+/// Rule J14: no earlier leader can have begun to promote the learner.
+#[test]
+fn the_first_leader_sends_a_learner_entries_at_once() {
+    assert_eq!(leader_with_learner(vec![]).poll_append(4), Some((entry(0, 0), vec![1], 0)));
 }

@@ -281,7 +281,7 @@ claims! {
         TransferProgress: "From every reachable state, some fault-free run ends the transfer of leadership under way, and a new transfer succeeds.",
             "§3.10", "Benign::progress", needs [Transfers, Calm],
             constrains ["transition/transfer", "transition/transmit"],
-            "As for NoDeadlock. If the target is a voter in reach of the leader, it becomes leader. If the network loses the TimeoutNow messages, the transfer costs the leader nothing. If the target's disk stays stalled, as for CommitProgress, the cluster commits commands again. With a node's settings, every TimeoutNow is also compared with the target's match index.";
+            "As for NoDeadlock. If the target is a voter in reach of the leader, it becomes leader. Cut links can prevent that: the target may reach no quorum, hear of a later term, or complete a waiting change that removes it. Then some leader must commit again. If the network loses the TimeoutNow messages, the transfer costs the leader nothing. If the target's disk stays stalled, as for CommitProgress, the cluster commits commands again. With a node's settings, every TimeoutNow is also compared with the target's match index.";
     }
     "spec/src/property/refines/mod.rs" => {
         Refines: "Every step, message and restart of a server is a sequence of steps of the machine that is proved safe without bounds.",

@@ -118,7 +118,7 @@ impl<R: Rules> Step<'_, R> {
             (self.params().check_quorum && voted).then_some(self.now())
         };
         let progress = |id: NodeId| Progress::unknown(next_index, contact(&id));
-        // A removed server still gets entries until its removal is committed, so that it learns of
+        // A removed server stays a peer until its removal is committed, so that it learns of
         // it.
         let superseded = self.node.log.superseded_configuration(self.node.commit_index);
         let leaving = superseded.into_iter().flat_map(Configuration::members);

@@ -2,13 +2,13 @@
 //! the peer has room for one.
 
 use crate::effects::Outgoing;
-use crate::log::Entries;
+use crate::log::{Entries, Log};
 use crate::message::{Body, Stamp};
 use crate::node::{Forward, Node};
 use crate::protocol::Protocol;
 use crate::role::{Campaign, Pace, Role};
 use crate::rules::{Pledge, Rules};
-use crate::types::{EntryId, Instant, NodeId, Token};
+use crate::types::{EntryId, Index, Instant, NodeId, Term, Token};
 
 /// How much the peer can take now. A driver without room for entries still asks for requests,
 /// because heartbeats are small and keep the leader in office.
@@ -119,6 +119,12 @@ impl<R: Rules> Protocol<R> {
         due
     }
 
+    /// Whether the leader of `term` sends entries to servers that are no voters (rule J14).
+    fn feeds_non_voters(&self, log: &Log, commit: Index, term: Term) -> bool {
+        let inherits = log.term_at(Index::ZERO.next()) != Some(term);
+        self.rules.sends_to_non_voter(inherits, log.term_at(commit), term)
+    }
+
     /// The leader's next request: new entries if the pace allows, a snapshot if the peer needs
     /// compacted entries, and otherwise a heartbeat if one is due.
     fn next_request(
@@ -135,6 +141,7 @@ impl<R: Rules> Protocol<R> {
         let due = asks
             || progress.sent_at.is_none_or(|at| now.is_past(at, self.params.heartbeat_interval));
         let (base, last) = (node.log.base(), node.log.last().index);
+        let (commit, term) = (node.commit_index, node.current_term);
         if let Some(transfer) = leadership.transfer.as_mut().filter(|it| it.to == peer) {
             let tells = due && !transfer.told;
             if tells && self.rules.may_hand_over(progress.match_index, last) {
@@ -170,6 +177,7 @@ impl<R: Rules> Protocol<R> {
             Pace::Replicate(in_flight) => in_flight.len() < self.params.max_in_flight,
             Pace::Snapshot(_) => false,
         };
+        let open = open && (voter || self.feeds_non_voters(&node.log, commit, term));
         let entries = if open && prev_index < last {
             let fit = room.fits(&mut node.log.ids_after(prev_index));
             node.log.entries_after(prev_index, fit)

@@ -152,7 +152,14 @@ fn is_urgent(params: &Params, leader: &Node, id: NodeId, peer: &Progress) -> boo
         let mut waiting = it.reads.iter();
         peer.asked < it.round && waiting.any(|read| votes || read.forwarded_by == Some(id))
     });
-    open && entries || reads
+    open && entries && gets_entries(leader, id) || reads
+}
+
+/// Whether the leader owes this peer entries. Before the term's first commit only voters get them, unless the
+/// whole log is of this term (rule J14).
+pub(crate) fn gets_entries(leader: &Node, id: NodeId) -> bool {
+    let (log, decisive) = (leader.log(), leader.commit_index().max(Index(1)));
+    log.configuration().is_voter(id) || log.term_at(decisive) == Some(leader.current_term())
 }
 
 /// The driver polls until nothing is due. So the polls after `request` must come to an end.

@@ -157,6 +157,16 @@ pub(super) fn slices() -> Vec<Slice> {
             max_term: 1,
             ..quiet
         },
+        Slice {
+            name: "promote-wiped",
+            about: "a second leader interrupts the promotion of a learner, and then loses its disk",
+            servers: 4,
+            learners: 1,
+            led: true,
+            changes: const { &[to(&[0, 1, 2, 3])] },
+            wiped: Some(1),
+            ..quiet
+        },
         removed(Protections { pre_vote: false, ..Protections::FULL }),
         Slice {
             name: "removed-naive",

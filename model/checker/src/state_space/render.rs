@@ -31,9 +31,22 @@ pub fn table(state: &State) -> String {
         let _ = writeln!(text, "   ⇢ n{}→n{} {}", envelope.from, envelope.to, message(envelope));
     }
     if state.budget.cut != 0 {
-        text.push_str("   links cut\n");
+        let _ = writeln!(text, "   links cut: {}", cut_links(state));
     }
     text
+}
+
+/// Names each server that has no link left, and then each other cut link.
+fn cut_links(state: &State) -> String {
+    let ids = || state.servers.iter().map(|server| server.node.id());
+    let is_cut = |from, to| !state.budget.is_open(from, to);
+    let is_alone = |id| ids().all(|other| other == id || is_cut(id, other) && is_cut(other, id));
+    let alone = ids().filter(|id| is_alone(*id)).map(|id| format!("all of n{id}"));
+    let rest = || ids().filter(|id| !is_alone(*id));
+    let links = rest().flat_map(|from| rest().map(move |to| (from, to)));
+    let cut =
+        links.filter(|(from, to)| is_cut(*from, *to)).map(|(from, to)| format!("n{from}↛n{to}"));
+    Vec::from_iter(alone.chain(cut)).join(", ")
 }
 
 /// The times of a server in a timed slice: how long its promise lasts, when it sent the requests

@@ -459,6 +459,9 @@ guards! { out:
     tells_removed() -> bool, out => {
         RemovedIsNotTold => false,
     }
+    sends_to_non_voter(inherits: bool, committed: Option<Term>, current: Term) -> bool, out => {
+        LearnerOvertakesVoters => true,
+    }
     may_compact(index: Index, base: Index, commit: Index) -> Allowed, out.is_ok() => {
         CompactsAgain if index <= base => Ok(()),
         CompactsUncommitted => Sound.may_compact(index, base, commit.next()),

@@ -250,6 +250,8 @@ mutations! {
         "thesis §4.2.3", "A leader keeps sending to the servers that it has removed.";
     RemovedIsNotTold: ReconfigCompletes, ["change-protected"],
         "thesis §4.2.3", "A leader forgets a removed server without telling it about the removal.";
+    LearnerOvertakesVoters: NoDeadlock, ["promote-wiped"],
+        "rule J14", "A new leader sends entries to a learner before it has committed an entry of its term.";
     CompactsUnknownMembers: SnapshotCommitted, ["join-snapshot"],
         "rule S1", "A server that has joined takes a snapshot up to an entry whose members it does not know.";
     CompactsAgain: SnapshotMonotonic, ["snapshots"],

@@ -15,6 +15,7 @@ use super::timers::request_due;
 use super::{Breaches, Duty};
 use crate::one_server::inputs::PeerRoom;
 use crate::one_server::state::NOW;
+use crate::server::duties::gets_entries;
 
 /// Notes which entries the protocol offers. A driver reads them then, so it must be asked at most once.
 pub(in crate::one_server) struct NotingRoom {
@@ -157,7 +158,8 @@ fn of_leader(
         duty.equal("request", body, &Body::InstallSnapshot { snapshot });
     } else {
         let prev = progress.next_index.previous().max(log.base().index);
-        let count = if is_compacted { 0 } else { take_entries(poll, progress) };
+        let waits = is_compacted || !gets_entries(before, peer);
+        let count = if waits { 0 } else { take_entries(poll, progress) };
         let unsent: Vec<_> = log.ids().filter(|id| id.index > prev).collect();
         let offers = room.offers.borrow();
         if count > 0 || !offers.is_empty() {

@@ -23,8 +23,9 @@ impl SliceModel {
             return Vec::new();
         }
         let mut run = begin(self, state, 0);
+        let start = run.clone();
         let lack = match run.until(BenignRun::commits, |_, _| true) {
-            Some(leader) => run.lack_beside(leader, claim, &state.history.reads),
+            Some(leader) => run.lack_beside(start, leader, claim, &state.history.reads),
             None => run.lack_of_leader(),
         };
         vec![format!("If no further fault happens, {lack}.")]
@@ -68,9 +69,15 @@ impl BenignRun<'_> {
             let of = configuration(members(id));
             format!("n{id} reaches {others} in both directions, which is no quorum of {of}")
         };
-        let leader = self.ids().filter(|id| self.node(*id).is_leader());
-        let leader = leader.max_by_key(|id| (has_quorum(*id), self.node(*id).current_term()));
         let candidates = || self.ids().filter(|id| may_lead(self.node(*id)));
+        // A leader that nobody hears does not keep a quorum from electing another one.
+        let matters = |id: NodeId| {
+            has_quorum(id)
+                || !candidates().any(has_quorum)
+                || self.ids().any(|to| to != id && self.links.is_open(id, to))
+        };
+        let leader = self.ids().filter(|id| self.node(*id).is_leader() && matters(*id));
+        let leader = leader.max_by_key(|id| (has_quorum(*id), self.node(*id).current_term()));
         match (leader, candidates().find(|id| has_quorum(*id))) {
             (Some(id), _) if !has_quorum(id) => {
                 format!("nothing is committed: the leader {}", reach(id))
@@ -115,8 +122,20 @@ impl BenignRun<'_> {
         format!("the leader n{id} reaches a quorum, but commits no command: {why}")
     }
 
+    /// Why the change of members never ends under this leader.
+    fn lack_of_change(&self, leader: NodeId) -> String {
+        let members = self.node(leader).log().configuration();
+        let mut coming = members.target.iter().flat_map(|it| it.voters.iter());
+        match coming
+            .find(|id| !members.is_voter(**id) && **id != leader && !self.is_reached(leader, **id))
+        {
+            Some(id) => format!("the change waits for the new voter n{id}, which it cannot reach"),
+            None => format!("the change never ends: its members stay {}", configuration(members)),
+        }
+    }
+
     /// What this claim lacks, although the leader commits.
-    fn lack_beside(&mut self, leader: NodeId, claim: Claim, reads: &Reads) -> String {
+    fn lack_beside(&mut self, start: Self, leader: NodeId, claim: Claim, reads: &Reads) -> String {
         self.exchange();
         let (node, reached) = (self.node(leader), self.reached(leader));
         let find = |lags: &dyn Fn(NodeId) -> bool| reached.iter().copied().find(|id| lags(*id));
@@ -138,22 +157,33 @@ impl BenignRun<'_> {
                 .map(|(id, token)| format!("n{id} never answers read {token}")),
             Claim::ReconfigCompletes => Some(match self.until(Self::commits, Self::has_changed) {
                 Some(_) => "a removed server never learns of its removal".to_owned(),
-                None => format!(
-                    "the change never ends: its members stay {}",
-                    configuration(self.node(leader).log().configuration())
-                ),
+                None => self.lack_of_change(leader),
             }),
-            Claim::TransferProgress if !self.hands_over(leader) => {
-                Some("a transfer of its leadership goes wrong".to_owned())
-            }
+            Claim::TransferProgress => self.transfer_fault(leader).map(|it| it.to_string()),
             _ => None,
         };
         match lack {
             Some(lack) => format!("n{leader} leads and commits, but {lack}"),
-            None => format!(
-                "n{leader} leads and commits. But the rest of the claim fails: \
-                 `quorate-model claims {claim}` lists its parts"
-            ),
+            None => format!("n{leader} leads and commits. But {}", start.lack_in_stall(claim)),
         }
+    }
+
+    /// What this claim lacks if a follower's disk stalls in the run that begins here.
+    fn lack_in_stall(mut self, claim: Claim) -> String {
+        self.exchange();
+        let breaks = |id: &NodeId| {
+            self.links.cut == 0 && self.can_spare(*id) && self.broken_by_stall(*id).contains(claim)
+        };
+        let Some(id) = self.ids().find(breaks) else {
+            return format!(
+                "the rest of the claim fails: `quorate-model claims {claim}` lists its parts"
+            );
+        };
+        let lack = match claim {
+            Claim::ReadProgress => "the leader answers no read",
+            Claim::TransferProgress => "nobody commits after a transfer to it",
+            _ => "commits stop",
+        };
+        format!("if the disk of n{id} stalls, {lack}, although the other servers are a quorum")
     }
 }

@@ -18,6 +18,7 @@ mod first_rounds;
 mod membership;
 mod missing;
 mod stalled_disk;
+mod transfer;
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
@@ -118,7 +119,7 @@ fn broken_from(start: &BenignRun<'_>, reads: &BTreeMap<(NodeId, Token), Index>) 
         broken.require(Claim::ReadProgress, run.answers_reads(leader, reads));
     }
     if model.slice.claims.contains(Claim::TransferProgress) {
-        broken.require(Claim::TransferProgress, run.hands_over(leader));
+        broken.require(Claim::TransferProgress, run.transfer_fault(leader).is_none());
     }
     if model.slice.claims.contains(Claim::ReconfigCompletes) {
         let changed = run.until(BenignRun::commits, BenignRun::has_changed);
@@ -360,44 +361,6 @@ impl<'a> BenignRun<'a> {
         let answered = |read: &(NodeId, Token)| self.answered.contains(read);
         let owed = |id: NodeId| id == leader || reached.contains(&id);
         waiting.keys().filter(|(id, _)| owed(*id)).all(answered)
-    }
-
-    /// Whether leadership transfers work. No transfer may stay under way. A transfer to any voter
-    /// that the leader reaches must make that voter the leader, with the last command in its log.
-    /// If the voter never hears of the transfer, the old leader must keep its leadership.
-    fn hands_over(&mut self, leader: NodeId) -> bool {
-        let servers = self.servers.clone();
-        let stuck = |id: NodeId| {
-            let leadership = servers[id.0 as usize].node.leadership();
-            leadership.is_some_and(|leadership| leadership.transfer.is_some())
-        };
-        let voters = &servers[leader.0 as usize].node.log().configuration().voters;
-        let mut all = !self.ids().any(stuck);
-        for to in self.reached(leader).into_iter().filter(|id| voters.contains(id)) {
-            self.act(leader, Operation::Propose);
-            self.act(leader, Operation::Transfer(to));
-            let before = self.node(leader).log().last();
-            self.act(leader, Operation::Propose);
-            all &= self.node(leader).log().last() == before;
-            self.exchange();
-            all &= self.node(to).is_leader();
-            self.servers.clone_from(&servers);
-            all &= self.outlasts_transfer(leader, to);
-            self.servers.clone_from(&servers);
-        }
-        all
-    }
-
-    /// Whether the leader still leads after an election timeout in which every TimeoutNow was lost.
-    fn outlasts_transfer(&mut self, leader: NodeId, to: NodeId) -> bool {
-        self.act(leader, Operation::Transfer(to));
-        self.loses = Some(Kind::TimeoutNow);
-        // This is the leader's clock: the other servers hear it before their promises end.
-        self.act(leader, Operation::Lapse);
-        self.exchange();
-        self.look_at_leaders();
-        self.loses = None;
-        self.node(leader).is_leader()
     }
 
     /// The leader that every member it reaches follows, if it and these members are a quorum.

@@ -44,7 +44,7 @@ impl BenignRun<'_> {
 
     /// Whether the others are a quorum of all members that may yet decide, and this server cannot lead
     /// without another write. A candidate has written its vote already.
-    fn can_spare(&self, id: NodeId) -> bool {
+    pub(super) fn can_spare(&self, id: NodeId) -> bool {
         let (rules, others) = (&self.model.silent.protocol.rules, |other| other != id);
         let decide = |members: &Configuration| {
             members.voters.is_empty()
@@ -60,7 +60,7 @@ impl BenignRun<'_> {
             })
     }
 
-    fn broken_by_stall(&self, id: NodeId) -> ClaimSet {
+    pub(super) fn broken_by_stall(&self, id: NodeId) -> ClaimSet {
         let (slice, mut run) = (&self.model.slice, BenignRun { stalled: Some(id), ..self.clone() });
         let Some(leader) = run.until(BenignRun::commits, |_, _| true) else {
             return ClaimSet::of(&[Claim::CommitProgress]);
