@@ -45,6 +45,20 @@ impl Node {
         }
     }
 
+    /// Lets every timer that would outlast `last` end one tick after it. For models whose clocks stop
+    /// at `last`, so that none of these timers ever ends.
+    pub fn cap_timers(&mut self, params: &Params, last: Instant) {
+        let never = last.after(Duration(1));
+        self.promised_until = self.promised_until.min(never);
+        self.election_deadline = self.election_deadline.min(never);
+        if let Role::Leader(leadership) = &mut self.role {
+            let recent = Instant(never.0.saturating_sub(params.election_timeout.0));
+            for peer in leadership.peers.values_mut() {
+                peer.last_contact = peer.last_contact.min(Some(recent));
+            }
+        }
+    }
+
     /// Sets when the node's latest request to this peer left. Models try each age of a request
     /// instead of storing it.
     pub fn set_request_time(&mut self, peer: NodeId, at: Instant) {
