@@ -18,7 +18,7 @@ lab *ARGUMENTS:
 
 # All tests, also those in a browser (`just claims` checks all slices but the deep slices)
 test:
-    cargo test --all-features
+    cargo test --workspace
 
 # Format, and the lints with warnings denied
 lint:
@@ -39,7 +39,7 @@ mutants *NAMES:
 planted *ARGUMENTS:
     model/planted/run {{ARGUMENTS}}
 
-recorders := "cargo test --all-features --test spec --test actors --test runs --test mutants"
+recorders := "cargo test --workspace --test spec --test actors --test runs --test repository --test mutants"
 
 # Rewrite counts, results and traces, but accept no new verdict (`--deep` adds the deep slices; names choose checks)
 [group('the protocol')]
@@ -47,10 +47,10 @@ record *ARGUMENTS:
     {{recorders}} --no-run
     "${CARGO_TARGET_DIR:-target}/debug/quorate-model" record {{ARGUMENTS}}
     {{recorders}} -- --ignored record_the_tours
-    QUORATE_BLESS=1 cargo test --all-features --test mutants
+    QUORATE_BLESS=1 cargo test --workspace --test mutants
     QUORATE_BLESS=1 {{recorders}} -- clocks_beyond_the_drift_bound
     QUORATE_BLESS=1 {{recorders}} -- traces:: diagram:: the_readme_counts
-    QUORATE_RECORD=1 cargo test --all-features --test server_unit the_manual_lists_the_commands
+    QUORATE_RECORD=1 cargo test --workspace --bin quorate the_manual_lists_the_commands
 
 # Run all checks against their pinned counts, and write CLAIMS.md and model/results.json
 [group('the protocol')]
@@ -70,7 +70,7 @@ long *STAGES:
 # The tests of nodes, random runs and pages, many times in a row: none may depend on the machine's speed
 [group('more tests')]
 repeat TIMES="50":
-    for run in $(seq {{TIMES}}); do cargo test -p quorate -p quorate-unit-tests -p quorate-system-tests -p quorate-tests --all-features --tests || exit; done
+    for run in $(seq {{TIMES}}); do cargo test -p quorate -p quorate-unit-tests -p quorate-stores -p quorate-system-tests -p quorate-random-runs -p quorate-tests --tests || exit; done
 
 # Try the interleavings of the threads of a node (`cargo test` does it too)
 [group('more tests')]
@@ -80,7 +80,7 @@ loom *ARGUMENTS:
 # Whole nodes in a simulated world: so many times as many runs as in the tests
 [group('more tests')]
 simulate SCALE="10":
-    QUORATE_SCALE={{SCALE}} cargo test --release -p quorate --lib sim:: -- --nocapture
+    QUORATE_SCALE={{SCALE}} cargo test --release -p quorate-unit-tests sim:: -- --nocapture
 
 # Test real nodes under kills, power cuts, broken links and bad disks (two minutes, as root)
 [group('more tests')]
@@ -168,9 +168,8 @@ site FOLDER="target/site":
 # Record the lab, and take the pictures of the Explorers anew
 [group('pages and pictures')]
 pictures:
-    cargo build -p quorate-actors
-    cargo test -p quorate-tests -F browser --test lab -- --ignored recording
-    cargo test -p quorate-tests -F browser --test browser -- --ignored screenshots
+    cargo test -p quorate-tests --test lab -- --ignored recording
+    cargo test -p quorate-tests --test browser -- --ignored screenshots
 
 # Write the figures of docs/internals/math.md anew
 [group('pages and pictures')]

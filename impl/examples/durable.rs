@@ -3,7 +3,7 @@
 //! because redb works that way: for other stores, see the example `sqlite`.
 //!
 //! ```text
-//! cargo run -p quorate --example durable -- DIRECTORY KEY [VALUE]
+//! cargo run -p quorate-stores --bin durable -- DIRECTORY KEY [VALUE]
 //! ```
 //!
 //! Each run starts a cluster of one node, sets the key if you give a value, and prints the key's value.

@@ -6,7 +6,7 @@
 //! - After `<!-- broken by MUTANT -->`, the reader has broken a rule by hand. The mutant does the same.
 //! - `sed` and `git` run in a copy of the rules. So does the checker, and it writes its files there.
 //! - After `<!-- saved as NAME -->`, the next block is a file in that folder.
-//! - The commands of `docs/operate` and the tutorial have tests of their own, in `server/tests`.
+//! - The commands of `docs/operate` and the tutorial have tests of their own, in `server/tests` and `tests/system`.
 
 #![allow(missing_docs)]
 
@@ -73,8 +73,10 @@ fn printed(example: &Example, folder: &Path) -> Option<String> {
     let (name, rest) = PROGRAMS
         .iter()
         .find_map(|(prefix, name)| Some((name, example.command.strip_prefix(prefix)?)))?;
-    let program = Path::new(env!("CARGO_BIN_EXE_quorate-model")).with_file_name(name);
-    assert!(program.exists(), "{name} is not built. Run: cargo build -p {name}");
+    let program = match *name {
+        "quorate-actors" => quorate_test_support::cargo::actors_program(),
+        _ => PathBuf::from(env!("CARGO_BIN_EXE_quorate-model")),
+    };
     let in_repository = |word: &str| match word.starts_with("model/tests/fixtures/") {
         true => root().join(word).display().to_string(),
         false => word.to_owned(),

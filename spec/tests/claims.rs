@@ -80,7 +80,7 @@ fn the_readme_explains_every_rule_and_bug_that_a_comment_cites() {
 
 /// Compares `ClaimSet` with a `BTreeSet` of claims.
 #[test]
-fn a_claim_set_behaves_like_a_standard_set() {
+fn prop_a_claim_set_behaves_like_a_standard_set() {
     fn law(seed: u64) {
         let mut dice = Dice(seed);
         let mut some = || -> BTreeSet<Claim> {
@@ -122,7 +122,7 @@ fn log(terms: &[u64]) -> Log {
 
 /// Thesis §3.2, Log Matching: compares the claim's function with a comparison of all prefixes.
 #[test]
-fn log_matching_agrees_with_a_comparison_of_all_prefixes() {
+fn prop_log_matching_agrees_with_a_comparison_of_all_prefixes() {
     fn law(a: Terms, b: Terms) {
         let agree = |i: &usize| a.0.get(*i).is_some_and(|term| b.0.get(*i) == Some(term));
         let expected = (0..7).filter(agree).all(|i| a.0[..i] == b.0[..i]);

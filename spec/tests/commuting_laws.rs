@@ -35,7 +35,7 @@ fn rebased_view(view: ReadView, now: Instant, to: Instant) -> ReadView {
 /// `to` must be later than every span that the node still remembers. A step may leave something
 /// that `rebase` would forget, so the test shifts both sides once more at the end.
 #[test]
-fn a_step_commutes_with_shifting_the_clock() {
+fn prop_a_step_commutes_with_shifting_the_clock() {
     fn law(start: Start, script: Vec<Turn>, to: u16) {
         let mut server = start.server();
         let (params, to) = (server.protocol.params, Instant(400 * E + u64::from(to) * 4));
@@ -84,7 +84,7 @@ fn a_step_commutes_with_shifting_the_clock() {
 
 /// The second shift has nothing left to forget.
 #[test]
-fn shifting_the_clock_twice_equals_shifting_it_once() {
+fn prop_shifting_the_clock_twice_equals_shifting_it_once() {
     fn law(start: Start, script: Vec<Turn>) {
         let mut server = start.server();
         let params = server.protocol.params;
@@ -104,7 +104,7 @@ fn shifting_the_clock_twice_equals_shifting_it_once() {
 
 /// The law of `Node::renumber_writes`: only the order of the numbers matters.
 #[test]
-fn a_step_commutes_with_renumbering_the_writes() {
+fn prop_a_step_commutes_with_renumbering_the_writes() {
     fn law(start: Start, script: Vec<Turn>) {
         let mut server = start.server();
         for turn in script {
@@ -135,7 +135,7 @@ fn a_step_commutes_with_renumbering_the_writes() {
 /// that reads wait for. The test also renumbers the stamps of the leader's requests and of their
 /// answers.
 #[test]
-fn a_step_commutes_with_renumbering_read_rounds() {
+fn prop_a_step_commutes_with_renumbering_read_rounds() {
     fn law(start: Start, script: Vec<Turn>) {
         let mut server = start.server();
         for turn in script {
@@ -179,7 +179,7 @@ fn renumbered_read_rounds_stay_small() {
 
 /// The law of `Rename`: the rules only compare ids.
 #[test]
-fn a_step_commutes_with_renaming_the_servers() {
+fn prop_a_step_commutes_with_renaming_the_servers() {
     fn law(start: Start, script: Vec<Turn>) {
         let other_name = |id: NodeId| NodeId(20 - id.0);
         let mut server = start.server();

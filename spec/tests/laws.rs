@@ -69,7 +69,7 @@ impl Foreign {
 /// Messages come from outside, so gaps, falling terms, empty runs and overflowing indices must be
 /// refused. The protocol may refuse more, as long as no honest server sends it.
 #[test]
-fn a_run_of_entries_is_valid_exactly_if_each_entry_is() {
+fn prop_a_run_of_entries_is_valid_exactly_if_each_entry_is() {
     fn law(foreign: Foreign) {
         let Foreign { entries, previous, term } = &foreign;
         let actual = entries.is_well_formed(*previous, *term);
@@ -108,7 +108,7 @@ impl Arbitrary for Members {
 
 /// Thesis §4.3: the test counts the servers of each half one by one.
 #[test]
-fn a_quorum_is_a_majority_of_each_half_of_the_configuration() {
+fn prop_a_quorum_is_a_majority_of_each_half_of_the_configuration() {
     fn law(Members(configuration, values): Members) {
         let has = |id: NodeId| values[id.0 as usize] > 1;
         let mut halves = vec![&configuration.voters];
@@ -125,7 +125,7 @@ fn a_quorum_is_a_majority_of_each_half_of_the_configuration() {
 
 /// Rule J1: each server appears once.
 #[test]
-fn the_members_include_both_halves_learners_and_joining_servers() {
+fn prop_the_members_include_both_halves_learners_and_joining_servers() {
     fn law(Members(configuration, _): Members) {
         let Configuration { voters, outgoing, learners, target } = &configuration;
         let coming = |id: &NodeId| {
@@ -200,7 +200,7 @@ fn quorums_intersect_throughout_a_joint_consensus_change() {
 /// Sorts the values of each half. The result is the value of the last server of the first majority,
 /// in the half that is further behind.
 #[test]
-fn the_value_reached_by_a_quorum_agrees_with_sorting() {
+fn prop_the_value_reached_by_a_quorum_agrees_with_sorting() {
     fn law(Members(configuration, values): Members) {
         let value = |id: NodeId| values[id.0 as usize];
         let of_half = |half: &Set<NodeId>| {
@@ -241,7 +241,7 @@ impl Arbitrary for Passage {
 /// Compares the gate with a list. Reports may come out of order, twice, or once for many writes.
 /// The gate keeps no item twice.
 #[test]
-fn the_durability_gate_agrees_with_a_plain_list() {
+fn prop_the_durability_gate_agrees_with_a_plain_list() {
     fn law(passages: Vec<Passage>) {
         let (mut gate, mut list, mut reported) = (Gate::default(), Vec::<(u64, u8)>::new(), 0);
         for passage in passages {

@@ -128,7 +128,7 @@ fn changed(changes: Vec<Change>) -> (Log, List) {
 
 /// All operations agree with the list, and equal logs have equal representations.
 #[test]
-fn a_log_behaves_like_a_list_of_entries() {
+fn prop_a_log_behaves_like_a_list_of_entries() {
     fn law(changes: Vec<Change>) {
         let (log, list) = changed(changes);
         assert_eq!(log.ids().collect::<Vec<_>>(), list.ids());
@@ -145,7 +145,7 @@ fn a_log_behaves_like_a_list_of_entries() {
 
 /// Rule S6: nothing is known below the boundary.
 #[test]
-fn looking_up_entries_in_a_log_agrees_with_a_list() {
+fn prop_looking_up_entries_in_a_log_agrees_with_a_list() {
     fn law(changes: Vec<Change>) {
         let (log, list) = changed(changes);
         for index in (0..list.all.len() as u64 + 2).chain([u64::MAX]) {
@@ -166,7 +166,7 @@ fn looking_up_entries_in_a_log_agrees_with_a_list() {
 
 /// Rule S1: the snapshot has the entry at its index and the configuration in force there.
 #[test]
-fn a_snapshot_has_the_entry_and_configuration_at_its_index() {
+fn prop_a_snapshot_has_the_entry_and_configuration_at_its_index() {
     fn law(changes: Vec<Change>) {
         let (log, list) = changed(changes);
         for index in 0..list.all.len() + 2 {
@@ -181,7 +181,7 @@ fn a_snapshot_has_the_entry_and_configuration_at_its_index() {
 
 /// The entries of a request or a write are a slice of the list, in their only representation.
 #[test]
-fn entries_after_an_index_are_a_slice_of_the_list() {
+fn prop_entries_after_an_index_are_a_slice_of_the_list() {
     fn law(changes: Vec<Change>) {
         let (log, list) = changed(changes);
         let (base, length) = (list.base, list.last());
@@ -202,7 +202,7 @@ fn entries_after_an_index_are_a_slice_of_the_list() {
 
 /// The boundary is one of the known entries.
 #[test]
-fn the_known_entries_of_a_log_begin_with_the_last_compacted_one() {
+fn prop_the_known_entries_of_a_log_begin_with_the_last_compacted_one() {
     fn law(changes: Vec<Change>) {
         let (log, list) = changed(changes);
         let end = list.all.len() as u64 + 1;
@@ -218,7 +218,7 @@ fn the_known_entries_of_a_log_begin_with_the_last_compacted_one() {
 
 /// The ids after each index are the last part of all ids.
 #[test]
-fn ids_after_an_index_are_the_rest_of_all_ids() {
+fn prop_ids_after_an_index_are_the_rest_of_all_ids() {
     fn law(changes: Vec<Change>) {
         let (log, list) = changed(changes);
         for previous in list.base..=list.last() {

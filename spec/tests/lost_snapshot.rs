@@ -229,7 +229,7 @@ fn check(rules: &dyn LostSnapshotRules) -> Result<u64, Broken> {
 }
 
 #[test]
-fn servers_that_lose_their_snapshots_keep_every_claim() {
+fn prop_servers_that_lose_their_snapshots_keep_every_claim() {
     let repairs = check(&Sound).unwrap();
     assert!(repairs > 500, "only {repairs} repairs");
 }

@@ -119,7 +119,7 @@ fn the_longest_lease_allows_for_coarse_clocks() {
 /// Rule L12: `(lease + granularity) * (1 + drift) <= (E - granularity) * (1 - drift)`, and any
 /// longer lease breaks this.
 #[test]
-fn the_longest_lease_is_the_exact_quotient_rounded_down() {
+fn prop_the_longest_lease_is_the_exact_quotient_rounded_down() {
     fn law(election_timeout: u64, drift_ppm: u32, granularity: u64) {
         let drift_ppm = drift_ppm % 1_100_000;
         let granularity = granularity % 1_000_000_000;

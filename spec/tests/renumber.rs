@@ -76,7 +76,7 @@ fn forget_reasons(effects: &mut Effects) {
 }
 
 #[test]
-fn a_step_commutes_with_renumbering_terms_and_indices() {
+fn prop_a_step_commutes_with_renumbering_terms_and_indices() {
     fn law(start: Start, script: Vec<Turn>) {
         let mut server = start.server();
         for turn in script {

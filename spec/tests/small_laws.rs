@@ -33,7 +33,7 @@ impl Arbitrary for Change {
 }
 
 #[test]
-fn the_small_set_behaves_like_a_btree_set() {
+fn prop_the_small_set_behaves_like_a_btree_set() {
     fn law(changes: Vec<Change>, others: Vec<u64>) {
         let (mut set, mut tree) = (Set::new(), BTreeSet::new());
         for change in changes {
@@ -64,7 +64,7 @@ fn the_small_set_behaves_like_a_btree_set() {
 }
 
 #[test]
-fn the_small_map_behaves_like_a_btree_map() {
+fn prop_the_small_map_behaves_like_a_btree_map() {
     fn law(changes: Vec<Change>) {
         let (mut map, mut tree) = (Map::new(), BTreeMap::new());
         for change in changes {
@@ -102,7 +102,7 @@ fn the_small_map_behaves_like_a_btree_map() {
 
 /// Compares the members of a configuration with all servers that it names.
 #[test]
-fn each_member_of_a_configuration_is_listed_once() {
+fn prop_each_member_of_a_configuration_is_listed_once() {
     fn law(halves: (Vec<u64>, Vec<u64>), learners: Vec<u64>) {
         let ids = |all: &[u64]| all.iter().map(|id| NodeId(id % 8)).collect::<BTreeSet<_>>();
         let (new, old, learners) = (ids(&halves.0), ids(&halves.1), ids(&learners));

@@ -54,7 +54,7 @@ fn assert_legal(node: &Node) {
 /// `Protocol::step` is total: no input makes it panic, or breaks a local invariant or a claim about
 /// one server.
 #[test]
-fn no_input_puts_a_server_into_an_illegal_state() {
+fn prop_no_input_puts_a_server_into_an_illegal_state() {
     fn law(start: Start, script: Vec<Turn>) {
         let mut server = start.server();
         for turn in script {
@@ -69,7 +69,7 @@ fn no_input_puts_a_server_into_an_illegal_state() {
 /// Claim StateTransitions: the reported changes form a path through the table, from the role before
 /// the step to the role after it.
 #[test]
-fn a_step_reports_its_role_changes() {
+fn prop_a_step_reports_its_role_changes() {
     fn law(start: Start, script: Vec<Turn>) {
         let mut server = start.server();
         for turn in script {
@@ -94,7 +94,7 @@ fn a_step_reports_its_role_changes() {
 
 /// `Protocol::step` is deterministic. The old content of the effects does not matter.
 #[test]
-fn steps_are_deterministic() {
+fn prop_steps_are_deterministic() {
     fn law(start: Start, script: Vec<Turn>) {
         let mut server = start.server();
         let mut effects = Effects::default();
@@ -184,7 +184,7 @@ fn the_random_inputs_reach_every_role_and_every_refusal() {
 
 /// `Durable::apply`: after each write the disk has what the memory had when the write was issued.
 #[test]
-fn replaying_a_prefix_of_the_writes_gives_the_state_at_that_write() {
+fn prop_replaying_a_prefix_of_the_writes_gives_the_state_at_that_write() {
     fn law(start: Start, script: Vec<Turn>) {
         let mut server = start.server();
         let mut disk = server.disk.clone();
@@ -219,7 +219,7 @@ fn acknowledged(node: &Node, outgoing: &Outgoing) -> Option<EntryId> {
 /// The random inputs include leaders that cannot exist. Such a leader may have replaced
 /// acknowledged entries, and then the log in memory has changed too.
 #[test]
-fn every_message_that_is_sent_is_backed_by_the_disk() {
+fn prop_every_message_that_is_sent_is_backed_by_the_disk() {
     fn law(start: Start, script: Vec<Turn>) {
         let mut server = start.server();
         let (mut gate, mut last_vote) = (Gate::default(), None);
@@ -288,7 +288,7 @@ fn at_the_horizon_every_deadline_has_passed() {
 /// The driver's contract holds in any state: after a tick at the deadline and a round of polls, the
 /// next deadline is later.
 #[test]
-fn after_a_tick_the_next_deadline_is_later() {
+fn prop_after_a_tick_the_next_deadline_is_later() {
     fn law(start: Start, script: Vec<Turn>) {
         let mut server = start.server();
         for turn in script {
@@ -311,7 +311,7 @@ fn after_a_tick_the_next_deadline_is_later() {
 /// The driver's contract holds in any state: no tick and no request is due before the deadline, so
 /// a driver that sleeps until then misses nothing.
 #[test]
-fn nothing_is_due_before_the_next_deadline() {
+fn prop_nothing_is_due_before_the_next_deadline() {
     fn law(start: Start, script: Vec<Turn>) {
         let mut server = start.server();
         for turn in script {

@@ -1,10 +1,12 @@
-//! The library's tests that need more than Rust: strace, or the right to mount a small disk.
+//! The library's tests that need more than Rust: bash, strace, or the right to mount a small disk.
 #![cfg(target_os = "linux")]
 #![allow(dead_code, reason = "the library's other tests use the rest of the shared helpers")]
 
 mod failed_sync;
 mod interrupted;
 mod small_disk;
+#[allow(clippy::unwrap_used)]
+mod tutorial;
 
 #[path = "../../impl/tests/common/members.rs"]
 mod changes;
@@ -14,6 +16,8 @@ mod child;
 mod copies;
 #[path = "../../impl/tests/common/journal.rs"]
 mod journal;
+#[path = "../../server/tests/server/page.rs"]
+mod page;
 #[path = "../../impl/tests/open/rig.rs"]
 mod rig;
 

@@ -1,5 +1,5 @@
 //! A folder of `impl`, of `server` or of the crates in `model` may import the folders below it, and none above.
-//! `cargo test --workspace --test runs folder -- --nocapture` prints which folder imports which.
+//! `cargo test -p quorate-tests --test repository folder -- --nocapture` prints which folder imports which.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;

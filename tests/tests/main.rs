@@ -1,12 +1,8 @@
-//! Tests with random runs, one file for each subject, built as one program.
+//! Tests of saved runs, of the checker of histories, and of the repository's figures and folders.
 #![allow(clippy::unwrap_used, missing_docs)]
 
-mod claims;
-mod disturbance;
 mod figures;
 mod folder_dependencies;
-mod leases;
-mod recovery;
 mod register;
 mod replay;
 mod scenarios;

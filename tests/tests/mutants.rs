@@ -22,9 +22,9 @@
 #![allow(clippy::unwrap_used, missing_docs)]
 
 use quorate_lab::simulation::{Finding, Scenario, Setup, SimulationTrace, Watch, run};
+use quorate_random_runs::{Counterexample, Shrink};
 use quorate_spec::property::Claim;
 use quorate_testbed::rules::mutants::Mutation;
-use quorate_tests::{Counterexample, Shrink};
 
 /// Each row: the test, the mutant, the number of servers, the scenario, and the claim that has to
 /// break.
@@ -121,7 +121,7 @@ mutants! {
 fn finds(setup: Setup) {
     let Watch::Only(claim) = setup.watch else { unreachable!("each row names a claim") };
     let name = setup.mutation.map(Mutation::name).unwrap();
-    let records = quorate_tests::is_to_be_recorded(name, &setup);
+    let records = quorate_random_runs::is_to_be_recorded(name, &setup);
     let shrink = if records { Shrink::Fully } else { Shrink::Once };
     let found = Counterexample::to_claim_of(setup, shrink);
     let (before, after) = (found.steps_before, found.trace.0.len());

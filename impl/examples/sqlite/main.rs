@@ -1,7 +1,7 @@
 //! A replicated SQLite database of notes, with backups. `store.rs` is the state machine.
 //!
 //! ```text
-//! cargo run -p quorate --example sqlite -- CLUSTER DIRECTORY BEGIN ID=HOST:PORT...
+//! cargo run -p quorate-stores --bin sqlite -- CLUSTER DIRECTORY BEGIN ID=HOST:PORT...
 //! ```
 //!
 //! The first address is this node's. `BEGIN` counts at the first start:

@@ -387,19 +387,19 @@ mod tests {
     }
 
     quickcheck! {
-        fn a_record_comes_back(any: Any) -> bool {
+        fn prop_a_record_comes_back(any: Any) -> bool {
             let bytes = encoded(&any);
             again(FORMAT, PLACE, &bytes) == Some(bytes)
         }
 
-        fn a_flipped_bit_changes_nothing_or_is_seen(any: Any, at: usize, bit: u8) -> bool {
+        fn prop_a_flipped_bit_changes_nothing_or_is_seen(any: Any, at: usize, bit: u8) -> bool {
             let whole = encoded(&any);
             let mut bytes = whole.clone();
             bytes[at % whole.len()] ^= 1 << (bit % 8);
             again(FORMAT, PLACE, &bytes).is_none_or(|again| again == whole)
         }
 
-        fn a_record_is_valid_only_in_its_place(any: Any, seed: u64, offset: u32) -> bool {
+        fn prop_a_record_is_valid_only_in_its_place(any: Any, seed: u64, offset: u32) -> bool {
             let bytes = encoded(&any);
             let other = RecordPlace { offset, ..PLACE };
             (seed == FORMAT.seed || again(Format { seed }, PLACE, &bytes).is_none())
@@ -407,7 +407,7 @@ mod tests {
         }
 
         // The checksums are valid, so the hostile bytes reach the decoders.
-        fn hostile_bytes_are_an_error_or_are_encoded_the_same(body: Vec<u8>) -> bool {
+        fn prop_hostile_bytes_are_an_error_or_are_encoded_the_same(body: Vec<u8>) -> bool {
             (NO_OP..=HEAD).all(|kind| {
                 let mut bytes = Vec::new();
                 FORMAT.put(&mut bytes, (PLACE, 5), kind, |bytes| bytes.extend(&body));

@@ -325,6 +325,7 @@ mod tests {
     }
 
     #[test]
+    #[cfg_attr(not(feature = "optimised"), ignore = "slow: cargo test -p quorate-unit-tests")]
     fn the_same_founders_never_have_two_clusters_at_once() {
         let (states, two) = reached(Founders::first(true));
         println!("{} states", states.len());
@@ -335,6 +336,7 @@ mod tests {
     }
 
     #[test]
+    #[cfg_attr(not(feature = "optimised"), ignore = "slow: cargo test -p quorate-unit-tests")]
     fn without_confirmations_founders_can_create_a_second_cluster() {
         assert_ne!(reached(Founders::first(false)).1, None);
     }

@@ -145,7 +145,7 @@ mod tests {
     }
 
     #[test]
-    fn hostile_bytes_break_no_property_of_a_decoder() {
+    fn prop_hostile_bytes_break_no_property_of_a_decoder() {
         fn law(bytes: Bytes) -> bool {
             for law in [greeting, letter, entry, sessions] {
                 law(&bytes.0);

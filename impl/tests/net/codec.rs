@@ -159,7 +159,7 @@ fn bytes_of(packet: &Packet) -> Vec<u8> {
 }
 
 #[test]
-fn every_packet_survives_encoding() {
+fn prop_every_packet_survives_encoding() {
     fn law(Honest(packet): Honest) -> bool {
         decode(&bytes_of(&packet), LIMIT) == Ok(packet)
     }
@@ -167,7 +167,7 @@ fn every_packet_survives_encoding() {
 }
 
 #[test]
-fn the_decoder_never_panics_and_accepts_only_canonical_bytes() {
+fn prop_the_decoder_never_panics_and_accepts_only_canonical_bytes() {
     // Random bytes rarely get past the checksum, so the test repairs the checksum.
     fn law(Hostile(packet): Hostile, damage: Vec<(usize, u8)>, cut: usize) -> bool {
         let mut bytes = bytes_of(&packet);
@@ -266,7 +266,7 @@ fn overlong_frames_and_trailing_bytes_are_refused() {
 
 /// No message harms a node, whether the decoder would accept it or not.
 #[test]
-fn no_message_makes_a_node_panic() {
+fn prop_no_message_makes_a_node_panic() {
     let params = Params::new(Duration(100), Duration(10));
     let protocol = Protocol { rules: Sound, params };
     let (mut taken, mut refused) = (0, 0);

@@ -17,6 +17,7 @@ use quorate_test_support::random::Random;
 use tempfile::TempDir;
 
 use crate::patience::PATIENCE;
+use crate::ports::free_ports;
 
 #[path = "../../examples/kv.rs"]
 #[expect(dead_code, reason = "its `main` is that of another program")]
@@ -124,21 +125,6 @@ impl Drop for Cluster {
             let _ = child.wait();
         }
     }
-}
-
-/// Six free ports for one cluster. They are outside the range from which the system takes ports for
-/// outgoing connections, so a node that is down stays unreachable.
-///
-/// The first port of each block of eight belongs to the listener, which reserves the block. All
-/// clusters of all processes reserve their ports this way.
-pub(crate) fn free_ports() -> (TcpListener, Vec<u16>) {
-    let bind = |port: u16| TcpListener::bind(("127.0.0.1", port)).ok();
-    let block = (12_000..32_000).step_by(8).find_map(|first| {
-        let ports: Vec<u16> = (first + 1..first + 7).collect();
-        let listener = bind(first)?;
-        ports.iter().all(|port| bind(*port).is_some()).then_some((listener, ports))
-    });
-    block.expect("ports are free")
 }
 
 /// A connection to a node.

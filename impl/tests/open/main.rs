@@ -6,9 +6,6 @@ mod away;
 #[path = "../common/members.rs"]
 mod changes;
 mod clients;
-mod durable;
-mod exports;
-mod first_state;
 mod founding;
 mod full;
 mod ghosts;
@@ -17,18 +14,16 @@ mod interrupted;
 mod journal;
 mod killed;
 mod members;
+#[path = "../common/ports.rs"]
+mod ports;
 mod refusals;
 mod rig;
 mod rot;
 mod salvage;
 mod sites;
 mod snapshots;
-mod sqlite;
-mod sqlite_schemas;
-mod store_owner;
 mod stuck;
 mod timeouts;
-mod varying_snapshots;
 #[cfg(target_os = "linux")]
 mod volumes;
 mod wiped;

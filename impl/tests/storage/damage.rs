@@ -72,7 +72,7 @@ async fn opens_unchanged_or_is_refused(disk: &Copies, script: &Script, flipped: 
 }
 
 #[test]
-fn a_directory_with_a_flipped_bit_is_refused_or_unchanged() {
+fn prop_a_directory_with_a_flipped_bit_is_refused_or_unchanged() {
     let runtime = Runtime::new().expect("the runtime starts");
     let (original, script) = runtime.block_on(written(&actions()));
     let config =

@@ -112,7 +112,7 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: 12, failure_persistence: None, ..ProptestConfig::default() })]
 
     #[test]
-    fn a_crash_leaves_a_prefix_with_all_reported_writes(
+    fn prop_a_crash_leaves_a_prefix_with_all_reported_writes(
         actions in prop::collection::vec((action(), any::<bool>()), 1..16)
     ) {
         run(async {
@@ -134,7 +134,7 @@ proptest! {
     }
 
     #[test]
-    fn a_log_torn_at_any_byte_keeps_its_complete_groups(
+    fn prop_a_log_torn_at_any_byte_keeps_its_complete_groups(
         actions in prop::collection::vec(log_action(), 1..6),
         places in prop::collection::vec(any::<prop::sample::Index>(), PLACES),
     ) {
@@ -147,7 +147,7 @@ proptest! {
     }
 
     #[test]
-    fn a_hole_in_the_log_is_a_torn_tail_or_is_refused(
+    fn prop_a_hole_in_the_log_is_a_torn_tail_or_is_refused(
         actions in prop::collection::vec(log_action(), 2..6),
         holes in prop::collection::vec((any::<prop::sample::Index>(), 1usize..9000), PLACES),
     ) {
@@ -161,7 +161,7 @@ proptest! {
     }
 
     #[test]
-    fn a_flipped_bit_loses_at_most_the_last_group_of_writes(
+    fn prop_a_flipped_bit_loses_at_most_the_last_group_of_writes(
         actions in prop::collection::vec(log_action(), 2..6),
         bits in prop::collection::vec((place(), 0u32..8), PLACES),
     ) {

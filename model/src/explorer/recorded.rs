@@ -5,11 +5,8 @@ use quorate_checker::server::clocks::Leeway;
 use quorate_checker::server::intern::Interned;
 use quorate_checker::state_space::render;
 use quorate_checker::state_space::state::{Budget, MAX_SERVERS, Net, State, link};
-use quorate_lab::simulation::{self, ClusterState, Setup, SimulationTrace, TraceError, run};
+use quorate_lab::simulation::{self, ClusterState, Setup, SimulationTrace, TraceError};
 use quorate_spec::NodeId;
-
-/// How many of the last sentences [`tell`] includes.
-const LAST: usize = 40;
 
 /// Why a run cannot be shown.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, thiserror::Error)]
@@ -58,23 +55,8 @@ fn state(snapshot: ClusterState) -> State {
 /// how to replay the run.
 #[must_use]
 pub fn tell(setup: &Setup, trace: &SimulationTrace) -> String {
-    let file = trace.file(setup);
-    let found = run(setup, trace).err().map_or(String::new(), |failure| failure.found.to_string());
-    let story = match replay(&file) {
-        Ok(scenes) => {
-            let skipped = scenes.len().saturating_sub(LAST);
-            let numbered = scenes.iter().enumerate().skip(skipped);
-            let lines =
-                numbered.map(|(number, (sentence, _))| format!("{number:>5}  {sentence}\n"));
-            let last = scenes.last().map(|(_, state)| render::table(state)).unwrap_or_default();
-            lines.collect::<String>() + "\n" + &last
-        }
-        Err(error) => error.to_string(),
-    };
-    format!(
-        "{found}\n\n{setup}, {} steps, the last {LAST} sentences:\n\n{story}\n\
-         To replay it, save the following as tests/traces/<name>.trace and run\n\
-         `cargo test -p quorate-tests --test runs traces -- --nocapture`:\n\n{file}",
-        trace.0.len(),
-    )
+    simulation::report::tell(setup, trace, |last| match setup.servers {
+        ..=MAX_SERVERS => render::table(&state(last)),
+        servers => ReplayError::Servers(servers).to_string(),
+    })
 }

@@ -42,7 +42,7 @@ The [plain actor model](model/actors/README.md) is an independent check: it shar
 states its own properties. `cargo run -p quorate-actors` runs it. The counts on this page leave it out.
 
 `just record` runs every check and writes this page. Each recorded result has a hash of the specification's code, and a hash of the checker's model.
-`cargo test --all-features` fails if the specification or a slice has changed since then. `quorate-model claims --check` repeats the checks. It also fails if the model
+`cargo test -p quorate-model` fails if the specification or a slice has changed since then. `quorate-model claims --check` repeats the checks. It also fails if the model
 has changed, or if a result or a line of this page differs. `.ci/long` runs it.
 ";
 

@@ -5,7 +5,6 @@ mod memory;
 mod program;
 mod stops;
 mod threads_as_workers;
-#[cfg(feature = "distributed")]
 mod workers;
 
 use quorate_checker::search::check::{CheckOptions, SliceResult, check_with};

@@ -34,7 +34,6 @@ mod sentinel_port;
 mod service;
 mod time;
 mod tools;
-mod tutorial;
 mod verify;
 mod versions;
 mod warnings;

@@ -19,12 +19,11 @@ impl Drop for ActorExplorer {
 
 /// Runs README's command, and opens the link that it prints.
 async fn explore(page: &Page) -> ActorExplorer {
-    let this = std::env::current_exe().expect("the test has a path");
-    let child = Command::new(this.with_file_name("../quorate-actors"))
+    let child = Command::new(quorate_test_support::cargo::actors_program())
         .args(["explore", "NoJointConsensus", "ElectionSafety", "--address", "127.0.0.1:0"])
         .stdout(Stdio::piped())
         .spawn();
-    let mut program = ActorExplorer(child.expect("`cargo build -p quorate-actors` has run"));
+    let mut program = ActorExplorer(child.expect("the program starts"));
     let lines = BufReader::new(program.0.stdout.as_mut().expect("a pipe")).lines();
     let link = lines.map_while(Result::ok).find(|line| line.starts_with("http://"));
     page.evaluate(&format!("(location.href = {:?}, 0)", link.expect("a link"))).await;

@@ -25,9 +25,10 @@ use quorate_model::explorer::{
     ClaimView, Counterexample, Imported, Regression, TraceWalk, Walk, choose, clean_up, import,
     link, serve,
 };
+use quorate_random_runs::{Search, Shrink};
 use quorate_spec::property::Claim;
 use quorate_testbed::rules::mutants::Mutation;
-use quorate_tests::{PATIENCE, Page, Search, Shrink, axe};
+use quorate_tests::{PATIENCE, Page, axe};
 use serde_json::Value;
 use thirtyfour::{Key, TypingData};
 
@@ -458,7 +459,7 @@ async fn screenshots() {
 
 /// Not a test: prints how long the page takes to open a long path, and to show a step.
 #[tokio::test]
-#[ignore = "prints times: cargo test -p quorate-tests -F browser --test browser times -- --ignored --nocapture"]
+#[ignore = "prints times: cargo test -p quorate-tests --test browser times -- --ignored --nocapture"]
 async fn times() {
     let page = Page::open().await.expect("a browser is installed");
     let _folder = Folder::shared();

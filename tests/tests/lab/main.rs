@@ -78,7 +78,7 @@ async fn show(page: &Page, time: i64) {
 
 /// Not a test: takes the pictures for a look at the design.
 #[tokio::test]
-#[ignore = "writes target/pictures: PICTURES=scene=storm cargo test -F browser --test lab pictures -- --ignored"]
+#[ignore = "writes target/pictures: PICTURES=scene=storm cargo test -p quorate-tests --test lab pictures -- --ignored"]
 async fn pictures() {
     let page = Lab::open().await.expect("a browser is installed");
     let folder = PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("../target/pictures");

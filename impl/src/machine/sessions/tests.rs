@@ -214,14 +214,14 @@ fn runner() -> TestRunner {
 }
 
 #[test]
-fn sessions_agree_with_a_simple_model() {
+fn prop_sessions_agree_with_a_simple_model() {
     runner().run(&script(), |script| agrees(layer(), &script)).expect("both implementations agree");
 }
 
 /// Checks the guarantee itself, without the model: no command is applied twice while its session
 /// exists.
 #[test]
-fn each_numbered_command_is_applied_at_most_once() {
+fn prop_each_numbered_command_is_applied_at_most_once() {
     let twice = |script: &Script| {
         let mut layer = layer();
         let mut applied: BTreeMap<(u64, u64), usize> = BTreeMap::new();
@@ -246,7 +246,7 @@ fn each_numbered_command_is_applied_at_most_once() {
 
 /// Otherwise it could never end, and later commands would be refused for ever.
 #[test]
-fn the_oldest_open_command_always_has_room() {
+fn prop_the_oldest_open_command_always_has_room() {
     let has_room = |script: &Script| {
         let mut layer = layer();
         for (id, bytes) in written(script).into_iter().flat_map(|(batch, _)| batch) {
@@ -339,7 +339,7 @@ fn at_once(layer: &mut Sessions<Journal>, id: EntryId, bytes: &[u8]) -> CommandO
 }
 
 #[test]
-fn broken_session_layers_are_caught() {
+fn prop_broken_session_layers_are_caught() {
     for how in [
         How::HasNoSessions,
         How::ForgetsAtRestart,

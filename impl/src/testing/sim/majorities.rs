@@ -263,6 +263,7 @@ impl Operator<'_> {
 }
 
 #[test]
+#[cfg_attr(not(feature = "optimised"), ignore = "slow: cargo test -p quorate-unit-tests")]
 fn a_connected_majority_commits_and_no_healthy_node_is_refused() {
     let run = |seed| operated(seed, 3 + 2 * (seed & 1), seed & 2 > 0, seed & 4 > 0);
     let least = [
@@ -287,6 +288,7 @@ fn needs(safeguard: Safeguard, run: fn(u64) -> Journal, why: &str) {
 }
 
 #[test]
+#[cfg_attr(not(feature = "optimised"), ignore = "slow: cargo test -p quorate-unit-tests")]
 fn a_snapshot_that_overtook_the_introduction_would_accuse_a_healthy_node() {
     needs(
         Safeguard::IntroducesBeforeSnapshots,
@@ -296,6 +298,7 @@ fn a_snapshot_that_overtook_the_introduction_would_accuse_a_healthy_node() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "optimised"), ignore = "slow: cargo test -p quorate-unit-tests")]
 fn a_new_member_that_trusted_its_first_meeting_would_accept_an_emptied_node() {
     needs(
         Safeguard::AdoptsDirectories,
@@ -305,12 +308,14 @@ fn a_new_member_that_trusted_its_first_meeting_would_accept_an_emptied_node() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "optimised"), ignore = "slow: cargo test -p quorate-unit-tests")]
 fn a_durable_leader_whose_snapshot_needed_a_commit_would_be_stuck() {
     needs(Safeguard::RepeatsSnapshots, |seed| operated(seed, 3, true, true), "is stuck");
     needs(Safeguard::TellsKnownCommit, |seed| operated(seed, 3, true, true), "is stuck");
 }
 
 #[test]
+#[cfg_attr(not(feature = "optimised"), ignore = "slow: cargo test -p quorate-unit-tests")]
 fn a_repaired_leader_whose_snapshot_needed_a_commit_would_be_stuck() {
     needs(Safeguard::TellsKnownCommit, |seed| operated(seed, 5, false, false), "is stuck");
 }

@@ -42,7 +42,7 @@ fn holds(plan: &Plan, test: &str) -> EventCounts {
     let crash_at = plan.crash_at.map_or(String::new(), |at| format!("QUORATE_CRASH_AT={at} "));
     panic!(
         "{wrong:#?}\nin the run of seed {seed}; every line of it: {crash_at}QUORATE_SEED={seed} \
-         cargo test -p quorate --lib sim::tests::{test} -- --nocapture",
+         cargo test -p quorate-unit-tests sim::tests::{test} -- --nocapture",
         seed = plan.seed
     )
 }
@@ -60,6 +60,7 @@ fn repeats(plan: impl Fn(u64) -> Plan) -> bool {
 }
 
 #[test]
+#[cfg_attr(not(feature = "optimised"), ignore = "slow: cargo test -p quorate-unit-tests")]
 fn random_runs_keep_every_claim() {
     if repeats(Plan::random) {
         return;
@@ -126,6 +127,7 @@ fn operated(seed: u64) -> Plan {
 }
 
 #[test]
+#[cfg_attr(not(feature = "optimised"), ignore = "slow: cargo test -p quorate-unit-tests")]
 fn operated_clusters_heal() {
     if repeats(operated) {
         return;
@@ -149,6 +151,7 @@ fn operated_clusters_heal() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "optimised"), ignore = "slow: cargo test -p quorate-unit-tests")]
 fn the_same_seed_repeats_the_run_exactly() {
     for plan in [Plan::random(3), Plan::random(8), operated(1)] {
         let plan = Plan { lines: usize::MAX, ..plan };
@@ -161,6 +164,7 @@ fn the_same_seed_repeats_the_run_exactly() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "optimised"), ignore = "slow: cargo test -p quorate-unit-tests")]
 fn random_runs_catch_every_broken_promise_of_the_driver() {
     for promise in Promise::ALL {
         let tries = 12;
@@ -174,6 +178,7 @@ fn random_runs_catch_every_broken_promise_of_the_driver() {
 
 /// The nodes' internal states are not checked here, so only visible damage counts.
 #[test]
+#[cfg_attr(not(feature = "optimised"), ignore = "slow: cargo test -p quorate-unit-tests")]
 fn clients_can_observe_the_damage_of_broken_driver_promises() {
     for promise in Promise::ALL {
         if promise == Promise::KeepsStateBeforeCompaction {
@@ -195,6 +200,7 @@ fn clients_can_observe_the_damage_of_broken_driver_promises() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "optimised"), ignore = "slow: cargo test -p quorate-unit-tests")]
 fn lease_reads_are_stale_only_if_clocks_drift_beyond_the_bound() {
     let cut_off = |seed, drift| Plan { drift, faults: FaultScenario::CutOff, ..Plan::random(seed) };
     for seed in 0..6 {
@@ -212,6 +218,7 @@ fn lease_reads_are_stale_only_if_clocks_drift_beyond_the_bound() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "optimised"), ignore = "slow: cargo test -p quorate-unit-tests")]
 fn a_crash_at_any_point_of_a_run_breaks_no_claim() {
     let script = |seed| Plan { faults: FaultScenario::None, servers: 3, ..Plan::random(seed) };
     if repeats(script) {
@@ -261,6 +268,7 @@ impl CrashingDisk for Laws {
 }
 
 #[tokio::test(start_paused = true)]
+#[cfg_attr(not(feature = "optimised"), ignore = "slow: cargo test -p quorate-unit-tests")]
 async fn the_simulated_disk_passes_the_storage_conformance_suite() {
     for seed in 0..20 {
         let disk = || {

@@ -11,7 +11,7 @@
 //!
 //! A [`TraceStep`] is a verb and three numbers that have a meaning in every state. So any sequence of
 //! steps is a valid run, even what remains of a failing run after shrinking. This module draws no
-//! random numbers: the `tests` crate generates and shrinks the runs.
+//! random numbers: the crate in `tests/runs` generates and shrinks the runs.
 //!
 //! | file | subject |
 //! |---|---|
@@ -22,7 +22,7 @@
 //! | `check`, `finding` | what must hold, and what was false |
 //! | `property` | runs a scenario and returns the verdict |
 //! | `counts` | how often events happened |
-//! | `story`, `replay` | a run as sentences, for people and the Explorer |
+//! | `story`, `replay`, `report` | a run as sentences, for people and the Explorer |
 
 /// Defines an enum. Each value has a text, which is also its documentation.
 macro_rules! texts {
@@ -54,6 +54,7 @@ mod finding;
 mod network;
 mod property;
 mod replay;
+pub mod report;
 mod server;
 mod step;
 mod story;

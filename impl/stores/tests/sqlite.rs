@@ -8,7 +8,7 @@ use quorate::testing::check_durable;
 use quorate::{Command, DurableState, Response, StateMachine};
 use rusqlite::{Connection, OptionalExtension};
 
-use crate::killed::free_ports;
+use crate::ports::free_ports;
 
 #[path = "../../examples/sqlite/main.rs"]
 #[allow(dead_code, reason = "the tests do not call its `main`")]
@@ -96,11 +96,11 @@ fn a_hundred_inserts_are_a_hundred_rows_after_a_kill() {
     assert_eq!(Process::start(folder.path(), 0, &[0]).list(), listed(100));
 }
 
-/// `../samples/README.md` describes the sample.
+/// `impl/tests/samples/README.md` describes the sample.
 #[test]
 fn the_founders_and_the_export_of_release_4_open_with_each_row_once() {
     let folder = tempfile::tempdir().expect("a temporary directory can be created");
-    let sample = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/samples/sqlite-a3a62227.tar.gz");
+    let sample = concat!(env!("CARGO_MANIFEST_DIR"), "/../tests/samples/sqlite-a3a62227.tar.gz");
     crate::durable::tar(folder.path(), &["--no-same-owner", "-xzf", sample]);
     let (_block, ports) = free_ports();
     let mut nodes = [0, 1, 2].map(|id| Process::start(folder.path(), id, &ports[..3]));

@@ -4,18 +4,18 @@
 #![allow(clippy::unwrap_used, missing_docs)]
 
 use quorate_lab::simulation::{Count, Scenario, Setup};
-use quorate_tests::Search;
+use quorate_random_runs::Search;
 
 const REGRESSIONS: &str =
     concat!(env!("CARGO_MANIFEST_DIR"), "/proptest-regressions/disturbance.txt");
 
 #[test]
-fn two_of_five_servers_cannot_depose_a_healthy_leader() {
+fn prop_two_of_five_servers_cannot_depose_a_healthy_leader() {
     undisturbed(5);
 }
 
 #[test]
-fn three_of_seven_servers_cannot_depose_a_healthy_leader() {
+fn prop_three_of_seven_servers_cannot_depose_a_healthy_leader() {
     undisturbed(7);
 }
 

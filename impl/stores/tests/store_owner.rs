@@ -66,7 +66,7 @@ async fn a_restore_that_has_brought_the_leaders_checkpoint_is_repeated() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_checkpoint_of_release_3_gets_its_owner_at_the_first_start() {
     let folder = tempfile::tempdir().expect("a temporary directory can be created");
-    let sample = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/samples/durable-410e320.tar.gz");
+    let sample = concat!(env!("CARGO_MANIFEST_DIR"), "/../tests/samples/durable-410e320.tar.gz");
     tar(folder.path(), &["--no-same-owner", "-xzf", sample]);
     let mut store = durable::store(&folder.path().join("store1"));
     let before = store.checkpoint().expect("it works").expect("the sample has one");

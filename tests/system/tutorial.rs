@@ -3,30 +3,30 @@
 use std::fs::{self, File};
 use std::os::unix::fs::symlink;
 use std::os::unix::process::CommandExt;
-use std::path::Path;
-use std::process::Command;
+use std::process::{Child, Command};
 
 use rustix::process::{Pid, Signal, kill_process_group};
 use tempfile::TempDir;
 
-use crate::cluster::{Process, QUORATE, eventually, skipped};
 use crate::page::{examples, is_as_shown};
+use crate::patience::eventually;
 
-const PAGE: &str = include_str!("../../../docs/embed/tutorial.md");
+const PAGE: &str = include_str!("../../docs/embed/tutorial.md");
 
 /// A shell, which ends together with the nodes that it has started.
-struct Shell(Process);
+struct Shell(Child);
 
 impl Drop for Shell {
     fn drop(&mut self) {
         // All may have ended already.
-        let _ = kill_process_group(Pid::from_child(&self.0.0), Signal::KILL);
+        let _ = kill_process_group(Pid::from_child(&self.0), Signal::KILL);
+        let _ = self.0.wait();
     }
 }
 
 #[test]
 fn the_page_shows_the_example() {
-    let program = include_str!("../../../impl/examples/notes.rs");
+    let program = include_str!("../../impl/examples/notes.rs");
     assert!(PAGE.contains("cp ../quorate/impl/examples/notes.rs src/main.rs\n"));
     let (_, rest) = PAGE.split_once("```rust\nuse quorate::State;\n").unwrap();
     let (state, _) = rest.split_once("```").unwrap();
@@ -34,12 +34,9 @@ fn the_page_shows_the_example() {
     assert!(program.contains(state), "copy the example's state into the page");
 }
 
-#[test]
-fn the_notes_survive_a_killed_leader_and_a_restart() {
-    let program = Path::new(QUORATE).with_file_name("examples/notes");
-    if !program.exists() {
-        return skipped("the example is not built. Run: cargo build -p quorate --example notes");
-    }
+#[tokio::test]
+async fn the_notes_survive_a_killed_leader_and_a_restart() {
+    let program = env!("CARGO_BIN_EXE_notes");
     let folder = TempDir::new().unwrap();
     fs::create_dir_all(folder.path().join("target/debug")).unwrap();
     symlink(program, folder.path().join("target/debug/notes")).unwrap();
@@ -53,8 +50,8 @@ fn the_notes_survive_a_killed_leader_and_a_restart() {
     let (mut bash, output) = (Command::new("bash"), folder.path().join("output"));
     bash.args(["-ec", &script.concat()]).current_dir(folder.path()).env("NOTES_HOST", host);
     bash.stdout(File::create(&output).unwrap()).process_group(0);
-    let mut shell = Shell(Process(bash.spawn().unwrap()));
-    let status = eventually("the commands end", || shell.0.0.try_wait().unwrap());
+    let mut shell = Shell(bash.spawn().unwrap());
+    let status = eventually("the commands end", || shell.0.try_wait().unwrap()).await;
 
     let printed = fs::read_to_string(output).unwrap();
     assert!(status.success(), "a command failed after:\n{printed}");

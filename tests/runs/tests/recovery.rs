@@ -5,17 +5,17 @@
 #![allow(clippy::unwrap_used, missing_docs)]
 
 use quorate_lab::simulation::{BOUND, Count, Scenario, Setup};
-use quorate_tests::Search;
+use quorate_random_runs::Search;
 
 const REGRESSIONS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/proptest-regressions/recovery.txt");
 
 #[test]
-fn five_servers_recover_once_all_faults_end() {
+fn prop_five_servers_recover_once_all_faults_end() {
     recover(5);
 }
 
 #[test]
-fn seven_servers_recover_once_all_faults_end() {
+fn prop_seven_servers_recover_once_all_faults_end() {
     recover(7);
 }
 

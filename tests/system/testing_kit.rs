@@ -3,7 +3,7 @@
 #![allow(missing_docs)]
 
 #[allow(dead_code, reason = "a test needs no `main`")]
-#[path = "../examples/simulate.rs"]
+#[path = "../../impl/examples/simulate.rs"]
 mod simulate;
 
 use std::io::{self, Read, Write};

@@ -123,7 +123,7 @@ async fn a_store_that_does_not_fit_the_log_is_refused_with_the_reason() {
     open(1, folder.path(), Begin::Resume).await;
 }
 
-/// `../samples/README.md` describes the sample.
+/// `impl/tests/samples/README.md` describes the sample.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_store_of_each_release_opens_with_its_checkpoint() {
     for release in ["410e320", "a3a62227"] {
@@ -133,7 +133,8 @@ async fn the_store_of_each_release_opens_with_its_checkpoint() {
 
 async fn opens_with_its_checkpoint(release: &str) {
     let folder = tempfile::tempdir().expect("a temporary directory can be created");
-    let sample = format!("{}/tests/samples/durable-{release}.tar.gz", env!("CARGO_MANIFEST_DIR"));
+    let sample =
+        format!("{}/../tests/samples/durable-{release}.tar.gz", env!("CARGO_MANIFEST_DIR"));
     tar(folder.path(), &["--no-same-owner", "-xzf", &sample]);
     let (store, watch) = (store(&folder.path().join("store1")), Arc::<Watch>::default());
     let checkpoint = store.clone().checkpoint().expect("the store works");
@@ -153,7 +154,7 @@ async fn opens_with_its_checkpoint(release: &str) {
 
 /// After the checkpoint, the log repeats a command that only the checkpoint's sessions recognise.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "writes the sample of a new release: see tests/samples/README.md"]
+#[ignore = "writes the sample of a new release: see impl/tests/samples/README.md"]
 async fn write_sample() {
     let folder = tempfile::tempdir().expect("a temporary directory can be created");
     let (node, _) = open(1, folder.path(), Begin::found([NodeId(1)])).await;

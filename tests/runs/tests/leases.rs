@@ -7,36 +7,36 @@
 #![allow(clippy::unwrap_used, missing_docs)]
 
 use quorate_lab::simulation::{Count, Scenario, Setup, Watch, run};
+use quorate_random_runs::{Counterexample, Search, Seen, Shrink};
 use quorate_spec::property::Claim;
 use quorate_testbed::rules::mutants::Mutation;
-use quorate_tests::{Counterexample, Search, Seen, Shrink};
 
 const REGRESSIONS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/proptest-regressions/leases.txt");
 
 #[test]
-fn three_servers_serve_no_stale_read() {
+fn prop_three_servers_serve_no_stale_read() {
     leaders_are_replaced(&hold(3, Scenario::Leases));
 }
 
 #[test]
-fn five_servers_serve_no_stale_read() {
+fn prop_five_servers_serve_no_stale_read() {
     leaders_are_replaced(&hold(5, Scenario::Leases));
 }
 
 #[test]
-fn no_read_is_stale_while_the_members_change() {
+fn prop_no_read_is_stale_while_the_members_change() {
     let seen = hold(5, Scenario::LeasedMembership);
     at_least(&seen, &[(Count::Phantoms, 5), (Count::TransfersDone, 15), (Count::Joint, 50)]);
 }
 
 /// Two leaders with different clocks. The deposed one serves the stale read.
 #[test]
-fn clocks_beyond_the_drift_bound_cause_a_stale_read() {
+fn prop_clocks_beyond_the_drift_bound_cause_a_stale_read() {
     let claim = Claim::LinearizableRead;
     let setup = Setup { watch: Watch::Only(claim), ..Setup::sound(5, Scenario::Overdrift) };
     let found = find(setup);
-    if quorate_tests::is_to_be_recorded("Overdrift", &setup) {
-        let path = concat!(env!("CARGO_MANIFEST_DIR"), "/traces/Overdrift.trace");
+    if quorate_random_runs::is_to_be_recorded("Overdrift", &setup) {
+        let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../traces/Overdrift.trace");
         std::fs::write(path, found.trace.file(&setup)).unwrap();
     }
     let within = run(&Setup::sound(5, Scenario::Leases), &found.trace);
@@ -45,7 +45,7 @@ fn clocks_beyond_the_drift_bound_cause_a_stale_read() {
 
 /// A lease also depends on promises. Without them a stale read is found at once.
 #[test]
-fn without_promises_two_leaders_hold_a_lease() {
+fn prop_without_promises_two_leaders_hold_a_lease() {
     let (servers, scenario, mutation) = (3, Scenario::Leases, Some(Mutation::NoPromise));
     let watch = Watch::Only(Claim::LeaseExclusive);
     let found = find(Setup { servers, scenario, mutation, watch });

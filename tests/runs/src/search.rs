@@ -6,10 +6,10 @@ use std::ops::Range;
 use proptest::test_runner::{
     Config, FileFailurePersistence, RngAlgorithm, TestCaseError, TestError, TestRng, TestRunner,
 };
+use quorate_lab::simulation::report::tell;
 use quorate_lab::simulation::{
-    EventCounts, FailedRun, Finding, Settled, Setup, SimulationTrace, Watch, run,
+    ClusterState, EventCounts, FailedRun, Finding, Settled, Setup, SimulationTrace, Watch, run,
 };
-use quorate_model::explorer::tell;
 
 use crate::strategy::Traces;
 
@@ -88,7 +88,8 @@ impl Counterexample {
         let mutant = setup.mutation.map_or(String::new(), |mutant| format!("-{}", mutant.name()));
         let name = format!("quorate-{:?}-{}{mutant}.trace", setup.scenario, setup.servers);
         let path = std::env::temp_dir().join(name);
-        let (file, story) = (path.display(), tell(setup, &self.trace));
+        let file = path.display();
+        let story = tell(setup, &self.trace, final_state);
         let lost = match std::fs::write(&path, self.trace.file(setup)) {
             Ok(()) => String::new(),
             Err(error) => format!(", once it is there (writing it: {error})"),
@@ -98,6 +99,22 @@ impl Counterexample {
              cargo run --release -p quorate-model -- explore --trace {file}\n"
         )
     }
+}
+
+/// One line for each server.
+fn final_state(cluster: ClusterState) -> String {
+    let lines = cluster.servers.iter().map(|server| {
+        let node = &server.node;
+        format!(
+            "n{}: {} in term {}, last index {}, commit index {}\n",
+            node.id(),
+            node.role().name(),
+            node.current_term(),
+            node.log().last().index,
+            node.commit_index()
+        )
+    });
+    lines.collect()
 }
 
 impl Search {

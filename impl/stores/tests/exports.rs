@@ -119,10 +119,10 @@ async fn an_export_keeps_the_level_and_works_right_after_a_restart_without_a_quo
     assert_eq!((node.handle().level(), journal.lines().concat()), (3, b"line".to_vec()));
 }
 
-/// `../samples/README.md` describes the sample.
+/// `impl/tests/samples/README.md` describes the sample.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_first_form_of_an_export_founds_a_cluster() {
-    let sample = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/samples/export-1.bin");
+    let sample = concat!(env!("CARGO_MANIFEST_DIR"), "/../tests/samples/export-1.bin");
     let place = Place::new("new", 1);
     let node = place.open_with(1, builder(1).found_from_export(sample)).await;
     assert_eq!(notes(&node).await, ["milk", "bread"]);
@@ -130,7 +130,7 @@ async fn the_first_form_of_an_export_founds_a_cluster() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_first_form_of_a_directory_that_began_with_a_state_opens() {
-    let sample = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/samples/sqlite-1.tar.gz");
+    let sample = concat!(env!("CARGO_MANIFEST_DIR"), "/../tests/samples/sqlite-1.tar.gz");
     let place = Place::new("notes-b", 1);
     crate::durable::tar(&place.path(""), &["--no-same-owner", "-xzf", sample]);
     assert_eq!(notes(&place.open(1).await).await, ["milk", "bread", "tea"]);

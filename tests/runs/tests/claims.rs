@@ -4,57 +4,57 @@
 #![allow(clippy::unwrap_used, missing_docs)]
 
 use quorate_lab::simulation::{Count, Scenario, Setup};
-use quorate_tests::{Search, Seen};
+use quorate_random_runs::{Search, Seen};
 
 const REGRESSIONS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/proptest-regressions/claims.txt");
 
 #[test]
-fn five_servers_keep_every_claim() {
+fn prop_five_servers_keep_every_claim() {
     eventful(&hold(5, Scenario::Faults));
 }
 
 #[test]
-fn seven_servers_keep_every_claim() {
+fn prop_seven_servers_keep_every_claim() {
     eventful(&hold(7, Scenario::Faults));
 }
 
 #[test]
-fn five_servers_keep_every_claim_without_protected_elections() {
+fn prop_five_servers_keep_every_claim_without_protected_elections() {
     eventful(&hold(5, Scenario::Naive));
 }
 
 #[test]
-fn seven_servers_keep_every_claim_without_protected_elections() {
+fn prop_seven_servers_keep_every_claim_without_protected_elections() {
     eventful(&hold(7, Scenario::Naive));
 }
 
 #[test]
-fn five_servers_and_a_learner_keep_every_claim() {
+fn prop_five_servers_and_a_learner_keep_every_claim() {
     eventful(&hold(6, Scenario::Learner));
 }
 
 #[test]
-fn claims_hold_while_the_members_change_among_five_servers() {
+fn prop_claims_hold_while_the_members_change_among_five_servers() {
     members_change(&hold(5, Scenario::Membership));
 }
 
 #[test]
-fn claims_hold_while_the_members_change_among_seven_servers() {
+fn prop_claims_hold_while_the_members_change_among_seven_servers() {
     members_change(&hold(7, Scenario::Membership));
 }
 
 #[test]
-fn three_servers_keep_every_claim() {
+fn prop_three_servers_keep_every_claim() {
     eventful(&hold(3, Scenario::Faults));
 }
 
 #[test]
-fn two_servers_keep_every_claim() {
+fn prop_two_servers_keep_every_claim() {
     something_happens(&hold(2, Scenario::Faults));
 }
 
 #[test]
-fn four_servers_keep_every_claim_without_pipelining() {
+fn prop_four_servers_keep_every_claim_without_pipelining() {
     let seen = hold(4, Scenario::Windowless);
     something_happens(&seen);
     assert_eq!(seen.counts.of(Count::Pipelined), 0, "no request leaves before an answer");

@@ -1,0 +1,81 @@
+//! Runs Cargo from a test or an example, for the programs and tests of another package.
+
+use std::env;
+use std::path::PathBuf;
+use std::process::{Command, ExitCode, Stdio};
+
+/// Builds the actor model's program, and returns its path. Cargo itself builds a program only for the
+/// tests of its own package, so the file may be missing or stale.
+///
+/// # Panics
+/// If the build fails.
+#[must_use]
+pub fn actors_program() -> PathBuf {
+    // Plain `cargo test` builds the same, so this usually finds nothing to do.
+    let mut build = cargo("test");
+    build.args(["--test", "actor_program", "--no-run", "--message-format=json-render-diagnostics"]);
+    let output = build.stderr(Stdio::inherit()).output().expect("cargo starts");
+    assert!(output.status.success(), "quorate-actors does not build");
+    let messages = serde_json::Deserializer::from_slice(&output.stdout).into_iter();
+    let mut messages = messages.map(|it| it.expect("cargo prints JSON"));
+    let program = messages.find(|it: &serde_json::Value| {
+        it["target"]["name"] == "quorate-actors" && it["executable"].is_string()
+    });
+    program.expect("cargo names the program")["executable"].as_str().expect("a path").into()
+}
+
+/// Runs a program of this package in place of the present one, with the same arguments.
+#[must_use]
+pub fn forward(package: &str, program: &str) -> ExitCode {
+    let mut run = cargo("run");
+    run.args(["--package", package, "--bin", program, "--"]).args(env::args_os().skip(1));
+    // The program takes over this process, so that signals reach it.
+    #[cfg(unix)]
+    let status: std::io::Result<std::process::ExitStatus> =
+        Err(std::os::unix::process::CommandExt::exec(&mut run));
+    #[cfg(not(unix))]
+    let status = run.status();
+    match status {
+        Ok(status) => ExitCode::from(u8::from(!status.success())),
+        Err(error) => {
+            eprintln!("Cargo does not start: {error}. Run: cargo run -p {package} --bin {program}");
+            ExitCode::FAILURE
+        }
+    }
+}
+
+/// Runs the tests of this package.
+///
+/// # Panics
+/// If one of them fails.
+pub fn test(package: &str) {
+    let status = cargo("test").args(["--package", package]).status().expect("cargo starts");
+    assert!(status.success(), "the tests of {package} fail");
+}
+
+/// This command of Cargo for the workspace, with the profile and the folder of the present program.
+fn cargo(command: &str) -> Command {
+    let mut cargo = Command::new(env!("CARGO"));
+    cargo.args([
+        command,
+        "--manifest-path",
+        concat!(env!("CARGO_MANIFEST_DIR"), "/../../Cargo.toml"),
+    ]);
+    // A test is TARGET/PROFILE/deps/NAME, and an example TARGET/PROFILE/examples/NAME.
+    let this = env::current_exe().expect("the program has a path");
+    let mut folders = this.ancestors().skip(2);
+    if let (Some(profile), Some(target)) = (folders.next(), folders.next())
+        && profile.join(".fingerprint").is_dir()
+    {
+        cargo.arg("--target-dir").arg(target);
+        cargo.args(profile.ends_with("release").then_some("--release"));
+    }
+    // Cargo has set these for the present program. Build scripts that watch them would run again.
+    for (name, _) in env::vars_os() {
+        let prefixes = ["CARGO_PKG_", "CARGO_MANIFEST_", "OUT_DIR"];
+        if prefixes.iter().any(|it| name.to_string_lossy().starts_with(it)) {
+            cargo.env_remove(name);
+        }
+    }
+    cargo
+}
