@@ -1,31 +1,33 @@
-//! The actor: it gives the protocol a clock, a disk and a network, and decides nothing itself.
+//! The actor: it passes Stateright's timers and messages to a server, and decides nothing itself.
 
 use std::borrow::Cow;
 
-use quorate_spec::role::Cause;
-use quorate_spec::small::Set;
-use quorate_spec::{
-    Durable, Duration, Effects, Envelope, Input, Instant, Kind, Limit, Message, Moment, Node,
-    NodeId, Outgoing, Protocol, RoleName, Rules, Term,
-};
+use quorate_spec::{Index, Message, NodeId, Protocol, Rules};
 use stateright::actor::{Actor, Id, Out, model_timeout};
 
-use crate::scenarios::START;
-use crate::{Bug, SERVERS, Scenario};
-
-/// Production's protocol, with at most one planted bug.
-pub(crate) type Raft = Protocol<Bug>;
+use crate::cache::Steps;
+use crate::{Group, Scenario, Server, Shared};
 
 /// The part of a server that never changes.
 pub struct RaftActor {
-    pub(crate) raft: Raft,
-    pub(crate) scenario: Scenario,
-    pub(crate) initial: Server,
+    scenario: Scenario,
+    initial: Shared,
+    steps: Steps,
 }
 
-/// A message of the protocol. The wrapper only gives it a short label.
+/// What travels between servers.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub struct Msg(pub Message);
+pub enum Msg {
+    /// A message of the protocol.
+    Raft {
+        /// All that the receiver's protocol sees.
+        message: Message,
+        /// For NonDisruption: whether this grants a pre-vote, and the sender heard no leader.
+        backs: bool,
+    },
+    /// A client has seen this index committed at the sender, and now reads at the receiver.
+    Read(Index),
+}
 
 /// What can happen to a server at any moment, apart from a message.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
@@ -36,153 +38,94 @@ pub enum Timer {
     Deadline,
     /// It sends this peer the request that is due, if there is one.
     Send(NodeId),
+    /// An operator asks it for these voters and learners.
+    ChangeMembers(Group, Group),
+    /// It crashes, and starts again from its disk. Its clock keeps running.
+    Crash,
+    // Only the walks have the rest.
+    /// Like `Send`, with room for only one entry.
+    SendOne(NodeId),
+    /// Like `Send`, and the network duplicates the request.
+    SendTwice(NodeId),
+    /// Its oldest pending write becomes durable.
+    Sync,
+    /// A client sends it a command.
+    Write,
+    /// A client sees its commit index, and goes to read at this server.
+    Read(NodeId),
     /// An operator asks it to campaign now.
     Campaign,
-    /// An operator asks it for the scenario's new voters.
-    ChangeMembers,
-    /// It crashes, and starts again from its disk. Its clock keeps running.
-    Restart,
+    /// An operator asks it to hand over to this server.
+    Transfer(NodeId),
+    /// It replaces its committed entries by a snapshot.
+    Snapshot,
+}
+
+/// The cause of a step.
+#[derive(Clone, PartialEq, Eq, Hash)]
+pub enum Event {
+    /// A timer fires.
+    Timer(Timer),
+    /// A message arrives from this server.
+    Message(NodeId, Msg),
 }
 
 impl Actor for RaftActor {
     type Msg = Msg;
-    type State = Server;
+    type State = Shared;
     type Timer = Timer;
     type Random = ();
     type Storage = ();
 
-    fn on_start(&self, id: Id, _: &Option<()>, out: &mut Out<Self>) -> Server {
-        use Timer::{Campaign, ChangeMembers, Clock, Deadline, Restart};
-        let sends = SERVERS.into_iter().filter(|peer| *peer != node_id(id)).map(Timer::Send);
-        for timer in sends.chain([Clock, Deadline, Campaign, ChangeMembers, Restart]) {
+    fn on_start(&self, _: Id, _: &Option<()>, out: &mut Out<Self>) -> Shared {
+        for timer in self.scenario.timers(self.initial.node.id()) {
             out.set_timer(timer, model_timeout());
         }
         self.initial.clone()
     }
 
-    fn on_msg(&self, _: Id, state: &mut Cow<Server>, from: Id, msg: Msg, out: &mut Out<Self>) {
-        let server = state.to_mut();
-        send(server.receive(&self.raft, node_id(from), msg.0), out);
-        server.forget(&self.raft);
+    fn on_msg(&self, _: Id, state: &mut Cow<Shared>, from: Id, msg: Msg, out: &mut Out<Self>) {
+        self.handle(state, Event::Message(node_id(from), msg), out);
+        // Stateright would leave a message in flight if it seemed to have no effect.
+        state.to_mut();
     }
 
-    fn on_timeout(&self, _: Id, state: &mut Cow<Server>, timer: &Timer, out: &mut Out<Self>) {
+    fn on_timeout(&self, _: Id, state: &mut Cow<Shared>, timer: &Timer, out: &mut Out<Self>) {
         // Every timer stays set. Stateright 0.31 hashes sets of timers without their length, so it
         // would confuse states that differ only in which server has a timer.
         out.set_timer(*timer, model_timeout());
-        if !self.scenario.allows(state, *timer) {
-            return;
+        if self.scenario.allows(state, *timer) {
+            self.handle(state, Event::Timer(*timer), out);
         }
-        let (raft, mut server) = (&self.raft, Server::clone(state));
-        match *timer {
-            Timer::Clock => server.advance_clock(raft),
-            Timer::Deadline => send(server.step(raft, Input::Tick), out),
-            Timer::Send(peer) => send(server.request(raft, peer), out),
-            Timer::Campaign => send(server.step(raft, Input::Campaign), out),
-            Timer::ChangeMembers => {
-                send(server.step(raft, Input::ChangeMembers(self.scenario.target())), out);
-            }
-            Timer::Restart => server.restart(raft),
-        }
-        server.forget(raft);
+    }
+}
+
+impl RaftActor {
+    pub(crate) fn new<R>(raft: Protocol<R>, scenario: Scenario, initial: Server) -> RaftActor
+    where
+        R: Rules + Send + Sync + 'static,
+    {
+        let react = move |server: &mut Server, event: Event| server.react(&raft, &scenario, event);
+        let steps = Steps::new(Box::new(react), !scenario.is_sampled());
+        RaftActor { scenario, initial: initial.into(), steps }
+    }
+
+    /// Lets the server react to the event, and sends its messages.
+    pub fn handle(&self, state: &mut Cow<Shared>, event: Event, out: &mut Out<Self>) {
+        let (server, sent) = self.steps.take(state, event);
         if server != **state {
             *state = Cow::Owned(server);
         }
-    }
-}
-
-/// The state of an actor.
-#[derive(Clone, PartialEq, Eq, Hash)]
-pub struct Server {
-    /// The protocol's state in memory: term, vote, role, log and commit index.
-    pub(crate) node: Node,
-    /// What survives a restart.
-    pub(crate) disk: Durable,
-    /// The server's own clock.
-    pub(crate) now: Instant,
-    pub(crate) past: Past,
-}
-
-/// What has happened to a server. Properties and bounds read this, and the protocol never does.
-#[derive(Clone, Default, PartialEq, Eq, Hash)]
-pub(crate) struct Past {
-    /// Every term that the server has led.
-    pub(crate) led: Set<Term>,
-    /// When this follower of the first leader last heard it. Stays `None` after one election timeout
-    /// of silence, and at a server that joins later.
-    pub(crate) heard: Option<Instant>,
-    /// Whether a higher term ended its leadership of term 1.
-    pub(crate) deposed: bool,
-    /// Whether the protocol has reported a contradiction, at which a real node stops.
-    pub(crate) fatal: bool,
-    pub(crate) restarted: bool,
-}
-
-impl Server {
-    /// A server that started long ago, so its first election timeout has passed.
-    pub(crate) fn boot(raft: &Raft, id: NodeId, disk: Durable) -> Server {
-        let node = raft.start(id, disk.clone(), Moment { now: Instant(0), draw: 0 });
-        Server { node, disk, now: START, past: Past::default() }
-    }
-
-    /// One step of the protocol. Its write is durable before its replies leave.
-    pub(crate) fn step(&mut self, raft: &Raft, input: Input) -> Vec<Outgoing> {
-        let (term, mut effects) = (self.node.current_term(), Effects::default());
-        // The random draw 0 gives the shortest timeout. A late `Deadline` stands for the longer ones.
-        raft.step(&mut self.node, Moment { now: self.now, draw: 0 }, input, &mut effects);
-
-        if self.node.is_leader() {
-            self.past.led.insert(self.node.current_term());
+        for (to, msg) in sent {
+            out.send(actor_id(to), msg);
         }
-        let deposal = (RoleName::Leader, RoleName::Follower, Cause::HigherTerm);
-        self.past.deposed |= term == Term(1) && effects.changed.contains(&deposal);
-        self.past.fatal |= effects.fatal.is_some();
-
-        if let Some(persist) = effects.persist {
-            self.disk.apply(&persist.write);
-            effects.send.extend(self.step(raft, Input::Persisted(persist.id)));
-        }
-        effects.send
-    }
-
-    pub(crate) fn receive(&mut self, raft: &Raft, from: NodeId, message: Message) -> Vec<Outgoing> {
-        if (message.term, message.body.kind()) == (Term(1), Kind::AppendEntries) {
-            self.past.heard = self.past.heard.and(Some(self.now));
-        }
-        self.step(raft, Input::Receive(Envelope { from, to: self.node.id(), message }))
-    }
-
-    pub(crate) fn request(&mut self, raft: &Raft, peer: NodeId) -> Option<Outgoing> {
-        raft.poll_transmit(&mut self.node, peer, self.now, Limit { entries: u64::MAX })
-    }
-
-    fn advance_clock(&mut self, raft: &Raft) {
-        self.now = self.now.after(Duration(1));
-        self.past.heard.take_if(|at| self.now.is_past(*at, raft.params.election_timeout));
-    }
-
-    fn restart(&mut self, raft: &Raft) {
-        let moment = Moment { now: self.now, draw: 0 };
-        self.node = raft.start(self.node.id(), self.disk.clone(), moment);
-        self.past.restarted = true;
-    }
-
-    /// The only reduction: forgets how long ago timers and leases ended, and the count of writes.
-    pub(crate) fn forget(&mut self, raft: &Raft) {
-        self.node.rebase(&raft.params, self.now, self.now);
-        if let Some(lease) = raft.params.lease {
-            self.node.forget_answers(|sent| self.now < raft.rules.lease_end(sent, lease.duration));
-        }
-        self.node.renumber_writes();
-    }
-}
-
-fn send(messages: impl IntoIterator<Item = Outgoing>, out: &mut Out<RaftActor>) {
-    for Outgoing { to, message, .. } in messages {
-        out.send(Id::from(to.0 as usize), Msg(message));
     }
 }
 
 pub(crate) fn node_id(id: Id) -> NodeId {
     NodeId(usize::from(id) as u64)
+}
+
+pub(crate) fn actor_id(id: NodeId) -> Id {
+    Id::from(id.0 as usize)
 }

@@ -24,24 +24,28 @@ pub enum Bug {
     CountsOldVotes,
     /// A server writes its term to disk, but not its vote.
     ForgetsVote,
+    /// A server forgets its vote when it asks for pre-votes.
+    PreVoteForgetsVote,
+    /// A new leader holds a lease before it has committed an entry of its term.
+    LeaseBeforeOwnCommit,
 }
 
 /// Each bug, a scenario that shows it, and the properties that it must break there.
 pub const BUGS: &[(Bug, &str, &[&str])] = &[
-    (
-        Bug::NoJointConsensus,
-        "shrink",
-        &["ElectionSafety", "QuorumIntersection", "LeaseExclusive", "NoFatalError"],
-    ),
-    (Bug::NoPreVote, "shrink", &["NonDisruption"]),
-    (Bug::LongLease, "shrink", &["LeaseExclusive"]),
-    (Bug::ForgetsPromise, "restart", &["LeaseExclusive"]),
-    (Bug::VotesTwice, "late", &["ElectionSafety"]),
+    (Bug::NoJointConsensus, "five", &["ElectionSafety", "QuorumIntersection"]),
+    (Bug::NoJointConsensus, "remove", &["LeaseExclusive", "StateMachineSafety", "NoFatalError"]),
+    (Bug::NoPreVote, "lease", &["NonDisruption"]),
+    (Bug::LongLease, "lease", &["LeaseExclusive", "NoStaleRead"]),
+    (Bug::ForgetsPromise, "lease", &["LeaseExclusive"]),
+    (Bug::VotesTwice, "elect", &["ElectionSafety"]),
     (Bug::CountsOldVotes, "late", &["ElectionSafety"]),
-    (Bug::ForgetsVote, "votes", &["ElectionSafety"]),
+    (Bug::ForgetsVote, "elect", &["ElectionSafety"]),
+    (Bug::PreVoteForgetsVote, "elect", &["ElectionSafety"]),
+    (Bug::LeaseBeforeOwnCommit, "remove", &["NoStaleRead"]),
 ];
 
 impl Bug {
+    /// Production's protocol with this bug.
     pub(crate) fn protocol(self, params: Params) -> Protocol<Bug> {
         let pre_vote = params.pre_vote && self != Bug::NoPreVote;
         Protocol { rules: self, params: Params { pre_vote, ..params } }
@@ -65,6 +69,15 @@ impl Rules for Bug {
 
     fn vote_is_free(&self, voted_for: Option<NodeId>, candidate: NodeId) -> Result<(), Refusal> {
         if *self == Bug::VotesTwice { Ok(()) } else { Sound.vote_is_free(voted_for, candidate) }
+    }
+
+    fn vote_while_pre_candidate(&self, vote: Option<NodeId>) -> Option<NodeId> {
+        Sound.vote_while_pre_candidate(vote).filter(|_| *self != Bug::PreVoteForgetsVote)
+    }
+
+    fn may_hold_lease(&self, committed: Option<Term>, current: Term) -> Result<(), Refusal> {
+        let is_early = *self == Bug::LeaseBeforeOwnCommit;
+        if is_early { Ok(()) } else { Sound.may_hold_lease(committed, current) }
     }
 
     fn counts_vote(&self, granted_in: Term, current: Term) -> Result<(), Refusal> {

@@ -1,46 +1,66 @@
-//! Raft with pre-vote, joint consensus and leases, as three Stateright actors.
+//! Raft with pre-vote, joint consensus and leases, as Stateright actors.
 //!
 //! Each actor calls the `Protocol::step` that production runs. Stateright chooses which timer fires,
-//! and which message arrives or is lost. Read `actor.rs`, `properties.rs` and `scenarios.rs`, in this order.
+//! and which message arrives or is lost. Read `actor.rs`, `server.rs`, `properties.rs` and
+//! `scenarios.rs`, in this order.
 
 mod actor;
 mod bugs;
-mod labels;
+mod cache;
+mod past;
 mod properties;
+mod quorums;
+pub mod results;
 mod scenarios;
+mod server;
+mod walk;
 
-use quorate_spec::NodeId;
-use stateright::actor::{ActorModel, ActorModelState, LossyNetwork, Network};
+use quorate_spec::{Protocol, Rules};
+use stateright::actor::{ActorModel, ActorModelAction, ActorModelState, LossyNetwork, Network};
 
-pub use actor::{Msg, RaftActor, Server, Timer};
+pub use actor::{Event, Msg, RaftActor, Timer};
 pub use bugs::{BUGS, Bug};
-pub use labels::{describe, election};
-pub use scenarios::{SCENARIOS, Scenario};
+pub use cache::Shared;
+pub use properties::STAKES;
+pub use quorums::Group;
+pub use scenarios::{LARGE, SCENARIOS, SMALL, Scenario, WALKS};
+pub use server::Server;
 
 /// The model of a cluster.
 pub type RaftModel = ActorModel<RaftActor, Scenario>;
 /// All servers, and the messages in flight.
 pub type State = ActorModelState<RaftActor>;
-
-const SERVERS: [NodeId; 3] = [NodeId(0), NodeId(1), NodeId(2)];
+/// A timer fires, or a message arrives or is lost.
+pub type Action = ActorModelAction<Msg, Timer, ()>;
 
 /// Builds the model of this scenario. With [`Bug::None`], the servers follow production's rules.
 pub fn model(scenario: Scenario, bug: Bug) -> RaftModel {
+    model_of(scenario, bug.protocol(scenario.params))
+}
+
+/// Like [`model`], under any rules.
+pub fn model_of<R>(scenario: Scenario, raft: Protocol<R>) -> RaftModel
+where
+    R: Rules + Clone + Send + Sync + 'static,
+{
+    let servers = scenario.first_servers(&raft).into_iter();
+    let network = if scenario.duplicates {
+        Network::new_unordered_duplicating([])
+    } else {
+        Network::new_unordered_nonduplicating([])
+    };
     let mut model = ActorModel::new(scenario, ())
-        .actors(scenario.actors(bug.protocol(scenario.params)))
-        .init_network(Network::new_unordered_nonduplicating([]))
-        .lossy_network(LossyNetwork::Yes)
-        .within_boundary(Scenario::contains);
+        .actors(servers.map(|server| RaftActor::new(raft.clone(), scenario, server)))
+        .init_network(network)
+        .lossy_network(if scenario.is_lossy { LossyNetwork::Yes } else { LossyNetwork::No })
+        .within_boundary(|scenario, state| {
+            let messages = state.network.iter_deliverable().map(|envelope| envelope.msg);
+            scenario.contains(servers_of(state), messages, state.network.len())
+        });
     model.properties = [properties::safety(), properties::witnesses()].concat();
     model
 }
 
-fn servers(state: &State) -> impl Iterator<Item = &Server> {
-    state.actor_states.iter().map(|server| &**server)
-}
-
-/// Any two different servers, in both orders.
-fn pairs(state: &State) -> impl Iterator<Item = (&Server, &Server)> {
-    let all = servers(state).flat_map(|a| servers(state).map(move |b| (a, b)));
-    all.filter(|(a, b)| a.node.id() != b.node.id())
+fn servers_of(state: &State) -> impl Iterator<Item = &Server> + Clone {
+    state.actor_states.iter().map(|server| &***server)
 }

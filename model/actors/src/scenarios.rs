@@ -1,25 +1,15 @@
-//! Where each search begins, and the bounds that make it finite.
+//! Where each search begins, and the numbers that bound it.
 
 use quorate_spec::{
-    Configuration, Durable, Duration, Input, Instant, Kind, NodeId, Params, RoleName, Target, Term,
+    Configuration, Durable, Duration, Instant, Kind, NodeId, Params, Protocol, RoleName, Rules,
+    Term,
 };
 
-use crate::actor::Raft;
-use crate::{Msg, RaftActor, SERVERS, Server, State, Timer, pairs, servers};
+use crate::{Event, Group, Msg, Server, Timer};
 
-/// What all clocks show when the search begins.
+/// What all clocks show at first. The servers started long before.
 pub(crate) const START: Instant = Instant(10);
-/// Any two clocks differ by at most this much.
-pub(crate) const SKEW: Duration = Duration(1);
-
-/// The shortest times that a node accepts with this skew: an election timeout of 4 ticks, and a
-/// heartbeat at each tick. Production's formula gives a lease of 2.
-const NODE: Params = Params::new(Duration(4), Duration(1)).with_lease(0, SKEW);
-
-/// Far fewer states, but a node refuses these settings: heartbeats leave at any time, and entries are
-/// not pipelined. The election timeout is 3 ticks, and the lease 1.
-const SMALL: Params =
-    Params { max_in_flight: 0, ..Params::new(Duration(3), Duration(0)).with_lease(0, SKEW) };
+const THREE: Group = Group::first(3);
 
 /// The start and the bounds of one search.
 #[derive(Clone, Copy)]
@@ -28,171 +18,320 @@ pub struct Scenario {
     pub name: &'static str,
     /// The witnesses that the search must find.
     pub witnesses: &'static [&'static str],
-    /// The properties that hold here only because their case cannot arise.
-    pub vacuous: &'static [&'static str],
-    pub(crate) params: Params,
-    /// The first voters. Any other server begins with an empty disk.
-    pub(crate) voters: &'static [NodeId],
-    /// The voters that an operator may ask any leader for, at any time.
-    pub(crate) new_voters: &'static [NodeId],
+    /// The protocol's settings.
+    pub params: Params,
+    /// All servers. One that is no voter or learner at first begins with an empty disk.
+    pub servers: Group,
+    /// The first voters.
+    pub voters: Group,
+    /// The first learners.
+    pub learners: Group,
+    /// The voters that an operator may ask any leader for, at any time. In a walk, any voters.
+    pub new_voters: Group,
     /// Whether n0 already leads term 1. Otherwise all logs are empty.
-    pub(crate) led: bool,
-    /// Whether only elections happen: leaders send no requests, and only n0 and n1 campaign.
-    pub(crate) elections_only: bool,
-    /// A server in this term starts no campaign, and asks for no pre-vote.
-    pub(crate) max_term: Term,
-    /// How far each clock may advance. With 0, a campaign needs no timeout.
-    pub(crate) ticks: u64,
-    /// One of these servers may restart, once.
-    pub(crate) restarts: &'static [NodeId],
+    pub led: bool,
+    /// The last term.
+    pub max_term: Term,
+    /// How far a clock advances at once. Any two clocks differ by at most this much.
+    pub tick: Duration,
+    /// How often each clock may advance. With 0, every timeout has passed by the next step.
+    pub ticks: u64,
+    /// How many servers may campaign at the same time.
+    pub candidates: usize,
+    /// How many of them may ask for pre-votes at the same time.
+    pub pre_candidates: usize,
+    /// How many crashes there may be, unless any number may.
+    pub crashes: Option<u8>,
     /// How many messages the network may hold.
-    pub(crate) in_flight: usize,
+    pub in_flight: usize,
+    /// Whether a message stays in flight after it has arrived, until it is lost.
+    pub duplicates: bool,
+    /// How many steps random walks take, if no search could visit every state.
+    pub steps: usize,
+    // The rest limits behaviour, and not numbers. Of the default scenarios, only `five` does that.
+    /// The servers that may campaign.
+    pub rivals: Group,
+    /// The last term whose leader may send entries and heartbeats.
+    pub sending: Term,
+    /// Whether a message may be lost.
+    pub is_lossy: bool,
 }
 
-/// Everything that the program and the tests search.
-pub const SCENARIOS: [Scenario; 6] = [SHRINK, GROW, LEAVE, RESTART, LATE, VOTES];
+/// What the program and the tests search by default.
+pub const SCENARIOS: [Scenario; 7] = [ELECT, BLACKOUT, LEASE, LEAVE, REMOVE, TWICE, FIVE];
 
-/// The leader removes both followers, who may elect another leader meanwhile.
-const SHRINK: Scenario = Scenario {
-    name: "shrink",
-    witnesses: &["LeaderDeposed", "LeaseWhileJoint", "ElectedWhileJoint", "ChangeCompleted"],
-    vacuous: &[],
-    params: SMALL,
-    voters: &SERVERS,
-    new_voters: &[NodeId(0)],
-    led: true,
-    elections_only: false,
-    max_term: Term(2),
-    ticks: 3,
-    restarts: &[NodeId(0)],
+/// What they sample by default.
+pub const WALKS: [Scenario; 4] = [WALK3, WALK5, RACE3, RACE5];
+
+/// These run only by name, in seconds.
+pub const SMALL: [Scenario; 3] = [
+    Scenario { name: "votes", ..ELECT },
+    Scenario { name: "restart", params: COARSE, tick: Duration(2), ticks: 3, ..LEASE },
+    // A vote can arrive a term late.
+    Scenario {
+        name: "late",
+        witnesses: &["RivalInLeadersTerm", "LeaderChanged"],
+        max_term: Term(2),
+        crashes: Some(0),
+        in_flight: 2,
+        rivals: Group::first(2),
+        sending: Term(0),
+        ..ELECT
+    },
+];
+
+/// These run only by name, and take up to minutes.
+pub const LARGE: [Scenario; 5] = [
+    Scenario { name: "shrink", crashes: Some(1), ..REMOVE },
+    Scenario { name: "grow", voters: Group::first(2), new_voters: THREE, ..REMOVE },
+    Scenario { name: "outage", witnesses: &["LedAfterBlackout"], crashes: None, ..SMALL[1] },
+    Scenario { name: "cross", witnesses: &["LeaderLags"], crashes: Some(0), in_flight: 2, ..LEASE },
+    // An old and a new voter campaign.
+    Scenario { name: "newcomer", rivals: Group(0b1010), ..FIVE },
+];
+
+/// An election timeout of three ticks, and a lease of one.
+const COARSE: Params = Params::new(Duration(6), Duration(1)).with_lease(0, Duration(2));
+
+/// All three servers compete from empty logs, and crash at will.
+const ELECT: Scenario = Scenario {
+    name: "elect",
+    witnesses: &["RivalInLeadersTerm", "RestartedVoter"],
+    params: Params::new(Duration(2), Duration(1)),
+    servers: THREE,
+    voters: THREE,
+    learners: Group(0),
+    new_voters: THREE,
+    led: false,
+    max_term: Term(1),
+    tick: Duration(1),
+    ticks: 0,
+    candidates: 5,
+    pre_candidates: 5,
+    crashes: None,
     in_flight: 1,
+    duplicates: false,
+    steps: 0,
+    rivals: Group::ALL,
+    sending: Term::LIMIT,
+    is_lossy: true,
 };
 
-/// A third server catches up and becomes a voter, and an election may interrupt the change.
-const GROW: Scenario = Scenario {
-    name: "grow",
-    voters: &[NodeId(0), NodeId(1)],
-    new_voters: &SERVERS,
-    restarts: &[],
-    ..SHRINK
+/// All servers crash after a commit, and elect another leader.
+const BLACKOUT: Scenario = Scenario {
+    name: "blackout",
+    witnesses: &["RivalInLeadersTerm", "LeaderInherits", "LedAfterBlackout"],
+    led: true,
+    max_term: Term(2),
+    pre_candidates: 1,
+    ..ELECT
 };
 
-/// The leader removes itself and hands over. No election timeout passes.
+/// A lease expires, and another server takes over. Production's formula gives a lease of 2.
+const LEASE: Scenario = Scenario {
+    name: "lease",
+    witnesses: &["RivalDuringLease", "RivalOfHeardLeader", "LeaderLags", "RestartedVoter"],
+    params: Params::new(Duration(4), Duration(1)).with_lease(0, Duration(1)),
+    ticks: 4,
+    pre_candidates: 5,
+    crashes: Some(1),
+    ..BLACKOUT
+};
+
+/// The leader removes itself and hands over.
 const LEAVE: Scenario = Scenario {
     name: "leave",
     witnesses: &["LeaderChanged", "LeaseWhileJoint", "ChangeCompleted"],
-    params: NODE,
-    new_voters: &[NodeId(1), NodeId(2)],
+    new_voters: Group(0b110),
     ticks: 1,
-    restarts: &SERVERS,
-    ..SHRINK
+    ..LEASE
 };
 
-/// A server restarts while a lease rests on its promise not to vote.
-const RESTART: Scenario = Scenario {
-    name: "restart",
-    witnesses: &["LeaderChanged", "LeaderDeposed", "RestartedVoter"],
-    new_voters: &SERVERS,
-    restarts: &SERVERS,
-    ..SHRINK
+/// The leader removes both followers, who may elect another leader meanwhile.
+const REMOVE: Scenario = Scenario {
+    name: "remove",
+    witnesses: &["WinnersDisagree", "LogsConflict", "ElectedWhileJoint", "LeaderDeposed"],
+    params: COARSE,
+    new_voters: Group::first(1),
+    tick: Duration(2),
+    ticks: 3,
+    candidates: 2,
+    crashes: Some(0),
+    ..LEASE
 };
 
-/// Two rivals campaign in two terms, and a vote can arrive a term late.
-const LATE: Scenario = Scenario {
-    name: "late",
-    witnesses: &["LeaderChanged"],
-    vacuous: &["LeaseExclusive", "NonDisruption"],
-    params: NODE,
-    new_voters: &SERVERS,
-    led: false,
-    elections_only: true,
-    ticks: 0,
-    restarts: &[],
+/// Two messages overtake each other, and each may arrive any number of times.
+const TWICE: Scenario = Scenario {
+    name: "twice",
+    witnesses: &["LeaderInherits", "LeaderDeposed"],
+    candidates: 1,
+    crashes: Some(0),
     in_flight: 2,
-    ..SHRINK
+    duplicates: true,
+    ..BLACKOUT
 };
 
-/// Two rivals campaign in one term, and a voter restarts between their requests.
-const VOTES: Scenario = Scenario {
-    name: "votes",
-    witnesses: &["RestartedVoter"],
-    params: Params::new(Duration(2), Duration(1)),
-    max_term: Term(1),
-    ticks: 2,
-    restarts: &[NodeId(2)],
-    in_flight: 1,
-    ..LATE
+/// Three voters become five by joint consensus, and an election may interrupt that at any point.
+const FIVE: Scenario = Scenario {
+    name: "five",
+    witnesses: &["RivalInLeadersTerm", "WinnersDisagree", "ElectedWhileJoint", "ChangeCompleted"],
+    servers: Group::ALL,
+    learners: Group(0b11000),
+    new_voters: Group::ALL,
+    crashes: Some(0),
+    rivals: Group::first(2),
+    sending: Term(1),
+    is_lossy: false,
+    ..BLACKOUT
 };
+
+/// A walk also has commands, reads, transfers, snapshots, slow disks and any change of members.
+const WALK3: Scenario = Scenario {
+    name: "walk3",
+    witnesses: &["RivalDuringLease", "RivalOfHeardLeader", "LeaderLags", "LogsConflict"],
+    led: false,
+    max_term: Term(20),
+    ticks: 200,
+    crashes: None,
+    in_flight: 16,
+    steps: 1_000_000,
+    ..LEASE
+};
+const WALK5: Scenario = Scenario { name: "walk5", servers: Group::ALL, steps: 400_000, ..WALK3 };
+
+/// Without clocks, elections and entries race far more often.
+const RACE3: Scenario = Scenario {
+    name: "race3",
+    witnesses: &["RivalInLeadersTerm", "WinnersDisagree", "LeaderLags", "LogsConflict"],
+    params: ELECT.params,
+    ticks: 0,
+    ..WALK3
+};
+const RACE5: Scenario =
+    Scenario { name: "race5", servers: Group::ALL, voters: Group::ALL, steps: 400_000, ..RACE3 };
 
 impl Scenario {
+    /// Every scenario.
+    pub fn all() -> impl Iterator<Item = Scenario> {
+        SCENARIOS.into_iter().chain(WALKS).chain(SMALL).chain(LARGE)
+    }
+
     /// The scenario of this name.
     pub fn named(name: &str) -> Option<Scenario> {
-        SCENARIOS.into_iter().find(|scenario| scenario.name == name)
+        Scenario::all().find(|scenario| scenario.name == name)
+    }
+
+    /// Whether random walks sample the scenario. Otherwise a search visits every state.
+    pub fn is_sampled(&self) -> bool {
+        self.steps > 0
+    }
+
+    /// When the clocks stop.
+    pub(crate) fn end(&self) -> Instant {
+        START.after(Duration(self.ticks * self.tick.0))
+    }
+
+    /// The timers of this server.
+    pub(crate) fn timers(&self, id: NodeId) -> Vec<Timer> {
+        let peers = || self.servers.ids().filter(move |peer| *peer != id);
+        let mut timers = Vec::new();
+        timers.extend((self.ticks > 0).then_some(Timer::Clock));
+        timers.extend((self.crashes != Some(0)).then_some(Timer::Crash));
+        // n0 may be the first leader.
+        if self.rivals.with(NodeId(0)).has(id) {
+            timers.push(Timer::Deadline);
+            timers.extend(peers().map(Timer::Send));
+            if self.new_voters != self.voters {
+                timers.push(Timer::ChangeMembers(self.new_voters, Group(0)));
+            }
+        }
+        if self.is_sampled() {
+            timers.extend([Timer::Sync, Timer::Write, Timer::Campaign, Timer::Snapshot]);
+            timers.extend(self.servers.ids().map(Timer::Read));
+            for kind in [Timer::SendOne, Timer::SendTwice, Timer::Transfer] {
+                timers.extend(peers().map(kind));
+            }
+            for voters in (1..=self.servers.0).map(Group) {
+                let learners = [Group(0), self.servers.without(voters)];
+                timers.extend(learners.map(|learners| Timer::ChangeMembers(voters, learners)));
+            }
+        }
+        timers
     }
 
     /// The bounds on one server: whether this timer may fire.
     pub(crate) fn allows(&self, server: &Server, timer: Timer) -> bool {
         let node = &server.node;
-        let only_votes = self.elections_only && node.id() == NodeId(2);
-        let may_campaign = node.current_term() < self.max_term && !only_votes;
         match timer {
-            Timer::Clock => server.now < START.after(Duration(self.ticks)),
-            Timer::Deadline => may_campaign || node.is_leader(),
-            Timer::Campaign => may_campaign && self.ticks == 0,
-            Timer::Send(_) if node.is_leader() => !self.elections_only,
-            // A follower's only requests are reads, which this model lacks.
-            Timer::Send(_) => node.role().name() != RoleName::Follower,
-            Timer::ChangeMembers => node.is_leader() && self.changes_voters(),
-            Timer::Restart => self.restarts.contains(&node.id()) && !server.past.restarted,
+            Timer::Clock => server.now < self.end(),
+            Timer::Deadline => node.is_leader() || self.rivals.has(node.id()),
+            Timer::Send(_) | Timer::SendOne(_) | Timer::SendTwice(_) => match node.role().name() {
+                // A follower's only requests are the reads that it forwards.
+                RoleName::Follower => !node.forwards().is_empty(),
+                RoleName::PreCandidate => node.current_term() < self.max_term,
+                RoleName::Candidate => true,
+                RoleName::Leader => node.current_term() <= self.sending,
+            },
+            Timer::Sync => !server.writes.is_empty(),
+            Timer::ChangeMembers(..) | Timer::Write | Timer::Transfer(_) => node.is_leader(),
+            Timer::Crash | Timer::Campaign | Timer::Read(_) | Timer::Snapshot => true,
         }
     }
 
-    /// The bounds on the whole cluster.
-    pub(crate) fn contains(&self, state: &State) -> bool {
-        // One step tells both removed servers of their removal, so such a notice makes room for a second
+    /// The bounds on the whole cluster, with this many messages in flight.
+    pub fn contains<'a>(
+        &self,
+        servers: impl Iterator<Item = &'a Server> + Clone,
+        mut messages: impl Iterator<Item = &'a Msg>,
+        in_flight: usize,
+    ) -> bool {
+        // One step tells two removed servers of their removal, so such a notice makes room for a second
         // message. With leases, notices are the only AppendEntries without a time.
-        let is_notice =
-            |Msg(it): &Msg| it.body.kind() == Kind::AppendEntries && it.stamp.sent.is_none();
-        let has_notice = state.network.iter_deliverable().any(|envelope| is_notice(envelope.msg));
-        state.network.len() <= if has_notice { self.in_flight.max(2) } else { self.in_flight }
-            && pairs(state).all(|(a, b)| a.now <= b.now.after(SKEW))
-            && servers(state).all(|s| s.node.current_term() <= self.max_term)
-            && servers(state).filter(|s| s.past.restarted).count() <= 1
+        let is_notice = |msg: &Msg| {
+            let Msg::Raft { message, .. } = msg else { return false };
+            let has_no_time = self.params.lease.is_some() && message.stamp.sent.is_none();
+            message.body.kind() == Kind::AppendEntries && has_no_time
+        };
+        let all = || servers.clone();
+        let count = |role: RoleName| all().filter(|s| s.node.role().name() == role).count();
+        (in_flight <= self.in_flight || (in_flight == 2 && messages.any(is_notice)))
+            && all().all(|a| all().all(|b| a.now <= b.now.after(self.tick)))
+            && all().all(|s| s.node.current_term() <= self.max_term)
+            && count(RoleName::PreCandidate) <= self.pre_candidates
+            && count(RoleName::PreCandidate) + count(RoleName::Candidate) <= self.candidates
+            && self.crashes.is_none_or(|most| all().map(|s| s.past.crashes).sum::<u8>() <= most)
     }
 
-    pub(crate) fn changes_voters(&self) -> bool {
-        self.voters != self.new_voters
-    }
-
-    pub(crate) fn target(&self) -> Target {
-        Configuration::of(self.new_voters.iter().copied()).destination()
-    }
-
-    /// The three actors, in the state in which the search begins.
-    pub(crate) fn actors(self, raft: Raft) -> [RaftActor; 3] {
-        let mut servers = SERVERS.map(|id| {
-            let known = if self.voters.contains(&id) { self.voters } else { &[] };
-            Server::boot(&raft, id, Durable::genesis(Configuration::of(known.iter().copied())))
-        });
-        if self.led {
-            elect(&raft, &mut servers);
+    /// The servers, in the state in which the search begins.
+    pub(crate) fn first_servers(&self, raft: &Protocol<impl Rules>) -> Vec<Server> {
+        let mut first = Configuration::of(self.voters.ids());
+        first.learners = self.learners.ids().collect();
+        let mut servers = Vec::from_iter(self.servers.ids().map(|id| {
+            let known = if first.is_member(id) { first.clone() } else { Configuration::default() };
+            let mut server = Server::boot(raft, id, Durable::genesis(known), Instant(0));
+            server.now = START;
+            server.forget(raft, self);
+            server
+        }));
+        if let (true, [leader, followers @ ..]) = (self.led, &mut servers[..]) {
+            self.elect(raft, leader, followers);
         }
-        servers.iter_mut().for_each(|server| server.forget(&raft));
-        servers.map(|initial| RaftActor { raft, scenario: self, initial })
+        servers
     }
-}
 
-/// Makes n0 the leader of term 1, in three rounds: pre-votes, votes, and its first entry.
-fn elect(raft: &Raft, [leader, followers @ ..]: &mut [Server; 3]) {
-    leader.step(raft, Input::Tick);
-    for _ in 0..3 {
-        for follower in &mut *followers {
-            let Some(request) = leader.request(raft, follower.node.id()) else { continue };
-            follower.past.heard = Some(START);
-            for reply in follower.receive(raft, leader.node.id(), request.message) {
-                leader.receive(raft, follower.node.id(), reply.message);
+    /// Makes n0 the leader of term 1, in four rounds: pre-votes, votes, its first entry, and the commit.
+    fn elect(&self, raft: &Protocol<impl Rules>, leader: &mut Server, followers: &mut [Server]) {
+        leader.react(raft, self, Event::Timer(Timer::Deadline));
+        for _ in 0..4 {
+            for follower in &mut *followers {
+                let id = follower.node.id();
+                for (_, request) in leader.react(raft, self, Event::Timer(Timer::Send(id))) {
+                    for (_, reply) in follower.react(raft, self, Event::Message(NodeId(0), request))
+                    {
+                        leader.react(raft, self, Event::Message(id, reply));
+                    }
+                }
             }
         }
     }
-    assert!(leader.node.is_leader(), "n0 must win an election without faults");
 }

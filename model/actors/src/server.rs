@@ -1,0 +1,213 @@
+//! One server: it gives the protocol a clock and a disk, and performs the effects of each step.
+
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::sync::Arc;
+
+use quorate_spec::effects::Persist;
+use quorate_spec::{
+    Durable, Duration, Effects, Envelope, Gate, Input, Instant, Kind, Limit, Moment, Node, NodeId,
+    Outgoing, Protocol, ReadView, RoleName, Rules, Target, Token,
+};
+
+use crate::past::Past;
+use crate::quorums::Quorums;
+use crate::{Event, Group, Msg, Scenario, Timer};
+
+/// Messages, each with its receiver.
+pub(crate) type Sent = Vec<(NodeId, Msg)>;
+
+/// The state of an actor.
+#[derive(Clone, PartialEq, Eq, Hash)]
+pub struct Server {
+    /// The protocol's state in memory: term, vote, role, log and commit index.
+    pub node: Node,
+    /// What the protocol has last published to readers: its commit index and its lease.
+    pub view: ReadView,
+    /// The server's own clock.
+    pub now: Instant,
+    /// What survives a crash.
+    pub(crate) disk: Arc<Durable>,
+    /// The writes that are not durable yet, and the messages that wait for them.
+    pub(crate) writes: Vec<Persist>,
+    gate: Gate<(NodeId, Msg)>,
+    // The properties and bounds read the rest. The protocol never does.
+    pub(crate) quorums: Arc<Quorums>,
+    pub(crate) past: Past,
+}
+
+impl Server {
+    /// A server that starts from this disk.
+    pub(crate) fn boot(
+        raft: &Protocol<impl Rules>,
+        id: NodeId,
+        disk: Durable,
+        now: Instant,
+    ) -> Self {
+        let node = raft.start(id, disk.clone(), Moment { now, draw: 0 });
+        Server {
+            view: raft.read_view(&node),
+            quorums: Arc::new(Quorums::new(&raft.rules, raft.configuration(&node))),
+            node,
+            now,
+            disk: Arc::new(disk),
+            writes: Vec::new(),
+            gate: Gate::default(),
+            past: Past::default(),
+        }
+    }
+
+    /// Everything that the server does after one event. A panic would stop a real node.
+    pub(crate) fn react(
+        &mut self,
+        raft: &Protocol<impl Rules>,
+        at: &Scenario,
+        event: Event,
+    ) -> Sent {
+        let mut sent = Sent::new();
+        let outcome = catch_unwind(AssertUnwindSafe(|| {
+            match event {
+                Event::Timer(timer) => self.on_timer(raft, at, timer, &mut sent),
+                Event::Message(from, msg) => self.on_message(raft, from, msg, &mut sent),
+            }
+            // Only the walks have slow disks.
+            while !at.is_sampled() && !self.writes.is_empty() {
+                self.sync(raft, &mut sent);
+            }
+            self.forget(raft, at);
+        }));
+        self.past.panicked |= outcome.is_err();
+        sent
+    }
+
+    fn on_timer(
+        &mut self,
+        raft: &Protocol<impl Rules>,
+        at: &Scenario,
+        timer: Timer,
+        sent: &mut Sent,
+    ) {
+        match timer {
+            Timer::Clock => {
+                self.now = self.now.after(at.tick);
+                self.past.heard.take_if(|(_, until)| self.now >= *until);
+            }
+            Timer::Deadline => self.step(raft, Input::Tick, sent),
+            Timer::Send(peer) => self.request(raft, peer, u64::MAX, sent),
+            Timer::ChangeMembers(voters, learners) => {
+                let target =
+                    Target { voters: voters.ids().collect(), learners: learners.ids().collect() };
+                self.step(raft, Input::ChangeMembers(target), sent);
+            }
+            Timer::Crash => {
+                let mut past = self.past.clone();
+                past.backers = Group::default();
+                past.crashes += u8::from(at.crashes.is_some());
+                let disk = Durable::clone(&self.disk);
+                *self = Server { past, ..Server::boot(raft, self.node.id(), disk, self.now) };
+            }
+            Timer::SendOne(peer) => self.request(raft, peer, 1, sent),
+            Timer::SendTwice(peer) => {
+                self.request(raft, peer, u64::MAX, sent);
+                sent.extend_from_within(..);
+            }
+            Timer::Sync => self.sync(raft, sent),
+            Timer::Write => self.step(raft, Input::Propose { count: 1 }, sent),
+            Timer::Read(peer) => sent.push((peer, Msg::Read(self.view.commit_index))),
+            Timer::Campaign => self.step(raft, Input::Campaign, sent),
+            Timer::Transfer(peer) => self.step(raft, Input::TransferLeadership(peer), sent),
+            Timer::Snapshot => {
+                self.step(raft, Input::SnapshotTaken { index: self.view.commit_index }, sent);
+            }
+        }
+    }
+
+    fn on_message(&mut self, raft: &Protocol<impl Rules>, from: NodeId, msg: Msg, sent: &mut Sent) {
+        match msg {
+            Msg::Raft { message, backs } => {
+                let timeout = self.now.after(raft.params.election_timeout);
+                self.past.note_message(&self.node, from, &message, backs, timeout);
+                let envelope = Envelope { from, to: self.node.id(), message };
+                self.step(raft, Input::Receive(envelope), sent);
+            }
+            // The token carries the index that the answer must cover.
+            Msg::Read(seen) => self.step(raft, Input::Read(Token(seen.0)), sent),
+        }
+    }
+
+    /// One step of the protocol, and its effects.
+    fn step(&mut self, raft: &Protocol<impl Rules>, input: Input, sent: &mut Sent) {
+        let led = self.node.is_leader().then(|| self.node.current_term());
+        let mut effects = Effects::default();
+        // The random draw 0 gives the shortest timeout. A late `Deadline` stands for the longer ones.
+        raft.step(&mut self.node, Moment { now: self.now, draw: 0 }, input, &mut effects);
+
+        let members = raft.configuration(&self.node);
+        if *members != self.quorums.members {
+            self.quorums = Arc::new(Quorums::new(&raft.rules, members));
+        }
+        self.past.note_step(&self.node, led, &effects, &self.quorums);
+        self.writes.extend(effects.persist);
+        self.view = effects.publish.unwrap_or(self.view);
+        for outgoing in effects.send {
+            self.send(outgoing, sent);
+        }
+    }
+
+    fn request(&mut self, raft: &Protocol<impl Rules>, to: NodeId, entries: u64, sent: &mut Sent) {
+        if let Some(outgoing) = raft.poll_transmit(&mut self.node, to, self.now, Limit { entries })
+        {
+            self.send(outgoing, sent);
+        }
+    }
+
+    fn send(&mut self, Outgoing { needs, to, message }: Outgoing, sent: &mut Sent) {
+        let backs = message.body.kind() == Kind::PreVoteGrant && !self.past.has_leader(&self.node);
+        sent.extend(self.gate.pass(needs, (to, Msg::Raft { message, backs })));
+    }
+
+    fn sync(&mut self, raft: &Protocol<impl Rules>, sent: &mut Sent) {
+        let Persist { id, write } = self.writes.remove(0);
+        Arc::make_mut(&mut self.disk).apply(&write);
+        sent.extend(self.gate.persisted(id));
+        self.step(raft, Input::Persisted(id), sent);
+    }
+
+    /// The only reduction: it forgets times and counts. Walks with clocks forget nothing, so they find
+    /// a bug that misreads such a value.
+    pub(crate) fn forget(&mut self, raft: &Protocol<impl Rules>, at: &Scenario) {
+        let Server { node, now, view, past, .. } = self;
+        if at.is_sampled() && at.ticks > 0 {
+            return;
+        }
+        // When the last request left, and when the election timer fires. So the server may repeat a
+        // request at any time, and campaign whenever its promise is over.
+        for peer in raft.recipients(node) {
+            let progress = node.leadership().and_then(|it| it.peers.get(&peer));
+            if progress.is_none_or(|it| it.sent_at.is_some()) {
+                node.set_request_time(peer, Instant(0));
+            }
+        }
+        node.forget_election_timer(*now);
+        // Without clocks, an election timeout passes after every step.
+        if at.ticks == 0 {
+            node.rebase(&raft.params, now.after(raft.params.election_timeout), *now);
+            past.heard = None;
+        }
+        // How long ago a timer or a lease ended.
+        node.rebase(&raft.params, *now, *now);
+        if let Some(lease) = raft.params.lease {
+            node.forget_answers(|sent| *now < raft.rules.lease_end(sent, lease.duration));
+        }
+        view.lease_until.take_if(|until| *now >= *until);
+        // How long after the last tick a timer would end.
+        node.cap_timers(&raft.params, at.end());
+        past.heard = past.heard.map(|(term, until)| (term, until.min(at.end().after(Duration(1)))));
+        // When a round of votes began. Only pre-votes name their round, by its time.
+        if at.ticks == 0 || node.role().name() == RoleName::Candidate {
+            node.rename_round(Instant(0));
+        }
+        if self.writes.is_empty() {
+            self.gate.renumber(node.renumber_writes());
+        }
+    }
+}
