@@ -127,3 +127,21 @@ fn the_time_of_a_request_decides_whether_it_is_repeated() {
         }
     }
 }
+
+#[test]
+fn capped_timers_end_one_tick_after_the_last_instant() {
+    let mut follower = Setup::default().start();
+    follower.receive(2, 1, append(entry(0, 0), &[], 0));
+    for mut server in [follower, leader()] {
+        let before = timers(&server);
+        let node = server.node.clone();
+        let last = before[before.len() - 1];
+        server.node.cap_timers(&params(), Instant(last));
+        assert_eq!(server.node, node, "no timer outlasts the last one");
+        let cap = last - 2;
+        server.node.cap_timers(&params(), Instant(cap));
+        let mut expected: Vec<u64> = before.iter().map(|at| (*at).min(cap + 1)).collect();
+        expected.dedup();
+        assert_eq!(timers(&server), expected);
+    }
+}
