@@ -7,11 +7,13 @@ use std::path::Path;
 use crate::common::dice::{Dice, check};
 use crate::common::{Setup, entries, entry, n, voters};
 use quickcheck::{Arbitrary, Gen};
-use quorate_spec::property::cluster::{log_matching, quorums_intersect};
+use quorate_spec::property::cluster::{
+    election_and_commit_quorums_intersect, log_matching, quorum_intersection, quorums_intersect,
+};
 use quorate_spec::property::history::{Event, History, events};
 use quorate_spec::property::release::vote_once_per_term;
 use quorate_spec::property::{Claim, ClaimSet};
-use quorate_spec::{EntryId, Index, Input, Log, Sound, Term};
+use quorate_spec::{Configuration, EntryId, Index, Input, Log, NodeId, Rules, Sound, Term};
 
 /// An auditor follows the links in `CLAIMS.md` to the code.
 #[test]
@@ -144,6 +146,38 @@ fn quorums_of_the_same_configuration_always_intersect() {
     let both = crate::common::joint(&[1, 2, 3], &[4, 5, 6]);
     assert!(quorums_intersect(&Sound, &voters(&[1, 2, 3]), &both));
     assert!(quorums_intersect(&Sound, &both, &voters(&[4, 5, 6])));
+}
+
+/// Quorums of these sizes.
+struct Sizes {
+    election: usize,
+    commit: usize,
+}
+
+impl Rules for Sizes {
+    fn is_election_quorum(&self, members: &Configuration, has: &dyn Fn(NodeId) -> bool) -> bool {
+        members.all_voters().filter(|id| has(*id)).count() >= self.election
+    }
+
+    fn is_commit_quorum(&self, members: &Configuration, has: &dyn Fn(NodeId) -> bool) -> bool {
+        members.all_voters().filter(|id| has(*id)).count() >= self.commit
+    }
+}
+
+/// Thesis §3.6.3: one of a leader's voters has each committed entry.
+#[test]
+fn an_election_quorum_must_also_meet_every_commit_quorum() {
+    let three = voters(&[1, 2, 3]);
+    let nodes = [1, 2, 3].map(|id| Setup { id, ..Setup::default() }.start().node);
+    for (election, commit) in (1..=3).flat_map(|election| (1..=3).map(move |it| (election, it))) {
+        let rules = Sizes { election, commit };
+        let one_leader = 2 * election > 3;
+        let keeps_commits = election + commit > 3;
+        assert_eq!(quorums_intersect(&rules, &three, &three), one_leader);
+        assert_eq!(election_and_commit_quorums_intersect(&rules, &three, &three), keeps_commits);
+        let holds = quorum_intersection(&rules, || Box::new(nodes.iter()));
+        assert_eq!(holds, one_leader && keeps_commits, "{election} elect, {commit} commit");
+    }
 }
 
 /// Thesis §3.4: one candidate per term, and never a term before that of the last vote.

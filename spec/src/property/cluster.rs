@@ -13,7 +13,8 @@ use crate::rules::Rules;
 use crate::types::{EntryId, Index, NodeId, Term};
 
 /// Any two servers that could each win an election now have configurations with intersecting
-/// quorums (§3.4, §4.3).
+/// quorums. An election quorum of either one shares a server with every election quorum and every
+/// commit quorum of the other one (§3.4, §3.6.3, §4.3).
 pub fn quorum_intersection<'a>(rules: &impl Rules, nodes: impl Fn() -> NodeIter<'a>) -> bool {
     let mut electable: Vec<&Configuration> = Vec::new();
     for node in nodes().filter(|node| could_win(rules, node, nodes())) {
@@ -22,10 +23,10 @@ pub fn quorum_intersection<'a>(rules: &impl Rules, nodes: impl Fn() -> NodeIter<
             electable.push(configuration);
         }
     }
-    electable
-        .iter()
-        .enumerate()
-        .all(|(i, a)| electable.iter().skip(i).all(|b| quorums_intersect(rules, a, b)))
+    electable.iter().enumerate().all(|(i, a)| {
+        electable.iter().skip(i).all(|b| quorums_intersect(rules, a, b))
+            && electable.iter().all(|b| election_and_commit_quorums_intersect(rules, a, b))
+    })
 }
 
 /// Iterator over the nodes of a cluster.
@@ -41,18 +42,40 @@ fn could_win<'a>(rules: &impl Rules, node: &Node, nodes: NodeIter<'a>) -> bool {
     may_lead(node) && rules.is_election_quorum(configuration, &|id| behind.contains(&id))
 }
 
-/// Whether every quorum of `a` shares a server with every quorum of `b`. Tries every subset of the
-/// servers: none may be a quorum of `a` while the remaining servers are a quorum of `b`.
+/// Whether every election quorum of `a` shares a server with every election quorum of `b`.
 pub fn quorums_intersect(rules: &impl Rules, a: &Configuration, b: &Configuration) -> bool {
+    !has_split(a, b, |left, right| {
+        rules.is_election_quorum(a, left) && rules.is_election_quorum(b, right)
+    })
+}
+
+/// Whether every election quorum of `electing` shares a server with every commit quorum of
+/// `committing`. Otherwise a new leader can lack a committed entry (§3.6.3).
+pub fn election_and_commit_quorums_intersect(
+    rules: &impl Rules,
+    electing: &Configuration,
+    committing: &Configuration,
+) -> bool {
+    !has_split(electing, committing, |left, right| {
+        rules.is_election_quorum(electing, left) && rules.is_commit_quorum(committing, right)
+    })
+}
+
+/// Whether the voters of `a` and `b` split into two sides that satisfy `are_quorums`. Tries every subset.
+fn has_split(
+    a: &Configuration,
+    b: &Configuration,
+    are_quorums: impl Fn(&dyn Fn(NodeId) -> bool, &dyn Fn(NodeId) -> bool) -> bool,
+) -> bool {
     let mut servers: Vec<NodeId> = a.all_voters().chain(b.all_voters()).collect();
     servers.sort_unstable();
     servers.dedup();
-    (0u32..1 << servers.len()).all(|subset| {
+    (0u32..1 << servers.len()).any(|subset| {
         let inside = |id: NodeId| {
             servers.iter().position(|s| *s == id).is_some_and(|i| subset & (1 << i) != 0)
         };
         let outside = |id: NodeId| servers.contains(&id) && !inside(id);
-        !(rules.is_election_quorum(a, &inside) && rules.is_election_quorum(b, &outside))
+        are_quorums(&inside, &outside)
     })
 }
 
