@@ -95,6 +95,12 @@ fn three_servers() -> Vec<Slice> {
             ..NODE
         },
         Slice {
+            name: "node-power-loss",
+            about: "all three voters crash, each between any two effects, and elect again",
+            crashes: 3,
+            ..NODE
+        },
+        Slice {
             name: "node-snapshot",
             about: "a command, an election, and a follower in the pipeline that needs a snapshot",
             commands: 1,
