@@ -29,6 +29,8 @@ const UNHASHED: &[&str] = &[
     "testbed/rules/mutants.rs",
     "testbed/rules/spec_functions.rs",
     "testbed/server/narrate.rs",
+    // Only replays use the rules of earlier releases.
+    "testbed/rules/released.rs",
     // A search that meets these limits has no result.
     "checker/search/interrupt.rs",
     "checker/search/resources.rs",

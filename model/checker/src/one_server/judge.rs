@@ -290,6 +290,7 @@ impl<'a> Judge<'a> {
         let request = protocol.poll_transmit(&mut after, peer, NOW, room);
         outcome.monitored(self.monitor().poll(NOW, &after, request.as_ref()));
         let poll = duties::ObservedPoll {
+            rules: &protocol.rules,
             params: &protocol.params,
             before,
             peer,

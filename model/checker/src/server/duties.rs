@@ -16,6 +16,7 @@ use quorate_spec::{
     AppendOutcome, Body, Configuration, Effects, Index, Input, Instant, Limit, Moment, Node,
     NodeId, Outgoing, Params, Protocol, Role, Rules,
 };
+use quorate_testbed::rules::guards::{Guard, Guards};
 use quorate_testbed::server::PRESENT;
 
 use super::breach::{Breach, Breaches};
@@ -33,7 +34,7 @@ pub const CLAIMS: ClaimSet = ClaimSet::of(&[
 
 /// The duties that this node neglects between two operations. `limit` is the room in a request.
 pub fn at_rest(
-    protocol: &Protocol<impl Rules>,
+    protocol: &Protocol<Guards>,
     limit: Limit,
     node: &Node,
     servers: impl Iterator<Item = NodeId>,
@@ -69,7 +70,7 @@ pub(crate) fn in_step(
 /// A poll for a request to `peer` has the same result whether the last request is one heartbeat
 /// interval old or was never sent. Before the interval ends, only new entries and reads make it due.
 fn requests(
-    protocol: &Protocol<impl Rules>,
+    protocol: &Protocol<Guards>,
     limit: Limit,
     node: &Node,
     peer: NodeId,
@@ -114,7 +115,7 @@ fn requests(
     }
     for age in 0..interval {
         let (early, left) = poll(aged(age));
-        if progress.is_some_and(|it| is_urgent(&protocol.params, node, peer, it)) {
+        if progress.is_some_and(|it| is_urgent(protocol, node, peer, it)) {
             let mut duty = breaches.duty(claim, "lets new entries or a read wait for a heartbeat");
             duty.equal("request", &early, &sent);
         } else {
@@ -143,7 +144,8 @@ fn owed(node: &Node, peer: NodeId) -> (Claim, bool) {
 }
 
 /// Whether the leader has entries that fit into the peer's window, or a read that needs its answer.
-fn is_urgent(params: &Params, leader: &Node, id: NodeId, peer: &Progress) -> bool {
+fn is_urgent(protocol: &Protocol<Guards>, leader: &Node, id: NodeId, peer: &Progress) -> bool {
+    let Protocol { rules, params } = protocol;
     let log = leader.log();
     let open = matches!(&peer.pace, Pace::Replicate(sent) if sent.len() < params.max_in_flight);
     let entries = log.base().index < peer.next_index && peer.next_index <= log.last().index;
@@ -152,12 +154,15 @@ fn is_urgent(params: &Params, leader: &Node, id: NodeId, peer: &Progress) -> boo
         let mut waiting = it.reads.iter();
         peer.asked < it.round && waiting.any(|read| votes || read.forwarded_by == Some(id))
     });
-    open && entries && gets_entries(leader, id) || reads
+    open && entries && gets_entries(rules, leader, id) || reads
 }
 
 /// Whether the leader owes this peer entries. Before the term's first commit only voters get them, unless the
 /// whole log is of this term (rule J14).
-pub(crate) fn gets_entries(leader: &Node, id: NodeId) -> bool {
+pub(crate) fn gets_entries(rules: &Guards, leader: &Node, id: NodeId) -> bool {
+    if rules.predates(Guard::sends_to_non_voter) {
+        return true;
+    }
     let (log, decisive) = (leader.log(), leader.commit_index().max(Index(1)));
     log.configuration().is_voter(id) || log.term_at(decisive) == Some(leader.current_term())
 }

@@ -249,3 +249,46 @@ pub struct SavedCoverage {
 pub fn refusal_name(refusal: &Refusal) -> String {
     format!("{refusal:?}").chars().take_while(|c| c.is_alphanumeric()).collect()
 }
+
+impl Guard {
+    /// Why the sound guard never refuses. `None` for guards that can refuse.
+    #[must_use]
+    pub fn grants_always(self) -> Option<&'static str> {
+        match self {
+            Guard::begins_term_with_no_op => {
+                Some("every new leader appends an entry of its own term")
+            }
+            Guard::answers_stale => Some("every stale request is answered"),
+            Guard::promise_on_term_change => Some("the promise does not depend on terms"),
+            Guard::promise_on_pre_vote => Some("a pre-vote has no effect"),
+            Guard::is_in_force => Some("a configuration is in force as soon as it is in the log"),
+            Guard::enter_joint => Some("every change of voters goes through both majorities"),
+            Guard::leave_joint => Some("a joint configuration is always followed by a simple one"),
+            Guard::continues_change => {
+                Some("every leader continues a membership change that it finds in its log")
+            }
+            Guard::promise_on_restart => Some("every restart begins with a promise"),
+            Guard::asks_whom_it_tells => {
+                Some("a leader also asks the target of a transfer for replies")
+            }
+            Guard::tells_removed => Some("every removed server is told that it is removed"),
+            Guard::fails_reads => Some("a leader that steps down fails its waiting reads"),
+            Guard::lease_start => Some("a lease begins when its request is sent"),
+            Guard::lease_end => Some("a lease has a fixed length"),
+            Guard::term_after_install => {
+                Some("the term of a snapshot does not change the server's term")
+            }
+            _ => None,
+        }
+    }
+
+    /// Why the sound guard never grants. `None` for guards that can grant.
+    #[must_use]
+    pub fn refuses_always(self) -> Option<&'static str> {
+        match self {
+            Guard::leads_after_restart => Some("no server restarts as leader"),
+            Guard::leader_may_vote => Some("a leader never votes for another server"),
+            _ => None,
+        }
+    }
+}

@@ -12,6 +12,7 @@ use crate::rules::coverage::Coverage;
 use crate::rules::mutants::Mutation;
 use crate::rules::own::{OwnRules, selected};
 use crate::rules::quorums::{QuorumSizes, reaches};
+use crate::rules::released::Release;
 
 /// The rules to check.
 #[derive(Clone, Default)]
@@ -19,6 +20,7 @@ pub struct Guards {
     mutation: Option<Mutation>,
     own: Option<OwnRules>,
     sizes: QuorumSizes,
+    release: Option<Release>,
     coverage: Coverage,
     silent: bool,
 }
@@ -60,6 +62,24 @@ impl Guards {
         Guards { sizes, ..self }
     }
 
+    /// The same rules as this release had them, or as they are now. Only for the replay of a saved run.
+    #[must_use]
+    pub fn as_in(self, release: Option<Release>) -> Guards {
+        Guards { release, ..self }
+    }
+
+    /// The earlier release that these rules are of, if any.
+    #[must_use]
+    pub fn release(&self) -> Option<Release> {
+        self.release
+    }
+
+    /// Whether these rules are of a release before the last change of this guard.
+    #[must_use]
+    pub fn predates(&self, guard: Guard) -> bool {
+        self.release.is_some_and(|release| release.predates(guard))
+    }
+
     /// The same rules without coverage recording, for questions that are not steps of the protocol.
     #[must_use]
     pub fn silent(&self) -> Guards {
@@ -76,56 +96,13 @@ impl Guards {
     #[must_use]
     pub fn repaired(&self) -> Option<Guards> {
         let is_changed = self.mutation.is_some() || self.own.is_some();
-        is_changed.then(|| Guards { sizes: self.sizes, silent: true, ..Guards::default() })
+        is_changed.then(|| Guards { mutation: None, own: None, ..self.apart() })
     }
 
     /// The actions, messages and guard outcomes that were seen.
     #[must_use]
     pub fn coverage(&self) -> Coverage {
         self.coverage.clone()
-    }
-}
-
-impl Guard {
-    /// Why the sound guard never refuses. `None` for guards that can refuse.
-    #[must_use]
-    pub fn grants_always(self) -> Option<&'static str> {
-        match self {
-            Guard::begins_term_with_no_op => {
-                Some("every new leader appends an entry of its own term")
-            }
-            Guard::answers_stale => Some("every stale request is answered"),
-            Guard::promise_on_term_change => Some("the promise does not depend on terms"),
-            Guard::promise_on_pre_vote => Some("a pre-vote has no effect"),
-            Guard::is_in_force => Some("a configuration is in force as soon as it is in the log"),
-            Guard::enter_joint => Some("every change of voters goes through both majorities"),
-            Guard::leave_joint => Some("a joint configuration is always followed by a simple one"),
-            Guard::continues_change => {
-                Some("every leader continues a membership change that it finds in its log")
-            }
-            Guard::promise_on_restart => Some("every restart begins with a promise"),
-            Guard::asks_whom_it_tells => {
-                Some("a leader also asks the target of a transfer for replies")
-            }
-            Guard::tells_removed => Some("every removed server is told that it is removed"),
-            Guard::fails_reads => Some("a leader that steps down fails its waiting reads"),
-            Guard::lease_start => Some("a lease begins when its request is sent"),
-            Guard::lease_end => Some("a lease has a fixed length"),
-            Guard::term_after_install => {
-                Some("the term of a snapshot does not change the server's term")
-            }
-            _ => None,
-        }
-    }
-
-    /// Why the sound guard never grants. `None` for guards that can grant.
-    #[must_use]
-    pub fn refuses_always(self) -> Option<&'static str> {
-        match self {
-            Guard::leads_after_restart => Some("no server restarts as leader"),
-            Guard::leader_may_vote => Some("a leader never votes for another server"),
-            _ => None,
-        }
     }
 }
 
@@ -195,9 +172,10 @@ macro_rules! guards {
             $(fn $name(&self $(, $arg: $type)*) -> $result {
                 let $out = match self.mutation {
                     $(Some(Mutation::$mutant) $(if $applies)? => $broken,)+
-                    Some(_) | None => match &self.own {
-                        Some(own) => ask!(self, own.$name($($arg),*)),
-                        None => Sound.$name($($arg),*),
+                    Some(_) | None => match (self.release, &self.own) {
+                        (Some(old), _) if old.predates(Guard::$name) => old.$name($($arg),*),
+                        (_, Some(own)) => ask!(self, own.$name($($arg),*)),
+                        (_, None) => Sound.$name($($arg),*),
                     },
                 };
                 if !self.silent {

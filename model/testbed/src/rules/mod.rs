@@ -7,5 +7,6 @@ pub mod guards;
 pub mod mutants;
 pub mod own;
 pub mod quorums;
+pub mod released;
 pub mod spec_functions;
 pub mod witness;

@@ -9,6 +9,7 @@ use quorate_spec::role::{Leadership, Pace, Progress};
 use quorate_spec::{
     Body, EntryId, Index, Node, NodeId, Outgoing, Params, Role, Room, Snapshot, Stamp,
 };
+use quorate_testbed::rules::guards::Guards;
 
 use super::disk::write_of_term;
 use super::timers::request_due;
@@ -47,6 +48,7 @@ const MOST_OFFERED: usize = 32;
 
 /// A call of `poll_transmit` at the present instant.
 pub(in crate::one_server) struct ObservedPoll<'a> {
+    pub(in crate::one_server) rules: &'a Guards,
     pub(in crate::one_server) params: &'a Params,
     pub(in crate::one_server) before: &'a Node,
     pub(in crate::one_server) peer: NodeId,
@@ -158,7 +160,7 @@ fn of_leader(
         duty.equal("request", body, &Body::InstallSnapshot { snapshot });
     } else {
         let prev = progress.next_index.previous().max(log.base().index);
-        let waits = is_compacted || !gets_entries(before, peer);
+        let waits = is_compacted || !gets_entries(poll.rules, before, peer);
         let count = if waits { 0 } else { take_entries(poll, progress) };
         let unsent: Vec<_> = log.ids().filter(|id| id.index > prev).collect();
         let offers = room.offers.borrow();
