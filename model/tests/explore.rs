@@ -185,8 +185,7 @@ fn a_wrong_explore_argument_gives_one_clear_line() {
     let other = refusal(&["single", "--mutant", "CountsOldVotes"]);
     assert!(other.contains("slice single does not catch CountsOldVotes"), "{other}");
     assert!(
-        refusal(&["--actors", "election"])
-            .contains("the actor model lacks a feature of slice election")
+        refusal(&["--actors", "election"]).contains("the actors lack a feature of slice election")
     );
     assert!(refusal(&["--address", "0.0.0.0:0"]).contains("--allow-remote"));
     assert!(refusal(&["--address", "[::]:3000"]).contains("--allow-remote"));

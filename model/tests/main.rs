@@ -33,6 +33,7 @@ mod losses;
 mod math;
 mod modes;
 mod mutants;
+mod old_rules;
 mod one_server;
 mod own_cluster;
 mod progress;

@@ -4,12 +4,12 @@
 use std::io::{self, Write};
 use std::process::ExitCode;
 
-use quorate_lab::scenes::{SceneSetup, run};
+use quorate_lab::scenes::answer;
 
 fn main() -> ExitCode {
     let address = std::env::args().nth(1).unwrap_or_default();
-    let written = match SceneSetup::parse(&address) {
-        Ok(setup) => io::stdout().write_all(run(&setup).json().as_bytes()),
+    let written = match answer(&address) {
+        Ok(json) => io::stdout().write_all(json.as_bytes()),
         Err(error) => {
             eprint!("{error}");
             return ExitCode::from(2);

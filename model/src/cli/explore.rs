@@ -9,9 +9,9 @@ use quorate_checker::links::run::check as check_pattern;
 use quorate_checker::links::story::stories;
 use quorate_checker::links::table::columns;
 use quorate_checker::state_space::model::SliceModel;
-use quorate_lab::simulation::{SimulationTrace, run as simulate};
+use quorate_lab::simulation::{SimulationTrace, run_as_in};
 use quorate_model::explorer::{
-    Imported, ImportedRoute, Page, SliceWalk, TraceWalk, ViolationStory, choose, import,
+    Imported, ImportedRoute, Page, SavedWalk, SliceWalk, TraceWalk, ViolationStory, choose, import,
 };
 use quorate_spec::property::Claim;
 use quorate_testbed::rules::guards::Guards;
@@ -89,7 +89,10 @@ pub(super) fn run(arguments: &Arguments) -> Result<u8, Usage> {
         return open_run(question, name, steps.as_deref(), &destination(arguments)?);
     }
     if (cluster.describes() || limited) && arguments.with.is_none() {
-        return open_cluster(Question { slice: None, mutation, claim, steps }, arguments);
+        return open_cluster(
+            Question { slice: None, mutation, claim, steps, release: None },
+            arguments,
+        );
     }
     if arguments.slice.is_none() && (claim.is_some() || steps.is_some()) {
         let advice = "name a SLICE, or describe a cluster as in --voters 3";
@@ -113,7 +116,7 @@ pub(super) fn run(arguments: &Arguments) -> Result<u8, Usage> {
     // Only the direct model has scenarios.
     let direct = to.export.is_some_and(is_scenario) && steps.is_none();
     let actors = cluster.wants_actors() || slice.is_some_and(|slice| slice.actors && !direct);
-    answer(&Question { slice, mutation, claim, steps }, actors, &to)
+    answer(&Question { slice, mutation, claim, steps, release: None }, actors, &to)
 }
 
 /// Opens a user's cluster. If the arguments suggest a violation, this searches for it first.
@@ -182,7 +185,11 @@ fn open_run(
     steps: Option<&[u64]>,
     to: &Destination,
 ) -> Result<u8, Usage> {
-    let walk = question.validated()?.find(name, steps)?;
+    let question = question.validated()?;
+    let walk = match steps {
+        Some(route) => to.replay(|release| question.follow(name, route, release))?.1,
+        None => question.find(name)?,
+    };
     to.tell(question.mutation, &walk.narration());
     let actions = walk.actions();
     finish(vec![walk], &actions, "The last step", to)
@@ -258,19 +265,28 @@ fn open_file(file: &Path, arguments: &Arguments) -> Result<u8, Usage> {
 
 /// Opens the text of the file at the path `shown`.
 fn open_text(shown: &str, name: &str, text: &str, to: &Destination) -> Result<u8, Usage> {
-    match import(name, text).map_err(|why| Usage(format!("{shown}: {why}")))? {
-        Imported::Route(ImportedRoute { slice, mutation, claim, actors, route, remark }) => {
+    let refused = |why| Usage(format!("{shown}: {why}"));
+    match import(text).map_err(refused)? {
+        Imported::Route(ImportedRoute {
+            slice,
+            mutation,
+            claim,
+            actors,
+            route,
+            release,
+            remark,
+        }) => {
             remark.inspect(|remark| say_folded!("{remark}"));
-            answer(
-                &Question { slice: Some(*slice), mutation, claim, steps: Some(&route) },
-                actors,
-                to,
-            )
+            let question =
+                Question { slice: Some(*slice), mutation, claim, steps: Some(&route), release };
+            answer(&question, actors, to)
         }
-        Imported::Saved(walk) => {
+        Imported::Saved(run) => {
+            let (_, walk) =
+                to.replay(|release| SavedWalk::of(name, text, &run, release).map_err(refused))?;
             to.tell(None, &walk.narration());
             let actions = walk.actions();
-            finish(vec![*walk], &actions, "The last step", to)
+            finish(vec![walk], &actions, "The last step", to)
         }
         Imported::Within { name, source, link } => {
             let to = Destination { link: Some(&link), ..*to };
@@ -297,7 +313,8 @@ fn open_text(shown: &str, name: &str, text: &str, to: &Destination) -> Result<u8
 /// Opens the trace of a simulation.
 fn open_trace(shown: &str, name: &str, text: &str, to: &Destination) -> Result<u8, Usage> {
     let refused = |error: &dyn std::error::Error| Usage(format!("{shown}: {error}"));
-    let walk = TraceWalk::of_file(name, text).map_err(|error| refused(&error))?;
+    let (release, walk) = to
+        .replay(|release| TraceWalk::as_in(name, text, release).map_err(|error| refused(&error)))?;
     let (setup, trace) = SimulationTrace::parse(text).map_err(|error| refused(&error))?;
     if text.lines().map(str::trim).all(|line| line.is_empty() || line.starts_with('#')) {
         return Err(Usage(format!(
@@ -305,7 +322,7 @@ fn open_trace(shown: &str, name: &str, text: &str, to: &Destination) -> Result<u
         )));
     }
     say!("trace {name}: {setup}, {} steps", walk.last());
-    match simulate(&setup, &trace) {
+    match run_as_in(&setup, &trace, release) {
         Ok(_) => say!("No claim is false in this trace.\n"),
         Err(failure) => say!("False at the end: {}\n", failure.found),
     }

@@ -10,6 +10,7 @@ use quorate_model::explorer::OneServerWalk;
 use quorate_spec::property::{Claim, ClaimSet};
 use quorate_testbed::rules::guards::Guards;
 use quorate_testbed::rules::mutants::Mutation;
+use quorate_testbed::rules::released::Release;
 use quorate_testbed::server::narrate::joined;
 use serde_json::{Value, json};
 
@@ -223,22 +224,29 @@ impl OneServerQuestion {
         OneServerWalk::of(check, self.mutation, self.claim, run.clone())
     }
 
-    /// The run with these steps, or else the first violation in the checks of this name.
-    pub(super) fn find(self, name: &str, steps: Option<&[u64]>) -> Result<OneServerWalk, Usage> {
+    /// The run with these steps, under the rules of this release.
+    pub(super) fn follow(
+        self,
+        name: &str,
+        route: &[u64],
+        release: Option<Release>,
+    ) -> Result<OneServerWalk, Usage> {
+        let [check] = named(name)?[..] else {
+            return Err(Usage(
+                "--steps belong to a single check: name it, as `check` prints it".to_owned(),
+            ));
+        };
+        let rules = Guards::of(self.mutation).as_in(release);
+        let run = OneServerRun::follow(check, &rules, self.claims(), route).map_err(|at| {
+            let advice = "copy the whole command that `check` prints";
+            Usage(format!("number {} of --steps is missing or not possible: {advice}", at + 1))
+        })?;
+        Ok(self.walk(&check, &run).with_note_of(release))
+    }
+
+    /// The first violation in the checks of this name.
+    pub(super) fn find(self, name: &str) -> Result<OneServerWalk, Usage> {
         let checks = named(name)?;
-        if let Some(route) = steps {
-            let [check] = checks[..] else {
-                return Err(Usage(
-                    "--steps belong to a single check: name it, as `check` prints it".to_owned(),
-                ));
-            };
-            let run = OneServerRun::follow(check, &Guards::of(self.mutation), self.claims(), route);
-            let run = run.map_err(|at| {
-                let advice = "copy the whole command that `check` prints, with the same version";
-                Usage(format!("number {} of --steps is missing or not possible: {advice}", at + 1))
-            })?;
-            return Ok(self.walk(&check, &run));
-        }
         let bar = spinner();
         let mut is_incomplete = false;
         for check in &checks {

@@ -6,9 +6,10 @@ use quorate_checker::search::check::TRACE_LIMIT;
 use quorate_checker::search::shortest::{Trace, shortest_of};
 use quorate_checker::slices;
 use quorate_checker::state_space::slice::{Declared, Slice};
-use quorate_model::explorer::{ActorWalk, Counterexample, SliceWalk};
+use quorate_model::explorer::{ActorWalk, Counterexample, DatedRoute, SliceWalk, Walk};
 use quorate_spec::property::{Claim, ClaimSet};
 use quorate_testbed::rules::mutants::Mutation;
+use quorate_testbed::rules::released::{Release, corrected};
 
 use super::{Usage, grouped, spinner};
 
@@ -19,11 +20,14 @@ const DEFAULT: &str = "replication";
 const DEFAULT_OF_ACTORS: &str = "actors";
 
 /// What the arguments name.
+#[derive(Default)]
 pub(super) struct Question<'a> {
     pub(super) slice: Option<Slice>,
     pub(super) mutation: Option<Mutation>,
     pub(super) claim: Option<Claim>,
     pub(super) steps: Option<&'a [usize]>,
+    /// The release under whose rules the steps are replayed. A search never has one.
+    pub(super) release: Option<Release>,
 }
 
 /// What the direct model has to show.
@@ -43,23 +47,21 @@ pub(super) fn searched<T>(search: impl FnOnce() -> T) -> T {
 }
 
 impl Question<'_> {
+    /// The same steps with the rules that they need, unless these are known. `None` if no rules fit.
+    pub(super) fn dated(&self, actors: bool) -> Option<DatedRoute> {
+        let steps = self.steps.filter(|_| self.release.is_none())?;
+        DatedRoute::of_steps(&self.slice?, self.mutation, actors, self.claim, steps)
+    }
+
     /// The answer of the direct model.
     pub(super) fn of_slices(&self) -> Result<Answer, Usage> {
         let names = self.mutation.map_or(&[DEFAULT][..], Mutation::slices);
         let named = || names.iter().filter_map(|name| slices::named(name)).collect();
         let slices: Vec<Slice> = self.slice.map_or_else(named, |slice| vec![slice]);
-        let (first, wanted) = (SliceWalk::of(slices[0], self.mutation), self.wanted(&slices[0])?);
+        let first = SliceWalk::as_in(slices[0], self.mutation, self.release);
+        let wanted = self.wanted(&slices[0])?;
         if let Some(route) = self.steps {
-            let model = first.model();
-            let trace = Trace::follow(route, &model.plain_initials(), |it| model.plain_steps(it));
-            let trace = trace.map_err(no_such_step)?;
-            if model.false_claims(trace.end()).intersection(wanted).is_empty() {
-                self.expects_no_violation()?;
-                let walk = SliceWalk::from(slices[0], self.mutation, trace.initial.clone());
-                return Ok(Answer::Run(walk, trace));
-            }
-            let found = Counterexample::along(first, wanted, trace);
-            return Ok(Answer::Violation(found.expect("a wanted claim is false")));
+            return self.along(first, wanted, route);
         }
         if !self.is_search() {
             return Ok(Answer::Start(first));
@@ -75,12 +77,29 @@ impl Question<'_> {
         found.map(Answer::Violation).ok_or_else(|| self.nothing_fails(&slices, is_whole))
     }
 
+    fn along(&self, walk: SliceWalk, wanted: ClaimSet, route: &[usize]) -> Result<Answer, Usage> {
+        let trace = Trace::follow(route, &walk.initials(), |state| walk.steps(state));
+        let trace = trace.map_err(no_such_step)?;
+        if !walk.model().false_claims(trace.end()).intersection(wanted).is_empty() {
+            let found = Counterexample::along(walk, wanted, trace);
+            return Ok(Answer::Violation(found.expect("a wanted claim is false")));
+        }
+        // Up to release 4, this claim also failed where cut links prevented a transfer.
+        match self.claim.filter(|it| *it == Claim::TransferProgress && trace.end().budget.cut != 0)
+        {
+            Some(claim) => say_folded!("{}", corrected(claim)),
+            None => self.expects_no_violation()?,
+        }
+        Ok(Answer::Run(walk.starting_at(trace.initial.clone()), trace))
+    }
+
     /// The answer of the actor model: the walk, and the run if there is one to show.
     pub(super) fn of_actors(&self) -> Result<(ActorWalk, Option<ActorRun>), Usage> {
         let name = self.slice.map_or(DEFAULT_OF_ACTORS, |slice| slice.name);
         let family = slices::family(name);
-        let walk =
-            |slice: &Slice| ActorWalk::of(slice, self.mutation).ok_or_else(|| no_actors(slice));
+        let walk = |slice: &Slice| {
+            ActorWalk::as_in(slice, self.mutation, self.release).ok_or_else(|| no_actors(slice))
+        };
         if let Some(route) = self.steps {
             let (mut walk, wanted) = (walk(&family[0])?, self.wanted(&family[0])?);
             let way = walk.follow(route).map_err(no_such_step)?;
@@ -109,7 +128,7 @@ impl Question<'_> {
         }
         let most = grouped(TRACE_LIMIT as u64);
         say_folded!(
-            "No claim fails in the actor model of {name}, in a search of up to {most} states. The Explorer opens at the start.\n"
+            "No claim fails in {name} with actors, in a search of up to {most} states. The Explorer opens at the start.\n"
         );
         Ok((walk(&family[0])?, None))
     }
@@ -173,7 +192,7 @@ fn no_such_step(followed: usize) -> Usage {
 
 fn no_actors(slice: &Slice) -> Usage {
     Usage(format!(
-        "the actor model lacks a feature of slice {} (writes that a crash can lose, snapshots, \
+        "the actors lack a feature of slice {} (writes that a crash can lose, snapshots, \
          transfers, cut links, or an established leader): leave out --actors, or choose another slice",
         slice.name
     ))

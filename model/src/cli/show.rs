@@ -7,9 +7,10 @@ use std::sync::Arc;
 use quorate_checker::search::narrate;
 use quorate_model::explorer::{
     Counterexample, OneServerWalk, Page, Walk, actions_of, clean_up_at_the_end, export, itf, link,
-    serve_all, stateright_link, with_tours,
+    recorded_walk, serve_all, stateright_link, with_tours,
 };
 use quorate_testbed::rules::mutants::Mutation;
+use quorate_testbed::rules::released::Release;
 
 use super::question::{Answer, Question};
 use super::traces::ClaimRoute;
@@ -43,8 +44,13 @@ pub(super) fn export_route(
     };
     // `check --claim` drops the other claims, but an import has all claims of the slice.
     let slice = slice_named(slice.name)?;
-    let question =
-        Question { slice: Some(slice), mutation, claim: Some(claim), steps: Some(route) };
+    let question = Question {
+        slice: Some(slice),
+        mutation,
+        claim: Some(claim),
+        steps: Some(route),
+        release: None,
+    };
     answer(&question, slice.actors, &Destination::file(path)).map(|_| ())
 }
 
@@ -55,6 +61,13 @@ pub(super) fn export_run(file: &Path, walk: OneServerWalk) -> Result<(), Usage> 
 }
 
 pub(super) fn answer(question: &Question<'_>, actors: bool, to: &Destination) -> Result<u8, Usage> {
+    let dated = question.dated(actors);
+    let question = &Question {
+        steps: dated.as_ref().map(|dated| &dated.route[..]).or(question.steps),
+        release: dated.as_ref().map_or(question.release, |dated| dated.release),
+        ..*question
+    };
+    let to = &to.for_replay(question.release);
     let mutation = question.mutation;
     if !actors {
         return match question.of_slices()? {
@@ -86,6 +99,24 @@ impl Destination<'_> {
             link: None,
             told: true,
         }
+    }
+
+    /// Prints the note about a replay under the rules of an earlier release. Stateright's page would search
+    /// under these rules, so such a replay opens on Quorate's page.
+    fn for_replay(&self, release: Option<Release>) -> Destination<'_> {
+        let Some(release) = release else { return Destination { ..*self } };
+        say_folded!("{}\n", release.note());
+        Destination { page: Page::Quorate, ..*self }
+    }
+
+    /// A recorded run under the rules that it needs, with their release.
+    pub(super) fn replay<W: Walk<State = usize>>(
+        &self,
+        walk_of: impl Fn(Option<Release>) -> Result<W, Usage>,
+    ) -> Result<(Option<Release>, W), Usage> {
+        let (release, walk) = recorded_walk(self.link, walk_of)?;
+        release.inspect(|release| say_folded!("{}\n", release.note()));
+        Ok((release, walk))
     }
 
     pub(super) fn tell(&self, mutation: Option<Mutation>, trace: &str) {

@@ -12,6 +12,7 @@ use quorate_spec::Envelope;
 use quorate_spec::property::{Claim, ClaimSet};
 use quorate_testbed::rules::guards::Guards;
 use quorate_testbed::rules::mutants::Mutation;
+use quorate_testbed::rules::released::Release;
 use stateright::actor::ActorModelAction;
 use stateright::{Expectation, Model};
 
@@ -35,6 +36,16 @@ impl ActorWalk {
     /// The actor model of the slice; none where the slice has a feature that actors do not have.
     #[must_use]
     pub fn of(slice: &Slice, mutation: Option<Mutation>) -> Option<ActorWalk> {
+        ActorWalk::as_in(slice, mutation, None)
+    }
+
+    /// The same with the other rules of this release, for a replay.
+    #[must_use]
+    pub fn as_in(
+        slice: &Slice,
+        mutation: Option<Mutation>,
+        release: Option<Release>,
+    ) -> Option<ActorWalk> {
         if !slice.fits_actors() {
             return None;
         }
@@ -44,8 +55,8 @@ impl ActorWalk {
             other => other,
         };
         let reduced = Slice { actors: true, network, ..*slice };
-        let model = Actors::plain(reduced, Guards::of(mutation));
-        let header = header("actors", &model.raft.slice, mutation);
+        let model = Actors::plain(reduced, Guards::of(mutation).as_in(release));
+        let header = header("actors", &model.raft.slice, mutation).with_note_of(release);
         let initial = model.init_states().remove(0);
         Some(ActorWalk { model, reduced, header, mutation, initial })
     }
@@ -137,7 +148,8 @@ impl Walk for ActorWalk {
     }
 
     fn searched(&self) -> Option<(Slice, Option<Mutation>)> {
-        Some((self.reduced, self.mutation))
+        let is_present = self.model.raft.silent.protocol.rules.release().is_none();
+        is_present.then_some((self.reduced, self.mutation))
     }
 
     fn raft(&self) -> Option<&SliceModel> {

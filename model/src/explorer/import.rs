@@ -1,7 +1,8 @@
 //! Reads what the Explorer has exported, and finds the run again.
 //!
 //! An export names its model and its path. The import takes the same steps, and compares the last state
-//! with the exported one. So it shows what the protocol does, whatever else the file says.
+//! with the exported one. So it shows what the protocol does, whatever else the file says. If the present
+//! rules lead to another state, the import tries those of earlier releases.
 
 use quorate_checker::cluster::saved::{MARK, SavedRun};
 use quorate_checker::search::shortest::Trace;
@@ -9,12 +10,12 @@ use quorate_checker::slices;
 use quorate_checker::state_space::slice::Slice;
 use quorate_spec::property::Claim;
 use quorate_testbed::rules::mutants::Mutation;
+use quorate_testbed::rules::released::{Release, corrected};
 use serde_json::Value;
-use stateright::Model;
 
 use super::actors::ActorWalk;
 use super::link;
-use super::saved::SavedWalk;
+use super::replays::{DatedRoute, WalkTrace};
 use super::scenario::Regression;
 use super::slice::SliceWalk;
 use super::walk::Walk;
@@ -24,7 +25,7 @@ pub enum Imported {
     /// A path through a slice or its actor model.
     Route(ImportedRoute),
     /// A run that a user's test has saved.
-    Saved(Box<SavedWalk>),
+    Saved(Box<SavedRun>),
     /// A path through a recorded run.
     Within {
         /// The name of the run.
@@ -50,18 +51,20 @@ pub struct ImportedRoute {
     pub actors: bool,
     /// The path, as `explore --steps` takes it.
     pub route: Vec<usize>,
+    /// The release whose rules the path needs. `None` if the present protocol allows it.
+    pub release: Option<Release>,
     /// How the path differs from what the file says.
     pub remark: Option<String>,
 }
 
 const OUTDATED: &str = "these steps do not lead to the exported state. The file was changed, or \
-                        belongs to another version of the protocol: export it again";
+                        belongs to a later or unreleased version: export it again";
 
 /// Reads an export in JSON or ITF, a scenario, or a saved run.
 ///
 /// # Errors
 /// If the file is one of these, but damaged or outdated.
-pub fn import(name: &str, text: &str) -> Result<Imported, String> {
+pub fn import(text: &str) -> Result<Imported, String> {
     if text.lines().any(|line| line.trim_start().starts_with("slice ")) {
         return scenario(text).map(Imported::Route);
     }
@@ -71,8 +74,7 @@ pub fn import(name: &str, text: &str) -> Result<Imported, String> {
     let file: Value =
         serde_json::from_str(text).map_err(|error| format!("this is not JSON: {error}"))?;
     if file.get(MARK).is_some() {
-        return SavedWalk::of(name, text, &SavedRun::parse(&file)?)
-            .map(|it| Imported::Saved(it.into()));
+        return SavedRun::parse(&file).map(|run| Imported::Saved(run.into()));
     }
     let export = file.get("#meta").map_or(&file, |meta| &meta["quorate"]);
     // ITF has this as text. Release 3 wrote it as an object.
@@ -100,15 +102,47 @@ pub fn import(name: &str, text: &str) -> Result<Imported, String> {
     let mutant = |name| Mutation::named(name).ok_or_else(|| format!("there is no mutant {name:?}"));
     let mutation = served["mutant"]["name"].as_str().map(mutant).transpose()?;
     let actors = kind == "actors";
-    let route = if actors {
-        let walk = ActorWalk::of(&slice, mutation);
-        walk.and_then(|walk| route(&walk, &walk.model().init_states(), link))
+    let states = file["path"].as_array().into_iter().flatten();
+    let passed = Vec::from_iter(states.filter_map(|it| it["state"]["fingerprint"].as_str()));
+    let found = if actors {
+        exported(|release| ActorWalk::as_in(&slice, mutation, release), link, &passed)
     } else {
-        let walk = SliceWalk::of(slice, mutation);
-        route(&walk, &walk.model().plain_initials(), link)
+        exported(|release| Some(SliceWalk::as_in(slice, mutation, release)), link, &passed)
     };
-    let (slice, route) = (slice.into(), route.ok_or(OUTDATED)?);
-    Ok(Imported::Route(ImportedRoute { slice, mutation, claim: None, actors, route, remark: None }))
+    let (DatedRoute { release, route }, reversed) = found.ok_or(OUTDATED)?;
+    let remark = reversed.into_iter().map(corrected).reduce(|first, next| first + " " + &next);
+    let slice = slice.into();
+    Ok(Imported::Route(ImportedRoute {
+        slice,
+        mutation,
+        claim: None,
+        actors,
+        route,
+        release,
+        remark,
+    }))
+}
+
+/// The run that a link names, and the claims on which the link has an outdated verdict. Other rules can reach
+/// the same state on another way, so this prefers a run through the `passed` fingerprints.
+fn exported<W: Walk>(
+    walk_of: impl Fn(Option<Release>) -> Option<W>,
+    link: &str,
+    passed: &[&str],
+) -> Option<(DatedRoute, Vec<Claim>)> {
+    let mut reversed = Vec::new();
+    let mut through = |passed: &[&str]| {
+        DatedRoute::find(&walk_of, |walk| {
+            let trace = path(walk, &walk.initials(), link, &mut reversed)?;
+            let mut states = trace.steps.iter().zip(passed.iter().skip(1));
+            let is_same = states.all(|((_, state), fingerprint)| {
+                link::corrections(walk, state, fingerprint).is_some()
+            });
+            is_same.then_some(trace)
+        })
+    };
+    let found = through(passed).or_else(|| through(&[]))?;
+    Some((found, reversed))
 }
 
 /// The actions of the path that a link names.
@@ -116,49 +150,61 @@ pub fn import(name: &str, text: &str) -> Result<Imported, String> {
 /// # Errors
 /// If the path does not lead to the link's state.
 pub fn actions_of<W: Walk>(walk: &W, link: &str) -> Result<Vec<W::Action>, &'static str> {
-    path(walk, &[walk.initial()], link).map(|(_, trace)| trace.actions()).ok_or(OUTDATED)
+    let trace = path(walk, &[walk.initial()], link, &mut Vec::new());
+    trace.map(|trace| trace.actions()).ok_or(OUTDATED)
 }
 
-fn route<W: Walk>(walk: &W, initial: &[W::State], link: &str) -> Option<Vec<usize>> {
-    path(walk, initial, link).map(|(route, _)| route)
-}
-
-/// The numbers of a path, and the path itself.
-type NumberedPath<W> = (Vec<usize>, Trace<<W as Walk>::Action, <W as Walk>::State>);
-
-/// A link does not say in which initial state its path begins, so this tries each.
-fn path<W: Walk>(walk: &W, initial: &[W::State], link: &str) -> Option<NumberedPath<W>> {
-    let (numbers, query) = link.strip_prefix("#/steps/")?.split_once('?')?;
+/// A link does not say in which initial state its path begins, so this tries each. `reversed` gets the
+/// claims on which the link has an outdated verdict.
+fn path<W: Walk>(
+    walk: &W,
+    initial: &[W::State],
+    link: &str,
+    reversed: &mut Vec<Claim>,
+) -> Option<WalkTrace<W>> {
+    let (_, query) = link.split_once('?')?;
     let fingerprint = query.split('&').find_map(|part| part.strip_prefix("state="))?;
-    let mut route: Vec<usize> =
-        numbers.split('/').map(|it| it.parse().ok()).collect::<Option<_>>()?;
+    let mut route = link::indices(link)?;
     (0..initial.len()).find_map(|start| {
         route[0] = start;
         let trace = Trace::follow(&route, initial, |state| walk.steps(state)).ok()?;
-        (link::fingerprint(walk, trace.end()) == fingerprint).then(|| (route.clone(), trace))
+        *reversed = link::corrections(walk, trace.end(), fingerprint)?;
+        Some(trace)
     })
 }
 
-/// A scenario whose bug has been fixed opens as far as its steps are possible.
 fn scenario(text: &str) -> Result<ImportedRoute, String> {
     let scenario = Regression::parse(text).map_err(|error| error.to_string())?;
     let slice = slices::named(&scenario.slice).expect("the parser has found the slice");
-    let (mutation, claim) = (scenario.mutation, scenario.claim);
-    let walk = SliceWalk::of(slice, mutation);
-    let (trace, remark) = match scenario.violation(walk.model()) {
-        Ok(trace) => (trace, None),
-        Err(_) => {
-            let steps = scenario.follow(walk.model(), &walk.initial()).into_iter();
-            let steps: Vec<_> = steps.map_while(|step| step).collect();
-            let (taken, all) = (steps.len(), scenario.steps.len());
-            let remark = format!(
-                "This scenario does not break {claim}. {taken} of its {all} steps are possible."
-            );
-            (Trace { initial: walk.initial(), steps }, Some(remark))
-        }
+    let mutation = scenario.mutation;
+    let walk_of = |release| Some(SliceWalk::as_in(slice, mutation, release));
+    let found = DatedRoute::find(walk_of, |walk| scenario.violation(walk.model()).ok());
+    let claim = found.is_some().then_some(scenario.claim);
+    let (DatedRoute { release, route }, remark) = match found {
+        Some(found) => (found, None),
+        None => harmless(&scenario, &SliceWalk::of(slice, mutation)),
     };
-    let route = trace.route(&walk.model().plain_initials(), |state| walk.steps(state));
-    let (route, claim) =
-        (route.expect("the trace is the model's"), remark.is_none().then_some(claim));
-    Ok(ImportedRoute { slice: slice.into(), mutation, claim, actors: false, route, remark })
+    Ok(ImportedRoute {
+        slice: slice.into(),
+        mutation,
+        claim,
+        actors: false,
+        route,
+        release,
+        remark,
+    })
+}
+
+/// A scenario that breaks its claim under no release's rules opens as far as its steps are possible.
+fn harmless(scenario: &Regression, walk: &SliceWalk) -> (DatedRoute, Option<String>) {
+    let steps = scenario.follow(walk.model(), &walk.initial()).into_iter().map_while(|step| step);
+    let trace = Trace { initial: walk.initial(), steps: steps.collect() };
+    let remark = format!(
+        "This scenario does not break {}. {} of its {} steps are possible.",
+        scenario.claim,
+        trace.steps.len(),
+        scenario.steps.len()
+    );
+    let route = trace.route(&walk.initials(), |state| walk.steps(state));
+    (DatedRoute { release: None, route: route.expect("the trace is the model's") }, Some(remark))
 }

@@ -1,6 +1,9 @@
 //! Creates and follows links to a state. A link contains the path, as Stateright numbers the
 //! actions, and what it was made for. The page can therefore tell when a link is outdated.
 
+use quorate_spec::property::Claim;
+use quorate_testbed::rules::released::CORRECTED_CLAIMS;
+
 use super::view;
 use super::walk::{PageHeader, Walk};
 
@@ -30,6 +33,26 @@ pub fn hash<W: Walk>(walk: &W, header: &PageHeader, actions: &[W::Action]) -> Op
 
 pub(super) fn fingerprint<W: Walk>(walk: &W, state: &W::State) -> String {
     view::state(&walk.cluster(state), walk.verdicts(state)).fingerprint
+}
+
+/// The corrected claims whose verdict has to be reversed for the state to have this fingerprint. `None` if
+/// the fingerprint is that of another state.
+pub(super) fn corrections<W: Walk>(
+    walk: &W,
+    state: &W::State,
+    fingerprint: &str,
+) -> Option<Vec<Claim>> {
+    let subset = |bits: usize| {
+        let claims = CORRECTED_CLAIMS.into_iter().enumerate();
+        Vec::from_iter(claims.filter(|(at, _)| bits >> at & 1 == 1).map(|(_, claim)| claim))
+    };
+    (0..1 << CORRECTED_CLAIMS.len()).map(subset).find(|reversed| {
+        let mut verdicts = walk.verdicts(state);
+        for verdict in &mut verdicts {
+            verdict.holds ^= reversed.iter().any(|claim| claim.name() == verdict.claim);
+        }
+        view::state(&walk.cluster(state), verdicts).fingerprint == fingerprint
+    })
 }
 
 /// The state that a link leads to. `None` if the path is not possible.

@@ -36,6 +36,7 @@ mod reads;
 mod reasons;
 mod recorded;
 mod refused;
+mod replays;
 mod routes;
 mod saved;
 mod scenario;
@@ -80,7 +81,7 @@ pub use path::PathState;
 pub(crate) use path::json;
 pub use proof_guards::meaning;
 pub use recorded::{ReplayError, replay, tell};
-
+pub use replays::{DatedRoute, recorded_walk};
 pub use routes::Page;
 pub use saved::SavedWalk;
 pub use scenario::{Regression, RegressionError, Replayed};

@@ -7,6 +7,7 @@ use quorate_checker::state_space::state::{Budget, Net, State};
 use quorate_spec::property::history::History;
 use quorate_spec::property::{Claim, ClaimSet};
 use quorate_testbed::rules::mutants::Mutation;
+use quorate_testbed::rules::released::Release;
 use quorate_testbed::server::narrate::joined;
 
 use super::link;
@@ -44,6 +45,12 @@ impl OneServerWalk {
         let mut walk = OneServerWalk { header, run };
         walk.header.trace = link::hash(&walk, &walk.header, &walk.actions());
         walk
+    }
+
+    /// The same walk, if its run was made under the rules of this release.
+    #[must_use]
+    pub fn with_note_of(self, release: Option<Release>) -> OneServerWalk {
+        OneServerWalk { header: self.header.with_note_of(release), ..self }
     }
 
     /// The steps to the end of the run.

@@ -7,6 +7,7 @@ use quorate_checker::state_space::render;
 use quorate_checker::state_space::state::{Budget, MAX_SERVERS, Net, State, link};
 use quorate_lab::simulation::{self, ClusterState, Setup, SimulationTrace, TraceError, run};
 use quorate_spec::NodeId;
+use quorate_testbed::rules::released::Release;
 
 /// How many of the last sentences [`tell`] includes.
 const LAST: usize = 40;
@@ -29,11 +30,18 @@ pub enum ReplayError {
 /// # Errors
 /// If the text is not a trace file, or its cluster is too large for a [`State`].
 pub fn replay(text: &str) -> Result<Vec<(String, State)>, ReplayError> {
+    replay_as_in(text, None)
+}
+
+pub(super) fn replay_as_in(
+    text: &str,
+    release: Option<Release>,
+) -> Result<Vec<(String, State)>, ReplayError> {
     let (setup, _) = SimulationTrace::parse(text)?;
     if setup.servers > MAX_SERVERS {
         return Err(ReplayError::Servers(setup.servers));
     }
-    let scenes = simulation::replay(text)?.into_iter();
+    let scenes = simulation::replay_as_in(text, release)?.into_iter();
     Ok(scenes.map(|(sentence, snapshot)| (sentence, state(snapshot))).collect())
 }
 

@@ -8,6 +8,7 @@ use quorate_checker::state_space::action::Action;
 use quorate_checker::state_space::model::SliceModel;
 use quorate_checker::state_space::state::State;
 use quorate_spec::property::Claim;
+use quorate_testbed::rules::released::Release;
 
 use super::link;
 use super::refused::Trial;
@@ -25,16 +26,26 @@ pub struct SavedWalk {
 }
 
 impl SavedWalk {
-    /// The walk through the run in the file with this name and text.
-    pub(super) fn of(name: &str, text: &str, run: &SavedRun) -> Result<SavedWalk, String> {
-        let ((model, trace), own_rules) = (run.replay()?, run.answers.is_some());
+    /// The walk through the run in the file with this name and text, under the rules of this release.
+    ///
+    /// # Errors
+    /// If the cluster is wrong, or a step is not possible.
+    pub fn of(
+        name: &str,
+        text: &str,
+        run: &SavedRun,
+        release: Option<Release>,
+    ) -> Result<SavedWalk, String> {
+        let (model, trace) = run.replay(release)?;
+        let own_rules = run.answers.is_some();
         let rules = if own_rules { ", under your rules" } else { "" };
         let header = PageHeader {
             slice: name.to_owned(),
             about: format!("a run that your test has saved{rules}"),
             source: Some(text.to_owned()),
             ..header("trace", &model.slice, None)
-        };
+        }
+        .with_note_of(release);
         let mut walk =
             SavedWalk { model, trace, header, invariant: run.invariant.clone(), own_rules };
         walk.header.trace = link::hash(&walk, &walk.header, &walk.actions());

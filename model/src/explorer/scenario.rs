@@ -87,9 +87,13 @@ impl Regression {
         claim: Claim,
         trace: &Trace,
     ) -> Regression {
-        let whole = SliceModel::new(*slice, Guards::of(mutation)).whole_trace(trace);
-        let steps = whole.actions().into_iter().map(words).collect();
-        Regression { slice: slice.name.to_owned(), mutation, claim, steps }
+        Regression::in_model(&SliceModel::new(*slice, Guards::of(mutation)), claim, trace)
+    }
+
+    pub(super) fn in_model(model: &SliceModel, claim: Claim, trace: &Trace) -> Regression {
+        let mutation = model.silent.protocol.rules.mutation();
+        let steps = model.whole_trace(trace).actions().into_iter().map(words).collect();
+        Regression { slice: model.slice.name.to_owned(), mutation, claim, steps }
     }
 
     /// Reads a scenario from a file's text.

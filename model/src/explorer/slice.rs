@@ -13,6 +13,7 @@ use quorate_spec::property::{Claim, ClaimSet};
 use quorate_spec::{Envelope, NodeId};
 use quorate_testbed::rules::guards::Guards;
 use quorate_testbed::rules::mutants::Mutation;
+use quorate_testbed::rules::released::Release;
 
 use super::link;
 use super::refused::Trial;
@@ -81,8 +82,7 @@ impl Counterexample {
     /// The counterexample as a text that can be saved and replayed.
     #[must_use]
     pub fn scenario(&self) -> Regression {
-        let SliceWalk { model, mutation, .. } = &self.walk;
-        Regression::of(&model.slice, *mutation, self.claim, &self.trace)
+        Regression::in_model(&self.walk.model, self.claim, &self.trace)
     }
 
     /// The actions that lead to the violation.
@@ -99,18 +99,24 @@ impl SliceWalk {
         SliceWalk::of(slice, None)
     }
 
-    /// The slice under these rules, from this state on.
-    #[must_use]
-    pub fn from(slice: Slice, mutation: Option<Mutation>, initial: State) -> SliceWalk {
-        SliceWalk { initial, ..SliceWalk::of(slice, mutation) }
-    }
-
     /// The slice under these rules.
     #[must_use]
     pub fn of(slice: Slice, mutation: Option<Mutation>) -> SliceWalk {
-        let model = SliceModel::new(slice, Guards::of(mutation));
-        let header = header("slice", &model.slice, mutation);
+        SliceWalk::as_in(slice, mutation, None)
+    }
+
+    /// The same with the other rules of this release, for a replay.
+    #[must_use]
+    pub fn as_in(slice: Slice, mutation: Option<Mutation>, release: Option<Release>) -> SliceWalk {
+        let model = SliceModel::new(slice, Guards::of(mutation).as_in(release));
+        let header = header("slice", &model.slice, mutation).with_note_of(release);
         SliceWalk { initial: model.plain_initial(), model, header, mutation }
+    }
+
+    /// The same walk from this state on.
+    #[must_use]
+    pub fn starting_at(self, initial: State) -> SliceWalk {
+        SliceWalk { initial, ..self }
     }
 
     /// The slice's model.
@@ -161,7 +167,7 @@ impl Walk for SliceWalk {
     }
 
     fn steps(&self, state: &State) -> Vec<(Action, State)> {
-        self.model.plain_steps(state)
+        self.model.numbered_steps(state)
     }
 
     fn cluster(&self, state: &State) -> State {
@@ -185,7 +191,8 @@ impl Walk for SliceWalk {
     }
 
     fn searched(&self) -> Option<(Slice, Option<Mutation>)> {
-        Some((Slice { actors: false, ..self.model.slice }, self.mutation))
+        let is_present = self.model.silent.protocol.rules.release().is_none();
+        is_present.then_some((Slice { actors: false, ..self.model.slice }, self.mutation))
     }
 
     fn raft(&self) -> Option<&SliceModel> {

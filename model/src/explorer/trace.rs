@@ -8,9 +8,10 @@ use quorate_checker::state_space::state::State;
 use quorate_lab::simulation::SimulationTrace;
 use quorate_spec::property::ClaimSet;
 use quorate_testbed::rules::quorums::QuorumSizes;
+use quorate_testbed::rules::released::Release;
 
 use super::link;
-use super::recorded::{ReplayError, replay};
+use super::recorded::{ReplayError, replay_as_in};
 use super::refused::Trial;
 use super::slice::verdicts;
 use super::story::{self, StepStory};
@@ -64,14 +65,23 @@ impl TraceWalk {
         TraceWalk::new(name, &about, claims, states)
     }
 
-    /// Replays a trace file; see [`replay`]. `name` is the file's name.
+    /// Replays a trace file; see [`replay`](super::replay). `name` is the file's name.
     ///
     /// # Errors
     /// If the text is not a trace file, or its run has more servers than a state can hold.
     pub fn of_file(name: &str, text: &str) -> Result<Self, ReplayError> {
-        let states = replay(text)?;
+        TraceWalk::as_in(name, text, None)
+    }
+
+    /// The same under the rules of this release.
+    ///
+    /// # Errors
+    /// As [`TraceWalk::of_file`].
+    pub fn as_in(name: &str, text: &str, release: Option<Release>) -> Result<Self, ReplayError> {
+        let states = replay_as_in(text, release)?;
         let (setup, _) = SimulationTrace::parse(text)?;
-        let walk = TraceWalk::new(name, &setup.to_string(), setup.claims(), states);
+        let mut walk = TraceWalk::new(name, &setup.to_string(), setup.claims(), states);
+        walk.header = walk.header.with_note_of(release);
         let (params, mutation) = (setup.cluster().params(), setup.mutation);
         let trial = Trial { params, mutation, quorums: QuorumSizes::MAJORITIES, timed: false };
         Ok(TraceWalk { trial: Some(trial), ..walk.opened_from(text) })

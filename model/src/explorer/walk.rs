@@ -12,6 +12,7 @@ use quorate_checker::state_space::state::State;
 use quorate_spec::property::Claim;
 use quorate_spec::{Envelope, Index, Instant, NodeId};
 use quorate_testbed::rules::mutants::Mutation;
+use quorate_testbed::rules::released::Release;
 use quorate_testbed::server::PRESENT;
 use serde::Serialize;
 
@@ -68,7 +69,8 @@ pub trait Walk: Send + Sync + 'static {
         Vec::new()
     }
 
-    /// The slice that Stateright can search for this walk, and its mutant. `None` for a recorded run.
+    /// The slice that Stateright can search for this walk, and its mutant. `None` for a recorded run,
+    /// and under the rules of an earlier release.
     fn searched(&self) -> Option<(Slice, Option<Mutation>)> {
         None
     }
@@ -162,6 +164,17 @@ pub struct PageHeader {
     /// The functions that steps and refusals refer to, by key. Only the page needs them.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub sources: Option<&'static BTreeMap<String, FunctionSource>>,
+}
+
+impl PageHeader {
+    /// The same header for a replay under the rules of this release.
+    pub(super) fn with_note_of(mut self, release: Option<Release>) -> PageHeader {
+        if let Some(release) = release {
+            // The page ends the last sentence.
+            self.about = format!("{}. {}", self.about, release.note().trim_end_matches('.'));
+        }
+        self
+    }
 }
 
 /// A mutant, with the claim that it violates.

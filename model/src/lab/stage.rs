@@ -83,7 +83,7 @@ impl Break {
         let model = SliceModel::new(slice, Guards::broken(mutation));
         let trace = scenario.violation(&model).ok()?;
         let actions = trace.actions();
-        let walk = |mutation| SliceWalk::from(slice, mutation, trace.initial.clone());
+        let walk = |mutation| SliceWalk::of(slice, mutation).starting_at(trace.initial.clone());
         let explained = explain(walk(Some(mutation)), &actions)?;
         let explained = explained.into_iter().find(|it| it.claim == scenario.claim.name())?;
         let taken = trace.steps.into_iter().map(Some).collect();

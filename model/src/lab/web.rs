@@ -5,7 +5,7 @@ use std::net::SocketAddr;
 use std::sync::LazyLock;
 use std::thread;
 
-use quorate_lab::scenes::{SceneSetup, run};
+use quorate_lab::scenes;
 use tiny_http::{Method, Request, Server, StatusCode};
 
 use super::files::{JSON, PageFile, counterexample, files};
@@ -105,8 +105,7 @@ fn content(path: &str, query: &str) -> (u16, &'static str, String) {
         Err(why) => (400, PLAIN, why),
     };
     if path == "run" {
-        let setup = SceneSetup::parse(query).map_err(|error| error.to_string());
-        return json(setup.map(|setup| run(&setup).json()));
+        return json(scenes::answer(query).map_err(|error| error.to_string()));
     }
     if let Some(slice) = path.strip_prefix("check/") {
         return json(check_again(slice));

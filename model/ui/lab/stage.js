@@ -36,7 +36,7 @@ export class Stage {
   async open(hash, room, { keep = false, current }) {
     const query = new URLSearchParams(hash);
     const [print, time, rule] = [query.get("run"), query.get("t"), query.get("rule")];
-    ["run", "t", "rule"].forEach((key) => query.delete(key));
+    ["t", "rule"].forEach((key) => query.delete(key));
     const next = room === "break" ? await data(`break/${query.get("break")}.json`)
       : JSON.parse(await answer(query.toString()));
     if (!current()) return false;
@@ -54,6 +54,9 @@ export class Stage {
     if (print && print !== next.fingerprint) {
       byId("message").replaceChildren(el("strong", {}, "This link was made for another version of Quorate."),
         " The same script now gives a different run. This page shows the new one.");
+      byId("message").hidden = false;
+    } else if (next.note) {
+      byId("message").replaceChildren(next.note);
       byId("message").hidden = false;
     }
     // A scene starts by itself, unless the link names a moment.

@@ -243,8 +243,7 @@ async fn two_halves_are_drawn_apart_and_their_download_opens_again() {
         "{covers}"
     );
     assert!(!page.text("#diagram").await.contains("stale"), "a pre-vote of term 0 is not stale");
-    let Ok(Imported::Route(again)) = import("", &page.evaluate("exported()").await.to_string())
-    else {
+    let Ok(Imported::Route(again)) = import(&page.evaluate("exported()").await.to_string()) else {
         panic!("the download cannot be imported")
     };
     assert_eq!((*again.slice, again.route.len()), (slice, actions.len() + 1));

@@ -10,6 +10,7 @@ mod events;
 mod exhaustive;
 mod invariant;
 mod limits;
+mod numbering;
 mod outcome;
 mod prepared;
 mod probe;

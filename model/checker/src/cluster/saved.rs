@@ -10,6 +10,7 @@ use std::sync::{Arc, Mutex};
 
 use quorate_testbed::rules::guards::Guards;
 use quorate_testbed::rules::own::{OwnRules, RuleAnswers};
+use quorate_testbed::rules::released::Release;
 use serde::{Deserialize, Serialize};
 
 use super::prepared::Prepared;
@@ -82,14 +83,14 @@ impl SavedRun {
         SavedRun::deserialize(file).map_err(|error| format!("this run is damaged: {error}"))
     }
 
-    /// The model with the recorded answers, and the run in it.
+    /// The model with the recorded answers and the other rules of this release, and the run in it.
     ///
     /// # Errors
     /// If the cluster is wrong, or a step is not possible.
-    pub fn replay(&self) -> Result<(SliceModel, Trace), String> {
+    pub fn replay(&self, release: Option<Release>) -> Result<(SliceModel, Trace), String> {
         let slice = ClusterSettings::parse(&self.cluster).and_then(|settings| settings.slice());
         let recorded = self.answers.clone().map(|answers| OwnRules::Recorded(Arc::new(answers)));
-        let guards = recorded.map_or_else(Guards::sound, Guards::own);
+        let guards = recorded.map_or_else(Guards::sound, Guards::own).as_in(release);
         let model = SliceModel::new(slice.map_err(|error| error.to_string())?, guards);
         let impossible =
             |step: usize| format!("step {step} of this run is not possible: run its test again");
@@ -122,7 +123,7 @@ fn called(
     state: &State,
     said: &str,
 ) -> impl Iterator<Item = (Action, State)> + use<> {
-    let mut steps = model.plain_steps(state);
+    let mut steps = model.numbered_steps(state);
     steps.retain(|(action, _)| words(*action) == said);
     steps.into_iter()
 }

@@ -59,7 +59,12 @@ impl Lane {
             ));
         }
         let named = |name: &str| {
-            let unknown = || format!("no mutant is named {name:?}: `quorate-model list` shows all");
+            let unknown = || match name {
+                "NoPreVote" => {
+                    "NoPreVote is a switch here, and no mutant: leave out the p".to_owned()
+                }
+                _ => format!("no mutant is named {name:?}: `quorate-model list` shows all"),
+            };
             Mutation::named(name).ok_or_else(unknown)
         };
         let reads = match (switches.contains('b'), switches.contains('n')) {
@@ -81,7 +86,10 @@ impl Lane {
 
     /// The lane's protocol: its rules and parameters.
     pub(crate) fn protocol(&self, setup: &SceneSetup) -> Protocol<Guards> {
-        Protocol { rules: Guards::of(self.mutation), params: self.params(setup) }
+        Protocol {
+            rules: Guards::of(self.mutation).as_in(setup.release),
+            params: self.params(setup),
+        }
     }
 
     fn params(&self, setup: &SceneSetup) -> Params {

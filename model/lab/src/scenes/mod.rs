@@ -45,7 +45,7 @@ pub use record::{
     BrokenClaim, CommitRecord, LaneRecord, LaneTotals, MessageRecord, Note, ReadRecord, Reign,
     ServerEvent, Tone,
 };
-pub use run::{Cut, Quiz, SceneRun, ScriptLine, apart, fingerprint, run};
+pub use run::{Cut, Quiz, SceneRun, ScriptLine, answer, apart, fingerprint, run};
 pub use scene::{SCENES, Scene, Texts};
 pub use script::{Intervention, ScriptEvent};
 pub use setup::SceneSetup;

@@ -1,7 +1,9 @@
 //! Runs all lanes of a setup, and returns everything that the page shows.
 
+use quorate_testbed::rules::released::first_replay;
 use serde::Serialize;
 
+use super::address::QueryError;
 use super::cluster::LaneCluster;
 use super::conclusion::{Conclusion, verdict};
 use super::record::{LaneRecord, Tone};
@@ -67,6 +69,31 @@ pub struct Quiz {
     pub right: usize,
 }
 
+/// The JSON of the run that a link describes. If the link has the fingerprint of an earlier release's run,
+/// that run is replayed, and the JSON has a `note`.
+///
+/// # Errors
+/// What is wrong with the query.
+pub fn answer(query: &str) -> Result<String, QueryError> {
+    let (saved, settings): (Vec<_>, Vec<_>) =
+        query.split('&').partition(|it| it.starts_with("run="));
+    let setup = SceneSetup::parse(&settings.join("&"))?;
+    let Some(wanted) = saved.last().and_then(|part| part.strip_prefix("run=")) else {
+        return Ok(run(&setup).json());
+    };
+    let found = first_replay(|release| {
+        let replayed = run(&SceneSetup { release, ..setup.clone() });
+        (fingerprint(replayed.text().as_bytes()) == wanted).then(|| replayed.json())
+    });
+    Ok(match found {
+        Some((Some(release), json)) => {
+            format!("{{\"note\":{},{}", serde_json::Value::from(release.note()), &json[1..])
+        }
+        Some((None, json)) => json,
+        None => run(&setup).json(),
+    })
+}
+
 /// Runs all lanes.
 #[must_use]
 pub fn run(setup: &SceneSetup) -> SceneRun {
@@ -86,7 +113,11 @@ pub fn run(setup: &SceneSetup) -> SceneRun {
         cuts: cuts(setup),
         apart: apart(&lanes),
         ask: setup.scene.ask.as_ref().filter(|_| verdict.reached).and_then(|ask| {
-            let kept = SceneSetup { seed: setup.seed, ..SceneSetup::of(setup.scene) } == *setup;
+            let kept = SceneSetup {
+                seed: setup.seed,
+                release: setup.release,
+                ..SceneSetup::of(setup.scene)
+            } == *setup;
             kept.then(|| question(ask, &lanes[0])).flatten()
         }),
         verdict,
@@ -132,9 +163,13 @@ impl SceneRun {
     /// a fingerprint can therefore tell whether it still shows the same run.
     #[must_use]
     pub fn json(&self) -> String {
-        let text = serde_json::to_string(self).expect("the keys of a run are strings");
+        let text = self.text();
         let fingerprint = fingerprint(text.as_bytes());
         format!("{{\"fingerprint\":\"{fingerprint}\",{}", &text[1..])
+    }
+
+    fn text(&self) -> String {
+        serde_json::to_string(self).expect("the keys of a run are strings")
     }
 }
 

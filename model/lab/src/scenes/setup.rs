@@ -1,5 +1,6 @@
 //! The settings of a run.
 
+use quorate_testbed::rules::released::Release;
 use serde::Serialize;
 
 use super::address::events;
@@ -47,6 +48,9 @@ pub struct SceneSetup {
     pub reads: u64,
     /// The server that receives the reads.
     pub reader: u64,
+    /// The release whose rules a saved link needs. `None` for the present rules.
+    #[serde(skip)]
+    pub release: Option<Release>,
 }
 
 /// The maximum length of a run.
@@ -75,6 +79,7 @@ impl SceneSetup {
             writes: scene.writes,
             reads: scene.reads,
             reader: 0,
+            release: None,
         }
     }
 

@@ -6,6 +6,7 @@ use quorate_spec::property::{Claim, ClaimSet};
 use quorate_spec::{Configuration, Duration, NodeId, Params};
 use quorate_testbed::rules::guards::Guards;
 use quorate_testbed::rules::mutants::Mutation;
+use quorate_testbed::rules::released::Release;
 
 use super::clock::Drift;
 use super::cluster::{PARAMS, SimulatedCluster};
@@ -187,7 +188,11 @@ impl Setup {
     /// The cluster at the beginning of the run.
     #[must_use]
     pub fn cluster(&self) -> SimulatedCluster {
-        let rules = Guards::of(self.mutation);
+        self.cluster_as_in(None)
+    }
+
+    fn cluster_as_in(&self, release: Option<Release>) -> SimulatedCluster {
+        let rules = Guards::of(self.mutation).as_in(release);
         let first = self.scenario.configuration(self.servers);
         let (params, drift) = (self.scenario.params(), self.scenario.drift());
         SimulatedCluster::new(self.servers, first, params, drift, rules)
@@ -225,7 +230,19 @@ pub struct PassedRun {
 /// # Errors
 /// The findings that ended the run.
 pub fn run(setup: &Setup, trace: &SimulationTrace) -> Result<PassedRun, FailedRun> {
-    let mut play = Play::begin(setup);
+    run_as_in(setup, trace, None)
+}
+
+/// The same under the rules of this release, for the replay of a file.
+///
+/// # Errors
+/// The findings that ended the run.
+pub fn run_as_in(
+    setup: &Setup,
+    trace: &SimulationTrace,
+    release: Option<Release>,
+) -> Result<PassedRun, FailedRun> {
+    let mut play = Play::begin(setup, release);
     play.run(trace)?;
     let mut counts = play.cluster.counts();
     counts.add(Count::Runs, 1);
@@ -240,8 +257,8 @@ pub(crate) struct Play {
 }
 
 impl Play {
-    pub(crate) fn begin(setup: &Setup) -> Play {
-        let cluster = setup.cluster();
+    pub(crate) fn begin(setup: &Setup, release: Option<Release>) -> Play {
+        let cluster = setup.cluster_as_in(release);
         let mut play = Play { setup: *setup, cluster, settled: None };
         if setup.scenario == Scenario::Disturbance {
             play.establish();

@@ -10,6 +10,7 @@
 use quorate_spec::property::ClaimSet;
 use quorate_spec::property::history::History;
 use quorate_spec::{Envelope, Instant, Message, NodeId, Params};
+use quorate_testbed::rules::released::Release;
 use quorate_testbed::server::narrate::names;
 use quorate_testbed::server::{PRESENT, Server};
 
@@ -39,8 +40,19 @@ pub struct ClusterState {
 /// # Errors
 /// If the text is not a trace file.
 pub fn replay(text: &str) -> Result<Vec<(String, ClusterState)>, TraceError> {
+    replay_as_in(text, None)
+}
+
+/// The same under the rules of this release.
+///
+/// # Errors
+/// If the text is not a trace file.
+pub fn replay_as_in(
+    text: &str,
+    release: Option<Release>,
+) -> Result<Vec<(String, ClusterState)>, TraceError> {
     let (setup, trace) = SimulationTrace::parse(text)?;
-    let mut play = Play::begin(&setup);
+    let mut play = Play::begin(&setup, release);
     play.cluster.story = Some(Story::new(setup.watch));
     let opening = opening(&setup, &play.cluster);
     play.cluster.say(|| opening);
