@@ -1,6 +1,7 @@
 //! All tests of the checker in one program, with a file for each subject.
 #![allow(clippy::unwrap_used, missing_docs)]
 
+mod actor_names;
 mod bounds;
 mod caches;
 mod causes;

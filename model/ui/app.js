@@ -69,7 +69,7 @@ function linkTo(path, selected) {
 }
 
 const name = (kind, slice, mutant) =>
-  (kind === 'actors' ? 'the actor model of ' : '') + (kind === 'trace' ? 'trace ' : 'slice ') + slice +
+  (kind === 'actors' ? 'the actors of ' : '') + (kind === 'trace' ? 'trace ' : 'slice ') + slice +
   (mutant ? ' with mutant ' + mutant : kind === 'trace' ? '' : ' under the sound rules');
 
 /** Why this link does not match what is being explored, or null. */
@@ -187,7 +187,7 @@ function show(complaint) {
 
 function showHeader() {
   const {served} = view;
-  const kind = {slice: 'Slice', actors: 'Actor model: slice', trace: 'Trace'}[served.kind];
+  const kind = {slice: 'Slice', actors: 'Slice with actors', trace: 'Trace'}[served.kind];
   at('title').textContent = kind + ' ' + served.slice + (served.mutant ? ' · mutant ' + served.mutant.name : '');
   document.title = served.slice + ' · step ' + view.at + ' of ' + (view.path.length - 1) + ' · Quorate Explorer';
   const about = served.about.charAt(0).toUpperCase() + served.about.slice(1);
@@ -195,7 +195,7 @@ function showHeader() {
   at('stock').hidden = served.kind === 'trace';
   at('stateright').href = '/stateright/from' + view.path.slice(0, view.at + 1).map(({index}) => '/' + index).join('');
   at('tour').hidden = !served.tour;
-  const back = make('a', '', 'Back to the start of the actor model');
+  const back = make('a', '', 'Back to the start of the slice');
   back.href = '#/steps/0';
   at('tour').replaceChildren(served.mutant ? '' : make('strong', '', 'Witness: ' + served.tour + '. '), back);
   at('mutant').hidden = !served.mutant;

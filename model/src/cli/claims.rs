@@ -5,19 +5,24 @@ use std::path::{Path, PathBuf};
 use quorate_checker::search::check::SliceResult;
 use quorate_checker::slices;
 use quorate_model::ledger::{
-    self,
+    self, ActorResults,
     results::{Record, ResultFile},
 };
-use quorate_spec::property::AddedClaim;
+use quorate_spec::property::{AddedClaim, Claim};
 
 use super::catalogue_run::CatalogueRun;
 use super::text::sentences;
-use super::{AS_DECLARED, PROGRAM, Usage, VIOLATED, claim_named, number_of_threads, threads};
+use super::{
+    AS_DECLARED, PROGRAM, Usage, VIOLATED, claim_named, grouped, number_of_threads, threads,
+};
 
 #[derive(clap::Args)]
 pub(super) struct Arguments {
-    /// The claims to explain: the code, the slices, their bounds and the mutants
+    /// The claims to explain: the actor model's result, the code, the bounds, and commands to try
     names: Vec<String>,
+    /// With a name: also list the slices, the deep slices, the witnesses and the mutants
+    #[arg(short, long, requires = "names")]
+    verbose: bool,
     /// Run all checks, but compare the files instead of writing them
     #[arg(long, conflicts_with = "names")]
     check: bool,
@@ -102,20 +107,40 @@ fn explain(arguments: &Arguments) -> Result<u8, Usage> {
     let claims = arguments.names.iter().map(|name| claim_named(name));
     let claims = claims.collect::<Result<Vec<_>, _>>()?;
     let record = record_of(arguments)?;
-    for claim in claims {
+    for (name, claim) in arguments.names.iter().zip(claims) {
+        print_actor_model(name, claim);
         let entry = claim.entry();
         say_folded!("{claim}: {} (thesis {})", entry.sentence, entry.thesis);
         for part in AddedClaim::ALL.iter().filter(|it| it.part_of() == claim) {
             say_folded!("Its part {part}: {}", part.sentence());
         }
         say!("");
-        say!("{}\n", sentences(ledger::rows(claim, &record)));
+        let rows = if arguments.verbose { ledger::rows } else { ledger::summary };
+        say!("{}\n", sentences(rows(claim, &record)));
+        if !arguments.verbose {
+            say!("With -v, this command lists the slices, witnesses and mutants.\n");
+        }
         for command in ledger::commands(claim, &record) {
             say!("{PROGRAM} {command}");
         }
         say!("");
     }
     Ok(AS_DECLARED)
+}
+
+/// Prints the actor model's result and commands, if it has the property of this name.
+fn print_actor_model(name: &str, claim: Claim) {
+    let results = ActorResults::built_in();
+    let Some(property) = results.property(name) else { return };
+    let verdicts = results.sentences(property, grouped);
+    say_folded!("{verdicts} These commands check it, and break it with a planted bug:");
+    say!("\n{}\n", ActorResults::commands(property).join("\n"));
+    if property == claim.name() {
+        say!("The rest is about the larger checker, which has the same claim.");
+    } else {
+        say_folded!("The rest is about the larger checker, which checks it as part of {claim}.");
+    }
+    say!("");
 }
 
 /// The results in the files. Outside of the repository, those that the program was built with.

@@ -7,7 +7,7 @@ use quorate_checker::state_space::slice::Slice;
 use quorate_model::ledger::results::{MODEL, SPECIFICATION};
 use quorate_spec::property::Claim;
 use quorate_testbed::rules::exempt::EXEMPT;
-use quorate_testbed::rules::mutants::Mutation;
+use quorate_testbed::rules::mutants::{ACTOR_BUGS, Mutation};
 
 use super::cluster::file;
 use super::text::sentences;
@@ -83,9 +83,13 @@ fn print_all(arguments: &Arguments) {
         Claim::ALL.map(|claim| [claim.name().to_owned(), claim.entry().sentence.to_owned()]),
     );
     let bugs = |it: &Mutation| more(format!("\nAs in {}. {} catches it.", it.bugs(), it.killer()));
+    let about = |it: &Mutation| match ACTOR_BUGS.iter().find(|(_, mutation)| mutation == it) {
+        Some((bug, _)) => format!("{} The actor model calls it {bug}.", it.about()),
+        None => it.about().to_owned(),
+    };
     print(
         "MUTANTS: the specification with one rule broken. `quorate-model mutants NAME` runs one",
-        Mutation::ALL.iter().map(|it| [it.name().to_owned(), it.about().to_owned() + &bugs(it)]),
+        Mutation::ALL.iter().map(|it| [it.name().to_owned(), about(it) + &bugs(it)]),
     );
     if arguments.verbose {
         print(

@@ -285,14 +285,19 @@ fn slice_named(name: &str) -> Result<Slice, Usage> {
 }
 
 fn mutation_named(name: &str) -> Result<Mutation, Usage> {
-    let known: Vec<&str> = Mutation::ALL.iter().map(|mutation| mutation.name()).collect();
+    if let Some(advice) = catalogue::setting_of_actor_bug(name) {
+        return Err(Usage(advice.to_owned()));
+    }
+    let own = Mutation::ALL.iter().map(|mutation| mutation.name());
+    let known = Vec::from_iter(own.chain(catalogue::ACTOR_BUGS.map(|(bug, _)| bug)));
     Mutation::named(name).ok_or_else(|| unknown("mutant", name, &known))
 }
 
-/// An added claim is checked with the claim that it is part of.
+/// An added claim, or a property of the actor model, is checked with the claim that it is part of.
 fn claim_named(name: &str) -> Result<Claim, Usage> {
     let added = AddedClaim::ALL.iter().find(|it| it.to_string() == name);
     let claim = catalogue::claim_named(name).or(added.map(|it| it.part_of()));
+    let claim = claim.or_else(|| catalogue::claim_of_actor_property(name));
     claim.ok_or_else(|| unknown("claim", name, &Claim::ALL.map(Claim::name)))
 }
 

@@ -3,7 +3,7 @@
 use quorate_checker::state_space::slice::Slice;
 use quorate_checker::state_space::state::State;
 use quorate_spec::property::Claim;
-use quorate_spec::property::cluster::quorums_intersect;
+use quorate_spec::property::cluster::{election_and_commit_quorums_intersect, quorums_intersect};
 use quorate_spec::property::membership::may_lead;
 use quorate_spec::small::Set;
 use quorate_spec::{Configuration, EntryId, Index, Node, NodeId, Rules};
@@ -108,7 +108,9 @@ impl<R: Rules> Evidence<'_, R> {
             Claim::ElectionSafety | Claim::EntryIdentity => self.two_leaders(&mut told),
             Claim::VoteOncePerTerm => self.two_votes(&mut told),
             Claim::JointQuorum => self.no_quorum(&mut told),
-            Claim::QuorumIntersection => self.disjoint(&mut told),
+            Claim::QuorumIntersection => {
+                self.disjoint(&mut told).or_else(|| self.disjoint_commit(&mut told))
+            }
             Claim::LeaderCompleteness => self.incomplete(&mut told),
             Claim::StateMachineSafety | Claim::CommittedPrefixStable => self.two_entries(&mut told),
             Claim::CommittedIsDurable => self.not_held(&mut told, true),
@@ -207,6 +209,32 @@ impl<R: Rules> Evidence<'_, R> {
              so: in two configurations that can be in force at once, all quorums must overlap.",
         );
         self.direct_change(told);
+        Some(())
+    }
+
+    /// Explains an election quorum and a commit quorum that share no server.
+    fn disjoint_commit(&self, told: &mut Draft) -> Option<()> {
+        let rules = self.rules?;
+        let electable = self.electable();
+        let members = || electable.iter().map(|node| node.log().configuration());
+        let (electing, committing) = members()
+            .flat_map(|a| members().map(move |b| (a, b)))
+            .find(|(a, b)| !election_and_commit_quorums_intersect(rules, a, b))?;
+        let side = |of: &Configuration, bits: u64| -> Set<NodeId> {
+            of.all_voters().filter(|id| bits >> id.0 & 1 == 1).collect()
+        };
+        let splits = 0..1 << self.after.servers.len();
+        let (voters, holders) = splits
+            .map(|bits: u64| (side(electing, bits), side(committing, !bits)))
+            .find(|(voters, holders)| {
+                rules.is_election_quorum(electing, &|id| voters.contains(&id))
+                    && rules.is_commit_quorum(committing, &|id| holders.contains(&id))
+            })?;
+        told.say(format!("In {}, the votes of {} elect a leader.", signs(electing), list(&voters)));
+        told.say(format!("In {}, an entry on {} is committed.", signs(committing), list(&holders)));
+        told.say("The two sets share no server, so a new leader can lack a committed entry.");
+        told.mark(voters, "enough to elect");
+        told.mark(holders, "enough to commit");
         Some(())
     }
 

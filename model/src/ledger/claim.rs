@@ -46,6 +46,31 @@ pub fn rows(claim: Claim, Record { results, deep }: &Record) -> Vec<[String; 2]>
     rows.map(|(title, text)| [title.to_owned(), text]).collect()
 }
 
+/// The most important of these rows, with counts in place of the long lists.
+#[must_use]
+pub fn summary(claim: Claim, record: &Record) -> Vec<[String; 2]> {
+    let entry = claim.entry();
+    let (holds, _) = slices_of(claim, &record.results);
+    let mut rows = vec![
+        ("decided by", format!("{} in {}", entry.function, entry.file)),
+        ("details", entry.caveat.to_owned()),
+        ("result", format!("It {}.", super::result(claim, &record.results))),
+        ("proved", sentence(claim)),
+    ];
+    if !holds.is_empty() {
+        let (most, absent) = widest(&holds);
+        rows.push(("widest bounds", format!("{most}. Each occurs in some of the slices.")));
+        rows.push(("not with", absent));
+    }
+    let caught = match mutants_of(claim).count() {
+        ..=3 => mutants(claim),
+        count => format!("The claim must catch {}.", counted(count, "mutant")),
+    };
+    rows.push(("mutants", caught));
+    let rows = rows.into_iter().filter(|(_, text)| !text.is_empty());
+    rows.map(|(title, text)| [title.to_owned(), text]).collect()
+}
+
 /// The arguments of `quorate-model` that check the claim again, and that show how it can fail.
 #[must_use]
 pub fn commands(claim: Claim, record: &Record) -> Vec<String> {

@@ -5,6 +5,7 @@
 //! `quorate-model claims` writes the page only if every check has its expected result, and
 //! `quorate-model claims --check` runs all checks again.
 
+mod actor_model;
 mod claim;
 mod decisions;
 mod machine;
@@ -27,7 +28,8 @@ use quorate_spec::property::{AddedClaim, Claim};
 use quorate_testbed::rules::mutants::Mutation;
 use quorate_testbed::server::narrate::counted;
 
-pub use claim::{commands, rows};
+pub use actor_model::ActorResults;
+pub use claim::{commands, rows, summary};
 use matrix::Matrix;
 use results::{Record, ResultFile};
 pub(crate) use text::NOT_CLAIMED;

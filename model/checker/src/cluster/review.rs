@@ -7,6 +7,7 @@ use quorate_spec::property::{Claim, ClaimSet};
 use quorate_testbed::rules::coverage::Coverage;
 use quorate_testbed::rules::guards::Guards;
 use quorate_testbed::rules::mutants::Mutation;
+use quorate_testbed::rules::quorums::QuorumSizes;
 use quorate_testbed::server::narrate::joined;
 use serde::Serialize;
 
@@ -158,7 +159,10 @@ impl Review {
 }
 
 pub(super) fn is_risked(claim: Claim, slice: &Slice, coverage: &Coverage) -> bool {
-    is_at_stake(claim, slice, |witness| coverage.has_witness(witness))
+    // Quorums of a chosen size can miss each other without any change of members.
+    let is_sized = claim == Claim::QuorumIntersection && slice.quorums != QuorumSizes::MAJORITIES;
+    is_sized && slice.claims.contains(claim)
+        || is_at_stake(claim, slice, |witness| coverage.has_witness(witness))
 }
 
 /// The warning about a mutant whose rule has changed nothing.

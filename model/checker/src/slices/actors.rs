@@ -34,7 +34,7 @@ const HALVE: &[TargetMembers] = &[to(&[1])];
 pub(super) fn slices() -> Vec<Slice> {
     let shrink = Slice {
         name: "actors",
-        about: "the Stateright actor model: a node's elections and a lease, while three voters become one",
+        about: "actors with a node's elections and a lease, while three voters become one",
         actors: true,
         led: true,
         clocks: Some(CLOCKS),

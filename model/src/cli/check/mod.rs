@@ -16,7 +16,7 @@ use super::{Usage, writable};
 #[derive(clap::Args)]
 pub(super) struct Arguments {
     /// The slices to check. A prefix such as `lease` selects all slices whose names begin with it, and
-    /// `actors` selects the Stateright actor models.
+    /// `actors` selects the slices with actors.
     /// `one-server` checks one server against every kind of input, in clusters of up to seven.
     /// `links` checks the table of cut links, and `links/one-link` explains why one pattern is not
     /// live or stable. Default: slices that together check every claim, `one-server`, and the table

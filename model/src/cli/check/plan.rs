@@ -91,8 +91,14 @@ impl Plan {
     fn with_catalogue(mut self, arguments: &Arguments) -> Result<Plan, Usage> {
         let (all, more) = (arguments.names.is_empty(), arguments.all || arguments.deep);
         if all && (self.mutation.is_some() || self.claim.is_some()) {
+            let caught = self.mutation.map_or(String::new(), |mutation| {
+                format!(
+                    ". `quorate-model mutants {}` runs the slice that catches it",
+                    mutation.name()
+                )
+            });
             return Err(Usage(format!(
-                "--mutant and --claim need something to check: {NAME_SOMETHING}"
+                "--mutant and --claim need something to check: {NAME_SOMETHING}{caught}"
             )));
         }
         let (named, mut names) = links::choose(&arguments.names)?;

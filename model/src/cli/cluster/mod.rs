@@ -12,7 +12,7 @@ use quorate_checker::slices::{self, custom::ClusterSettings};
 use quorate_checker::state_space::slice::Slice;
 use quorate_checker::{CheckOutcome, ClusterCheck, SettingError};
 use quorate_spec::property::Claim;
-use quorate_testbed::rules::mutants::Mutation;
+use quorate_testbed::rules::mutants::{Mutation, claim_of_actor_property};
 
 use self::flags::SettingFlags;
 use super::{Usage, note, number_of_threads, slice_named, spinner};
@@ -153,8 +153,11 @@ impl ClusterArguments {
             cluster.set(name, value, "--".to_owned())?;
         }
         if let Some(claim) = claim {
-            let names =
-                |list: &str| list.split(',').any(|it| it.trim().eq_ignore_ascii_case(claim.name()));
+            let is_claim = |name: &str| {
+                name.eq_ignore_ascii_case(claim.name())
+                    || claim_of_actor_property(name) == Some(claim)
+            };
+            let names = |list: &str| list.split(',').map(str::trim).any(is_claim);
             if given("only").is_some_and(|(_, list)| !names(list)) {
                 note(&format!("--only has no effect, because --claim checks {claim} alone."));
             }

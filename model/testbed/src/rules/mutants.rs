@@ -52,10 +52,11 @@ macro_rules! mutations {
 }
 
 impl Mutation {
-    /// The mutant with this name.
+    /// The mutant with this name, here or in the actor model.
     #[must_use]
     pub fn named(name: &str) -> Option<Mutation> {
-        Mutation::ALL.iter().copied().find(|mutation| mutation.name() == name)
+        let own = Mutation::ALL.iter().map(|mutation| (mutation.name(), *mutation));
+        own.chain(ACTOR_BUGS).find(|(known, _)| *known == name).map(|(_, mutation)| mutation)
     }
 }
 
@@ -63,6 +64,38 @@ impl Mutation {
 #[must_use]
 pub fn claim_named(name: &str) -> Option<Claim> {
     Claim::ALL.into_iter().find(|claim| claim.name() == name)
+}
+
+/// The bugs of the actor model, `quorate-actors`, that are mutants of another name.
+pub const ACTOR_BUGS: [(&str, Mutation); 5] = [
+    ("NoJointConsensus", Mutation::ChangesInOneStep),
+    ("LongLease", Mutation::LeaseOneTickLonger),
+    ("ForgetsPromise", Mutation::PromiseLostAtRestart),
+    ("VotesTwice", Mutation::VotesForEveryone),
+    ("ForgetsVote", Mutation::PersistsTermWithoutVote),
+];
+
+/// The properties of the actor model that belong to a claim of another name. A server stops with a fatal
+/// error only if its leader contradicts a committed entry.
+const ACTOR_PROPERTIES: [(&str, Claim); 2] =
+    [("NoStaleRead", Claim::LinearizableRead), ("NoFatalError", Claim::LeaderCompleteness)];
+
+/// The claim that checks this property of the actor model, if it has another name.
+#[must_use]
+pub fn claim_of_actor_property(property: &str) -> Option<Claim> {
+    ACTOR_PROPERTIES
+        .into_iter()
+        .find(|(name, _)| name.eq_ignore_ascii_case(property))
+        .map(|(_, claim)| claim)
+}
+
+/// What to do instead, if this bug of the actor model is a setting of the checker.
+#[must_use]
+pub fn setting_of_actor_bug(bug: &str) -> Option<&'static str> {
+    bug.eq_ignore_ascii_case("NoPreVote").then_some(
+        "NoPreVote is a setting here, and no mutant: add --no-pre-vote to your cluster, or run \
+         `quorate-model explore isolated-naive --claim NonDisruption`",
+    )
 }
 
 mutations! {

@@ -3,6 +3,7 @@
 use std::ops::RangeInclusive;
 
 use quorate_spec::property::{Claim, ClaimSet};
+use quorate_testbed::rules::mutants::claim_of_actor_property;
 
 use super::{ClusterSettings, SettingError};
 use crate::server::members::TargetMembers;
@@ -75,7 +76,8 @@ impl ClusterSettings {
             }
             let is_named = |claim: &Claim| claim.name().eq_ignore_ascii_case(text.trim());
             let advice = "name a claim; `quorate-model list` shows all";
-            let claim = Claim::ALL.into_iter().find(is_named);
+            let claim =
+                Claim::ALL.into_iter().find(is_named).or(claim_of_actor_property(text.trim()));
             claim.map(|claim| ClaimSet::of(&[claim])).ok_or_else(|| wrong(name, text, advice))
         };
         let mut names = self.value(name).into_iter().flat_map(|text| text.split(','));
