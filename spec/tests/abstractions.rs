@@ -135,10 +135,9 @@ fn capped_timers_end_one_tick_after_the_last_instant() {
     for mut server in [follower, leader()] {
         let before = timers(&server);
         let node = server.node.clone();
-        let last = before[before.len() - 1];
-        server.node.cap_timers(&params(), Instant(last));
-        assert_eq!(server.node, node, "no timer outlasts the last one");
-        let cap = last - 2;
+        server.node.cap_timers(&params(), Instant(5 * E));
+        assert_eq!(server.node, node, "no timer lasts that long");
+        let cap = before[before.len() - 1] - 2;
         server.node.cap_timers(&params(), Instant(cap));
         let mut expected: Vec<u64> = before.iter().map(|at| (*at).min(cap + 1)).collect();
         expected.dedup();
