@@ -1,6 +1,7 @@
 //! All tests of the checker in one program, with a file for each subject.
 #![allow(clippy::unwrap_used, missing_docs)]
 
+mod actor_names;
 mod bounds;
 mod caches;
 mod causes;
@@ -33,6 +34,7 @@ mod losses;
 mod math;
 mod modes;
 mod mutants;
+mod old_rules;
 mod one_server;
 mod own_cluster;
 mod progress;
