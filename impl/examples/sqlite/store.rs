@@ -27,7 +27,8 @@ use rusqlite::config::DbConfig;
 use rusqlite::types::ValueRef;
 use rusqlite::{Connection, ErrorCode, OptionalExtension, params_from_iter};
 
-/// Runs at each start, so it may only create what is missing. Add rows and change tables by commands.
+/// The first tables of a new database. This runs only once, and never after a restart or a restore. So do not
+/// edit it once a cluster runs: change the tables by a command, which every node applies at the same entry.
 const SCHEMA: &str = "
     CREATE TABLE IF NOT EXISTS notes (id INTEGER PRIMARY KEY, text TEXT NOT NULL CHECK (text <> ''));
 ";
@@ -188,9 +189,11 @@ impl Database {
     fn open(file: &Path, schema: &str) -> rusqlite::Result<Database> {
         let connection = connect(file)?;
         // Only in WAL mode can a snapshot read while commands are committed. Only FULL syncs each commit.
-        connection.execute_batch(&format!(
-            "PRAGMA journal_mode = WAL; PRAGMA synchronous = FULL; {schema}; {CREATE_CHECKPOINT}"
-        ))?;
+        connection.execute_batch("PRAGMA journal_mode = WAL; PRAGMA synchronous = FULL")?;
+        // A database with this table is a store, and only commands may change it.
+        if !connection.table_exists(Some("main"), "checkpoint")? {
+            connection.execute_batch(&format!("BEGIN; {schema}; {CREATE_CHECKPOINT}; COMMIT"))?;
+        }
         let name = format!("file:/latch-{}?vfs=memdb", unique());
         let latch = Connection::open(&name)?;
         connection.execute("ATTACH ?1 AS latch", [name])?;

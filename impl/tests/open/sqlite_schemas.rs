@@ -161,3 +161,32 @@ fn a_snapshot_of_release_4_restores_even_with_generated_columns() -> Outcome {
     }
     Ok(())
 }
+
+#[test]
+fn a_migration_stays_done_after_a_restart_and_a_restore() -> Outcome {
+    let schema =
+        "CREATE TABLE IF NOT EXISTS notes (text); CREATE TABLE IF NOT EXISTS drafts (text);
+                  CREATE UNIQUE INDEX IF NOT EXISTS once ON notes (text)";
+    let folder = tempfile::tempdir()?;
+    let open = |name| Store::open_with(&folder.path().join(name), schema, execute);
+    let mut source = open("source")?;
+    let migration = "DROP INDEX once; DROP TABLE drafts; INSERT INTO notes VALUES ('a'), ('a')";
+    assert_eq!(run(&mut source, migration), "");
+    let bytes = snapshot(&mut source)?;
+    drop(source);
+    open("target")?.restore(&mut &bytes[..])?;
+    for name in ["source", "target"] {
+        assert!(snapshot(&mut open(name)?)? == bytes, "the start has changed {name}");
+    }
+    Ok(())
+}
+
+#[test]
+fn a_schema_that_fails_leaves_a_database_that_is_still_new() -> Outcome {
+    let folder = tempfile::tempdir()?;
+    let open = |schema| Store::open_with(&folder.path().join("db"), schema, execute);
+    assert!(open("CREATE TABLE notes (text); nonsense").is_err());
+    let mut store = open("CREATE TABLE notes (text); INSERT INTO notes VALUES ('first')")?;
+    assert_eq!(run(&mut store, "SELECT text FROM notes"), "first");
+    Ok(())
+}
