@@ -19,15 +19,17 @@ const LONGEST_REQUEST: u64 = 4_096;
 
 /// The replicated state. Every node has a copy.
 #[derive(Clone, Default, serde::Serialize, serde::Deserialize)]
-struct Notes(Vec<String>);
+struct Notes {
+    list: Vec<String>,
+}
 
 impl State for Notes {
     type Command = String;
     type Answer = usize;
 
     fn apply(&mut self, note: String) -> usize {
-        self.0.push(note);
-        self.0.len()
+        self.list.push(note);
+        self.list.len()
     }
 }
 
@@ -85,7 +87,7 @@ async fn answer(notes: &Replica<Notes>, client: &mut TcpStream) -> Outcome<Strin
             Ok(format!("note {}", notes.write(note.into()).await?))
         }
         // The read sees every note that was acknowledged before.
-        ("list", "") => Ok(notes.read(|notes| notes.0.join("\n")).await?),
+        ("list", "") => Ok(notes.read(|notes| notes.list.join("\n")).await?),
         ("leader", "") => {
             Ok(timeout(PATIENCE, notes.handle().wait_for_leader()).await??.to_string())
         }
