@@ -1,6 +1,7 @@
 //! Memory stays bounded, whatever a frame claims and however large a snapshot is. This test is a
 //! program of its own, because it counts every allocation of the process.
 
+use std::collections::{BTreeMap, HashMap};
 use std::io::{self, Read, Write};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -8,9 +9,11 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use peak_alloc::PeakAlloc;
 use quorate::tcp::codec::{MAX_HEAD, VERSION, decode};
 use quorate::tcp::{Addresses, ClusterId, Security};
-use quorate::{Begin, Builder, Command, Limits, Response, Site, StateMachine};
+use quorate::{Begin, Builder, Command, Limits, Response, Site, State, StateMachine, TypedMachine};
 use quorate_spec::{Body, Entries, EntryId, Envelope, Index, Message, NodeId, Term};
 use quorate_test_support::patience::eventually_async;
+use serde::{Deserialize, Serialize};
+use uuid::Uuid;
 
 #[global_allocator]
 static PEAK: PeakAlloc = PeakAlloc;
@@ -143,9 +146,65 @@ async fn a_snapshot_is_written_sent_and_restored_in_a_few_mib() {
     two.shutdown().await;
 }
 
+/// A typed value whose command fills one table with so many entries.
+#[derive(Clone, Default, Serialize, Deserialize)]
+struct Tables {
+    texts: BTreeMap<u32, String>,
+    list: Vec<Account>,
+    map: HashMap<Uuid, Account>,
+}
+
+#[derive(Clone, Default, Serialize, Deserialize)]
+struct Account {
+    balance: u32,
+    credit_limit: u32,
+    is_open: bool,
+}
+
+impl State for Tables {
+    type Command = (String, u32);
+    type Answer = ();
+
+    fn apply(&mut self, (table, count): (String, u32)) {
+        let account = |balance| Account { balance, credit_limit: 1_000, is_open: true };
+        match &*table {
+            "texts" => self.texts = (0..count).map(|key| (key, "a".repeat(1_000))).collect(),
+            "list" => self.list = (0..count).map(account).collect(),
+            _ => {
+                self.map = (0..count).map(|it| (Uuid::from_u128(it.into()), account(it))).collect()
+            }
+        }
+    }
+}
+
+/// The rule of `docs/embed/typed.md`.
+fn a_typed_value_needs_the_memory_that_the_manual_says() {
+    for (table, count) in [("texts", 2_000), ("list", 40_000), ("map", 20_000)] {
+        let mut bytes = b"QTC1".to_vec();
+        ciborium::into_writer(&(table, count), &mut bytes).expect("a vector accepts all bytes");
+        let mut snapshot = Vec::with_capacity(4 << 20);
+        let mut machine = TypedMachine::<Tables>::default();
+        let before = PEAK.current_usage();
+        machine.apply(&[Command { id: EntryId::ZERO, bytes: &bytes }]);
+        let value = PEAK.current_usage() - before;
+        PEAK.reset_peak_usage();
+        machine.snapshot()(&mut snapshot).expect("the value can be stored");
+        let writing = PEAK.peak_usage() - before;
+        PEAK.reset_peak_usage();
+        machine.restore(&mut &snapshot[..]).expect("the snapshot is whole");
+        let restoring = PEAK.peak_usage() - before;
+        let kib = [value, snapshot.len(), writing, restoring].map(|bytes| bytes >> 10);
+        println!(
+            "{table}: KiB of the value, its snapshot, and the peaks of writing and restoring: {kib:?}"
+        );
+        assert!(writing.max(restoring) <= 3 * value + 2 * snapshot.len(), "{table}: {kib:?}");
+    }
+}
+
 // There is only one test, because the count covers the whole process.
 #[tokio::test]
 async fn memory_is_bounded() {
     decoding_a_frame_takes_memory_in_proportion_to_its_length();
+    a_typed_value_needs_the_memory_that_the_manual_says();
     a_snapshot_is_written_sent_and_restored_in_a_few_mib().await;
 }

@@ -293,7 +293,7 @@ impl WeakHandle {
     /// A node below the cluster's level would stop at that level's entry, perhaps as a voter. Silence proves nothing.
     async fn check_level(&self, id: NodeId) -> Result<(), MemberError> {
         let (level, end) = (*self.level.borrow(), Instant::now() + 5 * SHORT_PATIENCE);
-        let forwarder = self.forwarder.as_ref().filter(|_| !ClusterLevel::known(0).covers(level));
+        let forwarder = self.forwarder.as_ref().filter(|_| level != ClusterLevel::default());
         while let Some(forwarder) = forwarder.filter(|_| Instant::now() < end) {
             match timeout(SHORT_PATIENCE, forwarder.known_level(id)).await {
                 Ok(Some(known)) if known.covers(level) => break,

@@ -1,5 +1,6 @@
 //! What callers hold: the handle to a node, and sessions that apply each command once.
 
+mod detached;
 pub(crate) mod export;
 pub(crate) mod handle;
 mod leading;

@@ -35,8 +35,9 @@ struct LevelRaiser {
     forwarder: Option<Forwarder>,
 }
 
-/// Starts the task, unless the cluster is at the level `known`. The task ends with the node.
+/// Starts the task, unless the cluster is at the level that the program wants. The task ends with the node.
 pub(crate) fn start(handle: &Handle, known: ClusterLevel) {
+    let known = known.wanted(handle.typed.is_some());
     if handle.level.borrow().covers(known) {
         return;
     }

@@ -1,5 +1,6 @@
 //! Writes to a replicated Rust value, and reads it, with retries and a timeout.
 
+use std::any::type_name;
 use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
@@ -8,11 +9,14 @@ use quorate_spec::Term;
 use thiserror::Error;
 use tokio::time::{Instant, timeout, timeout_at};
 
+use super::detached::detached;
 use super::handle::Handle;
 use crate::driver::errors::StopReason;
 use crate::driver::reads::ReadLevel;
+use crate::machine::Response;
 use crate::machine::errors::ProposeError;
-use crate::machine::typed::encoding::{decode_answer, encode_command};
+use crate::machine::level::ClusterLevel;
+use crate::machine::typed::encoding::{COMMAND, NOT_FOR_RELEASE_5, decode_answer, encode_command};
 use crate::machine::typed::{State, TypedMachine};
 
 const DEFAULT_TIMEOUT: Duration = Duration::from_secs(30);
@@ -20,6 +24,8 @@ const DEFAULT_TIMEOUT: Duration = Duration::from_secs(30);
 const CENTURY: Duration = Duration::from_secs(100 * 365 * 24 * 3_600);
 /// Time enough for a leader to ask all members for their level, and to raise it.
 const LEVEL_PATIENCE: Duration = Duration::from_secs(3);
+/// How often an idle [`Replica::wait_until`] looks whether its node was removed.
+const REMOVAL_CHECK: Duration = Duration::from_secs(1);
 
 /// One node's copy of a [`State`]. Start it with [`Replica::open`], or with [`Replica::in_memory`] in a test.
 /// The [crate's documentation](crate) has an example.
@@ -43,7 +49,7 @@ struct ReplicaHandles {
 #[derive(Clone, PartialEq, Eq, Debug, Error)]
 #[non_exhaustive]
 pub enum ReplicaError {
-    /// Nothing happened. The command is too large, or does not decode again.
+    /// Nothing happened. The command is too large, or does not decode again on every member.
     #[error("the command cannot be stored, and was not applied: {0}")]
     BadCommand(String),
     /// Nothing happened. A member may not know the command yet: see [`State::level`].
@@ -60,7 +66,8 @@ pub enum ReplicaError {
     /// Nothing happened. This node does not lead the term of [`Replica::write_in`].
     #[error("this node does not lead that term. The command was not applied")]
     Deposed,
-    /// Nothing happened before the timeout. The node reaches no majority, or is overloaded.
+    /// Nothing happened before the timeout. The node reaches no majority, or is overloaded. Or the value has not
+    /// satisfied [`Replica::wait_until`].
     #[error(
         "the cluster has not answered in time. Nothing was changed: retry, or ask another node"
     )]
@@ -94,7 +101,7 @@ impl<S: State> Replica<S> {
         })
     }
 
-    /// A clone whose writes and reads give up after this time. The default is 30 seconds.
+    /// A clone whose writes, reads and waits give up after this time. The default is 30 seconds.
     #[must_use]
     pub fn with_timeout(&self, timeout: Duration) -> Self {
         Replica { timeout: timeout.min(CENTURY), ..self.clone() }
@@ -119,10 +126,7 @@ impl<S: State> Replica<S> {
     /// # Errors
     /// [`ReplicaError`] says whether the command may have been applied.
     pub async fn write(&self, command: S::Command) -> Result<S::Answer, ReplicaError> {
-        let (node, deadline) = (&self.handles.writer, Instant::now() + self.timeout);
-        let command = self.admit(command, deadline).await?;
-        let applied = node.sessions.propose(node, command, deadline).await.map_err(explain)?;
-        decode_answer::<S>(&applied.response).map_err(ReplicaError::AnswerLost)
+        self.submit(None, command).await
     }
 
     /// Like [`Replica::write`], but only while this node leads `term`: see [`Handle::propose_in`].
@@ -135,16 +139,7 @@ impl<S: State> Replica<S> {
         term: Term,
         command: S::Command,
     ) -> Result<S::Answer, ReplicaError> {
-        let (node, deadline) = (&self.handles.writer, Instant::now() + self.timeout);
-        let command = self.admit(command, deadline).await?;
-        match timeout_at(deadline, node.propose_in(term, command)).await {
-            Ok(Ok(applied)) => {
-                decode_answer::<S>(&applied.response).map_err(ReplicaError::AnswerLost)
-            }
-            Ok(Err(ProposeError::NotLeader { .. })) => Err(ReplicaError::Deposed),
-            Ok(Err(error)) => Err(explain(error)),
-            Err(_) => Err(ReplicaError::OutcomeUnknown),
-        }
+        self.submit(Some(term), command).await
     }
 
     /// Passes this node's value to `query`, once it has every write that was acknowledged before this call.
@@ -154,10 +149,39 @@ impl<S: State> Replica<S> {
     /// [`ReplicaError::Unavailable`] or [`ReplicaError::Stopped`].
     pub async fn read<T>(&self, query: impl FnOnce(&S) -> T) -> Result<T, ReplicaError> {
         let read = async {
-            self.handle().catch_up(self.read_level).await.ok()?;
+            self.catch_up().await?;
             self.machine.read(query).await
         };
         let found = timeout(self.timeout, read).await.map_err(|_| ReplicaError::Unavailable)?;
+        found.ok_or(ReplicaError::Stopped)
+    }
+
+    /// Returns once this node's value satisfies `query`. The call begins like [`Replica::read`], and runs `query`
+    /// again whenever the node has applied further commands.
+    ///
+    /// The node applies commands in batches, so `query` may miss a value that lasts only for a moment. And another
+    /// write may change the value before your next call.
+    ///
+    /// # Errors
+    /// [`ReplicaError::Unavailable`] at the [timeout](Replica::with_timeout), which may be [`Duration::MAX`].
+    /// [`ReplicaError::Stopped`] if the node stops or is removed.
+    pub async fn wait_until(&self, mut query: impl FnMut(&S) -> bool) -> Result<(), ReplicaError> {
+        let node = self.handle();
+        let mut applied = node.vitals.applied.clone();
+        let wait = async {
+            self.catch_up().await?;
+            applied.mark_unchanged();
+            while !self.machine.read(&mut query).await? {
+                loop {
+                    node.check_proposer(None).ok()?;
+                    if let Ok(changed) = timeout(REMOVAL_CHECK, applied.changed()).await {
+                        break changed.ok()?;
+                    }
+                }
+            }
+            Some(())
+        };
+        let found = timeout(self.timeout, wait).await.map_err(|_| ReplicaError::Unavailable)?;
         found.ok_or(ReplicaError::Stopped)
     }
 
@@ -170,26 +194,86 @@ impl<S: State> Replica<S> {
         self.handle().while_leading(task).await
     }
 
-    /// The bytes of a command that every member can decode.
-    async fn admit(&self, command: S::Command, deadline: Instant) -> Result<Vec<u8>, ReplicaError> {
-        let needed = S::level(&command);
+    async fn submit(
+        &self,
+        only_in: Option<Term>,
+        command: S::Command,
+    ) -> Result<S::Answer, ReplicaError> {
+        let deadline = Instant::now() + self.timeout;
+        let level = S::level(&command);
         let bytes = encode_command::<S>(command).map_err(ReplicaError::BadCommand)?;
-        if needed > 0 && needed > self.handle().level() {
-            reach_level(self.handle(), needed, deadline).await?;
-        }
-        Ok(bytes)
+        let write =
+            TypedWrite { bytes, type_name: type_name::<S::Command>(), level, only_in, deadline };
+        let response = detached(write.perform(Arc::clone(&self.handles))).await;
+        let response = response.unwrap_or(Err(ReplicaError::OutcomeUnknown))?;
+        decode_answer::<S>(&response).map_err(ReplicaError::AnswerLost)
+    }
+
+    /// `None` if the node has stopped.
+    async fn catch_up(&self) -> Option<()> {
+        let handles = Arc::clone(&self.handles);
+        let level = self.read_level;
+        detached(async move { handles.public.catch_up(level).await }).await?.ok()
     }
 }
 
-/// A node that has just started may not know the level yet, and a new cluster raises it after its first election.
-async fn reach_level(node: &Handle, needed: u32, deadline: Instant) -> Result<(), ReplicaError> {
-    let caught_up = timeout_at(deadline, node.catch_up(ReadLevel::ReadIndex)).await;
-    caught_up.map_err(|_| ReplicaError::Unavailable)?.map_err(|_| ReplicaError::Stopped)?;
-    let (mut level, end) = (node.level.clone(), deadline.min(Instant::now() + LEVEL_PATIENCE));
-    match timeout_at(end, level.wait_for(|level| level.machine >= needed)).await {
-        Ok(Ok(_)) => Ok(()),
-        Ok(Err(_)) => Err(ReplicaError::Stopped),
-        Err(_) => Err(ReplicaError::LevelTooLow { needed, cluster: node.level() }),
+/// An encoded command on its way to the log.
+struct TypedWrite {
+    bytes: Vec<u8>,
+    type_name: &'static str,
+    /// See [`State::level`].
+    level: u32,
+    only_in: Option<Term>,
+    deadline: Instant,
+}
+
+impl TypedWrite {
+    async fn perform(self, handles: Arc<ReplicaHandles>) -> Result<Response, ReplicaError> {
+        let node = &handles.writer;
+        self.admit(node).await?;
+        let Some(term) = self.only_in else {
+            let applied = node.sessions.propose(node, self.bytes, self.deadline).await;
+            return applied.map(|applied| applied.response).map_err(explain);
+        };
+        match timeout_at(self.deadline, node.propose_in(term, self.bytes)).await {
+            Ok(Ok(applied)) => Ok(applied.response),
+            Ok(Err(ProposeError::NotLeader { .. })) => Err(ReplicaError::Deposed),
+            Ok(Err(error)) => Err(explain(error)),
+            Err(_) => Err(ReplicaError::OutcomeUnknown),
+        }
+    }
+
+    /// Waits until every member can decode the command. A node that has just started may not know the level yet,
+    /// and a new cluster raises it after its first election.
+    async fn admit(&self, node: &Handle) -> Result<(), ReplicaError> {
+        let is_readable = COMMAND.is_readable(&self.bytes);
+        let suffices = |level: &ClusterLevel| {
+            level.machine >= self.level && !(is_readable && level.admits_release_5())
+        };
+        if suffices(&node.level.borrow()) {
+            return Ok(());
+        }
+        let caught_up = timeout_at(self.deadline, node.catch_up(ReadLevel::ReadIndex)).await;
+        caught_up.map_err(|_| ReplicaError::Unavailable)?.map_err(|_| ReplicaError::Stopped)?;
+        let mut level = node.level.clone();
+        let end = self.deadline.min(Instant::now() + LEVEL_PATIENCE);
+        let reached = timeout_at(end, level.wait_for(suffices)).await.map(|it| it.map(drop));
+        match reached {
+            Ok(reached) => reached.map_err(|_| ReplicaError::Stopped),
+            Err(_) if is_readable && node.level() >= self.level => {
+                Err(ReplicaError::BadCommand(format!("`{}`: {NOT_FOR_RELEASE_5}", self.type_name)))
+            }
+            Err(_) => Err(ReplicaError::LevelTooLow { needed: self.level, cluster: node.level() }),
+        }
+    }
+}
+
+impl Handle {
+    /// Waits a moment for the level at which no member runs release 5.
+    pub(super) async fn outgrows_release_5(&self) -> bool {
+        let mut level = self.level.clone();
+        let reached = level.wait_for(|level| !level.admits_release_5());
+        timeout(LEVEL_PATIENCE, reached).await.is_ok_and(|level| level.is_ok())
     }
 }
 

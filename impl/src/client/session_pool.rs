@@ -21,7 +21,7 @@ const SHARE: usize = 64;
 pub(crate) struct SessionPool {
     pub(super) limits: SessionLimits,
     sessions: Mutex<Vec<Arc<Session>>>,
-    /// Lets one writer at a time open a session.
+    /// Lets one writer at a time open a session. Each writer is a task, so none is parked with this lock.
     opening: tokio::sync::Mutex<()>,
 }
 

@@ -56,10 +56,11 @@ pub enum StopReason {
     /// A write failed. A node that cannot write cannot keep its promises, so it stops.
     #[error(transparent)]
     Storage(StorageError),
-    /// The state machine failed: it did not answer every command, or could not read a snapshot.
+    /// The state machine failed: it did not answer every command, or could not read a snapshot. Or a
+    /// [typed value](crate::State) could not decode a command, or panicked in `apply`.
     #[error("the state machine failed, and the node applies no more commands: {0}")]
     MachineFailed(String),
-    /// The state machine panicked.
+    /// The state machine panicked. If `apply` did, the node's log output names the entries of that call.
     #[error(
         "the state machine panicked, and the node applies no more commands: fix the state \
          machine, then start the node again"

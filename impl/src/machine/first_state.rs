@@ -108,7 +108,12 @@ impl<M: StateMachine> Sessions<M> {
         if !self.is_durable() {
             self.capture()(out).map_err(unreadable)?;
             let taken = HashedState::new(head, out).take(self.machine.snapshot());
-            let (hash, bytes) = taken.map_err(unreadable)?;
+            let (mut hash, bytes) = taken.map_err(unreadable)?;
+            // The bytes of a hash map differ from founder to founder.
+            if let Some(digest) = self.typed_parts().and_then(|typed| typed.hash_map_digest()) {
+                let write = |out: &mut dyn Write| out.write_all(&digest.to_le_bytes());
+                hash = HashedState::new(head, io::sink()).take(write).map_err(unreadable)?.0;
+            }
             return Ok(Some(described(last, hash, bytes)));
         }
         // Release 3 took no snapshot before the first commit, so a store need not be able to write one.

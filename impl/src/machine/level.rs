@@ -10,7 +10,11 @@ use crate::storage::state::STUB;
 
 /// The newest level of the library's own entries and snapshots that this version knows. Raise it with
 /// each new form, and write that form only once `ClusterLevel::library` has reached the new number.
-const LIBRARY: u32 = 0;
+const LIBRARY: u32 = 1;
+
+/// From this level on, no member runs release 5. A typed value may then have the readable form, and a node stops
+/// at a command of which it would lose a part.
+const WITHOUT_RELEASE_5: u32 = 1;
 
 /// Begins a snapshot that has a level. Its last byte is the version.
 const FORMAT: [u8; 8] = *b"QLEVEL 1";
@@ -29,6 +33,17 @@ impl ClusterLevel {
     /// What this version knows, with a state machine that knows the level `machine`.
     pub(crate) fn known(machine: u32) -> ClusterLevel {
         ClusterLevel { library: LIBRARY, machine }
+    }
+
+    /// The level to which a program raises its cluster. Only a typed value needs the library's level, so any other
+    /// cluster can still go back to release 5.
+    pub(crate) fn wanted(self, is_typed: bool) -> ClusterLevel {
+        ClusterLevel { library: if is_typed { self.library } else { 0 }, ..self }
+    }
+
+    /// Whether a member may run release 5.
+    pub(crate) fn admits_release_5(self) -> bool {
+        self.library < WITHOUT_RELEASE_5
     }
 
     /// Whether no part of `other` is higher.

@@ -1,12 +1,13 @@
 //! The work of the state machine's thread: it applies, restores, commits, and begins snapshots.
 
 use std::io::{self, Read};
+use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use quorate_spec::EntryId;
 use quorate_sync::Published;
-use tracing::warn;
+use tracing::{error, warn};
 
 use crate::machine::apply::{Committed, MachineWork};
 use crate::machine::batch_pace::BatchPace;
@@ -136,7 +137,18 @@ impl<M: StateMachine, H: NodeHost> MachineThread<M, H> {
         let commands: Vec<(EntryId, &[u8])> =
             batch.iter().filter_map(|it| Some((it.id, &**it.command.as_ref()?))).collect();
         self.can_commit = false;
-        let outcomes = self.machine.apply(&commands).map_err(|wrong| wrong.to_string())?;
+        let outcomes = catch_unwind(AssertUnwindSafe(|| self.machine.apply(&commands)));
+        let outcomes = outcomes.unwrap_or_else(|panic| {
+            // `StopReason::MachineGone` has no room for the entries.
+            let first = batch[0].id.index.0;
+            error!(
+                first,
+                last = last.index.0,
+                "the state machine panicked at one of these entries"
+            );
+            resume_unwind(panic)
+        });
+        let outcomes = outcomes.map_err(|wrong| wrong.to_string())?;
         self.can_commit = true;
         self.applied(last);
         let answered = batch.into_iter().filter(|committed| committed.command.is_some());
@@ -176,7 +188,8 @@ impl<M: StateMachine, H: NodeHost> MachineThread<M, H> {
         let bytes = lengths.map(|length| length as u64 + BYTES_PER_ENTRY).sum();
         self.apply_at_pace(batch)?;
         let is_due = self.schedule.applied(last.index, bytes);
-        if is_due || self.real == RealSnapshot::Wanted {
+        let is_possible_now = self.machine.typed_parts().is_some_and(|it| it.can_repeat_snapshot());
+        if is_due || is_possible_now || self.real == RealSnapshot::Wanted {
             self.snapshot()?;
         }
         if is_due && self.can_commit && self.machine.is_durable() {

@@ -47,6 +47,7 @@ use crate::machine::schedule::{LogBudget, SnapshotSchedule};
 use crate::machine::sessions::Sessions;
 use crate::machine::sessions::pieces::UnfinishedCommands;
 use crate::machine::typed::TypedParts;
+use crate::machine::typed::encoding::OTHER_TYPE;
 use crate::node::builder::Builder;
 use crate::peers::settings::{Settings, Timing};
 use crate::runtime::host::{NodeHost, Process, off_runtime};
@@ -100,6 +101,9 @@ fn not_restored(last: Index, why: &str) -> String {
     match last {
         _ if why.starts_with(WRONG_STORE) => why.to_owned(),
         Index::ZERO => format!("the state machine cannot start: {why}"),
+        _ if why.starts_with(OTHER_TYPE) => {
+            format!("cannot restore the snapshot up to entry {last}: {why}")
+        }
         _ => format!(
             "cannot restore the snapshot up to entry {last}: {why}. If the disk has damaged it, remove this \
              node from the cluster, and add one with a new id on an empty directory"
@@ -340,6 +344,7 @@ impl ClientEnds {
             forwarder.pass_added_to(move |envelope| offer_added(&queue, envelope));
         }
         let (applied, stalls) = (applier.applied.clone(), Arc::clone(&observer.stalls));
+        let snapshot_has_failed = typed.as_ref().map(TypedParts::failure_flag).unwrap_or_default();
         let handle = Handle {
             id: driver.node.id(),
             forwarder,
@@ -353,7 +358,7 @@ impl ClientEnds {
             members,
             book: transport.address_book(),
             changing: Arc::default(),
-            vitals: VitalsWatch { owner: observer.vitals(), applied, stalls },
+            vitals: VitalsWatch { owner: observer.vitals(), applied, stalls, snapshot_has_failed },
             metrics: Arc::clone(&observer.metrics),
             inbox: driver.inputs.packets.level(),
             // Weak, so that a handle does not keep the connections open.

@@ -12,7 +12,7 @@ use thiserror::Error;
 use crate::runtime::clock::Clock;
 use crate::runtime::lock::lock;
 
-/// Why a node cannot serve, even with a healthy cluster around it. A stuck part may recover by itself. See
+/// Why a node does not work properly, even with a healthy cluster around it. A stuck part may recover by itself. See
 /// [`Builder::stuck_after`](crate::Builder::stuck_after).
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Error)]
 #[non_exhaustive]
@@ -29,6 +29,13 @@ pub enum Unhealthy {
     /// Committed entries have waited for this time, and the state machine has applied none.
     #[error("the state machine has made no progress for {} s: restart the node", .0.as_secs())]
     MachineStuck(Duration),
+    /// The last snapshot of a [typed value](crate::State) has failed, because the value cannot be stored. The node
+    /// still serves, and a restart does not help.
+    #[error(
+        "the node can take no snapshot of its value, so its log grows: its warnings and \
+         `Handle::snapshot` say why"
+    )]
+    NoSnapshot,
 }
 
 /// Each further entry in a call of the state machine adds this part of the patience.

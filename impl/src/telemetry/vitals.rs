@@ -1,6 +1,7 @@
 //! Shows the current condition of a node: role, term, leader and log positions.
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use quorate_spec::{Index, Node, NodeId, RoleName, Term};
 use tokio::sync::watch;
@@ -59,6 +60,8 @@ pub struct VitalsWatch {
     pub(crate) owner: watch::Receiver<Vitals>,
     pub(crate) applied: watch::Receiver<Index>,
     pub(crate) stalls: Arc<Stalls>,
+    /// Only a typed machine sets this.
+    pub(crate) snapshot_has_failed: Arc<AtomicBool>,
 }
 
 impl VitalsWatch {
@@ -78,6 +81,15 @@ impl VitalsWatch {
     /// # Errors
     /// [`Unhealthy`] names the part, and says what to do next.
     pub fn health(&self) -> Result<(), Unhealthy> {
+        self.can_serve()?;
+        if self.snapshot_has_failed.load(Ordering::Acquire) {
+            Err(Unhealthy::NoSnapshot)
+        } else {
+            Ok(())
+        }
+    }
+
+    pub(crate) fn can_serve(&self) -> Result<(), Unhealthy> {
         if self.has_stopped() { Err(Unhealthy::Stopped) } else { self.stalls.check() }
     }
 

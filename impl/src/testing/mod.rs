@@ -1,5 +1,5 @@
 //! Tests your own state machine in simulated clusters. [`check_durable`] also kills real processes around
-//! its store.
+//! its store, and [`check_upgrade`] runs two versions of a typed value together.
 //!
 //! Three to five nodes with your machine run in one thread, on simulated disks, networks and clocks.
 //! Nodes lose their power, disks fail or stall, links break, and clocks drift. Your clients write and
@@ -75,6 +75,8 @@ mod planted;
 #[cfg(any(test, feature = "testing"))]
 #[cfg_attr(not(test), allow(dead_code, reason = "this crate's tests use the rest"))]
 mod sim;
+#[cfg(any(test, feature = "testing"))]
+mod upgrade;
 
 #[cfg(any(test, feature = "testing"))]
 #[doc(hidden)]
@@ -84,3 +86,5 @@ pub use self::killed_store::check_durable;
 pub use self::no_state::NoState;
 #[cfg(any(test, feature = "testing"))]
 pub use self::sim::kit::{Client, Faults, SimulatedFile, Simulation, Violation};
+#[cfg(any(test, feature = "testing"))]
+pub use self::upgrade::check_upgrade;

@@ -14,7 +14,7 @@ use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 
 use crate::patience::{PATIENCE, eventually_async};
-use crate::rig::{Outcome, SteppedClock, alone, builder, leader, params, site};
+use crate::rig::{Outcome, SteppedClock, alone, builder, leader, params, site, warnings};
 
 /// Counts commands behind a lock of tokio. Each of its methods panics inside a task.
 #[derive(Default)]
@@ -158,4 +158,18 @@ async fn many_slow_commands_are_no_stuck_machine_and_one_endless_command_is() {
         let found = writers.join_all().await.iter().filter(|it| it.response == [1]).count();
         assert_eq!(found, stuck, "{count} commands of {millis} ms");
     }
+}
+
+#[tokio::test]
+async fn the_log_output_names_the_entries_at_which_a_machine_has_panicked() -> Outcome {
+    let log = warnings();
+    // Without a handle, this machine panics at its first command.
+    let runtime = tokio::runtime::Handle::current();
+    let machine = Slow { clock: Arc::default(), node: Arc::default(), runtime };
+    let node = alone(builder(1), &Arc::default(), machine).await;
+    let entry = node.read(ReadLevel::ReadIndex).await?.0 + 1;
+    node.propose("any").await.expect_err("the machine panics");
+    assert_eq!(node.stopped().await, quorate::StopReason::MachineGone);
+    assert!(log.has_line_with(&["panicked at one of", &format!("first={entry} last={entry}")]));
+    Ok(())
 }

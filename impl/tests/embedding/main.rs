@@ -3,9 +3,15 @@
 
 mod leading;
 mod machines;
+mod parked;
 mod rig;
 mod sessions;
+mod type_changes;
 mod typed;
+mod upgrade_check;
 mod upgrades;
+mod uuid_keys;
+mod value_types;
+mod waiting;
 
 use quorate_test_support::patience;

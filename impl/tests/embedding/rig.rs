@@ -1,8 +1,9 @@
 //! Starts the nodes of these tests.
 
+use std::io::{self, Write};
 use std::path::Path;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, LazyLock, Mutex};
 use std::time::Duration;
 
 use quorate::clock::{Clock, span};
@@ -10,8 +11,8 @@ use quorate::memory::{MemoryDisk, Network};
 use quorate::spec::{Configuration, Instant};
 use quorate::tcp::{Addresses, ClusterId, Security};
 use quorate::{
-    Begin, Builder, Cluster, Handle, Limits, NodeId, Params, ReadLevel, Replica, Site, State,
-    StateMachine, TypedMachine,
+    Begin, Builder, Cluster, Handle, Limits, NodeId, Params, ReadLevel, Replica, RunningNode, Site,
+    State, StateMachine, TypedMachine,
 };
 use serde::{Deserialize, Serialize};
 
@@ -52,6 +53,8 @@ pub(crate) fn replica<S: State>(node: &Handle) -> Replica<S> {
 pub(crate) async fn three_sums(limits: Limits) -> (Cluster<TypedMachine<Sum>>, Vec<Replica<Sum>>) {
     let cluster = three(limits);
     let leader = leader(&cluster).await.id();
+    // The leader raises the library's level meanwhile, so no test counts that entry.
+    tokio::time::sleep(Duration::from_secs(1)).await;
     let mut nodes: Vec<Replica<Sum>> = cluster.handles().map(replica).collect();
     nodes.sort_by_key(|node| node.handle().id() != leader);
     (cluster, nodes)
@@ -121,6 +124,59 @@ pub(crate) fn site(directory: &Path) -> Site {
 
 pub(crate) fn builder(id: u64) -> Builder {
     Builder::new(NodeId(id)).params(params(Duration::from_millis(300)))
+}
+
+/// The network and the disks of three nodes, whose programs may differ.
+pub(crate) struct Hosts(Network, pub(crate) [MemoryDisk; 3]);
+
+impl Hosts {
+    pub(crate) fn new() -> Hosts {
+        Hosts(
+            Network::new(1),
+            [(); 3].map(|()| MemoryDisk::new(Configuration::of([0, 1, 2].map(NodeId)))),
+        )
+    }
+
+    pub(crate) fn start<S: State>(&self, id: u64) -> (RunningNode, Replica<S>) {
+        let builder = builder(id).limits(Limits { entries_kept_for_peers: 1, ..Limits::default() });
+        let (disk, wire) = (self.1[id as usize].open(), self.0.attach(NodeId(id), 1_024));
+        let node = builder.start(disk, wire, TypedMachine::<S>::default()).expect("it starts");
+        let replica = replica(node.handle());
+        (node, replica)
+    }
+}
+
+/// The warnings of all tests of this program.
+#[derive(Clone, Default)]
+pub(crate) struct Warnings(Arc<Mutex<Vec<u8>>>);
+
+pub(crate) fn warnings() -> &'static Warnings {
+    static ALL: LazyLock<Warnings> = LazyLock::new(|| {
+        let all = Warnings::default();
+        let writer = all.clone();
+        let subscriber = tracing_subscriber::fmt().with_max_level(tracing::Level::WARN);
+        subscriber.with_ansi(false).with_writer(move || writer.clone()).init();
+        all
+    });
+    &ALL
+}
+
+impl Warnings {
+    pub(crate) fn has_line_with(&self, words: &[&str]) -> bool {
+        let bytes = self.0.lock().expect("no writer panics");
+        let text = String::from_utf8_lossy(&bytes);
+        text.lines().any(|line| words.iter().all(|word| line.contains(word)))
+    }
+}
+
+impl Write for Warnings {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        self.0.lock().expect("no writer panics").write(bytes)
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        Ok(())
+    }
 }
 
 pub(crate) type Outcome = Result<(), Box<dyn std::error::Error>>;

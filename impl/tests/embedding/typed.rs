@@ -151,6 +151,17 @@ async fn a_panic_in_apply_stops_the_node_and_no_read_sees_half_a_command() {
     assert_eq!(stale.read(|sum| sum.0).await, Err(ReplicaError::Stopped));
 }
 
+#[tokio::test(start_paused = true)]
+async fn a_panic_in_apply_names_its_entry() -> Outcome {
+    let node = Replica::<Sum>::in_memory(1).remove(0);
+    node.write("a".into()).await?;
+    let entry = entries(node.handle()) + 1;
+    node.write("panic".into()).await.expect_err("the node stops");
+    let reason = node.handle().stopped().await.to_string();
+    assert!(reason.contains(&format!("entry {entry}")) && reason.contains("planted"), "{reason}");
+    Ok(())
+}
+
 #[test]
 fn the_simulation_passes_a_sound_state_and_fails_one_that_cannot_be_stored() {
     let sound = Simulation::new(TypedMachine::<Sum>::default, |mut client| async move {
@@ -193,5 +204,19 @@ async fn a_machine_with_data_starts_only_as_the_first_state_of_a_cluster() -> Ou
         assert_eq!(replica::<Sum>(node.handle()).read(|sum| sum.0).await?, 5);
         node.shutdown().await;
     }
+    Ok(())
+}
+
+/// A program may keep these futures in shared values.
+#[tokio::test(start_paused = true)]
+async fn the_futures_of_reads_and_snapshots_are_send_and_sync() -> Outcome {
+    fn shared<F: Send + Sync>(future: F) -> F {
+        future
+    }
+    let node = shared(Replica::<Sum>::in_memory(1).remove(0));
+    node.write("aa".into()).await?;
+    shared(node.wait_until(|sum| sum.0 == 2)).await?;
+    shared(node.handle().snapshot()).await?;
+    assert_eq!(shared(node.read(|sum| sum.0)).await?, 2);
     Ok(())
 }

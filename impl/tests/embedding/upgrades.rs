@@ -2,15 +2,11 @@
 
 use std::time::Duration;
 
-use quorate::memory::{MemoryDisk, Network};
-use quorate::spec::Configuration;
-use quorate::{
-    Handle, Limits, NodeId, ReadLevel, Replica, ReplicaError, RunningNode, State, TypedMachine,
-};
+use quorate::{Handle, ReadLevel, Replica, ReplicaError, State, TypedMachine};
 use serde::{Deserialize, Serialize};
 
 use crate::patience::{eventually, eventually_async, soon};
-use crate::rig::{Outcome, builder, replica, site};
+use crate::rig::{Hosts, Outcome, builder, site};
 
 #[derive(Clone, Default, Serialize, Deserialize)]
 struct First {
@@ -64,26 +60,6 @@ impl<const LEVEL: u32> State for Second<LEVEL> {
             SecondCommand::Add => 0,
             SecondCommand::Remove => LEVEL,
         }
-    }
-}
-
-/// The network and the disks of three nodes, whose programs may differ.
-struct Hosts(Network, [MemoryDisk; 3]);
-
-impl Hosts {
-    fn new() -> Hosts {
-        Hosts(
-            Network::new(1),
-            [(); 3].map(|()| MemoryDisk::new(Configuration::of([0, 1, 2].map(NodeId)))),
-        )
-    }
-
-    fn start<S: State>(&self, id: u64) -> (RunningNode, Replica<S>) {
-        let builder = builder(id).limits(Limits { entries_kept_for_peers: 1, ..Limits::default() });
-        let (disk, wire) = (self.1[id as usize].open(), self.0.attach(NodeId(id), 1_024));
-        let node = builder.start(disk, wire, TypedMachine::<S>::default()).expect("it starts");
-        let replica = replica(node.handle());
-        (node, replica)
     }
 }
 

@@ -70,7 +70,7 @@ pub(crate) enum ApplyError {
          continues from here"
     )]
     UnknownLevel,
-    /// The typed machine cannot decode a command.
+    /// The typed machine cannot decode a command, or has panicked.
     #[error("{0}")]
     UnknownCommand(String),
 }
@@ -104,6 +104,7 @@ impl<M: StateMachine> Sessions<M> {
         let (table, pieces) = (SessionTable::new(limits), Pieces::default());
         let (level, known) = (watch::Sender::default(), ClusterLevel::known(u32::MAX));
         let unfinished = watch::Sender::default();
+        machine.typed_parts().inspect(|typed| typed.set_level(ClusterLevel::default()));
         Sessions { table, pieces, level, known, unfinished, owner: None, replaced: None, machine }
     }
 
@@ -168,6 +169,7 @@ impl<M: StateMachine> Sessions<M> {
         if !level.covers(to) {
             let ClusterLevel { library, machine } = level.join(to);
             info!(library, machine, "the cluster has reached a higher level");
+            self.typed_parts().inspect(|typed| typed.set_level(level.join(to)));
             self.level.send_replace(level.join(to));
         }
         Ok(())
@@ -191,7 +193,13 @@ impl<M: StateMachine> Sessions<M> {
                 Some(LoggedRequest::Plain(bytes)) => fresh.push(place, None, *id, bytes),
                 Some(LoggedRequest::Open) => self.table.open(id.index),
                 Some(LoggedRequest::Close(session)) => self.table.close(session),
-                Some(LoggedRequest::Rise(level)) => self.raise(level)?,
+                Some(LoggedRequest::Rise(level)) => {
+                    // A typed machine treats the earlier commands by the earlier level.
+                    if self.typed_parts().is_some() {
+                        self.flush(&mut fresh, &mut outcomes)?;
+                    }
+                    self.raise(level)?;
+                }
                 Some(LoggedRequest::Piece(piece)) => match self.pieces.add(id.index, piece) {
                     Ok(None) => {}
                     Ok(Some(whole)) => {
@@ -260,7 +268,11 @@ impl<M: StateMachine> Sessions<M> {
     pub(crate) fn snapshot(
         &self,
     ) -> impl FnOnce(&mut dyn Write) -> io::Result<()> + Send + 'static {
-        let (own, machine) = (self.capture(), self.machine.snapshot());
+        let own = self.capture();
+        let machine = match self.typed_parts() {
+            Some(typed) => typed.snapshot_for_members(),
+            None => Box::new(self.machine.snapshot()),
+        };
         move |out: &mut dyn Write| own(out).and_then(|()| machine(out))
     }
 

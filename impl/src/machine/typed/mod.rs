@@ -1,18 +1,30 @@
 //! Makes a state machine of an ordinary Rust value.
 
+pub(crate) mod cbor;
 pub(crate) mod encoding;
+pub(crate) mod fingerprint;
+mod losses;
+mod parts;
 #[cfg(test)]
 mod tests;
+mod value_lock;
 
 use std::any::{Any, type_name};
 use std::fmt;
 use std::io::{self, Read, Write};
+use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 
 use serde::Serialize;
 use serde::de::DeserializeOwned;
-use tokio::sync::{RwLock, RwLockWriteGuard};
+use tracing::warn;
 
+use self::cbor::DecodeProgress;
+use self::encoding::LoggedCommand;
+use self::parts::TypedFlags;
+pub(crate) use self::parts::TypedParts;
+use self::value_lock::ValueLock;
 use crate::machine::{Command, Response, StateMachine};
 
 /// A value of which every node has a copy. Write to it and read it through a [`Replica`](crate::Replica).
@@ -20,9 +32,9 @@ use crate::machine::{Command, Response, StateMachine};
 /// A new cluster begins with the default value. A snapshot clones the value while no command is applied, so
 /// keep large data in an `Arc` or a persistent map. A clone must not change with its original.
 ///
-/// Commands, answers and snapshots are stored as CBOR, with the names of fields and variants. Like JSON, CBOR
-/// cannot tell `Some(None)` or `Some(())` from `None`: use an enum instead. `docs/embed/new-versions.md` says how the types
-/// may change between versions of your program.
+/// Commands, answers and snapshots are stored as CBOR, with the names of fields and variants. They can hold whatever
+/// `serde_json` returns unchanged, and maps with any key. Like JSON, CBOR cannot tell `Some(None)` or `Some(())` from `None`: use
+/// an enum instead. `docs/embed/new-versions.md` says how the types may change between versions of your program.
 pub trait State: Clone + Default + Serialize + DeserializeOwned + Send + Sync + 'static {
     /// What changes the value.
     type Command: Serialize + DeserializeOwned + Send;
@@ -58,54 +70,75 @@ pub trait State: Clone + Default + Serialize + DeserializeOwned + Send + Sync + 
 /// simulation or [`Builder::start`](crate::Builder::start). Clones share the value, so create a new machine
 /// for each start of a node.
 #[derive(Clone, Default)]
-pub struct TypedMachine<S>(Arc<RwLock<SharedValue<S>>>);
+pub struct TypedMachine<S>(Arc<SharedValue<S>>);
 
-/// Its lock is tokio's, so that a reader does not block the runtime during a slow command.
 #[derive(Default)]
 struct SharedValue<S> {
+    value: ValueLock<LockedValue<S>>,
+    flags: TypedFlags,
+}
+
+#[derive(Default)]
+struct LockedValue<S> {
     state: S,
     /// Stays true if `apply` has panicked in the middle of a command.
     is_torn: bool,
     /// Whether a command or a snapshot has reached the value.
     is_used: bool,
-}
-
-/// What a node knows of its typed machine.
-#[derive(Clone, Debug)]
-pub struct TypedParts {
-    pub(crate) level: u32,
-    value: Arc<dyn Any + Send + Sync>,
-    is_used: bool,
-}
-
-impl TypedParts {
-    /// For a start without a snapshot. The node would serve data that neither its disk nor its peers have.
-    pub(crate) fn check_unused(self) -> Result<(), String> {
-        let why = "this `TypedMachine` already holds data. Use a new one. To begin a new cluster with \
-                   that data, call `Builder::found_from_machine`, with an empty directory";
-        if self.is_used { Err(why.to_owned()) } else { Ok(()) }
-    }
+    /// The last loss that was logged. A log may repeat it in every entry.
+    reported_loss: Option<String>,
 }
 
 impl<S: State> TypedMachine<S> {
     /// `None` if the parts belong to another type.
     pub(crate) fn of(parts: &TypedParts) -> Option<Self> {
-        Arc::clone(&parts.value).downcast().ok().map(TypedMachine)
+        let value: Arc<dyn Any + Send + Sync> = parts.value.clone();
+        value.downcast().ok().map(TypedMachine)
     }
 
     /// `None` after a panic of `apply`.
     pub(crate) async fn read<T>(&self, query: impl FnOnce(&S) -> T) -> Option<T> {
-        let value = self.0.read().await;
-        (!value.is_torn).then(|| query(&value.state))
+        self.0.value.read(|value| (!value.is_torn).then(|| query(&value.state))).await
     }
 
     pub(crate) fn blocking_read<T>(&self, query: impl FnOnce(&S) -> T) -> T {
-        query(&self.0.try_read().unwrap_or_else(|_| self.0.blocking_read()).state)
+        self.0.value.blocking_read(|value| query(&value.state))
     }
+}
 
-    /// Tries first, because tokio panics at a blocking call in an async test, even if the lock is free.
-    fn blocking_write(&self) -> RwLockWriteGuard<'_, SharedValue<S>> {
-        self.0.try_write().unwrap_or_else(|_| self.0.blocking_write())
+impl<S: State> LockedValue<S> {
+    fn apply(&mut self, entry: &Command<'_>, beside_release_5: bool) -> Result<Response, String> {
+        let index = entry.id.index;
+        // Its writer could read the command, so a node that skipped a part would differ from the others.
+        let stop = |why| {
+            format!(
+                "this program cannot decode entry {index} as a `{}`: {why}. Start a version that knows \
+                 the command, and the node continues with this entry",
+                type_name::<S::Command>()
+            )
+        };
+        let LoggedCommand { command, stamp, loss } =
+            encoding::read_command::<S>(entry.bytes).map_err(stop)?;
+        match loss {
+            Some(why) if !beside_release_5 => return Err(stop(why)),
+            // Release 5 may have applied the entry in this way, on this node or on its peers.
+            Some(why) if self.reported_loss.as_ref() != Some(&why) => {
+                warn!(
+                    index = index.0,
+                    why, "the node applies only a part of a command, as release 5 does"
+                );
+                self.reported_loss = Some(why);
+            }
+            _ => {}
+        }
+        self.is_torn = true;
+        self.is_used = true;
+        if !stamp.is_empty() {
+            self.state.apply_stamp(stamp);
+        }
+        let answer = self.state.apply(command);
+        self.is_torn = false;
+        Ok(encoding::encode_answer::<S>(answer))
     }
 }
 
@@ -115,26 +148,15 @@ impl<S: State> StateMachine for TypedMachine<S> {
     }
 
     fn apply_or_stop(&mut self, commands: &[Command<'_>]) -> Result<Vec<Response>, String> {
-        let mut value = self.blocking_write();
-        let apply = |Command { id, bytes }: &Command<'_>| {
-            // Its writer could read the command, so a node that skipped it would differ from the others.
-            let (command, stamp) = encoding::decode_command::<S>(bytes).map_err(|why| {
-                format!(
-                    "this program cannot decode entry {} as a `{}`: {why}. Start a version that knows \
-                     the command, and the node continues with this entry",
-                    id.index,
-                    type_name::<S::Command>()
-                )
-            })?;
-            (value.is_torn, value.is_used) = (true, true);
-            if !stamp.is_empty() {
-                value.state.apply_stamp(stamp);
-            }
-            let answer = value.state.apply(command);
-            value.is_torn = false;
-            Ok(encoding::encode_answer::<S>(answer))
-        };
-        commands.iter().map(apply).collect()
+        let beside_release_5 = self.0.flags.beside_release_5.load(Ordering::Acquire);
+        self.0.value.write(|value| {
+            let apply = |entry: &Command<'_>| {
+                let applied =
+                    catch_unwind(AssertUnwindSafe(|| value.apply(entry, beside_release_5)));
+                applied.unwrap_or_else(|panic| Err(panic_reason(entry, &*panic)))
+            };
+            commands.iter().map(apply).collect()
+        })
     }
 
     fn snapshot(&self) -> impl FnOnce(&mut dyn Write) -> io::Result<()> + Send + 'static {
@@ -142,18 +164,32 @@ impl<S: State> StateMachine for TypedMachine<S> {
         move |out| out.write_all(&encoding::encode_state(state).map_err(io::Error::other)?)
     }
 
-    fn restore(&mut self, state: &mut dyn Read) -> io::Result<()> {
+    fn restore(&mut self, snapshot: &mut dyn Read) -> io::Result<()> {
         let mut bytes = Vec::new();
-        state.read_to_end(&mut bytes)?;
-        let state = encoding::decode_state(&bytes).map_err(io::Error::other)?;
-        *self.blocking_write() = SharedValue { state, is_torn: false, is_used: true };
+        snapshot.read_to_end(&mut bytes)?;
+        bytes.shrink_to_fit();
+        let state = encoding::restore_state(&bytes, &DecodeProgress::of(snapshot));
+        let state = state.map_err(io::Error::other)?;
+        let restored = LockedValue { state, is_torn: false, is_used: true, reported_loss: None };
+        // Readers need not wait while the old value is freed.
+        drop(self.0.value.write(|value| std::mem::replace(value, restored)));
+        self.0.flags.snapshot_has_failed.store(false, Ordering::Release);
         Ok(())
     }
 
     fn typed_parts(&self) -> Option<TypedParts> {
-        let is_used = self.0.try_read().map_or(true, |value| value.is_used);
+        let is_used = self.0.value.try_read(|value| value.is_used).unwrap_or(true);
         Some(TypedParts { level: S::LEVEL, value: self.0.clone(), is_used })
     }
+}
+
+fn panic_reason(entry: &Command<'_>, panic: &(dyn Any + Send)) -> String {
+    let text = panic.downcast_ref::<String>().map(String::as_str);
+    let text = text.or(panic.downcast_ref::<&str>().copied()).unwrap_or("no message");
+    format!(
+        "`apply` panicked at entry {}: {text}. Fix the program, and the node continues with this entry",
+        entry.id.index
+    )
 }
 
 impl<S> fmt::Debug for TypedMachine<S> {

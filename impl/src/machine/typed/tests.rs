@@ -1,6 +1,6 @@
 //! The stored bytes of typed values, and which values and versions are refused.
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::{BTreeMap, HashMap, HashSet};
 use std::net::IpAddr;
 
 use quorate_spec::EntryId;
@@ -55,15 +55,16 @@ fn round_trip<T: Storable>(value: T) -> Result<T, String> {
     Ok(decode_command::<Latest<T>>(&encode_command::<Latest<T>>(value)?)?.0)
 }
 
+fn sample_in(file: &str, name: &str) -> Vec<u8> {
+    let digits = file.lines().find_map(|line| line.strip_prefix(name)).expect("the sample exists");
+    let byte = |at| u8::from_str_radix(&digits[at..at + 2], 16).expect("it is hexadecimal");
+    (1..digits.len()).step_by(2).map(byte).collect()
+}
+
 #[test]
 fn the_bytes_of_commands_answers_and_snapshots_never_change() -> Result<(), String> {
     type Sample = Latest<(Old, BTreeMap<u64, Option<i8>>, f64, Result<(), bool>), 7>;
-    let sample = |name| {
-        let mut lines = include_str!("../../../tests/samples/typed-1.txt").lines();
-        let digits = lines.find_map(|line| line.strip_prefix(name)).expect("the sample exists");
-        let byte = |at| u8::from_str_radix(&digits[at..at + 2], 16).expect("it is hexadecimal");
-        (1..digits.len()).step_by(2).map(byte).collect::<Vec<u8>>()
-    };
+    let sample = |name| sample_in(include_str!("../../../tests/samples/typed-1.txt"), name);
     let value = (Old::Add { job: "a".into() }, [(1, None), (300, Some(-2))].into(), 1.5, Ok(()));
     assert_eq!(encode_command::<Sample>(value.clone())?, sample("command"));
     assert_eq!(encode_state::<Sample>(Latest(vec![value.clone()]))?, sample("snapshot"));
@@ -139,5 +140,133 @@ fn a_snapshot_may_have_an_unknown_field_only_if_its_writer_has_another_level() -
     assert!(decode_state::<Latest<Old>>(&same_level).is_err_and(|why| why.contains("rank`")));
     let restored: Latest<Old> = decode_state(&encode_state(Latest::<_, 1>(new))?)?;
     assert_eq!(restored.0, [Old::Add { job: "a".into() }]);
+    Ok(())
+}
+
+#[test]
+fn the_bytes_of_the_readable_form_never_change() -> Result<(), String> {
+    #[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]
+    #[serde(untagged)]
+    enum Host {
+        Ip(IpAddr),
+    }
+    type Sample = Latest<(Host, Old, BTreeMap<(u8, char), Option<i16>>, f64, u128), 7>;
+    let sample =
+        |name| sample_in(include_str!("../../../tests/samples/typed-readable-1.txt"), name);
+    let keys = [((1, 'a'), None), ((24, 'b'), Some(-300))].into();
+    let value = (Host::Ip([1, 2, 3, 4].into()), Old::Add { job: "a".into() }, keys, 1.5, 1 << 64);
+    assert_eq!(encode_command::<Sample>(value.clone())?, sample("command"));
+    assert_eq!(encode_state::<Sample>(Latest(vec![value.clone()]))?, sample("snapshot"));
+    let mut machine = TypedMachine::<Sample>::default();
+    machine.restore(&mut &sample("snapshot")[..]).expect("the sample restores");
+    assert_eq!(apply(&mut machine, &sample("command"))?, sample("answer"));
+    assert_eq!(decode_answer::<Sample>(&sample("answer"))?, Some(value));
+    let longer = [sample("snapshot"), vec![0]].concat();
+    assert!(decode_state::<Sample>(&longer).is_err_and(|why| why.contains("further bytes")));
+    Ok(())
+}
+
+#[test]
+fn a_readable_snapshot_may_lose_a_field_only_if_its_writer_has_another_level() -> Result<(), String>
+{
+    let new = vec![BTreeMap::from([('k', New::Add { job: "a".into(), rank: 0 })])];
+    let same_level = encode_state(Latest::<_, 0>(new.clone()))?;
+    assert!(encoding::SNAPSHOT.is_readable(&same_level));
+    let refused = decode_state::<Latest<BTreeMap<char, Old>>>(&same_level);
+    assert!(refused.is_err_and(|why| why.contains("`0.k.Add.rank`")));
+    let restored: Latest<BTreeMap<char, Old>> = decode_state(&encode_state(Latest::<_, 1>(new))?)?;
+    assert_eq!(restored.0[0][&'k'], Old::Add { job: "a".into() });
+    Ok(())
+}
+
+#[test]
+fn a_flattened_value_that_release_5_accepted_is_refused_only_as_a_command_that_loses_data() {
+    #[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]
+    #[serde(from = "String")]
+    struct Lowercase(String);
+    impl From<String> for Lowercase {
+        fn from(text: String) -> Lowercase {
+            Lowercase(text.to_lowercase())
+        }
+    }
+    #[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]
+    struct Flat {
+        name: Lowercase,
+        limit: Option<Option<u8>>,
+        #[serde(flatten)]
+        rest: BTreeMap<String, u8>,
+    }
+    let flat = |name: &str, limit| Flat { name: Lowercase(name.into()), limit, rest: [].into() };
+    assert_eq!(round_trip(flat("A", None)), Ok(flat("a", None)));
+    assert!(round_trip(flat("a", Some(None))).is_err_and(|why| why.contains("becomes `None`")));
+    assert!(encode_state::<Latest<_>>(Latest(vec![flat("a", Some(None))])).is_ok());
+}
+
+#[test]
+fn founders_ignore_the_order_of_a_hash_map_and_not_that_of_a_list() {
+    let digest = |list: [u8; 2], last: u8| {
+        let map: HashMap<u8, u8> = (0..30).map(|key| (key, 0)).chain([(30, last)]).collect();
+        let set: HashSet<u8> = (0..30).collect();
+        let mut machine =
+            TypedMachine::<Latest<(HashMap<u8, u8>, HashSet<u8>, Vec<u8>)>>::default();
+        let state =
+            encode_state(Latest::<_, 0>(vec![(map, set, list.to_vec())])).expect("it is stored");
+        machine.restore(&mut &state[..]).expect("it restores");
+        machine.typed_parts().and_then(|typed| typed.hash_map_digest()).expect("it has a hash map")
+    };
+    assert_eq!(digest([1, 2], 0), digest([1, 2], 0));
+    assert_ne!(digest([1, 2], 0), digest([2, 1], 0));
+    assert_ne!(digest([1, 2], 0), digest([1, 2], 1));
+}
+
+quickcheck::quickcheck! {
+    /// A command that is cut short is refused, and one with other bytes causes no panic.
+    fn damaged_commands_are_decoded_or_refused(changes: Vec<(u8, u8)>, cut: u8) -> bool {
+        type Sample = Latest<(BTreeMap<String, New>, Vec<f32>, Option<u128>)>;
+        let job = New::Add { job: "a".into(), rank: 1 };
+        let value = (BTreeMap::from([("key".to_owned(), job)]), vec![0.5, 0.1], Some(u128::MAX));
+        [(cbor::CborForm::Compact, b"QTC1"), (cbor::CborForm::Readable, b"QRC1")].iter().all(|(form, mark)| {
+            let mut bytes = mark.to_vec();
+            form.write(&value, &mut bytes, &DecodeProgress::default()).expect("it is stored");
+            let length = bytes.len();
+            let is_refused = decode_command::<Sample>(&bytes[..usize::from(cut) % length]).is_err();
+            for (at, byte) in &changes {
+                let mut damaged = bytes.clone();
+                damaged[usize::from(*at) % length] = *byte;
+                let _ = decode_command::<Sample>(&damaged);
+            }
+            is_refused && decode_command::<Sample>(&bytes).is_ok_and(|it| it.0 == value)
+        })
+    }
+}
+
+#[test]
+fn a_large_value_gets_the_same_readable_bytes_as_a_small_one() -> Result<(), String> {
+    #[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]
+    struct Flat {
+        #[serde(flatten)]
+        rest: BTreeMap<String, Vec<u8>>,
+    }
+    fn check<T: Storable + PartialEq>(value: T) -> Result<(), String> {
+        let mut expected = b"QRC1".to_vec();
+        cbor::CborForm::Readable.write(&value, &mut expected, &DecodeProgress::default())?;
+        assert!(encode_command::<Latest<T>>(value.clone())? == expected);
+        assert!(round_trip(value.clone())? == value);
+        Ok(())
+    }
+    let keys = BTreeMap::from([('a', "a".repeat(cbor::LARGE))]);
+    let flat = Flat { rest: [("empty".to_owned(), Vec::new())].into() };
+    check((keys.clone(), vec![flat], vec![u128::MAX]))?;
+    check((keys, IpAddr::from([1, 2, 3, 4])))
+}
+
+#[test]
+fn a_large_command_loses_no_field_either() -> Result<(), String> {
+    let job = BTreeMap::from([('k', New::Add { job: "a".repeat(cbor::LARGE), rank: 1 })]);
+    let bytes = encode_command::<Latest<_>>(job)?;
+    assert!(
+        decode_command::<Latest<BTreeMap<char, Old>>>(&bytes)
+            .is_err_and(|why| why.contains("rank`"))
+    );
     Ok(())
 }

@@ -7,7 +7,7 @@ mod machine;
 #[cfg(test)]
 mod tests;
 mod threaded;
-mod typed;
+pub(crate) mod typed;
 
 use std::fmt;
 use std::ops::Range;

@@ -2,10 +2,10 @@
 
 use std::fmt::Debug;
 
-use ciborium::Value;
-
 use super::Client;
 use crate::client::replica::ReplicaError;
+use crate::machine::typed::cbor::DecodeProgress;
+use crate::machine::typed::cbor::items::CborItem;
 use crate::machine::typed::encoding::{ANSWER, COMMAND, decode_answer, encode_command};
 use crate::machine::typed::{State, TypedMachine};
 
@@ -31,25 +31,10 @@ impl<S: State> Client<TypedMachine<S>> {
 }
 
 /// The beginning of a command or an answer, for messages.
-pub(super) fn text(bytes: &[u8]) -> String {
-    let typed = bytes.strip_prefix(COMMAND).or_else(|| bytes.strip_prefix(ANSWER));
-    match typed.and_then(|bytes| ciborium::from_reader(bytes).ok()) {
-        Some(value) => format!("{:.200}", like_json(&value)),
+pub(crate) fn text(bytes: &[u8]) -> String {
+    let typed = COMMAND.strip(bytes).or_else(|_| ANSWER.strip(bytes)).ok();
+    match typed.and_then(|(_, bytes)| CborItem::first(bytes, &DecodeProgress::default())) {
+        Some(value) => value.to_string(),
         None => format!("{:.60}", String::from_utf8_lossy(bytes)),
-    }
-}
-
-fn like_json(value: &Value) -> String {
-    let field = |(key, value): &(Value, Value)| format!("{}: {}", like_json(key), like_json(value));
-    match value {
-        Value::Text(text) => format!("{text:?}"),
-        Value::Integer(number) => i128::from(*number).to_string(),
-        Value::Array(items) => {
-            format!("[{}]", Vec::from_iter(items.iter().map(like_json)).join(", "))
-        }
-        Value::Map(fields) => {
-            format!("{{{}}}", Vec::from_iter(fields.iter().map(field)).join(", "))
-        }
-        other => format!("{other:?}"),
     }
 }

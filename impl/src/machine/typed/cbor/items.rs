@@ -1,0 +1,255 @@
+//! Walks through CBOR of either form, without knowing the type that wrote it.
+
+use std::fmt;
+
+use ciborium::Value;
+use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
+
+use super::DecodeProgress;
+
+/// The major types of RFC 8949, §3.1.
+pub(super) const UNSIGNED: u8 = 0;
+pub(super) const NEGATIVE: u8 = 1;
+pub(super) const BYTES: u8 = 2;
+pub(super) const TEXT: u8 = 3;
+pub(crate) const LIST: u8 = 4;
+pub(crate) const MAP: u8 = 5;
+pub(super) const TAG: u8 = 6;
+
+pub(super) const FALSE: u8 = 0xf4;
+pub(super) const TRUE: u8 = 0xf5;
+pub(crate) const NULL: u8 = 0xf6;
+/// Begin and end a collection whose length is not stored.
+pub(crate) const OPEN_LIST: u8 = 0x9f;
+pub(super) const OPEN_MAP: u8 = 0xbf;
+pub(crate) const CLOSE: u8 = 0xff;
+
+/// More than the decoders accept.
+const DEEPEST: usize = 300;
+
+/// The first bytes of an item.
+#[derive(Clone, Copy)]
+pub(super) struct ItemHead {
+    pub(super) major: u8,
+    /// A number or a length. `None` for a collection that ends with [`CLOSE`].
+    pub(super) argument: Option<u64>,
+    pub(super) length: usize,
+}
+
+impl ItemHead {
+    pub(super) fn read(bytes: &[u8]) -> Option<ItemHead> {
+        let (first, rest) = bytes.split_first()?;
+        let major = first >> 5;
+        let (argument, following) = match first & 31 {
+            small @ 0..24 => (Some(u64::from(small)), 0),
+            wide @ 24..28 => {
+                let digits = rest.get(..1 << (wide - 24))?;
+                (Some(digits.iter().fold(0, |sum, it| sum << 8 | u64::from(*it))), digits.len())
+            }
+            31 if major == LIST || major == MAP => (None, 0),
+            _ => return None,
+        };
+        Some(ItemHead { major, argument, length: 1 + following })
+    }
+
+    /// The bytes of the string that follows this head. Zero for any other item.
+    pub(super) fn string_length(self) -> usize {
+        let length = self.argument.filter(|_| self.major == BYTES || self.major == TEXT);
+        length.map_or(0, |length| usize::try_from(length).unwrap_or(usize::MAX))
+    }
+}
+
+/// The length of the longest string that the bytes can hold.
+pub(super) fn longest_string(mut bytes: &[u8], progress: &DecodeProgress<'_>) -> usize {
+    let mut longest = 0;
+    while !bytes.is_empty() {
+        progress.step();
+        let (head, string) = match ItemHead::read(bytes) {
+            Some(head) => (head.length, head.string_length().min(bytes.len() - head.length)),
+            None => (1, 0),
+        };
+        longest = longest.max(string);
+        bytes = &bytes[head + string..];
+    }
+    longest
+}
+
+/// Rewrites whole items so that each list and map ends with [`CLOSE`], as in the readable form.
+pub(crate) fn remove_lengths(mut bytes: &[u8], out: &mut Vec<u8>) {
+    // The parts that each open collection still lacks.
+    let mut open: Vec<Option<u64>> = Vec::new();
+    while let Some(first) = bytes.first() {
+        let head = ItemHead::read(bytes);
+        let length = head.map_or(1, |head| head.length.saturating_add(head.string_length()));
+        let (token, rest) = bytes.split_at(length.min(bytes.len()));
+        bytes = rest;
+        if *first == CLOSE {
+            open.pop();
+        } else if let Some(Some(lacking)) = open.last_mut()
+            && first >> 5 != TAG
+        {
+            *lacking -= 1;
+        }
+        match head {
+            Some(ItemHead { major: LIST, argument, .. }) => {
+                out.push(OPEN_LIST);
+                open.push(argument);
+            }
+            Some(ItemHead { major: MAP, argument, .. }) => {
+                out.push(OPEN_MAP);
+                open.push(argument.map(|entries| entries.saturating_mul(2)));
+            }
+            _ => out.extend_from_slice(token),
+        }
+        while open.pop_if(|lacking| *lacking == Some(0)).is_some() {
+            out.push(CLOSE);
+        }
+    }
+}
+
+pub(crate) fn scalar_digest(head: &[u8], body: &[u8]) -> u64 {
+    xxh3_64_with_seed(body, xxh3_64(head))
+}
+
+pub(crate) fn mix(first: u64, second: u64) -> u64 {
+    xxh3_64_with_seed(&second.to_le_bytes(), first)
+}
+
+/// One stored value, with all that it contains.
+#[derive(Clone, Copy)]
+pub(crate) struct CborItem<'a> {
+    pub(crate) bytes: &'a [u8],
+    /// Where the item begins in the outermost one.
+    pub(crate) offset: usize,
+    /// A hash that ignores the order in each list and map, because a hash set has no fixed order.
+    pub(crate) digest: u64,
+    head: ItemHead,
+}
+
+impl<'a> CborItem<'a> {
+    /// The item with which the bytes begin.
+    pub(crate) fn first(bytes: &'a [u8], progress: &DecodeProgress<'_>) -> Option<Self> {
+        CborItem::scan(bytes, 0, DEEPEST, progress)
+    }
+
+    fn scan(
+        bytes: &'a [u8],
+        offset: usize,
+        depth: usize,
+        progress: &DecodeProgress<'_>,
+    ) -> Option<Self> {
+        progress.step();
+        let head = ItemHead::read(bytes)?;
+        let count = match head.major {
+            LIST => head.argument,
+            MAP => head.argument.map(|entries| entries.saturating_mul(2)),
+            TAG => Some(1),
+            _ => {
+                let bytes = bytes.get(..head.length.checked_add(head.string_length())?)?;
+                let digest = scalar_digest(&bytes[..head.length], &bytes[head.length..]);
+                return Some(CborItem { bytes, offset, digest, head });
+            }
+        };
+        let mut end = head.length;
+        let mut seen = 0;
+        let mut sum = 0_u64;
+        let mut key = 0;
+        while count.map_or(bytes.get(end) != Some(&CLOSE), |count| seen < count) {
+            let part = CborItem::scan(&bytes[end..], 0, depth.checked_sub(1)?, progress)?;
+            if head.major == MAP && seen % 2 == 0 {
+                key = part.digest;
+            } else {
+                sum = sum.wrapping_add(mix(key, part.digest));
+            }
+            end += part.bytes.len();
+            seen += 1;
+        }
+        let bytes = &bytes[..end + usize::from(count.is_none())];
+        let digest = mix(head.major.into(), sum);
+        Some(CborItem { bytes, offset, digest, head })
+    }
+
+    pub(crate) fn is_list(self) -> bool {
+        self.head.major == LIST
+    }
+
+    pub(crate) fn is_map(self) -> bool {
+        self.head.major == MAP
+    }
+
+    pub(crate) fn is_text(self) -> bool {
+        self.head.major == TEXT
+    }
+
+    pub(crate) fn is_integer(self) -> bool {
+        self.head.major == UNSIGNED || self.head.major == NEGATIVE
+    }
+
+    pub(crate) fn is_float(self) -> bool {
+        matches!(self.bytes, [0xf9..=0xfb, ..])
+    }
+
+    pub(crate) fn is_null(self) -> bool {
+        self.bytes == [NULL]
+    }
+
+    /// The elements of a list. Any other item has none.
+    pub(crate) fn elements(self, progress: &DecodeProgress<'_>) -> impl Iterator<Item = Self> {
+        self.parts(LIST, progress)
+    }
+
+    /// The keys and values of a map. Any other item has none.
+    pub(crate) fn entries(
+        self,
+        progress: &DecodeProgress<'_>,
+    ) -> impl Iterator<Item = (Self, Self)> {
+        let mut parts = self.parts(MAP, progress);
+        std::iter::from_fn(move || parts.next().zip(parts.next()))
+    }
+
+    fn parts(self, major: u8, progress: &DecodeProgress<'_>) -> impl Iterator<Item = Self> {
+        let mut at = if self.head.major == major { self.head.length } else { self.bytes.len() };
+        std::iter::from_fn(move || {
+            let part = CborItem::scan(&self.bytes[at..], self.offset + at, DEEPEST, progress)?;
+            at += part.bytes.len();
+            Some(part)
+        })
+    }
+
+    pub(crate) fn to_value(self) -> Option<Value> {
+        ciborium::from_reader(self.bytes).ok()
+    }
+
+    /// A key as one step of a path.
+    pub(crate) fn to_step(self) -> String {
+        match self.is_text() {
+            true => format!("{:.60}", String::from_utf8_lossy(&self.bytes[self.head.length..])),
+            false => format!("{:.60}", self.to_string()),
+        }
+    }
+}
+
+/// The beginning of the value, much as in JSON.
+impl fmt::Display for CborItem<'_> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{:.200}", self.to_value().as_ref().map_or("?".to_owned(), like_json))
+    }
+}
+
+fn like_json(value: &Value) -> String {
+    let field = |(key, value): &(Value, Value)| format!("{}: {}", like_json(key), like_json(value));
+    match value {
+        Value::Text(text) => format!("{text:?}"),
+        Value::Integer(number) => i128::from(*number).to_string(),
+        Value::Float(number) => format!("{number:?}"),
+        Value::Bool(truth) => truth.to_string(),
+        Value::Null => "null".to_owned(),
+        Value::Array(items) => {
+            format!("[{}]", Vec::from_iter(items.iter().map(like_json)).join(", "))
+        }
+        Value::Map(fields) => {
+            format!("{{{}}}", Vec::from_iter(fields.iter().map(field)).join(", "))
+        }
+        other => format!("{other:?}"),
+    }
+}

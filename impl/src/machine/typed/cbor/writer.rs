@@ -1,0 +1,305 @@
+//! Turns a value into the tokens of its readable form. Enums and structs have the same shape as in JSON.
+
+use std::any::type_name;
+use std::fmt::Display;
+
+use serde::ser::{self, Serialize, Serializer};
+use thiserror::Error;
+
+use super::items::{BYTES, FALSE, NEGATIVE, NULL, TEXT, TRUE, UNSIGNED};
+
+/// Takes the tokens of a value, to store them or to hash them.
+pub(in super::super) trait TokenSink {
+    /// An item that contains no other. `body` is the content of a string.
+    fn scalar(&mut self, head: &[u8], body: &[u8]);
+    fn open(&mut self, collection: Collection);
+    fn close(&mut self);
+    /// The next item is the content of a `Some`, which the bytes do not show.
+    fn some(&mut self, _content_type: &'static str) {}
+    /// A type has asked which form it should write.
+    fn asked_for_form(&self) {}
+}
+
+#[derive(Clone, Copy)]
+pub(in super::super) struct Collection {
+    pub(in super::super) is_map: bool,
+    /// The name of the Rust type, if serde shows it. Otherwise empty.
+    pub(in super::super) type_name: &'static str,
+}
+
+const LIST: Collection = Collection { is_map: false, type_name: "" };
+const MAP: Collection = Collection { is_map: true, type_name: "" };
+
+pub(in super::super) fn emit<T: Serialize>(
+    value: &T,
+    sink: &mut dyn TokenSink,
+) -> Result<(), String> {
+    value.serialize(TokenWriter { sink, open: 0 }).map_err(|WriteError(why)| why)
+}
+
+#[derive(Debug, Error)]
+#[error("{0}")]
+struct WriteError(String);
+
+impl ser::Error for WriteError {
+    fn custom<T: Display>(why: T) -> Self {
+        WriteError(why.to_string())
+    }
+}
+
+type Written = Result<(), WriteError>;
+
+/// Writes one value.
+struct TokenWriter<'a> {
+    sink: &'a mut dyn TokenSink,
+    /// The collections that end with this value.
+    open: u8,
+}
+
+impl TokenWriter<'_> {
+    fn head(self, major: u8, argument: u64, body: &[u8]) -> Written {
+        let (first, following) = match argument {
+            0..24 => (argument as u8, 0),
+            24..0x100 => (24, 1),
+            0x100..0x1_0000 => (25, 2),
+            0x1_0000..0x1_0000_0000 => (26, 4),
+            _ => (27, 8),
+        };
+        let mut head = [0; 9];
+        head[1..].copy_from_slice(&argument.to_be_bytes());
+        head[8 - following] = major << 5 | first;
+        self.scalar(&head[8 - following..], body)
+    }
+
+    fn scalar(self, head: &[u8], body: &[u8]) -> Written {
+        self.sink.scalar(head, body);
+        Ok(())
+    }
+
+    /// ciborium knows the shortest exact form of a float, and the tags of long integers.
+    fn number(self, number: impl Serialize) -> Written {
+        let mut bytes = [0; 18];
+        let mut rest = &mut bytes[..];
+        ciborium::into_writer(&number, &mut rest).map_err(ser::Error::custom)?;
+        let unused = rest.len();
+        self.scalar(&bytes[..bytes.len() - unused], &[])
+    }
+
+    fn begin(self, collection: Collection) -> Self {
+        self.sink.open(collection);
+        TokenWriter { open: self.open + 1, ..self }
+    }
+
+    /// A variant with content is a map with one key.
+    fn variant(self, name: &str) -> Result<Self, WriteError> {
+        let mut map = self.begin(MAP);
+        map.part(name).map(|()| map)
+    }
+
+    fn part<T: Serialize + ?Sized>(&mut self, value: &T) -> Written {
+        value.serialize(TokenWriter { sink: self.sink, open: 0 })
+    }
+
+    fn finish(self) -> Written {
+        (0..self.open).for_each(|_| self.sink.close());
+        Ok(())
+    }
+}
+
+macro_rules! widened {
+    ($($method:ident($narrow:ty) as $wide:ident;)*) => {$(
+        fn $method(self, number: $narrow) -> Written {
+            self.$wide(number.into())
+        }
+    )*};
+}
+
+impl Serializer for TokenWriter<'_> {
+    type Ok = ();
+    type Error = WriteError;
+    type SerializeSeq = Self;
+    type SerializeTuple = Self;
+    type SerializeTupleStruct = Self;
+    type SerializeTupleVariant = Self;
+    type SerializeMap = Self;
+    type SerializeStruct = Self;
+    type SerializeStructVariant = Self;
+
+    widened! {
+        serialize_u8(u8) as serialize_u64;
+        serialize_u16(u16) as serialize_u64;
+        serialize_u32(u32) as serialize_u64;
+        serialize_i8(i8) as serialize_i64;
+        serialize_i16(i16) as serialize_i64;
+        serialize_i32(i32) as serialize_i64;
+        serialize_f32(f32) as serialize_f64;
+    }
+
+    fn is_human_readable(&self) -> bool {
+        self.sink.asked_for_form();
+        true
+    }
+
+    fn serialize_bool(self, truth: bool) -> Written {
+        self.scalar(&[if truth { TRUE } else { FALSE }], &[])
+    }
+
+    fn serialize_u64(self, number: u64) -> Written {
+        self.head(UNSIGNED, number, &[])
+    }
+
+    fn serialize_i64(self, number: i64) -> Written {
+        match u64::try_from(number) {
+            Ok(number) => self.head(UNSIGNED, number, &[]),
+            Err(_) => self.head(NEGATIVE, !number as u64, &[]),
+        }
+    }
+
+    fn serialize_u128(self, number: u128) -> Written {
+        self.number(number)
+    }
+
+    fn serialize_i128(self, number: i128) -> Written {
+        self.number(number)
+    }
+
+    fn serialize_f64(self, number: f64) -> Written {
+        self.number(number)
+    }
+
+    fn serialize_char(self, letter: char) -> Written {
+        self.serialize_str(letter.encode_utf8(&mut [0; 4]))
+    }
+
+    fn serialize_str(self, text: &str) -> Written {
+        self.head(TEXT, text.len() as u64, text.as_bytes())
+    }
+
+    fn serialize_bytes(self, bytes: &[u8]) -> Written {
+        self.head(BYTES, bytes.len() as u64, bytes)
+    }
+
+    fn serialize_none(self) -> Written {
+        self.serialize_unit()
+    }
+
+    fn serialize_some<T: Serialize + ?Sized>(self, content: &T) -> Written {
+        self.sink.some(type_name::<T>());
+        content.serialize(self)
+    }
+
+    fn serialize_unit(self) -> Written {
+        self.scalar(&[NULL], &[])
+    }
+
+    fn serialize_unit_struct(self, _: &str) -> Written {
+        self.serialize_unit()
+    }
+
+    fn serialize_unit_variant(self, _: &str, _: u32, variant: &str) -> Written {
+        self.serialize_str(variant)
+    }
+
+    fn serialize_newtype_struct<T: Serialize + ?Sized>(self, _: &str, content: &T) -> Written {
+        content.serialize(self)
+    }
+
+    fn serialize_newtype_variant<T: Serialize + ?Sized>(
+        self,
+        _: &str,
+        _: u32,
+        variant: &str,
+        content: &T,
+    ) -> Written {
+        let mut map = self.variant(variant)?;
+        map.part(content)?;
+        map.finish()
+    }
+
+    fn serialize_seq(self, _: Option<usize>) -> Result<Self, WriteError> {
+        Ok(self.begin(LIST))
+    }
+
+    fn serialize_tuple(self, _: usize) -> Result<Self, WriteError> {
+        Ok(self.begin(LIST))
+    }
+
+    fn serialize_tuple_struct(self, _: &str, _: usize) -> Result<Self, WriteError> {
+        Ok(self.begin(LIST))
+    }
+
+    fn serialize_tuple_variant(
+        self,
+        _: &str,
+        _: u32,
+        variant: &str,
+        _: usize,
+    ) -> Result<Self, WriteError> {
+        Ok(self.variant(variant)?.begin(LIST))
+    }
+
+    fn serialize_map(self, _: Option<usize>) -> Result<Self, WriteError> {
+        Ok(self.begin(MAP))
+    }
+
+    fn serialize_struct(self, _: &str, _: usize) -> Result<Self, WriteError> {
+        Ok(self.begin(MAP))
+    }
+
+    fn serialize_struct_variant(
+        self,
+        _: &str,
+        _: u32,
+        variant: &str,
+        _: usize,
+    ) -> Result<Self, WriteError> {
+        Ok(self.variant(variant)?.begin(MAP))
+    }
+
+    fn collect_seq<I: IntoIterator<Item: Serialize>>(self, elements: I) -> Written {
+        let mut list = self.begin(Collection { type_name: type_name::<I>(), ..LIST });
+        elements.into_iter().try_for_each(|element| list.part(&element))?;
+        list.finish()
+    }
+
+    fn collect_map<K: Serialize, V: Serialize, I: IntoIterator<Item = (K, V)>>(
+        self,
+        entries: I,
+    ) -> Written {
+        let mut map = self.begin(Collection { type_name: type_name::<I>(), ..MAP });
+        for (key, value) in entries {
+            map.part(&key)?;
+            map.part(&value)?;
+        }
+        map.finish()
+    }
+}
+
+/// Implements one of serde's traits for the parts of a collection. `$key` is the name of a field.
+macro_rules! parts {
+    ($($name:ident { $($method:ident($($key:ident)?)),* })*) => {$(
+        impl ser::$name for TokenWriter<'_> {
+            type Ok = ();
+            type Error = WriteError;
+
+            $(fn $method<T: Serialize + ?Sized>(&mut self, $($key: &str,)? value: &T) -> Written {
+                $(self.part($key)?;)?
+                self.part(value)
+            })*
+
+            fn end(self) -> Written {
+                self.finish()
+            }
+        }
+    )*};
+}
+
+parts! {
+    SerializeSeq { serialize_element() }
+    SerializeTuple { serialize_element() }
+    SerializeTupleStruct { serialize_field() }
+    SerializeTupleVariant { serialize_field() }
+    SerializeMap { serialize_key(), serialize_value() }
+    SerializeStruct { serialize_field(name) }
+    SerializeStructVariant { serialize_field(name) }
+}

@@ -1,0 +1,176 @@
+//! Compares values that have no `PartialEq`, by hashing what they serialize.
+
+use std::cell::Cell;
+
+use postcard::ser_flavors::Flavor;
+use serde::Serialize;
+
+use super::cbor::DecodeProgress;
+use super::cbor::items::{LIST, MAP, NULL, mix, scalar_digest};
+use super::cbor::writer::{Collection, TokenSink, emit};
+
+/// What a value serializes in the readable form. `Some(None)` differs from `None`. The order of a map never counts.
+#[derive(Clone, Copy, PartialEq, Eq, Default, Debug)]
+pub(crate) struct Fingerprint {
+    /// Ignores the order of every list, so it is the same for all equal values. It is computed like the digest of a
+    /// stored item.
+    pub(crate) unordered: u64,
+    /// Ignores only the order of the types that have "hash" in their name.
+    pub(crate) ordered: u64,
+    /// Whether the value has such a type.
+    pub(super) has_hash_order: bool,
+    /// How often a `Some` has a content that is stored like `None`, and the type of the first.
+    pub(super) empty_somes: usize,
+    pub(super) empty_some_type: Option<&'static str>,
+    /// Whether a part of the value, such as an IP address, looks different in the compact form.
+    pub(super) has_two_forms: bool,
+    /// The bytes of the readable form.
+    pub(super) length: usize,
+}
+
+impl Fingerprint {
+    pub(crate) fn of<T: Serialize>(
+        value: &T,
+        progress: &DecodeProgress<'_>,
+    ) -> Result<Fingerprint, String> {
+        let mut hasher = TokenHasher {
+            found: Fingerprint::default(),
+            open: Vec::new(),
+            somes: 0,
+            some_type: "",
+            has_two_forms: Cell::new(false),
+            progress,
+        };
+        emit(value, &mut hasher)?;
+        Ok(Fingerprint { has_two_forms: hasher.has_two_forms.get(), ..hasher.found })
+    }
+}
+
+struct TokenHasher<'a, 'b> {
+    found: Fingerprint,
+    open: Vec<OpenCollection>,
+    /// How many `Some` enclose the next item, and the type of the innermost content.
+    somes: u64,
+    some_type: &'static str,
+    has_two_forms: Cell<bool>,
+    progress: &'a DecodeProgress<'b>,
+}
+
+#[derive(Clone, Copy, Default)]
+struct Hashes {
+    unordered: u64,
+    ordered: u64,
+}
+
+struct OpenCollection {
+    hashes: Hashes,
+    is_map: bool,
+    has_order: bool,
+    /// The key whose value comes next.
+    key: Option<Hashes>,
+}
+
+impl TokenHasher<'_, '_> {
+    /// Adds a complete item to the collection that contains it.
+    fn add(&mut self, item: Hashes) {
+        let Some(outer) = self.open.last_mut() else {
+            self.found.unordered = item.unordered;
+            self.found.ordered = item.ordered;
+            return;
+        };
+        if outer.is_map && outer.key.is_none() {
+            outer.key = Some(item);
+            return;
+        }
+        let key = outer.key.take().unwrap_or_default();
+        let unordered = mix(key.unordered, item.unordered);
+        outer.hashes.unordered = outer.hashes.unordered.wrapping_add(unordered);
+        outer.hashes.ordered = match outer.has_order {
+            true => mix(outer.hashes.ordered, item.ordered),
+            false => outer.hashes.ordered.wrapping_add(mix(key.ordered, item.ordered)),
+        };
+    }
+}
+
+impl TokenSink for TokenHasher<'_, '_> {
+    fn scalar(&mut self, head: &[u8], body: &[u8]) {
+        self.progress.step();
+        let somes = std::mem::take(&mut self.somes);
+        let mut hash = scalar_digest(head, body);
+        if somes > 0 && head == [NULL] {
+            hash = mix(somes, hash);
+            self.found.empty_somes += 1;
+            self.found.empty_some_type.get_or_insert(self.some_type);
+        }
+        self.found.length += head.len() + body.len();
+        self.add(Hashes { unordered: hash, ordered: hash });
+    }
+
+    fn open(&mut self, Collection { is_map, type_name }: Collection) {
+        // The elements of a `Vec<HashSet<_>>` have an order.
+        let outermost = type_name.split('<').next().unwrap_or_default();
+        let is_hashed = outermost.contains("Hash") || outermost.contains("::hash");
+        self.found.has_hash_order |= is_hashed;
+        self.found.length += 2;
+        self.somes = 0;
+        let hashes = Hashes::default();
+        self.open.push(OpenCollection {
+            hashes,
+            is_map,
+            has_order: !is_map && !is_hashed,
+            key: None,
+        });
+    }
+
+    fn close(&mut self) {
+        if let Some(OpenCollection { hashes, is_map, .. }) = self.open.pop() {
+            let major = u64::from(if is_map { MAP } else { LIST });
+            let unordered = mix(major, hashes.unordered);
+            self.add(Hashes { unordered, ordered: mix(major, hashes.ordered) });
+        }
+    }
+
+    fn asked_for_form(&self) {
+        self.has_two_forms.set(true);
+    }
+
+    fn some(&mut self, content_type: &'static str) {
+        self.somes += 1;
+        self.some_type = content_type;
+    }
+}
+
+/// Release 5 compares values only by this sum of a compact format. The sum tells some types of numbers apart
+/// that a [`Fingerprint`] confuses.
+#[derive(Clone, Copy, PartialEq, Eq, Default)]
+pub(super) struct ByteSum {
+    length: usize,
+    sum: u64,
+}
+
+impl ByteSum {
+    /// `None` for a type with `#[serde(flatten)]`, which that format lacks.
+    pub(super) fn of(value: &impl Serialize) -> Option<ByteSum> {
+        postcard::serialize_with_flavor(value, ByteSum::default()).ok()
+    }
+}
+
+impl Flavor for ByteSum {
+    type Output = ByteSum;
+
+    #[inline]
+    fn try_push(&mut self, byte: u8) -> postcard::Result<()> {
+        self.try_extend(&[byte])
+    }
+
+    #[inline]
+    fn try_extend(&mut self, bytes: &[u8]) -> postcard::Result<()> {
+        self.length += bytes.len();
+        self.sum += bytes.iter().copied().map(u64::from).sum::<u64>();
+        Ok(())
+    }
+
+    fn finalize(self) -> postcard::Result<ByteSum> {
+        Ok(self)
+    }
+}
