@@ -221,7 +221,7 @@ fn founders_ignore_the_order_of_a_hash_map_and_not_that_of_a_list() {
 
 quickcheck::quickcheck! {
     /// A command that is cut short is refused, and one with other bytes causes no panic.
-    fn damaged_commands_are_decoded_or_refused(changes: Vec<(u8, u8)>, cut: u8) -> bool {
+    fn prop_damaged_commands_are_decoded_or_refused(changes: Vec<(u8, u8)>, cut: u8) -> bool {
         type Sample = Latest<(BTreeMap<String, New>, Vec<f32>, Option<u128>)>;
         let job = New::Add { job: "a".into(), rank: 1 };
         let value = (BTreeMap::from([("key".to_owned(), job)]), vec![0.5, 0.1], Some(u128::MAX));
