@@ -279,3 +279,20 @@ fn a_slow_decoding_of_a_snapshot_keeps_reading_from_the_node() -> Outcome {
     }
     Ok(())
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_type_that_has_only_a_compact_form_still_works() -> Outcome {
+    #[derive(Clone, Deserialize)]
+    struct Compact(u8);
+    impl Serialize for Compact {
+        fn serialize<S: serde::Serializer>(&self, to: S) -> Result<S::Ok, S::Error> {
+            assert!(!to.is_human_readable(), "planted");
+            to.serialize_u8(self.0)
+        }
+    }
+    let node = Replica::<Latest<Compact>>::in_memory(1).remove(0);
+    node.write(Compact(7)).await?;
+    node.handle().snapshot().await?;
+    assert_eq!(node.read(|it| it.value.as_ref().map(|it| it.0)).await?, Some(7));
+    Ok(())
+}

@@ -1,6 +1,7 @@
 //! Compares values that have no `PartialEq`, by hashing what they serialize.
 
 use std::cell::Cell;
+use std::panic::{AssertUnwindSafe, catch_unwind};
 
 use postcard::ser_flavors::Flavor;
 use serde::Serialize;
@@ -41,7 +42,9 @@ impl Fingerprint {
             has_two_forms: Cell::new(false),
             progress,
         };
-        emit(value, &mut hasher)?;
+        // Release 5 never asks for the readable form, so a type need not implement it.
+        let emitted = catch_unwind(AssertUnwindSafe(|| emit(value, &mut hasher)));
+        emitted.map_err(|_| "it has no readable form")??;
         Ok(Fingerprint { has_two_forms: hasher.has_two_forms.get(), ..hasher.found })
     }
 }
