@@ -46,6 +46,7 @@ recorders := "cargo test --workspace --test spec --test actors --test runs --tes
 record *ARGUMENTS:
     {{recorders}} --no-run
     "${CARGO_TARGET_DIR:-target}/debug/quorate-model" record {{ARGUMENTS}}
+    cargo run -p quorate-actors -- --json > target/actors.json && mv target/actors.json model/
     {{recorders}} -- --ignored record_the_tours
     QUORATE_BLESS=1 cargo test --workspace --test mutants
     QUORATE_BLESS=1 {{recorders}} -- clocks_beyond_the_drift_bound

@@ -1,13 +1,15 @@
-//! The program's verdicts and exit codes.
+//! The programs' verdicts, sentences and exit codes.
 
-use std::net::TcpListener;
-use std::process::{Command, Output};
+use std::io::{BufRead, BufReader, Read, Write};
+use std::net::{TcpListener, TcpStream};
+use std::process::{Child, Command, Output, Stdio};
 
 use serde_json::Value;
 
+const PROGRAM: &str = env!("CARGO_BIN_EXE_quorate-actors");
+
 fn run(arguments: &str) -> Output {
-    let mut program = Command::new(env!("CARGO_BIN_EXE_quorate-actors"));
-    program.args(arguments.split(' ')).output().expect("the program starts")
+    Command::new(PROGRAM).args(arguments.split(' ')).output().expect("the program starts")
 }
 
 /// The exit code, and the report on the first scenario.
@@ -15,6 +17,56 @@ fn check(arguments: &str) -> (Option<i32>, Value) {
     let output = run(&format!("{arguments} --json"));
     let mut report: Value = serde_json::from_slice(&output.stdout).expect("the output is JSON");
     (output.status.code(), report["scenarios"][0].take())
+}
+
+/// The output in one line, and whether it had fitted into 80 columns.
+fn printed(output: &Output) -> (String, bool) {
+    let text = String::from_utf8_lossy(&output.stdout);
+    let fits = text.lines().all(|line| line.chars().count() <= 80 || line.starts_with("cargo run"));
+    (Vec::from_iter(text.split_whitespace()).join(" "), fits)
+}
+
+/// The program while it serves Stateright's page.
+struct Explorer {
+    program: Child,
+    said: String,
+    address: String,
+    steps: String,
+}
+
+impl Explorer {
+    fn open(arguments: &str) -> Explorer {
+        let mut command = Command::new(PROGRAM);
+        command.args(["explore", "--address=127.0.0.1:0"]).args(arguments.split_whitespace());
+        let mut program = command.stdout(Stdio::piped()).spawn().expect("the program starts");
+        let lines = BufReader::new(program.stdout.as_mut().expect("a pipe")).lines();
+        let lines = lines.map_while(Result::ok).take_while(|line| !line.starts_with("Press"));
+        let said = Vec::from_iter(lines).join(" ");
+        let link = said.split_once("http://").and_then(|(_, link)| link.split_once("/#/steps/"));
+        let (address, steps) = link.unwrap_or_default();
+        Explorer { program, address: address.into(), steps: steps.into(), said }
+    }
+
+    fn get(&self, path: &str) -> Value {
+        let mut stream = TcpStream::connect(&self.address).expect(&self.said);
+        write!(stream, "GET {path} HTTP/1.0\r\n\r\n").expect("the server reads");
+        let mut answer = String::new();
+        stream.read_to_string(&mut answer).expect("the server answers");
+        serde_json::from_str(answer.split_once("\r\n\r\n").expect("a body").1).expect("JSON")
+    }
+
+    /// What the page shows above the servers' states, at the end of the run.
+    fn picture(&self) -> String {
+        let (before, last) = self.steps.rsplit_once('/').expect("the run has a step");
+        let choices = self.get(&format!("/.states/{before}"));
+        choices[last.parse::<usize>().expect("a number")]["svg"].as_str().expect("HTML").into()
+    }
+}
+
+impl Drop for Explorer {
+    fn drop(&mut self) {
+        let _ = self.program.kill().and_then(|()| self.program.wait());
+    }
 }
 
 #[test]
@@ -35,20 +87,114 @@ fn a_search_that_stops_early_neither_passes_nor_says_that_a_property_holds() {
 }
 
 #[test]
+fn a_property_holds_only_where_it_was_at_stake() {
+    for arguments in ["leave", "leave NoPreVote"] {
+        let (code, scenario) = check(arguments);
+        assert_eq!(code, Some(0));
+        assert_eq!(scenario["properties"]["NonDisruption"], "n/a");
+        assert_eq!(scenario["properties"]["QuorumIntersection"], "holds");
+        assert_eq!(scenario["properties"]["WinnersDisagree"], "seen");
+    }
+    let (_, scenario) = check("votes");
+    assert_eq!(scenario["properties"]["QuorumIntersection"], "n/a");
+    assert_eq!(scenario["properties"]["ElectionSafety"], "holds");
+}
+
+#[test]
+fn each_counterexample_ends_with_its_cause_and_fits_the_terminal() {
+    for (arguments, cause) in [
+        ("LongLease", "holds a lease until 14, and its clock shows only 13, but"),
+        ("LongLease NoStaleRead", "so a read there misses the entry 2@t2"),
+        ("ForgetsPromise", "lost in a crash"),
+        ("ChangesInOneStep ElectionSafety", "these two quorums share no server"),
+        ("ForgetsVote", "crashed, and voted for both"),
+        ("CountsOldVotes", "vote was of an earlier term"),
+        ("LeaseBeforeOwnCommit LinearizableRead", "so a read there misses the entry"),
+        ("race3 VotesTwice ElectionSafety --seed 2", "explore race3 VotesTwice --seed 2"),
+    ] {
+        let output = run(arguments);
+        let (text, fits) = printed(&output);
+        assert_eq!(output.status.code(), Some(1), "{arguments}");
+        assert!(text.contains(cause) && fits, "{arguments}: {text}");
+    }
+}
+
+#[test]
+fn disjoint_quorums_are_named_after_one_step() {
+    let (_, scenario) = check("shrink NoJointConsensus QuorumIntersection");
+    assert_eq!(scenario["run"]["steps"].as_array().map(Vec::len), Some(1));
+    let story = scenario["run"]["story"].as_str().unwrap();
+    assert!(story.starts_with("{n0} could elect n0") && story.contains("{n1, n2} could elect n1"));
+    let picture = Explorer::open("shrink NoJointConsensus QuorumIntersection").picture();
+    assert!(picture.contains(story), "{picture}");
+    assert_eq!(picture.matches("class='quorum'").count(), 3);
+}
+
+#[test]
+fn the_page_names_the_bug_and_shows_leases_promises_and_crashes() {
+    let explorer = Explorer::open("ForgetsPromise");
+    let picture = explorer.picture();
+    let story = explorer.said.split_once(" This run violates").unwrap().0;
+    for part in ["Planted bug: ForgetsPromise", story, "'lease'", "'promise'", "'crash'"] {
+        assert!(picture.contains(part), "{part}: {picture}");
+    }
+    assert!(!picture.contains("clock ticks"), "{picture}");
+    assert!(explorer.get("/.status")["model"].as_str().unwrap().ends_with("RaftActors"));
+}
+
+#[test]
+fn the_counterexample_of_a_walk_opens_like_any_other() {
+    let picture = Explorer::open("race3 VotesTwice ElectionSafety").picture();
+    assert!(picture.contains("ElectionSafety is broken") && picture.contains("voted for both"));
+}
+
+#[test]
+fn without_a_bug_the_sound_model_opens() {
+    for arguments in ["", "shrink"] {
+        let explorer = Explorer::open(arguments);
+        assert_eq!(explorer.steps, "0");
+        let properties = explorer.get("/.status")["properties"].to_string();
+        assert!(properties.contains("NoStaleRead") && properties.contains("ChangeCompleted"));
+        let choices = explorer.get("/.states/0");
+        assert!(choices[0]["svg"].as_str().unwrap().contains("No bug is planted"), "{choices}");
+    }
+}
+
+#[test]
+fn a_client_of_the_phantom_leader_reads_a_stale_value_only_with_a_bug() {
+    let phantom = |arguments: &[&str]| {
+        let output = Command::new(env!("CARGO_BIN_EXE_phantom-leader")).args(arguments).output();
+        let output = output.expect("the program starts");
+        (output.status.code(), printed(&output).0)
+    };
+    let (code, text) = phantom(&["LongLease"]);
+    assert_eq!(code, Some(1));
+    assert!(text.contains("the client reads '-'") && text.contains("LinearizabilityTester"));
+    let (code, text) = phantom(&[]);
+    assert_eq!(code, Some(0));
+    assert!(text.contains("n0 cannot answer") && text.contains("n1 can answer"), "{text}");
+}
+
+#[test]
 fn wrong_arguments_are_named() {
     let taken = TcpListener::bind("127.0.0.1:0").expect("a port is free");
     let in_use =
         format!("explore NoPreVote --address {}", taken.local_addr().expect("it is bound"));
     for (arguments, reason) in [
         ("shrunk", "\"shrunk\" is not a scenario"),
+        ("shrunk", "Did you mean shrink?"),
+        ("longlease", "Did you mean LongLease?"),
+        ("ELECTIONSAFETY", "Did you mean ElectionSafety?"),
+        ("CommitsOldTerms", "quorate-model"),
         ("NoPreVote LongLease", "at most one bug"),
-        ("explore", "`explore` needs a bug or a property"),
+        ("--seed many", "needs a whole number"),
         ("explore NoPreVote --address", "needs HOST:PORT"),
         ("explore NoPreVote --json", "works only without"),
         (&in_use, "Choose another with --address"),
     ] {
         let output = run(arguments);
+        let error = String::from_utf8_lossy(&output.stderr).replace('\n', " ");
         assert_eq!(output.status.code(), Some(2), "{arguments}");
-        assert!(String::from_utf8_lossy(&output.stderr).contains(reason), "{output:?}");
+        assert!(error.contains(reason) && !error.contains("Usage"), "{error}");
     }
 }

@@ -17,7 +17,7 @@ holds: true in every state, and a witness shows that it was at stake.
 n/a: never at stake. seen, -: whether a witness, a harmless event, happens.";
 
 const WALKS: &str = "Random walks add commands, all reads, transfers, snapshots, slow disks and \
-duplicated requests. They are a sample, and show of no property that it holds.";
+duplicated requests. They are only a sample of all runs.";
 
 /// Why the check has failed, if it has.
 pub(crate) fn failures(outcomes: &[Outcome], wanted: Option<&str>) -> Vec<String> {

@@ -42,7 +42,7 @@ fn describe_timer(id: NodeId, timer: Timer) -> String {
     }
 }
 
-/// What a step has changed at its server, as far as the properties care.
+/// What a step has changed at its server, as far as the properties care. The first item names it.
 pub fn news(scenario: &Scenario, before: &State, after: &State) -> Vec<String> {
     let mut changed = servers_of(before).zip(servers_of(after)).filter(|(old, new)| old != new);
     let Some((old, new)) = changed.next() else { return Vec::new() };
@@ -78,7 +78,10 @@ pub fn news(scenario: &Scenario, before: &State, after: &State) -> Vec<String> {
         (Some(_), None) => news.push(format!("ends its promise at {}", new.now)),
         _ => {}
     }
-    news.into_iter().map(|it| format!("{:?} {it}", new.node.id())).collect()
+    if let Some(first) = news.first_mut() {
+        *first = format!("{:?} {first}", new.node.id());
+    }
+    news
 }
 
 /// The end of the lease that the server holds.
