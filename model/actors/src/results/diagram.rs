@@ -54,7 +54,7 @@ pub fn diagram(scenario: &Scenario, run: &Steps, broken: Option<&str>) -> String
         format!("<line x1='{x}' y1='{top}' x2='{x}' y2='{bottom}' class='svg-actor-timeline'/>")
     };
     let lines = String::from_iter((0..drawing.columns).map(line));
-    let width = column(drawing.columns) + 540;
+    let width = column(drawing.columns) + 450;
     let height = drawing.y + 8;
     format!(
         "<svg viewBox='0 0 {width} {height}' style='width: 100%; max-width: {width}px' \
@@ -116,7 +116,7 @@ impl Drawing {
                 describe(action)
             };
             let (short, rest) = match news.split_first() {
-                Some((first, rest)) if what.len() + first.len() < 76 => (first.as_str(), rest),
+                Some((first, rest)) if what.len() + first.len() < 62 => (first.as_str(), rest),
                 _ => ("", news),
             };
             self.note(
@@ -180,7 +180,8 @@ impl Drawing {
                 let x = column(index) + offset - 9;
                 let y = self.y - 4;
                 self.svg += &format!(
-                    "<rect class='{class}' x='{x}' y='{y}' width='6' height='{by}' fill='{colour}'/>"
+                    "<rect class='{class}' x='{x}' y='{y}' width='6' height='{by}' fill='{colour}' \
+                     shape-rendering='crispEdges'/>"
                 );
             }
         }

@@ -53,6 +53,7 @@ pub fn news(scenario: &Scenario, before: &State, after: &State) -> Vec<String> {
     match new.node.role().name() {
         RoleName::Leader if has_new_role => news.push(format!("leads {term:?}")),
         RoleName::Candidate if has_new_role => news.push(format!("begins {term:?}")),
+        RoleName::PreCandidate if has_new_role => news.push("asks for pre-votes".into()),
         RoleName::Follower if old.node.is_leader() => news.push("no longer leads".into()),
         _ => {}
     }
