@@ -380,3 +380,20 @@ pub(super) fn parse(node: NodeId, directory: u64, text: &str) -> Option<PeerReco
     }
     (print(directory, &notes) == text).then_some(notes)
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_register_of_a_founder_of_release_5_opens_while_it_chooses_its_state() {
+        let lines = "quorate register of 000000000000feed\nfounding 1 2 3\nstate 0000000000000abc\n\
+                     choosing 4 5 600\nborrowed state\nnode 2 directory 0000000000000022\n";
+        let notes = parse(NodeId(1), 0xfeed, &sealed(lines.to_owned())).expect("it is intact");
+        let last = EntryId { term: Term(4), index: Index(5) };
+        assert_eq!(notes.state.digest, Some(0xabc));
+        assert_eq!(notes.state.open, Some(StateExtent { last, bytes: 600 }));
+        assert!(notes.state.is_borrowed);
+        assert_eq!(notes.met, [(NodeId(2), DirectoryId::new(0x22))].into());
+    }
+}

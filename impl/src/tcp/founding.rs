@@ -95,3 +95,14 @@ pub(crate) async fn warn_of_missing(shared: Arc<TransportState>) {
         wait = REMINDER;
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_list_of_directories_has_the_bytes_of_release_5() {
+        let sent = begun_bytes(&[DirectoryId::new(0x0102), None]);
+        assert_eq!(sent, b"QBEGUN 1\x02\x01\0\0\0\0\0\0\0\0\0\0\0\0\0\0\x43\x6d\xb7\xa0");
+    }
+}

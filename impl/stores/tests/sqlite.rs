@@ -96,12 +96,21 @@ fn a_hundred_inserts_are_a_hundred_rows_after_a_kill() {
     assert_eq!(Process::start(folder.path(), 0, &[0]).list(), listed(100));
 }
 
-/// `impl/tests/samples/README.md` describes the sample.
 #[test]
 fn the_founders_and_the_export_of_release_4_open_with_each_row_once() {
+    opens_with_each_row_once("a3a62227");
+}
+
+#[test]
+fn the_founders_and_the_export_of_release_5_open_with_each_row_once() {
+    opens_with_each_row_once("9a7c06b1");
+}
+
+/// `impl/tests/samples/README.md` describes the sample.
+fn opens_with_each_row_once(release: &str) {
     let folder = tempfile::tempdir().expect("a temporary directory can be created");
-    let sample = concat!(env!("CARGO_MANIFEST_DIR"), "/../tests/samples/sqlite-a3a62227.tar.gz");
-    crate::durable::tar(folder.path(), &["--no-same-owner", "-xzf", sample]);
+    let sample = format!("{}/../tests/samples/sqlite-{release}.tar.gz", env!("CARGO_MANIFEST_DIR"));
+    crate::durable::tar(folder.path(), &["--no-same-owner", "-xzf", &sample]);
     let (_block, ports) = free_ports();
     let mut nodes = [0, 1, 2].map(|id| Process::start(folder.path(), id, &ports[..3]));
     assert_eq!(nodes[2].ask("add 5"), "note 5");

@@ -17,6 +17,7 @@ mod members;
 #[path = "../common/ports.rs"]
 mod ports;
 mod refusals;
+mod released;
 mod rig;
 mod rot;
 mod salvage;

@@ -99,6 +99,9 @@ fn outputs(cluster: &mut Cluster, program: &Path, facts: &mut Facts) {
         fields(&format!("json {} ", command[0]), &cluster.operate(1, command), facts);
     }
     cluster.wait_until_ready(2);
+    for command in [&["may-stop", "2"][..], &["readmit", "1", "--yes"]] {
+        fields(&format!("json {} ", command[0]), &cluster.operate(1, command), facts);
+    }
     cluster.lose(2);
     fields("json status ", &cluster.operate(1, &["status"]), facts);
 

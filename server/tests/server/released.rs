@@ -16,6 +16,7 @@ const END: i64 = 9_000_000_000;
 
 const RELEASE_3: &str = "410e320";
 const RELEASE_4: &str = "a3a62227";
+const RELEASE_5: &str = "9a7c06b1";
 
 fn fixture(release: &str, name: &str) -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/fixtures").join(release).join(name)
@@ -54,13 +55,22 @@ fn the_directory_of_release_3_opens_whole() {
 
 #[test]
 fn the_directory_of_release_4_opens_whole() {
-    let mut cluster = opened_whole(RELEASE_4);
+    opens_with_its_old_copy(RELEASE_4);
+}
+
+#[test]
+fn the_directory_of_release_5_opens_whole() {
+    opens_with_its_old_copy(RELEASE_5);
+}
+
+fn opens_with_its_old_copy(release: &str) {
+    let mut cluster = opened_whole(release);
     assert_eq!(cluster.status(1)["level"], 3);
     // An entry after the snapshot has loaded this script.
     Client::new(cluster.port(1))
         .check(&[("EVALSHA 572625a1039fb30b308c236ab7091a2bd7724d22 0", ":2")]);
 
-    // Only the file `history` says that the learner once had more than the sample's copy of it.
+    // Only the files `history` and `evidence` say that the learner once had more than the sample's copy of it.
     cluster.join(2);
     eventually("the node names the old copy", || {
         (cluster.status(1)["old_copies"] == serde_json::json!([2])).then_some(())
@@ -99,7 +109,7 @@ fn opened_whole(release: &str) -> Cluster {
 
 #[test]
 fn a_backup_of_each_format_opens_whole() {
-    [RELEASE_3, RELEASE_4].into_iter().for_each(backups_open_whole);
+    [RELEASE_3, RELEASE_4, RELEASE_5].into_iter().for_each(backups_open_whole);
 }
 
 fn backups_open_whole(release: &str) {
