@@ -324,6 +324,9 @@ impl Handle {
     /// Start a new server before you add it. It needs an empty disk, and an id that no server ever
     /// had. The leader must know its address. [`Handle::change`] takes the address, and works at any node.
     ///
+    /// **If the new voters have no majority that answers, all writes stop until they have one.** This call only
+    /// logs a warning then, whereas [`Handle::change`] refuses.
+    ///
     /// A new voter that never catches up delays only this change. To give the change up, request
     /// other members, for example the present ones.
     ///

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use quorate_spec::{NodeId, Target};
+use quorate_spec::{Configuration, NodeId, Target};
 use serde::{Deserialize, Serialize};
 use thiserror::Error;
 
@@ -23,13 +23,16 @@ pub struct MemberChange {
     learners: BTreeSet<NodeId>,
     promote: BTreeSet<NodeId>,
     remove: BTreeSet<NodeId>,
+    /// Not among the bytes of a change, which releases have fixed. An errand carries it after them.
+    #[serde(skip)]
+    pub(super) insists: bool,
 }
 
 /// Why a change of the members was not confirmed, and what to do next.
 #[derive(Clone, PartialEq, Eq, Debug, Error, Serialize, Deserialize)]
 #[non_exhaustive]
 pub enum MemberError {
-    /// Nothing happened. The change is impossible, for this reason.
+    /// Nothing happened. The change is impossible, or would stop all writes, for this reason.
     #[error("nothing was changed: {0}")]
     Refused(String),
     /// Nothing happened. A new member has not answered at its address.
@@ -87,6 +90,25 @@ impl MemberChange {
     pub fn remove(mut self, id: NodeId) -> MemberChange {
         self.remove.insert(id);
         self
+    }
+
+    /// Makes the change although the new voters have no majority that answers. **All writes then stop until the
+    /// silent voters return, and no further change can undo that.** Serializing a change leaves this setting out.
+    pub fn even_if_writes_stop(mut self) -> MemberChange {
+        self.insists = true;
+        self
+    }
+
+    /// The present voters, if this change does nothing but give up the new voters of a change that still waits
+    /// for them. `after` lacks the voters that those were to replace.
+    pub(super) fn undoing(&self, present: &Configuration, after: &Target) -> Option<Target> {
+        let waiting = present.target.as_ref()?;
+        let is_new = |id: &NodeId| waiting.voters.contains(id) && !present.voters.contains(id);
+        let gives_up = !self.remove.is_empty()
+            && self.remove.iter().all(is_new)
+            && after.voters.iter().all(|id| present.voters.contains(id));
+        let learners = after.learners.iter().copied().filter(|id| !present.voters.contains(id));
+        gives_up.then(|| Target { voters: present.voters.clone(), learners: learners.collect() })
     }
 
     /// The members after this change, or why it makes no sense. `address_of` knows the present members.
@@ -181,9 +203,13 @@ mod tests {
             MemberChange::new().add_learner(NodeId(4), "a:1").promote(NodeId(3)).remove(NodeId(2));
         assert_eq!(after(&change), Ok((vec![1, 3], vec![4])));
         assert_eq!(
-            Errand::Change(change).to_bytes(),
+            Errand::Change(change.clone()).to_bytes(),
             b"\x00\x01\x04\x03a:1\x01\x04\x01\x03\x01\x02"
         );
+        let insisting = Errand::Change(change.clone().even_if_writes_stop()).to_bytes();
+        assert_eq!(insisting, b"\x00\x01\x04\x03a:1\x01\x04\x01\x03\x01\x02\x01");
+        let read_by_release_5 = postcard::from_bytes(&insisting)?;
+        assert!(matches!(read_by_release_5, Errand::Change(it) if it == change));
         assert_eq!(Errand::Fitness(quorate_spec::Index(7)).to_bytes(), [1, 7]);
         let errors = [
             MemberError::Refused("a".to_owned()),

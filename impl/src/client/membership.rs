@@ -6,7 +6,7 @@ use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
-use quorate_spec::{Index, NodeId, ReadView, Target};
+use quorate_spec::{Configuration, Index, NodeId, ReadView, Target};
 use serde::{Deserialize, Serialize};
 use tokio::sync::{Mutex, mpsc, oneshot, watch};
 use tokio::time::{Instant, sleep, timeout, timeout_at};
@@ -52,7 +52,11 @@ impl Handle {
     /// disk, and an id that no server ever had. The leader gives it ten seconds to answer at its address.
     /// All nodes then learn the address, and the new server learns theirs.
     ///
-    /// A new voter that never catches up delays only this change. To give the change up, remove the voter.
+    /// The change begins only if a majority of the new voters answers now, and has caught up. The leader waits
+    /// five seconds for that, or two election timeouts if they are longer. Then it refuses, and names the nodes.
+    ///
+    /// A new voter that never catches up delays only this change. To give the change up, remove the voter. A voter
+    /// that it was to replace leaves too, unless the others would have no majority that answers.
     ///
     /// # Errors
     /// [`MemberError`] says whether anything happened, and what to do next.
@@ -125,9 +129,21 @@ pub(super) enum Errand {
     Snapshot(crate::driver::snapshots::Lack),
 }
 
+/// Follows a change that insists. A leader of release 5 ignores the byte, and makes every change anyway.
+const INSISTS: u8 = 1;
+
 impl Errand {
     pub(super) fn to_bytes(&self) -> Vec<u8> {
-        postcard::to_allocvec(self).expect("all lengths are known")
+        let mut bytes = postcard::to_allocvec(self).expect("all lengths are known");
+        bytes.extend(matches!(self, Errand::Change(change) if change.insists).then_some(INSISTS));
+        bytes
+    }
+
+    fn from_bytes(bytes: &[u8]) -> postcard::Result<Errand> {
+        Ok(match postcard::take_from_bytes(bytes)? {
+            (Errand::Change(change), [INSISTS]) => Errand::Change(change.even_if_writes_stop()),
+            (errand, _) => errand,
+        })
     }
 }
 
@@ -241,7 +257,7 @@ impl WeakHandle {
 
     async fn answer(self, question: Question) {
         let leads = self.view.borrow().leader == Some(self.id);
-        let outcome = match postcard::from_bytes(&question.bytes) {
+        let outcome = match Errand::from_bytes(&question.bytes) {
             Ok(Errand::Fitness(committed)) => {
                 let is_fit = self.is_fit(question.from, committed);
                 return question.answer([u8::from(is_fit)]);
@@ -274,8 +290,7 @@ impl WeakHandle {
     async fn prepare(&self, change: &MemberChange) -> Result<Target, MemberError> {
         self.plan(change).await?;
         // A new leader can change the members once it has committed an entry.
-        let read = timeout(PATIENCE, self.reads.read(ReadLevel::ReadIndex)).await;
-        read.ok().and_then(Result::ok).ok_or(MemberError::NoLeader)?;
+        self.confirm_leadership().await?;
         if let Some(book) = &self.book {
             let mut trials = Vec::new();
             for (id, address) in &change.add {
@@ -287,7 +302,13 @@ impl WeakHandle {
         }
         self.compact_for(change.add.keys().copied().collect()).await;
         // Meanwhile, another leader may have changed the members.
-        self.plan(change).await
+        if change.insists { self.plan(change).await } else { self.await_quorum(change).await }
+    }
+
+    /// Waits until a quorum has answered a new round of heartbeats.
+    pub(super) async fn confirm_leadership(&self) -> Result<(), MemberError> {
+        let read = timeout(PATIENCE, self.reads.read(ReadLevel::ReadIndex)).await;
+        read.ok().and_then(Result::ok).map(drop).ok_or(MemberError::NoLeader)
     }
 
     /// A node below the cluster's level would stop at that level's entry, perhaps as a voter. Silence proves nothing.
@@ -314,8 +335,16 @@ impl WeakHandle {
         if status.leader != Some(self.id) {
             return Err(MemberError::NoLeader);
         }
+        self.after(change, &status.configuration)
+    }
+
+    pub(super) fn after(
+        &self,
+        change: &MemberChange,
+        present: &Configuration,
+    ) -> Result<Target, MemberError> {
         let address_of = |id| self.book.as_ref()?.address(id);
-        change.after(&status.configuration.destination(), address_of).map_err(MemberError::Refused)
+        change.after(&present.destination(), address_of).map_err(MemberError::Refused)
     }
 
     pub(super) async fn request<T>(

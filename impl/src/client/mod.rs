@@ -8,6 +8,7 @@ pub(crate) mod member_change;
 pub(crate) mod membership;
 mod newcomers;
 pub(crate) mod preferred;
+mod quorum_check;
 pub(crate) mod raise_level;
 pub(crate) mod replica;
 mod retry;

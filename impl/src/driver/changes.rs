@@ -1,10 +1,11 @@
 //! Answers operators who wait for a membership change.
 
-use quorate_spec::{Node, Refusal, Target, Term};
+use quorate_spec::{Duration, Instant, Node, NodeId, Params, Refusal, Target, Term};
 use tokio::sync::oneshot;
-use tracing::{Span, info, info_span};
+use tracing::{Span, info, info_span, warn};
 
 use crate::driver::errors::ChangeError;
+use crate::driver::roll_call::names;
 
 /// The channel to a waiting operator.
 pub(crate) type ChangeAnswer = oneshot::Sender<Result<(), ChangeError>>;
@@ -13,6 +14,8 @@ pub(crate) type ChangeAnswer = oneshot::Sender<Result<(), ChangeError>>;
 #[derive(Debug, Default)]
 pub(crate) struct Changes {
     waiting: Option<(Term, Target, ChangeAnswer, Span)>,
+    /// Whether the log has a warning about this change.
+    has_warned: bool,
 }
 
 impl Changes {
@@ -38,12 +41,34 @@ impl Changes {
                 span.in_scope(
                     || info!(from = ?node.log().configuration(), "the membership change begins"),
                 );
+                self.has_warned = false;
                 let before = self.waiting.replace((term, target, answer, span));
                 if let Some((_, _, answer, span)) = before {
                     span.in_scope(|| info!("another membership change has replaced this one"));
                     let _ = answer.send(Err(ChangeError::Replaced));
                 }
             }
+        }
+    }
+
+    /// Warns once if the change has no quorum that answers. The leader steps down after a whole election timeout
+    /// of silence, so the warning comes after half of it.
+    pub(crate) fn warn_of_silence(&mut self, node: &Node, params: &Params, now: Instant) {
+        let Some((.., span)) = self.waiting.as_ref().filter(|_| !self.has_warned) else { return };
+        let Some(leadership) = node.leadership() else { return };
+        let is_silent = |id: NodeId| {
+            let contact = leadership.peers.get(&id).and_then(|peer| peer.last_contact);
+            let patience = Duration(params.election_timeout.0 / 2);
+            id != node.id() && contact.is_none_or(|at| now >= at.after(patience))
+        };
+        let configuration = node.log().configuration();
+        if configuration.is_joint() && !configuration.is_quorum(|id| !is_silent(id)) {
+            let silent = names(configuration.all_voters().filter(|id| is_silent(*id)));
+            warn!(
+                parent: span, silent,
+                "the change of the members needs voters that do not answer, so all writes wait: start them"
+            );
+            self.has_warned = true;
         }
     }
 

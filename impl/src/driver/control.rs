@@ -8,6 +8,7 @@ use tokio::sync::{mpsc, oneshot};
 use super::errors::ChangeError;
 use super::followers::Follower;
 use super::leadership_transfers;
+use super::roll_call::RollCall;
 use super::snapshot_work::SnapshotAnswer;
 
 /// A request to the task that owns the node.
@@ -15,6 +16,7 @@ use super::snapshot_work::SnapshotAnswer;
 pub(crate) enum Control {
     Status(oneshot::Sender<Status>),
     Followers(oneshot::Sender<Vec<Follower>>),
+    RollCall(oneshot::Sender<Option<RollCall>>),
     Campaign(oneshot::Sender<Option<Refusal>>),
     ChangeMembers(Target, oneshot::Sender<Result<(), ChangeError>>),
     /// To this voter, or to the one that can take over soonest.

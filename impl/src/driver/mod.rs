@@ -18,6 +18,7 @@ mod perform;
 pub(crate) mod reads;
 mod receive;
 pub(crate) mod removal;
+pub(crate) mod roll_call;
 pub(crate) mod scrub;
 pub(crate) mod snapshot_work;
 pub(crate) mod snapshots;

@@ -21,6 +21,9 @@ impl<H: NodeHost> Driver<H> {
             Control::Followers(answer) => {
                 let _ = answer.send(super::followers::of(&self.node, self.clock.now()));
             }
+            Control::RollCall(answer) => {
+                let _ = answer.send(self.roll_call());
+            }
             // No request for a vote could leave yet.
             Control::Campaign(answer) if self.upkeep.choosing.is_some() => {
                 let _ = answer.send(None);
@@ -40,6 +43,7 @@ impl<H: NodeHost> Driver<H> {
                 self.step(Input::ChangeMembers(target.clone()), ContentSource::Protocol)?;
                 let refused = self.effects.refused.first().copied();
                 self.changes.asked(&self.node, target, refused, answer);
+                self.changes.warn_of_silence(&self.node, &self.protocol.params, self.clock.now());
                 self.changes.answer_if_ended(&self.node);
             }
             Control::Transfer(to, answer) => {

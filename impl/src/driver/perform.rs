@@ -68,6 +68,7 @@ impl<H: NodeHost> Driver<H> {
         metrics.waiting.set(signed(self.pending.len() as u64));
         metrics.moving.set(signed(self.snapshots.transfers() as u64));
         self.observer.show(Vitals::of(&self.node, self.published.last_applied()));
+        self.changes.warn_of_silence(&self.node, &self.protocol.params, moment.now);
         self.changes.answer_if_ended(&self.node);
         self.transfers.answer_if_ended(&self.node, moment.now);
         Ok(moment.now)

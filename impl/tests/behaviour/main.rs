@@ -22,6 +22,7 @@ mod replication;
 mod retries;
 mod sending;
 mod sessions;
+mod silent_voters;
 mod snapshots;
 mod solo;
 mod transfers;

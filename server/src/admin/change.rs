@@ -90,6 +90,7 @@ impl MembersRequest {
         let ids = |ids: &BTreeSet<u64>| ids.clone().into_iter().map(NodeId);
         let change = ids(&self.remove).fold(MemberChange::new(), MemberChange::remove);
         let change = ids(&self.promote).fold(change, MemberChange::promote);
+        let change = if self.even_if_writes_stop { change.even_if_writes_stop() } else { change };
         let add =
             if self.as_learners { MemberChange::add_learner } else { MemberChange::add_voter };
         let mut added = self.add.iter();

@@ -143,6 +143,10 @@ impl Admin {
         let down = down
             .chain(lost.map(|id| (id.0, "its address is unknown: add it to --members".to_owned())));
         let members = status.configuration.destination();
+        let is_joint = status.configuration.is_joint();
+        let is_changing = is_joint || status.configuration.target.is_some();
+        let old_voters =
+            if is_joint { &status.configuration.outgoing } else { &status.configuration.voters };
         let directory = self.directory.clone();
         let disk_bytes = spawn_blocking(move || data::bytes_in(&directory)).await.unwrap_or(0);
         Ok(NodeReport {
@@ -162,7 +166,9 @@ impl Admin {
             keys: self.proposals.store.now().len() as u64,
             voters: numbers(&mut members.voters.iter().copied()),
             learners: numbers(&mut members.learners.iter().copied()),
-            is_changing: status.configuration.is_joint() || status.configuration.target.is_some(),
+            is_changing,
+            old_voters: numbers(&mut old_voters.iter().copied().filter(|_| is_changing)),
+            is_joint,
             missing_founders: numbers(&mut network.missing_founders.iter().copied()),
             unreachable: down.collect(),
             level: self.node.level(),

@@ -17,7 +17,7 @@ use tokio::time::{Instant, sleep, timeout, timeout_at};
 
 use super::change::not_leader;
 use super::report::{
-    Leader, MemberReport, MembersRequest, Membership, NodeReport, TransferRequest,
+    INSISTS, Leader, MemberReport, MembersRequest, Membership, NodeReport, TransferRequest,
 };
 use super::{Admin, PATIENCE, Refused};
 use crate::serve::proposals::OLD_COPY;
@@ -55,7 +55,9 @@ pub(super) async fn nodes(
 ) -> Result<Json<BTreeMap<u64, MemberReport>>, Refused> {
     let own = admin.report().await?;
     let mut asked = JoinSet::new();
-    for id in own.voters.union(&own.learners).copied().filter(|id| *id != own.id) {
+    // A voter that leaves is needed until the change is complete.
+    let members = &(&own.voters | &own.learners) | &own.old_voters;
+    for id in members.into_iter().filter(|id| *id != own.id) {
         let admin = Arc::clone(&admin);
         asked.spawn(async move {
             let report = timeout(PATIENCE, admin.ask(NodeId(id), &AdminRequest::Report)).await;
@@ -80,7 +82,14 @@ pub(super) async fn members(
     State(admin): State<Arc<Admin>>,
     Json(change): Json<MembersRequest>,
 ) -> Result<Json<Membership>, Refused> {
-    admin.ask_leader(&AdminRequest::ChangeMembers(change)).await.map(Json)
+    let plain = MembersRequest { even_if_writes_stop: false, ..change.clone() };
+    match admin.ask_leader(&AdminRequest::ChangeMembers(change)).await {
+        // An older leader has not read the request, and makes every change anyway.
+        Err(Refused(_, why)) if why.contains(&format!("unknown field {INSISTS}")) => {
+            admin.ask_leader(&AdminRequest::ChangeMembers(plain)).await.map(Json)
+        }
+        outcome => outcome.map(Json),
+    }
 }
 
 /// Hands leadership over: `POST /transfer`.

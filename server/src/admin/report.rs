@@ -40,6 +40,10 @@ pub(crate) struct NodeReport {
     pub(crate) learners: BTreeSet<u64>,
     /// Whether a membership change is in progress.
     pub(crate) is_changing: bool,
+    /// During a change, the voters before it. Older versions report nothing.
+    pub(crate) old_voters: BTreeSet<u64>,
+    /// Whether the change is in its joint configuration, and so can no longer be given up.
+    pub(crate) is_joint: bool,
     /// The founders that a new cluster waits for.
     pub(crate) missing_founders: BTreeSet<u64>,
     /// Why other nodes cannot be reached from this one.
@@ -102,7 +106,13 @@ pub(crate) struct MembersRequest {
     pub(crate) remove: BTreeSet<u64>,
     /// Learners that become voters.
     pub(crate) promote: BTreeSet<u64>,
+    /// Makes the change although the new voters have no majority that answers. Older versions refuse the field.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) even_if_writes_stop: bool,
 }
+
+/// The name of that field, as errors have it.
+pub(crate) const INSISTS: &str = "`even_if_writes_stop`";
 
 /// The members after a change.
 #[derive(Clone, Serialize, Deserialize, Debug)]

@@ -23,7 +23,9 @@ pub(crate) use self::readmit::Readmit;
 pub(crate) use self::recover::Recover;
 pub(crate) use self::status::StatusCommand;
 use crate::CommandError;
-use crate::admin::report::{Leader, MembersRequest, Membership, SnapshotTaken, TransferRequest};
+use crate::admin::report::{
+    INSISTS, Leader, MembersRequest, Membership, SnapshotTaken, TransferRequest,
+};
 use crate::serve::options::{CommaList, MemberAddress};
 
 /// Changes the members of the cluster
@@ -31,6 +33,10 @@ use crate::serve::options::{CommaList, MemberAddress};
 pub(crate) struct MembersCommand {
     #[command(subcommand)]
     change: MembersChange,
+    /// Makes the change although the new voters have no majority that answers. All writes then stop until the
+    /// silent nodes return
+    #[arg(long, global = true)]
+    even_if_writes_stop: bool,
 }
 
 #[derive(Subcommand, Debug)]
@@ -100,9 +106,11 @@ impl MembersCommand {
                 target,
             ),
         };
+        let change = MembersRequest { even_if_writes_stop: self.even_if_writes_stop, ..change };
         let client = AdminClient::new(&target)?;
         let change = client.post("/members", serde_json::to_vec(&change)?);
-        let members: Membership = client.supervise("Changing the members", change).await?;
+        let members: Membership =
+            client.supervise("Changing the members", change).await.map_err(name_the_flag)?;
         show(&target, &members, || {
             let list = |ids: &std::collections::BTreeSet<u64>| {
                 ids.iter().map(u64::to_string).collect::<Vec<_>>().join(", ")
@@ -116,6 +124,14 @@ impl MembersCommand {
                 ),
             }
         })
+    }
+}
+
+/// The node's error names a field of the request. This command has a flag instead.
+fn name_the_flag(error: CommandError) -> CommandError {
+    match error.to_string() {
+        text if text.contains(INSISTS) => text.replace(INSISTS, "--even-if-writes-stop").into(),
+        _ => error,
     }
 }
 

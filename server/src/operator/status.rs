@@ -119,12 +119,38 @@ fn text(rows: &BTreeMap<u64, MemberReport>) -> String {
     for node in nodes().filter(|node| node.known_level < newest) {
         text.push_str(&format!("\nnode {} runs an older version: upgrade it", node.id));
     }
-    if nodes().any(|node| node.is_changing) {
-        text.push_str(
-            "\nA change of the members is in progress. To give it up, remove its new nodes.",
-        );
+    let rank = |node: &NodeReport| (node.term, node.last, !node.old_voters.is_empty());
+    let latest = leader.or_else(|| nodes().max_by_key(|node| rank(node)));
+    if let Some(latest) = latest.filter(|node| node.is_changing) {
+        let runs = |id: &u64| nodes().any(|node| node.id == *id) && !old_copies.contains(id);
+        text.push_str("\nA change of the members is in progress.");
+        text.extend(advice_on_change(latest, &runs).map(|advice| format!(" {advice}")));
     }
     text
+}
+
+/// What ends the change that this node reports. An older version reports too little for any advice.
+fn advice_on_change(node: &NodeReport, runs: &dyn Fn(&u64) -> bool) -> Option<String> {
+    let list = |ids: &mut dyn Iterator<Item = &u64>, separator| {
+        ids.map(u64::to_string).collect::<Vec<_>>().join(separator)
+    };
+    if node.old_voters.is_empty() {
+        return None;
+    }
+    let mut needed = [&node.old_voters].into_iter().chain(node.is_joint.then_some(&node.voters));
+    let lacks_majority =
+        |voters: &&BTreeSet<u64>| voters.iter().filter(|id| runs(id)).count() <= voters.len() / 2;
+    if let Some(voters) = needed.find(lacks_majority) {
+        let all = list(&mut voters.iter(), ", ");
+        let absent = list(&mut voters.iter().filter(|id| !runs(id)), " or node ");
+        return Some(format!(
+            "Writes and further changes wait for a majority of the voters {all}: start node {absent}. \
+             If no majority can return, use `quorate recover`."
+        ));
+    }
+    let new = list(&mut node.voters.difference(&node.old_voters), " ");
+    let can_give_up = !node.is_joint && !new.is_empty();
+    can_give_up.then(|| format!("To give it up: quorate members remove {new}"))
 }
 
 /// Names the nodes that have lost data or cannot commit, and what helps. `nodes` are those that have answered.
@@ -132,8 +158,14 @@ fn losses(nodes: &[&NodeReport], old_copies: &BTreeSet<&u64>) -> String {
     let is_present = |id: &u64| !old_copies.contains(id);
     let latest = nodes.iter().max_by_key(|node| (is_present(&node.id), node.term, node.last));
     let voters = latest.map(|node| node.voters.clone()).unwrap_or_default();
+    let old_voters = latest.map(|node| node.old_voters.clone()).unwrap_or_default();
+    // Until the joint configuration, only the old voters decide.
+    let new_voters_decide = old_voters.is_empty() || latest.is_some_and(|node| node.is_joint);
     let are_majority = |counts: &dyn Fn(&u64) -> bool| {
-        voters.iter().filter(|id| is_present(id) && counts(id)).count() > voters.len() / 2
+        let of = |voters: &BTreeSet<u64>| {
+            voters.iter().filter(|id| is_present(id) && counts(id)).count() > voters.len() / 2
+        };
+        (old_voters.is_empty() || of(&old_voters)) && (!new_voters_decide || of(&voters))
     };
     let has_data = |node: &NodeReport| is_present(&node.id) && !node.has_lost_snapshot;
     let runs = |id: &u64| nodes.iter().any(|node| node.id == *id && has_data(node));
@@ -203,5 +235,32 @@ pub(super) fn size(bytes: u64) -> String {
         10_000..10_000_000 => format!("{} kB", bytes / 1_000),
         10_000_000..10_000_000_000 => format!("{} MB", bytes / 1_000_000),
         _ => format!("{} GB", bytes / 1_000_000_000),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The last line for a cluster in which node 3 is down, and whose voters change from 1, 2, 3 to these.
+    fn last_line(voters: &[u64], is_joint: bool) -> String {
+        let report = |id| NodeReport {
+            id,
+            voters: voters.iter().copied().collect(),
+            old_voters: [1, 2, 3].into(),
+            is_changing: true,
+            is_joint,
+            ..NodeReport::default()
+        };
+        let rows = [1, 2].map(|id| (id, MemberReport::Node(Box::new(report(id)))));
+        text(&rows.into()).lines().last().expect("the table has lines").to_owned()
+    }
+
+    #[test]
+    fn the_advice_on_a_change_fits_its_stage() {
+        assert!(last_line(&[1, 2, 4], false).ends_with("To give it up: quorate members remove 4"));
+        let stuck = last_line(&[1, 3], true);
+        assert!(stuck.contains("a majority of the voters 1, 3: start node 3."), "{stuck}");
+        assert_eq!(last_line(&[1, 2, 4], true), "A change of the members is in progress.");
     }
 }

@@ -5,6 +5,7 @@ use std::thread;
 
 use serde_json::json;
 
+use crate::client::Client;
 use crate::cluster::{Cluster, eventually};
 
 /// Runs a command again as long as it changes nothing.
@@ -78,4 +79,33 @@ fn a_command_during_an_election_waits_for_the_next_leader() {
     // On a slow machine, the next leader may not lead for long.
     let refused = outcome.err().filter(|error| !error.contains("may or may not"));
     assert_eq!(refused, None);
+}
+
+#[test]
+fn a_mistyped_id_beside_a_dead_node_stops_no_write_unless_the_operator_insists() {
+    let mut cluster = Cluster::found("mistyped", &[1, 2, 3]);
+    cluster.kill(3);
+    let remove = |cluster: &Cluster, flags: &[&str]| {
+        let outcome = cluster.quorate(1, &[&["members", "remove", "2"], flags].concat());
+        outcome.expect_err("nodes 1 and 3 have no majority")
+    };
+    let refused = eventually("a leader refuses", || {
+        Some(remove(&cluster, &[])).filter(|it| it.contains("node 3 does not answer"))
+    });
+    assert!(refused.contains("nothing was changed"), "{refused}");
+    assert!(refused.contains("--even-if-writes-stop"), "{refused}");
+    assert_eq!(Client::new(cluster.port(2)).insist("SET key 1"), "+OK\r\n");
+
+    eventually("the change begins", || {
+        remove(&cluster, &["--even-if-writes-stop"]);
+        [1, 2].into_iter().find(|id| cluster.status(*id)["is_joint"] == true)
+    });
+    eventually("the status names the node that is needed", || {
+        [1, 2].into_iter().find(|id| {
+            let table = cluster.command(*id, &["status"]).output().expect("the program runs");
+            String::from_utf8_lossy(&table.stdout).contains("voters 1, 3: start node 3")
+        })
+    });
+    cluster.start(3);
+    assert_eq!(Client::new(cluster.port(1)).insist("SET key 2"), "+OK\r\n");
 }

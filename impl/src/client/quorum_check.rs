@@ -1,0 +1,70 @@
+//! Lets a change of the members begin only if the new voters have a majority that answers.
+
+use std::time::Duration;
+
+use quorate_spec::Target;
+use tokio::time::{Instant, sleep};
+
+use super::member_change::{MemberChange, MemberError};
+use super::membership::WeakHandle;
+use crate::driver::control::Control;
+use crate::driver::roll_call::{RollCall, Shortfall, names};
+
+/// How long the leader waits for answers, unless two election timeouts are longer.
+const PATIENCE: Duration = Duration::from_secs(5);
+const PAUSE: Duration = Duration::from_millis(5);
+
+impl WeakHandle {
+    /// Waits for a majority of the voters after this change. Returns the members to ask the protocol for.
+    pub(super) async fn await_quorum(&self, change: &MemberChange) -> Result<Target, MemberError> {
+        // An answer from before the command proves nothing: the node may have died a moment ago.
+        self.confirm_leadership().await?;
+        let first = self.roll_call().await?;
+        let after = self.after(change, &first.configuration)?;
+        let undone = change.undoing(&first.configuration, &after);
+        if after.voters.is_empty() {
+            return Ok(undone.unwrap_or(after));
+        }
+        if after.voters == first.configuration.voters {
+            return Ok(after);
+        }
+        let patience = PATIENCE.max(2 * Duration::from_nanos(first.election_timeout.0));
+        let began = Instant::now();
+        loop {
+            let is_last = began.elapsed() >= patience;
+            let call = self.roll_call().await?;
+            // The caller tries again, with the members that another leader or change has brought.
+            if call.term != first.term || call.configuration != first.configuration {
+                return Err(MemberError::NoLeader);
+            }
+            match call.shortfall(&first, &after) {
+                None => return Ok(after),
+                Some(_) if !is_last => sleep(PAUSE).await,
+                Some(Shortfall::Behind(_)) if call.is_stalled(&first) => return Ok(after),
+                Some(shortfall) => return undone.ok_or_else(|| refusal(shortfall, &after)),
+            }
+        }
+    }
+
+    async fn roll_call(&self) -> Result<RollCall, MemberError> {
+        let call = self.request(Control::RollCall).await?.await;
+        call.map_err(|_| MemberError::Stopped)?.ok_or(MemberError::NoLeader)
+    }
+}
+
+/// A leader's refusal travels to a node of release 5 too, so it needs a variant that the release knows.
+fn refusal(shortfall: Shortfall, after: &Target) -> MemberError {
+    let (ids, [one, several], remedy) = match shortfall {
+        Shortfall::Silent(ids) => {
+            (ids, ["does not answer", "do not answer"], "First start or remove")
+        }
+        Shortfall::Behind(ids) => (ids, ["has not caught up", "have not caught up"], "Wait for"),
+    };
+    let problem = if ids.len() == 1 { one } else { several };
+    let absent = names(ids);
+    let voters = names(after.voters.iter().copied());
+    MemberError::Refused(format!(
+        "{absent} {problem}, so writes would stop with {voters} as the voters. {remedy} {absent}, or \
+         insist with `even_if_writes_stop`"
+    ))
+}
