@@ -20,8 +20,7 @@ use quorate::{Begin, Builder, Params, Site, TcpNode};
 use quorate_spec::{Body, Envelope, Message, NodeId, Term};
 use quorate_test_support::patience::{eventually, soon};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use tokio::net::{TcpListener, TcpStream};
-use tokio::task::JoinSet;
+use tokio::net::TcpStream;
 use tokio::time::{Duration, Instant};
 use tracing::field::{Field, Visit};
 use tracing::span::{Attributes, Id, Record};
@@ -190,70 +189,39 @@ async fn both_nodes_warn_only_of_a_heartbeat_that_outlasts_an_election_timeout()
     }
 }
 
-/// Leads to the target. If the caller ends, the connection to the target stays open, as it does
-/// after a power failure.
-async fn lingering(target: String) -> String {
-    let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port is free");
-    let address = listener.local_addr().expect("the listener has an address").to_string();
-    tokio::spawn(async move {
-        let mut open = JoinSet::new();
-        while let Ok((near, _)) = listener.accept().await {
-            let far = TcpStream::connect(&target).await.expect("the node listens");
-            open.spawn(async move {
-                let ((mut near_in, mut near_out), (mut far_in, mut far_out)) =
-                    (near.into_split(), far.into_split());
-                let there = tokio::io::copy(&mut near_in, &mut far_out);
-                tokio::join!(there, tokio::io::copy(&mut far_in, &mut near_out))
-            });
-        }
-    });
-    address
-}
-
+/// A node that was paused finds the handshakes of its peer's processes in any order.
 #[tokio::test]
-async fn two_processes_with_one_id_are_logged_but_a_restart_is_not() {
+async fn a_late_handshake_of_an_ended_process_causes_no_warning() {
     let warnings = Warnings::default();
     let _heard = tracing::subscriber::set_default(warnings.clone());
-    let limits = NetLimits {
-        silence: Duration::from_secs(60),
-        ping_interval: Duration::from_millis(5),
-        longest_backoff: Duration::from_millis(20),
-        ..NetLimits::default()
-    };
+    let limits = NetLimits { longest_backoff: Duration::from_millis(20), ..NetLimits::default() };
     let start = TcpOptions { limits, ..options(Security::Open) };
     let (one, _arrivals) =
         TcpTransport::start(start.clone()).await.expect("the transport can listen");
-    let process = async |address: String| {
-        let addresses = Addresses::new([(NodeId(1), address)]);
+    let heard = |two: &TcpTransport| {
+        let heard = one.status().heard.remove(&NodeId(2));
+        heard.filter(|it| it.incarnation == two.identity().incarnation)
+    };
+    let process = async || {
+        let addresses = Addresses::new([(NodeId(1), one.listening().to_string())]);
         let start =
             TcpOptions { id: NodeId(2), addresses, register: Register::default(), ..start.clone() };
         let (two, _) = TcpTransport::start(start).await.expect("the transport can listen");
-        let this = two.identity().incarnation;
-        let heard = || one.status().heard.remove(&NodeId(2)).filter(|it| it.incarnation == this);
-        eventually("the process has connected", heard).await;
+        eventually("the process has connected", || heard(&two)).await;
         two
     };
-    let told = || warnings.all().into_iter().filter(|it| it.contains("peer=2")).collect::<Vec<_>>();
-    let address = one.listening().to_string();
-    process(lingering(address.clone()).await).await.shutdown().await;
-    let second = process(address.clone()).await;
-    // The node checks for a duplicate process after each packet. After two packets, one check is done.
+    let running = process().await;
+    one.addresses().set(NodeId(2), running.listening().to_string());
+    process().await.shutdown().await;
     let message = Message::new(Term(1), Body::TimeoutNow);
     let envelope = Envelope { from: NodeId(2), to: NodeId(1), message };
     let two_arrived = || {
-        second.send(Packet { envelope: envelope.clone(), records: Vec::new(), state: None });
-        one.status().heard.remove(&NodeId(2)).filter(|heard| heard.packets >= 2)
+        running.send(Packet { envelope: envelope.clone(), records: Vec::new(), state: None });
+        heard(&running).filter(|heard| heard.packets >= 2)
     };
-    eventually("two packets have arrived", two_arrived).await;
-    assert_eq!(told(), Vec::<String>::new(), "a restarted process causes no warning");
-
-    let third = process(address).await;
-    let warning = eventually("the node warns", || told().pop()).await;
-    assert!(warning.contains("two processes run under the id"), "{warning}");
-    for transport in [second, third, one] {
-        transport.shutdown().await;
-    }
-    assert_eq!(told().len(), 1, "{:?}", told());
+    eventually("the running process is heard again", two_arrived).await;
+    let told = warnings.all().into_iter().filter(|it| it.contains("two processes"));
+    assert_eq!(told.collect::<Vec<_>>(), Vec::<String>::new());
 }
 
 /// Anyone can cause log lines, so their number is limited. A harmless line must not use up the room

@@ -24,7 +24,7 @@ use super::limits::NetLimits;
 use super::peer::write;
 use super::peer_verification::{VerificationFailure, disowned, meet};
 use super::seats::SeatGuard;
-use super::shared::{Duplex, PeerProcess, Stream, TransportState};
+use super::shared::{Duplex, Stream, TransportState};
 use super::snapshot;
 use super::tls::{self, Security};
 use super::wire_error::WireError;
@@ -205,17 +205,12 @@ async fn serve_admitted(shared: &TransportState, visitor: Visitor, from: SocketA
     let heard = async {
         match purpose {
             Purpose::Messages => {
-                let life = announce(shared, &greeting, from);
+                announce(shared, &greeting, from);
                 let _hearing = shared.book.hear(id, version >= FIRST_VERSION);
                 let (reader, writer) = tokio::io::split(stream);
                 let frames = FrameReader::new(reader, version, limit, patience);
-                with_pongs(
-                    &shared.limits,
-                    version,
-                    writer,
-                    receive_packets(shared, frames, id, life),
-                )
-                .await
+                with_pongs(&shared.limits, version, writer, receive_packets(shared, frames, id))
+                    .await
             }
             Purpose::Letters => {
                 let (reader, writer) = tokio::io::split(stream);
@@ -255,17 +250,15 @@ async fn serve_admitted(shared: &TransportState, visitor: Visitor, from: SocketA
 }
 
 /// Stores which process of the node has connected.
-fn announce(shared: &TransportState, greeting: &Greeting, from: SocketAddr) -> PeerProcess {
+fn announce(shared: &TransportState, greeting: &Greeting, from: SocketAddr) {
     let (me, peer, incarnation) = (shared.me.id, greeting.sender.id, greeting.sender.incarnation);
-    let life = shared.visits.began(greeting, from);
-    let restarted = life == PeerProcess::New;
+    let restarted = shared.visits.began(greeting, from);
     // Any number of nodes with unknown addresses may connect, so they do not fill the log.
     if shared.book.is_named(peer) {
         tracing::info!(node = %me, %peer, %from, %incarnation, restarted, "this peer has connected");
     } else {
         tracing::debug!(node = %me, %peer, %from, %incarnation, restarted, "a node has connected");
     }
-    life
 }
 
 /// Passes every packet to the node until the connection ends. Waits while the node is busy.
@@ -273,7 +266,6 @@ async fn receive_packets(
     shared: &TransportState,
     mut frames: FrameReader<ReadHalf<Stream>>,
     from: NodeId,
-    life: PeerProcess,
 ) -> Result<Infallible, Fault> {
     let mut addresses = Locations::new();
     loop {
@@ -284,17 +276,6 @@ async fn receive_packets(
             }
             (FrameKind::Ping, _) => {}
             _ => return Err(WireError::OutOfTurn.into()),
-        }
-        // The handshake alone proves nothing, because a process may have ended before it got the
-        // answer.
-        let twice = life == PeerProcess::Earlier;
-        let log = || shared.may_log(from);
-        if let Some(suppressed) = twice.then(|| shared.visits.runs_twice(from, log)).flatten() {
-            tracing::warn!(
-                node = %shared.me.id, peer = %from, suppressed,
-                "two processes run under the id of this peer: an earlier one is still sending after a \
-                 later one began. Stop one of them, and give it an id and a directory of its own"
-            );
         }
     }
 }

@@ -12,7 +12,7 @@ use tokio::sync::Semaphore;
 use super::fault::Fault;
 use super::frame_budget::FrameBudget;
 use super::greeting::{Greeting, Purpose};
-use super::identity::{Identity, Incarnation};
+use super::identity::Identity;
 use super::limits::NetLimits;
 use super::log_limit::LogLimit;
 use super::peer::Peer;
@@ -92,31 +92,10 @@ impl TransportState {
     }
 }
 
-/// How a node's process relates to those that connected before.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) enum PeerProcess {
-    /// The first process that has connected, or the same one as last time.
-    Same,
-    /// A process that has not connected before. The other node was restarted.
-    New,
-    /// The process before the last one. If it is still running, there are two processes with the
-    /// same id.
-    Earlier,
-}
-
-/// What this node has received from another one.
-struct Visit {
-    heard: Heard,
-    /// The process that was connected before the current one.
-    earlier: Option<Incarnation>,
-    /// Whether the log already says that two processes are running.
-    told: bool,
-}
-
 /// The nodes that have connected to this one, and the refused connections.
 #[derive(Default)]
 pub(crate) struct Visits {
-    heard: Mutex<BTreeMap<NodeId, Visit>>,
+    heard: Mutex<BTreeMap<NodeId, Heard>>,
     /// The snapshot bytes of known nodes whose connection for packets has not opened yet.
     early_bytes: Mutex<BTreeMap<NodeId, u64>>,
     turned_away: AtomicU64,
@@ -124,44 +103,21 @@ pub(crate) struct Visits {
 }
 
 impl Visits {
-    /// The node has connected to send packets. Returns how its process relates to the earlier ones.
-    pub(crate) fn began(&self, greeting: &Greeting, from: SocketAddr) -> PeerProcess {
+    /// The node has connected to send packets. Returns whether another process had connected last.
+    pub(crate) fn began(&self, greeting: &Greeting, from: SocketAddr) -> bool {
         let Identity { id, incarnation, .. } = greeting.sender;
         let mut heard = lock(&self.heard);
         let snapshot_bytes = lock(&self.early_bytes).remove(&id).unwrap_or(0);
         let new = Heard { incarnation, from, packets: 0, snapshot_bytes, ended: None };
-        let visit = heard.entry(id).or_insert(Visit { heard: new, earlier: None, told: false });
-        let last = visit.heard.incarnation;
-        visit.heard = Heard { incarnation, from, ended: None, ..visit.heard.clone() };
-        if last == incarnation {
-            return PeerProcess::Same;
-        }
-        match visit.earlier.replace(last) {
-            Some(earlier) if earlier == incarnation => PeerProcess::Earlier,
-            _ => {
-                visit.told = false;
-                PeerProcess::New
-            }
-        }
-    }
-
-    /// Two processes of the node are running. If this should be logged now, returns what `may_log`
-    /// returned. It is logged only once, as soon as `may_log` allows it.
-    pub(crate) fn runs_twice(
-        &self,
-        id: NodeId,
-        may_log: impl FnOnce() -> Option<u64>,
-    ) -> Option<u64> {
-        let mut heard = lock(&self.heard);
-        let visit = heard.get_mut(&id).filter(|visit| !visit.told)?;
-        let suppressed = may_log()?;
-        visit.told = true;
-        Some(suppressed)
+        let heard = heard.entry(id).or_insert(new);
+        let last = heard.incarnation;
+        *heard = Heard { incarnation, from, ended: None, ..heard.clone() };
+        last != incarnation
     }
 
     /// A packet has arrived from the node.
     pub(crate) fn came(&self, id: NodeId) {
-        if let Some(Visit { heard, .. }) = lock(&self.heard).get_mut(&id) {
+        if let Some(heard) = lock(&self.heard).get_mut(&id) {
             heard.packets += 1;
         }
     }
@@ -169,7 +125,7 @@ impl Visits {
     /// A part of a snapshot has arrived from the node, on a connection of its own.
     pub(crate) fn snapshot_came(&self, id: NodeId, bytes: usize, is_known: bool) {
         match lock(&self.heard).get_mut(&id) {
-            Some(visit) => visit.heard.snapshot_bytes += bytes as u64,
+            Some(heard) => heard.snapshot_bytes += bytes as u64,
             None if is_known => *lock(&self.early_bytes).entry(id).or_default() += bytes as u64,
             None => {}
         }
@@ -180,7 +136,7 @@ impl Visits {
     pub(crate) fn ended(&self, id: NodeId, fault: Fault, is_known: bool) {
         let mut heard = lock(&self.heard);
         match heard.get_mut(&id) {
-            Some(visit) if is_known => visit.heard.ended = Some(fault),
+            Some(heard) if is_known => heard.ended = Some(fault),
             _ => drop(heard.remove(&id)),
         }
     }
@@ -197,7 +153,7 @@ impl Visits {
     }
 
     pub(crate) fn heard(&self) -> BTreeMap<NodeId, Heard> {
-        lock(&self.heard).iter().map(|(id, visit)| (*id, visit.heard.clone())).collect()
+        lock(&self.heard).clone()
     }
 
     pub(crate) fn refusals(&self) -> (u64, Option<(SocketAddr, Fault)>) {
@@ -209,6 +165,7 @@ impl Visits {
 mod tests {
     use super::*;
     use crate::tcp::ClusterId;
+    use crate::tcp::identity::Incarnation;
 
     #[test]
     fn snapshot_bytes_before_the_connection_for_packets_count_unless_a_stranger_sent_them() {

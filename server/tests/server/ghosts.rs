@@ -187,6 +187,8 @@ fn a_copy_that_runs_beside_its_original_gives_way() {
         let metrics = twin.http_get(3, "/metrics")?;
         (twin.status(3)["old_copies"] == json!([3]) && !metrics.contains("peer=\"")).then_some(())
     });
+    let warns = |id: &u64| cluster.log(*id).contains("two processes run under the id");
+    eventually("a peer warns", || [1, 2].into_iter().find(warns));
     write(&cluster, 2);
     assert_eq!(cluster.status(3)["old_copies"], json!([]));
 }
