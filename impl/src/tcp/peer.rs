@@ -10,6 +10,7 @@ use std::time::Duration;
 
 use quorate_spec::NodeId;
 use tokio::io::{AsyncWrite, AsyncWriteExt};
+use tokio::sync::watch;
 use tokio::time::{Instant, MissedTickBehavior, interval, timeout};
 use tracing::{Instrument, info_span};
 
@@ -44,7 +45,7 @@ pub(crate) struct Peer {
     packets: SendQueue<Packet>,
     pub(crate) letters: SendQueue<Payload>,
     pub(crate) snapshot: Arc<snapshot::OutgoingSnapshot>,
-    link: Mutex<LinkState>,
+    link: watch::Sender<LinkState>,
     /// The address that the last connection was opened to. No handshake has confirmed it.
     reached_at: Mutex<Option<IpAddr>>,
     sent: AtomicU64,
@@ -65,7 +66,7 @@ impl Peer {
             packets: SendQueue::new(&shared.limits),
             letters: SendQueue::new(&shared.limits),
             snapshot,
-            link: Mutex::new(LinkState::Connecting),
+            link: watch::Sender::new(LinkState::Connecting),
             reached_at: Mutex::default(),
             sent: AtomicU64::new(0),
             unsendable: AtomicU64::new(0),
@@ -81,7 +82,7 @@ impl Peer {
     }
 
     pub(crate) fn is_connected(&self) -> bool {
-        matches!(*lock(&self.link), LinkState::Connected(_))
+        matches!(*self.link.borrow(), LinkState::Connected(_))
     }
 
     /// Queues the packet, or drops it.
@@ -102,7 +103,7 @@ impl Peer {
         let unsendable = self.unsendable.load(Ordering::Relaxed);
         PeerStatus {
             address: self.address(),
-            link: lock(&self.link).clone(),
+            link: self.link.borrow().clone(),
             sent: self.sent.load(Ordering::Relaxed),
             dropped: packets.dropped + letters.dropped + unsendable,
             queued: packets.items + letters.items,
@@ -129,10 +130,12 @@ impl Peer {
 
     /// Stores the state of the connection. Returns whether the state has changed.
     fn set_link(&self, state: LinkState) -> bool {
-        let mut link = lock(&self.link);
-        let changed = *link != state;
-        *link = state;
-        changed
+        self.link.send_if_modified(|link| std::mem::replace(link, state) != *link)
+    }
+
+    /// Follows the state of the connection for packets, from its next change on.
+    pub(crate) fn watch_link(&self) -> watch::Receiver<LinkState> {
+        self.link.subscribe()
     }
 }
 

@@ -28,6 +28,7 @@ pub(crate) enum Weather {
 /// The address of a node, with the network in front of it.
 pub(crate) struct Proxy {
     address: String,
+    target: watch::Sender<String>,
     weather: watch::Sender<Weather>,
     carried: Arc<AtomicU64>,
     task: AbortHandle,
@@ -41,9 +42,15 @@ impl Proxy {
         let address = listener.local_addr().expect("the listener has an address").to_string();
         let weather = watch::Sender::new(Weather::Fair);
         let carried = Arc::new(AtomicU64::new(0));
-        let way = Way { target, weather: weather.clone(), carried: Arc::clone(&carried), after };
+        let target = watch::Sender::new(target);
+        let way = Way {
+            target: target.clone(),
+            weather: weather.clone(),
+            carried: Arc::clone(&carried),
+            after,
+        };
         let task = tokio::spawn(accept(listener, way)).abort_handle();
-        Proxy { address, weather, carried, task }
+        Proxy { address, target, weather, carried, task }
     }
 
     /// Leads to `target`.
@@ -57,6 +64,11 @@ impl Proxy {
 
     pub(crate) fn turn(&self, weather: Weather) {
         self.weather.send_replace(weather);
+    }
+
+    /// The target's machine vanishes, and another one takes its name. Open connections swallow all bytes.
+    pub(crate) fn lead_to(&self, target: String) {
+        self.target.send_replace(target);
     }
 
     /// The number of bytes that were forwarded to the target.
@@ -73,7 +85,7 @@ impl Drop for Proxy {
 
 #[derive(Clone)]
 struct Way {
-    target: String,
+    target: watch::Sender<String>,
     weather: watch::Sender<Weather>,
     carried: Arc<AtomicU64>,
     after: u64,
@@ -93,7 +105,9 @@ async fn carry(near: TcpStream, way: Way) {
     if *weather.borrow_and_update() == Weather::Cut {
         return;
     }
-    let Ok(far) = TcpStream::connect(&way.target).await else { return };
+    let mut target = way.target.subscribe();
+    let address = target.borrow_and_update().clone();
+    let Ok(far) = TcpStream::connect(address).await else { return };
     let ((mut near_in, mut near_out), (mut far_in, mut far_out)) =
         (near.into_split(), far.into_split());
     let there = async {
@@ -125,10 +139,13 @@ async fn carry(near: TcpStream, way: Way) {
         }
     };
     tokio::select! {
-        () = there => {}
-        () = back => {}
-        _ = weather.wait_for(|weather| *weather == Weather::Cut) => {}
+        biased;
+        _ = target.changed() => {}
+        _ = weather.wait_for(|weather| *weather == Weather::Cut) => return,
+        () = there => return,
+        () = back => return,
     }
+    let _ = tokio::io::copy(&mut near_in, &mut tokio::io::sink()).await;
 }
 
 async fn thaw(weather: &mut watch::Receiver<Weather>) {

@@ -102,6 +102,28 @@ async fn a_snapshot_is_sent_to_the_new_address_of_a_node() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_transfer_ends_with_the_process_that_it_has_reached() {
+    // The transfer alone would wait for an answer twenty times as long.
+    let patient = NetLimits { silence: Duration::from_secs(7), ..limits() };
+    let one = open(1, patient).await;
+    let vanishing = open(2, limits()).await;
+    let network = Proxy::to(vanishing.address()).await;
+    network.turn(Weather::Slow);
+    one.transport.addresses().set(TWO, network.address());
+    one.connected(TWO).await;
+    let sent = install(2, 9, &state(8 << 20));
+    one.transport.send(sent.clone());
+    eventually("the transfer moves", || (network.carried() > 50_000).then_some(())).await;
+
+    let mut returned = open(2, limits()).await;
+    network.lead_to(returned.address());
+    network.turn(Weather::Fair);
+    vanishing.transport.shutdown().await;
+    returned.learn(&one);
+    assert_eq!(next_state(&mut returned).await, sent);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn heartbeats_do_not_wait_behind_a_snapshot() {
     let slow = NetLimits { snapshot_rate: 1 << 20, ..limits() };
     let (one, mut two) = (open(1, slow).await, open(2, limits()).await);

@@ -21,10 +21,11 @@ use crate::tcp::codec;
 use crate::tcp::fault::{Fault, SnapshotFault};
 use crate::tcp::frame::{self, FrameKind, FrameReader};
 use crate::tcp::greeting::Purpose;
-use crate::tcp::link;
+use crate::tcp::identity::Incarnation;
+use crate::tcp::link::{self, PeerConnection};
 use crate::tcp::peer::{Peer, write};
 use crate::tcp::shared::{Stream, TransportState};
-use crate::tcp::status::SnapshotTransfer;
+use crate::tcp::status::{LinkState, SnapshotTransfer};
 use crate::tcp::wire_error::WireError;
 use crate::transport::Packet;
 
@@ -210,11 +211,39 @@ async fn attempt(
     peer: &Peer,
     offer: Offer,
     state: &StateBytes,
+    progress: (&mut u64, &mut bool),
+) -> Result<Option<Arc<Packet>>, Fault> {
+    let began = Instant::now();
+    let packet_link = peer.watch_link();
+    let link = link::open(shared, peer, Purpose::Snapshot).await?;
+    tokio::select! {
+        biased;
+        () = other_process(packet_link, link.incarnation) => Err(Fault::Closed),
+        sent = send_over(shared, peer, link, began.elapsed(), offer, state, progress) => sent,
+    }
+}
+
+/// Ends once packets go to another process than this one. A machine that has vanished closes no connection, and
+/// a transfer waits long for an answer.
+async fn other_process(mut packet_link: watch::Receiver<LinkState>, reached: Incarnation) {
+    while packet_link.changed().await.is_ok() {
+        if matches!(*packet_link.borrow(), LinkState::Connected(it) if it != reached) {
+            return;
+        }
+    }
+}
+
+async fn send_over(
+    shared: &TransportState,
+    peer: &Peer,
+    link: PeerConnection,
+    handshake: Duration,
+    offer: Offer,
+    state: &StateBytes,
     (furthest, is_careful): (&mut u64, &mut bool),
 ) -> Result<Option<Arc<Packet>>, Fault> {
-    let (limits, began) = (&shared.limits, Instant::now());
-    let link = link::open(shared, peer, Purpose::Snapshot).await?;
-    let (version, handshake) = (link.version, began.elapsed());
+    let limits = &shared.limits;
+    let version = link.version;
     let (reader, writer) = tokio::io::split(link.stream);
     let answers = FrameReader::new(reader, version, ANSWER, None);
     let mut wire = TransferConnection { answers, writer, version, patience: limits.silence };
