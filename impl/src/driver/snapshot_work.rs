@@ -2,7 +2,7 @@
 
 use std::io;
 
-use quorate_spec::{AnyInput, EntryId, Index, Input};
+use quorate_spec::{AddedInput, AnyInput, EntryId, Index, Input};
 use thiserror::Error;
 use tokio::sync::oneshot;
 use tracing::{info, warn};
@@ -155,6 +155,14 @@ impl<H: NodeHost> Driver<H> {
             }
             SnapshotAction::Take { needs_data: true } => self.delivery.wants_copy = true,
             SnapshotAction::Take { needs_data: false } => self.delivery.snapshot(),
+            SnapshotAction::SendStored(to) => {
+                let base = self.node.log().base();
+                // If a reader has just found damage, the transfer stalls and the peer asks again.
+                if let Some(bytes) = sendable(&*self.storage, base) {
+                    let input = AddedInput::SendSnapshot { to, index: base.index };
+                    self.step(input, ContentSource::Snapshot(bytes))?;
+                }
+            }
             SnapshotAction::Keep => self.submit_snapshot(snapshot()),
             SnapshotAction::Rewrite => {
                 let state = snapshot();

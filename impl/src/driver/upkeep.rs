@@ -183,7 +183,7 @@ impl<H: NodeHost> Driver<H> {
         self.tell_snapshots(SnapshotEvent::PeerAsks(peer, lack))?;
         let helps = self.snapshots.request_of(peer).is_some();
         if helps && is_new {
-            info!(%peer, "a peer has lost its snapshot, so the node takes one for it");
+            info!(%peer, "a peer has lost its snapshot, so the node sends it one");
         }
         Ok(helps)
     }

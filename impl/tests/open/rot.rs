@@ -277,6 +277,10 @@ async fn each_node_in_turn_loses_its_snapshot_and_gets_a_new_one() {
         three.stop(id).await;
         three.harm(id, harm, only_chunks);
         three.write((id + 1) % 3).await;
+        for other in [(id + 1) % 3, (id + 2) % 3] {
+            three.has_all(other).await;
+            compact(three.node(other)).await;
+        }
         three.open(id).await;
         three.has_all(id).await;
         assert!(metric(three.node(id), "repairs_total") > 0);
@@ -404,6 +408,31 @@ async fn a_leader_replaces_its_damaged_snapshot_for_the_follower_that_it_needs()
     let mut three = one_is_ahead_and_alone(false).await;
     compact(three.node(1)).await;
     three.harm(1, HARMS[0], true);
+    three.open(0).await;
+    three.write(0).await;
+    three.has_all(0).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_stored_snapshot_replaces_a_lost_one_without_a_new_one() {
+    let mut three = Three::start(false).await;
+    three.stop(0).await;
+    three.stop(1).await;
+    three.harm(0, HARMS[1], false);
+    three.machines[2].next_snapshot_fails.store(true, Relaxed);
+    three.open(0).await;
+    three.write(0).await;
+    three.has_all(0).await;
+    assert!(three.machines[2].next_snapshot_fails.load(Relaxed), "node 2 has taken a snapshot");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_damaged_stored_snapshot_does_not_prevent_the_repair() {
+    let mut three = Three::start(false).await;
+    three.stop(0).await;
+    three.stop(1).await;
+    three.harm(0, HARMS[1], false);
+    three.harm(2, HARMS[0], true);
     three.open(0).await;
     three.write(0).await;
     three.has_all(0).await;

@@ -110,6 +110,8 @@ pub(super) enum SnapshotAction {
     Take {
         needs_data: bool,
     },
+    /// Send the snapshot with which the log begins to a peer that has lost its own.
+    SendStored(NodeId),
     /// Submit the snapshot to the storage.
     Keep,
     /// Store the snapshot, although the storage has had one with the same last entry.
@@ -147,7 +149,9 @@ impl Snapshots {
             SnapshotEvent::Poll => actions.extend(self.poll(facts)),
             SnapshotEvent::OperatorAsks => actions.extend(stored.operator_asks(facts)),
             SnapshotEvent::PeerAsks(..) if stored.lack(facts.node).is_some() => {}
-            SnapshotEvent::PeerAsks(peer, lack) => actions.extend(peers.asks(peer, lack, facts)),
+            SnapshotEvent::PeerAsks(peer, lack) => {
+                actions.extend(peers.asks(peer, lack, stored.intact(facts), facts));
+            }
             SnapshotEvent::Taken { last, has_data } => {
                 *is_asked = false;
                 actions.extend(stored.store(last, has_data, facts));
@@ -188,6 +192,9 @@ impl Snapshots {
         let input = peers.expire(facts);
         if let Some(input) = input.or_else(|| stored.cut(facts, |at| peers.need_log(at, facts))) {
             return Some(SnapshotAction::Step(input.into()));
+        }
+        if let Some(peer) = peers.send_stored(stored, facts) {
+            return Some(SnapshotAction::SendStored(peer));
         }
         if *is_asked || !stored.is_ready(facts) {
             return None;

@@ -13,6 +13,7 @@ use quorate_spec::{
 };
 use serde::{Deserialize, Deserializer, Serialize};
 
+use super::stored::StoredSnapshots;
 use super::{Facts, PATIENCE, Retry, SnapshotAction, Snapshots};
 use crate::runtime::safeguards::Safeguard;
 use crate::telemetry::obstacle::CommitObstacle;
@@ -100,6 +101,7 @@ impl PeerSnapshots {
         &mut self,
         peer: NodeId,
         lack: Lack,
+        stored: Option<Index>,
         facts: &Facts,
     ) -> Option<SnapshotAction> {
         let node = facts.node;
@@ -107,9 +109,9 @@ impl PeerSnapshots {
             Some(known) => known.is_served && known.lack.life == lack.life,
             None => self.on_its_way(peer, node).is_some_and(|it| it.last >= lack.lost.index),
         };
-        let can_serve = Sound.may_apply_for_peer(node.log(), lack.lost)
-            && can_use(peer, lack, facts.applied, facts)
-            && self.retry.is_due(facts);
+        let can_take = can_use(peer, lack, facts.applied, facts) && self.retry.is_due(facts);
+        let has_stored = stored.is_some_and(|last| replaces(peer, lack, last, facts));
+        let can_serve = Sound.may_apply_for_peer(node.log(), lack.lost) && (has_stored || can_take);
         let helps = if is_served { self.transfers.contains_key(&peer) } else { can_serve };
         if !helps {
             return None;
@@ -124,9 +126,9 @@ impl PeerSnapshots {
     /// The peers that wait for a snapshot up to `last`.
     fn waiting(&self, last: Index, facts: &Facts) -> impl Iterator<Item = NodeId> {
         let node = facts.node;
-        let lost = self.requests.iter().filter(move |(id, it)| {
-            !it.is_served && it.lack.lost.index <= last && can_use(**id, it.lack, last, facts)
-        });
+        let lost = self.requests.iter();
+        let lost =
+            lost.filter(move |(id, it)| !it.is_served && replaces(**id, it.lack, last, facts));
         // A snapshot for a follower that is down would be written again and again.
         let lagging = followers(node)
             .filter(move |(_, it)| lags(it, node) && has_answered(it, facts))
@@ -152,6 +154,19 @@ impl PeerSnapshots {
             SnapshotAction::Step(AddedInput::SendSnapshot { to, index }.into())
         };
         peers.into_iter().map(send).collect()
+    }
+
+    /// Begins a transfer to a peer for which the stored snapshot is enough. Returns that peer.
+    pub(super) fn send_stored(
+        &mut self,
+        stored: &StoredSnapshots,
+        facts: &Facts,
+    ) -> Option<NodeId> {
+        let mut unserved = self.requests.iter().filter(|(_, it)| !it.is_served).peekable();
+        let last = unserved.peek().and_then(|_| stored.intact(facts))?;
+        let (&peer, _) = unserved.find(|(id, it)| replaces(**id, it.lack, last, facts))?;
+        self.begin(peer, last, facts);
+        Some(peer)
     }
 
     pub(super) fn begin(&mut self, peer: NodeId, last: Index, facts: &Facts) {
@@ -234,6 +249,11 @@ impl PeerSnapshots {
         let transfers = self.transfers.values_mut().map(|it| &mut it.until);
         requests.chain(transfers).chain(&mut self.retry.paused_until)
     }
+}
+
+/// Whether a snapshot up to `last` replaces the peer's lost one.
+fn replaces(peer: NodeId, lack: Lack, last: Index, facts: &Facts) -> bool {
+    lack.lost.index <= last && can_use(peer, lack, last, facts)
 }
 
 /// Only a leader's snapshot may end after the peer's log (rule S15).

@@ -238,6 +238,14 @@ impl StoredSnapshots {
         Some(Input::SnapshotTaken { index })
     }
 
+    /// The snapshot with which the log begins, if it is this node's state and no damage is known.
+    pub(super) fn intact(&self, facts: &Facts) -> Option<Index> {
+        let base = facts.node.log().base().index;
+        let is_own = self.loss == Loss::None && facts.applied >= base.max(Index(1));
+        let is_whole = base > Index::ZERO && self.damaged < Some(base);
+        (is_own && is_whole && (facts.is_sendable)()).then_some(base)
+    }
+
     /// Whether the machine has a state that is worth a snapshot, and the storage is free for it.
     pub(super) fn is_ready(&self, facts: &Facts) -> bool {
         self.lack(facts.node).is_none()

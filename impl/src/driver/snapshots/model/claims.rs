@@ -58,6 +58,10 @@ impl Member {
                 self.require("TakesForAReason", has_reason);
                 self.observed.is_asked = true;
             }
+            SnapshotAction::SendStored(to) => {
+                let lack = self.observed.requests.get(&to);
+                self.require("SendsWhatHelps", lack.is_some_and(|it| self.has_stored_for(*it)));
+            }
             SnapshotAction::Keep => self.require("OneAtATime", !self.is_storing() && last > had),
             SnapshotAction::Rewrite => {
                 let is_free = self.settings.can_rewrite && !self.is_storing();
@@ -122,7 +126,8 @@ impl Member {
         let helps = self.snapshots.request_of(peer).is_some();
         let is_sent = self.running(peer) >= Some(lack.lost.index);
         let reaches = self.node.is_leader() || self.applied <= lack.last;
-        let is_coming = self.snapshots.transfers() > 0 || reaches && !self.observed.peers_pause;
+        let can_take = reaches && !self.observed.peers_pause;
+        let is_coming = self.snapshots.transfers() > 0 || can_take || self.has_stored_for(lack);
         let can = !self.lacks_state && self.node.log().covers(lack.lost) && is_coming;
         self.require("SendsWhatHelps", if helps { can } else { !is_sent });
         if !helps {
@@ -193,6 +198,13 @@ impl Member {
         };
         self.observed.requests.values().any(can_use)
             || self.active().any(|(id, _)| self.lags(id) && self.running(id).is_none())
+    }
+
+    /// Whether the stored snapshot replaces this lost one, as far as the node can know.
+    fn has_stored_for(&self, lack: Lack) -> bool {
+        let base = self.base();
+        let reaches = lack.lost.index <= base && (self.node.is_leader() || base <= lack.last);
+        reaches && matches!(self.files.get(&base), Some(File::Data | File::Rotten))
     }
 
     fn disk_waits(&self) -> bool {

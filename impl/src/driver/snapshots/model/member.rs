@@ -201,6 +201,13 @@ impl Member {
                 self.require("StepsAreTaken", is_taken || repeats);
             }
             SnapshotAction::Take { needs_data } => self.take(needs_data),
+            SnapshotAction::SendStored(to) => {
+                let index = self.base();
+                let effects = self.step(AddedInput::SendSnapshot { to, index }, NOW);
+                self.require("StepsAreTaken", effects.refused.is_empty());
+                let is_readable = self.files.get(&index) == Some(&File::Data);
+                self.sending.entry(to).and_modify(|sent| sent.is_readable = is_readable);
+            }
             SnapshotAction::Keep => self.keeping.extend(snapshot),
             SnapshotAction::Rewrite => self.rewriting = snapshot,
             SnapshotAction::Restore => self.restore(snapshot.expect("one has arrived").0),
