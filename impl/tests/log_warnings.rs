@@ -1,6 +1,8 @@
 //! The warnings in a node's log. This is a program of its own, because a process remembers whether
 //! anyone listens to a log line.
 
+#[path = "log_warnings/catch_up.rs"]
+mod catch_up;
 #[path = "log_warnings/members.rs"]
 mod members;
 #[path = "common/tcp.rs"]

@@ -9,6 +9,7 @@ pub(crate) mod changes;
 pub(crate) mod control;
 pub(crate) mod errors;
 pub(crate) mod followers;
+mod kept_log;
 pub(crate) mod leadership_transfers;
 mod log_room;
 pub(crate) mod old_copies;

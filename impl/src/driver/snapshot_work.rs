@@ -40,6 +40,7 @@ impl<H: NodeHost> Driver<H> {
         let was_held = self.snapshots.holds_log();
         loop {
             self.watch_room();
+            self.watch_catch_ups();
             let Some(action) = self.decide(SnapshotEvent::Poll).pop() else { break };
             self.act(action, Err(NO_ROOM))?;
         }
@@ -108,11 +109,7 @@ impl<H: NodeHost> Driver<H> {
 
     fn decide(&mut self, event: SnapshotEvent) -> Vec<SnapshotAction> {
         let (log, room) = (self.node.log(), self.upkeep.room.as_ref());
-        let is_long = || {
-            let padding = self.budget.padding() - self.compacted_padding;
-            log.last().index.0 - log.base().index.0 >= self.limits.entries_kept_for_peers
-                || self.logged_bytes + padding >= self.budget.kept_for_peers()
-        };
+        let length = self.log_length();
         let facts = Facts {
             settings: SnapshotSettings {
                 election_timeout: self.protocol.params.election_timeout,
@@ -131,7 +128,8 @@ impl<H: NodeHost> Driver<H> {
                 .map_or(self.published.last_applied(), |_| Index::ZERO),
             needs_room: room.and_then(|it| it.due),
             is_full: room.is_some_and(|it| it.left == 0),
-            is_long: &is_long,
+            is_long: &|| length.bound().is_some(),
+            catches_up: &|peer| self.upkeep.catch_ups.contains(peer),
             is_sendable: &|| sendable(&*self.storage, log.base()).is_some(),
             moved: &|peer| self.outbox.moved(peer),
         };
@@ -149,6 +147,9 @@ impl<H: NodeHost> Driver<H> {
                 if let AnyInput::Base(Input::TransferLeadership(to)) = input {
                     let reason = "it has no intact snapshot for its peers";
                     warn!(%to, reason, "the node hands its leadership over");
+                }
+                if let AnyInput::Base(Input::SnapshotTaken { index }) = input {
+                    self.warn_of_cut(index);
                 }
                 let bytes = state.map(|it| it.bytes.clone());
                 self.step(input, bytes.map_or(ContentSource::Protocol, ContentSource::Snapshot))?;

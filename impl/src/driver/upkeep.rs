@@ -12,6 +12,7 @@ use tracing::{Instrument, info, warn};
 use super::Driver;
 use super::control::Control;
 use super::errors::StopReason;
+use super::kept_log::CatchUps;
 use super::log_room::LogRoom;
 use super::scrub::{Scrub, ScrubPace};
 use super::snapshot_work::SnapshotAnswer;
@@ -44,6 +45,7 @@ pub(crate) struct Upkeep {
     pub(super) abandoned: Index,
     /// `None` for a storage without files.
     pub(super) room: Option<LogRoom>,
+    pub(super) catch_ups: CatchUps,
 }
 
 /// What the node's other tasks tell the driver about stored data.
@@ -89,6 +91,7 @@ impl Upkeep {
             sent: BTreeMap::new(),
             abandoned: Index::ZERO,
             room,
+            catch_ups: CatchUps::default(),
         }
     }
 

@@ -11,20 +11,22 @@ use crate::telemetry::syncs::Syncs;
 pub(crate) const BYTES_PER_ENTRY: u64 = 64;
 
 /// A leader keeps the log of this many snapshots for its peers, as with the default numbers of entries.
-const SNAPSHOTS_KEPT_FOR_PEERS: u64 = 4;
+pub(crate) const SNAPSHOTS_KEPT_FOR_PEERS: u64 = 4;
+
+const DEFAULT_BYTES_PER_SNAPSHOT: u64 = 64 << 20;
 
 /// How many bytes the log may have. The state machine's thread and the driver share it.
 #[derive(Debug)]
 pub(crate) struct LogBudget {
     /// See [`Builder::bytes_per_snapshot`](crate::Builder::bytes_per_snapshot).
-    configured: u64,
+    configured: Option<u64>,
     /// The size of the latest snapshot.
     state: AtomicU64,
     syncs: Syncs,
 }
 
 impl LogBudget {
-    pub(crate) fn new(configured: u64, state: u64, syncs: Syncs) -> LogBudget {
+    pub(crate) fn new(configured: Option<u64>, state: u64, syncs: Syncs) -> LogBudget {
         LogBudget { configured, state: state.into(), syncs }
     }
 
@@ -42,7 +44,12 @@ impl LogBudget {
         self.state.store(bytes, Ordering::Relaxed);
     }
 
-    /// A leader compacts a log of this size, even if a peer still needs it.
+    /// Whether the program has chosen the budget.
+    pub(crate) fn is_set(&self) -> bool {
+        self.configured.is_some()
+    }
+
+    /// The bytes that a leader keeps for its followers. `driver/kept_log.rs` has the exception.
     pub(crate) fn kept_for_peers(&self) -> u64 {
         self.of_snapshots(SNAPSHOTS_KEPT_FOR_PEERS, true)
     }
@@ -51,7 +58,7 @@ impl LogBudget {
     /// `driver/log_room.rs` asks for it earlier.
     fn of_snapshots(&self, count: u64, reads_state: bool) -> u64 {
         let state = if reads_state { self.state.load(Ordering::Relaxed) } else { 0 };
-        self.configured.max(state).saturating_mul(count)
+        self.configured.unwrap_or(DEFAULT_BYTES_PER_SNAPSHOT).max(state).saturating_mul(count)
     }
 }
 
@@ -109,7 +116,7 @@ mod tests {
 
     /// After how many entries of 1 MiB a snapshot is due, and how many MiB a leader then keeps for peers.
     fn due(entries_per_snapshot: u64, state: u64) -> Option<(u64, u64)> {
-        let budget = Arc::new(LogBudget::new(64 * MIB, state * MIB, Syncs::default()));
+        let budget = Arc::new(LogBudget::new(None, state * MIB, Syncs::default()));
         let mut schedule =
             SnapshotSchedule::new(entries_per_snapshot, Arc::clone(&budget), Index(0));
         let mut is_due = |count| schedule.applied(Index(count), MIB);
@@ -127,7 +134,7 @@ mod tests {
     #[test]
     fn the_padding_of_small_groups_counts() {
         let syncs = Syncs::default();
-        let budget = Arc::new(LogBudget::new(MIB, 0, syncs.clone()));
+        let budget = Arc::new(LogBudget::new(Some(MIB), 0, syncs.clone()));
         let mut schedule = SnapshotSchedule::new(65_536, budget, Index(0));
         let due = (1..1000).find(|count| {
             syncs.count_padding(4000);

@@ -45,7 +45,7 @@ pub struct Builder {
     pub(super) limits: Limits,
     pub(super) clock: Arc<dyn Clock>,
     pub(super) network: NetLimits,
-    pub(super) bytes_per_snapshot: u64,
+    pub(super) bytes_per_snapshot: Option<u64>,
     pub(super) recent_bytes: Option<usize>,
     pub(super) scrub: ScrubPace,
     pub(super) level: u32,
@@ -79,7 +79,7 @@ impl Builder {
             limits: Limits::default(),
             clock: Arc::new(MonotonicClock::new()),
             network: NetLimits::default(),
-            bytes_per_snapshot: 64 << 20,
+            bytes_per_snapshot: None,
             recent_bytes: None,
             scrub: ScrubPace { bytes_per_second: 4 << 20, period: None },
             level: 0,
@@ -119,10 +119,11 @@ impl Builder {
     /// not come first. The default is 64 MiB. A larger state waits for as many bytes as its last snapshot
     /// had. On a small disk, a snapshot is due once the log has half of the room that the next snapshot leaves.
     ///
-    /// A leader keeps four times as many bytes for followers that are catching up.
+    /// A leader keeps four times as many bytes for followers that are catching up. Without this call, a leader on
+    /// the built-in storage keeps more for a follower that gets a snapshot, as far as its disk has room.
     #[must_use]
     pub fn bytes_per_snapshot(self, bytes: u64) -> Builder {
-        Builder { bytes_per_snapshot: bytes, ..self }
+        Builder { bytes_per_snapshot: Some(bytes), ..self }
     }
 
     /// Sets [`DiskOptions::recent_bytes`](crate::disk::DiskOptions::recent_bytes) for [`Builder::open`]: how much

@@ -48,8 +48,9 @@ pub struct Limits {
     /// The length up to which a leader's log keeps entries for peers that are behind. The peer must
     /// be answering or receiving a snapshot.
     ///
-    /// If clients write this many entries while a snapshot is on its way, the peer needs another
-    /// snapshot afterwards.
+    /// The default does not apply while a peer gets a snapshot, or the entries after it. Any other
+    /// value does: if clients write this many entries meanwhile, the peer needs another snapshot,
+    /// and the leader logs a warning.
     pub entries_kept_for_peers: u64,
     /// Proposals that this node has forwarded to its leader and that have no answer yet. The same
     /// limit applies to proposals that other nodes forward to this one. Further ones are refused as

@@ -52,6 +52,8 @@ pub(super) struct Facts<'a> {
     pub(super) is_full: bool,
     /// Whether the log is longer than a leader keeps it for followers.
     pub(super) is_long: &'a dyn Fn() -> bool,
+    /// Whether a follower has got a snapshot from this leader, and has not caught up since.
+    pub(super) catches_up: &'a dyn Fn(NodeId) -> bool,
     /// Whether the log begins with a snapshot that is neither a stub nor known to be unreadable.
     pub(super) is_sendable: &'a dyn Fn() -> bool,
     /// The transport's counter of snapshot bytes for a peer.

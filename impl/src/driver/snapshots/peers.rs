@@ -9,7 +9,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use quorate_spec::lost_snapshot::LostSnapshotRules;
 use quorate_spec::role::{Pace, Progress};
 use quorate_spec::{
-    AddedBody, AddedEnvelope, AddedInput, EntryId, Index, Input, Instant, Node, NodeId, Sound, Term,
+    AddedBody, AddedEnvelope, AddedInput, Duration, EntryId, Index, Input, Instant, Node, NodeId,
+    Sound, Term,
 };
 use serde::{Deserialize, Deserializer, Serialize};
 
@@ -76,6 +77,26 @@ impl Snapshots {
 
     pub(crate) fn transfers(&self) -> usize {
         self.peers.transfers.len()
+    }
+
+    /// The followers that have not acknowledged this leader's snapshot yet, with its last entry.
+    pub(crate) fn under_way(&self, node: &Node) -> impl Iterator<Item = (NodeId, Index)> {
+        let peers = self.peers.transfers.keys();
+        peers.filter_map(|peer| Some((*peer, self.peers.on_its_way(*peer, node)?.last)))
+    }
+
+    /// Whether a follower that has got a snapshot still works through the log after it. On a slow link, one long
+    /// request may keep it silent for more than an election timeout.
+    pub(crate) fn still_catches_up(
+        &self,
+        peer: NodeId,
+        node: &Node,
+        now: Instant,
+        election_timeout: Duration,
+    ) -> bool {
+        let patience = Duration(election_timeout.0.saturating_mul(PATIENCE));
+        let answers = |it: &Progress| it.last_contact.is_some_and(|at| now < at.after(patience));
+        progress(peer, node).is_some_and(|it| it.match_index < node.commit_index() && answers(it))
     }
 
     /// The likeliest reason why this leader commits nothing.
@@ -225,7 +246,7 @@ impl PeerSnapshots {
             None => {
                 (Index(1)..index).contains(&it.match_index)
                     && !lags(it, facts.node)
-                    && has_answered(it, facts)
+                    && (has_answered(it, facts) || (facts.catches_up)(*peer))
             }
         };
         followers(facts.node).any(needs) && !(facts.is_long)()

@@ -176,6 +176,7 @@ impl Member {
             needs_room: self.needs_room,
             is_full: self.is_full,
             is_long: &|| self.is_long,
+            catches_up: &|_| false,
             is_sendable: &|| is_sendable,
             moved: &|peer| self.moved.get(&peer).copied().unwrap_or(0),
         };
