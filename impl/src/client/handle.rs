@@ -6,10 +6,12 @@ use std::time::Instant;
 use quorate_spec::{Index, NodeId, ReadView, Target, Term};
 use tokio::sync::{Mutex, mpsc, oneshot, watch};
 
+use crate::client::abandoned::AbandonedCommands;
 use crate::client::long_commands::BegunCommand;
 use crate::client::membership::WeakHandle;
 use crate::client::preferred::PreferredLeaders;
 use crate::client::retry::{on_runtime_clock, retry};
+use crate::client::route::{self, Route};
 use crate::client::session::Session;
 use crate::client::session_pool::SessionPool;
 use crate::driver::control::{Control, Status};
@@ -51,6 +53,7 @@ pub struct Handle {
     pub(crate) view: watch::Receiver<ReadView>,
     pub(crate) level: watch::Receiver<ClusterLevel>,
     pub(crate) unfinished: watch::Receiver<UnfinishedCommands>,
+    pub(crate) abandoned: AbandonedCommands,
     pub(crate) preferred: PreferredLeaders,
     pub(crate) members: Arc<Members>,
     pub(crate) book: Option<AddressBook>,
@@ -71,9 +74,6 @@ pub struct Handle {
     pub(crate) sessions: Arc<SessionPool>,
 }
 
-/// How many nodes a proposal is sent to, if each of them names another leader.
-const ATTEMPTS: usize = 3;
-
 impl Handle {
     /// The node's id.
     #[must_use]
@@ -92,7 +92,7 @@ impl Handle {
     /// follower forwards the command to its leader.
     ///
     /// Dropping the future does not withdraw the command, with one exception: a command of more
-    /// than 64 KiB is not applied if part of it was not sent yet.
+    /// than 64 KiB is not applied if part of it was not sent yet. The nodes then drop that command's other parts.
     ///
     /// This method proposes the command once. To retry until the outcome is known, use a
     /// [`Session`].
@@ -147,36 +147,24 @@ impl Handle {
         }
     }
 
-    /// Proposes an entry on this node or on its leader. A node that does not lead refuses the entry
-    /// and names the leader, which gets the entry next. Gives up after [`ATTEMPTS`] nodes.
+    /// Proposes an entry on this node or on its leader.
     pub(super) async fn submit_entry(
         &self,
         entry: Payload,
         only_in: Option<Term>,
     ) -> Result<Applied, ProposeError> {
         self.check_proposer(only_in)?;
-        if let Some(term) = only_in {
-            return self.proposer.propose_in(term, entry).await;
+        let forwarder = self.forwarder.as_ref();
+        route::submit(self.id, &self.proposer, forwarder, &self.view, entry, only_in).await
+    }
+
+    pub(super) fn route(&self) -> Route {
+        Route {
+            id: self.id,
+            proposer: self.proposer.clone(),
+            forwarder: self.forwarder.clone(),
+            view: self.view.clone(),
         }
-        let mut leader = self.view().leader.unwrap_or(self.id);
-        for _ in 0..ATTEMPTS {
-            let outcome = match &self.forwarder {
-                Some(forwarder) if leader != self.id => {
-                    let _room = self.proposer.room_for(&entry)?;
-                    forwarder.send(leader, Payload::clone(&entry)).await
-                }
-                _ => self.proposer.propose(Payload::clone(&entry)).await,
-            };
-            match outcome {
-                Err(ProposeError::NotLeader { leader: Some(named) })
-                    if self.forwarder.is_some() && named != leader =>
-                {
-                    leader = named;
-                }
-                outcome => return outcome,
-            }
-        }
-        Err(ProposeError::NotLeader { leader: Some(leader) })
     }
 
     /// Refuses early, so that no caller waits in a full queue in vain. The driver checks the term again.

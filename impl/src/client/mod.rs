@@ -1,5 +1,6 @@
 //! What callers hold: the handle to a node, and sessions that apply each command once.
 
+pub(crate) mod abandoned;
 pub(crate) mod export;
 pub(crate) mod handle;
 mod leading;
@@ -12,6 +13,7 @@ mod quorum_check;
 pub(crate) mod raise_level;
 pub(crate) mod replica;
 mod retry;
+mod route;
 pub(crate) mod session;
 pub(crate) mod session_pool;
 mod snapshot_requests;

@@ -19,6 +19,7 @@ use tokio::sync::{mpsc, watch};
 use tokio::task::JoinHandle;
 use tracing::{Instrument, Span, info_span, warn};
 
+use crate::client::abandoned::{self, AbandonedCommands};
 use crate::client::handle::Handle;
 use crate::client::preferred::PreferredLeaders;
 use crate::client::session_pool::SessionPool;
@@ -340,6 +341,7 @@ impl ClientEnds {
             forwarder.pass_added_to(move |envelope| offer_added(&queue, envelope));
         }
         let (applied, stalls) = (applier.applied.clone(), Arc::clone(&observer.stalls));
+        let (abandoned, given_up) = AbandonedCommands::new();
         let handle = Handle {
             id: driver.node.id(),
             forwarder,
@@ -349,6 +351,7 @@ impl ClientEnds {
             view,
             level,
             unfinished,
+            abandoned,
             preferred,
             members,
             book: transport.address_book(),
@@ -365,6 +368,7 @@ impl ClientEnds {
             typed,
             sessions,
         };
+        abandoned::start(&handle, given_up, limits.forward_patience);
         raise_level::start(&handle, known);
         membership::serve(&handle, Duration::from_nanos(driver.protocol.params.election_timeout.0));
         handle

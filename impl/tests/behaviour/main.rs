@@ -1,6 +1,7 @@
 //! What users see of a node and of a cluster. No test depends on time: each one waits for a
 //! condition. To show that something never happens, a test checks everything that left a node.
 
+mod abandoned;
 mod compaction;
 mod durability;
 mod elections;

@@ -24,7 +24,8 @@ pub(crate) const PIECE: usize = 64 << 10;
 pub(crate) const ENTRY: usize = PIECE + 32;
 /// The maximum number of bytes in all unfinished commands, and in a single one.
 pub(crate) const KEPT: usize = 256 << 20;
-/// If no new piece arrives within this many entries, the client has given the command up.
+/// If no new piece arrives within this many entries, the client has given the command up. Usually
+/// `client/abandoned.rs` discards it long before.
 const PATIENCE: u64 = 1 << 20;
 
 /// A piece of an entry that is too long to be logged as a whole.

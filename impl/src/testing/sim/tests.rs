@@ -15,7 +15,7 @@ use crate::storage::conformance::{self, CrashingDisk};
 use crate::testing::broken::Promise;
 
 /// The number of random runs. `QUORATE_SCALE=100` multiplies it by a hundred.
-const RUNS: u64 = 48;
+const RUNS: u64 = 72;
 
 fn run(plan: Plan) -> Journal {
     super::run(plan, BuiltInWorkload)
@@ -131,10 +131,10 @@ fn operated_clusters_heal() {
         return;
     }
     let mut counts = EventCounts::default();
-    for seed in 0..RUNS / 2 * scale() {
+    for seed in 0..RUNS / 3 * scale() {
         counts.absorb(&holds(&operated(seed), "operated_clusters_heal"));
     }
-    println!("{} runs:\n{counts}", RUNS / 2 * scale());
+    println!("{} runs:\n{counts}", RUNS / 3 * scale());
     for (what, least) in [
         ("changes of the members", 10),
         ("nodes that moved", 10),
