@@ -21,6 +21,7 @@
 //!   change and move, and removed nodes must say so.
 //! * In the runs of `at_rest.rs`, files rot and vanish, and disks are small.
 //! * In the runs of `majorities.rs`, a majority must commit while the other nodes stay down.
+//! * In the runs of `delays.rs`, connections break, answers come very late, and a deposed leader gets a snapshot.
 //!
 //! The seed decides everything, so a failing run can be repeated. The failing test prints the
 //! command.
@@ -39,6 +40,8 @@ mod claims;
 mod clients;
 mod clock;
 mod connections;
+#[cfg(test)]
+mod delays;
 mod dice;
 #[cfg(test)]
 mod directory;

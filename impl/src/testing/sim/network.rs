@@ -5,14 +5,14 @@ use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
 use quorate_spec::NodeId;
-use tokio::sync::Notify;
+use tokio::sync::{Notify, oneshot};
 use tokio::time::{Instant, sleep_until};
 
 use super::dice::Dice;
 use crate::runtime::lock::lock;
 use crate::storage::record::Payload;
-use crate::transport::Packet;
 use crate::transport::inbox::InboxSender;
+use crate::transport::{Disconnection, Packet};
 
 /// A link in one direction: sender and receiver.
 type DirectedLink = (NodeId, NodeId);
@@ -44,6 +44,8 @@ struct SimNetworkState {
     cut: BTreeSet<DirectedLink>,
     slow: BTreeMap<DirectedLink, u64>,
     loss_percent: u64,
+    /// One for each node that waits for an answer on a connection. Dropping it breaks that connection.
+    watchers: Vec<oneshot::Sender<()>>,
     dice: Dice,
 }
 
@@ -72,6 +74,7 @@ impl SimNetwork {
             cut: BTreeSet::new(),
             slow: BTreeMap::new(),
             loss_percent: 0,
+            watchers: Vec::new(),
             dice,
         };
         SimNetwork(Arc::new(SharedSimNetwork { state: Mutex::new(state), left: Notify::new() }))
@@ -111,6 +114,22 @@ impl SimNetwork {
     /// Loses this percentage of later packets.
     pub(super) fn lose(&self, percent: u64) {
         self.lock().loss_percent = percent;
+    }
+
+    /// Ends when the connections break.
+    pub(super) fn watch_connection(&self) -> Disconnection {
+        let (watcher, broken) = oneshot::channel();
+        let mut state = self.lock();
+        state.watchers.retain(|it| !it.is_closed());
+        state.watchers.push(watcher);
+        Box::pin(async { _ = broken.await })
+    }
+
+    /// All connections break, and open again at once. Messages in transit still arrive. Returns the number of
+    /// nodes' requests that were waiting for an answer.
+    #[cfg(test)]
+    pub(super) fn break_connections(&self) -> u64 {
+        self.lock().watchers.drain(..).filter(|it| !it.is_closed()).count() as u64
     }
 
     /// Repairs every link.

@@ -27,7 +27,7 @@ use crate::runtime::lock::lock;
 use crate::storage::record::Payload;
 use crate::testing::broken::{Falsifier, Liar};
 use crate::transport::inbox::{MOST_BYTES, inbox};
-use crate::transport::{Packet, Transport, Wire};
+use crate::transport::{Disconnection, Packet, Transport, Wire};
 
 /// One life of a node: from a start to the next crash or shutdown.
 #[derive(Clone)]
@@ -225,6 +225,10 @@ impl Transport for NodeLife {
         self.book
             .as_ref()
             .map_or(self.world.network.knows(id), |book| !book.addresses(id).is_empty())
+    }
+
+    fn watch_connection(&self, _: NodeId) -> Option<Disconnection> {
+        Some(self.world.network.watch_connection())
     }
 
     fn address_book(&self) -> Option<AddressBook> {
