@@ -2,11 +2,11 @@
 //!
 //! A leader of three voters hears only one follower, whose answers may be late. The follower restarts with any
 //! settings, also during a start. The third voter may ask for its vote at any time. All clocks are exact: the
-//! protocol's own slices check drift.
+//! protocol's own slices check drift. The follower stays a voter, or leaves in a joint configuration.
 
 use quorate_spec::{
     Body, Configuration, Durable, Duration, Effects, Envelope, Input, Instant, Limit, Message,
-    Moment, Node, NodeId, Params, Protocol, Sound, Term,
+    Moment, Node, NodeId, Params, Protocol, Sound, Target, Term,
 };
 use stateright::{Model, Property};
 
@@ -99,7 +99,9 @@ impl Pair {
                 self.now += 1;
             }
             (Action::Heartbeat, Follower::Running(node)) if self.inbox.is_none() => {
-                let (leader, to, limit) = (&mut self.leader, node.id(), Limit { entries: 1 });
+                // The follower never gets a joint configuration, so that one stays in force.
+                let entries = u64::from(!self.leader.log().configuration().is_joint());
+                let (leader, to, limit) = (&mut self.leader, node.id(), Limit { entries });
                 let message =
                     LEADERS.protocol().poll_transmit(leader, to, Instant(now), limit)?.message;
                 let request = Envelope { from: VOTERS[0], to, message };
@@ -211,7 +213,10 @@ impl Model for Restarts {
             pair.apply(action);
         }
         pair.rebase();
-        vec![pair]
+        let mut leaving = pair.clone();
+        let alone = Target { voters: [VOTERS[0]].into_iter().collect(), ..Target::default() };
+        LEADERS.step(&mut leaving.leader, BEGIN, Input::ChangeMembers(alone));
+        vec![pair, leaving]
     }
 
     fn actions(&self, pair: &Pair, actions: &mut Vec<Action>) {
@@ -242,6 +247,9 @@ impl Model for Restarts {
                     && (it.saved > it.timeout.promise() || !is_delayed)
             }),
             witness("the follower votes", |_, it| it.has_voted),
+            witness("a leaving voter supports a lease", |_, it| {
+                it.shows_lease() && it.leader.log().configuration().is_joint() && it.restarts == 0
+            }),
             witness("a lease runs during a restart", |_, it| {
                 it.shows_lease() && it.timeout != LEADERS
             }),

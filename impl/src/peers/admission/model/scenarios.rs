@@ -197,6 +197,51 @@ fn a_twin_is_refused_and_a_server_that_restarts_or_moves_is_not() {
     holds(twins());
 }
 
+/// Each kind has its events in lists, as in [`Scenario::once`]. A fourth member is left out: beside an election, it
+/// has too many states.
+fn kinds_of_event() -> Vec<Vec<Vec<Action>>> {
+    let single = [
+        vec![Campaign(0), Campaign(2)],
+        vec![ProposeTwo(1)],
+        any(Compact),
+        vec![RemoveSuspect(1)],
+        any(Restart),
+        any(Crash),
+        any(CrashBetweenFiles),
+        any(StopForGood),
+        vec![StartEmptiedToJoin(0), StartEmptiedToFound(0)],
+        vec![Move],
+        vec![StartTwin],
+    ];
+    let copy = vec![vec![CopyDisk], vec![StartOnCopy]];
+    single.into_iter().map(|list| vec![list]).chain([copy]).collect()
+}
+
+/// Two pairs break a claim. CLAIMS.md states both limits.
+#[test]
+fn every_pair_of_kinds_of_event_has_its_known_outcome() {
+    let kinds = kinds_of_event();
+    for (at, first) in kinds.iter().enumerate() {
+        for second in &kinds[at + 1..] {
+            let once: Vec<&[Action]> = first.iter().chain(second).map(Vec::as_slice).collect();
+            let has = |action| once.iter().any(|list| list.contains(&action));
+            let follows_processes = has(StartTwin) || has(Move);
+            let scenario = Scenario { follows_processes, ..with_four(&once) };
+            let (claim, causes) = if has(StartTwin) && has(Move) {
+                (HEALTHY_IS_ADMITTED, [StartTwin, Move])
+            } else if has(RemoveSuspect(1)) && has(StartOnCopy) {
+                // A leader shares its evidence only about the members of its latest configuration.
+                (OLD_COPY_STAYS_OUT, [RemoveSuspect(1), StartOnCopy])
+            } else {
+                holds(scenario);
+                continue;
+            };
+            let run = breaks(scenario, None, claim);
+            assert!(causes.iter().all(|it| run.contains(it)), "{run:?}");
+        }
+    }
+}
+
 #[test]
 #[ignore = "run `.ci/long decisions`"]
 fn larger_scenarios_with_each_leader() {
