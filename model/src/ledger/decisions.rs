@@ -18,10 +18,11 @@ An *old copy* is a data directory that has gone back in time, such as a restored
 committed entry that they remember of that node. A *twin* is a second process with a running node's id. These cases go unnoticed:
 
 - **An old copy meets no peer whose evidence is newer than the copy.** The copy can then help to elect a leader that lacks acknowledged writes. A node that has committed those writes keeps its log.
-- **An old copy catches up and restarts** before it connects to a peer that has evidence. The copy then no longer looks old.
+- **An old copy catches up and restarts** before it connects to a peer that has evidence. The copy then no longer looks old. A leader that is removing the copy does not tell it, and still sends it entries.
+- **A virtual machine goes back together with its memory.** Its process has not restarted, so peers accept it. It can then help to elect a leader that lacks acknowledged writes.
 - **A peer crashes before it has saved its evidence.** A crash loses up to two seconds of evidence, including the peer's record of its own commits.
 - **An old copy runs an older release.** Release 4 reports only its term and the length of its log, which hides a lost vote or a replaced entry. Release 3 reports nothing.
-- **A peer reaches a twin, but not the original.** To that peer, the node seems to have moved.
+- **A peer reaches a twin, but not the original.** To that peer, the node seems to have moved. If the original moves at that moment, the peers refuse the original.
 - **A leader has committed other entries than this node, and sends a snapshot.** The node misses the conflict if the snapshot arrives before the leader's report of its commits.
   It also misses a conflict that is more than 32 terms old.
 - **A node meets a peer's emptied directory first, and the true directory later.** Unless it hears a member that knows the true directory, the node refuses that directory until you run `quorate forget`.
@@ -38,10 +39,10 @@ committed entry that they remember of that node. A *twin* is a second process wi
 | that this node was removed, and refuses clients | `driver/removal.rs` |
 | which reads share a round, and that the ids of reads differ across restarts | `driver/reads.rs` |
 | when a stuck, blocked or less preferred leader hands over, and to whom | `driver/stuck.rs`, `driver/leadership_transfers.rs`, `client/preferred.rs` |
-| the state machine's own schedule of snapshots; how much of a small disk the log may use before a follower stops taking entries | `machine/schedule.rs`, `driver/log_room.rs` |
+| the state machine's own schedule of snapshots; how much log a leader keeps for a catch-up; how much of a small disk the log may use before a follower stops taking entries | `machine/schedule.rs`, `driver/kept_log.rs`, `driver/log_room.rs` |
 | whom a node asks for a lost snapshot; snapshots while founders choose their first state, or members change; the periodic scan for corruption | `client/snapshot_requests.rs`, `driver/upkeep.rs`, `driver/scrub.rs` |
-| whether a new member is fit to join, and when the cluster's feature level rises | `client/membership.rs`, `client/raise_level.rs` |
-| whether a command is a repetition; forwarding to the leader | `machine/sessions`, `transport/forward` |
+| whether a new member is fit to join, whether the new voters have a majority that answers, and when the cluster's feature level rises | `client/membership.rs`, `driver/roll_call.rs`, `client/raise_level.rs` |
+| whether a command is a repetition; forwarding to the leader; when the pieces of a long command are dropped | `machine/sessions`, `transport/forward`, `client/abandoned.rs` |
 | whether a log ends in a torn write or is damaged; whether a durable store fits its log | `disk`, `machine/durable.rs` |
 
 The key-value server's clock, its validation of scripts and `quorate may-stop` are only tested too. Two further choices have small exhaustive searches of their own:
