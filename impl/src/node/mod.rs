@@ -19,6 +19,7 @@ use tokio::sync::{mpsc, watch};
 use tokio::task::JoinHandle;
 use tracing::{Instrument, Span, info_span, warn};
 
+use crate::client::abandoned::{self, AbandonedCommands};
 use crate::client::handle::Handle;
 use crate::client::preferred::PreferredLeaders;
 use crate::client::session_pool::SessionPool;
@@ -345,6 +346,7 @@ impl ClientEnds {
         }
         let (applied, stalls) = (applier.applied.clone(), Arc::clone(&observer.stalls));
         let snapshot_has_failed = typed.as_ref().map(TypedParts::failure_flag).unwrap_or_default();
+        let (abandoned, given_up) = AbandonedCommands::new();
         let handle = Handle {
             id: driver.node.id(),
             forwarder,
@@ -354,6 +356,7 @@ impl ClientEnds {
             view,
             level,
             unfinished,
+            abandoned,
             preferred,
             members,
             book: transport.address_book(),
@@ -370,6 +373,7 @@ impl ClientEnds {
             typed,
             sessions,
         };
+        abandoned::start(&handle, given_up, limits.forward_patience);
         raise_level::start(&handle, known);
         membership::serve(&handle, Duration::from_nanos(driver.protocol.params.election_timeout.0));
         handle

@@ -52,6 +52,8 @@ pub(super) struct Facts<'a> {
     pub(super) is_full: bool,
     /// Whether the log is longer than a leader keeps it for followers.
     pub(super) is_long: &'a dyn Fn() -> bool,
+    /// Whether a follower has got a snapshot from this leader, and has not caught up since.
+    pub(super) catches_up: &'a dyn Fn(NodeId) -> bool,
     /// Whether the log begins with a snapshot that is neither a stub nor known to be unreadable.
     pub(super) is_sendable: &'a dyn Fn() -> bool,
     /// The transport's counter of snapshot bytes for a peer.
@@ -110,6 +112,8 @@ pub(super) enum SnapshotAction {
     Take {
         needs_data: bool,
     },
+    /// Send the snapshot with which the log begins to a peer that has lost its own.
+    SendStored(NodeId),
     /// Submit the snapshot to the storage.
     Keep,
     /// Store the snapshot, although the storage has had one with the same last entry.
@@ -147,7 +151,9 @@ impl Snapshots {
             SnapshotEvent::Poll => actions.extend(self.poll(facts)),
             SnapshotEvent::OperatorAsks => actions.extend(stored.operator_asks(facts)),
             SnapshotEvent::PeerAsks(..) if stored.lack(facts.node).is_some() => {}
-            SnapshotEvent::PeerAsks(peer, lack) => actions.extend(peers.asks(peer, lack, facts)),
+            SnapshotEvent::PeerAsks(peer, lack) => {
+                actions.extend(peers.asks(peer, lack, stored.intact(facts), facts));
+            }
             SnapshotEvent::Taken { last, has_data } => {
                 *is_asked = false;
                 actions.extend(stored.store(last, has_data, facts));
@@ -188,6 +194,9 @@ impl Snapshots {
         let input = peers.expire(facts);
         if let Some(input) = input.or_else(|| stored.cut(facts, |at| peers.need_log(at, facts))) {
             return Some(SnapshotAction::Step(input.into()));
+        }
+        if let Some(peer) = peers.send_stored(stored, facts) {
+            return Some(SnapshotAction::SendStored(peer));
         }
         if *is_asked || !stored.is_ready(facts) {
             return None;

@@ -9,10 +9,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use quorate_spec::lost_snapshot::LostSnapshotRules;
 use quorate_spec::role::{Pace, Progress};
 use quorate_spec::{
-    AddedBody, AddedEnvelope, AddedInput, EntryId, Index, Input, Instant, Node, NodeId, Sound, Term,
+    AddedBody, AddedEnvelope, AddedInput, Duration, EntryId, Index, Input, Instant, Node, NodeId,
+    Sound, Term,
 };
 use serde::{Deserialize, Deserializer, Serialize};
 
+use super::stored::StoredSnapshots;
 use super::{Facts, PATIENCE, Retry, SnapshotAction, Snapshots};
 use crate::runtime::safeguards::Safeguard;
 use crate::telemetry::obstacle::CommitObstacle;
@@ -77,6 +79,26 @@ impl Snapshots {
         self.peers.transfers.len()
     }
 
+    /// The followers that have not acknowledged this leader's snapshot yet, with its last entry.
+    pub(crate) fn under_way(&self, node: &Node) -> impl Iterator<Item = (NodeId, Index)> {
+        let peers = self.peers.transfers.keys();
+        peers.filter_map(|peer| Some((*peer, self.peers.on_its_way(*peer, node)?.last)))
+    }
+
+    /// Whether a follower that has got a snapshot still works through the log after it. On a slow link, one long
+    /// request may keep it silent for more than an election timeout.
+    pub(crate) fn still_catches_up(
+        &self,
+        peer: NodeId,
+        node: &Node,
+        now: Instant,
+        election_timeout: Duration,
+    ) -> bool {
+        let patience = Duration(election_timeout.0.saturating_mul(PATIENCE));
+        let answers = |it: &Progress| it.last_contact.is_some_and(|at| now < at.after(patience));
+        progress(peer, node).is_some_and(|it| it.match_index < node.commit_index() && answers(it))
+    }
+
     /// The likeliest reason why this leader commits nothing.
     pub(crate) fn obstacle(&self, node: &Node) -> CommitObstacle {
         let is_whole = |id: NodeId| {
@@ -100,6 +122,7 @@ impl PeerSnapshots {
         &mut self,
         peer: NodeId,
         lack: Lack,
+        stored: Option<Index>,
         facts: &Facts,
     ) -> Option<SnapshotAction> {
         let node = facts.node;
@@ -107,9 +130,9 @@ impl PeerSnapshots {
             Some(known) => known.is_served && known.lack.life == lack.life,
             None => self.on_its_way(peer, node).is_some_and(|it| it.last >= lack.lost.index),
         };
-        let can_serve = Sound.may_apply_for_peer(node.log(), lack.lost)
-            && can_use(peer, lack, facts.applied, facts)
-            && self.retry.is_due(facts);
+        let can_take = can_use(peer, lack, facts.applied, facts) && self.retry.is_due(facts);
+        let has_stored = stored.is_some_and(|last| replaces(peer, lack, last, facts));
+        let can_serve = Sound.may_apply_for_peer(node.log(), lack.lost) && (has_stored || can_take);
         let helps = if is_served { self.transfers.contains_key(&peer) } else { can_serve };
         if !helps {
             return None;
@@ -124,9 +147,9 @@ impl PeerSnapshots {
     /// The peers that wait for a snapshot up to `last`.
     fn waiting(&self, last: Index, facts: &Facts) -> impl Iterator<Item = NodeId> {
         let node = facts.node;
-        let lost = self.requests.iter().filter(move |(id, it)| {
-            !it.is_served && it.lack.lost.index <= last && can_use(**id, it.lack, last, facts)
-        });
+        let lost = self.requests.iter();
+        let lost =
+            lost.filter(move |(id, it)| !it.is_served && replaces(**id, it.lack, last, facts));
         // A snapshot for a follower that is down would be written again and again.
         let lagging = followers(node)
             .filter(move |(_, it)| lags(it, node) && has_answered(it, facts))
@@ -152,6 +175,19 @@ impl PeerSnapshots {
             SnapshotAction::Step(AddedInput::SendSnapshot { to, index }.into())
         };
         peers.into_iter().map(send).collect()
+    }
+
+    /// Begins a transfer to a peer for which the stored snapshot is enough. Returns that peer.
+    pub(super) fn send_stored(
+        &mut self,
+        stored: &StoredSnapshots,
+        facts: &Facts,
+    ) -> Option<NodeId> {
+        let mut unserved = self.requests.iter().filter(|(_, it)| !it.is_served).peekable();
+        let last = unserved.peek().and_then(|_| stored.intact(facts))?;
+        let (&peer, _) = unserved.find(|(id, it)| replaces(**id, it.lack, last, facts))?;
+        self.begin(peer, last, facts);
+        Some(peer)
     }
 
     pub(super) fn begin(&mut self, peer: NodeId, last: Index, facts: &Facts) {
@@ -210,7 +246,7 @@ impl PeerSnapshots {
             None => {
                 (Index(1)..index).contains(&it.match_index)
                     && !lags(it, facts.node)
-                    && has_answered(it, facts)
+                    && (has_answered(it, facts) || (facts.catches_up)(*peer))
             }
         };
         followers(facts.node).any(needs) && !(facts.is_long)()
@@ -234,6 +270,11 @@ impl PeerSnapshots {
         let transfers = self.transfers.values_mut().map(|it| &mut it.until);
         requests.chain(transfers).chain(&mut self.retry.paused_until)
     }
+}
+
+/// Whether a snapshot up to `last` replaces the peer's lost one.
+fn replaces(peer: NodeId, lack: Lack, last: Index, facts: &Facts) -> bool {
+    lack.lost.index <= last && can_use(peer, lack, last, facts)
 }
 
 /// Only a leader's snapshot may end after the peer's log (rule S15).
