@@ -59,6 +59,8 @@ pub enum Timer {
     Transfer(NodeId),
     /// It replaces its committed entries by a snapshot.
     Snapshot,
+    /// It gives up the snapshot that is on its way to this peer, which may still arrive.
+    GiveUp(NodeId),
 }
 
 /// The cause of a step.

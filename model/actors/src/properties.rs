@@ -182,7 +182,7 @@ pub(crate) fn has_lease(server: &Server) -> bool {
 }
 
 /// Whether the other server has ever committed more than the reader knows of.
-fn lags(reader: &Server, other: &Server) -> bool {
+pub(crate) fn lags(reader: &Server, other: &Server) -> bool {
     let known = reader.view.lease_read(reader.now).unwrap_or(reader.view.commit_index);
     known < other.past.committed.last().map_or(Index::ZERO, |entry| entry.index)
 }

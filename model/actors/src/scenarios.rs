@@ -205,6 +205,7 @@ const RACE3: Scenario = Scenario {
     witnesses: &["RivalInLeadersTerm", "WinnersDisagree", "LeaderLags", "LogsConflict"],
     params: ELECT.params,
     ticks: 0,
+    steps: 2_000_000,
     ..WALK3
 };
 const RACE5: Scenario =
@@ -248,7 +249,7 @@ impl Scenario {
         if self.is_sampled() {
             timers.extend([Timer::Sync, Timer::Write, Timer::Campaign, Timer::Snapshot]);
             timers.extend(self.servers.ids().map(Timer::Read));
-            for kind in [Timer::SendOne, Timer::SendTwice, Timer::Transfer] {
+            for kind in [Timer::SendOne, Timer::SendTwice, Timer::Transfer, Timer::GiveUp] {
                 timers.extend(peers().map(kind));
             }
             for voters in (1..=self.servers.0).map(Group) {
@@ -273,7 +274,9 @@ impl Scenario {
                 RoleName::Leader => node.current_term() <= self.sending,
             },
             Timer::Sync => !server.writes.is_empty(),
-            Timer::ChangeMembers(..) | Timer::Write | Timer::Transfer(_) => node.is_leader(),
+            Timer::ChangeMembers(..) | Timer::Write | Timer::Transfer(_) | Timer::GiveUp(_) => {
+                node.is_leader()
+            }
             Timer::Crash | Timer::Campaign | Timer::Read(_) | Timer::Snapshot => true,
         }
     }

@@ -4,6 +4,7 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 
 use quorate_spec::effects::Persist;
+use quorate_spec::role::Pace;
 use quorate_spec::{
     Durable, Duration, Effects, Envelope, Gate, Input, Instant, Kind, Limit, Moment, Node, NodeId,
     Outgoing, Protocol, ReadView, RoleName, Rules, Target, Token,
@@ -115,6 +116,12 @@ impl Server {
             Timer::Read(peer) => sent.push((peer, Msg::Read(self.view.commit_index))),
             Timer::Campaign => self.step(raft, Input::Campaign, sent),
             Timer::Transfer(peer) => self.step(raft, Input::TransferLeadership(peer), sent),
+            Timer::GiveUp(peer) => {
+                let progress = self.node.leadership().and_then(|it| it.peers.get(&peer));
+                if let Some(&Pace::Snapshot(index)) = progress.map(|it| &it.pace) {
+                    self.step(raft, Input::SnapshotFailed { peer, index }, sent);
+                }
+            }
             Timer::Snapshot => {
                 self.step(raft, Input::SnapshotTaken { index: self.view.commit_index }, sent);
             }

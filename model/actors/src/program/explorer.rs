@@ -140,7 +140,11 @@ impl Model for RaftActors {
         let state = self.next_state(state, action)?;
         let value = |it: &Property<RaftModel>| {
             let value = (it.condition)(&self.model, &state);
-            format!("{:?} {}: {value} here\n", it.expectation, it.name)
+            match it.expectation {
+                Expectation::Always => format!("Always {}: {value} here\n", it.name),
+                _ if value => format!("This state shows the witness {}\n", it.name),
+                _ => String::new(),
+            }
         };
         let servers = state.actor_states.iter().map(|server| format!("{server:?}\n\n"));
         let messages = state.network.iter_deliverable().map(|it| {
@@ -174,9 +178,15 @@ impl Model for RaftActors {
             ),
             None => "No property is broken in this state.".into(),
         };
+        let counts = match self.run.len() {
+            0 => "",
+            _ => {
+                "<div style='font: 12px sans-serif; margin: 4px 8px'>Stateright's counts on the left cover only this run.</div>"
+            }
+        };
         Some(format!(
             "<div id='story' style='font: 15px/1.4 sans-serif; margin: 4px 8px'><b>{planted}</b> {}<br>\
-             {verdict}</div>{}",
+             {verdict}</div>{}{counts}",
             self.bug.about(),
             diagram(scenario, &run, broken)
         ))

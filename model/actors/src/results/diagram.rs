@@ -8,7 +8,7 @@ use stateright::actor::{Envelope, Id};
 use super::labels::{lease, promise};
 use super::story::{Steps, quorums};
 use super::{describe, news};
-use crate::{Action, Msg, Scenario, State, Timer, servers_of};
+use crate::{Action, Group, Msg, Scenario, State, Timer, servers_of};
 
 const COLUMN: usize = 52;
 const LINE: usize = 16;
@@ -23,6 +23,15 @@ pub fn diagram(scenario: &Scenario, run: &Steps, broken: Option<&str>) -> String
     let first = &run[0].0;
     let mut drawing =
         Drawing { svg: String::new(), y: 0, columns: first.actor_states.len(), sent: Vec::new() };
+    let top = 2 * LINE - 4;
+    drawing.heading(scenario, first);
+    for two in run.windows(2) {
+        let [(before, Some(action)), (after, _)] = two else { continue };
+        drawing.step(scenario, before, action, after);
+    }
+    let last = &run[run.len() - 1].0;
+    drawing.advance(last, LINE);
+    let bottom = drawing.y;
     for quorum in broken.and_then(|name| quorums(name, run)).into_iter().flatten() {
         drawing.y += LINE + 6;
         for id in quorum.group.ids() {
@@ -33,24 +42,18 @@ pub fn diagram(scenario: &Scenario, run: &Steps, broken: Option<&str>) -> String
         }
         drawing.note(&format!("The quorum {:?} {}", quorum.group, quorum.deed), ALARM);
     }
-    let top = drawing.y + 2 * LINE - 4;
-    drawing.heading(scenario, first);
-    for two in run.windows(2) {
-        let [(before, Some(action)), (after, _)] = two else { continue };
-        drawing.step(before, action, after, &news(scenario, before, after));
-    }
-    let last = &run[run.len() - 1].0;
-    drawing.advance(last, LINE);
-    drawing.y += LINE;
     if scenario.ticks > 0 {
+        drawing.y += LINE;
         for (index, server) in servers_of(last).enumerate() {
             drawing.label(index, &server.now.to_string());
         }
-        drawing.note("what each clock shows now", "#e7ecef");
+        drawing.note(
+            &format!("The clocks, in blue on the way. They may differ by {}.", scenario.tick),
+            "#e7ecef",
+        );
     }
     let line = |index: usize| {
         let x = column(index);
-        let bottom = drawing.y - LINE;
         format!("<line x1='{x}' y1='{top}' x2='{x}' y2='{bottom}' class='svg-actor-timeline'/>")
     };
     let lines = String::from_iter((0..drawing.columns).map(line));
@@ -83,6 +86,10 @@ impl Drawing {
         (0..self.columns).for_each(|index| self.label(index, &format!("n{index}")));
         let leader = if scenario.led { "n0 leads t1" } else { "nobody leads" };
         self.note(&format!("At first, {leader}. The voters are {:?}.", scenario.voters), "#e7ecef");
+        if scenario.learners != Group::default() {
+            self.y += LINE;
+            self.note(&format!("{:?} have the log, as learners.", scenario.learners), "#e7ecef");
+        }
         self.y += 8;
         if scenario.params.lease.is_some() {
             let leases = servers_of(first).filter_map(lease).max();
@@ -98,7 +105,8 @@ impl Drawing {
         }
     }
 
-    fn step(&mut self, before: &State, action: &Action, after: &State, news: &[String]) {
+    fn step(&mut self, scenario: &Scenario, before: &State, action: &Action, after: &State) {
+        let news = &news(scenario, before, after)[..];
         // A tick gets a row only if it ends a lease or a promise. A message gets one when it arrives.
         let has_row = match action {
             Timeout(_, Timer::Clock | Timer::Sync) => !news.is_empty(),
@@ -108,8 +116,11 @@ impl Drawing {
         if has_row {
             self.advance(before, LINE + 4);
             self.event(action);
+            if let (Timeout(id, _) | Deliver { dst: id, .. }, 1..) = (action, scenario.ticks) {
+                self.clock(usize::from(*id), after);
+            }
             let is_crash = matches!(action, Timeout(_, Timer::Crash));
-            let colour = if is_crash { ALARM } else { "#bbbbbb" };
+            let colour = if is_crash { ALARM } else { "#d0d5d9" };
             let what = if matches!(action, Timeout(_, Timer::Clock)) {
                 "time passes".into()
             } else {
@@ -186,6 +197,14 @@ impl Drawing {
             }
         }
         self.y += by;
+    }
+
+    /// What this server's clock shows, in small print beside its line.
+    fn clock(&mut self, index: usize, state: &State) {
+        let x = column(index) + 11;
+        let y = self.y - 6;
+        let now = state.actor_states[index].now;
+        self.svg += &format!("<text x='{x}' y='{y}' font-size='10' fill='#9ec5fe'>{now}</text>");
     }
 
     fn label(&mut self, index: usize, text: &str) {

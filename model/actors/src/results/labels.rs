@@ -29,7 +29,9 @@ fn describe_timer(id: NodeId, timer: Timer) -> String {
         Timer::Clock => format!("{id:?}'s clock ticks"),
         Timer::Deadline => format!("{id:?} times out"),
         Timer::Send(peer) => format!("{id:?} sends to {peer:?}"),
-        Timer::ChangeMembers(voters, _) => format!("{id:?} is asked for the voters {voters:?}"),
+        Timer::ChangeMembers(voters, _) => {
+            format!("{id:?} is asked to change the voters to {voters:?}")
+        }
         Timer::Crash => format!("{id:?} crashes and restarts"),
         Timer::SendOne(peer) => format!("{id:?} sends at most one entry to {peer:?}"),
         Timer::SendTwice(peer) => format!("{id:?} sends two copies to {peer:?}"),
@@ -39,6 +41,7 @@ fn describe_timer(id: NodeId, timer: Timer) -> String {
         Timer::Campaign => format!("{id:?} campaigns"),
         Timer::Transfer(peer) => format!("{id:?} begins to hand over to {peer:?}"),
         Timer::Snapshot => format!("{id:?} takes a snapshot"),
+        Timer::GiveUp(peer) => format!("{id:?} gives up its snapshot for {peer:?}"),
     }
 }
 

@@ -3,6 +3,8 @@
 //! Steps that are drawn evenly seldom finish an election. So a walk lets one server act for a while, and
 //! mostly lets its requests be answered. Most walks go on from a rare situation of an earlier one.
 
+mod situations;
+
 use std::collections::HashMap;
 use std::iter::successors;
 use std::rc::Rc;
@@ -13,17 +15,19 @@ use stateright::actor::ActorModelAction::{Deliver, Drop, Timeout};
 use stateright::actor::Envelope;
 
 use crate::actor::{actor_id, node_id};
-use crate::properties::has_lease;
 use crate::{Action, Group, Msg, RaftModel, Server, State, Timer, servers_of};
+use situations::situations;
 
 /// How many steps a walk adds to the run that it continues.
-const LENGTH: usize = 30;
+const LENGTH: usize = 20;
+/// Up to this many steps, a later run to a situation sometimes replaces a shorter one.
+const DEPTH: usize = 150;
 
 /// Makes a move of this server towards this peer.
 type Move = fn(&mut Walker, NodeId, NodeId);
 
 /// Each move, its usual weight, and in how many of four walks it happens.
-const MOVES: [(Move, usize, usize); 15] = [
+const MOVES: [(Move, usize, usize); 16] = [
     (|walker, id, peer| walker.fire(id, Timer::Send(peer)), 60, 4),
     (|walker, id, peer| walker.fire(id, Timer::SendOne(peer)), 60, 2),
     (|walker, id, peer| walker.fire(id, Timer::SendTwice(peer)), 10, 1),
@@ -34,7 +38,8 @@ const MOVES: [(Move, usize, usize); 15] = [
     (|walker, _, _| walker.drop_any(), 4, 2),
     (|walker, _, _| walker.fire_anywhere(Timer::Sync), 4, 4),
     (|walker, _, _| walker.fire_anywhere(Timer::Crash), 6, 2),
-    (|walker, _, _| walker.fire_anywhere(Timer::Snapshot), 6, 1),
+    (|walker, _, _| walker.fire_anywhere(Timer::Snapshot), 10, 1),
+    (|walker, id, peer| walker.fire(id, Timer::GiveUp(peer)), 12, 3),
     (|walker, id, _| walker.fire(id, Timer::Write), 16, 2),
     (|walker, id, _| walker.read_anywhere(id), 16, 2),
     (|walker, id, peer| walker.fire(id, Timer::Transfer(peer)), 8, 1),
@@ -83,8 +88,8 @@ struct Walker<'a> {
     haste: usize,
     here: Rc<Place>,
     /// The position of each situation in `starts`.
-    situations: HashMap<u32, usize>,
-    /// How often each situation has occurred, and the shortest run to it.
+    situations: HashMap<u64, usize>,
+    /// How often each situation has occurred, and a short run to it.
     starts: Vec<(usize, Rc<Place>)>,
     sample: Sample,
 }
@@ -111,7 +116,7 @@ impl Walker<'_> {
         }
         let end = self.here.depth + LENGTH;
         // Some moves are impossible, so this also counts the attempts.
-        for _ in 0..LENGTH / 2 {
+        for _ in 0..LENGTH {
             let (id, peers) = self.cast();
             for _ in 0..=self.dice.below(16) {
                 if self.here.depth >= end {
@@ -227,16 +232,15 @@ impl Walker<'_> {
             let backwards = Vec::from_iter(successors(trail.as_deref(), |it| it.1.as_deref()));
             self.sample.run = Some(backwards.iter().rev().map(|it| it.0.clone()).collect());
         }
-        for other in servers_of(state).filter(|s| s.node.id() != id) {
-            let situation = situation(&state.actor_states[id.0 as usize], other);
+        for situation in situations(state, id) {
             let position = *self.situations.entry(situation).or_insert(self.starts.len());
             if position == self.starts.len() {
                 self.starts.push((0, self.here.clone()));
             }
-            let (visits, shortest) = &mut self.starts[position];
+            let (visits, start) = &mut self.starts[position];
             *visits += 1;
-            if *depth < shortest.depth {
-                *shortest = self.here.clone();
+            if *depth < start.depth || (visits.is_power_of_two() && *depth < DEPTH) {
+                *start = self.here.clone();
             }
         }
         true
@@ -256,24 +260,6 @@ impl Walker<'_> {
     fn server(&self, id: NodeId) -> &Server {
         &self.here.state.actor_states[id.0 as usize]
     }
-}
-
-/// How two servers stand to each other, as a number.
-fn situation(a: &Server, b: &Server) -> u32 {
-    let facts = |s: &Server, other: &Server| {
-        let Server { node, now, past, .. } = s;
-        [
-            node.role().name() as u32,
-            u32::from(has_lease(s)) + 2 * u32::from(node.promised_until() > *now),
-            u32::from(node.log().last().term == node.current_term()),
-            u32::from(node.current_term() > other.node.current_term()),
-            u32::from(node.log().last() > other.node.log().last()),
-            u32::from(other.node.log().covers(node.log().last())),
-            u32::from(past.committed.last().is_some_and(|it| !other.node.log().covers(*it))),
-            u32::from(s.quorums.differ(&other.quorums)),
-        ]
-    };
-    facts(a, b).into_iter().chain(facts(b, a)).fold(0, |bits, fact| bits << 2 | fact)
 }
 
 /// The generator SplitMix64.
