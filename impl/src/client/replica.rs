@@ -69,7 +69,8 @@ pub enum ReplicaError {
     /// Nothing happened before the timeout. The node reaches no majority, or is overloaded. Or the value has not
     /// satisfied [`Replica::wait_until`].
     #[error(
-        "the cluster has not answered in time. Nothing was changed: retry, or ask another node"
+        "the cluster has not answered in time, or the query of `wait_until` is still false. Nothing was \
+         changed: retry, or ask another node"
     )]
     Unavailable,
     /// Nothing happened. The node has stopped, [was removed](Handle::is_removed), or runs on an

@@ -36,7 +36,7 @@ pub const BUGS: &[(Bug, &str, &[&str])] = &[
     (Bug::NoJointConsensus, "remove", &["LeaseExclusive", "StateMachineSafety", "NoFatalError"]),
     (Bug::NoPreVote, "lease", &["NonDisruption"]),
     (Bug::LongLease, "lease", &["LeaseExclusive", "NoStaleRead"]),
-    (Bug::ForgetsPromise, "lease", &["LeaseExclusive"]),
+    (Bug::ForgetsPromise, "lease", &["LeaseExclusive", "NonDisruption"]),
     (Bug::VotesTwice, "elect", &["ElectionSafety"]),
     (Bug::CountsOldVotes, "late", &["ElectionSafety"]),
     (Bug::ForgetsVote, "elect", &["ElectionSafety"]),

@@ -105,7 +105,7 @@ fn each_counterexample_ends_with_its_cause_and_fits_the_terminal() {
     for (arguments, cause) in [
         ("LongLease", "holds a lease until 14, and its clock shows only 13, but"),
         ("LongLease NoStaleRead", "so a read there misses the entry 2@t2"),
-        ("ForgetsPromise", "lost in a crash"),
+        ("ForgetsPromise LeaseExclusive", "lost in a crash"),
         ("ChangesInOneStep ElectionSafety", "these two quorums share no server"),
         ("ForgetsVote", "crashed, and voted for both"),
         ("CountsOldVotes", "vote was of an earlier term"),
@@ -132,7 +132,7 @@ fn disjoint_quorums_are_named_after_one_step() {
 
 #[test]
 fn the_page_names_the_bug_and_shows_leases_promises_and_crashes() {
-    let explorer = Explorer::open("ForgetsPromise");
+    let explorer = Explorer::open("ForgetsPromise LeaseExclusive");
     let picture = explorer.picture();
     let story = explorer.said.split_once(" This run violates").unwrap().0;
     for part in ["Planted bug: ForgetsPromise", story, "'lease'", "'promise'", "'crash'"] {
@@ -160,16 +160,22 @@ fn without_a_bug_the_sound_model_opens() {
     }
 }
 
+fn phantom(arguments: &[&str]) -> (Option<i32>, String) {
+    let output = Command::new(env!("CARGO_BIN_EXE_phantom-leader")).args(arguments).output();
+    let output = output.expect("the program starts");
+    (output.status.code(), printed(&output).0)
+}
+
 #[test]
-fn a_client_of_the_phantom_leader_reads_a_stale_value_only_with_a_bug() {
-    let phantom = |arguments: &[&str]| {
-        let output = Command::new(env!("CARGO_BIN_EXE_phantom-leader")).args(arguments).output();
-        let output = output.expect("the program starts");
-        (output.status.code(), printed(&output).0)
-    };
+fn a_client_of_the_phantom_leader_reads_a_stale_value() {
     let (code, text) = phantom(&["LongLease"]);
     assert_eq!(code, Some(1));
     assert!(text.contains("the client reads '-'") && text.contains("LinearizabilityTester"));
+}
+
+#[test]
+#[ignore = "slow: .ci/long actor-scenarios"]
+fn without_a_bug_every_history_of_the_client_is_linearizable() {
     let (code, text) = phantom(&[]);
     assert_eq!(code, Some(0));
     assert!(text.contains("n0 cannot answer") && text.contains("n1 can answer"), "{text}");

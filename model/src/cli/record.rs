@@ -30,7 +30,7 @@ const PAGES: [&str; 2] = ["README.md", "docs/audit/one-claim.md"];
 pub(super) struct Arguments {
     /// Record only these slices and one-server checks (default: all but the deep slices, and the mutants)
     names: Vec<String>,
-    /// Then also record the deep slices that have no present result. This takes hours
+    /// Then also record the deep slices that have no present result. This takes much longer
     #[arg(long)]
     deep: bool,
     /// The number of checker threads (default: one for each core)

@@ -47,6 +47,7 @@ fn check(bug: Bug, reads_from_n0: bool) -> bool {
     println!(
         "The value is {FIRST_VALUE:?}. A client writes through {writer}, and then reads from {reader}."
     );
+    eprintln!("Searching. Without a bug, this takes up to a minute.");
     let model = register(bug, reads_from_n0);
     let checker = model.checker().finish_when(HasDiscoveries::AnyFailures).spawn_bfs().join();
     let Some(path) = checker.discovery("Linearizable") else {
