@@ -58,13 +58,15 @@
 //!                                        owns the protocol's state
 //! ```
 //!
-//! The protocol is the function [`quorate_spec::Protocol::step`]. The model checker explores this
-//! function, and the driver calls it. So this crate decides nothing about terms, votes, quorums or
-//! commits: it moves bytes, reads the clock and performs the effects of each step. These decisions
-//! about safety remain:
+//! The protocol is the function [`quorate_spec::Protocol::step_any`]. The model checker explores this
+//! function, and the driver calls it. So this crate moves bytes, reads the clock and performs the
+//! effects of each step. These decisions about safety remain:
 //!
 //! * With whom a node talks. The built-in transport refuses a node that lost its disk, and waits for all founders of a
 //!   new cluster (`src/peers/founding.rs`). To the protocol, this looks like a cut link.
+//! * Which peers are old copies or twins, and whether a leader lacks this node's committed entries. The
+//!   node refuses all three.
+//! * How long a node that restarts with other settings waits for its old promise to end.
 //! * Whether a node may start with its log. The node cuts off an incomplete last write, and
 //!   refuses any other damage.
 //! * Which reads share a round, and that their tokens differ across restarts. The driver also withholds
