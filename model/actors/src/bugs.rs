@@ -41,7 +41,7 @@ pub const BUGS: &[(Bug, &str, &[&str])] = &[
     (Bug::CountsOldVotes, "late", &["ElectionSafety"]),
     (Bug::ForgetsVote, "elect", &["ElectionSafety"]),
     (Bug::PreVoteForgetsVote, "elect", &["ElectionSafety"]),
-    (Bug::LeaseBeforeOwnCommit, "remove", &["NoStaleRead"]),
+    (Bug::LeaseBeforeOwnCommit, "lease", &["NoStaleRead"]),
 ];
 
 impl Bug {
