@@ -83,7 +83,13 @@ pub const SMALL: [Scenario; 3] = [
 /// These run only by name, and take up to minutes.
 pub const LARGE: [Scenario; 5] = [
     Scenario { name: "shrink", crashes: Some(1), ..REMOVE },
-    Scenario { name: "grow", voters: Group::first(2), new_voters: THREE, ..REMOVE },
+    Scenario {
+        name: "grow",
+        witnesses: &["LeaderDeposed", "ElectedWhileJoint", "ChangeCompleted"],
+        voters: Group::first(2),
+        new_voters: THREE,
+        ..REMOVE
+    },
     Scenario { name: "outage", witnesses: &["LedAfterBlackout"], crashes: None, ..SMALL[1] },
     Scenario { name: "cross", witnesses: &["LeaderLags"], crashes: Some(0), in_flight: 2, ..LEASE },
     // An old and a new voter campaign.

@@ -95,7 +95,7 @@ fn the_walks_find_bugs_without_a_scenario_and_shorten_their_runs() {
         let run = run.unwrap_or_else(|| panic!("{bug:?} keeps {property} in {scenario}"));
         let actions = run.path.into_actions();
         let model = model(named(scenario), bug);
-        let holds = model.properties.iter().find(|it| it.name == property).unwrap().condition;
+        let holds = Model::property(&model, property).condition;
         for left_out in 0..actions.len() {
             let rest = [&actions[..left_out], &actions[left_out + 1..]].concat();
             let path = stateright::Path::from_actions(&model, model.init_states().remove(0), &rest);

@@ -123,7 +123,7 @@ fn each_counterexample_ends_with_its_cause_and_fits_the_terminal() {
 fn disjoint_quorums_are_named_after_one_step() {
     let (_, scenario) = check("shrink NoJointConsensus QuorumIntersection");
     assert_eq!(scenario["run"]["steps"].as_array().map(Vec::len), Some(1));
-    let story = scenario["run"]["story"].as_str().unwrap();
+    let story = scenario["run"]["story"].as_str().expect("a text");
     assert!(story.starts_with("{n0} could elect n0") && story.contains("{n1, n2} could elect n1"));
     let picture = Explorer::open("shrink NoJointConsensus QuorumIntersection").picture();
     assert!(picture.contains(story), "{picture}");
@@ -134,12 +134,12 @@ fn disjoint_quorums_are_named_after_one_step() {
 fn the_page_names_the_bug_and_shows_leases_promises_and_crashes() {
     let explorer = Explorer::open("ForgetsPromise LeaseExclusive");
     let picture = explorer.picture();
-    let story = explorer.said.split_once(" This run violates").unwrap().0;
+    let story = explorer.said.split_once(" This run violates").expect("a run").0;
     for part in ["Planted bug: ForgetsPromise", story, "'lease'", "'promise'", "'crash'"] {
         assert!(picture.contains(part), "{part}: {picture}");
     }
     assert!(!picture.contains("clock ticks"), "{picture}");
-    assert!(explorer.get("/.status")["model"].as_str().unwrap().ends_with("RaftActors"));
+    assert!(explorer.get("/.status")["model"].as_str().expect("a text").ends_with("RaftActors"));
 }
 
 #[test]
@@ -156,7 +156,10 @@ fn without_a_bug_the_sound_model_opens() {
         let properties = explorer.get("/.status")["properties"].to_string();
         assert!(properties.contains("NoStaleRead") && properties.contains("ChangeCompleted"));
         let choices = explorer.get("/.states/0");
-        assert!(choices[0]["svg"].as_str().unwrap().contains("No bug is planted"), "{choices}");
+        assert!(
+            choices[0]["svg"].as_str().expect("a text").contains("No bug is planted"),
+            "{choices}"
+        );
     }
 }
 
