@@ -78,6 +78,7 @@ fn deciding_lines(text: &str) -> Vec<&str> {
             let end = format!("{}}}", &line[..line.len() - line.trim_start().len()]);
             lines.find(|line| *line == end);
         } else if !code.is_empty()
+            && !imports_wording(code)
             && !["//", "#[must_use]", "use core::fmt", "use std::fmt"]
                 .iter()
                 .any(|it| code.starts_with(it))
@@ -86,6 +87,11 @@ fn deciding_lines(text: &str) -> Vec<&str> {
         }
     }
     kept
+}
+
+/// Whether this line only imports from a file `narrate.rs`, which is not hashed either.
+fn imports_wording(line: &str) -> bool {
+    line.starts_with("use ") && line.contains("::narrate::") && line.ends_with(';')
 }
 
 /// Whether this line begins an implementation of `Display` or `Debug`, or a function that makes text.

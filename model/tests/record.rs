@@ -81,6 +81,7 @@ fn each_hash_changes_only_with_the_code_that_decides() {
         ("spec/role.rs", "stateDiagram-v2", "graph", [false, false]),
         ("spec/effects.rs", "restore this node", "stop", [false, false]),
         ("checker/server/breach.rs", "neglects a duty", "fails", [false, false]),
+        ("checker/state_space/slice.rs", "narrate::{counted, ", "narrate::{", [false, false]),
         ("checker/cluster/advice.rs", "let ", "let mut ", [false, false]),
         ("checker/slices/custom/build.rs", "let ", "let mut ", [false, false]),
         ("spec/types.rs", "u64::MAX / 2", "7", [true, false]),

@@ -61,6 +61,10 @@ fn cargo(command: &str) -> Command {
         "--manifest-path",
         concat!(env!("CARGO_MANIFEST_DIR"), "/../../Cargo.toml"),
     ]);
+    // A test beside this one may serve Stateright's page, which moves the process into a removed folder.
+    if command == "test" {
+        cargo.current_dir(env!("CARGO_MANIFEST_DIR"));
+    }
     // A test is TARGET/PROFILE/deps/NAME, and an example TARGET/PROFILE/examples/NAME.
     let this = env::current_exe().expect("the program has a path");
     let mut folders = this.ancestors().skip(2);

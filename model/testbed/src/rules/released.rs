@@ -7,7 +7,6 @@ use quorate_spec::property::Claim;
 use quorate_spec::{Rules, Term};
 
 use crate::rules::guards::Guard;
-use crate::server::narrate::joined;
 
 /// An earlier release, by its number. As [`Rules`], it has the old body of each guard in [`CHANGES`].
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -70,7 +69,7 @@ impl Release {
         format!(
             "This run is replayed under the rules of release {}. The present protocol no longer allows it. Since that release, {}.",
             self.0,
-            joined(self.changes().map(|change| change.demands), ", and ")
+            Vec::from_iter(self.changes().map(|change| change.demands)).join(", and ")
         )
     }
 
