@@ -105,13 +105,15 @@
 //! A command of more than 64 KiB is logged in pieces of that size, and applied when the last piece
 //! is committed. So heartbeats and other clients' commands wait for one piece at most, even on a
 //! slow network. The price is one commit per piece. If the client stops before the last piece is
-//! logged, the command is never applied, and the nodes drop its pieces a million entries later.
+//! logged, the command is never applied, and the nodes drop its pieces: at once, or after about ten
+//! seconds if the client's node has died.
 //!
 //! # Memory is bounded
 //!
 //! A node that is full refuses new commands with [`ProposeError::Overloaded`]. Such a command was
 //! not applied, and the client can retry it. Plan twice the memory of your state machine, and 1 GiB
-//! more, for normal operation. Faults and hostile input can use more, up to these limits:
+//! more, for normal operation. A [`State`] needs three times its value, plus twice its snapshot.
+//! Faults and hostile input can use more, up to these limits:
 //!
 //! | In memory | At most, by default | Set by |
 //! |---|--:|---|

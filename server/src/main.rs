@@ -67,7 +67,7 @@ struct CommandLine {
 
 #[derive(Subcommand, Debug)]
 enum ServerCommand {
-    /// Runs one node until SIGTERM. A leader then hands over first, so that clients notice nothing
+    /// Runs one node until SIGTERM. A leader then hands over first, so no client waits for an election timeout
     Serve(Box<serve::options::ServeOptions>),
     /// Runs three nodes in this process, for a first look
     Dev(dev::DevOptions),

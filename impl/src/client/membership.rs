@@ -52,8 +52,9 @@ impl Handle {
     /// disk, and an id that no server ever had. The leader gives it ten seconds to answer at its address.
     /// All nodes then learn the address, and the new server learns theirs.
     ///
-    /// The change begins only if a majority of the new voters answers now, and has caught up. The leader waits
-    /// five seconds for that, or two election timeouts if they are longer. Then it refuses, and names the nodes.
+    /// The change begins only if a majority of the new voters answers now. A present voter counts only if it has
+    /// caught up. The leader waits five seconds for that, or two election timeouts if they are longer. Then it
+    /// refuses, and names the nodes.
     ///
     /// A new voter that never catches up delays only this change. To give the change up, remove the voter. A voter
     /// that it was to replace leaves too, unless the others would have no majority that answers.

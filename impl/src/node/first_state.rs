@@ -31,8 +31,8 @@ impl Builder {
     }
 
     /// Lets a new cluster begin with the state that the machine holds when you pass it to [`Builder::open`].
-    /// The founders refuse each other unless their snapshots have the same bytes. Members that join later
-    /// start empty, and get the state from the leader.
+    /// The founders refuse each other unless their snapshots have the same bytes, or their typed values are
+    /// equal. Members that join later start empty, and get the state from the leader.
     ///
     /// A [durable](crate::DurableState) machine needs this only to take over a store that has belonged to a
     /// node. That node can then no longer use the store. Like [`Begin::Found`](crate::Begin::Found), this

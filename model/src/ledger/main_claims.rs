@@ -40,7 +40,7 @@ A *claim* is a property that must always hold. There are three kinds of evidence
 
 ## The main claims
 
-Each number is the largest in any one scenario or slice, and none of them need reach all numbers at once. Each also has further limits: see [the scenarios](model/actors/README.md#what-is-checked) and [the words of the slices](#assumptions).
+Each bound is the largest in any one scenario or slice, and none of them need reach all bounds at once. Each also has further limits: see [the scenarios](model/actors/README.md#what-is-checked) and [the words of the slices](#assumptions).
 Each command plants a bug in the actor model, and prints a run that breaks the claim.
 
 | claim | actor model | checker | proof | break it |

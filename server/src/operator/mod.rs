@@ -41,7 +41,7 @@ pub(crate) struct MembersCommand {
 
 #[derive(Subcommand, Debug)]
 enum MembersChange {
-    /// Adds nodes that were started with `--join`, and waits until they have all data
+    /// Adds nodes that were started with `--join`, and waits until new voters have caught up
     Add {
         /// The new nodes, as ID=HOST:PORT. The address is the one for other nodes
         #[arg(required = true)]

@@ -41,8 +41,8 @@ pub trait State: Clone + Default + Serialize + DeserializeOwned + Send + Sync + 
     /// What the writer gets back. Use a `Result` to refuse a command.
     type Answer: Serialize + DeserializeOwned + Send;
 
-    /// The newest [level](crate::Builder::level) that this program knows. Raise it whenever one of the three
-    /// types changes.
+    /// The newest [level](crate::Builder::level) that this program knows. Raise it for a new command or field,
+    /// and never for a renamed one.
     const LEVEL: u32 = 0;
 
     /// Applies a command. Every node does so, and again after a restart. So the result may depend only on
