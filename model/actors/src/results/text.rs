@@ -1,0 +1,27 @@
+//! Numbers and paragraphs for a terminal.
+
+/// The number with its noun, such as "1 term" or "2 terms".
+pub(super) fn count(number: u64, noun: &str) -> String {
+    format!("{number} {noun}{}", if number == 1 { "" } else { "s" })
+}
+
+/// The text in lines of at most 80 columns. Each line after the first begins with `indent`.
+pub fn wrapped(text: &str, indent: &str) -> String {
+    let mut lines: Vec<String> = Vec::new();
+    for word in text.split(' ') {
+        match lines.last_mut() {
+            None => lines.push(word.into()),
+            Some(line) if line.len() + word.len() < 80 => *line += &format!(" {word}"),
+            Some(_) => lines.push(format!("{indent}{word}")),
+        }
+    }
+    lines.join("\n")
+}
+
+/// The number with a comma between its thousands.
+pub fn grouped(number: usize) -> String {
+    match number / 1000 {
+        0 => number.to_string(),
+        thousands => format!("{},{:03}", grouped(thousands), number % 1000),
+    }
+}
