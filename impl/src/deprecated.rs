@@ -1,5 +1,5 @@
 //! The public paths of release 1 whose items have moved. They stay for ever, and the
-//! documentation hides them. `docs/operate/upgrade.md` lists what an alias cannot restore.
+//! documentation hides them. `docs/operate/older-releases.md` lists what an alias cannot restore.
 //!
 //! An item that kept its name is re-exported. A type alias would be a second item of that name, and
 //! break a program that imports both places with `*`.
