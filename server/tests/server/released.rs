@@ -17,6 +17,7 @@ const END: i64 = 9_000_000_000;
 const RELEASE_3: &str = "410e320";
 const RELEASE_4: &str = "a3a62227";
 const RELEASE_5: &str = "9a7c06b1";
+const RELEASE_6: &str = "677f00a5";
 
 fn fixture(release: &str, name: &str) -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/fixtures").join(release).join(name)
@@ -61,6 +62,11 @@ fn the_directory_of_release_4_opens_whole() {
 #[test]
 fn the_directory_of_release_5_opens_whole() {
     opens_with_its_old_copy(RELEASE_5);
+}
+
+#[test]
+fn the_directory_of_release_6_opens_whole() {
+    opens_with_its_old_copy(RELEASE_6);
 }
 
 fn opens_with_its_old_copy(release: &str) {
@@ -109,7 +115,7 @@ fn opened_whole(release: &str) -> Cluster {
 
 #[test]
 fn a_backup_of_each_format_opens_whole() {
-    [RELEASE_3, RELEASE_4, RELEASE_5].into_iter().for_each(backups_open_whole);
+    [RELEASE_3, RELEASE_4, RELEASE_5, RELEASE_6].into_iter().for_each(backups_open_whole);
 }
 
 fn backups_open_whole(release: &str) {
