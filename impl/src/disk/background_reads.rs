@@ -46,6 +46,7 @@ impl<D: DiskFolder> SegmentReader<D> {
     pub(super) async fn records(self, stretch: Stretch) -> Result<Vec<Record>, StorageError> {
         let (answer, outcome) = oneshot::channel();
         let turn = Arc::clone(&self.turns).acquire_owned().await;
+
         tokio::task::spawn_blocking(move || {
             let read = self.read(stretch, &|| answer.is_closed());
             drop(turn);
@@ -55,10 +56,12 @@ impl<D: DiskFolder> SegmentReader<D> {
             // The caller may have cancelled the read.
             let _ = answer.send(read);
         });
+
         outcome.await.unwrap_or_else(|_| {
-            let (what, reason) =
-                ("the log".to_owned(), "the thread that read it panicked".to_owned());
-            Err(StorageError::Unreadable { what, reason })
+            Err(StorageError::Unreadable {
+                what: "the log".to_owned(),
+                reason: "the thread that read it panicked".to_owned(),
+            })
         })
     }
 
@@ -69,9 +72,15 @@ impl<D: DiskFolder> SegmentReader<D> {
         is_over: &dyn Fn() -> bool,
     ) -> Result<Vec<Record>, StorageError> {
         let mut failed = None;
-        let records = self.from(stretch);
-        let whole = records.map_while(|record| record.map_err(|why| failed = Some(why)).ok());
-        let records = stretch.of(whole.take_while(|_| !is_over()));
+        let readable = self.entries(stretch).map_while(|record| match record {
+            Ok(record) => Some(record),
+            Err(reason) => {
+                failed = Some(reason);
+                None
+            }
+        });
+        let records = stretch.of(readable.take_while(|_| !is_over()));
+
         match failed {
             Some(reason) if records.is_empty() => {
                 Err(StorageError::entry(stretch.first.index, &reason))
@@ -81,22 +90,27 @@ impl<D: DiskFolder> SegmentReader<D> {
     }
 
     /// Reads consecutive entries from the log. The first must be exactly the one that is asked for.
-    fn from(&self, stretch: Stretch) -> impl Iterator<Item = Result<Record, String>> + '_ {
+    fn entries(&self, stretch: Stretch) -> impl Iterator<Item = Result<Record, String>> + '_ {
         let Stretch { first, entries, bytes } = stretch;
         // Most of what is read at once is also wanted.
         let ahead = bytes.clamp(4 << 10, 1 << 20);
         let mut window: Option<(u32, Window<D::File>)> = None;
+
         (first.index.0..).take(entries).map(move |index| {
             let (place, file) = self.places.find(Index(index)).ok_or("the entry is missing")?;
             let window = match &mut window {
                 Some((segment, window)) if *segment == place.segment => window,
                 other => &mut other.insert((place.segment, Window::reading(file, ahead))).1,
             };
+
             let record = window.record(self.format, place).map_err(|error| error.to_string())?;
             let Some((_, RecordBody::Entry(entry))) = record else {
                 return Err("the checksum does not match".to_owned());
             };
-            if entry.id.index.0 != index || index == first.index.0 && entry.id != first {
+
+            let is_expected =
+                if index == first.index.0 { entry.id == first } else { entry.id.index.0 == index };
+            if !is_expected {
                 return Err(format!("its place contains entry {:?}", entry.id));
             }
             Ok(entry.record())

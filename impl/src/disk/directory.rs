@@ -66,27 +66,31 @@ impl Directory {
         id: Option<DirectoryId>,
     ) -> Result<Directory, OpenError> {
         make(path, &private_folders()).map_err(OpenError::io("create", path))?;
+
         // This check comes before locking, because the lock is a file in the directory.
         if !exists(path) {
             refuse_lost_identity(path)?;
             refuse_foreign(path)?;
         }
         let lock = lock(path)?;
-        let Some(found) = DirectoryIdentity::read(&read_only(path))? else {
-            let (identity, path) = (begin(path, cluster, node, id)?, path.to_path_buf());
-            return Ok(Directory { path, identity, is_new: true, _lock: lock });
+
+        let (identity, is_new) = match DirectoryIdentity::read(&read_only(path))? {
+            Some(found) => {
+                check_owner(path, &found, cluster, node)?;
+                (found, false)
+            }
+            None => (begin(path, cluster, node, id)?, true),
         };
-        let path = path.to_path_buf();
-        check_owner(&path, &found, cluster, node)?;
-        Ok(Directory { path, identity: found, is_new: false, _lock: lock })
+        Ok(Directory { path: path.to_path_buf(), identity, is_new, _lock: lock })
     }
 
     /// Opens an existing directory, whichever node owns it.
     pub(super) fn found(path: &Path) -> Result<Directory, OpenError> {
         // This check comes before locking, because the lock is a file in the directory.
-        let identity = path.join(IDENTITY);
-        let missing = || OpenError::io("read", &identity)(io::ErrorKind::NotFound.into());
+        let file = path.join(IDENTITY);
+        let missing = || OpenError::io("read", &file)(io::ErrorKind::NotFound.into());
         let identity = DirectoryIdentity::read(&read_only(path))?.ok_or_else(missing)?;
+
         let lock = lock(path)?;
         Ok(Directory { path: path.to_path_buf(), identity, is_new: false, _lock: lock })
     }
@@ -111,16 +115,18 @@ impl Directory {
         node: NodeId,
     ) -> Result<Option<Directory>, OpenError> {
         let register = small_files::text_of(&read_only(path), REGISTER)?;
-        let incarnation = register.and_then(|text| register::owner_of(node, &text));
-        let identity =
-            incarnation.map(|incarnation| DirectoryIdentity { cluster, node, incarnation });
-        identity.map(|identity| Directory::shared(path, identity)).transpose()
+        let Some(incarnation) = register.and_then(|text| register::owner_of(node, &text)) else {
+            return Ok(None);
+        };
+        Directory::shared(path, DirectoryIdentity { cluster, node, incarnation }).map(Some)
     }
 
+    /// Opens the directory with a lock that other readers may hold too.
     fn shared(path: &Path, identity: DirectoryIdentity) -> Result<Directory, OpenError> {
         // A copy of the directory may lack the empty file. No node has that copy open then.
         let file = [LOCK, IDENTITY].map(|it| path.join(it)).into_iter().find(|it| it.exists());
         let file = file.unwrap_or_else(|| path.join(REGISTER));
+
         // On NFS, an exclusive lock needs a writable file. A shared one keeps a node out just as well.
         let lock = File::open(&file).map_err(OpenError::io("open", &file))?;
         let lock = hold(lock, File::try_lock_shared, path)?;
@@ -174,13 +180,14 @@ pub(super) fn is_unfinished(path: &Path) -> bool {
 /// Refuses a directory that has the files of a node, but no identity. It may hold the only copy of the data.
 pub(super) fn refuse_lost_identity(path: &Path) -> Result<(), OpenError> {
     let register = small_files::text_of(&read_only(path), REGISTER).ok().flatten();
-    let is_ours = register.is_some_and(|text| text.starts_with("quorate "))
-        || path.join("log").join(durable_marker::NAME).is_file();
+    let has_register = register.is_some_and(|text| text.starts_with("quorate "));
+    let is_ours = has_register || path.join("log").join(durable_marker::NAME).is_file();
+
     // In this order, because another process may be giving the draft its name.
-    match is_ours && !path.join(DRAFT).exists() && !exists(path) {
-        true => Err(OpenError::damaged(&path.join(IDENTITY), "it is missing")),
-        false => Ok(()),
+    if is_ours && !path.join(DRAFT).exists() && !exists(path) {
+        return Err(OpenError::damaged(&path.join(IDENTITY), "it is missing"));
     }
+    Ok(())
 }
 
 /// Creates the directory and its parents. Their names are durable before anything is in them.
@@ -188,10 +195,12 @@ fn make(path: &Path, builder: &DirBuilder) -> io::Result<()> {
     if path.is_dir() {
         return Ok(());
     }
+
     if let Some(above) = path.parent().filter(|above| !above.as_os_str().is_empty()) {
         // Others may keep their files in these too.
         make(above, &DirBuilder::new())?;
     }
+
     match builder.create(path) {
         // Another process has created it in the meantime.
         Err(_) if path.is_dir() => {}
@@ -219,7 +228,23 @@ fn begin(
     // The interrupted attempt may have ended before the directory's own name was durable.
     let named = fs::canonicalize(path).and_then(|path| sync_name(&path));
     named.map_err(OpenError::io("sync the folder of", path))?;
-    for left in UNFINISHED.into_iter().filter(|left| *left != LOCK).map(|left| path.join(left)) {
+
+    remove_unfinished(path)?;
+
+    let incarnation = match id {
+        Some(id) => id.0.get(),
+        // Zero means that there is no directory.
+        None => RandomState::new().hash_one(node).max(1),
+    };
+    let identity = DirectoryIdentity { cluster, node, incarnation };
+    identity.write_draft(&Folder::at(path.to_path_buf()))?;
+    Ok(identity)
+}
+
+/// Removes the files of an interrupted creation, except the lock, which this process holds.
+fn remove_unfinished(path: &Path) -> Result<(), OpenError> {
+    for name in UNFINISHED.into_iter().filter(|name| *name != LOCK) {
+        let left = path.join(name);
         let removed =
             if left.is_dir() { fs::remove_dir_all(&left) } else { fs::remove_file(&left) };
         match removed {
@@ -227,11 +252,7 @@ fn begin(
             removed => removed.map_err(OpenError::io("remove", &left))?,
         }
     }
-    // Zero means that there is no directory.
-    let incarnation = id.map_or_else(|| RandomState::new().hash_one(node).max(1), |id| id.0.get());
-    let identity = DirectoryIdentity { cluster, node, incarnation };
-    identity.write_draft(&Folder::at(path.to_path_buf()))?;
-    Ok(identity)
+    Ok(())
 }
 
 /// Refuses a directory that has no identity but contains foreign files. The remains of an
@@ -241,13 +262,14 @@ fn refuse_foreign(path: &Path) -> Result<(), OpenError> {
     for file in fs::read_dir(path).map_err(OpenError::io("list", path))? {
         let name = file.map_err(OpenError::io("list", path))?.file_name();
         let found = name.to_string_lossy().into_owned();
-        let is_left = match found.as_str() {
+        let is_allowed = match found.as_str() {
             LOCK | DRAFT => true,
             found if is_of_volume(found) => true,
             found => is_unfinished && UNFINISHED.contains(&found),
         };
+
         // Another process may be completing the directory at this moment.
-        if !is_left && !exists(path) {
+        if !is_allowed && !exists(path) {
             return Err(OpenError::NotOurs { path: path.to_path_buf(), found });
         }
     }
@@ -293,23 +315,17 @@ pub(super) fn private_folders() -> DirBuilder {
 /// Makes the name of this file or directory durable.
 pub(super) fn sync_folder_of(path: &Path) -> io::Result<()> {
     // Windows cannot sync a directory, and does not need it.
-    match path.parent() {
-        Some(folder) if cfg!(unix) => {
-            let is_here = folder.as_os_str().is_empty();
-            match File::open(if is_here { Path::new(".") } else { folder })?.sync_all() {
-                // SMB and the shared folders of virtual machines have no sync for directories.
-                Err(error)
-                    if matches!(
-                        error.kind(),
-                        io::ErrorKind::InvalidInput | io::ErrorKind::Unsupported
-                    ) =>
-                {
-                    Ok(())
-                }
-                synced => synced,
-            }
-        }
-        _ => Ok(()),
+    if !cfg!(unix) {
+        return Ok(());
+    }
+    let Some(parent) = path.parent() else { return Ok(()) };
+    let folder = if parent.as_os_str().is_empty() { Path::new(".") } else { parent };
+
+    let Err(error) = File::open(folder)?.sync_all() else { return Ok(()) };
+    match error.kind() {
+        // SMB and the shared folders of virtual machines have no sync for directories.
+        io::ErrorKind::InvalidInput | io::ErrorKind::Unsupported => Ok(()),
+        _ => Err(error),
     }
 }
 

@@ -66,15 +66,19 @@ impl<F: DiskFile> DurableMarker<F> {
         for at in [0, sector, self.page, self.page + sector] {
             let mut bytes = [0; LENGTH];
             self.file.read_at(at, &mut bytes)?;
+
             let group = u64::from_le_bytes(*bytes.first_chunk().expect("it has 16 bytes"));
-            marked = marked.max((bytes == slot(self.seed, group)).then_some(group));
+            if bytes == slot(self.seed, group) {
+                marked = marked.max(Some(group));
+            }
         }
         Ok(marked)
     }
 
     /// Marks this group, and every group before it, as durable.
     pub(super) fn advance(&self, group: u64) -> io::Result<()> {
-        let at = self.page + group % 2 * (self.page / SECTORS_PER_PAGE);
+        let sector = self.page / SECTORS_PER_PAGE;
+        let at = self.page + group % 2 * sector;
         self.file.write_at(at, &slot(self.seed, group))
     }
 
@@ -83,6 +87,7 @@ impl<F: DiskFile> DurableMarker<F> {
     }
 }
 
+/// A group's number, followed by its checksum.
 fn slot(seed: u64, group: u64) -> [u8; LENGTH] {
     let mut bytes = [0; LENGTH];
     bytes[..8].copy_from_slice(&group.to_le_bytes());

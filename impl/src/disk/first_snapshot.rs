@@ -14,7 +14,9 @@ use crate::disk::directory::Directory;
 use crate::disk::format::Format;
 use crate::disk::log_writer::Job;
 use crate::disk::snapshot_files::SnapshotFiles;
-use crate::disk::{DirectoryIdentity, DiskOptions, OpenError, identity, log_storage, small_files};
+use crate::disk::{
+    DirectoryIdentity, DiskOptions, OpenError, identity, log_storage, open_folder, small_files,
+};
 use crate::peers::Register;
 use crate::peers::files::REGISTER;
 use crate::storage::record::MachineState;
@@ -44,28 +46,37 @@ pub(crate) fn create<E: From<OpenError>>(
     if !directory.is_new {
         return Ok(());
     }
-    let (own, root) = (directory.identity, directory.root());
-    let folder = |path: &Path| Folder::open(path).map_err(OpenError::io("create", path));
-    let (log, states) = (folder(&directory.log())?, folder(&directory.states())?);
+
+    let own = directory.identity;
+    let root = directory.root();
+    let log = open_folder(&directory.log())?;
+    let states = open_folder(&directory.states())?;
+
     let space = Arc::new(Space::new(Folder::SEGMENT, states.usage()));
     let snapshots = SnapshotFiles::open(states, own.incarnation, EntryId::default(), space)?;
     let mut cutter = Cutter::new(&snapshots.chunks);
     let Some(FirstSnapshot { last, digest, .. }) = write(own, &mut cutter)? else {
         return Ok(own.complete((&root, &log), configuration)?);
     };
-    let kept =
-        cutter.finish().and_then(|bytes| match snapshots.keep(MachineState { last, bytes }) {
-            Job::Abandoned(_, error) | Job::Failed(error) => Err(io::Error::other(error)),
-            _ => Ok(()),
-        });
+    let kept = cutter.finish().and_then(|bytes| keep(&snapshots, MachineState { last, bytes }));
     kept.map_err(OpenError::io("write the first state to", path))?;
+
     let founders = configuration.members().collect();
     let register = Register::fresh_with_state(node, own.incarnation, founders, digest);
     let durable = Durable {
         hard_state: HardState { current_term: last.term, voted_for: None },
         log: Log::from_snapshot(Snapshot::new(last, configuration)),
     };
+
     log_storage::create_from(&log, Format { seed: own.incarnation }, durable)?;
     small_files::replace(&root, REGISTER, &register)?;
     Ok(identity::finish(&root)?)
+}
+
+/// Makes the snapshot durable.
+fn keep(snapshots: &SnapshotFiles<Folder>, state: MachineState) -> io::Result<()> {
+    match snapshots.keep(state) {
+        Job::Abandoned(_, error) | Job::Failed(error) => Err(io::Error::other(error)),
+        _ => Ok(()),
+    }
 }

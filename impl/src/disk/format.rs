@@ -82,8 +82,10 @@ impl Format {
     pub(super) fn put_entry(
         self,
         bytes: &mut Vec<u8>,
-        (place, group): (RecordPlace, u64),
-        (record, previous): (&Record, Term),
+        place: RecordPlace,
+        group: u64,
+        record: &Record,
+        previous: Term,
         configuration: Option<&Configuration>,
     ) {
         let kind = match (&record.content, configuration) {
@@ -91,7 +93,8 @@ impl Format {
             (Content::Command(_), None) => COMMAND,
             (Content::NoOp | Content::Configuration, None) => NO_OP,
         };
-        self.put(bytes, (place, group), kind, |bytes| {
+
+        self.put(bytes, place, group, kind, |bytes| {
             put_id(bytes, record.id);
             put(bytes, previous.0);
             match (&record.content, configuration) {
@@ -107,29 +110,33 @@ impl Format {
     pub(super) fn complete(
         self,
         bytes: &mut Vec<u8>,
-        (start, group): (RecordPlace, u64),
+        start: RecordPlace,
+        group: u64,
         head: &Head,
         page: usize,
     ) -> usize {
         let entries = bytes.len();
         let after = |bytes: &[u8]| {
             let length = u32::try_from(bytes.len()).expect("a group has less than 4 GiB");
-            (RecordPlace { offset: start.offset + length, ..start }, group)
+            RecordPlace { offset: start.offset + length, ..start }
         };
-        self.put_head(bytes, after(bytes), head);
+
+        self.put_head(bytes, after(bytes), group, head);
         if bytes.len().is_multiple_of(page) {
             return 0;
         }
+
+        // The head must come last, so it is written again behind the padding.
         let padding = (bytes.len() + SHORTEST_ENTRY).next_multiple_of(page) - bytes.len();
         bytes.truncate(entries);
         // A command with index 0. Every release skips it, as an entry that a snapshot covers.
-        self.put(bytes, after(bytes), COMMAND, |bytes| bytes.resize(entries + padding, 0));
-        self.put_head(bytes, after(bytes), head);
+        self.put(bytes, after(bytes), group, COMMAND, |bytes| bytes.resize(entries + padding, 0));
+        self.put_head(bytes, after(bytes), group, head);
         padding
     }
 
-    fn put_head(self, bytes: &mut Vec<u8>, at: (RecordPlace, u64), head: &Head) {
-        self.put(bytes, at, HEAD, |bytes| {
+    fn put_head(self, bytes: &mut Vec<u8>, place: RecordPlace, group: u64, head: &Head) {
+        self.put(bytes, place, group, HEAD, |bytes| {
             put(bytes, head.hard_state.current_term.0);
             put_option(bytes, head.hard_state.voted_for, |bytes, id| put(bytes, id.0));
             put_id(bytes, head.base.last);
@@ -138,16 +145,19 @@ impl Format {
         });
     }
 
+    /// Appends a record whose body `fill` writes.
     fn put(
         self,
         bytes: &mut Vec<u8>,
-        (place, group): (RecordPlace, u64),
+        place: RecordPlace,
+        group: u64,
         kind: u32,
         fill: impl FnOnce(&mut Vec<u8>),
     ) {
         let start = bytes.len();
         bytes.resize(start + HEADER, 0);
         fill(bytes);
+
         let (header, body) = bytes[start..].split_at_mut(HEADER);
         let length = u32::try_from(body.len()).expect("a command has less than 4 GiB");
         header[..4].copy_from_slice(&length.to_le_bytes());
@@ -156,6 +166,7 @@ impl Format {
         header[16..24].copy_from_slice(&xxh3_64(body).to_le_bytes());
         let checksum = self.seal(place, &header[..24]);
         header[24..].copy_from_slice(&checksum.to_le_bytes());
+
         bytes.resize(bytes.len().next_multiple_of(ALIGNMENT), 0);
     }
 
@@ -169,10 +180,14 @@ impl Format {
     pub(super) fn header(self, place: RecordPlace, bytes: &[u8]) -> Option<RecordHeader> {
         let bytes = bytes.get(..HEADER)?;
         let mut rest = ByteReader(bytes);
-        let [length, kind] = [rest.short()?, rest.short()?];
-        let (group, checksum, sealed) = (rest.number()?, rest.number()?, rest.number()?);
+        let length = rest.short()? as usize;
+        let kind = rest.short()?;
+        let group = rest.number()?;
+        let checksum = rest.number()?;
+        let sealed = rest.number()?;
+
         let is_valid = (NO_OP..=HEAD).contains(&kind) && self.seal(place, &bytes[..24]) == sealed;
-        is_valid.then_some(RecordHeader { length: length as usize, kind, group, checksum })
+        if is_valid { Some(RecordHeader { length, kind, group, checksum }) } else { None }
     }
 }
 
@@ -187,11 +202,13 @@ impl RecordHeader {
         if body.len() != self.length || xxh3_64(body) != self.checksum {
             return None;
         }
+
         let mut rest = ByteReader(body);
         let body = if self.kind == HEAD {
             RecordBody::Head(rest.head()?)
         } else {
-            let (id, previous) = (rest.id()?, Term(rest.number()?));
+            let id = rest.id()?;
+            let previous = Term(rest.number()?);
             let content = match self.kind {
                 COMMAND => StoredContent::Command(std::mem::take(&mut rest.0)),
                 CONFIGURATION => StoredContent::Configuration(rest.configuration()?),
@@ -199,7 +216,8 @@ impl RecordHeader {
             };
             RecordBody::Entry(StoredEntry { id, previous, content })
         };
-        rest.0.is_empty().then_some(body)
+
+        if rest.0.is_empty() { Some(body) } else { None }
     }
 }
 
@@ -303,11 +321,15 @@ impl ByteReader<'_> {
     }
 
     fn configuration(&mut self) -> Option<Configuration> {
-        let (voters, outgoing) = (self.servers()?, self.servers()?);
+        let voters = self.servers()?;
+        let outgoing = self.servers()?;
         let learners = self.servers()?;
-        let target = self
-            .option(|body| Some(Target { voters: body.servers()?, learners: body.servers()? }))?;
+        let target = self.option(Self::target)?;
         Some(Configuration { voters, outgoing, learners, target })
+    }
+
+    fn target(&mut self) -> Option<Target> {
+        Some(Target { voters: self.servers()?, learners: self.servers()? })
     }
 }
 
@@ -362,10 +384,9 @@ mod tests {
         let mut bytes = Vec::new();
         match any {
             Any::Entry(record, previous, configuration) => {
-                let entry = (record, *previous);
-                FORMAT.put_entry(&mut bytes, (PLACE, 5), entry, configuration.as_ref());
+                FORMAT.put_entry(&mut bytes, PLACE, 5, record, *previous, configuration.as_ref());
             }
-            Any::Head(head) => FORMAT.put_head(&mut bytes, (PLACE, 5), head),
+            Any::Head(head) => FORMAT.put_head(&mut bytes, PLACE, 5, head),
         }
         bytes
     }
@@ -410,7 +431,7 @@ mod tests {
         fn prop_hostile_bytes_are_an_error_or_are_encoded_the_same(body: Vec<u8>) -> bool {
             (NO_OP..=HEAD).all(|kind| {
                 let mut bytes = Vec::new();
-                FORMAT.put(&mut bytes, (PLACE, 5), kind, |bytes| bytes.extend(&body));
+                FORMAT.put(&mut bytes, PLACE, 5, kind, |bytes| bytes.extend(&body));
                 again(FORMAT, PLACE, &bytes).is_none_or(|again| again == bytes)
             })
         }

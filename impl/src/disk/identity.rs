@@ -35,9 +35,10 @@ pub struct DirectoryIdentity {
 impl DirectoryIdentity {
     /// The identity of a complete directory. `None` if the directory is not complete.
     pub(crate) fn read(root: &impl DiskFolder) -> Result<Option<DirectoryIdentity>, OpenError> {
+        let Some(text) = small_files::text_of(root, IDENTITY)? else { return Ok(None) };
         let path = root.path(IDENTITY);
         let directory = path.parent().unwrap_or(&path);
-        small_files::text_of(root, IDENTITY)?.map(|text| parse(directory, &text)).transpose()
+        parse(directory, &text).map(Some)
     }
 
     /// Begins a new directory.
@@ -53,14 +54,16 @@ impl DirectoryIdentity {
         (root, log): (&D, &D),
         configuration: Configuration,
     ) -> Result<(), OpenError> {
-        let register =
-            Register::fresh(self.node, self.incarnation, configuration.members().collect());
+        let founders = configuration.members().collect();
+        let register = Register::fresh(self.node, self.incarnation, founders);
+
         log_storage::create(log, Format { seed: self.incarnation }, configuration)?;
         small_files::replace(root, REGISTER, &register)?;
         finish(root)
     }
 }
 
+/// Gives the draft its name, which makes the directory complete.
 pub(super) fn finish(root: &impl DiskFolder) -> Result<(), OpenError> {
     root.rename(DRAFT, IDENTITY)
         .and_then(|()| root.sync_names())
@@ -83,14 +86,20 @@ fn parse(path: &Path, text: &str) -> Result<DirectoryIdentity, OpenError> {
     {
         return Err(OpenError::OtherFormat { path: path.to_path_buf(), found, known: FORMAT });
     }
-    let hex = |line: &str, name| u64::from_str_radix(line.strip_prefix(name)?, 16).ok();
-    let read = || {
-        let mut lines = text.lines().skip(1);
-        let cluster = hex(lines.next()?, "cluster ")?;
-        let node = NodeId(lines.next()?.strip_prefix("node ")?.parse().ok()?);
-        let incarnation = hex(lines.next()?, "incarnation ")?;
-        Some(DirectoryIdentity { cluster, node, incarnation })
-    };
-    let identity = read().filter(|identity| print(identity) == text);
+
+    // Printing the identity again checks the rest of the text, with its checksum.
+    let identity = parse_fields(text).filter(|identity| print(identity) == text);
     identity.ok_or_else(|| OpenError::damaged(&path.join(IDENTITY), "the content is invalid"))
+}
+
+fn parse_fields(text: &str) -> Option<DirectoryIdentity> {
+    let mut lines = text.lines().skip(1);
+    let cluster = parse_hex(lines.next()?, "cluster ")?;
+    let node = NodeId(lines.next()?.strip_prefix("node ")?.parse().ok()?);
+    let incarnation = parse_hex(lines.next()?, "incarnation ")?;
+    Some(DirectoryIdentity { cluster, node, incarnation })
+}
+
+fn parse_hex(line: &str, label: &str) -> Option<u64> {
+    u64::from_str_radix(line.strip_prefix(label)?, 16).ok()
 }

@@ -8,7 +8,7 @@ use std::io;
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::{Arc, mpsc};
 
-use quorate_spec::{Configuration, Durable, EntryId, Index, Persist};
+use quorate_spec::{Configuration, Durable, EntryId, Index, Log, Persist};
 use quorate_sync::{Receiver, RecordPlaces};
 use tokio::sync::{Semaphore, watch};
 
@@ -67,16 +67,19 @@ pub(super) fn create_from<D: DiskFolder>(
     format: Format,
     durable: Durable,
 ) -> Result<(), OpenError> {
-    let write = || {
-        let places = RecordPlaces::new(Index(1), VecDeque::new(), BTreeMap::new());
-        let mut end = LogEnd::new(disk.clone(), places, (None, 0), BTreeMap::new());
-        let mut log = GroupEncoder { format, durable, group: 1, bytes: Vec::new(), page: D::PAGE };
-        log.complete(end.next());
-        end.append(&log.bytes)?;
-        DurableMarker::create(disk, format.seed)?.advance(log.group)?;
-        disk.sync_names()
-    };
-    write().map_err(OpenError::io("create", &disk.path("")))
+    write_first_group(disk, format, durable).map_err(OpenError::io("create", &disk.path("")))
+}
+
+fn write_first_group<D: DiskFolder>(disk: &D, format: Format, durable: Durable) -> io::Result<()> {
+    let places = RecordPlaces::new(Index(1), VecDeque::new(), BTreeMap::new());
+    let mut end = LogEnd::new(disk.clone(), places, (None, 0), BTreeMap::new());
+
+    let mut log = GroupEncoder { format, durable, group: 1, bytes: Vec::new(), page: D::PAGE };
+    log.complete(end.next());
+    end.append(&log.bytes)?;
+
+    DurableMarker::create(disk, format.seed)?.advance(log.group)?;
+    disk.sync_names()
 }
 
 /// Reads and checks the log, and finds the snapshot that it begins with. The last entries stay in
@@ -87,20 +90,31 @@ pub(crate) fn read<D: DiskFolder>(
     format: Format,
     recent: usize,
 ) -> Result<Opened<D>, OpenError> {
+    let (mark, marked) = open_mark(disk, format)?;
+    let log = recover(disk, format, marked, recent)?;
+
+    let base = log.durable.log.base();
+    let space = Arc::clone(&log.end.space);
+    let snapshots = Arc::new(SnapshotFiles::open(states, format.seed, base, space)?);
+    Ok(Opened { format, mark, log, recent, snapshots, texts: None })
+}
+
+/// The mark, and the last group that it knows to be durable.
+fn open_mark<D: DiskFolder>(
+    disk: &D,
+    format: Format,
+) -> Result<(DurableMarker<D::File>, u64), OpenError> {
     let path = disk.path(durable_marker::NAME);
     let mark = DurableMarker::open(disk, format.seed).map_err(|error| match error.kind() {
         io::ErrorKind::NotFound => OpenError::damaged(&path, "it is missing"),
         _ => OpenError::io("open", &path)(error),
     })?;
+
     let marked = mark.read().map_err(OpenError::io("read", &path))?;
     let marked = marked.ok_or_else(|| {
         OpenError::damaged(&path, "all copies of the last durable write group are damaged")
     })?;
-    let log = recover(disk, format, marked, recent)?;
-    let base = log.durable.log.base();
-    let snapshots =
-        Arc::new(SnapshotFiles::open(states, format.seed, base, Arc::clone(&log.end.space))?);
-    Ok(Opened { format, mark, log, recent, snapshots, texts: None })
+    Ok((mark, marked))
 }
 
 /// A log that was read, and that nothing writes to yet.
@@ -135,13 +149,13 @@ impl<D: DiskFolder> Opened<D> {
 
     /// Fails if a file of the snapshot is missing.
     pub(super) fn require_snapshot(&self) -> Result<(), OpenError> {
-        self.snapshots
-            .loss
-            .as_ref()
-            .map_or(Ok(()), |(path, what)| Err(OpenError::damaged(path, what)))
+        match &self.snapshots.loss {
+            Some((path, what)) => Err(OpenError::damaged(path, what)),
+            None => Ok(()),
+        }
     }
 
-    /// Has the scrub read these files too.
+    /// Adds the small text files to the files that the scrub checks.
     pub(crate) fn with(self, texts: TextFiles<D>) -> Opened<D> {
         Opened { texts: Some(texts), ..self }
     }
@@ -151,8 +165,9 @@ impl<D: DiskFolder> Opened<D> {
         self,
         held: Arc<dyn Any + Send + Sync>,
     ) -> (LogStorage<D>, (Writer<D>, StateWriter<D>)) {
-        let Opened { format, mark, log, recent, snapshots, texts } = self;
-        let Recovered { durable, group, end, recent: count } = log;
+        let Opened { format, mark, log, recent: recent_bytes, snapshots, texts } = self;
+        let Recovered { durable, group, end, recent: recent_count } = log;
+
         let (busy, idle) = tokio::sync::mpsc::channel(1);
         let reading = SegmentReader {
             places: Arc::clone(&end.places),
@@ -161,21 +176,9 @@ impl<D: DiskFolder> Opened<D> {
             _directory: Arc::clone(&held),
             _busy: busy,
         };
-        let mut recent = RecentEntries::new(recent);
-        let first = durable.log.last().index.0 + 1 - count as u64;
-        if let Some(term) = durable.log.term_at(Index(first)) {
-            let first = EntryId { term, index: Index(first) };
-            let stretch = Stretch { first, entries: count, bytes: usize::MAX };
-            // What cannot be read any more is fetched later, and that reports the error.
-            let records = reading.read(stretch, &|| false).unwrap_or_default();
-            if records.len() == count {
-                records.into_iter().for_each(|record| recent.recovered(record));
-            }
-        }
+        let recent = read_recent(&reading, &durable.log, recent_count, recent_bytes);
+
         let (jobs, receiver) = quorate_sync::queue();
-        let (report, progress) = watch::channel(WriteProgress::default());
-        let syncs = Syncs::default();
-        let base = durable.log.base();
         let files: Arc<dyn StoredFiles> = Arc::new(ScrubbedFiles {
             log: end.disk.clone(),
             ends: Arc::clone(&end.ends),
@@ -185,6 +188,10 @@ impl<D: DiskFolder> Opened<D> {
             reading: reading.clone(),
         });
         snapshots.chunks.set_owner(Arc::downgrade(&files));
+
+        let (report, progress) = watch::channel(WriteProgress::default());
+        let syncs = Syncs::default();
+        let base = durable.log.base();
         let writer = LogWriter {
             end,
             mark,
@@ -203,6 +210,7 @@ impl<D: DiskFolder> Opened<D> {
             _directory: Arc::clone(&held),
             report,
         };
+
         let (states, queue) = mpsc::channel();
         let state_writer = StateWriter {
             snapshots: Arc::clone(&snapshots),
@@ -211,6 +219,7 @@ impl<D: DiskFolder> Opened<D> {
             jobs: jobs.clone(),
             _busy: reading._busy.clone(),
         };
+
         let submitted = durable.clone();
         let storage = LogStorage {
             recovered: durable,
@@ -227,6 +236,26 @@ impl<D: DiskFolder> Opened<D> {
         };
         (storage, (Writer { writer, jobs: receiver }, state_writer))
     }
+}
+
+/// Reads the last `count` entries of the log into a cache of `limit` bytes.
+fn read_recent<D: DiskFolder>(
+    reading: &SegmentReader<D>,
+    log: &Log,
+    count: usize,
+    limit: usize,
+) -> RecentEntries {
+    let mut recent = RecentEntries::new(limit);
+    let index = Index(log.last().index.0 + 1 - count as u64);
+    let Some(term) = log.term_at(index) else { return recent };
+
+    // What cannot be read any more is fetched later, and that reports the error.
+    let stretch = Stretch { first: EntryId { term, index }, entries: count, bytes: usize::MAX };
+    let records = reading.read(stretch, &|| false).unwrap_or_default();
+    if records.len() == count {
+        records.into_iter().for_each(|record| recent.recovered(record));
+    }
+    recent
 }
 
 impl<D: DiskFolder> Storage for LogStorage<D> {
@@ -251,12 +280,14 @@ impl<D: DiskFolder> Storage for LogStorage<D> {
         if let Some(snapshot) = &persist.write.snapshot {
             self.snapshots.begin_with(snapshot.snapshot().last.index);
         }
+
+        // Until the write is durable, readers find its records only in the cache.
         let persisted = self.progress.borrow().persisted;
         self.recent.write(&persist, &records, persisted);
-        self.snapshots
-            .space
-            .queued
-            .fetch_add(records.iter().map(|it| it.len() as u64).sum(), Relaxed);
+
+        let bytes = records.iter().map(|record| record.len() as u64).sum();
+        self.snapshots.space.queued.fetch_add(bytes, Relaxed);
+
         // If the writer has ended, the node notices that `progress` is closed.
         let _ = self.jobs.send(Job::Write(Box::new(persist), records));
     }
@@ -276,6 +307,7 @@ impl<D: DiskFolder> Storage for LogStorage<D> {
         if id.index <= log.base().index || !log.contains(id) {
             return Lookup::Gone;
         }
+
         match self.recent.at(id.index) {
             Some(record) if record.id == id => Lookup::Here(record.clone()),
             Some(_) => Lookup::Gone,
@@ -291,6 +323,7 @@ impl<D: DiskFolder> Storage for LogStorage<D> {
         let LogStorage { jobs, states, reading, files, mut idle, mut progress, .. } = self;
         jobs.close();
         drop((states, reading, files));
+
         // Waits until the writer and all reads have released the directory.
         while progress.changed().await.is_ok() {}
         while idle.recv().await.is_some() {}

@@ -3,12 +3,13 @@
 
 use std::any::Any;
 use std::collections::{BTreeMap, VecDeque};
+use std::io;
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Instant;
 
 use quorate_spec::durable::{SnapshotWrite, Write};
-use quorate_spec::{Durable, EntryId, Index, Persist, Term, WriteId};
+use quorate_spec::{Configuration, Durable, EntryId, Index, Persist, Term, WriteId};
 use quorate_sync::{LogChange, Receiver, RecordPlace};
 use tokio::sync::watch;
 
@@ -40,6 +41,9 @@ pub(crate) enum Job {
     Panic,
 }
 
+/// The writes that are in no group yet, each with the records of its entries.
+type WriteQueue = VecDeque<(Box<Persist>, Vec<Record>)>;
+
 /// The maximum number of command bytes in one group. A larger group would take long to sync, so the
 /// rest waits for the next group.
 const BYTES_PER_GROUP: usize = 4 << 20;
@@ -50,7 +54,7 @@ pub(crate) struct LogWriter<D: DiskFolder> {
     pub(super) end: LogEnd<D>,
     pub(super) mark: DurableMarker<D::File>,
     pub(super) snapshots: Arc<SnapshotFiles<D>>,
-    pub(super) queue: VecDeque<(Box<Persist>, Vec<Record>)>,
+    pub(super) queue: WriteQueue,
     /// Snapshots that have a file.
     pub(super) states: BTreeMap<Index, EntryId>,
     /// Snapshots that have got no file, each with the reason.
@@ -74,7 +78,7 @@ pub(super) struct GroupEncoder {
     pub(super) page: usize,
 }
 
-/// Describes a group.
+/// Describes a group: the writes that share one sync.
 pub(crate) struct Group {
     /// The last write in the group.
     pub(crate) persisted: WriteId,
@@ -100,15 +104,33 @@ impl<D: DiskFolder> LogWriter<D> {
 
     /// Fails if the write needs an abandoned snapshot, because it would wait for ever.
     fn refuse_if_abandoned(&self, persist: &Persist) -> Result<(), StorageError> {
-        let needed = persist.write.snapshot.as_ref().map(|begins| begins.snapshot().last);
-        let abandoned = self.abandoned.iter().find(|(last, _)| Some(*last) == needed);
-        abandoned.map_or(Ok(()), |(_, reason)| Err(reason.clone()))
+        let Some(needed) = needed_snapshot(&persist.write) else { return Ok(()) };
+        match self.abandoned.iter().find(|(last, _)| *last == needed) {
+            Some((_, reason)) => Err(reason.clone()),
+            None => Ok(()),
+        }
     }
 
-    fn renew_mark(&mut self) -> std::io::Result<()> {
+    fn renew_mark(&mut self) -> io::Result<()> {
         self.mark = DurableMarker::create(&self.end.disk, self.log.format.seed)?;
         self.mark.advance(self.log.group)?;
         self.end.disk.sync_names()
+    }
+
+    /// Forgets the snapshots that no write can need once the log on the disk begins after `base`.
+    fn forget_snapshots_before(&mut self, base: Index) {
+        self.abandoned.retain(|(last, _)| last.index > base);
+
+        if self.states.first_key_value().is_some_and(|(first, _)| *first < base) {
+            self.states = self.states.split_off(&base);
+            self.snapshots.obsolete_before(base);
+        }
+    }
+
+    /// The error for a failed write of `what`, such as "the log".
+    fn failure(&self, what: &str, reason: String) -> StorageError {
+        let folder = self.end.disk.path("");
+        StorageError::Disk { what: format!("{what} in {}", folder.display()), reason }
     }
 
     /// Reports why the writer has ended.
@@ -157,27 +179,25 @@ impl<D: DiskFolder> quorate_sync::GroupWriter for LogWriter<D> {
     }
 
     fn group(&mut self) -> Option<Group> {
-        self.is_ready().then(|| self.log.next(&mut self.queue, &self.states, self.end.next()))
+        if !self.is_ready() {
+            return None;
+        }
+        let start = self.end.next();
+        Some(self.log.next(&mut self.queue, &self.states, start))
     }
 
     fn write(&mut self, group: &Group) -> Result<(), StorageError> {
         let begun = Instant::now();
         let written = self.end.append(&self.log.bytes);
+
         self.end.space.queued.fetch_sub(group.commands, Relaxed);
         self.syncs.count(begun.elapsed());
         self.syncs.count_padding(group.padding as u64);
-        written.and_then(|()| self.mark.advance(self.log.group)).map_err(|error| {
-            let what = format!("the log in {}", self.end.disk.path("").display());
-            let reason = match error.kind() {
-                // `DiskFolder::create` would have replaced the folder of the log alone.
-                std::io::ErrorKind::NotFound => format!(
-                    "{error}. The node's directory was removed or unmounted: put it back first, or \
-                     replace the node under a new id"
-                ),
-                _ => error.to_string(),
-            };
-            StorageError::Disk { what, reason }
-        })
+
+        // The mark comes after the sync, so that it never names a group that a crash can lose.
+        written
+            .and_then(|()| self.mark.advance(self.log.group))
+            .map_err(|error| self.failure("the log", explain(&error)))
     }
 
     fn show(&mut self, group: &Group) {
@@ -186,48 +206,61 @@ impl<D: DiskFolder> quorate_sync::GroupWriter for LogWriter<D> {
 
     fn report(&mut self, group: &Group) {
         self.report.send_modify(|it| it.persisted = it.persisted.max(group.persisted));
-        let base = group.change.base;
-        self.abandoned.retain(|(last, _)| last.index > base);
-        if self.states.first_key_value().is_some_and(|(first, _)| *first < base) {
-            self.states = self.states.split_off(&base);
-            self.snapshots.obsolete_before(base);
-        }
+        self.forget_snapshots_before(group.change.base);
     }
 
     fn tidy(&mut self) -> Result<bool, StorageError> {
-        self.end.prepare_spare().map_err(|error| StorageError::Disk {
-            what: format!("the log in {}", self.end.disk.path("").display()),
-            reason: error.to_string(),
-        })?;
-        self.end.retire_first().map_err(|error| StorageError::Disk {
-            what: format!(
-                "the deletion of compacted entries in {}",
-                self.end.disk.path("").display()
-            ),
-            reason: error.to_string(),
-        })
+        self.end.prepare_spare().map_err(|error| self.failure("the log", error.to_string()))?;
+        self.end
+            .retire_first()
+            .map_err(|error| self.failure("the deletion of compacted entries", error.to_string()))
+    }
+}
+
+/// Says why a group could not be written.
+fn explain(error: &io::Error) -> String {
+    match error.kind() {
+        // `DiskFolder::create` restores the log's own folder, so the one above it must be gone.
+        io::ErrorKind::NotFound => format!(
+            "{error}. The node's directory was removed or unmounted: put it back first, or \
+             replace the node under a new id"
+        ),
+        _ => error.to_string(),
     }
 }
 
 /// Whether the first write can be written now. A write that makes the log begin with a snapshot
 /// waits until that snapshot is durable, and later writes wait behind it. Otherwise a crash could
 /// leave the log without its snapshot (rule S5).
-fn is_ready(
-    queue: &VecDeque<(Box<Persist>, Vec<Record>)>,
-    states: &BTreeMap<Index, EntryId>,
-) -> bool {
-    let is_there = |last: EntryId| states.get(&last.index) == Some(&last);
-    queue.front().is_some_and(|(persist, _)| {
-        let begins = persist.write.snapshot.as_ref();
-        begins.is_none_or(|begins| is_there(begins.snapshot().last))
-    })
+fn is_ready(queue: &WriteQueue, states: &BTreeMap<Index, EntryId>) -> bool {
+    let Some((persist, _)) = queue.front() else { return false };
+    needed_snapshot(&persist.write).is_none_or(|last| states.get(&last.index) == Some(&last))
+}
+
+/// The last entry of the snapshot with which this write makes the log begin.
+fn needed_snapshot(write: &Write) -> Option<EntryId> {
+    write.snapshot.as_ref().map(|begins| begins.snapshot().last)
+}
+
+/// The index from which this write replaces the log's entries.
+fn first_replaced(write: &Write) -> Option<Index> {
+    match &write.snapshot {
+        Some(SnapshotWrite::Install(_)) => Some(Index::ZERO),
+        _ => write.log.as_ref().map(|log| log.keep.next()),
+    }
+}
+
+/// The configuration that this write puts at `index`.
+fn configuration_at(write: &Write, index: Index) -> Option<&Configuration> {
+    let configurations = &write.log.as_ref()?.entries.configurations;
+    configurations.iter().find(|(at, _)| *at == index).map(|(_, configuration)| configuration)
 }
 
 impl GroupEncoder {
     /// Takes everything that can be written now from the queue, and encodes it as one group.
     fn next(
         &mut self,
-        queue: &mut VecDeque<(Box<Persist>, Vec<Record>)>,
+        queue: &mut WriteQueue,
         states: &BTreeMap<Index, EntryId>,
         start: RecordPlace,
     ) -> Group {
@@ -239,15 +272,17 @@ impl GroupEncoder {
             padding: 0,
             commands: 0,
         };
+
         while self.bytes.len() < BYTES_PER_GROUP && is_ready(queue, states) {
             let Some((persist, records)) = queue.pop_front() else { break };
             self.apply(&persist.write, &records, &mut group.change, start);
             group.persisted = persist.id;
             group.commands += records.iter().map(|it| it.len() as u64).sum::<u64>();
         }
+
         group.padding = self.complete(start);
-        let log = &self.durable.log;
-        (group.change.base, group.change.last) = (log.base().index, log.last().index);
+        group.change.base = self.durable.log.base().index;
+        group.change.last = self.durable.log.last().index;
         group
     }
 
@@ -255,7 +290,7 @@ impl GroupEncoder {
     pub(super) fn complete(&mut self, start: RecordPlace) -> usize {
         let Durable { hard_state, log } = &self.durable;
         let head = Head { hard_state: *hard_state, base: log.snapshot(), last: log.last() };
-        self.format.complete(&mut self.bytes, (start, self.group), &head, self.page)
+        self.format.complete(&mut self.bytes, start, self.group, &head, self.page)
     }
 
     /// The place of the next record.
@@ -273,31 +308,39 @@ impl GroupEncoder {
         start: RecordPlace,
     ) {
         self.durable.apply(write);
-        let replaced = match (&write.snapshot, &write.log) {
-            (Some(SnapshotWrite::Install(_)), _) => Some(Index::ZERO),
-            (_, log) => log.as_ref().map(|log| log.keep.next()),
-        };
-        // Entries that this group replaces again are not written at all.
-        if let Some(replaced) = replaced {
-            let kept = replaced.0.saturating_sub(change.first.0) as usize;
-            if let Some(place) = change.places.get(kept) {
-                self.bytes.truncate((place.offset - start.offset) as usize);
-                change.places.truncate(kept);
-            }
+        if let Some(replaced) = first_replaced(write) {
+            self.take_back(replaced, change, start);
         }
-        if let (true, Some(first)) = (change.places.is_empty(), records.first()) {
+
+        if change.places.is_empty()
+            && let Some(first) = records.first()
+        {
             change.first = first.id.index;
         }
         for record in records {
             let index = record.id.index;
             let place = self.place(start);
             let previous = self.durable.log.term_at(index.previous()).unwrap_or(Term(0));
-            let changes = write.log.iter().flat_map(|log| &log.entries.configurations);
-            let mut changes = changes.filter(|(at, _)| *at == index);
-            let configuration = changes.next().map(|(_, it)| it);
-            let at = (place, self.group);
-            self.format.put_entry(&mut self.bytes, at, (record, previous), configuration);
+            let configuration = configuration_at(write, index);
+
+            self.format.put_entry(
+                &mut self.bytes,
+                place,
+                self.group,
+                record,
+                previous,
+                configuration,
+            );
             change.places.push(place);
+        }
+    }
+
+    /// Takes the entries from index `replaced` on out of the group, so that they are never written.
+    fn take_back(&mut self, replaced: Index, change: &mut LogChange, start: RecordPlace) {
+        let kept = replaced.0.saturating_sub(change.first.0) as usize;
+        if let Some(place) = change.places.get(kept) {
+            self.bytes.truncate((place.offset - start.offset) as usize);
+            change.places.truncate(kept);
         }
     }
 }

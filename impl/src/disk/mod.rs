@@ -43,6 +43,7 @@ pub(crate) mod snapshot_files;
 mod volume;
 mod zeroed_spare;
 
+use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::thread;
@@ -149,40 +150,39 @@ impl DiskStorage {
         needs_snapshot: bool,
     ) -> Result<DiskStorage, OpenError> {
         let DiskOptions { cluster, node, configuration, recent_bytes } = options;
-        let path_shown = path.as_ref().display();
-        let _within = info_span!("open", %node, directory = %path_shown).entered();
-        let directory = Directory::open(path.as_ref(), cluster, node, id)?;
-        let (identity, is_new) = (directory.identity, directory.is_new);
-        let format = Format { seed: identity.incarnation };
+        let path = path.as_ref();
+        let _within = info_span!("open", %node, directory = %path.display()).entered();
+
+        let directory = Directory::open(path, cluster, node, id)?;
+        let Directory { identity, is_new, .. } = directory;
         if !is_new && !directory.log().is_dir() {
             return Err(OpenError::damaged(&directory.log(), "it is missing"));
         }
-        let folder = |path: &Path| Folder::open(path).map_err(OpenError::io("create", path));
-        let (log, states) = (folder(&directory.log())?, folder(&directory.states())?);
+
+        let log_folder = open_folder(&directory.log())?;
+        let states_folder = open_folder(&directory.states())?;
         if is_new {
-            identity.complete((&directory.root(), &log), configuration)?;
+            identity.complete((&directory.root(), &log_folder), configuration)?;
         }
+
         let texts = small_files::TextFiles::new(directory.root(), &identity);
         let register = texts.open_register(&identity)?;
-        let opened = log_storage::read(&log, states, format, recent_bytes)?.with(texts);
+
+        let format = Format { seed: identity.incarnation };
+        let opened =
+            log_storage::read(&log_folder, states_folder, format, recent_bytes)?.with(texts);
         if needs_snapshot {
             opened.require_snapshot()?;
         }
-        let held =
-            Arc::new(OpenDirectory { _register: OnDisk(register.clone()), _directory: directory });
-        let (log, writers) = opened.start(held);
-        let Durable { hard_state, log: entries } = &log.recovered;
-        let (first, last) = (entries.base().index.next().0, entries.last().index.0);
-        info!(term = hard_state.current_term.0, first, last, is_new, "opened the log");
 
-        let failed = OpenError::io("start a thread for", path.as_ref());
-        let thread = |name: &str| thread::Builder::new().name(name.to_owned());
-        let (writer, states) = writers;
-        thread("quorate-log")
-            .spawn(move || writer.run())
-            .and_then(|_| thread("quorate-states").spawn(move || states.run()))
-            .map_err(failed)?;
-        Ok(DiskStorage { path: path.as_ref().to_path_buf(), identity, register, log })
+        let held = OpenDirectory { _register: OnDisk(register.clone()), _directory: directory };
+        let (log, (log_writer, state_writer)) = opened.start(Arc::new(held));
+        report_opened(&log.recovered, is_new);
+
+        spawn("quorate-log", move || log_writer.run())
+            .and_then(|()| spawn("quorate-states", move || state_writer.run()))
+            .map_err(OpenError::io("start a thread for", path))?;
+        Ok(DiskStorage { path: path.to_path_buf(), identity, register, log })
     }
 
     /// Whether there is a complete directory of any node at this path. If its creation was
@@ -218,6 +218,21 @@ impl DiskStorage {
     pub fn register(&self) -> Register {
         self.register.clone()
     }
+}
+
+/// Opens a folder of the directory, or creates it.
+fn open_folder(path: &Path) -> Result<Folder, OpenError> {
+    Folder::open(path).map_err(OpenError::io("create", path))
+}
+
+fn report_opened(Durable { hard_state, log }: &Durable, is_new: bool) {
+    let first = log.base().index.next().0;
+    let last = log.last().index.0;
+    info!(term = hard_state.current_term.0, first, last, is_new, "opened the log");
+}
+
+fn spawn(name: &str, work: impl FnOnce() + Send + 'static) -> io::Result<()> {
+    thread::Builder::new().name(name.to_owned()).spawn(work).map(drop)
 }
 
 impl Storage for DiskStorage {

@@ -25,8 +25,13 @@ impl<F: Fn() -> bool> PartialFile<F> {
         let mut temporary = path.as_os_str().to_owned();
         temporary.push(format!(".{:016x}.part", Process.unique()));
         let file = private_files().create_new(true).open(&temporary)?;
-        let (temporary, path) = (temporary.into(), path.to_path_buf());
-        Ok(PartialFile { file, temporary, path, unsynced: 0, is_wanted })
+        Ok(PartialFile {
+            file,
+            temporary: temporary.into(),
+            path: path.to_path_buf(),
+            unsynced: 0,
+            is_wanted,
+        })
     }
 
     /// Gives the file its name. Both are durable when this returns.
@@ -42,11 +47,15 @@ impl<F: Fn() -> bool> Write for PartialFile<F> {
         if !(self.is_wanted)() {
             return Err(io::Error::other("the file is no longer wanted"));
         }
+
         if self.unsynced >= BYTES_PER_SYNC {
             self.file.sync_data()?;
             self.unsynced = 0;
         }
-        self.file.write(bytes).inspect(|count| self.unsynced += count)
+
+        let count = self.file.write(bytes)?;
+        self.unsynced += count;
+        Ok(count)
     }
 
     fn flush(&mut self) -> io::Result<()> {

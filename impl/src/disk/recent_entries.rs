@@ -38,32 +38,43 @@ impl RecentEntries {
     /// Applies a write. Every write up to `persisted` is durable.
     pub(super) fn write(&mut self, persist: &Persist, records: &[Record], persisted: WriteId) {
         if let Some(snapshot) = &persist.write.snapshot {
-            let count = match snapshot {
-                SnapshotWrite::Compact(Snapshot { last, .. }) => {
-                    self.records.partition_point(|(_, record)| record.id.index <= last.index)
-                }
-                SnapshotWrite::Install(_) => self.records.len(),
-            };
-            let kept = self.records.split_off(count);
-            let covered = std::mem::replace(&mut self.records, kept);
-            self.bytes -= covered.iter().map(|(_, record)| weight(record.len())).sum::<usize>();
-            if covered.len() > MANY {
-                drop_in_background(covered);
-            }
+            self.remove_covered(snapshot);
         }
         if let Some(log) = &persist.write.log {
-            while let Some((_, last)) = self.records.back()
-                && last.id.index > log.keep
-            {
-                self.bytes -= weight(last.len());
-                self.records.pop_back();
-            }
+            self.remove_after(log.keep);
         }
+
         for record in records {
             self.bytes += weight(record.len());
             self.records.push_back((persist.id, record.clone()));
         }
         self.shrink(persisted);
+    }
+
+    /// Removes the records that the log loses when it begins with this snapshot.
+    fn remove_covered(&mut self, snapshot: &SnapshotWrite) {
+        let count = match snapshot {
+            SnapshotWrite::Compact(Snapshot { last, .. }) => {
+                self.records.partition_point(|(_, record)| record.id.index <= last.index)
+            }
+            SnapshotWrite::Install(_) => self.records.len(),
+        };
+        let kept = self.records.split_off(count);
+        let covered = std::mem::replace(&mut self.records, kept);
+
+        self.bytes -= covered.iter().map(|(_, record)| weight(record.len())).sum::<usize>();
+        if covered.len() > MANY {
+            drop_in_background(covered);
+        }
+    }
+
+    fn remove_after(&mut self, keep: Index) {
+        while let Some((_, last)) = self.records.back()
+            && last.id.index > keep
+        {
+            self.bytes -= weight(last.len());
+            self.records.pop_back();
+        }
     }
 
     /// Removes the oldest durable records until the rest fits the limit.

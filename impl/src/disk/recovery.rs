@@ -6,6 +6,8 @@
 //! `docs/internals/log-format.md` has the rule.
 
 use std::collections::{BTreeMap, VecDeque};
+use std::io;
+use std::path::Path;
 use std::sync::Arc;
 
 use quorate_spec::log::Run;
@@ -44,83 +46,103 @@ pub(super) fn recover<D: DiskFolder>(
         let what = "it is missing, and the log has no later segment";
         return Err(OpenError::damaged(&disk.path(&segments::name(1)), what));
     }
+
     // This comes first, because a repair may need the room.
     segments::remove_spares(disk).map_err(OpenError::io("remove a file in", &disk.path("")))?;
+
     let mut replay = Replay::default();
-    let (mut files, mut ends) = (BTreeMap::new(), BTreeMap::new());
+    let mut files = BTreeMap::new();
+    let mut ends = BTreeMap::new();
     let mut end = RecordPlace::default();
     for (position, segment) in numbers.iter().copied().enumerate() {
-        let path = disk.path(&segments::name(segment));
-        if position > 0 && segment != end.segment + 1 {
+        let is_first = position == 0;
+        let is_last = position + 1 == numbers.len();
+        if !is_first && segment != end.segment + 1 {
             let missing = disk.path(&segments::name(end.segment + 1));
             let what = format!("it is missing; {}", replay.describe_intact_part());
             return Err(OpenError::damaged(&missing, what));
         }
-        let io = |error| OpenError::io("read", &path)(error);
-        let file = Arc::new(disk.open(&segments::name(segment)).map_err(io)?);
-        let is_last = position + 1 == numbers.len();
-        if is_last {
-            file.settle().map_err(io)?;
-        }
-        let mut window = Window::new(Arc::clone(&file));
-        let offset = replay
-            .segment(format, segment, &mut window)
-            .map_err(io)?
-            .map_err(|what| OpenError::damaged(&path, what))?;
-        let here = RecordPlace { segment, offset };
-        let rest = match offset >= D::SEGMENT {
-            true => SegmentTail::Nothing,
-            false => SegmentTail::read(format, here, replay.group, &mut window).map_err(io)?,
-        };
-        let was_durable = match rest {
-            SegmentTail::Nothing if is_last && marked > replay.group => {
-                Some(format!("group {marked} was durable, but the log ends with {}", replay.group))
-            }
-            SegmentTail::Nothing => None,
-            SegmentTail::Later(group) => Some(format!("group {group} comes after the damage")),
-            SegmentTail::Bytes { .. } if !is_last => {
-                Some("the next segment comes after the damage".to_owned())
-            }
-            SegmentTail::Bytes { .. } if marked > replay.group => {
-                Some(format!("group {marked} was durable"))
-            }
-            SegmentTail::Bytes { until, is_torn } => {
-                if is_torn {
-                    warn!(file = %path.display(), from = offset, "cut off an incomplete write");
-                } else {
-                    info!(file = %path.display(), from = offset, "erased old or unreadable bytes");
-                }
-                erase(&*file, offset.into(), until).map_err(OpenError::io("repair", &path))?;
-                None
-            }
-        };
-        if let Some(why) = was_durable {
-            let what =
-                format!("group {} at byte {offset} cannot be read, and {why}", replay.group + 1);
-            let intact = replay.describe_intact_part();
-            return Err(OpenError::damaged(&path, format!("{what}; {intact}")));
-        }
-        if is_last && position > 0 && offset == 0 {
+
+        let (file, offset) = recover_segment(disk, format, segment, is_last, marked, &mut replay)?;
+        if is_last && !is_first && offset == 0 {
             // The node crashed after it had created this segment, but before it wrote a group. Otherwise
             // the segment before it could be deleted as obsolete, and with it the last head.
-            disk.remove(&segments::name(segment)).map_err(OpenError::io("remove", &path))?;
+            let name = segments::name(segment);
+            disk.remove(&name).map_err(OpenError::io("remove", &disk.path(&name)))?;
             break;
         }
-        end = here;
+
+        end = RecordPlace { segment, offset };
         files.insert(segment, file);
         ends.insert(segment, offset);
     }
+
     // The process that created the last segment may have been killed before its name was durable.
     disk.sync_names().map_err(OpenError::io("sync", &disk.path("")))?;
+
     let file = files.get(&end.segment).map(Arc::clone);
-    let length = file.as_ref().map_or(Ok(0), |file| file.length());
-    let length = length.map_err(OpenError::io("read", &disk.path("")))?;
-    let (group, recent) = (replay.group, replay.recent(recent));
+    let length = match &file {
+        Some(file) => file.length().map_err(OpenError::io("read", &disk.path("")))?,
+        None => 0,
+    };
+
+    let group = replay.group;
+    let recent = replay.recent(recent);
     let (durable, first, entries) =
         replay.finish().map_err(|what| OpenError::damaged(&disk.path(""), what))?;
-    let end =
-        LogEnd::new(disk.clone(), RecordPlaces::new(first, entries, files), (file, length), ends);
+    let places = RecordPlaces::new(first, entries, files);
+    let end = LogEnd::new(disk.clone(), places, (file, length), ends);
     Ok(Recovered { durable, group, end, recent })
+}
+
+/// Replays a segment, and erases what follows its last complete group. Returns the open file, and the
+/// offset at which that group ends.
+fn recover_segment<D: DiskFolder>(
+    disk: &D,
+    format: Format,
+    segment: u32,
+    is_last: bool,
+    marked: u64,
+    replay: &mut Replay,
+) -> Result<(Arc<D::File>, u32), OpenError> {
+    let name = segments::name(segment);
+    let path = disk.path(&name);
+    let unreadable = |error| OpenError::io("read", &path)(error);
+
+    let file = Arc::new(disk.open(&name).map_err(unreadable)?);
+    if is_last {
+        file.settle().map_err(unreadable)?;
+    }
+
+    let mut window = Window::new(Arc::clone(&file));
+    let replayed = replay.segment(format, segment, &mut window).map_err(unreadable)?;
+    let offset = replayed.map_err(|what| OpenError::damaged(&path, what))?;
+
+    let tail = if offset >= D::SEGMENT {
+        SegmentTail::Nothing
+    } else {
+        let end = RecordPlace { segment, offset };
+        SegmentTail::read(format, end, replay.group, &mut window).map_err(unreadable)?
+    };
+    if let Some(why) = tail.proof_of_loss(replay.group, marked, is_last) {
+        let what = format!("group {} at byte {offset} cannot be read, and {why}", replay.group + 1);
+        let intact = replay.describe_intact_part();
+        return Err(OpenError::damaged(&path, format!("{what}; {intact}")));
+    }
+
+    if let SegmentTail::Bytes { until, is_torn } = tail {
+        report_erasure(&path, offset, is_torn);
+        erase(&*file, offset.into(), until).map_err(OpenError::io("repair", &path))?;
+    }
+    Ok((file, offset))
+}
+
+fn report_erasure(path: &Path, from: u32, is_torn: bool) {
+    if is_torn {
+        warn!(file = %path.display(), from, "cut off an incomplete write");
+    } else {
+        info!(file = %path.display(), from, "erased old or unreadable bytes");
+    }
 }
 
 /// What follows the last complete group of a segment.
@@ -138,37 +160,63 @@ enum SegmentTail {
 }
 
 impl SegmentTail {
+    /// Reads the rest of a segment in which `group` ends at `end`.
     fn read<F: DiskFile>(
         format: Format,
         end: RecordPlace,
         group: u64,
         window: &mut Window<F>,
-    ) -> std::io::Result<SegmentTail> {
-        let (mut last, mut is_torn) = (None, false);
+    ) -> io::Result<SegmentTail> {
+        // Where the last bytes end that are not zero.
+        let mut until = None;
+        let mut is_torn = false;
+
         let mut at = end.offset;
         loop {
             let bytes = window.get(at.into(), HEADER)?;
             if bytes.is_empty() {
-                return Ok(last
-                    .map_or(SegmentTail::Nothing, |until| SegmentTail::Bytes { until, is_torn }));
+                break;
             }
+
             let length = bytes.len().min(ALIGNMENT);
             if bytes[..length].iter().any(|byte| *byte != 0) {
-                last = Some(u64::from(at) + length as u64);
-                let place = RecordPlace { offset: at, ..end };
-                let header = format.header(place, bytes);
-                is_torn |= header.is_some();
-                if let Some(header) = header.filter(|header| header.group > group + 1) {
-                    return Ok(SegmentTail::Later(header.group));
+                until = Some(u64::from(at) + length as u64);
+                if let Some(header) = format.header(RecordPlace { offset: at, ..end }, bytes) {
+                    if header.group > group + 1 {
+                        return Ok(SegmentTail::Later(header.group));
+                    }
+                    is_torn = true;
                 }
             }
             at += length as u32;
+        }
+
+        Ok(match until {
+            Some(until) => SegmentTail::Bytes { until, is_torn },
+            None => SegmentTail::Nothing,
+        })
+    }
+
+    /// What shows that the group after `group` was durable once. `None` if nothing does.
+    fn proof_of_loss(&self, group: u64, marked: u64, is_last_segment: bool) -> Option<String> {
+        match self {
+            SegmentTail::Later(later) => Some(format!("group {later} comes after the damage")),
+            SegmentTail::Nothing if is_last_segment && marked > group => {
+                Some(format!("group {marked} was durable, but the log ends with {group}"))
+            }
+            SegmentTail::Bytes { .. } if !is_last_segment => {
+                Some("the next segment comes after the damage".to_owned())
+            }
+            SegmentTail::Bytes { .. } if marked > group => {
+                Some(format!("group {marked} was durable"))
+            }
+            SegmentTail::Nothing | SegmentTail::Bytes { .. } => None,
         }
     }
 }
 
 /// Overwrites a part of a file with zeros.
-fn erase(file: &impl DiskFile, from: u64, until: u64) -> std::io::Result<()> {
+fn erase(file: &impl DiskFile, from: u64, until: u64) -> io::Result<()> {
     file.write_at(from, &vec![0; (until - from) as usize])?;
     file.sync()
 }
@@ -201,6 +249,19 @@ struct UnconfirmedEntry {
     entry: RecoveredEntry,
 }
 
+impl UnconfirmedEntry {
+    fn new(stored: StoredEntry<'_>, place: RecordPlace) -> UnconfirmedEntry {
+        let StoredEntry { id, previous, content } = stored;
+        let (configuration, length) = match content {
+            StoredContent::Configuration(configuration) => (Some(configuration), 0),
+            StoredContent::Command(command) => (None, command.len() as u32),
+            StoredContent::NoOp => (None, 0),
+        };
+        let entry = RecoveredEntry { term: id.term, place, length };
+        UnconfirmedEntry { index: id.index, previous, configuration, entry }
+    }
+}
+
 impl Replay {
     /// Reads all complete groups of a segment. Returns the end of the last one, or what is wrong.
     fn segment<F: DiskFile>(
@@ -208,38 +269,28 @@ impl Replay {
         format: Format,
         segment: u32,
         window: &mut Window<F>,
-    ) -> std::io::Result<Result<u32, String>> {
+    ) -> io::Result<Result<u32, String>> {
         let mut complete = 0;
         let mut place = RecordPlace { segment, offset: 0 };
         let mut pending = Vec::new();
         // The oldest segment may begin with any group.
-        let mut group = self.head.as_ref().map(|_| self.group + 1);
+        let mut expected_group = if self.head.is_some() { Some(self.group + 1) } else { None };
+
         while let Some((header, body)) = window.record(format, place)? {
-            if *group.get_or_insert(header.group) != header.group {
+            if *expected_group.get_or_insert(header.group) != header.group {
                 break;
             }
+
             let next = place.offset + header.record() as u32;
             match body {
-                RecordBody::Entry(StoredEntry { id, previous, content }) => {
-                    let (configuration, length) = match content {
-                        StoredContent::Configuration(configuration) => (Some(configuration), 0),
-                        StoredContent::Command(command) => (None, command.len() as u32),
-                        StoredContent::NoOp => (None, 0),
-                    };
-                    let entry = RecoveredEntry { term: id.term, place, length };
-                    pending.push(UnconfirmedEntry {
-                        index: id.index,
-                        previous,
-                        configuration,
-                        entry,
-                    });
-                }
+                RecordBody::Entry(entry) => pending.push(UnconfirmedEntry::new(entry, place)),
                 RecordBody::Head(head) => {
                     if let Err(what) = self.apply(pending.drain(..), head) {
                         return Ok(Err(format!("{what}; {}", self.describe_intact_part())));
                     }
-                    (self.group, complete) = (header.group, next);
-                    group = Some(header.group + 1);
+                    self.group = header.group;
+                    complete = next;
+                    expected_group = Some(header.group + 1);
                 }
             }
             place.offset = next;
@@ -255,36 +306,43 @@ impl Replay {
         head: Head,
     ) -> Result<(), String> {
         let base = head.base.last;
-        while self.first <= base.index && self.entries.pop_front().is_some() {
-            self.first = self.first.next();
+        self.begin_after(base.index);
+
+        for entry in entries.filter(|entry| entry.index > base.index) {
+            self.append(entry, base)?;
         }
-        self.configurations = self.configurations.split_off(&base.index.next());
-        for UnconfirmedEntry { index, previous, configuration, entry } in entries {
-            if index <= base.index {
-                continue;
-            }
-            self.end_with(index.previous());
-            if self.entries.is_empty() {
-                self.first = index;
-            }
-            let before = match index.previous() {
-                before if before == base.index => Some(base.term),
-                before => self.term_at(before),
-            };
-            if before.is_some_and(|before| before != previous || before > entry.term) {
-                return Err(format!("entry {index} does not follow the one before it"));
-            }
-            if index != self.next() {
-                return Err(format!("the entries before {index} are missing"));
-            }
-            if configuration.as_ref().is_some_and(|it| !it.is_well_formed()) {
-                return Err(format!("entry {index} contains an invalid list of members"));
-            }
-            self.entries.push_back(entry);
-            self.configurations.extend(configuration.map(|it| (index, it)));
-        }
+
         self.end_with(head.last.index);
         self.head = Some(head);
+        Ok(())
+    }
+
+    /// Appends an entry to the log that begins after `base`. It replaces all entries from its index on.
+    fn append(&mut self, entry: UnconfirmedEntry, base: EntryId) -> Result<(), String> {
+        let UnconfirmedEntry { index, previous, configuration, entry } = entry;
+        self.end_with(index.previous());
+        if self.entries.is_empty() {
+            self.first = index;
+        }
+
+        let term_before = match index.previous() {
+            before if before == base.index => Some(base.term),
+            before => self.term_at(before),
+        };
+        if term_before.is_some_and(|term| term != previous || term > entry.term) {
+            return Err(format!("entry {index} does not follow the one before it"));
+        }
+        if index != self.next() {
+            return Err(format!("the entries before {index} are missing"));
+        }
+        if configuration.as_ref().is_some_and(|it| !it.is_well_formed()) {
+            return Err(format!("entry {index} contains an invalid list of members"));
+        }
+
+        self.entries.push_back(entry);
+        if let Some(configuration) = configuration {
+            self.configurations.insert(index, configuration);
+        }
         Ok(())
     }
 
@@ -296,6 +354,13 @@ impl Replay {
     fn term_at(&self, index: Index) -> Option<Term> {
         let position = usize::try_from(index.0.checked_sub(self.first.0)?).ok()?;
         self.entries.get(position).map(|entry| entry.term)
+    }
+
+    fn begin_after(&mut self, base: Index) {
+        while self.first <= base && self.entries.pop_front().is_some() {
+            self.first = self.first.next();
+        }
+        self.configurations = self.configurations.split_off(&base.next());
     }
 
     fn end_with(&mut self, last: Index) {
@@ -323,6 +388,7 @@ impl Replay {
         if let Some(until) = missing {
             return Err(format!("the entries from {first} to {until} are missing"));
         }
+
         let configurations = self.configurations.into_iter().collect();
         let mut entries = Entries { runs: Vec::new(), configurations };
         for (last, RecoveredEntry { term, .. }) in (first.0..).map(Index).zip(&self.entries) {
@@ -332,6 +398,7 @@ impl Replay {
             }
         }
         log.append(&entries);
+
         if log.last() != last {
             let EntryId { term, index } = log.last();
             return Err(format!(
@@ -340,14 +407,13 @@ impl Replay {
             ));
         }
         if hard_state.current_term < last.term {
-            let (term, last) = (hard_state.current_term, last.term);
+            let term = hard_state.current_term;
+            let last = last.term;
             return Err(format!("the current term is {term}, but the last entry has term {last}"));
         }
-        Ok((
-            Durable { hard_state, log },
-            first,
-            self.entries.into_iter().map(|it| it.place).collect(),
-        ))
+
+        let places = self.entries.into_iter().map(|entry| entry.place).collect();
+        Ok((Durable { hard_state, log }, first, places))
     }
 
     /// The last of the entries that are missing between the snapshot and the entries that were read.
@@ -362,6 +428,7 @@ impl Replay {
         if let Some(until) = self.missing_until() {
             return format!("the entries up to {until} are not in the log either");
         }
+
         match &self.head {
             Some(Head { last: EntryId { term, index }, .. }) => {
                 format!("the log is intact up to entry {index} of term {term}")

@@ -66,20 +66,26 @@ impl Remains {
             }
             directory => (directory?, None),
         };
-        let (owner, format) = (directory.identity, Format { seed: directory.identity.incarnation });
-        let [root, log, states] = [directory.path.clone(), directory.log(), directory.states()]
-            .map(|it| ReadOnly(Folder::at(it)));
-        let (log, snapshot, places) = match as_a_node(&log, &states, format, accepts_damage) {
+        let owner = directory.identity;
+        let format = Format { seed: owner.incarnation };
+
+        let log_folder = ReadOnly(Folder::at(directory.log()));
+        let states = ReadOnly(Folder::at(directory.states()));
+        let (log, snapshot, places) = match as_a_node(&log_folder, &states, format, accepts_damage)
+        {
             Err(error) if accepts_damage && is_damage(&error) => {
                 damage.get_or_insert(error);
-                piece_by_piece(&log, &states, format)?
+                piece_by_piece(&log_folder, &states, format)?
             }
             whole => whole?,
         };
+
+        let root = ReadOnly(directory.root());
         let history = small_files::text_of(&root, HISTORY).ok().flatten();
         let is_old_copy = history.is_some_and(|text| says_old_copy(&text));
         let register = small_files::text_of(&root, REGISTER).ok().flatten();
         let is_borrowed = register.is_some_and(|text| says_borrowed(&text));
+
         let reader = SegmentReader {
             places,
             format,
@@ -110,10 +116,13 @@ fn as_a_node(
     checks_snapshot: bool,
 ) -> Result<Readable, OpenError> {
     let opened = log_storage::read(log, states.clone(), format, 0)?;
-    let (log, places) = (opened.log.durable.log, opened.log.end.places);
-    let snapshot = match checks_snapshot {
-        true => intact_snapshot(states, format, log.base())?,
-        false => opened.snapshots.find(log.base()).map(|state| state.bytes),
+    let log = opened.log.durable.log;
+    let places = opened.log.end.places;
+
+    let snapshot = if checks_snapshot {
+        intact_snapshot(states, format, log.base())?
+    } else {
+        opened.snapshots.find(log.base()).map(|state| state.bytes)
     };
     Ok((log, snapshot, places))
 }
@@ -129,13 +138,17 @@ fn intact_snapshot(
     if let Some((path, what)) = &files.loss {
         return Err(OpenError::damaged(path, what));
     }
+
     let Some(state) = files.find(last) else { return Ok(None) };
     for chunk in state.bytes.chunks() {
         let path = states.path(&chunk.name.to_string());
-        chunk.read().map_err(|error| match is_loss(&error) {
-            true => OpenError::damaged(&path, error.to_string()),
-            false => OpenError::io("read", &path)(error),
-        })?;
+        match chunk.read() {
+            Ok(_) => {}
+            Err(error) if is_loss(&error) => {
+                return Err(OpenError::damaged(&path, error.to_string()));
+            }
+            Err(error) => return Err(OpenError::io("read", &path)(error)),
+        }
     }
     Ok(Some(state.bytes))
 }
@@ -147,34 +160,23 @@ fn piece_by_piece(
     states: &ReadOnly,
     format: Format,
 ) -> Result<Readable, OpenError> {
-    let (mut found, mut files) = (IntactEntries::default(), BTreeMap::new());
+    let mut found = IntactEntries::default();
+    let mut files = BTreeMap::new();
     for segment in segments::list(disk).map_err(OpenError::io("list", &disk.path("")))? {
         let name = segments::name(segment);
         let read = disk.open(&name).map(Arc::new).and_then(|file| {
             files.insert(segment, Arc::clone(&file));
             found.add_segment(format, segment, file)
         });
-        if let Some(error) = read.err().filter(|error| !is_loss(error)) {
+        if let Err(error) = read
+            && !is_loss(&error)
+        {
             return Err(OpenError::io("read", &disk.path(&name))(error));
         }
     }
-    let names = states.list().map_err(OpenError::io("list", &states.path("")))?;
-    let bases = names.iter().filter_map(|name| snapshot_files::last_of(name));
-    let mut bases: Vec<EntryId> = bases.chain([EntryId::ZERO]).collect();
-    bases.sort_by_cached_key(|base| {
-        let last = found.after(*base).last().map_or(*base, |(id, _)| id);
-        std::cmp::Reverse((last.term, last.index, base.index))
-    });
-    let (mut base, mut snapshot) = (EntryId::ZERO, None);
-    for candidate in bases {
-        match intact_snapshot(states, format, candidate) {
-            Err(error) if is_damage(&error) => {}
-            intact => {
-                (base, snapshot) = (candidate, intact?);
-                break;
-            }
-        }
-    }
+
+    let (base, snapshot) = best_snapshot(states, format, &found)?;
+
     let mut entries = Entries { runs: Vec::new(), configurations: Vec::new() };
     let mut places = VecDeque::new();
     for (EntryId { term, index }, place) in found.after(base) {
@@ -184,9 +186,33 @@ fn piece_by_piece(
         }
         places.push_back(place);
     }
+
     let mut log = Log::from_snapshot(Snapshot::new(base, Configuration::default()));
     log.append(&entries);
     Ok((log, snapshot, Arc::new(RecordPlaces::new(base.index.next(), places, files))))
+}
+
+/// The last entry and the bytes of the intact snapshot from which the entries lead furthest.
+fn best_snapshot(
+    states: &ReadOnly,
+    format: Format,
+    found: &IntactEntries,
+) -> Result<(EntryId, Option<StateBytes>), OpenError> {
+    let names = states.list().map_err(OpenError::io("list", &states.path("")))?;
+    let bases = names.iter().filter_map(|name| snapshot_files::last_of(name));
+    let mut bases: Vec<EntryId> = bases.chain([EntryId::ZERO]).collect();
+    bases.sort_by_cached_key(|base| {
+        let last = found.after(*base).last().map_or(*base, |(id, _)| id);
+        std::cmp::Reverse((last.term, last.index, base.index))
+    });
+
+    for base in bases {
+        match intact_snapshot(states, format, base) {
+            Err(error) if is_damage(&error) => {}
+            intact => return Ok((base, intact?)),
+        }
+    }
+    Ok((EntryId::ZERO, None))
 }
 
 /// The entries that no intact record has replaced.
@@ -208,22 +234,28 @@ impl IntactEntries {
         segment: u32,
         file: Arc<ReadOnlyFile>,
     ) -> io::Result<()> {
-        let (length, mut window) = (file.length()?, Window::new(file));
+        let length = file.length()?;
+        let mut window = Window::new(file);
+
         let mut at = 0;
-        while let Some(offset) = u32::try_from(at).ok().filter(|_| at < length) {
+        while at < length
+            && let Ok(offset) = u32::try_from(at)
+        {
             let place = RecordPlace { segment, offset };
             let Some((header, body)) = window.record(format, place)? else {
                 at += ALIGNMENT as u64;
                 continue;
             };
             at += header.record() as u64;
+
             match body {
                 // Padding.
                 RecordBody::Entry(entry) if entry.id.index == Index::ZERO => {}
                 RecordBody::Entry(entry) => {
                     self.end_with(entry.id.index.previous());
-                    let (term, previous) = (entry.id.term, entry.previous);
-                    self.0.insert(entry.id.index, IntactEntry { term, previous, place });
+                    let intact =
+                        IntactEntry { term: entry.id.term, previous: entry.previous, place };
+                    self.0.insert(entry.id.index, intact);
                 }
                 RecordBody::Head(head) => self.end_with(head.last.index),
             }
@@ -241,10 +273,12 @@ impl IntactEntries {
     /// next one then names another term.
     fn after(&self, base: EntryId) -> impl Iterator<Item = (EntryId, RecordPlace)> + '_ {
         self.0.range(base.index.next()..).scan(base, |last, (index, entry)| {
-            (*index == last.index.next() && entry.previous == last.term).then(|| {
-                *last = EntryId { term: entry.term, index: *index };
-                (*last, entry.place)
-            })
+            let follows = *index == last.index.next() && entry.previous == last.term;
+            if !follows {
+                return None;
+            }
+            *last = EntryId { term: entry.term, index: *index };
+            Some((*last, entry.place))
         })
     }
 }

@@ -47,17 +47,21 @@ impl<D: DiskFolder> StoredFiles for ScrubbedFiles<D> {
     fn list(&self, only_quick: bool) -> Vec<StoredFile> {
         let texts = self.texts.iter().flat_map(TextFiles::names).map(StoredFile::Text);
         let mut files: Vec<StoredFile> = texts.chain([StoredFile::Mark]).collect();
+
         let mut numbers: Vec<u32> = lock(&self.ends).keys().copied().collect();
         let states = self.snapshots.durable();
         let mut chunks: Vec<_> = states.iter().flat_map(|state| state.bytes.names()).collect();
         chunks.sort_unstable();
         chunks.dedup();
+
+        // A segment or a chunk is quick to check only if its file is missing.
         if only_quick {
             let present = segments::list(&self.log).unwrap_or_default();
             numbers.retain(|segment| !present.contains(segment));
             let present = self.snapshots.present().unwrap_or_default();
             chunks.retain(|chunk| !present.contains(chunk));
         }
+
         files.extend(states.iter().map(|state| StoredFile::List(state.last)));
         files.extend(numbers.into_iter().map(StoredFile::Segment));
         files.extend(chunks.into_iter().map(StoredFile::Chunk));
@@ -65,20 +69,7 @@ impl<D: DiskFolder> StoredFiles for ScrubbedFiles<D> {
     }
 
     fn check(&self, file: &StoredFile, from: u32) -> Result<CheckedPiece, FileDamage> {
-        let whole = |bytes| CheckedPiece { bytes, next: None };
-        let checked = match file {
-            StoredFile::Text(name) => {
-                self.texts.as_ref().map_or(Ok(0), |it| it.check(name)).map(whole)
-            }
-            StoredFile::Mark => self.check_mark().map(whole),
-            StoredFile::Segment(segment) => self.check_segment(*segment, from),
-            StoredFile::List(last) => self.snapshots.check_list(*last).map(whole),
-            StoredFile::Chunk(name) => {
-                let chunk = self.snapshots.chunks.get(*name);
-                chunk.map_or(Ok(0), |chunk| Ok(chunk.read()?.len() as u64)).map(whole)
-            }
-        };
-        match checked {
+        match self.check_piece(file, from) {
             // The node may have removed or reused the file meanwhile.
             Err(error) if is_damage(&error) && self.is_needed(file) => {
                 Err(FileDamage { path: self.path(file), error })
@@ -91,6 +82,7 @@ impl<D: DiskFolder> StoredFiles for ScrubbedFiles<D> {
         if self.texts.as_ref().is_some_and(TextFiles::is_foreign) {
             return None;
         }
+
         // If the log writer has ended, the node stops anyway.
         match file {
             StoredFile::Text(name) => {
@@ -99,9 +91,13 @@ impl<D: DiskFolder> StoredFiles for ScrubbedFiles<D> {
                 }
                 None
             }
-            StoredFile::Mark => self.jobs.send(Job::RenewMark).ok().and(None),
+            StoredFile::Mark => {
+                let _ = self.jobs.send(Job::RenewMark);
+                None
+            }
             StoredFile::Segment(segment) => {
-                self.jobs.send(Job::AbandonSegment(*segment)).ok().and(Some(Remedy::Compaction))
+                self.jobs.send(Job::AbandonSegment(*segment)).ok()?;
+                Some(Remedy::Compaction)
             }
             StoredFile::List(_) | StoredFile::Chunk(_) => {
                 self.latest_with(file).map(Remedy::Snapshot)
@@ -110,18 +106,38 @@ impl<D: DiskFolder> StoredFiles for ScrubbedFiles<D> {
     }
 
     fn rewrite(&self, state: MachineState) -> io::Result<()> {
-        // If the log writer has ended, the node stops anyway.
-        self.snapshots.rewrite(state)?.into_iter().for_each(|job| drop(self.jobs.send(job)));
+        if let Some(job) = self.snapshots.rewrite(state)? {
+            // If the log writer has ended, the node stops anyway.
+            let _ = self.jobs.send(job);
+        }
         Ok(())
     }
 }
 
 impl<D: DiskFolder> ScrubbedFiles<D> {
+    /// Checks a piece of a segment, or all of any other file.
+    fn check_piece(&self, file: &StoredFile, from: u32) -> io::Result<CheckedPiece> {
+        let bytes = match file {
+            StoredFile::Segment(segment) => return self.check_segment(*segment, from),
+            StoredFile::Text(name) => match &self.texts {
+                Some(texts) => texts.check(name)?,
+                None => 0,
+            },
+            StoredFile::Mark => self.check_mark()?,
+            StoredFile::List(last) => self.snapshots.check_list(*last)?,
+            StoredFile::Chunk(name) => match self.snapshots.chunks.get(*name) {
+                Some(chunk) => chunk.read()?.len() as u64,
+                None => 0,
+            },
+        };
+        Ok(CheckedPiece { bytes, next: None })
+    }
+
     fn check_mark(&self) -> io::Result<u64> {
-        let marked = DurableMarker::read_stored(&self.log, self.reading.format.seed)?;
-        marked
-            .map(|_| D::PAGE as u64)
-            .ok_or_else(|| damaged("none of its numbers is intact".to_owned()))
+        match DurableMarker::read_stored(&self.log, self.reading.format.seed)? {
+            Some(_) => Ok(D::PAGE as u64),
+            None => Err(damaged("none of its numbers is intact".to_owned())),
+        }
     }
 
     /// Checks all records, obsolete ones too: recovery refuses a segment with any damaged record.
@@ -129,11 +145,13 @@ impl<D: DiskFolder> ScrubbedFiles<D> {
         let Some(end) = lock(&self.ends).get(&segment).copied() else {
             return Ok(CheckedPiece::default());
         };
+
         let file = self.log.open(&segments::name(segment))?;
         if from == 0 {
             file.uncache()?;
         }
         file.stop_reading_ahead();
+
         let mut window = Window::reading(Arc::new(file), BYTES_PER_PAUSE.min(D::CHUNK));
         let mut place = RecordPlace { segment, offset: from };
         while place.offset < end && ((place.offset - from) as usize) < D::CHUNK {
@@ -143,10 +161,9 @@ impl<D: DiskFolder> ScrubbedFiles<D> {
             place.offset += header.record() as u32;
             pause();
         }
-        Ok(CheckedPiece {
-            bytes: (place.offset - from).into(),
-            next: Some(place.offset).filter(|next| *next < end),
-        })
+
+        let next = if place.offset < end { Some(place.offset) } else { None };
+        Ok(CheckedPiece { bytes: (place.offset - from).into(), next })
     }
 
     fn is_needed(&self, file: &StoredFile) -> bool {

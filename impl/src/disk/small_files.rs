@@ -18,17 +18,18 @@ use crate::runtime::lock::lock;
 
 /// The text in a file, or `None` if the file does not exist.
 pub(super) fn text_of(root: &impl DiskFolder, name: &str) -> Result<Option<String>, OpenError> {
-    let read = || {
-        let file = root.open(name)?;
-        let mut bytes = vec![0; file.length()?.min(LONGEST) as usize];
-        file.read_at(0, &mut bytes)?;
+    match root.open(name).and_then(|file| read_bytes(&file)) {
         // Bytes that are no text fail the checksum.
-        io::Result::Ok(String::from_utf8_lossy(&bytes).into_owned())
-    };
-    match read() {
+        Ok(bytes) => Ok(Some(String::from_utf8_lossy(&bytes).into_owned())),
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
-        text => text.map(Some).map_err(OpenError::io("read", &root.path(name))),
+        Err(error) => Err(OpenError::io("read", &root.path(name))(error)),
     }
+}
+
+fn read_bytes(file: &impl DiskFile) -> io::Result<Vec<u8>> {
+    let mut bytes = vec![0; file.length()?.min(LONGEST) as usize];
+    file.read_at(0, &mut bytes)?;
+    Ok(bytes)
 }
 
 /// No valid file has as many bytes.
@@ -76,6 +77,7 @@ impl<D: DiskFolder> TextFiles<D> {
         let root = &self.root;
         // The last process may have been killed before the name of a new file was durable.
         root.sync_names().map_err(OpenError::io("sync", &root.path("")))?;
+
         let missing = || OpenError::damaged(&root.path(REGISTER), "it is missing");
         let texts = SavedTexts {
             register: self.read(REGISTER)?.ok_or_else(missing)?,
@@ -84,6 +86,7 @@ impl<D: DiskFolder> TextFiles<D> {
             evidence: self.read(EVIDENCE)?,
             settings: self.read(SETTINGS)?,
         };
+
         let files = self.clone();
         let save = move |name: &str, text: &str| Ok(files.save(name, text)?);
         Register::open((own.node, own.incarnation), texts, Box::new(save))
@@ -92,7 +95,9 @@ impl<D: DiskFolder> TextFiles<D> {
 
     fn read(&self, name: &str) -> Result<Option<String>, OpenError> {
         let text = text_of(&self.root, name)?;
-        lock(&self.texts).extend(text.clone().map(|text| (name.to_owned(), text)));
+        if let Some(text) = &text {
+            lock(&self.texts).insert(name.to_owned(), text.clone());
+        }
         Ok(text)
     }
 
@@ -113,25 +118,27 @@ impl<D: DiskFolder> TextFiles<D> {
     pub(super) fn check(&self, name: &str) -> io::Result<u64> {
         let texts = lock(&self.texts);
         let Some(text) = texts.get(name) else { return Ok(0) };
+
         let file = self.root.open(name)?;
         file.uncache()?;
-        let mut bytes = vec![0; file.length()?.min(LONGEST) as usize];
-        file.read_at(0, &mut bytes)?;
-        match String::from_utf8_lossy(&bytes) == *text {
-            true => Ok(bytes.len() as u64),
-            false => Err(io::Error::new(io::ErrorKind::InvalidData, "its content has changed")),
+        let bytes = read_bytes(&file)?;
+        if String::from_utf8_lossy(&bytes) != *text {
+            return Err(io::Error::new(io::ErrorKind::InvalidData, "its content has changed"));
         }
+        Ok(bytes.len() as u64)
     }
 
     /// Whether somebody has put the directory of another node in the place of this one.
     pub(super) fn is_foreign(&self) -> bool {
-        let found = DirectoryIdentity::read(&self.root).ok().flatten();
-        found.is_some_and(|it| Some(&identity::print(&it)) != lock(&self.texts).get(IDENTITY))
+        let Ok(Some(found)) = DirectoryIdentity::read(&self.root) else { return false };
+        lock(&self.texts).get(IDENTITY) != Some(&identity::print(&found))
     }
 
     /// Writes a file again.
     pub(super) fn repair(&self, name: &str) -> Result<(), OpenError> {
-        lock(&self.texts).get(name).map_or(Ok(()), |text| replace(&self.root, name, text))
+        let texts = lock(&self.texts);
+        let Some(text) = texts.get(name) else { return Ok(()) };
+        replace(&self.root, name, text)
     }
 }
 
@@ -149,5 +156,6 @@ pub fn forget(directory: impl AsRef<Path>, id: NodeId) -> Result<bool, OpenError
     let Some(text) = open_register(&root, &directory.identity)?.without(id) else {
         return Ok(false);
     };
-    replace(&root, REGISTER, &text).map(|()| true)
+    replace(&root, REGISTER, &text)?;
+    Ok(true)
 }

@@ -68,56 +68,71 @@ impl<D: DiskFolder> SnapshotFiles<D> {
         base: EntryId,
         space: Arc<Space>,
     ) -> Result<SnapshotFiles<D>, OpenError> {
-        let list = (base.index > Index::ZERO).then(|| name(base));
-        let mut there = Vec::new();
+        let list = if base.index > Index::ZERO { Some(name(base)) } else { None };
+
+        let mut present = Vec::new();
         for file in disk.list().map_err(OpenError::io("list", &disk.path("")))? {
             if let Some(chunk) = ChunkName::parse(&file) {
-                there.push(chunk);
+                present.push(chunk);
             } else if Some(&file) != list.as_ref() && is_ours(&file) {
                 disk.remove(&file).map_err(OpenError::io("remove", &disk.path(&file)))?;
             }
         }
-        let chunks = ChunkStore::on(
-            Arc::new(ChunkFolder(disk.clone(), Arc::clone(&space))),
-            D::CHUNK,
-            there,
-        );
-        let (states, listing) = (Mutex::default(), Mutex::default());
-        let mut snapshots =
-            SnapshotFiles { disk, seed, space, listing, loss: None, chunks, states };
-        if let Some(list) = list {
-            let path = snapshots.disk.path(&list);
-            let bytes = match snapshots.load(base) {
-                Ok(bytes) => bytes,
-                Err(error) if is_loss(&error) => {
-                    snapshots.loss = Some((path.clone(), error.to_string()));
-                    StateBytes::lost(format!("{} is damaged: {error}", path.display()))
-                }
-                Err(error) => return Err(OpenError::io("read", &path)(error)),
-            };
-            snapshots.hold(MachineState { last: base, bytes });
-            snapshots.lock().base = base.index;
-            snapshots.lock().written.insert(base.index);
+
+        let folder = ChunkFolder { disk: disk.clone(), space: Arc::clone(&space) };
+        let mut snapshots = SnapshotFiles {
+            disk,
+            seed,
+            space,
+            listing: Mutex::default(),
+            loss: None,
+            chunks: ChunkStore::on(Arc::new(folder), D::CHUNK, present),
+            states: Mutex::default(),
+        };
+        if list.is_some() {
+            snapshots.recover(base)?;
         }
         Ok(snapshots)
+    }
+
+    /// Loads the snapshot that the log begins with, or notes its loss.
+    fn recover(&mut self, base: EntryId) -> Result<(), OpenError> {
+        let path = self.disk.path(&name(base));
+        let bytes = match self.load(base) {
+            Ok(bytes) => bytes,
+            Err(error) if is_loss(&error) => {
+                self.loss = Some((path.clone(), error.to_string()));
+                StateBytes::lost(format!("{} is damaged: {error}", path.display()))
+            }
+            Err(error) => return Err(OpenError::io("read", &path)(error)),
+        };
+
+        self.hold(MachineState { last: base, bytes });
+        self.begin_with(base.index);
+        self.lock().written.insert(base.index);
+        Ok(())
     }
 
     /// Makes a snapshot durable, and returns what to tell the log writer.
     pub(crate) fn keep(&self, state: MachineState) -> Job {
         let MachineState { last, bytes } = state;
         let Err(error) = self.write(last, &bytes) else { return Job::Kept(last) };
+
         let folder = self.disk.path("");
         let what = format!("the snapshot up to entry {} to {}", last.index, folder.display());
         let failure = StorageError::Disk { what, reason: error.to_string() };
+
         // The disk is full, or a chunk has vanished. The log is none the worse for that.
         let is_harmless = matches!(
             error.kind(),
             io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded | io::ErrorKind::NotFound
         );
         let mut states = self.lock();
-        if !is_harmless || last.index == states.base || states.written.contains(&last.index) {
+        let is_needed = last.index == states.base || states.written.contains(&last.index);
+        if !is_harmless || is_needed {
             return Job::Failed(failure);
         }
+
         // Frees the chunks for the log. The log writer refuses any write that needs this snapshot.
         states.held.remove(&last.index);
         drop((states, bytes));
@@ -134,6 +149,7 @@ impl<D: DiskFolder> SnapshotFiles<D> {
         if state.last.index <= self.lock().base {
             return Ok(None);
         }
+
         self.hold(state.clone());
         match self.keep(state) {
             Job::Abandoned(_, why) | Job::Failed(why) => Err(io::Error::other(why)),
@@ -153,14 +169,12 @@ impl<D: DiskFolder> SnapshotFiles<D> {
         let Some(state) = self.durable().into_iter().find(|state| state.last == last) else {
             return Ok(0);
         };
+
         let list = read_file(&self.disk, &name(last))?;
-        match list == self.list_of(last, state.bytes.chunks()) {
-            true => Ok(list.len() as u64),
-            false => Err(io::Error::new(
-                io::ErrorKind::InvalidData,
-                "it is not the list of a whole snapshot",
-            )),
+        if list != self.list_of(last, state.bytes.chunks()) {
+            return Err(damaged("it is not the list of a whole snapshot"));
         }
+        Ok(list.len() as u64)
     }
 
     /// The chunks that have a file.
@@ -171,16 +185,17 @@ impl<D: DiskFolder> SnapshotFiles<D> {
     /// Copies the chunks that are not in this directory yet, and writes the list.
     fn write(&self, last: EntryId, bytes: &StateBytes) -> io::Result<()> {
         let chunks = self.chunks.adopt(bytes)?;
+
         // Each chunk was read when it became part of the snapshot, but that may be hours ago.
         let present = self.present()?;
         if let Some(gone) = chunks.iter().find(|chunk| !present.contains(&chunk.name)) {
-            return Err(io::Error::new(
-                io::ErrorKind::NotFound,
-                format!("its chunk {} is missing", gone.name),
-            ));
+            let what = format!("its chunk {} is missing", gone.name);
+            return Err(io::Error::new(io::ErrorKind::NotFound, what));
         }
+
         let listing = lock(&self.listing);
         self.save(last, &chunks)?;
+
         let mut states = self.lock();
         states.written.insert(last.index);
         // The log may have gone on, or may have got another snapshot at this index.
@@ -190,14 +205,19 @@ impl<D: DiskFolder> SnapshotFiles<D> {
         }
         let first_needed = states.first_needed;
         drop((states, listing));
+
+        self.remove_lists_before(first_needed);
+        self.chunks.sweep();
+        Ok(())
+    }
+
+    fn remove_lists_before(&self, first_needed: Index) {
         for name in self.disk.list().unwrap_or_default() {
-            if index_of(&name).is_some_and(|state| state < first_needed) {
+            if index_of(&name).is_some_and(|index| index < first_needed) {
                 // On an error, the next opening deletes the file.
                 let _ = self.disk.remove(&name);
             }
         }
-        self.chunks.sweep();
-        Ok(())
     }
 
     /// Holds a snapshot until the log on the disk begins with a later one.
@@ -218,14 +238,17 @@ impl<D: DiskFolder> SnapshotFiles<D> {
         let needed = states.held.split_off(&index);
         let obsolete = std::mem::replace(&mut states.held, needed);
         drop((states, obsolete));
+
         self.space.has_garbage.store(true, Relaxed);
     }
 
     /// Looks up the snapshot with exactly this last entry.
     pub(crate) fn find(&self, last: EntryId) -> Option<MachineState> {
         let states = self.lock();
-        let held = states.held.get(&last.index).filter(|_| last.index >= states.base);
-        held.filter(|state| state.last == last).cloned()
+        if last.index < states.base {
+            return None;
+        }
+        states.held.get(&last.index).filter(|state| state.last == last).cloned()
     }
 
     fn lock(&self) -> MutexGuard<'_, SnapshotIndex> {
@@ -235,7 +258,7 @@ impl<D: DiskFolder> SnapshotFiles<D> {
 
     /// Writes the list of chunks. The snapshot is durable when this returns.
     fn save(&self, last: EntryId, chunks: &[Arc<SnapshotChunk>]) -> io::Result<()> {
-        write_file(&self.disk, (UNFINISHED, &name(last)), &self.list_of(last, chunks))
+        write_file(&self.disk, UNFINISHED, &name(last), &self.list_of(last, chunks))
     }
 
     fn list_of(&self, last: EntryId, chunks: &[Arc<SnapshotChunk>]) -> Vec<u8> {
@@ -247,15 +270,18 @@ impl<D: DiskFolder> SnapshotFiles<D> {
     /// Reads the list of the snapshot's chunks, and looks for them. Their bytes are checked when they
     /// are read.
     fn load(&self, last: EntryId) -> io::Result<StateBytes> {
-        let damaged = |what: String| io::Error::new(io::ErrorKind::InvalidData, what);
         let list = read_file(&self.disk, &name(last))?;
-        let names = list.len().checked_sub(SEAL_LENGTH).map(|length| &list[..length]);
-        let names = names.ok_or_else(|| damaged("the file is too short".to_owned()))?;
+        let Some(length) = list.len().checked_sub(SEAL_LENGTH) else {
+            return Err(damaged("the file is too short"));
+        };
+        let names = &list[..length];
+
         let mut sealed = names.to_vec();
         self.seal(&mut sealed, last);
         if sealed != list {
-            return Err(damaged("its checksum does not match".to_owned()));
+            return Err(damaged("its checksum does not match"));
         }
+
         let chunks = names.as_chunks().0.iter().map(|name| {
             let name = ChunkName::from_bytes(name);
             self.chunks.get(name).ok_or_else(|| damaged(format!("its chunk {name} is missing")))
@@ -274,27 +300,31 @@ impl<D: DiskFolder> SnapshotFiles<D> {
 const SEAL_LENGTH: usize = 24;
 
 /// The chunks of a node, each in a file.
-struct ChunkFolder<D>(D, Arc<Space>);
+struct ChunkFolder<D> {
+    disk: D,
+    space: Arc<Space>,
+}
 
 impl<D: DiskFolder> ChunkFiles for ChunkFolder<D> {
     fn write(&self, name: ChunkName, bytes: &[u8], before: u64) -> io::Result<()> {
-        if !self.0.has_room_for_snapshot(before) {
+        if !self.disk.has_room_for_snapshot(before) {
             let what = "the rest of the disk is reserved for the log";
             return Err(io::Error::new(io::ErrorKind::StorageFull, what));
         }
-        let written = write_file(&self.0, (UNFINISHED_CHUNK, &name.to_string()), bytes);
-        self.1.note(self.0.usage());
+
+        let written = write_file(&self.disk, UNFINISHED_CHUNK, &name.to_string(), bytes);
+        self.space.note(self.disk.usage());
         written
     }
 
     fn read(&self, name: ChunkName) -> io::Result<Vec<u8>> {
-        read_file(&self.0, &name.to_string())
+        read_file(&self.disk, &name.to_string())
     }
 
     fn remove(&self, name: ChunkName) {
         // A file that stays is found by the next opening.
-        let _ = self.0.remove(&name.to_string());
-        self.1.note(self.0.usage());
+        let _ = self.disk.remove(&name.to_string());
+        self.space.note(self.disk.usage());
     }
 }
 
@@ -303,11 +333,7 @@ const BYTES_PER_SYNC: usize = 128 << 10;
 
 /// Writes a file under a temporary name, syncs it, reads it back, and gives it its name. A power loss meanwhile
 /// may take the file away, but never a part of it.
-fn write_file(
-    disk: &impl DiskFolder,
-    (temporary, name): (&str, &str),
-    bytes: &[u8],
-) -> io::Result<()> {
+fn write_file(disk: &impl DiskFolder, temporary: &str, name: &str, bytes: &[u8]) -> io::Result<()> {
     let write = || {
         let file = disk.create(temporary)?;
         for (piece, at) in bytes.chunks(BYTES_PER_SYNC).zip((0..).step_by(BYTES_PER_SYNC)) {
@@ -315,16 +341,16 @@ fn write_file(
             file.sync()?;
             pause();
         }
+
         if read_whole(&file)? != bytes {
-            return Err(io::Error::new(
-                io::ErrorKind::InvalidData,
-                "the disk returns other bytes than it was given: check the disk",
-            ));
+            return Err(damaged("the disk returns other bytes than it was given: check the disk"));
         }
+
         disk.rename(temporary, name)?;
         // Otherwise a transfer would repeat many chunks after a power loss.
         disk.sync_names()
     };
+
     // Gives the room back, because the disk may be full.
     write().inspect_err(|_| drop(disk.remove(temporary)))
 }
@@ -340,12 +366,14 @@ fn read_whole(file: &impl DiskFile) -> io::Result<Vec<u8>> {
     if is_slow() {
         file.stop_reading_ahead();
     }
+
     let mut read = 0;
     for piece in bytes.chunks_mut(BYTES_PER_PAUSE) {
         read += file.read_at(read as u64, piece)?;
         pause();
     }
     bytes.truncate(read);
+
     // An error concerns only the speed.
     let _ = file.uncache();
     Ok(bytes)
@@ -411,8 +439,12 @@ pub(super) fn last_of(file: &str) -> Option<EntryId> {
 /// Whether another start would not find the snapshot either. A missing permission, for example, is no loss.
 pub(super) fn is_loss(error: &io::Error) -> bool {
     const EIO: i32 = 5;
-    matches!(error.kind(), io::ErrorKind::InvalidData | io::ErrorKind::NotFound)
-        || cfg!(unix) && error.raw_os_error() == Some(EIO)
+    let is_unreadable = cfg!(unix) && error.raw_os_error() == Some(EIO);
+    is_unreadable || matches!(error.kind(), io::ErrorKind::InvalidData | io::ErrorKind::NotFound)
+}
+
+fn damaged(what: impl Into<String>) -> io::Error {
+    io::Error::new(io::ErrorKind::InvalidData, what.into())
 }
 
 /// Whether this is a list or an unfinished file. A volume may add files of its own to any folder.

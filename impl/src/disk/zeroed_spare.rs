@@ -27,6 +27,7 @@ impl<F: DiskFile> ZeroedSpare<F> {
         let file = disk.create(name)?;
         let is_wanted = Arc::new(());
         let wanted = Arc::downgrade(&is_wanted);
+
         let work = move || fill(file, D::SEGMENT, &wanted);
         let filling = thread::Builder::new().name("quorate-zeros".to_owned()).spawn(work)?;
         Ok(ZeroedSpare { filling, _is_wanted: is_wanted })
@@ -38,18 +39,26 @@ impl<F: DiskFile> ZeroedSpare<F> {
 
     /// `None` if the file is not full yet, or if the disk has failed.
     pub(super) fn into_file(self) -> Option<F> {
-        self.has_ended().then(|| self.filling.join())?.ok()?.ok()
+        if !self.has_ended() {
+            return None;
+        }
+        self.filling.join().ok()?.ok()
     }
 }
 
 fn fill<F: DiskFile>(file: F, length: u32, wanted: &Weak<()>) -> io::Result<F> {
     let zeros = vec![0; PIECE];
     for at in (0..length).step_by(PIECE) {
-        wanted.upgrade().ok_or(io::ErrorKind::Interrupted)?;
+        if wanted.upgrade().is_none() {
+            return Err(io::ErrorKind::Interrupted.into());
+        }
+
         file.write_at(at.into(), &zeros)?;
         // This starts the write, and spares the disk a flush for each piece.
         file.uncache()?;
         thread::sleep(PAUSE);
     }
-    file.sync().map(|()| file)
+
+    file.sync()?;
+    Ok(file)
 }
