@@ -100,6 +100,12 @@ enum Location {
     Lost(String),
 }
 
+impl Location {
+    fn on_disk(files: &Arc<dyn ChunkFiles>, was_intact: Option<bool>) -> Location {
+        Location::Disk { files: Arc::clone(files), was_intact: Mutex::new(was_intact) }
+    }
+}
+
 /// The files of the chunks.
 pub(crate) trait ChunkFiles: Send + Sync {
     /// Writes a file, for a snapshot that has written `before` bytes already. The file is durable when
@@ -129,9 +135,11 @@ impl SnapshotChunk {
                 return Err(io::Error::new(io::ErrorKind::InvalidData, why.clone()));
             }
         };
+
         let read = files.read(self.name);
         let is_right = read.as_ref().is_ok_and(|bytes| ChunkName::of(bytes) == self.name);
         *lock(was_intact) = Some(is_right);
+
         match read {
             Ok(_) if !is_right => {
                 let what =
@@ -149,6 +157,11 @@ impl SnapshotChunk {
     /// Whether the bytes are right. Reads them if nobody has done it since the node started.
     fn is_intact(&self) -> bool {
         self.was_intact() == Some(true) || self.read().is_ok()
+    }
+
+    /// Whether a new snapshot may contain this stored chunk.
+    fn can_be_reused(&self) -> bool {
+        if Safeguard::ChecksReusedChunks.is_on() { self.read().is_ok() } else { self.is_intact() }
     }
 
     fn was_intact(&self) -> Option<bool> {
@@ -221,16 +234,14 @@ impl ChunkStore {
     }
 
     fn new(files: Option<Arc<dyn ChunkFiles>>, mean: usize, there: Vec<ChunkName>) -> ChunkStore {
-        let location = |files: &Arc<dyn ChunkFiles>| Location::Disk {
-            files: Arc::clone(files),
-            was_intact: Mutex::new(None),
-        };
-        let found = files.iter().flat_map(|files| {
-            there
-                .iter()
-                .map(move |name| Arc::new(SnapshotChunk { name: *name, location: location(files) }))
-        });
-        let found: BTreeMap<_, _> = found.map(|chunk| (chunk.name, chunk)).collect();
+        let mut found = BTreeMap::new();
+        if let Some(files) = &files {
+            for name in there {
+                let location = Location::on_disk(files, None);
+                found.insert(name, Arc::new(SnapshotChunk { name, location }));
+            }
+        }
+
         let bytes = found.keys().map(|name| u64::from(name.length)).sum::<u64>().into();
         let known = SharedFiles::new(&found);
         let chunks = Chunks {
@@ -239,8 +250,15 @@ impl ChunkStore {
             last_use: Instant::now(),
             patience: DEFAULT_PATIENCE,
         };
-        let (chunks, healed, owner) = (Mutex::new(chunks), AtomicU64::new(0), OnceLock::new());
-        ChunkStore(Arc::new(ChunkStoreState { files, mean, known, chunks, bytes, healed, owner }))
+        ChunkStore(Arc::new(ChunkStoreState {
+            files,
+            mean,
+            known,
+            chunks: Mutex::new(chunks),
+            bytes,
+            healed: AtomicU64::new(0),
+            owner: OnceLock::new(),
+        }))
     }
 
     /// The mean length of a chunk in bytes.
@@ -287,26 +305,14 @@ impl ChunkStore {
         let name = ChunkName::of(bytes);
         let stored = self.get(name);
         let was_damaged = stored.as_ref().is_some_and(|chunk| chunk.was_intact() == Some(false));
-        let is_whole = |chunk: &&Arc<SnapshotChunk>| match Safeguard::ChecksReusedChunks.is_on() {
-            true => chunk.read().is_ok(),
-            false => chunk.is_intact(),
-        };
-        if let Some(chunk) = stored.as_ref().filter(is_whole) {
+        if let Some(chunk) = &stored
+            && chunk.can_be_reused()
+        {
             return Ok((Arc::clone(chunk), false));
         }
-        let chunk = self.0.known.put(name, |is_new| {
-            let location = match &self.0.files {
-                None => Location::Memory(bytes.to_vec()),
-                Some(files) => {
-                    files.write(name, bytes, before)?;
-                    Location::Disk { files: Arc::clone(files), was_intact: Mutex::new(Some(true)) }
-                }
-            };
-            if is_new {
-                self.0.bytes.fetch_add(name.length.into(), Ordering::Relaxed);
-            }
-            Ok(SnapshotChunk { name, location })
-        })?;
+
+        let chunk = self.write(name, bytes, before)?;
+
         // If the file replaces a damaged one, every snapshot that has the chunk is whole again.
         if let Location::Disk { was_intact, .. } = &chunk.location {
             *lock(was_intact) = Some(true);
@@ -316,6 +322,23 @@ impl ChunkStore {
             self.0.healed.fetch_add(1, Ordering::Relaxed);
         }
         Ok((chunk, true))
+    }
+
+    /// Writes a chunk that is new or damaged.
+    fn write(&self, name: ChunkName, bytes: &[u8], before: u64) -> io::Result<Arc<SnapshotChunk>> {
+        self.0.known.put(name, |is_new| {
+            let location = match &self.0.files {
+                None => Location::Memory(bytes.to_vec()),
+                Some(files) => {
+                    files.write(name, bytes, before)?;
+                    Location::on_disk(files, Some(true))
+                }
+            };
+            if is_new {
+                self.0.bytes.fetch_add(name.length.into(), Ordering::Relaxed);
+            }
+            Ok(SnapshotChunk { name, location })
+        })
     }
 
     /// The snapshot's chunks in this store. Copies the chunks that the store lacks.
@@ -338,6 +361,7 @@ impl ChunkStore {
         if latest.last == Some(last) {
             return;
         }
+
         if previous.last == Some(last) {
             std::mem::swap(latest, previous);
         } else if !latest.chunks.is_empty() {
@@ -351,9 +375,12 @@ impl ChunkStore {
     pub(crate) fn reusable(&self, name: ChunkName, last: EntryId) -> Option<Arc<SnapshotChunk>> {
         let chunk = self.get(name)?;
         let chunks = self.lock();
-        let is_of_it = chunks.latest.last == Some(last) && chunks.latest.chunks.contains_key(&name);
+        let is_resumed =
+            chunks.latest.last == Some(last) && chunks.latest.chunks.contains_key(&name);
         drop(chunks);
-        (is_of_it && chunk.is_intact() || chunk.read().is_ok()).then_some(chunk)
+
+        let is_known_intact = is_resumed && chunk.is_intact();
+        if is_known_intact || chunk.read().is_ok() { Some(chunk) } else { None }
     }
 
     /// Keeps a chunk for the next attempt, in case the transfer breaks.
@@ -384,6 +411,7 @@ impl ChunkStore {
             chunks.release_transfers();
         }
         drop(chunks);
+
         self.0.known.sweep(pause, |name| {
             self.0.bytes.fetch_sub(name.length.into(), Ordering::Relaxed);
             if let Some(files) = &self.0.files {

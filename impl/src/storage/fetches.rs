@@ -64,10 +64,12 @@ impl Fetches {
     /// Starts to fetch the entries from `first` on for the consumer, unless the same fetch is already
     /// under way. Drops what the consumer had before.
     pub(crate) fn begin(&mut self, consumer: Consumer, first: EntryId, storage: &dyn Storage) {
-        if matches!(self.slots.get(&consumer), Some(FetchStatus::UnderWay { first: it, .. }) if *it == first)
+        if let Some(FetchStatus::UnderWay { first: wanted, .. }) = self.slots.get(&consumer)
+            && *wanted == first
         {
             return;
         }
+
         self.slots.remove(&consumer);
         let SizeLimit { count: entries, bytes } = self.most;
         let fetch = storage.fetch(Stretch { first, entries, bytes });
@@ -93,16 +95,11 @@ impl Fetches {
             Ok((ended, outcome)) => (ended, Some(outcome)),
             Err(error) => (error.id(), None),
         };
-        let mut slots = self.slots.iter();
-        let waits = slots.find_map(|(consumer, slot)| match slot {
-            FetchStatus::UnderWay { first, task } if task.0.id() == ended => {
-                Some((*consumer, *first))
-            }
-            FetchStatus::UnderWay { .. } | FetchStatus::Fetched(_) => None,
-        });
-        // Otherwise the fetch was abandoned, and its result does not matter.
-        let Some((consumer, first)) = waits else { return Ok(None) };
+
+        // The result of an abandoned fetch does not matter.
+        let Some((consumer, first)) = self.waiting_for(ended) else { return Ok(None) };
         self.slots.remove(&consumer);
+
         let why = match outcome {
             Some(Ok(found)) if found.first().is_some_and(|record| record.id == first) => {
                 let found = found.into_iter().take(self.most.count).collect();
@@ -113,8 +110,19 @@ impl Fetches {
             Some(Err(why)) => why,
             None => StorageError::entry(first.index, PANIC),
         };
+
         // The log may have dropped the entry in the meantime. Then nothing is wrong.
         if storage.read(first) == Lookup::Away { Err(why) } else { Ok(Some(consumer)) }
+    }
+
+    /// The consumer that waits for this task, and the first entry that it has asked for.
+    fn waiting_for(&self, ended: task::Id) -> Option<(Consumer, EntryId)> {
+        self.slots.iter().find_map(|(consumer, slot)| match slot {
+            FetchStatus::UnderWay { first, task } if task.0.id() == ended => {
+                Some((*consumer, *first))
+            }
+            FetchStatus::UnderWay { .. } | FetchStatus::Fetched(_) => None,
+        })
     }
 
     /// The consumer has everything up to `index`.
@@ -146,7 +154,9 @@ impl Fetches {
         if self.slots.is_empty() {
             return;
         }
-        let (base, leadership) = (node.log().base(), node.leadership());
+
+        let base = node.log().base();
+        let leadership = node.leadership();
         self.slots.retain(|consumer, slot| {
             let Consumer::Peer(peer) = consumer else { return true };
             let progress = leadership.and_then(|it| it.peers.get(peer));
@@ -185,12 +195,13 @@ pub(crate) struct EntriesInMemory<'a> {
 impl EntriesInMemory<'_> {
     pub(crate) fn read(&self, id: EntryId) -> Lookup<Record> {
         let found = self.storage.read(id);
-        match (&found, self.slot) {
-            (Lookup::Away, Some(FetchStatus::Fetched(records))) => {
-                fetched(records, id).map_or(found, |record| Lookup::Here(record.clone()))
-            }
-            _ => found,
+        if matches!(found, Lookup::Away)
+            && let Some(FetchStatus::Fetched(records)) = self.slot
+            && let Some(record) = fetched(records, id)
+        {
+            return Lookup::Here(record.clone());
         }
+        found
     }
 }
 

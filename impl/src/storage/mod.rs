@@ -151,13 +151,16 @@ pub struct Stretch {
 impl Stretch {
     /// Takes as many of these consecutive records as the stretch allows.
     pub(crate) fn of(self, records: impl Iterator<Item = Record>) -> Vec<Record> {
+        let mut taken = Vec::new();
         let mut bytes = 0_usize;
-        let fits = |(count, record): &(usize, Record)| {
+        for record in records.take(self.entries) {
             bytes = bytes.saturating_add(record.len());
-            *count == 0 || bytes <= self.bytes
-        };
-        let counted = records.take(self.entries).enumerate();
-        counted.take_while(fits).map(|(_, record)| record).collect()
+            if bytes > self.bytes && !taken.is_empty() {
+                break;
+            }
+            taken.push(record);
+        }
+        taken
     }
 }
 
@@ -211,8 +214,7 @@ pub enum StorageError {
 impl StorageError {
     /// The error for an entry that cannot be read.
     pub(crate) fn entry(index: Index, reason: &str) -> StorageError {
-        let (what, reason) = (format!("entry {index}"), reason.to_owned());
-        StorageError::Unreadable { what, reason }
+        StorageError::Unreadable { what: format!("entry {index}"), reason: reason.to_owned() }
     }
 }
 

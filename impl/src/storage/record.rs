@@ -78,16 +78,7 @@ impl ContentSource {
     pub(crate) fn records(self, write: &LogWrite) -> Option<Vec<Record>> {
         let ids: Vec<EntryId> = write.entries.ids(write.keep).collect();
         let records: Vec<Record> = match self {
-            ContentSource::Protocol => {
-                let changes = |id: &EntryId| {
-                    write.entries.configurations.iter().any(|(at, _)| *at == id.index)
-                };
-                let content = |id: &EntryId| match changes(id) {
-                    true => Content::Configuration,
-                    false => Content::NoOp,
-                };
-                ids.iter().map(|id| Record { id: *id, content: content(id) }).collect()
-            }
+            ContentSource::Protocol => ids.iter().map(|id| protocol_record(*id, write)).collect(),
             ContentSource::Clients(payloads) => ids
                 .iter()
                 .zip(payloads)
@@ -98,8 +89,17 @@ impl ContentSource {
             }
             ContentSource::Snapshot(_) => Vec::new(),
         };
-        records.iter().map(|record| record.id).eq(ids).then_some(records)
+
+        let are_expected = records.iter().map(|record| record.id).eq(ids);
+        if are_expected { Some(records) } else { None }
     }
+}
+
+/// The record of an entry that the protocol itself has created in this write.
+fn protocol_record(id: EntryId, write: &LogWrite) -> Record {
+    let changes_members = write.entries.configurations.iter().any(|(at, _)| *at == id.index);
+    let content = if changes_members { Content::Configuration } else { Content::NoOp };
+    Record { id, content }
 }
 
 #[cfg(test)]

@@ -130,6 +130,7 @@ impl Read for ChunkReader<'_> {
             self.chunk = next.read().inspect_err(|_| self.damage.report())?;
             self.rest = rest;
         }
+
         let count = (&self.chunk[self.read..]).read(into)?;
         self.read += count;
         Ok(count)
@@ -153,31 +154,42 @@ pub(crate) struct Cutter {
 
 impl Cutter {
     pub(crate) fn new(store: &ChunkStore) -> Cutter {
-        let (chunks, rest) = (Vec::new(), Vec::new());
-        Cutter { store: store.clone(), chunks, rest, length: 0, new_bytes: 0, has_failed: false }
+        Cutter {
+            store: store.clone(),
+            chunks: Vec::new(),
+            rest: Vec::new(),
+            length: 0,
+            new_bytes: 0,
+            has_failed: false,
+        }
     }
 
     /// Stores the first chunk of `rest`.
     fn cut(&mut self) -> io::Result<()> {
         self.check()?;
+
         let mean = self.store.mean();
         let first = FastCDC::new(&self.rest, mean / 2, mean, 2 * mean).next();
         let length = first.map_or(self.rest.len(), |chunk| chunk.length);
         pause();
+
         let stored = self.store.put(&self.rest[..length], self.new_bytes);
         self.rest.drain(..length);
         let (chunk, is_new) = stored.inspect_err(|_| self.has_failed = true)?;
-        self.new_bytes += if is_new { length as u64 } else { 0 };
+
+        if is_new {
+            self.new_bytes += length as u64;
+        }
         self.chunks.push(chunk);
         Ok(())
     }
 
     /// Fails after an error, because the state machine may have ignored it.
     fn check(&self) -> io::Result<()> {
-        match self.has_failed {
-            true => Err(io::Error::other("an earlier part could not be stored")),
-            false => Ok(()),
+        if self.has_failed {
+            return Err(io::Error::other("an earlier part could not be stored"));
         }
+        Ok(())
     }
 
     /// Stores the rest.
@@ -196,10 +208,14 @@ impl Write for Cutter {
         if self.rest.len() == longest {
             self.cut()?;
         }
-        let bytes = &bytes[..bytes.len().min(longest - self.rest.len()).min(BYTES_PER_PAUSE)];
-        if self.rest.len() % BYTES_PER_PAUSE + bytes.len() >= BYTES_PER_PAUSE {
+
+        let room = longest - self.rest.len();
+        let bytes = &bytes[..bytes.len().min(room).min(BYTES_PER_PAUSE)];
+        let since_pause = self.rest.len() % BYTES_PER_PAUSE;
+        if since_pause + bytes.len() >= BYTES_PER_PAUSE {
             pause();
         }
+
         self.rest.extend_from_slice(bytes);
         self.length += bytes.len() as u64;
         Ok(bytes.len())

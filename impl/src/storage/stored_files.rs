@@ -70,6 +70,7 @@ pub(crate) enum Remedy {
 pub(crate) fn is_damage(error: &io::Error) -> bool {
     const ENFILE: i32 = 23;
     const EMFILE: i32 = 24;
-    error.kind() != io::ErrorKind::OutOfMemory
-        && !(cfg!(unix) && matches!(error.raw_os_error(), Some(ENFILE | EMFILE)))
+    let lacks_memory = error.kind() == io::ErrorKind::OutOfMemory;
+    let lacks_descriptors = cfg!(unix) && matches!(error.raw_os_error(), Some(ENFILE | EMFILE));
+    !lacks_memory && !lacks_descriptors
 }
