@@ -1,6 +1,7 @@
 //! Compares this node's settings and membership with what its peers have said.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
 use quorate_spec::{Index, NodeId};
 
@@ -40,7 +41,8 @@ impl Agreement {
     }
 
     pub(super) fn set_own(&mut self, settings: Settings) {
-        (self.own, self.promises) = (Some(settings), PromiseKeeper::new(settings.promise()));
+        self.own = Some(settings);
+        self.promises = PromiseKeeper::new(settings.promise());
         for (peer, settings) in self.peers.clone() {
             self.set(peer, Some(settings));
         }
@@ -48,8 +50,10 @@ impl Agreement {
 
     /// Returns whether the peer's timing is new.
     pub(super) fn set_timing(&mut self, peer: NodeId, timing: Option<Timing>) -> bool {
-        let before = self.timings.remove(&peer);
-        self.timings.extend(timing.map(|timing| (peer, timing)));
+        let before = match timing {
+            Some(timing) => self.timings.insert(peer, timing),
+            None => self.timings.remove(&peer),
+        };
         before != timing
     }
 
@@ -64,25 +68,30 @@ impl Agreement {
 
     /// Why this node ignores the peer's packets, if it does.
     pub(super) fn refusal(&self, peer: NodeId) -> Option<String> {
-        let (own, other) = (self.own?.sessions(), self.peers.get(&peer)?.sessions());
-        (own != other).then(|| {
-            format!(
-                "node {peer} has {other:?}, and this node has {own:?}. They would apply different \
-                 commands: start a new node with the session limits of the cluster"
-            )
-        })
+        let own = self.own?.sessions();
+        let other = self.peers.get(&peer)?.sessions();
+        if own == other {
+            return None;
+        }
+        Some(format!(
+            "node {peer} has {other:?}, and this node has {own:?}. They would apply different \
+             commands: start a new node with the session limits of the cluster"
+        ))
     }
 
     /// Why this node uses no lease while the peer is a member, if it does not.
     pub(super) fn lease_problem(&self, peer: NodeId) -> Option<String> {
-        let (own, other) = (self.own?.promise().0, self.peers.get(&peer)?.promise().0);
-        let [own, other] = [own, other].map(std::time::Duration::from_nanos);
-        match other {
-            _ if own.is_zero() || own == other => None,
-            _ if other.is_zero() => Some(format!("node {peer} runs without leases")),
-            _ => Some(format!(
+        let own = Duration::from_nanos(self.own?.promise().0);
+        let other = Duration::from_nanos(self.peers.get(&peer)?.promise().0);
+
+        if own.is_zero() || own == other {
+            None
+        } else if other.is_zero() {
+            Some(format!("node {peer} runs without leases"))
+        } else {
+            Some(format!(
                 "node {peer} has an election timeout of {other:?}, and this node of {own:?}"
-            )),
+            ))
         }
     }
 }

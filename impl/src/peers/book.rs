@@ -15,7 +15,7 @@ use super::agreement::{Agreement, Standing};
 use super::files::ADDRESSES;
 use super::founding::DirectoryMatch;
 use super::history::PeerHistory;
-use super::introduction::{self, Introduction, SavedBook, is_address};
+use super::introduction::{self, Introduction, Locations, SavedBook, is_address};
 use super::promise::{PromiseAction, PromiseEvent};
 use super::register::{DirectoryId, NotNoted, Register};
 use super::relocation;
@@ -73,43 +73,43 @@ impl AddressBook {
         listed: &Addresses,
         listening: Option<String>,
     ) -> AddressBook {
-        let history = register.saved_history().map(PeerHistory::parse);
-        if history == Some(None) {
-            warn!(node = %me, "the file `history` is damaged, so the node writes it anew");
-        }
-        let saved = register.saved_addresses().map(introduction::parse);
-        if saved == Some(None) {
-            warn!(node = %me, "the file `addresses` is damaged, so the node learns the addresses again");
-        }
-        let (saved, mut list) = (saved.flatten().unwrap_or_default(), listed.watch());
-        let (first_list, mut learned) = (list.borrow_and_update().clone(), saved.nodes.clone());
-        let mut before = history.flatten().unwrap_or_default();
-        if register.saved_evidence().is_some_and(|text| before.add_evidence(text).is_none()) {
-            warn!(node = %me, "the file `evidence` is damaged, so the node writes it anew");
-        }
-        let (own, mut history) = (own_address(me, &first_list, listening.as_ref()), before.clone());
-        if relocation::follow_list((me, own), &first_list, &mut learned, &mut history) {
+        let history = read_history(me, &register);
+        let saved = read_addresses(me, &register);
+        let saved_history = with_evidence(me, &register, history);
+
+        let mut list = listed.watch();
+        let first_list = list.borrow_and_update().clone();
+        let own = own_address(me, &first_list, listening.as_ref());
+
+        let mut learned = saved.nodes.clone();
+        let mut history = saved_history.clone();
+        if relocation::follow_list(me, own, &first_list, &mut learned, &mut history) {
             info!(node = %me, "this node and a peer have new addresses, so it drops the saved addresses");
         }
+
         let routes = Routes::new(me, learned, first_list);
         let last_address = routes.own_address().cloned();
-        let ((agreement, attempts), was_member) = (Default::default(), saved.was_member);
         let state = BookState {
             list,
             routes,
             admission: Admission::new(me, register.own(), history),
-            saved_history: before,
+            saved_history,
             has_lost_connection: false,
-            agreement,
+            agreement: Agreement::default(),
             listening,
             settled: None,
-            attempts,
+            attempts: BTreeMap::new(),
+            was_member: saved.was_member,
             saved,
-            was_member,
         };
-        let (state, changed) = (CountedValue::new(state), watch::Sender::default());
-        let shared = SharedBook { me, register, state, last_address, changed };
-        let book = AddressBook(Arc::new(shared));
+
+        let book = AddressBook(Arc::new(SharedBook {
+            me,
+            register,
+            state: CountedValue::new(state),
+            last_address,
+            changed: watch::Sender::default(),
+        }));
         book.admit(AdmissionEvent::Recorded(&book.register().notes()));
         book
     }
@@ -164,7 +164,8 @@ impl AddressBook {
     pub(crate) fn must_answer_first(&self, id: NodeId, directory: Option<DirectoryId>) -> bool {
         let told =
             self.read().routes.learned.get(&id).and_then(|it| DirectoryId::new(it.directory));
-        (told.is_none() || told != directory) && !self.addresses(id).is_empty()
+        let peer_has_met_it = told.is_some() && told == directory;
+        !peer_has_met_it && !self.addresses(id).is_empty()
     }
 
     /// An attempt to connect has ended, or a connection. `Ok` says whether the node will introduce itself.
@@ -192,10 +193,9 @@ impl AddressBook {
     /// What this node tells its peers.
     pub(crate) fn introduction(&self) -> Introduction {
         let state = self.read();
-        let (settings, settled) = (state.agreement.own, state.settled.clone());
         Introduction {
-            settings,
-            settled,
+            settings: state.agreement.own,
+            settled: state.settled.clone(),
             nodes: state.routes.shared(),
             testimony: state.admission.testimony(),
             timing: state.agreement.own_timing,
@@ -206,32 +206,32 @@ impl AddressBook {
     pub(crate) fn learn(&self, from: NodeId, said: Introduction, ruling: Ruling) {
         let Introduction { settings, settled, nodes, timing, .. } = said;
         let SharedBook { me, register, .. } = &*self.0;
-        let (moved, has_new_settings) = self.change(|state| {
-            let BookState { routes, agreement, admission, .. } = state;
-            if ruling != Ruling::Accept {
-                nodes.get(&from).iter().for_each(|told| routes.divert(from, told));
-                return (None, false);
-            }
-            let before = routes.addresses(from);
-            for (id, told) in nodes {
-                let directory = DirectoryId::new(told.directory);
-                // An imported address has no directory, and never comes with an announcement.
-                let is_imported = directory.is_none() && told.announced.is_none();
-                if is_imported || register.judge(id, directory) != DirectoryMatch::Other {
-                    if told.announced.is_some() {
-                        admission.history.left_behind.remove(&id);
-                    }
-                    routes.merge(id, told, id == from);
+        if ruling != Ruling::Accept {
+            self.change(|state| {
+                if let Some(told) = nodes.get(&from) {
+                    state.routes.divert(from, told);
                 }
-            }
-            if let Some((at, _)) = settled.filter(|(_, members)| !members.contains(me)) {
+            });
+            return;
+        }
+
+        let (moved, has_new_settings) = self.change(|state| {
+            let before = state.routes.addresses(from).into_iter().next();
+            state.merge_locations(from, nodes, register);
+            let after = state.routes.addresses(from).into_iter().next();
+            let moved = if before.is_some() && before != after { after } else { None };
+
+            let agreement = &mut state.agreement;
+            if let Some((at, members)) = settled
+                && !members.contains(me)
+            {
                 agreement.dismissed_at = agreement.dismissed_at.max(at);
             }
-            let after = routes.addresses(from).into_iter().next();
-            let moved = after.filter(|it| before.first().is_some_and(|before| before != it));
             let has_new_timing = agreement.set_timing(from, timing);
-            (moved, agreement.set(from, settings) || has_new_timing)
+            let has_new_settings = agreement.set(from, settings);
+            (moved, has_new_settings || has_new_timing)
         });
+
         if let Some(address) = moved {
             info!(node = %me, peer = %from, address, "this peer has announced another address");
         }
@@ -255,10 +255,11 @@ impl AddressBook {
     }
 
     fn warn_of_settings(&self, peer: NodeId) {
-        let (node, lease) = (self.0.me, self.read().agreement.lease_problem(peer));
+        let node = self.0.me;
         if let Some(reason) = self.refusal(peer) {
             warn!(%node, %peer, reason, "this node ignores the packets of a peer");
         }
+
         let timing = self.read().agreement.timing_problem(peer);
         if let Some(reason) = timing {
             warn!(
@@ -267,6 +268,8 @@ impl AddressBook {
                  least twice the longest heartbeat"
             );
         }
+
+        let lease = self.read().agreement.lease_problem(peer);
         if let Some(reason) = lease {
             warn!(%node, %peer, reason, "lease reads ask a quorum while this peer is a member");
         }
@@ -326,8 +329,10 @@ impl AddressBook {
             if state.admission.history.left_behind.contains(&id) {
                 return;
             }
-            let location = state.routes.location(id).filter(|it| it.announced.is_none());
-            if let Some(location) = location.filter(|_| is_address(address)) {
+            if let Some(location) = state.routes.location(id)
+                && location.announced.is_none()
+                && is_address(address)
+            {
                 location.added_at = Some(address.to_owned());
             }
         });
@@ -351,6 +356,7 @@ impl AddressBook {
         let learned =
             SavedBook { was_member: state.was_member, nodes: state.routes.learned.clone() };
         drop(state);
+
         let saved = self.0.register.save(ADDRESSES, &introduction::print(&learned));
         self.change(|state| state.saved = learned);
         saved
@@ -379,31 +385,86 @@ impl AddressBook {
         self.has_changed(seen)
     }
 
-    /// The state, with the program's latest list.
+    /// Locks the state. If the program has changed its list, first takes that in, as a [`change`](Self::change).
     pub(super) fn read(&self) -> MutexGuard<'_, BookState> {
         let state = self.0.state.lock();
         if !state.list.has_changed().unwrap_or(false) {
             return state;
         }
+
         drop(state);
         self.change(|_| ());
         self.0.state.lock()
     }
 
+    /// Changes the state under its lock, and wakes all who watch the book.
     pub(super) fn change<T>(&self, change: impl FnOnce(&mut BookState) -> T) -> T {
         let mut state = self.0.state.change();
         let list = state.list.borrow_and_update().clone();
         state.routes.follow(&list);
+
         let result = change(&mut state);
-        let BookState { routes, attempts, .. } = &mut *state;
-        attempts.retain(|id, (at, _)| routes.is_wanted(*id) && routes.addresses(*id).contains(at));
+
+        state.forget_outdated_attempts();
         if let Some(own) = own_address(self.0.me, &list, state.listening.as_ref()).cloned() {
-            state.routes.announce(self.0.register.own().map_or(0, |own| own.0.get()), &own);
+            state.routes.announce(DirectoryId::number(self.0.register.own()), &own);
         }
         drop(state);
+
         self.0.changed.send_replace(());
         result
     }
+}
+
+impl BookState {
+    /// Takes in the locations that the peer `from` has named, unless the register contradicts them.
+    fn merge_locations(&mut self, from: NodeId, nodes: Locations, register: &Register) {
+        for (id, told) in nodes {
+            let directory = DirectoryId::new(told.directory);
+            // An imported address has no directory, and never comes with an announcement.
+            let is_imported = directory.is_none() && told.announced.is_none();
+            if !is_imported && register.judge(id, directory) == DirectoryMatch::Other {
+                continue;
+            }
+
+            if told.announced.is_some() {
+                self.admission.history.left_behind.remove(&id);
+            }
+            self.routes.merge(id, told, id == from);
+        }
+    }
+
+    /// Keeps only the attempts at addresses that the node would try again.
+    fn forget_outdated_attempts(&mut self) {
+        let routes = &self.routes;
+        self.attempts
+            .retain(|id, (at, _)| routes.is_wanted(*id) && routes.addresses(*id).contains(at));
+    }
+}
+
+fn read_history(me: NodeId, register: &Register) -> PeerHistory {
+    let Some(text) = register.saved_history() else { return PeerHistory::default() };
+    PeerHistory::parse(text).unwrap_or_else(|| {
+        warn!(node = %me, "the file `history` is damaged, so the node writes it anew");
+        PeerHistory::default()
+    })
+}
+
+fn read_addresses(me: NodeId, register: &Register) -> SavedBook {
+    let Some(text) = register.saved_addresses() else { return SavedBook::default() };
+    introduction::parse(text).unwrap_or_else(|| {
+        warn!(node = %me, "the file `addresses` is damaged, so the node learns the addresses again");
+        SavedBook::default()
+    })
+}
+
+fn with_evidence(me: NodeId, register: &Register, mut history: PeerHistory) -> PeerHistory {
+    if let Some(text) = register.saved_evidence()
+        && history.add_evidence(text).is_none()
+    {
+        warn!(node = %me, "the file `evidence` is damaged, so the node writes it anew");
+    }
+    history
 }
 
 /// The address that a node announces. No peer can connect to `0.0.0.0`.
@@ -412,9 +473,11 @@ fn own_address<'a>(
     list: &'a BTreeMap<NodeId, String>,
     listening: Option<&'a String>,
 ) -> Option<&'a String> {
-    let is_specific =
-        |it: &&String| !it.parse().is_ok_and(|it: SocketAddr| it.ip().is_unspecified());
-    list.get(&me).filter(is_specific).or(listening)
+    list.get(&me).filter(|address| !is_unspecified(address)).or(listening)
+}
+
+fn is_unspecified(address: &str) -> bool {
+    address.parse().is_ok_and(|address: SocketAddr| address.ip().is_unspecified())
 }
 
 /// See [`AddressBook::hear`].
@@ -449,10 +512,11 @@ impl Trial {
 
     /// Keeps the address, and tells it to the peers.
     pub(crate) fn accept(self) {
-        let (id, directory) = (self.id, self.book.0.register.directory_of(self.id));
+        let id = self.id;
+        let directory = self.book.0.register.directory_of(id);
         self.book.change(|BookState { routes, .. }| {
             let address = routes.trials.get(&id).cloned();
-            routes.expect(id, directory.map_or(0, |it| it.0.get()), address);
+            routes.expect(id, DirectoryId::number(directory), address);
         });
     }
 }

@@ -57,7 +57,7 @@ pub(crate) enum DirectoryMatch {
     Other,
 }
 
-/// See the module's documentation.
+/// The directories that a node has met, and how far its founding has come.
 #[derive(Clone, PartialEq, Eq, Hash, Debug, Default)]
 pub(crate) struct PeerRecords {
     /// The first directory of each id. A node without a directory, as in tests, has none.
@@ -100,6 +100,7 @@ impl PeerRecords {
             FoundingEvent::Confirmed(..) => {}
             FoundingEvent::Choice(event) => next.state = self.state.step(event),
         }
+
         // A confirmation counts only for the state with which it was given.
         if next.state.digest != self.state.digest {
             next.missing = PeerRecords::fresh(own, self.founders.clone()).missing;
@@ -123,12 +124,15 @@ impl PeerRecords {
     /// handshake. Two different lists share one in 65,535 cases. With a state, each sender has another
     /// fingerprint, so two founders with different states need that luck twice.
     pub(super) fn fingerprint(&self, sender: NodeId) -> Option<NonZeroU16> {
+        if self.founders.is_empty() {
+            return None;
+        }
+
         let state = self.state.digest.into_iter().flat_map(|state| [state, sender.0]);
         let numbers = self.founders.iter().map(|id| id.0).chain(state);
         let bytes: Vec<u8> = numbers.flat_map(u64::to_le_bytes).collect();
         let folded = xxh3_64(&bytes) % u64::from(u16::MAX) + 1;
-        let founders = u16::try_from(folded).ok().and_then(NonZeroU16::new);
-        founders.filter(|_| !self.founders.is_empty())
+        u16::try_from(folded).ok().and_then(NonZeroU16::new)
     }
 
     /// Whether a node whose list of founders has this fingerprint can belong to the same cluster. A

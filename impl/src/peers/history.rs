@@ -49,7 +49,7 @@ pub(crate) fn says_old_copy(text: &str) -> bool {
 impl PeerHistory {
     /// Whether the history should be saved now, and not with the next periodic save.
     pub(super) fn is_urgent_after(&self, saved: &PeerHistory) -> bool {
-        (self.is_old_copy, &self.hearsay) != (saved.is_old_copy, &saved.hearsay)
+        self.is_old_copy != saved.is_old_copy || self.hearsay != saved.hearsay
     }
 
     /// The texts of `history` and `evidence`.
@@ -59,10 +59,14 @@ impl PeerHistory {
 
     fn print_history(&self) -> String {
         let mut text = "quorate history 1\n".to_owned();
-        text.extend(self.is_old_copy.then_some("old copy\n"));
+        if self.is_old_copy {
+            text += "old copy\n";
+        }
+
         // Writing to a string cannot fail.
         for (id, PeerMark { directory, run, kept, .. }) in &self.marks {
-            let (term, index) = (kept.term.0, kept.length.0);
+            let term = kept.term.0;
+            let index = kept.length.0;
             let _ = writeln!(
                 text,
                 "node {id} directory {directory:016x} run {run:016x} term {term} entry {index}"
@@ -73,6 +77,7 @@ impl PeerHistory {
                 let _ = writeln!(text, "peer {peer} met {id} directory {directory:016x}");
             }
         }
+
         for (id, address) in &self.listed {
             let _ = writeln!(text, "listed {id} at {address}");
         }
@@ -84,16 +89,18 @@ impl PeerHistory {
 
     pub(super) fn parse(text: &str) -> Option<PeerHistory> {
         let mut history = PeerHistory::default();
-        let node = |text: &str| text.parse().ok().map(NodeId);
-        let hex = |text: &str| u64::from_str_radix(text, 16).ok();
         for line in text.lines() {
             match line.split(' ').collect::<Vec<_>>()[..] {
                 ["old", "copy"] => history.is_old_copy = true,
                 ["node", id, _, directory, _, run, _, term, _, index] => {
-                    let (term, index) = (Term(term.parse().ok()?), Index(index.parse().ok()?));
-                    let (directory, run) = (hex(directory)?, hex(run)?);
-                    let kept = Watermark { term, index }.into();
-                    let mark = PeerMark { directory, run, kept, ..PeerMark::default() };
+                    let term = Term(term.parse().ok()?);
+                    let index = Index(index.parse().ok()?);
+                    let mark = PeerMark {
+                        directory: hex(directory)?,
+                        run: hex(run)?,
+                        kept: Watermark { term, index }.into(),
+                        ..PeerMark::default()
+                    };
                     history.marks.insert(node(id)?, mark);
                 }
                 ["peer", peer, _, id, _, directory] => {
@@ -103,11 +110,15 @@ impl PeerHistory {
                 ["listed", id, _, address] => {
                     history.listed.insert(node(id)?, address.to_owned());
                 }
-                ["left", id] => history.left_behind.extend([node(id)?]),
+                ["left", id] => {
+                    history.left_behind.insert(node(id)?);
+                }
                 _ => {}
             }
         }
-        (history.print_history() == text).then_some(history)
+
+        // Printing the history again checks the rest of the text, with its checksum.
+        if history.print_history() == text { Some(history) } else { None }
     }
 
     fn print_evidence(&self) -> String {
@@ -115,29 +126,38 @@ impl PeerHistory {
         for EntryId { term, index } in &self.committed.0 {
             text += &format!("committed {} of {}\n", index.0, term.0);
         }
+
         for (id, PeerMark { run, earlier_run, kept, .. }) in &self.marks {
-            let (EntryId { term: Term(of), index: Index(index) }, term) = (kept.entry, kept.term.0);
+            let EntryId { term: Term(of), index: Index(index) } = kept.entry;
+            let term = kept.term.0;
             text += &format!(
                 "node {id} run {run} after {earlier_run} entry {index} of {of} term {term}"
             );
-            text += &kept.vote.map_or("\n".to_owned(), |vote| format!(" vote {vote}\n"));
+            if let Some(vote) = kept.vote {
+                text += &format!(" vote {vote}");
+            }
+            text.push('\n');
         }
         sealed(text)
     }
 
     /// Adds the contents of the file `evidence`. `None` if it is damaged.
     pub(super) fn add_evidence(&mut self, text: &str) -> Option<()> {
-        let body = text.rsplit_once("checksum").map(|(body, _)| body);
-        let body = body.filter(|body| sealed((*body).to_owned()) == text)?;
-        let id = |index, term| EntryId { term: Term(term), index: Index(index) };
+        let (body, _) = text.rsplit_once("checksum")?;
+        if sealed(body.to_owned()) != text {
+            return None;
+        }
+
         for line in body.strip_prefix("quorate evidence 1\n")?.lines() {
             let numbers: Vec<u64> = line.split(' ').filter_map(|it| it.parse().ok()).collect();
             match (line.split(' ').next()?, &numbers[..]) {
-                ("committed", &[index, term]) => self.committed.0.push(id(index, term)),
+                ("committed", &[index, term]) => self.committed.0.push(entry_id(index, term)),
                 ("node", &[peer, run, earlier, index, of, term, ref vote @ ..]) => {
                     let mark = self.marks.get_mut(&NodeId(peer)).filter(|it| it.run == run);
                     let Some(mark) = mark else { continue };
-                    let (vote, entry) = (vote.first().copied().map(NodeId), id(index, of));
+
+                    let vote = vote.first().copied().map(NodeId);
+                    let entry = entry_id(index, of);
                     let kept = Kept { term: Term(term), vote, length: entry.index, entry };
                     mark.earlier_run = earlier;
                     mark.kept = mark.kept.raised_to(kept);
@@ -147,4 +167,16 @@ impl PeerHistory {
         }
         Some(())
     }
+}
+
+fn node(text: &str) -> Option<NodeId> {
+    text.parse().ok().map(NodeId)
+}
+
+fn hex(text: &str) -> Option<u64> {
+    u64::from_str_radix(text, 16).ok()
+}
+
+fn entry_id(index: u64, term: u64) -> EntryId {
+    EntryId { term: Term(term), index: Index(index) }
 }

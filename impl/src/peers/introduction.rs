@@ -48,6 +48,12 @@ pub(crate) struct Location {
     pub(crate) announced: Option<Announcement>,
 }
 
+impl Location {
+    pub(super) fn addresses(&self) -> impl Iterator<Item = &String> {
+        self.added_at.iter().chain(self.announced.iter().map(|it| &it.address))
+    }
+}
+
 /// The address that a node names as its own.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
 pub(crate) struct Announcement {
@@ -58,10 +64,10 @@ pub(crate) struct Announcement {
 
 /// Whether this text can be stored and logged as an address, as in `host:port`.
 pub(crate) fn is_address(text: &str) -> bool {
+    let Some((host, port)) = text.rsplit_once(':') else { return false };
     let is_plain = text.len() <= LONGEST_ADDRESS && text.bytes().all(|it| it.is_ascii_graphic());
-    let is_host = |host: &str| !host.is_empty() && !host.contains('/');
-    let parts = text.rsplit_once(':');
-    is_plain && parts.is_some_and(|(host, port)| is_host(host) && port.parse::<u16>().is_ok())
+    let is_host = !host.is_empty() && !host.contains('/');
+    is_plain && is_host && port.parse::<u16>().is_ok()
 }
 
 impl Introduction {
@@ -81,14 +87,18 @@ impl Introduction {
     pub(crate) fn news(&self) -> Introduction {
         let mut news = self.clone();
         if let Some(evidence) = news.testimony.as_mut().and_then(|it| it.evidence.as_mut()) {
-            (evidence.marks, evidence.committed) = Default::default();
+            evidence.marks.clear();
+            evidence.committed.0.clear();
         }
         news
     }
 
     /// `None` if no node sends these bytes. Ignores bytes at the end, which later versions may add.
     pub(crate) fn from_bytes(bytes: &[u8]) -> Option<Introduction> {
-        let bytes = Some(bytes).filter(|bytes| bytes.len() <= LONGEST)?;
+        if bytes.len() > LONGEST {
+            return None;
+        }
+
         let (mut introduction, rest) = postcard::take_from_bytes::<Introduction>(bytes).ok()?;
         if let Ok((testimony, rest)) = postcard::take_from_bytes(rest) {
             let (timing, rest) = postcard::take_from_bytes(rest).ok().unzip();
@@ -96,11 +106,10 @@ impl Introduction {
             introduction.testimony = Some(Testimony { evidence, ..testimony });
             introduction.timing = timing;
         }
-        let is_valid = |it: &Location| {
-            let announced = it.announced.iter().map(|it| &it.address);
-            it.added_at.iter().chain(announced).all(|address| is_address(address))
-        };
-        introduction.nodes.values().all(is_valid).then_some(introduction)
+
+        let is_valid =
+            introduction.nodes.values().flat_map(Location::addresses).all(|it| is_address(it));
+        if is_valid { Some(introduction) } else { None }
     }
 }
 
@@ -119,7 +128,10 @@ pub(super) struct SavedBook {
 
 pub(super) fn print(SavedBook { was_member, nodes }: &SavedBook) -> String {
     let mut text = "quorate addresses 1\n".to_owned();
-    text.extend(was_member.then(|| format!("{WAS_MEMBER}\n")));
+    if *was_member {
+        text += &format!("{WAS_MEMBER}\n");
+    }
+
     for (id, Location { directory, added_at, announced }) in nodes {
         let added_at = added_at.as_deref().unwrap_or(NONE);
         let (moves, address) = announced.as_ref().map_or((0, NONE), |it| (it.moves, &it.address));
@@ -133,19 +145,28 @@ pub(super) fn print(SavedBook { was_member, nodes }: &SavedBook) -> String {
 }
 
 pub(super) fn parse(text: &str) -> Option<SavedBook> {
-    let location = |line: &str| {
-        let values: Vec<&str> = line.split(' ').skip(1).step_by(2).collect();
-        let [id, directory, added_at, moves, address] = values[..] else { return None };
-        let given = |text: &str| (text != NONE).then(|| text.to_owned());
-        let moves = moves.parse().ok()?;
-        let location = Location {
-            directory: u64::from_str_radix(directory, 16).ok()?,
-            added_at: given(added_at),
-            announced: given(address).map(|address| Announcement { moves, address }),
-        };
-        Some((NodeId(id.parse().ok()?), location))
+    let was_member = text.lines().any(|line| line == WAS_MEMBER);
+    let nodes = text.lines().filter_map(parse_location).collect();
+    let book = SavedBook { was_member, nodes };
+
+    // Printing the book again checks the rest of the text, with its checksum.
+    if print(&book) == text { Some(book) } else { None }
+}
+
+fn parse_location(line: &str) -> Option<(NodeId, Location)> {
+    // Labels and values alternate.
+    let values: Vec<&str> = line.split(' ').skip(1).step_by(2).collect();
+    let [id, directory, added_at, moves, address] = values[..] else { return None };
+
+    let moves = moves.parse().ok()?;
+    let location = Location {
+        directory: u64::from_str_radix(directory, 16).ok()?,
+        added_at: parse_optional(added_at),
+        announced: parse_optional(address).map(|address| Announcement { moves, address }),
     };
-    let nodes = text.lines().filter_map(location).collect();
-    let book = SavedBook { was_member: text.lines().any(|line| line == WAS_MEMBER), nodes };
-    (print(&book) == text).then_some(book)
+    Some((NodeId(id.parse().ok()?), location))
+}
+
+fn parse_optional(value: &str) -> Option<String> {
+    if value == NONE { None } else { Some(value.to_owned()) }
 }

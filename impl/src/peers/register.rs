@@ -43,6 +43,11 @@ impl DirectoryId {
     pub fn new(number: u64) -> Option<DirectoryId> {
         NonZeroU64::new(number).map(DirectoryId)
     }
+
+    /// The number that stands for this directory in files and messages: zero if there is none.
+    pub(crate) fn number(directory: Option<DirectoryId>) -> u64 {
+        directory.map_or(0, |DirectoryId(number)| number.get())
+    }
 }
 
 impl fmt::Display for DirectoryId {
@@ -127,20 +132,24 @@ impl Register {
     /// The register of this node and directory, with these files. The error is the name of an invalid file.
     pub(crate) fn open(
         (node, directory): (NodeId, u64),
-        SavedTexts { register, addresses, history, evidence, settings }: SavedTexts,
+        texts: SavedTexts,
         save: SaveFile,
     ) -> Result<Register, &'static str> {
+        let SavedTexts { register, addresses, history, evidence, settings } = texts;
+        let records = parse(node, directory, &register).ok_or(REGISTER)?;
+        let settings = match settings {
+            Some(text) => Some(Settings::parse(&text).ok_or(SETTINGS)?),
+            None => None,
+        };
+
         let inner = RegisterState {
             own: DirectoryId::new(directory),
             node: Some(node),
-            notes: SavedValue::new(
-                parse(node, directory, &register).ok_or(REGISTER)?,
-                RegisterFile::At(save),
-            ),
+            notes: SavedValue::new(records, RegisterFile::At(save)),
             addresses,
             history,
             evidence,
-            settings: settings.map(|text| Settings::parse(&text).ok_or(SETTINGS)).transpose()?,
+            settings,
         };
         Ok(Register(Arc::new(inner)))
     }
@@ -191,9 +200,9 @@ impl Register {
         self.0.own
     }
 
-    /// The number of saved nodes that `is` accepts.
-    pub(crate) fn count(&self, is: impl Fn(NodeId) -> bool) -> usize {
-        self.notes().met.keys().filter(|id| is(**id)).count()
+    /// The number of saved nodes that meet the condition.
+    pub(crate) fn count(&self, condition: impl Fn(NodeId) -> bool) -> usize {
+        self.notes().met.keys().filter(|id| condition(**id)).count()
     }
 
     /// Compares the node's directory with the saved one. Never waits for the disk.
@@ -273,12 +282,16 @@ impl Register {
 
     /// Changes the records, first on disk and then in memory. Returns whether the file has changed.
     pub(crate) fn step(&self, event: FoundingEvent) -> Result<bool, NotNoted> {
-        let (node, own) = (self.0.node.unwrap_or_default(), self.0.own.map_or(0, |it| it.0.get()));
+        let node = self.0.node.unwrap_or_default();
+        let own = DirectoryId::number(self.0.own);
         self.0.notes.update(
             |records| records.step(node, event),
-            |file, old, new| match print(own, new) {
-                text if text == print(own, old) => Ok(false),
-                text => file.save(REGISTER, &text).map(|()| true),
+            |file, old, new| {
+                let text = print(own, new);
+                if text == print(own, old) {
+                    return Ok(false);
+                }
+                file.save(REGISTER, &text).map(|()| true)
             },
         )
     }
@@ -322,6 +335,7 @@ pub(super) fn print(own: u64, notes: &PeerRecords) -> String {
         }
         text.push('\n');
     }
+
     if let Some(state) = notes.state.digest {
         text += &format!("state {state:016x}\n");
     }
@@ -332,8 +346,9 @@ pub(super) fn print(own: u64, notes: &PeerRecords) -> String {
     if notes.state.is_borrowed {
         text += &format!("{BORROWED}\n");
     }
+
     for (id, directory) in &notes.met {
-        let number = directory.map_or(0, |DirectoryId(number)| number.get());
+        let number = DirectoryId::number(*directory);
         // Cannot fail either.
         let _ = writeln!(text, "node {id} directory {number:016x}");
     }
@@ -342,7 +357,8 @@ pub(super) fn print(own: u64, notes: &PeerRecords) -> String {
 
 /// The id of the directory to which the text of a register belongs. `None` if the text is damaged.
 pub(crate) fn owner_of(node: NodeId, text: &str) -> Option<u64> {
-    let directory = u64::from_str_radix(text.lines().next()?.rsplit(' ').next()?, 16).ok()?;
+    let number = text.lines().next()?.rsplit(' ').next()?;
+    let directory = u64::from_str_radix(number, 16).ok()?;
     parse(node, directory, text).map(|_| directory)
 }
 
@@ -378,7 +394,9 @@ pub(super) fn parse(node: NodeId, directory: u64, text: &str) -> Option<PeerReco
             _ => break,
         }
     }
-    (print(directory, &notes) == text).then_some(notes)
+
+    // Printing the records again checks the rest of the text, with its checksum.
+    if print(directory, &notes) == text { Some(notes) } else { None }
 }
 
 #[cfg(test)]

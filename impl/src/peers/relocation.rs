@@ -16,29 +16,35 @@ use super::introduction::{Location, Locations, is_address};
 /// Compares the list of this start with the last one, and drops the saved addresses that are void. `own` is
 /// `None` for a node that listens on all addresses. Returns whether the node has left its peers behind now.
 pub(super) fn follow_list(
-    (me, own): (NodeId, Option<&String>),
+    me: NodeId,
+    own: Option<&String>,
     list: &BTreeMap<NodeId, String>,
     saved: &mut Locations,
     history: &mut PeerHistory,
 ) -> bool {
-    let is_new = |id: &NodeId, address: &String| {
-        let mut known = saved.get(id).into_iter().flat_map(addresses).chain(history.listed.get(id));
-        known.clone().next().is_some() && !known.any(|known| known == address)
-    };
     let announced = saved.get(&me).and_then(|it| it.announced.as_ref());
     let stays = announced.is_some_and(|it| Some(&it.address) == own);
-    let leaves = !stays && list.iter().any(|(id, address)| *id != me && is_new(id, address));
+    let leaves = !stays
+        && list.iter().any(|(id, address)| *id != me && is_new(*id, address, saved, history));
     if leaves {
         history.left_behind.extend(saved.keys().filter(|id| **id != me));
     }
-    for (_, location) in saved.iter_mut().filter(|(id, _)| history.left_behind.contains(id)) {
-        (location.added_at, location.announced) = (None, None);
+
+    for (id, location) in saved {
+        if history.left_behind.contains(id) {
+            location.added_at = None;
+            location.announced = None;
+        }
     }
+
     history.listed = list.clone();
     history.listed.retain(|_, address| is_address(address));
     leaves
 }
 
-fn addresses(location: &Location) -> impl Iterator<Item = &String> + Clone {
-    location.added_at.iter().chain(location.announced.iter().map(|it| &it.address))
+/// Whether the last run knew addresses of this node, but not this one.
+fn is_new(id: NodeId, address: &String, saved: &Locations, history: &PeerHistory) -> bool {
+    let learned = saved.get(&id).into_iter().flat_map(Location::addresses);
+    let known: Vec<&String> = learned.chain(history.listed.get(&id)).collect();
+    !known.is_empty() && !known.contains(&address)
 }

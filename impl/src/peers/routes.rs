@@ -60,6 +60,7 @@ impl Routes {
     pub(super) fn follow(&mut self, list: &BTreeMap<NodeId, String>) {
         self.unlisted.extend(self.listed.keys().filter(|id| !list.contains_key(id)));
         self.listed.retain(|id, _| list.contains_key(id));
+
         for (id, address) in list {
             if self.listed.get(id).is_none_or(|listed| listed.address != *address) {
                 let holds_until_moves = Some(self.moves(*id));
@@ -74,19 +75,28 @@ impl Routes {
         if let Some(tried) = self.trials.get(&id).or(self.diversions.get(&id)) {
             return vec![tried.clone()];
         }
-        let (listed, announced) = (self.listed.get(&id), self.announced(id));
-        let holds = |listed: &&Listed| listed.holds_until_moves >= Some(self.moves(id));
-        if let Some(listed) = listed.filter(holds) {
+
+        let listed = self.listed.get(&id);
+        if let Some(listed) = listed
+            && listed.holds_until_moves >= Some(self.moves(id))
+        {
             return vec![listed.address.clone()];
         }
-        let added_at = self.learned.get(&id).and_then(|it| it.added_at.as_ref());
-        let moved = announced.filter(|it| it.moves > 0);
-        let [moved, announced] = [moved, announced].map(|it| it.map(|it| &it.address));
+        if self.unlisted.contains(&id) {
+            return Vec::new();
+        }
+
+        let announced = self.announced(id);
+        let candidates = [
+            announced.filter(|it| it.moves > 0).map(|it| &it.address),
+            listed.map(|it| &it.address),
+            self.learned.get(&id).and_then(|it| it.added_at.as_ref()),
+            announced.map(|it| &it.address),
+        ];
+
         let mut addresses = Vec::new();
-        for address in
-            [moved, listed.map(|it| &it.address), added_at, announced].into_iter().flatten()
-        {
-            if !addresses.contains(address) && !self.unlisted.contains(&id) {
+        for address in candidates.into_iter().flatten() {
+            if !addresses.contains(address) {
                 addresses.push(address.clone());
             }
         }
@@ -113,9 +123,11 @@ impl Routes {
 
     /// Whether members have all addresses of this outsider, as after a replacement on the same machine.
     fn is_superseded(&self, id: NodeId) -> bool {
-        let members = || self.members.iter().flatten();
-        let is_taken = |address: &String| members().any(|it| self.addresses(*it).contains(address));
-        self.is_outsider(id) && self.addresses(id).iter().all(is_taken)
+        self.is_outsider(id) && self.addresses(id).iter().all(|address| self.is_of_member(address))
+    }
+
+    fn is_of_member(&self, address: &String) -> bool {
+        self.members.iter().flatten().any(|member| self.addresses(*member).contains(address))
     }
 
     /// The nodes to connect to, with their addresses.
@@ -147,11 +159,15 @@ impl Routes {
     pub(super) fn expect(&mut self, id: NodeId, directory: u64, address: Option<String>) {
         self.expected.insert(id);
         self.unlisted.remove(&id);
-        if let Some(listed) = self.listed.get_mut(&id) {
-            listed.holds_until_moves.take_if(|_| Some(&listed.address) != address.as_ref());
+
+        if let Some(listed) = self.listed.get_mut(&id)
+            && Some(&listed.address) != address.as_ref()
+        {
+            listed.holds_until_moves = None;
         }
         if let Some(location) = self.location(id) {
-            (location.directory, location.added_at) = (directory, address);
+            location.directory = directory;
+            location.added_at = address;
         }
     }
 
@@ -174,17 +190,20 @@ impl Routes {
         if id == self.me {
             return self.contradict(told.announced);
         }
-        if let Some(heard) = self.heard.get_mut(&id).filter(|_| is_own) {
+        if is_own && let Some(heard) = self.heard.get_mut(&id) {
             heard.clone_from(&told.announced);
         }
+
         let Some(known) = self.location(id) else { return };
-        if known.directory != 0 && told.directory != 0 && known.directory != told.directory {
+        let are_both_known = known.directory != 0 && told.directory != 0;
+        if are_both_known && known.directory != told.directory {
             // Only the node itself has proved its directory.
             if is_own {
                 *known = told;
             }
             return;
         }
+
         known.directory = known.directory.max(told.directory);
         known.added_at = known.added_at.take().or(told.added_at);
         known.announced = known.announced.take().max(told.announced);
@@ -192,21 +211,24 @@ impl Routes {
 
     /// An old copy names this location. If that is not the original's, the copy must get its verdict there.
     pub(super) fn divert(&mut self, id: NodeId, told: &Location) {
-        let address = |it: &Location| Some(it.announced.as_ref()?.address.clone());
-        let original = self.learned.get(&id).and_then(address);
-        let other = address(told).filter(|it| Some(it) != original.as_ref());
-        self.diversions.extend(other.map(|address| (id, address)));
+        let Some(Announcement { address, .. }) = &told.announced else { return };
+        let original = self.learned.get(&id).and_then(|it| it.announced.as_ref());
+        if original.is_none_or(|original| original.address != *address) {
+            self.diversions.insert(id, address.clone());
+        }
     }
 
     /// The location of this node. A full table first drops a stranger, and returns `None` if it has none.
     pub(super) fn location(&mut self, id: NodeId) -> Option<&mut Location> {
         if self.learned.len() >= MOST_NODES && !self.learned.contains_key(&id) {
-            let is_spare =
-                |id: &NodeId| *id != self.me && !self.is_named(*id) && !self.heard.contains_key(id);
-            let spare = self.learned.keys().copied().find(is_spare)?;
+            let spare = self.learned.keys().copied().find(|id| self.can_forget(*id))?;
             self.learned.remove(&spare);
         }
         Some(self.learned.entry(id).or_default())
+    }
+
+    fn can_forget(&self, id: NodeId) -> bool {
+        id != self.me && !self.is_named(id) && !self.heard.contains_key(&id)
     }
 
     /// A peer may remember more moves than this node, whose file was lost. The node then counts on from there.

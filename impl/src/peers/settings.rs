@@ -46,7 +46,9 @@ impl Settings {
         let promise = values.next()??.parse().ok()?;
         let mut limit = || values.next()??.parse().ok();
         let settings = Settings { promise, sessions: [limit()?, limit()?, limit()?] };
-        (settings.print() == text).then_some(settings)
+
+        // Printing the settings again checks the rest of the text, with its checksum.
+        if settings.print() == text { Some(settings) } else { None }
     }
 }
 
@@ -67,12 +69,19 @@ impl Timing {
 
     /// Why one of the two nodes would keep losing the other as its leader, if it would.
     pub(super) fn conflict_with(self, peer: Timing) -> Option<String> {
-        let (own, peer) = (("this node", self), ("the peer", peer));
-        [(own, peer), (peer, own)].into_iter().find_map(|((leader, leads), (follower, follows))| {
-            let [heartbeat, timeout] = [leads.heartbeat, follows.election_timeout].map(std::time::Duration::from_nanos);
-            (heartbeat >= timeout).then(|| {
-                format!("{leader} has a heartbeat of {heartbeat:?}, and {follower} an election timeout of {timeout:?}")
-            })
-        })
+        conflict("this node", self, "the peer", peer)
+            .or_else(|| conflict("the peer", peer, "this node", self))
     }
+}
+
+/// Says so if the follower's election timeout does not outlast the leader's heartbeat.
+fn conflict(leader: &str, leads: Timing, follower: &str, follows: Timing) -> Option<String> {
+    let heartbeat = std::time::Duration::from_nanos(leads.heartbeat);
+    let timeout = std::time::Duration::from_nanos(follows.election_timeout);
+    if heartbeat < timeout {
+        return None;
+    }
+    Some(format!(
+        "{leader} has a heartbeat of {heartbeat:?}, and {follower} an election timeout of {timeout:?}"
+    ))
 }

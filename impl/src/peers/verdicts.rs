@@ -97,10 +97,11 @@ impl AddressBook {
                  directory"
             ));
         }
+
+        let witness = admission.witness_of_loss(id)?;
         Some(format!(
-            "node {} has met node {id} with another data directory, so this id has lost its \
-             votes: add the node under a new id, with an empty directory",
-            admission.witness_of_loss(id)?
+            "node {witness} has met node {id} with another data directory, so this id has lost its \
+             votes: add the node under a new id, with an empty directory"
         ))
     }
 
@@ -108,9 +109,10 @@ impl AddressBook {
     /// of a connection.
     pub(crate) fn has_unsaved_history(&self, only_urgent: bool) -> bool {
         let BookState { admission, saved_history, has_lost_connection, .. } = &*self.read();
-        match only_urgent && !has_lost_connection {
-            true => admission.history.is_urgent_after(saved_history),
-            false => admission.history != *saved_history,
+        if only_urgent && !has_lost_connection {
+            admission.history.is_urgent_after(saved_history)
+        } else {
+            admission.history != *saved_history
         }
     }
 
@@ -118,16 +120,21 @@ impl AddressBook {
     pub(crate) fn save_history(&self) -> Result<(), NotNoted> {
         // Under the lock of the files, no older history can overtake a later one.
         let files = self.register().files();
+
         let mut state = self.read();
         state.has_lost_connection = false;
-        let (history, saved) = (state.admission.history.clone(), state.saved_history.print());
+        let history = state.admission.history.clone();
+        let [saved_history, saved_evidence] = state.saved_history.print();
         drop(state);
-        for ((name, text), saved) in [HISTORY, EVIDENCE].into_iter().zip(history.print()).zip(saved)
-        {
-            if text != saved {
-                files.save(name, &text)?;
-            }
+
+        let [history_text, evidence_text] = history.print();
+        if history_text != saved_history {
+            files.save(HISTORY, &history_text)?;
         }
+        if evidence_text != saved_evidence {
+            files.save(EVIDENCE, &evidence_text)?;
+        }
+
         self.read().saved_history = history;
         Ok(())
     }

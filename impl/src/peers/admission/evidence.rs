@@ -47,8 +47,12 @@ impl Kept {
     #[must_use]
     pub(crate) fn raised_to(self, other: Kept) -> Kept {
         let (term, vote) = (self.term, self.vote).max((other.term, other.vote));
-        let (length, entry) = (self.length.max(other.length), self.entry.max(other.entry));
-        Kept { term, vote, length, entry }
+        Kept {
+            term,
+            vote,
+            length: self.length.max(other.length),
+            entry: self.entry.max(other.entry),
+        }
     }
 }
 
@@ -78,8 +82,8 @@ pub(crate) struct StartDetail {
 
 impl RunStart {
     pub(super) fn of(node: &Node, number: u64) -> RunStart {
-        let (Watermark { term, index }, mut log) =
-            (Watermark::at_start(node), LogOutline::default());
+        let Watermark { term, index } = Watermark::at_start(node);
+        let mut log = LogOutline::default();
         log.extend(node.log(), index);
         let detail = Some(StartDetail { vote: node.voted_for(), log, is_readmitted: false });
         RunStart { number, term, length: index, detail }
@@ -91,12 +95,21 @@ impl RunStart {
 
     /// Whether the disk had lost a part of what an earlier run kept.
     pub(super) fn lacks(&self, kept: Kept) -> bool {
-        let lacks_detail = self.detail.as_ref().is_some_and(|StartDetail { vote, log, .. }| {
-            let lacks_vote = self.term == kept.term && kept.vote.is_some() && *vote != kept.vote;
-            lacks_vote && Safeguard::ComparesVotes.is_on()
-                || log.contradicts(kept.entry) && Safeguard::ComparesEntries.is_on()
-        });
-        self.term < kept.term || self.length < kept.length || lacks_detail
+        self.term < kept.term
+            || self.length < kept.length
+            || self.lacks_vote(kept)
+            || self.lacks_entry(kept)
+    }
+
+    fn lacks_vote(&self, kept: Kept) -> bool {
+        let Some(detail) = &self.detail else { return false };
+        let had_voted = self.term == kept.term && kept.vote.is_some();
+        had_voted && detail.vote != kept.vote && Safeguard::ComparesVotes.is_on()
+    }
+
+    fn lacks_entry(&self, kept: Kept) -> bool {
+        let Some(detail) = &self.detail else { return false };
+        detail.log.contradicts(kept.entry) && Safeguard::ComparesEntries.is_on()
     }
 }
 
@@ -112,10 +125,11 @@ impl LogOutline {
     pub(super) fn extend(&mut self, log: &Log, end: Index) -> bool {
         let before = self.0.last().copied();
         let mut known = before.unwrap_or_default().index;
-        while known < end
-            && let index = known.next().max(log.base().index).min(end)
-            && let (Some(term), Some(last)) = (log.term_at(index), log.end_of_run_at(index))
-        {
+        while known < end {
+            let index = known.next().max(log.base().index).min(end);
+            let Some(term) = log.term_at(index) else { break };
+            let Some(last) = log.end_of_run_at(index) else { break };
+
             self.push(EntryId { term, index });
             self.push(EntryId { term, index: last.min(end) });
             known = last;

@@ -82,17 +82,21 @@ impl Admission {
         if let Some(ruling) = self.meet(peer, false) {
             return ruling;
         }
+
         // These answers show that the peer has saved this node's directory.
         let confirms = matches!(rejection, None | Some(Rejection::Founding));
         if confirms && self.records.missing.contains(&peer.id) {
             return Ruling::Record(FoundingEvent::Confirmed(peer.id, peer.founders));
         }
+
         // Only a process that has just moved gives way, so a twin cannot shut its original out.
         let is_new = has_moved && self.start.as_ref().is_none_or(|it| !it.lacks(self.reported));
         if rejection == Some(Rejection::Twin) && (is_new || self.history.is_old_copy) {
-            (self.has_original, self.history.is_old_copy) = (true, true);
+            self.has_original = true;
+            self.history.is_old_copy = true;
             notices.push(Notice::OwnTwin { noticed_by: peer.id });
         }
+
         rejection.map(Ruling::Reject).or(self.waits_for_founders()).unwrap_or(Ruling::Accept)
     }
 
@@ -114,36 +118,47 @@ impl Admission {
 
     fn waits_for_founders(&self) -> Option<Ruling> {
         let waits = !self.records.missing.is_empty() && Safeguard::WaitsForFounders.is_on();
-        waits.then_some(Ruling::Reject(Rejection::Founding))
+        if waits { Some(Ruling::Reject(Rejection::Founding)) } else { None }
     }
 
     /// The founders' directories, in the order of their ids, once this founder has heard another one that takes part.
     pub(in crate::peers) fn begun_with(&self) -> Option<Vec<Option<DirectoryId>>> {
         let PeerRecords { founders, met, .. } = &*self.records;
         let has_begun = founders.iter().any(|id| self.history.marks.contains_key(id));
-        let directory_of =
-            |id| if id == &self.me { Some(self.directory) } else { met.get(id).copied() };
-        let directories = founders.iter().map(directory_of).collect::<Option<_>>();
-        directories.filter(|_| has_begun && Safeguard::TellsLateFounders.is_on())
+        if !has_begun || !Safeguard::TellsLateFounders.is_on() {
+            return None;
+        }
+
+        founders
+            .iter()
+            .map(|id| if *id == self.me { Some(self.directory) } else { met.get(id).copied() })
+            .collect()
     }
 
     /// Rule 4 of `founding.rs`.
     pub(super) fn begun(&self, peer: Claimant, directories: &[Option<DirectoryId>]) -> Ruling {
         let records = &*self.records;
         let mut founders = records.founders.iter().copied().zip(directories.iter().copied());
-        let agrees = founders.clone().all(|(id, directory)| match id == self.me {
-            true => directory == self.directory,
-            false => records.judge(id, directory) != DirectoryMatch::Other,
-        });
+        let agrees = founders.clone().all(|(id, directory)| self.agrees_with(id, directory));
         if !agrees || peer.founders != records.fingerprint(peer.id) {
             return Ruling::Ignore;
         }
+
         match founders.find(|(id, _)| records.missing.contains(id)) {
             Some((id, _)) if records.met.contains_key(&id) => {
                 Ruling::Record(FoundingEvent::Confirmed(id, records.fingerprint(id)))
             }
             Some((id, directory)) => Ruling::Record(FoundingEvent::Met(id, directory)),
             None => Ruling::Accept,
+        }
+    }
+
+    /// Whether this node knows no other directory under this id.
+    fn agrees_with(&self, id: NodeId, directory: Option<DirectoryId>) -> bool {
+        if id == self.me {
+            directory == self.directory
+        } else {
+            self.records.judge(id, directory) != DirectoryMatch::Other
         }
     }
 
@@ -157,12 +172,17 @@ impl Admission {
         let may_be_twin = peer.directory.is_some()
             && !self.is_old_copy(peer.id)
             && Safeguard::RefusesTwins.is_on();
-        let Some(linked) = at.linked.filter(|it| may_be_twin && *it != peer.process) else {
+        let Some(linked) = at.linked else { return Ruling::Accept };
+        if !may_be_twin || linked == peer.process {
             return Ruling::Accept;
-        };
+        }
+
         let pair = [linked, peer.process];
+        if self.twins.get(&peer.id) == Some(&pair) {
+            return Ruling::Reject(Rejection::Twin);
+        }
+
         match at.probed {
-            _ if self.twins.get(&peer.id) == Some(&pair) => Ruling::Reject(Rejection::Twin),
             None => Ruling::Probe,
             Some(Some(process)) if process == peer.process => Ruling::Accept,
             Some(process) if process == Some(linked) || !Safeguard::ProbesForTwins.is_on() => {
@@ -176,11 +196,13 @@ impl Admission {
 
     /// A directory in this introduction that the register must have before the node takes the peer's packets.
     pub(super) fn to_adopt(&self, from: NodeId, said: &Introduction) -> Option<FoundingEvent> {
-        let (members, testimony) = (self.members.as_ref()?, said.testimony.as_ref()?);
+        let members = self.members.as_ref()?;
+        let testimony = said.testimony.as_ref()?;
         let adopts = self.directory.is_some() && Safeguard::AdoptsDirectories.is_on();
         if !adopts || self.records.met.len() >= MOST_RECORDS {
             return None;
         }
+
         // `nodes` has the peer's members, so a peer that has not joined yet names nobody.
         said.nodes.keys().filter(|id| ![self.me, from].contains(id)).find_map(|id| {
             let directory = DirectoryId::new(*testimony.met.get(id)?);
@@ -188,7 +210,11 @@ impl Admission {
             let is_future = !members.contains(id) && !self.records.founders.contains(id);
             let mark = self.history.marks.get(id);
             let has_served = mark.is_some_and(|it| it.kept.length > Index::ZERO);
-            (is_news && is_future && !has_served).then_some(FoundingEvent::Adopted(*id, directory))
+            if is_news && is_future && !has_served {
+                Some(FoundingEvent::Adopted(*id, directory))
+            } else {
+                None
+            }
         })
     }
 
@@ -204,15 +230,18 @@ impl Admission {
 
     /// A member that has met this id with another directory.
     fn knows_as_lost(&self, id: NodeId, directory: Option<DirectoryId>) -> Option<NodeId> {
-        let met_by = |peer: &NodeId| self.history.hearsay.get(peer)?.get(&id).copied();
-        let differs =
-            |peer: &NodeId| met_by(peer).is_some_and(|it| DirectoryId::new(it) != directory);
-        self.members.iter().flatten().copied().find(differs)
+        self.members.iter().flatten().copied().find(|member| {
+            let met = self.history.hearsay.get(member).and_then(|met| met.get(&id));
+            met.is_some_and(|number| DirectoryId::new(*number) != directory)
+        })
     }
 
     /// A node that knows that this peer, which was met already, has lost its disk. The peer must not become a member.
     pub(in crate::peers) fn witness_of_loss(&self, id: NodeId) -> Option<NodeId> {
         let member = self.knows_as_lost(id, *self.records.met.get(&id)?);
-        member.or(self.emptied.contains(&id).then_some(self.me))
+        if member.is_none() && self.emptied.contains(&id) {
+            return Some(self.me);
+        }
+        member
     }
 }

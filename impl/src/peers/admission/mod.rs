@@ -166,42 +166,59 @@ impl Admission {
             }
             AdmissionEvent::Begun(peer, directories) => return self.begun(peer, directories),
             AdmissionEvent::Received(node, packet) => return self.received(node, packet, notices),
+            AdmissionEvent::ReportIsDue(node) => return self.report(node, notices),
+
+            // These events need no ruling.
             AdmissionEvent::Recorded(records) => self.recorded(records, notices),
-            AdmissionEvent::Started(node, number) => {
-                self.start = Some(RunStart::of(node, number));
-                self.reported = Kept::by(node);
-                let is_old_copy = self.history.is_old_copy;
-                notices.extend(is_old_copy.then_some(Notice::OwnCopy { noticed_by: None }));
-            }
-            AdmissionEvent::Members(members) => {
-                let matters = |id: &NodeId| members.contains(id) || self.connected.contains(id);
-                self.history.hearsay.retain(|id, _| matters(id));
-                self.members = Some(members.clone());
-            }
+            AdmissionEvent::Started(node, number) => self.started(node, number, notices),
+            AdmissionEvent::Members(members) => self.set_members(members),
             AdmissionEvent::Connected { peer, introduces_itself } => {
-                self.connected.insert(peer);
-                self.emptied.remove(&peer);
-                if !introduces_itself {
-                    self.speakers.remove(&peer);
-                }
+                self.connect(peer, introduces_itself);
             }
-            AdmissionEvent::Disconnected { peer, is_named } => {
-                self.connected.remove(&peer);
-                if !is_named {
-                    self.history.hearsay.remove(&peer);
-                }
-            }
+            AdmissionEvent::Disconnected { peer, is_named } => self.disconnect(peer, is_named),
             AdmissionEvent::Stepped(node) => self.stepped(node),
-            AdmissionEvent::ReportIsDue(node) => {
-                let kept = self.reported.raised_to(Kept::by(node));
-                if kept == self.reported {
-                    return Ruling::Ignore;
-                }
-                self.reported = kept;
-                notices.push(Notice::NewReport);
-            }
             AdmissionEvent::Readmitted => self.readmit(),
         }
+        Ruling::Accept
+    }
+
+    fn started(&mut self, node: &Node, number: u64, notices: &mut Vec<Notice>) {
+        self.start = Some(RunStart::of(node, number));
+        self.reported = Kept::by(node);
+        if self.history.is_old_copy {
+            notices.push(Notice::OwnCopy { noticed_by: None });
+        }
+    }
+
+    fn set_members(&mut self, members: &BTreeSet<NodeId>) {
+        self.history.hearsay.retain(|id, _| members.contains(id) || self.connected.contains(id));
+        self.members = Some(members.clone());
+    }
+
+    fn connect(&mut self, peer: NodeId, introduces_itself: bool) {
+        self.connected.insert(peer);
+        self.emptied.remove(&peer);
+        if !introduces_itself {
+            self.speakers.remove(&peer);
+        }
+    }
+
+    fn disconnect(&mut self, peer: NodeId, is_named: bool) {
+        self.connected.remove(&peer);
+        if !is_named {
+            self.history.hearsay.remove(&peer);
+        }
+    }
+
+    /// Raises what this node's introduction says of its disk. `Ignore` if that has not changed.
+    fn report(&mut self, node: &Node, notices: &mut Vec<Notice>) -> Ruling {
+        let kept = self.reported.raised_to(Kept::by(node));
+        if kept == self.reported {
+            return Ruling::Ignore;
+        }
+
+        self.reported = kept;
+        notices.push(Notice::NewReport);
         Ruling::Accept
     }
 
@@ -228,7 +245,8 @@ impl Admission {
     pub(super) fn disowns(&self, id: NodeId, directory: Option<DirectoryId>) -> Option<Rejection> {
         match self.records.judge(id, directory) {
             DirectoryMatch::Other => Some(Rejection::OtherDirectory),
-            _ => self.has_original.then_some(Rejection::NotMet),
+            _ if self.has_original => Some(Rejection::NotMet),
+            _ => None,
         }
     }
 }

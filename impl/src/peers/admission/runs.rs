@@ -23,23 +23,25 @@ impl Admission {
     pub(in crate::peers) fn testimony(&self) -> Option<Testimony> {
         let RunStart { number, term, length, detail } = self.start.clone()?;
         let kept = Watermark { term: self.reported.term, index: self.reported.length };
-        let number_of = |it: &Option<DirectoryId>| it.map_or(0, |it| it.0.get());
-        let mark_of = |id: &NodeId| Some((*id, *self.history.marks.get(id)?));
+        let met = self.records.met.iter().map(|(id, it)| (*id, DirectoryId::number(*it)));
+        let members = self.members.iter().flatten();
+        let marks = members.filter_map(|id| Some((*id, *self.history.marks.get(id)?)));
+
         Some(Testimony {
             run: NodeRun { number, at_start: Watermark { term, index: length }, kept },
             is_old_copy: self.history.is_old_copy,
             old_copies: self.old_runs.clone(),
-            met: self.records.met.iter().map(|(id, it)| (*id, number_of(it))).collect(),
+            met: met.collect(),
             evidence: detail.map(|at_start| Evidence {
                 at_start,
                 kept: self.reported,
                 committed: self.history.committed.clone(),
-                marks: self.members.iter().flatten().filter_map(mark_of).collect(),
+                marks: marks.collect(),
             }),
         })
     }
 
-    /// An old copy is believed nothing.
+    /// Judges a peer's introduction. The node believes nothing that an old copy says.
     pub(super) fn introduced(
         &mut self,
         peer: NodeId,
@@ -51,6 +53,7 @@ impl Admission {
             self.speakers.remove(&peer);
             return Ruling::Accept;
         };
+
         // A node without a directory starts empty each time.
         if let Some(Some(directory)) = self.records.met.get(&peer) {
             let speaker = self.judge(peer, *directory, testimony, notices);
@@ -59,22 +62,31 @@ impl Admission {
         if self.is_old_copy(peer) {
             return Ruling::Ignore;
         }
+
         if let Some(change) = self.to_adopt(peer, said) {
             return Ruling::Record(change);
         }
-        let differs = |(id, it): &(NodeId, u64)| {
-            *id != self.me && self.records.judge(*id, DirectoryId::new(*it)) != DirectoryMatch::Same
-        };
-        let met = testimony.met.iter().map(|(id, it)| (*id, *it));
-        let hearsay: Directories = met.filter(differs).take(MOST_RECORDS).collect();
-        self.history.hearsay.insert(peer, hearsay);
-        self.history.hearsay.retain(|_, it| !it.is_empty());
+
+        self.note_hearsay(peer, &testimony.met);
         if is_named {
             self.judge_own_run(peer, testimony, notices);
         }
         Ruling::Accept
     }
 
+    /// Keeps the entries of a peer's register that this node's register lacks or contradicts.
+    fn note_hearsay(&mut self, peer: NodeId, met: &Directories) {
+        let news = met.iter().filter(|(id, number)| {
+            **id != self.me
+                && self.records.judge(**id, DirectoryId::new(**number)) != DirectoryMatch::Same
+        });
+        let hearsay = news.map(|(id, number)| (*id, *number)).take(MOST_RECORDS).collect();
+
+        self.history.hearsay.insert(peer, hearsay);
+        self.history.hearsay.retain(|_, it| !it.is_empty());
+    }
+
+    /// Compares the peer's run with what its directory has kept, and raises the mark of a run that passes.
     fn judge(
         &mut self,
         peer: NodeId,
@@ -82,14 +94,21 @@ impl Admission {
         said: &Testimony,
         notices: &mut Vec<Notice>,
     ) -> Speaker {
-        let (NodeRun { number, at_start, kept }, evidence) = (said.run, said.evidence.as_ref());
+        let NodeRun { number, at_start, kept } = said.run;
+        let evidence = said.evidence.as_ref();
         let detail = evidence.map(|it| it.at_start.clone());
         let start = RunStart { number, term: at_start.term, length: at_start.index, detail };
-        let (directory, mark) = (directory.get(), self.history.marks.entry(peer).or_default());
-        if mark.directory != directory || start.is_readmitted() && mark.run != number {
+
+        let directory = directory.get();
+        let mark = self.history.marks.entry(peer).or_default();
+        let is_newly_readmitted = start.is_readmitted() && mark.run != number;
+        if mark.directory != directory || is_newly_readmitted {
             *mark = PeerMark { directory, ..PeerMark::default() };
         }
-        self.readmitted.extend(start.is_readmitted().then_some(peer));
+        if start.is_readmitted() {
+            self.readmitted.insert(peer);
+        }
+
         if said.is_old_copy || proves_old(mark, &start) {
             if self.old_runs.get(&peer).is_none_or(|old| old.number != number) {
                 self.old_runs.insert(peer, OldRun { number, has_original: false });
@@ -97,38 +116,48 @@ impl Admission {
             }
             return Speaker::OldCopy;
         }
+
         if mark.run != number {
-            (mark.earlier_run, mark.run) = (mark.run, number);
+            mark.earlier_run = mark.run;
+            mark.run = number;
         }
         // Release 4 also reports entries while its term is not durable: see `Kept::by`.
         let kept = if kept.term.0 == 0 { Watermark::default() } else { kept };
         mark.kept = mark.kept.raised_to(evidence.map_or(kept.into(), |it| it.kept));
         self.old_runs.entry(peer).and_modify(|old| old.has_original = true);
+
         let mut committed = evidence.into_iter().flat_map(|it| &it.committed.0);
-        match committed.any(|id| self.history.committed.contradicts(*id)) {
-            true if Safeguard::ComparesCommits.is_on() => Speaker::Diverged,
-            _ => Speaker::Healthy,
+        let has_diverged = committed.any(|id| self.history.committed.contradicts(*id));
+        if has_diverged && Safeguard::ComparesCommits.is_on() {
+            Speaker::Diverged
+        } else {
+            Speaker::Healthy
         }
     }
 
     /// Without the peer's evidence, a copy could take the peer's term or entries first, restart, and pass.
     fn judge_own_run(&mut self, peer: NodeId, said: &Testimony, notices: &mut Vec<Notice>) {
         let Some(start) = self.start.as_ref().filter(|it| !it.is_readmitted()) else { return };
+
         let verdict = said.old_copies.get(&self.me).filter(|old| old.number == start.number);
+        self.has_original |= verdict.is_some_and(|old| old.has_original);
+
         let mark = said.evidence.as_ref().and_then(|it| it.marks.get(&self.me));
         let mark = mark.filter(|it| DirectoryId::new(it.directory) == self.directory);
-        let is_proved = mark.is_some_and(|it| proves_old(it, start));
-        self.has_original |= verdict.is_some_and(|old| old.has_original);
-        let is_old = verdict.is_some() || is_proved && Safeguard::JudgesItself.is_on();
+        let is_proved =
+            mark.is_some_and(|it| proves_old(it, start)) && Safeguard::JudgesItself.is_on();
+
+        let is_old = verdict.is_some() || is_proved;
         if is_old && !self.history.is_old_copy {
             self.history.is_old_copy = true;
             notices.push(Notice::OwnCopy { noticed_by: Some(peer) });
         }
     }
 
-    /// It holds for this run alone, so no later copy inherits it. By its next start, the node has caught up.
+    /// Lifts the verdict for this run alone, so no later copy inherits that. By its next start, the node has caught up.
     pub(super) fn readmit(&mut self) {
-        (self.history.is_old_copy, self.has_original) = (false, false);
+        self.history.is_old_copy = false;
+        self.has_original = false;
         if let Some(RunStart { detail: Some(detail), .. }) = &mut self.start {
             detail.is_readmitted = true;
         }
@@ -140,22 +169,29 @@ impl Admission {
         envelope: &Envelope,
         notices: &mut Vec<Notice>,
     ) -> Ruling {
-        let (peer, kind) = (envelope.from, envelope.message.body.kind());
+        let peer = envelope.from;
+        let kind = envelope.message.body.kind();
+
         let has_old_copy = self.is_old_copy(self.me) || self.is_old_copy(peer);
         if has_old_copy && Safeguard::RefusesOldCopies.is_on() {
             return Ruling::Ignore;
         }
+
         if self.would_replace_commits(node, envelope) && Safeguard::KeepsCommittedLog.is_on() {
-            notices.extend((self.diverged_leader != Some(peer)).then_some(Notice::Diverged(peer)));
+            if self.diverged_leader != Some(peer) {
+                notices.push(Notice::Diverged(peer));
+            }
             self.diverged_leader = Some(peer);
             return Ruling::Ignore;
         }
+
         if self.readmitted.contains(&peer) && denies_acknowledgement(node, envelope) {
             return Ruling::HandOver;
         }
         if kind == Kind::AppendAccepted {
             self.readmitted.remove(&peer);
         }
+
         // A snapshot's connection has no introduction, so the snapshot may come from a run that is not known yet.
         if kind != Kind::InstallSnapshot || !Safeguard::IntroducesBeforeSnapshots.is_on() {
             self.witness(peer, Kept::by_sender(envelope));
@@ -169,12 +205,15 @@ impl Admission {
         node: &Node,
         Envelope { from, message, .. }: &Envelope,
     ) -> bool {
+        if self.directory.is_none() || message.term < node.current_term() {
+            return false;
+        }
         let (mut last, runs) = match &message.body {
-            _ if self.directory.is_none() || message.term < node.current_term() => return false,
             Body::AppendEntries { prev, entries, .. } => (*prev, &entries.runs[..]),
             Body::InstallSnapshot { snapshot } => (snapshot.last, &[][..]),
             _ => return false,
         };
+
         let committed = &self.history.committed;
         let mut contradicts = committed.contradicts(last);
         for run in runs {
@@ -189,6 +228,7 @@ impl Admission {
         if self.history.committed.extend(node.log(), Kept::by(node).length) {
             self.diverged_leader = None;
         }
+
         for (peer, Watermark { index, .. }) in Watermark::of_followers(node) {
             // The match index of a readmitted peer may stem from the disk that it has lost.
             if !self.readmitted.contains(&peer) {
@@ -200,13 +240,14 @@ impl Admission {
     /// Without a testimony, a peer's packets may belong to any run.
     fn witness(&mut self, peer: NodeId, kept: Kept) {
         let is_known = self.speakers.get(&peer).is_some_and(|it| *it != Speaker::OldCopy);
-        if let Some(mark) = self.history.marks.get_mut(&peer).filter(|_| is_known) {
+        if is_known && let Some(mark) = self.history.marks.get_mut(&peer) {
             mark.kept = mark.kept.raised_to(kept);
         }
     }
 }
 
-/// A run that the mark has followed began below it, and has lost nothing.
+/// Whether this run has started without something that the mark has. A run that the mark already knows
+/// proves nothing: it began below the mark, and has raised the mark since.
 fn proves_old(mark: &PeerMark, start: &RunStart) -> bool {
     let is_known = [mark.run, mark.earlier_run].contains(&start.number);
     !is_known && start.lacks(mark.kept)

@@ -81,21 +81,20 @@ impl StateChoice {
     }
 
     pub(super) fn offer(self) -> Option<StateOffer> {
-        let offer = StateOffer { extent: self.open?, digest: self.digest? };
-        (!self.is_borrowed).then_some(offer)
+        if self.is_borrowed {
+            return None;
+        }
+        Some(StateOffer { extent: self.open?, digest: self.digest? })
     }
 
     fn prefers(self, StateOffer { extent, digest }: StateOffer) -> bool {
-        match (self.open, self.digest) {
-            (None, _) => false,
-            (Some(_), None) => true,
-            // States after different entries are different for certain.
-            (Some(own), Some(ours)) => {
-                own.last == extent.last
-                    && ours != digest
-                    && (own.bytes, ours) < (extent.bytes, digest)
-            }
-        }
+        let Some(own_extent) = self.open else { return false };
+        let Some(own_digest) = self.digest else { return true };
+
+        // States after different entries are different for certain.
+        let may_be_same_data = own_extent.last == extent.last;
+        let is_greater = (extent.bytes, digest) > (own_extent.bytes, own_digest);
+        may_be_same_data && digest != own_digest && is_greater
     }
 }
 
@@ -119,7 +118,9 @@ impl StateOffer {
         let [_, term, index, bytes, digest, _] = numbers.map(u64::from_le_bytes);
         let last = EntryId { term: Term(term), index: Index(index) };
         let offer = StateOffer { extent: StateExtent { last, bytes }, digest };
-        (offer.to_bytes(founders) == sent).then_some(offer)
+
+        // Encoding the offer again checks its version and its checksum.
+        if offer.to_bytes(founders) == sent { Some(offer) } else { None }
     }
 }
 

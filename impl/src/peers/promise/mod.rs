@@ -50,31 +50,49 @@ impl PromiseKeeper {
 
     pub(crate) fn step(&mut self, event: PromiseEvent<'_>) -> PromiseAction {
         match event {
-            // After the start, the protocol covers the new length (rule L8). So does every later run, once that
-            // length is saved.
-            PromiseEvent::Starting { saved, waited } => {
-                let rest = saved.0.saturating_sub(self.own.0).saturating_sub(waited.0);
-                if rest > 0 && Safeguard::OutwaitsPromise.is_on() {
-                    return PromiseAction::Wait(Duration(rest));
-                }
-                if saved != self.own {
-                    return PromiseAction::Save;
-                }
+            PromiseEvent::Starting { saved, waited } => self.starting(saved, waited),
+            PromiseEvent::Told(peer, promise) => {
+                self.told(peer, promise);
+                PromiseAction::Proceed
             }
-            PromiseEvent::Told(peer, Some(promise)) if promise != self.own => {
-                self.others.insert(peer);
-            }
-            PromiseEvent::Told(peer, _) => self.has_shrunk |= self.others.remove(&peer),
-            PromiseEvent::Publishing(now, configuration) => {
-                // An answer under the other promise supports a lease for at most this long.
-                if self.has_shrunk && Safeguard::OutwaitsOtherPromise.is_on() {
-                    (self.has_shrunk, self.no_lease_until) = (false, now.after(self.own));
-                }
-                let differs = self.others.iter().any(|id| configuration.is_member(*id));
-                if now < self.no_lease_until || differs && Safeguard::ComparesPromises.is_on() {
-                    return PromiseAction::WithholdLease;
-                }
-            }
+            PromiseEvent::Publishing(now, configuration) => self.publishing(now, configuration),
+        }
+    }
+
+    /// After the start, the protocol covers the new length (rule L8). So does every later run, once that
+    /// length is saved.
+    fn starting(&self, saved: Duration, waited: Duration) -> PromiseAction {
+        let rest = saved.0.saturating_sub(self.own.0).saturating_sub(waited.0);
+        if rest > 0 && Safeguard::OutwaitsPromise.is_on() {
+            PromiseAction::Wait(Duration(rest))
+        } else if saved != self.own {
+            PromiseAction::Save
+        } else {
+            PromiseAction::Proceed
+        }
+    }
+
+    fn told(&mut self, peer: NodeId, promise: Option<Duration>) {
+        if promise.is_some_and(|promise| promise != self.own) {
+            self.others.insert(peer);
+        } else if self.others.remove(&peer) {
+            self.has_shrunk = true;
+        }
+    }
+
+    fn publishing(&mut self, now: Instant, configuration: &Configuration) -> PromiseAction {
+        // An answer under the other promise supports a lease for at most this long.
+        if self.has_shrunk && Safeguard::OutwaitsOtherPromise.is_on() {
+            self.has_shrunk = false;
+            self.no_lease_until = now.after(self.own);
+        }
+        if now < self.no_lease_until {
+            return PromiseAction::WithholdLease;
+        }
+
+        let member_differs = self.others.iter().any(|id| configuration.is_member(*id));
+        if member_differs && Safeguard::ComparesPromises.is_on() {
+            return PromiseAction::WithholdLease;
         }
         PromiseAction::Proceed
     }
