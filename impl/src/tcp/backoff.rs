@@ -22,8 +22,10 @@ impl Backoff {
     pub(crate) fn wait(&mut self) -> Duration {
         let whole = self.next.min(self.longest);
         self.next = whole.saturating_mul(2);
-        let part = u32::try_from(self.random.next() >> 32).unwrap_or(u32::MAX);
-        whole / 2 + (whole / 2).mul_f64(f64::from(part) / f64::from(u32::MAX))
+
+        let draw = u32::try_from(self.random.next() >> 32).unwrap_or(u32::MAX);
+        let fraction = f64::from(draw) / f64::from(u32::MAX);
+        whole / 2 + (whole / 2).mul_f64(fraction)
     }
 
     /// Starts again with the shortest waiting time, after a success.

@@ -21,7 +21,7 @@ use serde::{Deserialize, Serialize};
 
 use super::frame::{self, FrameKind};
 use super::wire_error::WireError;
-use crate::storage::record::{Content, Payload, Record};
+use crate::storage::record::{Content, Record};
 use crate::transport::Packet;
 
 /// The version of the frames of [`encode`] and [`decode`], and the oldest version of the protocol that
@@ -38,6 +38,18 @@ enum ContentKind {
     NoOp,
     Configuration,
     Command(u32),
+}
+
+impl ContentKind {
+    fn of(content: &Content) -> Result<ContentKind, WireError> {
+        Ok(match content {
+            Content::NoOp => ContentKind::NoOp,
+            Content::Configuration => ContentKind::Configuration,
+            Content::Command(payload) => ContentKind::Command(
+                u32::try_from(payload.len()).map_err(|_| WireError::Malformed)?,
+            ),
+        })
+    }
 }
 
 /// The maximum size of a head, in bytes. The ids of some hundred thousand entries fit into it.
@@ -58,6 +70,7 @@ const WHOLE_SNAPSHOT: u8 = 1;
 pub fn encode(packet: &Packet, limit: usize, buffer: &mut Vec<u8>) -> Result<(), WireError> {
     frame::append(buffer, (VERSION, FrameKind::Packet), limit, |buffer| {
         put_packet(packet, buffer)?;
+
         let Some(state) = &packet.state else { return Ok(()) };
         let length = usize::try_from(state.len()).unwrap_or(usize::MAX);
         if length > limit {
@@ -111,6 +124,7 @@ fn take_packet(body: &[u8], accepts_snapshot: bool) -> Result<Packet, WireError>
     let (length, rest) = body.split_first_chunk::<LENGTH>().ok_or(WireError::Malformed)?;
     let length = usize::try_from(u32::from_le_bytes(*length)).unwrap_or(usize::MAX);
     let (head, commands) = rest.split_at_checked(length).ok_or(WireError::Malformed)?;
+
     let (envelope, names) = take_envelope(head)?;
     let installs = matches!(envelope.message.body, Body::InstallSnapshot { .. });
     let (commands, state) = match commands {
@@ -119,10 +133,13 @@ fn take_packet(body: &[u8], accepts_snapshot: bool) -> Result<Packet, WireError>
         }
         commands => (commands, None),
     };
+
     let records = take_records(names, commands)?;
     let packet = Packet { envelope, records, state };
-    let honest = is_plausible(&packet.envelope.message) && packet.is_complete();
-    honest.then_some(packet).ok_or(WireError::Implausible)
+    if !is_plausible(&packet.envelope.message) || !packet.is_complete() {
+        return Err(WireError::Implausible);
+    }
+    Ok(packet)
 }
 
 /// Decodes the message of a snapshot, which is sent in chunks.
@@ -140,25 +157,18 @@ fn put_packet(
     Packet { envelope, records, .. }: &Packet,
     to: &mut Vec<u8>,
 ) -> Result<(), WireError> {
+    // The length of the head is filled in once it is known.
     let start = to.len();
     to.extend_from_slice(&[0; LENGTH]);
     put(envelope, to)?;
     put(&(records.len() as u64), to)?;
     for Record { id, content } in records {
-        let length = |payload: &Payload| u32::try_from(payload.len());
-        let shape = match content {
-            Content::NoOp => ContentKind::NoOp,
-            Content::Configuration => ContentKind::Configuration,
-            Content::Command(payload) => {
-                ContentKind::Command(length(payload).map_err(|_| WireError::Malformed)?)
-            }
-        };
-        put(&(*id, shape), to)?;
+        put(&(*id, ContentKind::of(content)?), to)?;
     }
-    let length = to.len() - start - LENGTH;
-    let fits = u32::try_from(length).ok().filter(|_| length <= MAX_HEAD);
-    let fits = fits.ok_or(WireError::TooLong { length, limit: MAX_HEAD })?;
-    to[start..start + LENGTH].copy_from_slice(&fits.to_le_bytes());
+
+    let length = frame::length_within(to.len() - start - LENGTH, MAX_HEAD)?;
+    to[start..start + LENGTH].copy_from_slice(&length.to_le_bytes());
+
     for record in records {
         if let Content::Command(payload) = &record.content {
             to.extend_from_slice(payload);
@@ -179,9 +189,11 @@ fn take_envelope(head: &[u8]) -> Result<(Envelope, &[u8]), WireError> {
 fn take_records(names: &[u8], mut commands: &[u8]) -> Result<Vec<Record>, WireError> {
     let (count, mut names) = take::<u64>(names)?;
     let count = usize::try_from(count).map_err(|_| WireError::Malformed)?;
+    // This check keeps a false count from reserving much memory.
     if count > names.len() / LEAST_RECORD {
         return Err(WireError::Malformed);
     }
+
     let mut records = Vec::with_capacity(count);
     for _ in 0..count {
         let ((id, shape), after) = take::<(EntryId, ContentKind)>(names)?;
@@ -191,15 +203,19 @@ fn take_records(names: &[u8], mut commands: &[u8]) -> Result<Vec<Record>, WireEr
             ContentKind::Configuration => Content::Configuration,
             ContentKind::Command(length) => {
                 let length = usize::try_from(length).map_err(|_| WireError::Malformed)?;
-                let split = commands.split_at_checked(length).ok_or(WireError::Malformed)?;
-                commands = split.1;
-                Content::Command(Arc::from(split.0))
+                let (command, rest) =
+                    commands.split_at_checked(length).ok_or(WireError::Malformed)?;
+                commands = rest;
+                Content::Command(Arc::from(command))
             }
         };
         records.push(Record { id, content });
     }
-    let nothing_left = names.is_empty() && commands.is_empty();
-    nothing_left.then_some(records).ok_or(WireError::Malformed)
+
+    if !names.is_empty() || !commands.is_empty() {
+        return Err(WireError::Malformed);
+    }
+    Ok(records)
 }
 
 /// Whether an honest node can send this message. The specification refuses other messages as well.
@@ -207,7 +223,8 @@ fn take_records(names: &[u8], mut commands: &[u8]) -> Result<Vec<Record>, WireEr
 fn is_plausible(message: &Message) -> bool {
     let index = |index: &Index| *index < Index::LIMIT;
     let entry = |id: &EntryId| index(&id.index) && id.term <= message.term;
-    let said = match &message.body {
+
+    let is_body_plausible = match &message.body {
         Body::PreVote { last, .. } | Body::RequestVote { last, .. } => entry(last),
         Body::PreVoteReply { asked_in, .. } => *asked_in < Term::LIMIT,
         Body::AppendEntries { prev, entries, leader_commit } => {
@@ -224,7 +241,7 @@ fn is_plausible(message: &Message) -> bool {
         | Body::TimeoutNow
         | Body::ReadIndex { .. } => true,
     };
-    said && message.term < Term::LIMIT
+    is_body_plausible && message.term < Term::LIMIT
 }
 
 /// Appends a value in postcard's format.

@@ -42,7 +42,8 @@ impl Credentials {
             file: "file of the private key",
             error: error.to_string(),
         })?;
-        let (roots, provider) = (Arc::new(roots), Arc::new(provider()));
+        let roots = Arc::new(roots);
+        let provider = Arc::new(provider());
 
         let verifier =
             WebPkiClientVerifier::builder_with_provider(Arc::clone(&roots), Arc::clone(&provider));
@@ -62,6 +63,7 @@ impl Credentials {
             .with_client_auth_cert(certificates.clone(), key)
             .map_err(mismatch)?;
         client.resumption = Resumption::disabled();
+
         let chain = Chain { certificates, roots };
         Ok(Credentials {
             connector: TlsConnector::from(Arc::new(client)),
@@ -76,35 +78,49 @@ impl Credentials {
         if !has_name(&self.chain.certificates[0], name) {
             return Err(TlsError::OtherNode(name.to_owned()));
         }
+
         let now = UnixTime::now();
-        let mut usages = [KeyUsage::server_auth(), KeyUsage::client_auth()].into_iter();
-        let verified = usages.try_for_each(|usage| self.chain.verify(now, usage));
-        let hours = |from: UnixTime, to: UnixTime| {
-            to.as_secs().saturating_sub(from.as_secs()).div_ceil(3600)
-        };
-        verified.map_err(|error| TlsError::Mismatch(match error {
-            webpki::Error::CertExpired { not_after, .. } => {
-                format!("it expired up to {} h ago. Renew it, or set the clock", hours(not_after, now))
-            }
-            webpki::Error::CertNotValidYet { not_before, .. } => {
-                format!("it is not valid yet, for up to {} h. Wait, or set the clock", hours(now, not_before))
-            }
-            webpki::Error::RequiredEkuNotFoundContext(_) => {
-                "its extended key usage must allow both serverAuth and clientAuth".to_owned()
-            }
-            webpki::Error::UnknownIssuer | webpki::Error::InvalidSignatureForPublicKey => {
-                "the authority has not signed it. Use the right authority, or append the intermediate certificates".to_owned()
-            }
-            other => format!("peers would refuse it with the error {other}"),
-        }))
+        for usage in [KeyUsage::server_auth(), KeyUsage::client_auth()] {
+            self.chain
+                .verify(now, usage)
+                .map_err(|error| TlsError::Mismatch(explain(error, now)))?;
+        }
+        Ok(())
     }
+}
+
+/// Says why peers refuse the certificate, and what to do.
+fn explain(error: webpki::Error, now: UnixTime) -> String {
+    match error {
+        webpki::Error::CertExpired { not_after, .. } => {
+            let hours = hours_between(not_after, now);
+            format!("it expired up to {hours} h ago. Renew it, or set the clock")
+        }
+        webpki::Error::CertNotValidYet { not_before, .. } => {
+            let hours = hours_between(now, not_before);
+            format!("it is not valid yet, for up to {hours} h. Wait, or set the clock")
+        }
+        webpki::Error::RequiredEkuNotFoundContext(_) => {
+            "its extended key usage must allow both serverAuth and clientAuth".to_owned()
+        }
+        webpki::Error::UnknownIssuer | webpki::Error::InvalidSignatureForPublicKey => {
+            "the authority has not signed it. Use the right authority, or append the intermediate \
+             certificates"
+                .to_owned()
+        }
+        other => format!("peers would refuse it with the error {other}"),
+    }
+}
+
+fn hours_between(from: UnixTime, to: UnixTime) -> u64 {
+    to.as_secs().saturating_sub(from.as_secs()).div_ceil(3600)
 }
 
 impl Chain {
     fn verify(&self, at: UnixTime, usage: KeyUsage) -> Result<(), webpki::Error> {
-        let (own, intermediates) = (&self.certificates[0], &self.certificates[1..]);
+        let own = EndEntityCert::try_from(&self.certificates[0])?;
+        let intermediates = &self.certificates[1..];
         let algorithms = provider().signature_verification_algorithms.all;
-        let own = EndEntityCert::try_from(own)?;
         own.verify_for_usage(algorithms, &self.roots.roots, intermediates, at, usage, None, None)
             .map(drop)
     }
@@ -112,22 +128,23 @@ impl Chain {
     /// The verifier tells a date only when that date is violated. So this starts at each end of time, and
     /// follows the errors.
     fn validity(&self) -> Option<Range<SystemTime>> {
-        let nearest_valid = |seconds| {
-            let mut at = UnixTime::since_unix_epoch(Duration::from_secs(seconds));
-            for _ in 0..=self.certificates.len() {
-                at = match self.verify(at, KeyUsage::client_auth()) {
-                    Ok(()) => {
-                        return SystemTime::UNIX_EPOCH
-                            .checked_add(Duration::from_secs(at.as_secs()));
-                    }
-                    Err(webpki::Error::CertExpired { not_after, .. }) => not_after,
-                    Err(webpki::Error::CertNotValidYet { not_before, .. }) => not_before,
-                    Err(_) => break,
-                };
-            }
-            None
-        };
-        Some(nearest_valid(0)?..nearest_valid(u64::MAX)?)
+        Some(self.nearest_valid(0)?..self.nearest_valid(u64::MAX)?)
+    }
+
+    /// The moment of the chain's validity that is nearest to this Unix time.
+    fn nearest_valid(&self, seconds: u64) -> Option<SystemTime> {
+        let mut at = UnixTime::since_unix_epoch(Duration::from_secs(seconds));
+        for _ in 0..=self.certificates.len() {
+            at = match self.verify(at, KeyUsage::client_auth()) {
+                Ok(()) => {
+                    return SystemTime::UNIX_EPOCH.checked_add(Duration::from_secs(at.as_secs()));
+                }
+                Err(webpki::Error::CertExpired { not_after, .. }) => not_after,
+                Err(webpki::Error::CertNotValidYet { not_before, .. }) => not_before,
+                Err(_) => break,
+            };
+        }
+        None
     }
 }
 

@@ -29,8 +29,10 @@ pub(super) async fn warn_of_expiry(node: NodeId, tls: Tls) {
 
 /// The time until the expiry, once that is less than two weeks and a quarter of the certificate's life.
 fn left_if_due(validity: &Range<SystemTime>, now: SystemTime) -> Option<Duration> {
-    let until_end = |from| validity.end.duration_since(from).unwrap_or_default();
-    Some(until_end(now)).filter(|left| *left <= LONGEST_NOTICE.min(until_end(validity.start) / 4))
+    let life = validity.end.duration_since(validity.start).unwrap_or_default();
+    let left = validity.end.duration_since(now).unwrap_or_default();
+    let notice = LONGEST_NOTICE.min(life / 4);
+    if left <= notice { Some(left) } else { None }
 }
 
 #[cfg(test)]

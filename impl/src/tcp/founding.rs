@@ -26,13 +26,19 @@ pub(crate) async fn takes_offer(
     peer: &Identity,
     stream: &mut Stream,
 ) -> Result<bool, Fault> {
-    let (register, mut sent) = (&shared.register, [0; StateOffer::LENGTH]);
+    let register = &shared.register;
     let is_founder = register.is_founder(peer.id)
         && register.judge(peer.id, peer.directory) != DirectoryMatch::Other;
-    if !is_founder || !register.choice().is_open() || stream.read_exact(&mut sent).await.is_err() {
+    if !is_founder || !register.choice().is_open() {
+        return Ok(false);
+    }
+
+    let mut sent = [0; StateOffer::LENGTH];
+    if stream.read_exact(&mut sent).await.is_err() {
         return Ok(false);
     }
     let Some(offer) = register.read_offer(&sent) else { return Ok(false) };
+
     let is_taken =
         note(shared, move |register| register.choose(ChoiceEvent::Offered(offer))).await?;
     if is_taken {
@@ -48,16 +54,21 @@ pub(crate) async fn takes_offer(
 const BEGUN: &[u8; 8] = b"QBEGUN 1";
 
 fn begun_bytes(directories: &[Option<DirectoryId>]) -> Vec<u8> {
-    let numbers = directories.iter().flat_map(|it| it.map_or(0, |it| it.0.get()).to_le_bytes());
-    let bytes: Vec<u8> = BEGUN.iter().copied().chain(numbers).collect();
-    [&bytes[..], &crc32c::crc32c(&bytes).to_le_bytes()].concat()
+    let mut bytes = BEGUN.to_vec();
+    for directory in directories {
+        bytes.extend(DirectoryId::number(*directory).to_le_bytes());
+    }
+    let checksum = crc32c::crc32c(&bytes);
+    bytes.extend(checksum.to_le_bytes());
+    bytes
 }
 
 /// Tells a late founder that the cluster has begun, if it has.
 pub(crate) async fn tell_begun(shared: &TransportState, stream: &mut Stream) {
     if let Some(directories) = shared.book.begun_with() {
-        // The next attempt repeats it.
-        let _ = stream.write_all(&begun_bytes(&directories)).await.and(stream.shutdown().await);
+        // After an error, the next attempt repeats it.
+        let _ = stream.write_all(&begun_bytes(&directories)).await;
+        let _ = stream.shutdown().await;
     }
 }
 
@@ -67,11 +78,16 @@ pub(crate) async fn hear_begun(
     caller: &Identity,
     stream: &mut Stream,
 ) -> Result<(), Fault> {
+    // The message has the same length for any directories.
     let mut sent = begun_bytes(&vec![None; shared.register.founder_count()]);
-    let is_whole = stream.read_exact(&mut sent).await.is_ok();
+    if stream.read_exact(&mut sent).await.is_err() {
+        return Ok(());
+    }
+
     let numbers = sent[BEGUN.len()..].as_chunks().0.iter().copied().map(u64::from_le_bytes);
     let directories: Vec<_> = numbers.map(DirectoryId::new).collect();
-    if is_whole && sent == begun_bytes(&directories) {
+    // Encoding the directories again checks the first bytes and the checksum.
+    if sent == begun_bytes(&directories) {
         take_begun(shared, caller, &directories).await?;
     }
     Ok(())
@@ -82,6 +98,7 @@ pub(crate) async fn warn_of_missing(shared: Arc<TransportState>) {
     let mut wait = shared.limits.silence;
     while shared.is_founding() {
         tokio::time::sleep(wait).await;
+
         let missing = shared.register.missing_founders();
         if !missing.is_empty() {
             let missing: Vec<_> = missing.iter().map(NodeId::to_string).collect();

@@ -78,26 +78,24 @@ pub(crate) fn append(
 ) -> Result<(), WireError> {
     let start = buffer.len();
     buffer.extend_from_slice(&[0; HEADER]);
-    let written = body(buffer).and_then(|()| {
-        let length = buffer.len() - start - HEADER;
-        let fits = u32::try_from(length).ok().filter(|_| length <= limit);
-        fits.ok_or(WireError::TooLong { length, limit })
-    });
-    match written {
-        Ok(length) => {
-            let (header, body) = buffer[start..].split_at_mut(HEADER);
-            header[..2].copy_from_slice(&MAGIC);
-            header[2] = version;
-            header[3] = kind as u8;
-            header[4..8].copy_from_slice(&length.to_le_bytes());
-            let checksum = checksum(&header[..8], body);
-            header[8..].copy_from_slice(&checksum.to_le_bytes());
-            Ok(())
-        }
-        Err(error) => {
-            buffer.truncate(start);
-            Err(error)
-        }
+    let written = body(buffer).and_then(|()| length_within(buffer.len() - start - HEADER, limit));
+    let length = written.inspect_err(|_| buffer.truncate(start))?;
+
+    let (header, body) = buffer[start..].split_at_mut(HEADER);
+    header[..2].copy_from_slice(&MAGIC);
+    header[2] = version;
+    header[3] = kind as u8;
+    header[4..8].copy_from_slice(&length.to_le_bytes());
+    let checksum = checksum(&header[..8], body);
+    header[8..].copy_from_slice(&checksum.to_le_bytes());
+    Ok(())
+}
+
+/// The length as it is sent, unless it exceeds the limit.
+pub(super) fn length_within(length: usize, limit: usize) -> Result<u32, WireError> {
+    match u32::try_from(length) {
+        Ok(sent) if length <= limit => Ok(sent),
+        _ => Err(WireError::TooLong { length, limit }),
     }
 }
 
@@ -128,13 +126,14 @@ impl FrameHeader {
         version: u8,
         limit: usize,
     ) -> Result<FrameHeader, WireError> {
-        let [m, n, of, kind, a, b, c, d, e, f, g, h] = *bytes;
+        let [m, n, got, kind, a, b, c, d, e, f, g, h] = *bytes;
         if [m, n] != MAGIC {
             return Err(WireError::Magic);
         }
-        if of != version {
-            return Err(WireError::Version { got: of, agreed: version });
+        if got != version {
+            return Err(WireError::Version { got, agreed: version });
         }
+
         let kind = FrameKind::of(kind)?;
         let length = usize::try_from(u32::from_le_bytes([a, b, c, d])).unwrap_or(usize::MAX);
         if length > limit {
@@ -145,12 +144,11 @@ impl FrameHeader {
 
     /// The length of the body, if the body is so long that it needs a share of the room.
     pub(crate) fn long(&self) -> Option<usize> {
-        Some(self.length).filter(|length| *length > KEPT)
+        if self.length > KEPT { Some(self.length) } else { None }
     }
 
-    fn fits(&self, head: &[u8], body: &[u8]) -> Result<(), WireError> {
-        let fits = checksum(head, body) == self.checksum;
-        fits.then_some(()).ok_or(WireError::Checksum)
+    fn check(&self, head: &[u8], body: &[u8]) -> Result<(), WireError> {
+        if checksum(head, body) == self.checksum { Ok(()) } else { Err(WireError::Checksum) }
     }
 }
 
@@ -165,7 +163,7 @@ pub(crate) fn only(
     if body.len() != header.length {
         return Err(WireError::Malformed);
     }
-    header.fits(&head[..8], body)?;
+    header.check(&head[..8], body)?;
     Ok((header.kind, body))
 }
 
@@ -201,8 +199,7 @@ impl<R: AsyncRead + Unpin> FrameReader<R> {
         limit: usize,
         patience: Option<Duration>,
     ) -> FrameReader<R> {
-        let (buffer, start, share) = (Vec::new(), 0, None);
-        FrameReader { stream, version, limit, patience, buffer, start, share }
+        FrameReader { stream, version, limit, patience, buffer: Vec::new(), start: 0, share: None }
     }
 
     /// The version that both nodes have agreed on.
@@ -239,13 +236,14 @@ impl<R: AsyncRead + Unpin> FrameReader<R> {
         header: FrameHeader,
         share: Option<FrameReservation>,
     ) -> Result<(FrameKind, &[u8]), Fault> {
-        let began = share.is_some().then(Instant::now);
+        let began = if share.is_some() { Some(Instant::now()) } else { None };
         self.share = share;
         self.fill(HEADER + header.length, began).await?;
+
         let from = self.start;
         self.start += HEADER + header.length;
         let (head, body) = self.buffer[from..self.start].split_at(HEADER);
-        header.fits(&head[..8], body)?;
+        header.check(&head[..8], body)?;
         Ok((header.kind, body))
     }
 
@@ -265,32 +263,43 @@ impl<R: AsyncRead + Unpin> FrameReader<R> {
         if self.buffer.len() - self.start >= wanted {
             return Ok(());
         }
+
         self.buffer.drain(..self.start);
         self.start = 0;
-        if self.buffer.capacity() > KEPT && wanted <= STRIDE && self.buffer.len() <= STRIDE {
+        let needs_little = wanted <= STRIDE && self.buffer.len() <= STRIDE;
+        if needs_little && self.buffer.capacity() > KEPT {
             self.buffer.shrink_to(STRIDE);
         }
+
         while self.buffer.len() < wanted {
-            let most = wanted + STRIDE;
-            self.grow(most);
-            let until = self.until(began);
-            let missing = (most - self.buffer.len()) as u64;
-            let mut stream = (&mut self.stream).take(missing);
-            let read = stream.read_buf(&mut self.buffer);
-            let read = match until {
-                Some(until) => timeout_at(until, read).await.map_err(|_| Fault::Silent)?,
-                None => read.await,
-            };
-            if read.map_err(Fault::of_io)? == 0 {
-                return Err(Fault::Closed);
-            }
+            self.read_more(wanted + STRIDE, began).await?;
         }
         Ok(())
     }
 
+    /// Reads from the stream once. The buffer then has at most `most` bytes.
+    async fn read_more(&mut self, most: usize, began: Option<Instant>) -> Result<(), Fault> {
+        self.grow(most);
+        let until = self.until(began);
+
+        let room = (most - self.buffer.len()) as u64;
+        let mut stream = (&mut self.stream).take(room);
+        let read = stream.read_buf(&mut self.buffer);
+        let read = match until {
+            Some(until) => timeout_at(until, read).await.map_err(|_| Fault::Silent)?,
+            None => read.await,
+        };
+
+        match read.map_err(Fault::of_io)? {
+            0 => Err(Fault::Closed),
+            _ => Ok(()),
+        }
+    }
+
     /// Makes room for more bytes. The buffer doubles each time, but never exceeds `most`.
     fn grow(&mut self, most: usize) {
-        let (length, capacity) = (self.buffer.len(), self.buffer.capacity());
+        let length = self.buffer.len();
+        let capacity = self.buffer.capacity();
         if capacity < most && capacity - length < STRIDE / 2 {
             let capacity = (2 * capacity).clamp(length + STRIDE / 2, most);
             self.buffer.reserve_exact(capacity.max(length + 1) - length);
@@ -301,8 +310,10 @@ impl<R: AsyncRead + Unpin> FrameReader<R> {
     fn until(&self, began: Option<Instant>) -> Option<Instant> {
         let patience = self.patience?;
         let quiet = Instant::now() + patience;
-        let pace = Duration::from_secs_f64(self.buffer.len() as f64 / SLOWEST);
-        Some(began.map_or(quiet, |began| quiet.min(began + patience + pace)))
+        let Some(began) = began else { return Some(quiet) };
+
+        let earned = Duration::from_secs_f64(self.buffer.len() as f64 / SLOWEST);
+        Some(quiet.min(began + patience + earned))
     }
 }
 

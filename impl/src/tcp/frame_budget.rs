@@ -37,9 +37,13 @@ pub(crate) struct FrameReservation(
 
 impl FrameBudget {
     pub(crate) fn new(bytes: usize) -> FrameBudget {
-        let of = |bytes| Arc::new(Semaphore::new(bytes));
         let half = bytes / 2;
-        FrameBudget { bytes: of(bytes), letters: of(half), strangers: of(half), half }
+        FrameBudget {
+            bytes: Arc::new(Semaphore::new(bytes)),
+            letters: Arc::new(Semaphore::new(half)),
+            strangers: Arc::new(Semaphore::new(half)),
+            half,
+        }
     }
 
     /// Waits until this many bytes are free.
@@ -49,12 +53,13 @@ impl FrameBudget {
         long: LongFrame,
     ) -> Result<FrameReservation, Fault> {
         // Letters and strangers first wait for their own kind, and delay no other frame meanwhile.
-        let first = match long {
+        let of_kind = match long {
             LongFrame::Packet => None,
             LongFrame::Letter => Some(take(&self.letters, bytes.min(self.half)).await?),
             LongFrame::FromStranger => Some(take(&self.strangers, bytes.min(self.half)).await?),
         };
-        Ok(FrameReservation([first, Some(take(&self.bytes, bytes).await?)]))
+        let of_all = take(&self.bytes, bytes).await?;
+        Ok(FrameReservation([of_kind, Some(of_all)]))
     }
 
     #[cfg(test)]

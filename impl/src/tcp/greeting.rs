@@ -146,6 +146,15 @@ impl Objection {
     fn code(self) -> u8 {
         self as u8 + 1
     }
+
+    /// `None` for zero, with which the other node accepts.
+    fn of_code(code: u8) -> Option<Objection> {
+        if code == 0 {
+            return None;
+        }
+        let known = Objection::ALL.into_iter().find(|objection| objection.code() == code);
+        Some(known.unwrap_or(Objection::Unknown))
+    }
 }
 
 /// The purpose of a connection.
@@ -192,10 +201,13 @@ impl Greeting {
         if self.sender.id == me.id {
             return Err(Objection::SameNode);
         }
-        let (oldest, newest) = self.versions;
-        let (oldest, newest) = (oldest.max(VERSION), newest.min(NEWEST_VERSION));
-        let is_common = oldest <= newest && self.purpose != Purpose::Unknown;
-        is_common.then_some(newest).ok_or(Objection::Version)
+
+        let oldest = self.versions.0.max(VERSION);
+        let newest = self.versions.1.min(NEWEST_VERSION);
+        if oldest > newest || self.purpose == Purpose::Unknown {
+            return Err(Objection::Version);
+        }
+        Ok(newest)
     }
 
     pub(crate) fn encode(&self) -> [u8; LENGTH] {
@@ -204,16 +216,19 @@ impl Greeting {
         bytes[8] = self.verdict.map_or(0, Objection::code);
         (bytes[9], bytes[10]) = self.versions;
         bytes[11] = self.purpose as u8;
+
         let founders = self.sender.founders.map_or(0, NonZeroU16::get);
         bytes[12..14].copy_from_slice(&founders.to_le_bytes());
         bytes[14..22].copy_from_slice(&self.sender.id.0.to_le_bytes());
         bytes[22..30].copy_from_slice(&self.sender.incarnation.0.to_le_bytes());
-        let directory = self.sender.directory.map_or(0, |DirectoryId(number)| number.get());
+        let directory = DirectoryId::number(self.sender.directory);
         bytes[30..38].copy_from_slice(&directory.to_le_bytes());
         bytes[38..46].copy_from_slice(&self.to.0.to_le_bytes());
+
         let cluster = self.sender.cluster.as_str().as_bytes();
         bytes[46] = u8::try_from(cluster.len()).expect("a cluster's name has at most 63 bytes");
         bytes[CLUSTER..CLUSTER + cluster.len()].copy_from_slice(cluster);
+
         let checksum = crc32c::crc32c(&bytes[..CHECKSUM]);
         bytes[CHECKSUM..].copy_from_slice(&checksum.to_le_bytes());
         bytes
@@ -223,33 +238,29 @@ impl Greeting {
         if !bytes.starts_with(&MAGIC) {
             return Err(WireError::Magic);
         }
-        let number = |at: usize| {
-            let bytes = bytes[at..].first_chunk().expect("every field is inside the greeting");
-            u64::from_le_bytes(*bytes)
-        };
         let checksum = bytes.last_chunk().expect("a greeting is longer than its checksum");
         if crc32c::crc32c(&bytes[..CHECKSUM]) != u32::from_le_bytes(*checksum) {
             return Err(WireError::Checksum);
         }
+
         // Later versions may have more reasons and purposes. They still get an answer.
-        let known = |code| Objection::ALL.into_iter().find(|objection| objection.code() == code);
-        let verdict = (bytes[8] != 0).then(|| known(bytes[8]).unwrap_or(Objection::Unknown));
+        let verdict = Objection::of_code(bytes[8]);
         let purpose = match bytes[11] {
             0 => Purpose::Messages,
             1 => Purpose::Snapshot,
             2 => Purpose::Letters,
             _ => Purpose::Unknown,
         };
-        let length = usize::from(bytes[46]);
-        let name = bytes[CLUSTER..CHECKSUM].get(..length).ok_or(WireError::Malformed)?;
-        let name = std::str::from_utf8(name).map_err(|_| WireError::Malformed)?;
-        let cluster = ClusterId::new(name).map_err(|_| WireError::Malformed)?;
-        let (id, incarnation) = (NodeId(number(14)), Incarnation(number(22)));
-        let directory = DirectoryId::new(number(30));
-        let founders = NonZeroU16::new(u16::from_le_bytes([bytes[12], bytes[13]]));
-        let sender = Identity { cluster, id, incarnation, directory, founders };
+
+        let sender = Identity {
+            cluster: cluster_in(bytes).ok_or(WireError::Malformed)?,
+            id: NodeId(number_at(bytes, 14)),
+            incarnation: Incarnation(number_at(bytes, 22)),
+            directory: DirectoryId::new(number_at(bytes, 30)),
+            founders: NonZeroU16::new(u16::from_le_bytes([bytes[12], bytes[13]])),
+        };
         let versions = (bytes[9], bytes[10]);
-        Ok(Greeting { verdict, versions, purpose, sender, to: NodeId(number(38)) })
+        Ok(Greeting { verdict, versions, purpose, sender, to: NodeId(number_at(bytes, 38)) })
     }
 
     pub(crate) async fn write(&self, to: &mut (impl AsyncWrite + Unpin)) -> Result<(), Fault> {
@@ -262,6 +273,17 @@ impl Greeting {
         from.read_exact(&mut bytes).await.map_err(Fault::of_io)?;
         Ok(Greeting::decode(&bytes)?)
     }
+}
+
+fn number_at(greeting: &[u8; LENGTH], at: usize) -> u64 {
+    let bytes = greeting[at..].first_chunk().expect("every field is inside the greeting");
+    u64::from_le_bytes(*bytes)
+}
+
+fn cluster_in(greeting: &[u8; LENGTH]) -> Option<ClusterId> {
+    let length = usize::from(greeting[46]);
+    let name = greeting[CLUSTER..CHECKSUM].get(..length)?;
+    ClusterId::new(std::str::from_utf8(name).ok()?).ok()
 }
 
 #[cfg(test)]

@@ -49,6 +49,7 @@ impl HalfOpen {
     /// place.
     pub(crate) fn enter(self: &Arc<HalfOpen>, from: IpAddr, is_peer: bool) -> HandshakeSlot {
         let (keeps, lost) = oneshot::channel();
+
         let mut taken = lock(&self.taken);
         let number = self.next.fetch_add(1, Ordering::Relaxed);
         taken.insert(number, SlotHolder { from: network(from), is_peer, _keeps: keeps });
@@ -56,17 +57,22 @@ impl HalfOpen {
             evict(&mut taken);
         }
         drop(taken);
+
         HandshakeSlot { all: Arc::clone(self), number, lost }
     }
 }
 
 fn evict(taken: &mut BTreeMap<u64, SlotHolder>) {
     let mut places: BTreeMap<IpAddr, usize> = BTreeMap::new();
-    taken.values().for_each(|it| *places.entry(it.from).or_default() += 1);
+    for holder in taken.values() {
+        *places.entry(holder.from).or_default() += 1;
+    }
+
     // Among equal connections, this finds the first one, which is the oldest.
-    let goes = taken.iter().min_by_key(|(_, it)| (it.is_peer, Reverse(places.get(&it.from))));
-    let goes = goes.map(|(number, _)| *number);
-    goes.map(|number| taken.remove(&number));
+    let evicted = taken.iter().min_by_key(|(_, it)| (it.is_peer, Reverse(places.get(&it.from))));
+    if let Some((&number, _)) = evicted {
+        taken.remove(&number);
+    }
 }
 
 /// Addresses that count as one. An IPv6 host usually has 2^64 addresses.

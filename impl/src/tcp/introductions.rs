@@ -29,11 +29,13 @@ impl Introducer {
         if version < FIRST_VERSION || !shared.book.has_changed(&mut self.changes) {
             return;
         }
+
         let introduction = shared.book.introduction();
         let news = Some(introduction.news());
         if self.said == news {
             return;
         }
+
         let kind = (version, FrameKind::Introduction);
         let put = frame::append(buffer, kind, shared.limits.max_frame, |body| {
             body.extend(introduction.to_bytes());
@@ -55,7 +57,9 @@ pub(crate) async fn receive(
     known: &mut Locations,
 ) -> Result<(), Fault> {
     let introduction = Introduction::from_bytes(body).ok_or(WireError::Malformed)?;
-    let has_news = std::mem::replace(known, introduction.nodes.clone()) != *known;
+    let has_news = *known != introduction.nodes;
+    known.clone_from(&introduction.nodes);
+
     take_introduction(shared, from, introduction).await?;
     if has_news {
         let saved = shared.book.wait_until(|book| !book.is_unsaved());
@@ -69,14 +73,21 @@ pub(crate) async fn keep_saving(shared: Arc<TransportState>) {
     let mut has_failed = false;
     loop {
         let changed = shared.book.wait_until(|book| book.is_unsaved());
-        match has_failed {
-            true => drop(timeout(shared.limits.silence, changed).await),
-            false => changed.await,
+        if has_failed {
+            let _ = timeout(shared.limits.silence, changed).await;
+        } else {
+            changed.await;
         }
+
         let book = shared.book.clone();
-        // The history says which saved addresses are void, so it goes first. Its own task reports failures.
-        let saved = note(&shared, move |_| book.save_history().or(Ok(())).and(book.save())).await;
-        if let (Err(error), false) = (&saved, has_failed) {
+        let saved = note(&shared, move |_| {
+            // The history says which saved addresses are void, so it goes first. Its own task reports failures.
+            let _ = book.save_history();
+            book.save()
+        })
+        .await;
+
+        if !has_failed && let Err(error) = &saved {
             tracing::warn!(node = %shared.me.id, %error, "cannot save the addresses of the members");
         }
         has_failed = saved.is_err();
@@ -90,10 +101,12 @@ pub(crate) async fn keep_saving_history(shared: &TransportState) {
         shared.book.wait_until(|book| book.has_unsaved_history(false)).await;
         let book = shared.book.clone();
         let saved = note(shared, move |_| book.save_history()).await;
-        if let (Err(error), false) = (&saved, has_failed) {
+
+        if !has_failed && let Err(error) = &saved {
             tracing::warn!(node = %shared.me.id, %error, "cannot save how far the peers have come");
         }
         has_failed = saved.is_err();
+
         if has_failed {
             sleep(HISTORY_INTERVAL).await;
         }

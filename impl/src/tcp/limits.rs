@@ -129,12 +129,14 @@ impl Limits {
     pub fn validate_with(&self, network: &NetLimits) -> Result<(), LimitsError> {
         self.validate()?;
         network.validate()?;
+
         let most = (MAX_HEAD - BYTES_BESIDE_THE_NAMES) / BYTES_OF_A_NAME;
         let names = usize::try_from(self.entries_per_request).unwrap_or(usize::MAX);
         if names > most {
             let value = self.entries_per_request;
             return Err(LimitsError::TooManyNames { value, most: most as u64 });
         }
+
         let head = BYTES_BESIDE_THE_NAMES + names * BYTES_OF_A_NAME;
         let needed = pieces::ENTRY.max(self.bytes_per_request).saturating_add(head);
         if network.max_frame < needed {

@@ -52,16 +52,15 @@ impl Tls {
     ) -> io::Result<impl AsyncRead + AsyncWrite + Send + Unpin + 'static> {
         let stream = self.accept(stream).await.map_err(|(error, _)| error)?;
         let certificates = stream.get_ref().1.peer_certificates().unwrap_or_default();
+
+        let name = operator_name(cluster);
         match certificates.first() {
-            Some(own) if has_name(own, &operator_name(cluster)) => Ok(stream),
-            Some(own) if node.is_some_and(|node| proves(own, cluster, node)) => Ok(stream),
-            _ => Err(io::Error::new(
-                io::ErrorKind::PermissionDenied,
-                format!(
-                    "the client's certificate does not have the name {}",
-                    operator_name(cluster)
-                ),
-            )),
+            Some(shown) if has_name(shown, &name) => Ok(stream),
+            Some(shown) if node.is_some_and(|node| proves(shown, cluster, node)) => Ok(stream),
+            _ => {
+                let what = format!("the client's certificate does not have the name {name}");
+                Err(io::Error::new(io::ErrorKind::PermissionDenied, what))
+            }
         }
     }
 

@@ -89,9 +89,10 @@ impl Greeter for TransportState {
         Some(process.0)
     }
 
-    /// Of all connections, that of a snapshot loses nothing if this one displaces it.
+    /// Opens a connection for snapshots. The peer then ends an older one of that purpose, which loses no data.
     async fn probe(&self, id: NodeId) -> Option<u64> {
-        let (peer, patience) = (self.peer(id)?, self.limits.handshake_patience / 4);
+        let peer = self.peer(id)?;
+        let patience = self.limits.handshake_patience / 4;
         let opened = timeout(patience, link::open(self, &peer, Purpose::Snapshot)).await;
         Some(opened.ok()?.ok()?.incarnation.0)
     }
@@ -113,11 +114,14 @@ pub(crate) async fn take_answer(
         }
         Some(objection) => return Err(Fault::Refused(objection)),
     };
+
     let version = answer.judge(&greeting.sender).map_err(Fault::TurnedAway)?;
     if answer.sender.id != greeting.to {
         return Err(Fault::TurnedAway(Objection::WrongNode));
     }
-    let (peer, has_moved) = (claimant(own.book(), &answer.sender), own.book().has_moved());
+
+    let peer = claimant(own.book(), &answer.sender);
+    let has_moved = own.book().has_moved();
     match ruling_on(own, AdmissionEvent::Answered { peer, rejection, has_moved }).await? {
         Ruling::Reject(it) if Some(it) == rejection => Err(Fault::Refused(it.objection())),
         Ruling::Reject(it) => Err(Fault::TurnedAway(it.objection())),
@@ -130,6 +134,7 @@ pub(crate) async fn meet(own: &impl Greeter, caller: &Identity) -> Result<(), Ve
     let peer = claimant(own.book(), caller);
     let must_answer_first = own.book().must_answer_first(peer.id, peer.directory);
     let mut at = AtAddress { must_answer_first, linked: own.linked(peer.id), probed: None };
+
     loop {
         match ruling_on(own, AdmissionEvent::Called(peer, at)).await {
             Ok(Ruling::Probe) => at.probed = Some(own.probe(peer.id).await),
@@ -148,7 +153,9 @@ pub(crate) async fn take_begun(
     caller: &Identity,
     directories: &[Option<DirectoryId>],
 ) -> Result<(), Fault> {
-    ruling_on(own, AdmissionEvent::Begun(claimant(own.book(), caller), directories)).await.map(drop)
+    let caller = claimant(own.book(), caller);
+    ruling_on(own, AdmissionEvent::Begun(caller, directories)).await?;
+    Ok(())
 }
 
 /// Takes in a verified peer's introduction. After an error, the connection must end.
@@ -170,7 +177,10 @@ pub(crate) async fn disowned(
     directory: Option<DirectoryId>,
 ) -> Fault {
     shared.book.wait_until(|book| book.disowns(id, directory).is_some()).await;
-    shared.book.disowns(id, directory).map_or(Fault::Closed, |it| Fault::TurnedAway(it.objection()))
+    match shared.book.disowns(id, directory) {
+        Some(rejection) => Fault::TurnedAway(rejection.objection()),
+        None => Fault::Closed,
+    }
 }
 
 fn claimant(book: &AddressBook, peer: &Identity) -> Claimant {
@@ -180,20 +190,28 @@ fn claimant(book: &AddressBook, peer: &Identity) -> Claimant {
 
 /// The ruling on this event, once the register has on its disk what the event requires.
 async fn ruling_on(own: &impl Greeter, event: AdmissionEvent<'_>) -> Result<Ruling, Fault> {
-    let node = own.book().me();
     loop {
         let ruling = own.book().admit(event);
         let Ruling::Record(change) = ruling else { return Ok(ruling) };
-        match (change, own.note(move |register| register.step(change)).await?) {
-            (FoundingEvent::Met(peer, directory), true) => {
-                let directory = directory.map(tracing::field::display);
-                tracing::info!(%node, %peer, directory, "verified this peer for the first time, and saved its directory");
-            }
-            (FoundingEvent::Confirmed(..), true) => {
-                tracing::info!(%node, "all founders have confirmed this node, and it now takes part in the cluster");
-            }
-            _ => {}
+
+        let is_saved = own.note(move |register| register.step(change)).await?;
+        if is_saved {
+            report_saved(own.book().me(), change);
         }
+    }
+}
+
+fn report_saved(node: NodeId, change: FoundingEvent) {
+    match change {
+        FoundingEvent::Met(peer, directory) => {
+            let directory = directory.map(tracing::field::display);
+            tracing::info!(%node, %peer, directory, "verified this peer for the first time, and saved its directory");
+        }
+        // Only the last confirmation changes the file.
+        FoundingEvent::Confirmed(..) => {
+            tracing::info!(%node, "all founders have confirmed this node, and it now takes part in the cluster");
+        }
+        FoundingEvent::Adopted(..) | FoundingEvent::Choice(_) => {}
     }
 }
 
@@ -207,11 +225,13 @@ pub(crate) async fn note<T: Send + 'static>(
     if !register.is_on_disk() {
         return change(&register).map_err(|error| Fault::NotNoted(error.to_string()));
     }
+
     // This is shorter than the limit for a handshake, so that both sides get the reason.
-    let turn = Arc::clone(&shared.noting).acquire_owned();
-    let turn = timeout(shared.limits.handshake_patience / 2, turn).await;
-    let turn = turn
-        .map_err(|_| Fault::NotNoted("the disk is still busy with an earlier write".to_owned()))?;
+    let patience = shared.limits.handshake_patience / 2;
+    let Ok(turn) = timeout(patience, Arc::clone(&shared.noting).acquire_owned()).await else {
+        return Err(Fault::NotNoted("the disk is still busy with an earlier write".to_owned()));
+    };
+
     let written = spawn_blocking(move || {
         let _turn = turn;
         change(&register)

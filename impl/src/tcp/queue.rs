@@ -56,17 +56,21 @@ impl<T: Weighed> SendQueue<T> {
     pub(crate) fn put(&self, item: T) -> bool {
         let mut waiting = self.lock();
         let bytes = item.bytes();
+
+        // An item above the limit may wait alone. Otherwise it could never be sent.
         let fits = waiting.items.len() < self.most && waiting.bytes + bytes <= self.most_bytes;
-        let taken = waiting.connection.is_some() && (fits || waiting.items.is_empty());
-        if taken {
-            waiting.items.push_back(item);
-            waiting.bytes += bytes;
-            drop(waiting);
-            self.came.notify_one();
-        } else {
+        let has_room = fits || waiting.items.is_empty();
+        if waiting.connection.is_none() || !has_room {
             waiting.dropped += 1;
+            return false;
         }
-        taken
+
+        waiting.items.push_back(item);
+        waiting.bytes += bytes;
+        drop(waiting);
+
+        self.came.notify_one();
+        true
     }
 
     /// Whether the queue is more than an eighth full. An eighth keeps the connection busy, and leaves
@@ -114,7 +118,8 @@ impl<T> SendQueue<T> {
 
 impl<T: Weighed> SendBacklog<T> {
     fn take(&mut self, bytes: usize) -> Vec<T> {
-        let (mut taken, mut sum) = (Vec::new(), 0);
+        let mut taken = Vec::new();
+        let mut sum = 0;
         while let Some(item) = self.items.front() {
             let size = item.bytes();
             sum += size;
@@ -136,7 +141,8 @@ impl<T> Drop for OpenQueue<'_, T> {
         let mut waiting = self.0.lock();
         waiting.dropped += waiting.items.len() as u64;
         waiting.items.clear();
-        (waiting.bytes, waiting.connection) = (0, None);
+        waiting.bytes = 0;
+        waiting.connection = None;
     }
 }
 

@@ -37,19 +37,19 @@ impl Seats {
     /// Asks the connection that has the seat to end, waits until it has ended, and takes the seat.
     pub(crate) async fn take(&self, id: NodeId, purpose: Purpose) -> SeatGuard {
         let key = (id, purpose);
-        let seat = {
-            let mut seats = lock(&self.0);
-            Arc::clone(seats.entry(key).or_default())
-        };
+        let seat = Arc::clone(lock(&self.0).entry(key).or_default());
+
         let mut turn = 0;
         seat.latest.send_modify(|latest| {
             *latest += 1;
             turn = *latest;
         });
-        let lock = Arc::clone(&seat.taken);
+
+        // The guard exists before the wait, so that a cancelled wait removes an unused seat too.
+        let taken = Arc::clone(&seat.taken);
         let mut seated =
             SeatGuard { seats: Arc::clone(&self.0), key, seat: Some(seat), turn, taken: None };
-        seated.taken = Some(lock.lock_owned().await);
+        seated.taken = Some(taken.lock_owned().await);
         seated
     }
 
@@ -75,6 +75,7 @@ impl Drop for SeatGuard {
         let mut seats = lock(&self.seats);
         self.taken = None;
         self.seat = None;
+
         // Removes a seat that no connection has or waits for. Otherwise the map would keep every id
         // that ever connected.
         if seats.get(&self.key).is_some_and(|seat| Arc::strong_count(seat) == 1) {

@@ -118,7 +118,8 @@ impl Tls {
 
     /// Checks that peers will accept this certificate from the node `id`, and holds later files to that.
     pub(crate) fn claim(&self, cluster: &ClusterId, id: NodeId) -> Result<(), TlsError> {
-        let (name, mut state) = (certificate_name(cluster, id), lock(&self.0));
+        let name = certificate_name(cluster, id);
+        let mut state = lock(&self.0);
         state.credentials.verify(&name)?;
         state.names.insert(name);
         Ok(())
@@ -133,6 +134,7 @@ impl Tls {
     ) -> io::Result<client::TlsStream<TcpStream>> {
         let name = ServerName::try_from(certificate_name(cluster, id)).map_err(io::Error::other)?;
         let stream = self.credentials().connector.connect(name, stream).await?;
+
         // rustls also accepts a wildcard.
         match stream.get_ref().1.peer_certificates().and_then(<[_]>::first) {
             Some(shown) if proves(shown, cluster, id) => Ok(stream),
