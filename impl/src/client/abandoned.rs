@@ -57,6 +57,7 @@ pub(crate) fn start(handle: &Handle, given_up: mpsc::Receiver<FirstPiece>, forwa
         own: BTreeSet::new(),
         idle: IdleCommands::default(),
     };
+
     let node = handle.proposer.clone();
     tokio::spawn(async move {
         tokio::select! {
@@ -84,6 +85,7 @@ impl Discarder {
         let mut first_pieces: JoinSet<Option<Index>> = JoinSet::new();
         let mut discards = JoinSet::new();
         let mut next_round = Instant::now() + ROUND;
+
         loop {
             let has_work = !self.own.is_empty() || !self.unfinished.borrow_and_update().is_empty();
             let due = tokio::select! {
@@ -107,6 +109,7 @@ impl Discarder {
                 Ok(()) = self.unfinished.changed(), if !has_work => continue,
                 else => return,
             };
+
             for first in due {
                 discards.spawn(self.discard(first));
             }
@@ -118,10 +121,12 @@ impl Discarder {
         self.own = self.own.iter().copied().filter(|it| self.may_have_pieces(*it)).collect();
         let vitals = self.vitals.now();
         let unfinished = self.unfinished.borrow().clone();
+
         if self.route.view.borrow().leader != Some(self.route.id) {
             self.idle = IdleCommands::default();
             return self.own.iter().copied().collect();
         }
+
         self.idle.step(&unfinished, vitals.applied, vitals.last);
         let idle = self.idle.at_least(self.patience).filter(|it| !self.own.contains(it));
         idle.chain(self.own.iter().copied()).collect()
@@ -137,9 +142,10 @@ impl Discarder {
             sessions::piece(Piece { first: Some(first), offset: 0, is_last: false, bytes: &[] });
         let route = self.route.clone();
         let patience = self.patience;
+
         async move {
             // The outcome is an error even if the pieces are gone.
-            let _ = timeout(patience, route.submit(entry, None)).await;
+            let _ = timeout(patience, route.send_to_leader(entry, None)).await;
         }
     }
 }
@@ -157,13 +163,17 @@ impl IdleCommands {
     /// One round has passed. It counts only if the node applies its log: otherwise a piece may be waiting there.
     fn step(&mut self, unfinished: &UnfinishedCommands, applied: Index, log_end: Index) {
         let counts = applied >= self.log_end;
-        let idle = |first: &Index, length: u64| match self.lengths.get(first) {
-            Some(&(known, idle)) if known == length => idle + ROUND * u32::from(counts),
-            _ => Duration::ZERO,
-        };
-        let lengths =
-            unfinished.iter().map(|(first, length)| (*first, (*length, idle(first, *length))));
+        let passed = if counts { ROUND } else { Duration::ZERO };
+
+        let lengths = unfinished.iter().map(|(&first, &length)| {
+            let idle = match self.lengths.get(&first) {
+                Some(&(known, idle)) if known == length => idle + passed,
+                _ => Duration::ZERO,
+            };
+            (first, (length, idle))
+        });
         self.lengths = lengths.collect();
+
         if counts {
             self.log_end = log_end;
         }

@@ -70,17 +70,18 @@ impl Drop for AwaitedOutcome {
 }
 
 impl DirectWrite {
-    /// Proposes the command, or gives it back if this is no usual write.
+    /// Queues the command for the driver, or gives it back if this is no usual write.
     pub(super) fn begin(
         node: &Arc<Handle>,
         command: Vec<u8>,
         deadline: Instant,
     ) -> Result<DirectWrite, Vec<u8>> {
         let leads = node.view().leader == Some(node.id) && node.check_proposer(None).is_ok();
-        let is_usual = leads && command.len() <= PIECE / 2;
-        let Some((session, name)) = is_usual.then(|| node.sessions.try_name()).flatten() else {
+        if !leads || command.len() > PIECE / 2 {
             return Err(command);
-        };
+        }
+        let Some((session, name)) = node.sessions.try_name() else { return Err(command) };
+
         let number = OpenNumber { session, serial: name.serial };
         let entry = into_named(name, command);
         let (caller, first_attempt) = oneshot::channel();
@@ -91,6 +92,7 @@ impl DirectWrite {
             node: Arc::downgrade(node),
             caller,
         }));
+
         let recipient = Recipient::Callback(Box::new(move |outcome| awaited.settle(outcome)));
         node.proposer.enqueue(entry, None, None, recipient);
         Ok(DirectWrite { first_attempt, deadline })
@@ -107,20 +109,28 @@ impl DirectWrite {
 }
 
 impl SentCommand {
+    /// Passes the answer to the caller, or starts a task that repeats the command. Runs where the outcome
+    /// arises, so it must not wait.
     fn settle(self, outcome: WriteOutcome) {
         let SentCommand { number, entry, deadline, node, caller } = self;
         let attempt = match outcome {
             Ok(applied) => {
+                // The caller's next write may need the room of this number.
                 drop(number);
                 FirstAttempt::Applied(applied)
             }
             Err(error) => {
-                let Some(node) = node.upgrade().filter(|_| !caller.is_closed()) else { return };
+                let Some(node) = node.upgrade() else { return };
+                if caller.is_closed() {
+                    return;
+                }
+
                 let runtime = node.sessions.runtime.clone();
                 let task = runtime.spawn(repeat(node, number, entry, error, deadline));
                 FirstAttempt::Repeated(RequestTask(task))
             }
         };
+
         // The caller may have stopped waiting.
         let _ = caller.send(attempt);
     }
@@ -137,11 +147,14 @@ async fn repeat(
     if Instant::now() >= deadline {
         return Err(error);
     }
+
     let may_be_applied = !error.nothing_happened() && error != ProposeError::SessionExpired;
     let command = entry[..command_length(&entry)].to_vec();
     let numbered = number.session.resume(number.serial, command, usize::from(may_be_applied));
+
     match node.sessions.settle(&node, &numbered, deadline).await {
         Some(outcome) => outcome,
+        // The session has expired, and no attempt was applied.
         None => node.sessions.propose(&node, numbered.command.clone(), deadline).await,
     }
 }

@@ -100,7 +100,8 @@ impl Handle {
     /// # Errors
     /// [`ProposeError`] says whether the command may have been applied, and what to do next.
     pub async fn propose(&self, command: impl Into<Vec<u8>>) -> Result<Applied, ProposeError> {
-        self.submit(sessions::plain(command.into())).await
+        let entry = sessions::plain(command.into());
+        self.propose_entry(entry, &BegunCommand::default(), None).await
     }
 
     /// Opens a session. Its commands are applied exactly once, however often you send them. Share one
@@ -110,7 +111,7 @@ impl Handle {
     /// As for [`Handle::propose`]. You can retry after any error: an unused session expires in
     /// time.
     pub async fn open_session(&self) -> Result<Session, ProposeError> {
-        let opened = self.submit(sessions::open()).await?;
+        let opened = self.propose_entry(sessions::open(), &BegunCommand::default(), None).await?;
         Ok(Session::new(SessionId(opened.entry.index.0), self.sessions.limits))
     }
 
@@ -122,13 +123,10 @@ impl Handle {
         retry(on_runtime_clock(deadline), || self.open_session()).await
     }
 
-    pub(crate) async fn submit(&self, entry: Payload) -> Result<Applied, ProposeError> {
-        self.submit_again(entry, &BegunCommand::default(), None).await
-    }
-
-    /// Proposes an entry. A long entry is logged in [pieces], and continues where earlier attempts stopped.
-    /// With `only_in`, only this node may log the entry, as the leader of that term.
-    pub(super) async fn submit_again(
+    /// Makes one attempt at an entry of any length. A long entry is logged in [pieces], and continues where the
+    /// earlier attempts with this `begun` stopped. With `only_in`, only this node may log the entry, as the leader of
+    /// that term.
+    pub(super) async fn propose_entry(
         &self,
         entry: Payload,
         begun: &BegunCommand,
@@ -141,22 +139,25 @@ impl Handle {
         if only_in.is_some() {
             self.check_proposer(only_in)?;
         }
-        match entry.len() <= pieces::PIECE {
-            true => self.submit_entry(entry, only_in).await,
+
+        if entry.len() <= pieces::PIECE {
+            self.send_to_leader(entry, only_in).await
+        } else {
             // Long commands are rare. Without the box, every write would carry their large future.
-            false => Box::pin(self.submit_in_pieces(&entry, begun, only_in)).await,
+            Box::pin(self.propose_in_pieces(&entry, begun, only_in)).await
         }
     }
 
-    /// Proposes an entry on this node or on its leader.
-    pub(super) async fn submit_entry(
+    /// Brings a short entry or one piece to the leader, which may be this node.
+    pub(super) async fn send_to_leader(
         &self,
         entry: Payload,
         only_in: Option<Term>,
     ) -> Result<Applied, ProposeError> {
         self.check_proposer(only_in)?;
+
         let forwarder = self.forwarder.as_ref();
-        route::submit(self.id, &self.proposer, forwarder, &self.view, entry, only_in).await
+        route::send_to_leader(self.id, &self.proposer, forwarder, &self.view, entry, only_in).await
     }
 
     pub(super) fn route(&self) -> Route {
@@ -173,13 +174,13 @@ impl Handle {
         if self.proposer.is_closed() || self.is_removed() || self.members.is_old_copy() {
             return Err(ProposeError::Stopped);
         }
-        let Some(only_in) = only_in else { return Ok(()) };
-        match self.view() {
-            ReadView { term, leader, .. } if term == only_in && leader == Some(self.id) => Ok(()),
-            view => {
-                Err(ProposeError::NotLeader { leader: view.leader.filter(|id| *id != self.id) })
-            }
+
+        let Some(term) = only_in else { return Ok(()) };
+        let view = self.view();
+        if view.term == term && view.leader == Some(self.id) {
+            return Ok(());
         }
+        Err(ProposeError::NotLeader { leader: view.leader.filter(|id| *id != self.id) })
     }
 
     /// Waits until this node's state machine is up to date, as defined by `level`. Returns the
@@ -326,10 +327,13 @@ impl Handle {
         voters: impl IntoIterator<Item = NodeId>,
         learners: impl IntoIterator<Item = NodeId>,
     ) -> Result<(), ChangeError> {
-        let (voters, learners) = (voters.into_iter().collect(), learners.into_iter().collect());
-        let target = Target { voters, learners };
+        let target = Target {
+            voters: voters.into_iter().collect(),
+            learners: learners.into_iter().collect(),
+        };
         let members = target.voters.iter().chain(&target.learners).copied().collect();
         WeakHandle::of(self).compact_for(members).await;
+
         let change = |answer| Control::ChangeMembers(target, answer);
         self.request(change).await?.unwrap_or(Err(ChangeError::OutcomeUnknown))
     }
@@ -359,6 +363,7 @@ impl Handle {
     pub async fn snapshot(&self) -> Result<Index, SnapshotError> {
         let awaits_level = self.typed.is_some() && self.level.borrow().admits_release_5();
         let taken = self.request(Control::Snapshot).await?.ok_or(Stopped)?;
+
         // A new cluster raises its level a moment after its first election, and some typed values need that level.
         if taken.is_err() && awaits_level && self.outgrows_release_5().await {
             return self.request(Control::Snapshot).await?.ok_or(Stopped)?;

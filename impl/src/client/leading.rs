@@ -54,8 +54,10 @@ impl Handle {
                 if self.catch_up(ReadLevel::ReadIndex).await.is_ok() && !has_ended(&self.view()) {
                     task(term).await;
                 }
+                // A task that has ended must not start again in this term.
                 std::future::pending::<()>().await;
             };
+
             tokio::select! {
                 biased;
                 _ = self.view_when(has_ended) => {}
@@ -81,9 +83,10 @@ impl Handle {
         command: impl Into<Vec<u8>>,
     ) -> Result<Applied, ProposeError> {
         use ProposeError::{HandingOver, Lost, Overloaded};
+
         let entry = sessions::plain(command.into());
         loop {
-            match self.submit_again(entry.clone(), &BegunCommand::default(), Some(term)).await {
+            match self.propose_entry(entry.clone(), &BegunCommand::default(), Some(term)).await {
                 Err(HandingOver | Lost | Overloaded) => sleep(PAUSE).await,
                 outcome => return outcome,
             }

@@ -14,7 +14,7 @@ use crate::machine::sessions::pieces::{self, Piece};
 use crate::runtime::lock::lock;
 use crate::storage::record::Payload;
 
-/// The first piece, while no attempt is sending the command and some pieces may be logged.
+/// Remembers between two attempts at a long command which of its pieces may be logged. Empty during an attempt.
 #[derive(Debug, Default)]
 pub(super) struct BegunCommand(Mutex<Option<LoggedPieces>>);
 
@@ -75,25 +75,28 @@ impl Drop for OpeningProposal<'_> {
 impl Handle {
     /// Proposes each piece after the previous one was applied. So one long command never occupies the network
     /// and the disks for long. All attempts with one `begun` must have the same command.
-    pub(super) async fn submit_in_pieces(
+    pub(super) async fn propose_in_pieces(
         &self,
         entry: &Payload,
         begun: &BegunCommand,
         only_in: Option<Term>,
     ) -> Result<Applied, ProposeError> {
         let mut attempt = Attempt { begun, pieces: lock(&begun.0).take() };
-        let outcome = self.submit_rest(entry, &mut attempt, only_in).await;
+        let outcome = self.propose_missing_pieces(entry, &mut attempt, only_in).await;
+
         // The leader discards a command that pauses for long. Nothing was applied then, so it can begin again.
-        if let (Err(ProposeError::Overloaded), Some(first)) = (&outcome, attempt.first())
+        if outcome == Err(ProposeError::Overloaded)
+            && let Some(first) = attempt.first()
             && self.logged_bytes(first).await == Ok(0)
         {
             attempt.forget_pieces();
-            return self.submit_rest(entry, &mut attempt, only_in).await;
+            return self.propose_missing_pieces(entry, &mut attempt, only_in).await;
         }
         outcome
     }
 
-    async fn submit_rest(
+    /// Proposes the pieces that the cluster does not have yet.
+    async fn propose_missing_pieces(
         &self,
         entry: &Payload,
         attempt: &mut Attempt<'_>,
@@ -107,25 +110,17 @@ impl Handle {
         if logged == 0 {
             attempt.forget_pieces();
         }
+
         for piece in pieces::cut(entry) {
             // Each piece reserves its own room, so the command gives up that much.
             drop(room.split(room.num_permits().min(pieces::PIECE)));
             if piece.offset < logged {
                 continue;
             }
-            let entry = sessions::piece(Piece { first: attempt.first(), ..piece });
-            let outcome = match attempt.first() {
-                None => self.submit_first(entry, only_in).await.map(|it| attempt.pieces = Some(it)),
-                Some(_) => match self.submit_entry(entry, only_in).await {
-                    Ok(applied) if piece.is_last => {
-                        attempt.forget_pieces();
-                        return Ok(applied);
-                    }
-                    outcome => outcome.map(drop),
-                },
-            };
-            match outcome {
-                Ok(()) => {}
+
+            match self.propose_piece(piece, attempt, only_in).await {
+                Ok(Some(applied)) => return Ok(applied),
+                Ok(None) => {}
                 // Without its last piece the command is never applied.
                 Err(ProposeError::OutcomeUnknown) if !piece.is_last => break,
                 // A late piece of an earlier attempt came first, so the nodes have dropped all pieces.
@@ -136,29 +131,58 @@ impl Handle {
         Err(ProposeError::Lost)
     }
 
+    /// Returns the command's answer if this piece has completed the command.
+    async fn propose_piece(
+        &self,
+        piece: Piece<'_>,
+        attempt: &mut Attempt<'_>,
+        only_in: Option<Term>,
+    ) -> Result<Option<Applied>, ProposeError> {
+        let first = attempt.first();
+        let entry = sessions::piece(Piece { first, ..piece });
+        if first.is_none() {
+            attempt.pieces = Some(self.propose_first_piece(entry, only_in).await?);
+            return Ok(None);
+        }
+
+        let applied = self.send_to_leader(entry, only_in).await?;
+        if !piece.is_last {
+            return Ok(None);
+        }
+        attempt.forget_pieces();
+        Ok(Some(applied))
+    }
+
     /// A long entry has at least two pieces, so the first one never completes it.
-    async fn submit_first(
+    async fn propose_first_piece(
         &self,
         entry: Payload,
         only_in: Option<Term>,
     ) -> Result<LoggedPieces, ProposeError> {
         self.check_proposer(only_in)?;
         let route = self.route();
-        let proposal = Box::pin(async move { Ok(route.submit(entry, only_in).await?.entry.index) });
+        let proposal = Box::pin(async move {
+            let applied = route.send_to_leader(entry, only_in).await?;
+            Ok(applied.entry.index)
+        });
+
+        // If this future is dropped while it waits, `opening` passes the proposal on.
         let mut opening = OpeningProposal { proposal: None, abandoned: &self.abandoned };
         let outcome = opening.proposal.insert(proposal).await;
         opening.proposal = None;
+
         Ok(LoggedPieces { first: outcome?, abandoned: Some(self.abandoned.clone()) })
     }
 
     /// How many bytes the cluster has of the command whose first piece is at `first`.
     async fn logged_bytes(&self, first: Index) -> Result<u64, ProposeError> {
-        let read = match self.view().leader {
-            Some(_) => self.read(ReadLevel::ReadIndex).await.ok(),
-            None => None,
-        };
+        let has_leader = self.view().leader.is_some();
+        let is_up_to_date = has_leader && self.read(ReadLevel::ReadIndex).await.is_ok();
         self.check_proposer(None)?;
-        read.ok_or(ProposeError::NotLeader { leader: None })?;
+        if !is_up_to_date {
+            return Err(ProposeError::NotLeader { leader: None });
+        }
+
         Ok(self.unfinished.borrow().get(&first).copied().unwrap_or(0))
     }
 }

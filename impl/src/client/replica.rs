@@ -5,8 +5,9 @@ use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
-use quorate_spec::Term;
+use quorate_spec::{Index, Term};
 use thiserror::Error;
+use tokio::sync::watch;
 use tokio::time::{Instant, timeout, timeout_at};
 
 use super::detached::detached;
@@ -43,6 +44,7 @@ pub struct Replica<S> {
 struct ReplicaHandles {
     /// Refuses commands, because nothing has checked their bytes.
     public: Handle,
+    /// Takes the commands that the replica has encoded.
     writer: Arc<Handle>,
 }
 
@@ -95,6 +97,7 @@ impl<S: State> Replica<S> {
         let machine = TypedMachine::of(node.typed.as_ref()?)?;
         let writer = Arc::new(Handle { typed: None, ..node.clone() });
         let handles = Arc::new(ReplicaHandles { public: node.clone(), writer });
+
         Some(Replica {
             handles,
             machine,
@@ -128,7 +131,7 @@ impl<S: State> Replica<S> {
     /// # Errors
     /// [`ReplicaError`] says whether the command may have been applied.
     pub async fn write(&self, command: S::Command) -> Result<S::Answer, ReplicaError> {
-        self.submit(None, command).await
+        self.write_command(command, None).await
     }
 
     /// Like [`Replica::write`], but only while this node leads `term`: see [`Handle::propose_in`].
@@ -141,7 +144,7 @@ impl<S: State> Replica<S> {
         term: Term,
         command: S::Command,
     ) -> Result<S::Answer, ReplicaError> {
-        self.submit(Some(term), command).await
+        self.write_command(command, Some(term)).await
     }
 
     /// Passes this node's value to `query`, once it has every write that was acknowledged before this call.
@@ -170,19 +173,16 @@ impl<S: State> Replica<S> {
     pub async fn wait_until(&self, mut query: impl FnMut(&S) -> bool) -> Result<(), ReplicaError> {
         let node = self.handle();
         let mut applied = node.vitals.applied.clone();
+
         let wait = async {
             self.catch_up().await?;
             applied.mark_unchanged();
             while !self.machine.read(&mut query).await? {
-                loop {
-                    node.check_proposer(None).ok()?;
-                    if let Ok(changed) = timeout(REMOVAL_CHECK, applied.changed()).await {
-                        break changed.ok()?;
-                    }
-                }
+                await_progress(node, &mut applied).await?;
             }
             Some(())
         };
+
         let found = timeout(self.timeout, wait).await.map_err(|_| ReplicaError::Unavailable)?;
         found.ok_or(ReplicaError::Stopped)
     }
@@ -196,31 +196,47 @@ impl<S: State> Replica<S> {
         self.handle().while_leading(task).await
     }
 
-    async fn submit(
+    /// Encodes the command, has it applied, and decodes the answer. With `only_in`, only this node may log the
+    /// command, as the leader of that term.
+    async fn write_command(
         &self,
-        only_in: Option<Term>,
         command: S::Command,
+        only_in: Option<Term>,
     ) -> Result<S::Answer, ReplicaError> {
         let deadline = Instant::now() + self.timeout;
         let level = S::level(&command);
         let bytes = encode_command::<S>(command).map_err(ReplicaError::BadCommand)?;
         let write =
             TypedWrite { bytes, type_name: type_name::<S::Command>(), level, only_in, deadline };
+
+        // The usual write goes straight into the driver's queue. Any other one needs a task.
         let response = match write.begin_directly(&self.handles.writer) {
             Ok(direct) => direct.outcome().await.map_err(explain)?.response,
             Err(write) => {
-                let outcome = detached(Box::pin(write.perform(Arc::clone(&self.handles)))).await;
-                outcome.unwrap_or(Err(ReplicaError::OutcomeUnknown))?
+                let request = Box::pin(write.perform(Arc::clone(&self.handles)));
+                detached(request).await.unwrap_or(Err(ReplicaError::OutcomeUnknown))?
             }
         };
+
         decode_answer::<S>(&response).map_err(ReplicaError::AnswerLost)
     }
 
-    /// `None` if the node has stopped.
+    /// Waits until the value is as fresh as the read level demands. `None` if the node has stopped.
     async fn catch_up(&self) -> Option<()> {
         let handles = Arc::clone(&self.handles);
         let level = self.read_level;
-        detached(Box::pin(async move { handles.public.catch_up(level).await })).await?.ok()
+        let request = Box::pin(async move { handles.public.catch_up(level).await });
+        detached(request).await?.ok()
+    }
+}
+
+/// Waits until the node has applied further entries. `None` if the node stops or is removed.
+async fn await_progress(node: &Handle, applied: &mut watch::Receiver<Index>) -> Option<()> {
+    loop {
+        node.check_proposer(None).ok()?;
+        if let Ok(changed) = timeout(REMOVAL_CHECK, applied.changed()).await {
+            return changed.ok();
+        }
     }
 }
 
@@ -235,24 +251,29 @@ struct TypedWrite {
 }
 
 impl TypedWrite {
+    /// Queues the command at this node, or gives the write back if it is no [usual one](super::direct_write).
     fn begin_directly(self, node: &Arc<Handle>) -> Result<DirectWrite, TypedWrite> {
         if self.only_in.is_some() || !self.fits(&node.level.borrow()) {
             return Err(self);
         }
+
         let begun = DirectWrite::begin(node, self.bytes, self.deadline);
         begun.map_err(|bytes| TypedWrite { bytes, ..self })
     }
 
+    /// Performs any write: it may wait for the cluster's level, open a session, and go to another node.
     async fn perform(self, handles: Arc<ReplicaHandles>) -> Result<Response, ReplicaError> {
         let node = &handles.writer;
         // Each write allocates this future, so the futures of rare cases have boxes of their own.
         if !self.fits(&node.level.borrow()) {
             Box::pin(self.await_level(node)).await?;
         }
+
         let Some(term) = self.only_in else {
             let applied = node.sessions.propose(node, self.bytes, self.deadline).await;
             return applied.map(|applied| applied.response).map_err(explain);
         };
+
         match Box::pin(timeout_at(self.deadline, node.propose_in(term, self.bytes))).await {
             Ok(Ok(applied)) => Ok(applied.response),
             Ok(Err(ProposeError::NotLeader { .. })) => Err(ReplicaError::Deposed),
@@ -270,20 +291,24 @@ impl TypedWrite {
     /// Waits until every member can decode the command. A node that has just started may not know the level yet,
     /// and a new cluster raises it after its first election.
     async fn await_level(&self, node: &Handle) -> Result<(), ReplicaError> {
-        let is_readable = COMMAND.is_readable(&self.bytes);
-        let suffices = |level: &ClusterLevel| self.fits(level);
         let caught_up = timeout_at(self.deadline, node.catch_up(ReadLevel::ReadIndex)).await;
         caught_up.map_err(|_| ReplicaError::Unavailable)?.map_err(|_| ReplicaError::Stopped)?;
+
         let mut level = node.level.clone();
         let end = self.deadline.min(Instant::now() + LEVEL_PATIENCE);
-        let reached = timeout_at(end, level.wait_for(suffices)).await.map(|it| it.map(drop));
-        match reached {
-            Ok(reached) => reached.map_err(|_| ReplicaError::Stopped),
-            Err(_) if is_readable && node.level() >= self.level => {
-                Err(ReplicaError::BadCommand(format!("`{}`: {NOT_FOR_RELEASE_5}", self.type_name)))
-            }
-            Err(_) => Err(ReplicaError::LevelTooLow { needed: self.level, cluster: node.level() }),
+        match timeout_at(end, level.wait_for(|level| self.fits(level))).await {
+            Ok(Ok(_)) => Ok(()),
+            Ok(Err(_)) => Err(ReplicaError::Stopped),
+            Err(_) => Err(self.why_unfit(node)),
         }
+    }
+
+    /// The error for a command whose level the cluster has not reached in time.
+    fn why_unfit(&self, node: &Handle) -> ReplicaError {
+        if COMMAND.is_readable(&self.bytes) && node.level() >= self.level {
+            return ReplicaError::BadCommand(format!("`{}`: {NOT_FOR_RELEASE_5}", self.type_name));
+        }
+        ReplicaError::LevelTooLow { needed: self.level, cluster: node.level() }
     }
 }
 

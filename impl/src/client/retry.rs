@@ -28,10 +28,14 @@ pub(super) async fn retry<T, F: Future<Output = Result<T, ProposeError>>>(
         if !outcome.as_ref().is_err_and(ProposeError::is_worth_retrying) {
             return outcome;
         }
+
         match deadline {
-            Some(deadline) if timeout_at(deadline, sleep(pause)).await.is_err() => return outcome,
-            Some(deadline) if Instant::now() >= deadline => return outcome,
-            Some(_) => {}
+            Some(deadline) => {
+                let is_cut_short = timeout_at(deadline, sleep(pause)).await.is_err();
+                if is_cut_short || Instant::now() >= deadline {
+                    return outcome;
+                }
+            }
             None => sleep(pause).await,
         }
         pause = (pause * 2).min(LONGEST_PAUSE);

@@ -22,18 +22,21 @@ pub(super) struct Route {
 }
 
 impl Route {
-    pub(super) async fn submit(
+    pub(super) async fn send_to_leader(
         self,
         entry: Payload,
         only_in: Option<Term>,
     ) -> Result<Applied, ProposeError> {
-        submit(self.id, &self.proposer, self.forwarder.as_ref(), &self.view, entry, only_in).await
+        let forwarder = self.forwarder.as_ref();
+        send_to_leader(self.id, &self.proposer, forwarder, &self.view, entry, only_in).await
     }
 }
 
 /// Proposes an entry on the node `id` or on its leader. A node that does not lead refuses the entry and names
 /// the leader, which gets the entry next. Gives up after [`ATTEMPTS`] nodes.
-pub(super) async fn submit(
+///
+/// This is no method of [`Route`], so that a handle need not clone its parts for each write.
+pub(super) async fn send_to_leader(
     id: NodeId,
     proposer: &Proposer,
     forwarder: Option<&Forwarder>,
@@ -44,6 +47,7 @@ pub(super) async fn submit(
     if let Some(term) = only_in {
         return proposer.propose_in(term, entry).await;
     }
+
     let mut leader = view.borrow().leader.unwrap_or(id);
     for _ in 0..ATTEMPTS {
         let outcome = match forwarder {
@@ -53,14 +57,12 @@ pub(super) async fn submit(
             }
             _ => proposer.propose(Payload::clone(&entry)).await,
         };
-        match outcome {
-            Err(ProposeError::NotLeader { leader: Some(named) })
-                if forwarder.is_some() && named != leader =>
-            {
-                leader = named;
-            }
-            outcome => return outcome,
+
+        let Err(ProposeError::NotLeader { leader: Some(named) }) = outcome else { return outcome };
+        if forwarder.is_none() || named == leader {
+            return outcome;
         }
+        leader = named;
     }
     Err(ProposeError::NotLeader { leader: Some(leader) })
 }

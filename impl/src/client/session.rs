@@ -62,15 +62,20 @@ impl Serials {
         self.oldest().saturating_add(self.window)
     }
 
+    /// Ends a number, and wakes the commands that have room now.
     fn close(&mut self, serial: u64) {
-        let before = self.end_of_room();
+        let end_before = self.end_of_room();
         let Some(place) = self.place_of(serial) else { return };
         self.open.remove(place);
-        let end = self.end_of_room();
-        if self.next > before {
-            let first = self.open.partition_point(|(serial, _)| *serial < before);
+
+        let some_lacked_room = self.next > end_before;
+        if some_lacked_room {
+            let end = self.end_of_room();
+            let first = self.open.partition_point(|(serial, _)| *serial < end_before);
             let admitted = self.open.range_mut(first..).take_while(|(serial, _)| *serial < end);
-            admitted.filter_map(|(_, gate)| gate.take()).for_each(|gate| gate.close());
+            for gate in admitted.filter_map(|(_, gate)| gate.take()) {
+                gate.close();
+            }
         }
     }
 
@@ -146,7 +151,9 @@ impl Session {
     pub fn number(&self, command: impl Into<Vec<u8>>) -> Numbered<'_> {
         let mut serials = self.serials();
         let serial = serials.next;
-        let gate = (serial >= serials.end_of_room()).then(|| Arc::new(Semaphore::new(0)));
+        let has_room = serial < serials.end_of_room();
+        let gate = if has_room { None } else { Some(Arc::new(Semaphore::new(0))) };
+
         serials.next += 1;
         serials.open.push_back((serial, gate));
         self.resume(serial, command.into(), 0)
@@ -157,7 +164,10 @@ impl Session {
     /// # Errors
     /// As for [`Handle::propose`]. You can retry.
     pub async fn close(&self, handle: &Handle) -> Result<(), ProposeError> {
-        handle.submit(sessions::close(self.id)).await.map(drop)
+        handle
+            .propose_entry(sessions::close(self.id), &BegunCommand::default(), None)
+            .await
+            .map(drop)
     }
 
     /// How many numbers must end before a new command has room.
@@ -169,7 +179,11 @@ impl Session {
     /// Takes the next number, if the cluster has room for its command now. [`Session::release`] gives it back.
     pub(super) fn try_name(&self) -> Option<CommandName> {
         let mut serials = self.serials();
-        let serial = Some(serials.next).filter(|next| *next < serials.end_of_room())?;
+        let serial = serials.next;
+        if serial >= serials.end_of_room() {
+            return None;
+        }
+
         serials.next += 1;
         serials.open.push_back((serial, None));
         Some(CommandName { session: self.id, serial, open_from: serials.oldest() })
@@ -213,7 +227,7 @@ impl Numbered<'_> {
         self.settle(handle, on_runtime_clock(deadline)).await
     }
 
-    /// Waits for room in the session, and then retries.
+    /// Waits for room in the session. Then sends the command until its outcome is known, or until the deadline.
     pub(super) async fn settle(
         &self,
         handle: &Handle,
@@ -222,14 +236,7 @@ impl Numbered<'_> {
         let gate = self.session.serials().gate(self.serial);
         if let Some(gate) = gate {
             handle.check_proposer(None)?;
-            let room = async {
-                tokio::select! {
-                    biased;
-                    _closed = gate.acquire() => Ok(()),
-                    () = handle.proposer.closed() => Err(ProposeError::Stopped),
-                }
-            };
-            let room = Box::pin(room);
+            let room = Box::pin(await_room(handle, &gate));
             match deadline {
                 Some(end) => {
                     timeout_at(end, room).await.map_err(|_| ProposeError::TooManyOpen)??
@@ -237,6 +244,7 @@ impl Numbered<'_> {
                 None => room.await?,
             }
         }
+
         retry(deadline, || self.send(handle)).await
     }
 
@@ -251,27 +259,47 @@ impl Numbered<'_> {
     /// [`ProposeError`] says what to do next. An error claims that nothing happened only if that is
     /// true of every attempt so far.
     pub async fn send(&self, handle: &Handle) -> Result<Applied, ProposeError> {
-        let (open_from, end_of_room) = {
-            let serials = self.session.serials();
-            (serials.oldest(), serials.end_of_room())
-        };
-        if self.serial >= end_of_room {
+        let Some(name) = self.name() else {
             handle.check_proposer(None)?;
             // A caller's loop must let the older commands go on.
             tokio::task::yield_now().await;
             return Err(ProposeError::TooManyOpen);
-        }
-        let name = CommandName { session: self.session.id, serial: self.serial, open_from };
+        };
+
         // Count the attempt first: if its future is dropped, the attempt stays open.
         self.open_attempts.fetch_add(1, Ordering::SeqCst);
         let entry = sessions::named(name, &self.command);
-        let outcome = handle.submit_again(entry, &self.begun, None).await;
-        let Err(error) = &outcome else { return outcome };
-        let Some(instead) = error.if_another_attempt_is_open() else { return outcome };
-        match self.open_attempts.fetch_sub(1, Ordering::SeqCst) {
-            1 => outcome,
-            _ => Err(instead),
+        let outcome = handle.propose_entry(entry, &self.begun, None).await;
+        outcome.map_err(|error| self.attempt_failed(error))
+    }
+
+    /// The name under which the command is sent now. `None` if the nodes would refuse its number.
+    fn name(&self) -> Option<CommandName> {
+        let serials = self.session.serials();
+        if self.serial >= serials.end_of_room() {
+            return None;
         }
+        Some(CommandName {
+            session: self.session.id,
+            serial: self.serial,
+            open_from: serials.oldest(),
+        })
+    }
+
+    /// Closes the attempt if its error says that nothing happened. Returns an error that is true of all attempts.
+    fn attempt_failed(&self, error: ProposeError) -> ProposeError {
+        let Some(instead) = error.if_another_attempt_is_open() else { return error };
+        let was_the_only_one = self.open_attempts.fetch_sub(1, Ordering::SeqCst) == 1;
+        if was_the_only_one { error } else { instead }
+    }
+}
+
+/// Waits until the gate of a command is closed, which means that the command has room.
+async fn await_room(handle: &Handle, gate: &Semaphore) -> Result<(), ProposeError> {
+    tokio::select! {
+        biased;
+        _closed = gate.acquire() => Ok(()),
+        () = handle.proposer.closed() => Err(ProposeError::Stopped),
     }
 }
 

@@ -50,11 +50,13 @@ impl SessionPool {
         loop {
             let session = match self.usable() {
                 Some(session) => session,
-                // Whatever has become of the session, the command was not sent.
-                None => Box::pin(timeout_at(deadline, self.open(node)))
-                    .await
-                    .map_err(|_| ProposeError::Overloaded)??,
+                None => {
+                    let opened = Box::pin(timeout_at(deadline, self.open(node))).await;
+                    // Whatever has become of the session, the command was not sent.
+                    opened.map_err(|_| ProposeError::Overloaded)??
+                }
             };
+
             let numbered = session.number(command);
             match self.settle(node, &numbered, deadline).await {
                 Some(outcome) => return outcome,
@@ -63,7 +65,7 @@ impl SessionPool {
         }
     }
 
-    /// `None` if the command's session has expired, and another one may take the command.
+    /// Sends the command until its outcome is known. `None` if its session has expired, and another one may take the command.
     pub(super) async fn settle(
         &self,
         node: &Handle,
@@ -74,9 +76,11 @@ impl SessionPool {
         if outcome != Err(ProposeError::SessionExpired) {
             return Some(outcome);
         }
+
         lock(&self.sessions).retain(|other| other.id() != numbered.session.id());
         // A new session would not know whether an earlier attempt was applied.
-        (numbered.open_attempts() > 1).then_some(outcome)
+        let may_be_applied = numbered.open_attempts() > 1;
+        if may_be_applied { Some(outcome) } else { None }
     }
 
     /// The next number of a session that has room now.
@@ -85,6 +89,7 @@ impl SessionPool {
         let mut places = sessions.iter().enumerate();
         let (place, name) =
             places.find_map(|(place, session)| Some((place, session.try_name()?)))?;
+
         sessions.rotate_left(place);
         Some((Arc::clone(sessions.front()?), name))
     }
@@ -93,6 +98,7 @@ impl SessionPool {
     fn usable(&self) -> Option<Arc<Session>> {
         let mut sessions = lock(&self.sessions);
         let most = (self.limits.sessions / SHARE).clamp(1, MOST_SESSIONS);
+
         match sessions.iter().position(|session| session.backlog() == 0) {
             // Full sessions go to the end, so that the next writes need not look at them.
             Some(place) => {
@@ -109,6 +115,7 @@ impl SessionPool {
         if let Some(session) = self.usable() {
             return Ok(session);
         }
+
         let session = Arc::new(retry(None, || node.open_session()).await?);
         lock(&self.sessions).push_front(Arc::clone(&session));
         Ok(session)

@@ -1,11 +1,14 @@
 //! The task that owns a node. It feeds the node one input at a time and performs the effects of
 //! each step, in the order of the fields of [`Effects`].
 //!
-//! The task waits only in [`Driver::next_event`]; everything else is synchronous. So cancelling the
+//! This file waits for the events. [`Driver::take_step`] in `perform.rs` runs the protocol.
+//!
+//! The task waits only before it handles an event, and the handling is synchronous. So cancelling the
 //! task never leaves a step or an effect half done.
 
 pub(crate) mod agreement;
 pub(crate) mod changes;
+mod clients;
 pub(crate) mod control;
 pub(crate) mod errors;
 pub(crate) mod followers;
@@ -21,6 +24,7 @@ mod receive;
 pub(crate) mod removal;
 pub(crate) mod roll_call;
 pub(crate) mod scrub;
+mod send;
 pub(crate) mod snapshot_work;
 pub(crate) mod snapshots;
 mod stuck;
@@ -31,7 +35,7 @@ use std::pin::{Pin, pin};
 use std::sync::Arc;
 use std::time::Duration;
 
-use quorate_spec::{Effects, Index, Input, Instant, Node, Protocol, ReadView, Refusal, WriteId};
+use quorate_spec::{Effects, Index, Input, Instant, Node, Protocol, ReadView, WriteId};
 use quorate_sync::Published;
 use tokio::sync::{mpsc, watch};
 use tokio::time::Sleep;
@@ -50,8 +54,7 @@ use crate::driver::snapshots::{SnapshotEvent, Snapshots};
 use crate::driver::upkeep::Upkeep;
 use crate::driver::verifier::Verifier;
 use crate::machine::apply::ApplyQueue;
-use crate::machine::errors::ProposeError;
-use crate::machine::pending::{PendingProposals, Proposal, refuse_other_terms};
+use crate::machine::pending::{PendingProposals, Proposal};
 use crate::machine::schedule::LogBudget;
 use crate::machine::snapshots::{SnapshotResult, TakenSnapshot};
 use crate::runtime::clock::{Clock, until};
@@ -59,7 +62,7 @@ use crate::runtime::host::{NodeHost, Process};
 use crate::runtime::limits::Limits;
 use crate::runtime::random::SplitMix;
 use crate::storage::fetches::{Consumer, Fetched, Fetches};
-use crate::storage::record::{ContentSource, Payload};
+use crate::storage::record::ContentSource;
 use crate::storage::{AnyStorage, StorageError, WriteProgress};
 use crate::telemetry::observer::Observer;
 use crate::transport::Packet;
@@ -89,6 +92,7 @@ pub(crate) struct Driver<H> {
     pub(crate) was_lone_proposal: bool,
     pub(crate) published: Arc<Published>,
     pub(crate) view: watch::Sender<ReadView>,
+    /// The effects of the latest step. The next step reuses their buffers.
     pub(crate) effects: Effects,
     pub(crate) snapshots: Snapshots,
     /// Since when this leader's writes wait at this commit index.
@@ -114,9 +118,9 @@ pub(crate) struct Inputs {
     /// Snapshots taken by the local state machine.
     pub(crate) snapshots: mpsc::Receiver<SnapshotResult>,
     /// Proposals taken from the queue for the next step.
-    pub(crate) taken: Vec<Proposal>,
+    pub(crate) taken_proposals: Vec<Proposal>,
     /// Reads taken from the queue for the next step.
-    pub(crate) came: Vec<WaitingReader>,
+    pub(crate) taken_reads: Vec<WaitingReader>,
 }
 
 /// How many packets that have already arrived are handled before a deadline. Without them, a leader
@@ -161,6 +165,7 @@ impl<H: NodeHost> Driver<H> {
     pub(crate) async fn run(mut self) -> StopReason {
         self.observer.begins(self.clock.now());
         let mut handled = self.verifier.started().and_then(|()| self.start_upkeep());
+
         let mut ticked = false;
         // A new timer for each event would often wake another thread, which then has nothing to do.
         let mut timer = pin!(tokio::time::sleep(Duration::ZERO));
@@ -168,6 +173,7 @@ impl<H: NodeHost> Driver<H> {
             if let Err(reason) = handled {
                 break reason;
             }
+
             let event = self.next_event(ticked, timer.as_mut()).await;
             ticked = matches!(event, DriverEvent::Deadline);
             match event {
@@ -175,26 +181,13 @@ impl<H: NodeHost> Driver<H> {
                 DriverEvent::Reads => self.gather_reads().await,
                 _ => {}
             }
-            handled = self
-                .handle(event)
-                .and_then(|()| self.read())
-                .and_then(|()| self.poll_snapshots())
-                .and_then(|()| self.hand_over_if_stuck());
+
+            handled = self.handle(event).and_then(|()| self.after_event());
             self.watch_commit();
         };
-        self.observer.stalls.stop();
-        self.view.send_modify(reads::forget_leader);
-        match &reason {
-            StopReason::Shutdown => info!("the node was shut down"),
-            reason => error!(%reason, "the node has stopped because of an error"),
-        }
-        self.refuse_proposals();
-        self.inputs.readers.close();
-        // A snapshot that is being written now is abandoned, and has not failed.
-        self.inputs.snapshots.close();
-        self.reads.abandon_all();
-        self.pending.abandon_all();
-        self.fetches.give_up();
+
+        self.report_stop(&reason);
+        self.abandon_work();
         self.storage.close_boxed().await;
         reason
     }
@@ -211,38 +204,38 @@ impl<H: NodeHost> Driver<H> {
     /// ready at its first poll. That branch is skipped after each deadline event, so that other
     /// events get a turn.
     async fn next_event(&mut self, ticked: bool, mut timer: Pin<&mut Sleep>) -> DriverEvent {
-        let (deadline, batch) = (self.next_deadline(), self.proposals_per_write());
-        let (is_held, has_state) = (self.snapshots.holds_log(), !self.delivery.lacks_state);
-        let Inputs { control, progress, packets, proposals, readers, snapshots, taken, came } =
-            &mut self.inputs;
-        let has_room = self.node.unwritten().len() < self.limits.unwritten_writes
-            && self.pending.len() < self.limits.waiting_proposals
-            && !is_held;
+        let deadline = self.next_deadline();
         let now = self.clock.now();
-        self.observer.waits(now, deadline, || {
-            has_state && self.published.last_applied() < self.node.commit_index()
-        });
+        self.report_wait(now, deadline);
+
         let sleep = until(deadline, now);
         timer.as_mut().reset(tokio::time::Instant::now() + sleep.min(LONGEST_SLEEP));
-        let most = self.limits.waiting_reads.max(1);
-        let is_kept = !self.snapshots.is_writing();
+        let is_overdue = sleep.is_zero() && !ticked;
+
+        let takes_proposals = self.has_room_for_proposals();
+        let takes_snapshot = !self.snapshots.is_writing();
+        let most_proposals = self.proposals_per_write();
+        let most_reads = self.limits.waiting_reads.max(1);
+
+        let inputs = &mut self.inputs;
         tokio::select! {
             biased;
-            // The last handle was dropped: nobody can use this node any more.
-            asked = control.recv() => DriverEvent::Control(asked.unwrap_or(Control::Shutdown)),
-            changed = progress.changed() => DriverEvent::Written(match changed {
-                Ok(()) => progress.borrow_and_update().clone(),
-                Err(_) => with_writer_gone(&progress.borrow()),
+            // `None` means that the last handle was dropped: nobody can use this node any more.
+            asked = inputs.control.recv() => DriverEvent::Control(asked.unwrap_or(Control::Shutdown)),
+            changed = inputs.progress.changed() => DriverEvent::Written(match changed {
+                Ok(()) => inputs.progress.borrow_and_update().clone(),
+                Err(_) => with_writer_gone(&inputs.progress.borrow()),
             }),
             // Must come before `room`: a queue without a receiver would report room for ever.
             () = self.delivery.machine_gone() => DriverEvent::MachineGone,
-            () = std::future::ready(()), if sleep.is_zero() && !ticked => DriverEvent::Deadline,
+            () = std::future::ready(()), if is_overdue => DriverEvent::Deadline,
             () = timer => DriverEvent::Deadline,
             Some(fetched) = self.fetches.next() => DriverEvent::Fetched(fetched),
-            Some(packet) = packets.recv() => DriverEvent::Packet(packet),
-            1.. = proposals.recv_many(taken, batch), if has_room => DriverEvent::Proposals,
-            1.. = readers.recv_many(came, most) => DriverEvent::Reads,
-            Some(taken) = snapshots.recv(), if is_kept => {
+            Some(packet) = inputs.packets.recv() => DriverEvent::Packet(packet),
+            1.. = inputs.proposals.recv_many(&mut inputs.taken_proposals, most_proposals),
+                if takes_proposals => DriverEvent::Proposals,
+            1.. = inputs.readers.recv_many(&mut inputs.taken_reads, most_reads) => DriverEvent::Reads,
+            Some(taken) = inputs.snapshots.recv(), if takes_snapshot => {
                 taken.map_or(DriverEvent::MachineGone, DriverEvent::Snapshot)
             }
             () = self.delivery.room(), if self.delivery.needs_room() => DriverEvent::MachineReady,
@@ -251,19 +244,14 @@ impl<H: NodeHost> Driver<H> {
 
     fn handle(&mut self, event: DriverEvent) -> Result<(), StopReason> {
         self.follow_founders()?;
+
         match event {
             DriverEvent::Control(asked) => self.asked(asked),
             DriverEvent::Written(progress) => self.written(progress),
-            DriverEvent::Deadline => {
-                for _ in 0..ARRIVED_FIRST {
-                    let Some(packet) = self.inputs.packets.try_recv() else { break };
-                    self.receive(packet)?;
-                }
-                self.step(Input::Tick, ContentSource::Protocol)
-            }
+            DriverEvent::Deadline => self.tick(),
             DriverEvent::Packet(packet) => self.receive(packet),
             DriverEvent::Proposals => self.propose(),
-            // `run` passes the reads on after every event.
+            // `after_event` starts the reads.
             DriverEvent::Reads => Ok(()),
             DriverEvent::Snapshot(taken) => self.snapshot_taken(taken),
             DriverEvent::Fetched(fetched) => self.fetched(fetched),
@@ -275,41 +263,74 @@ impl<H: NodeHost> Driver<H> {
         }
     }
 
+    /// Does the work that any event may have made possible or due.
+    fn after_event(&mut self) -> Result<(), StopReason> {
+        self.start_reads()?;
+        self.poll_snapshots()?;
+        self.hand_over_if_stuck()
+    }
+
+    /// Lets the protocol look at its timers, after the packets that have already arrived.
+    fn tick(&mut self) -> Result<(), StopReason> {
+        for _ in 0..ARRIVED_FIRST {
+            let Some(packet) = self.inputs.packets.try_recv() else { break };
+            self.receive(packet)?;
+        }
+
+        self.step(Input::Tick, ContentSource::Protocol)
+    }
+
     /// When the next timer is due. A node without its snapshot takes no ticks.
     fn next_deadline(&self) -> Instant {
-        let protocol = self.protocol.next_deadline(&self.node);
+        let of_protocol = self.protocol.next_deadline(&self.node);
         let soon = || self.clock.now().after(self.protocol.params.heartbeat_interval);
-        match (self.may_lack_state(), self.snapshots.is_busy()) {
-            (true, _) => soon(),
-            (false, true) => protocol.min(soon()),
-            (false, false) => protocol,
+
+        if self.may_lack_state() {
+            soon()
+        } else if self.snapshots.is_busy() {
+            of_protocol.min(soon())
+        } else {
+            of_protocol
         }
     }
 
-    /// Sends the messages that waited for these writes, then tells the node that the writes are
-    /// durable.
-    fn written(
-        &mut self,
-        WriteProgress { persisted, kept, abandoned, failed }: WriteProgress,
-    ) -> Result<(), StopReason> {
+    /// Handles a report of the storage: on writes, on snapshots, or on its failure.
+    fn written(&mut self, progress: WriteProgress) -> Result<(), StopReason> {
+        let WriteProgress { persisted, kept, abandoned, failed } = progress;
         if persisted > WriteId::NONE {
-            self.outbox.persisted(persisted);
-            let now = self.take_step(Input::Persisted(persisted), ContentSource::Protocol)?;
-            self.observer.persisted(persisted, now);
-            self.transmit(now)?;
+            self.persisted(persisted)?;
         }
+
         if abandoned > self.upkeep.abandoned {
-            self.upkeep.abandoned = abandoned;
-            self.snapshot_not_stored();
-            warn!(
-                index = abandoned.0,
-                "the disk has no room for the snapshot, or has lost a part of it, so the log was not compacted"
-            );
+            self.snapshot_abandoned(abandoned);
         }
         if self.snapshots.is_writing() {
             self.tell_snapshots(SnapshotEvent::Reported { kept, abandoned })?;
         }
-        failed.map_or(Ok(()), |error| Err(StopReason::Storage(error)))
+
+        match failed {
+            Some(error) => Err(StopReason::Storage(error)),
+            None => Ok(()),
+        }
+    }
+
+    /// Sends the messages that waited for the writes up to `id`, then tells the node that the writes are
+    /// durable.
+    fn persisted(&mut self, id: WriteId) -> Result<(), StopReason> {
+        self.outbox.persisted(id);
+
+        let now = self.take_step(Input::Persisted(id), ContentSource::Protocol)?;
+        self.observer.persisted(id, now);
+        self.transmit(now)
+    }
+
+    fn snapshot_abandoned(&mut self, last: Index) {
+        self.upkeep.abandoned = last;
+        self.snapshot_not_stored();
+        warn!(
+            index = last.0,
+            "the disk has no room for the snapshot, or has lost a part of it, so the log was not compacted"
+        );
     }
 
     /// Continues the work that waited for this fetch. Entries for a peer are sent by a step,
@@ -334,78 +355,34 @@ impl<H: NodeHost> Driver<H> {
         self.failure().map_or(StopReason::ContentMissing(index), StopReason::Storage)
     }
 
-    /// Lets other clients propose first. Those that were answered together ask again together, and
-    /// one write for all of them costs less than one for each. A lone client has nobody to wait for.
-    async fn gather_proposals(&mut self) {
-        let most = self.proposals_per_write();
-        let Inputs { proposals, taken, .. } = &mut self.inputs;
-        if !(self.was_lone_proposal && taken.len() == 1 && self.pending.len() == 0) {
-            tokio::task::yield_now().await;
-        }
-        while taken.len() < most
-            && let Ok(proposal) = proposals.try_recv()
-        {
-            taken.push(proposal);
-        }
-        self.was_lone_proposal = taken.len() == 1;
+    /// Tells the metrics and the watch for stalls that the task is about to wait.
+    fn report_wait(&mut self, now: Instant, deadline: Instant) {
+        let has_state = !self.delivery.lacks_state;
+        let has_unapplied =
+            || has_state && self.published.last_applied() < self.node.commit_index();
+        self.observer.waits(now, deadline, has_unapplied);
     }
 
-    /// The same for reads: each round costs two packets for each peer, however many reads it serves.
-    async fn gather_reads(&mut self) {
-        tokio::task::yield_now().await;
-        self.take_waiting_reads();
-    }
+    fn report_stop(&self, reason: &StopReason) {
+        self.observer.stalls.stop();
+        self.view.send_modify(reads::forget_leader);
 
-    fn take_waiting_reads(&mut self) {
-        while let Ok(reader) = self.inputs.readers.try_recv() {
-            self.inputs.came.push(reader);
+        match reason {
+            StopReason::Shutdown => info!("the node was shut down"),
+            reason => error!(%reason, "the node has stopped because of an error"),
         }
     }
 
-    /// Proposes everything taken from the clients' queue as one write.
-    fn propose(&mut self) -> Result<(), StopReason> {
-        refuse_other_terms(&mut self.inputs.taken, &self.node);
-        let taken = &self.inputs.taken;
-        if taken.is_empty() {
-            return Ok(());
-        }
-        let count = taken.len() as u64;
-        let payloads = taken.iter().map(|proposal| Payload::clone(&proposal.payload)).collect();
-        let now = self.take_step(Input::Propose { count }, ContentSource::Clients(payloads))?;
-        // Includes waiting reads, so that their heartbeat round travels with the entries and a
-        // flood of proposals cannot starve them.
-        self.take_waiting_reads();
-        self.ask_for_reads()?;
-        self.transmit(now)
-    }
+    /// Takes no further work, and ends the wait of every client.
+    fn abandon_work(&mut self) {
+        self.refuse_proposals();
+        self.inputs.readers.close();
+        // A snapshot that is being written now is abandoned, and has not failed.
+        self.inputs.snapshots.close();
 
-    /// Starts the waiting reads and sends their heartbeat round to the peers.
-    fn read(&mut self) -> Result<(), StopReason> {
-        if let Some(now) = self.ask_for_reads()? {
-            self.transmit(now)?;
-        }
-        Ok(())
-    }
-
-    /// Passes the waiting reads to the node, without sending anything to the peers yet.
-    fn ask_for_reads(&mut self) -> Result<Option<Instant>, StopReason> {
-        self.reads.queue(self.inputs.came.drain(..));
-        if self.removal.members.is_removed() || self.removal.members.is_old_copy() {
-            self.reads.refuse_all(Refusal::NotAVoter);
-        }
-        let mut asked = None;
-        while let Some(token) = self.reads.ask() {
-            asked = Some(self.take_step(Input::Read(token), ContentSource::Protocol)?);
-        }
-        Ok(asked)
-    }
-
-    /// Answers the clients whose proposals are still in the queue.
-    fn refuse_proposals(&mut self) {
-        self.inputs.proposals.close();
-        while let Ok(Proposal { answer, .. }) = self.inputs.proposals.try_recv() {
-            answer.send(Err(ProposeError::Stopped));
-        }
+        self.reads.abandon_all();
+        self.pending.abandon_all();
+        self.fetches.give_up();
     }
 }
 

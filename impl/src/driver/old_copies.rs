@@ -25,31 +25,35 @@ pub(crate) struct OldCopyWatch {
 impl OldCopyWatch {
     /// `number` differs from run to run.
     pub(crate) fn new(node: &Node, number: u64, book: Option<AddressBook>) -> OldCopyWatch {
-        book.iter().for_each(|book| _ = book.admit(AdmissionEvent::Started(node, number)));
-        let (denials, deniers, shown) = Default::default();
-        OldCopyWatch { book, next_report: Instant(0), denials, deniers, shown }
+        if let Some(book) = &book {
+            book.admit(AdmissionEvent::Started(node, number));
+        }
+
+        OldCopyWatch {
+            book,
+            next_report: Instant(0),
+            denials: BTreeMap::new(),
+            deniers: BTreeSet::new(),
+            shown: BTreeSet::new(),
+        }
     }
 
     /// Whether the protocol may get this message.
     pub(super) fn admits(
         &mut self,
-        (node, params): (&Node, &Params),
+        node: &Node,
+        params: &Params,
         envelope: &Envelope,
         now: impl FnOnce() -> Instant,
     ) -> Ruling {
-        let (peer, ruling) = (envelope.from, self.tell(AdmissionEvent::Received(node, envelope)));
+        let peer = envelope.from;
+        let ruling = self.tell(AdmissionEvent::Received(node, envelope));
+
         if ruling != Ruling::Ignore && denies_acknowledgement(node, envelope) {
-            let now = now();
-            let since = *self.denials.entry(peer).or_insert(now);
-            if now >= since.after(params.election_timeout) && self.deniers.insert(peer) {
-                error!(
-                    %peer,
-                    "this peer runs on an old copy of its directory: entries that it has acknowledged \
-                     are gone. {REMEDY}"
-                );
-            }
+            self.note_denial(peer, params, now());
             return if ruling == Ruling::HandOver { ruling } else { Ruling::Ignore };
         }
+
         if envelope.message.body.kind() == Kind::AppendAccepted {
             self.denials.remove(&peer);
             self.deniers.remove(&peer);
@@ -57,22 +61,40 @@ impl OldCopyWatch {
         ruling
     }
 
+    /// Reports a follower once, when its denials have lasted for an election timeout.
+    fn note_denial(&mut self, peer: NodeId, params: &Params, now: Instant) {
+        let since = *self.denials.entry(peer).or_insert(now);
+        if now >= since.after(params.election_timeout) && self.deniers.insert(peer) {
+            error!(
+                %peer,
+                "this peer runs on an old copy of its directory: entries that it has acknowledged \
+                 are gone. {REMEDY}"
+            );
+        }
+    }
+
     /// `found` has the old copies that the address book knows. Returns how many members are old copies.
     pub(super) fn stepped(
         &mut self,
-        (node, params): (&Node, &Params),
+        node: &Node,
+        params: &Params,
         now: Instant,
-        (found, members): (&BTreeSet<NodeId>, &Members),
+        found: &BTreeSet<NodeId>,
+        members: &Members,
     ) -> usize {
         self.tell(AdmissionEvent::Stepped(node));
-        if now >= self.next_report && self.tell(AdmissionEvent::ReportIsDue(node)) == Ruling::Accept
-        {
-            self.next_report = now.after(params.heartbeat_interval);
+        if now >= self.next_report {
+            let ruling = self.tell(AdmissionEvent::ReportIsDue(node));
+            if ruling == Ruling::Accept {
+                self.next_report = now.after(params.heartbeat_interval);
+            }
         }
+
         if !node.is_leader() {
             self.denials.clear();
             self.deniers.clear();
         }
+
         let matters =
             |id: &&NodeId| **id == node.id() || node.log().configuration().is_member(**id);
         let all = found.union(&self.deniers).filter(matters);

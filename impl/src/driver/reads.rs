@@ -8,7 +8,7 @@ use std::sync::Arc;
 use quorate_spec::{Duration, Index, ReadAnswer, ReadView, Refusal, Token};
 use quorate_sync::Published;
 use thiserror::Error;
-use tokio::sync::{Semaphore, mpsc, oneshot, watch};
+use tokio::sync::{Semaphore, SemaphorePermit, mpsc, oneshot, watch};
 
 use crate::driver::errors::Stopped;
 use crate::runtime::clock::Clock;
@@ -56,7 +56,8 @@ fn reason(refusal: &Refusal) -> String {
 
 /// Turns the last view of a node into that of a stopped one.
 pub(crate) fn forget_leader(view: &mut ReadView) {
-    (view.leader, view.lease_until) = (None, None);
+    view.leader = None;
+    view.lease_until = None;
 }
 
 /// The channel to a waiting client. The client cancels its read by dropping its end.
@@ -89,48 +90,61 @@ impl ReadPath {
         (ReadPath { clock, published, applied, readers, room, most, lost: None }, queue)
     }
 
+    /// Waits until the state machine is as fresh as `level` demands. Returns an index that it has applied.
     pub(crate) async fn read(&self, level: ReadLevel) -> Result<Index, ReadError> {
         if self.readers.is_closed() {
             return Err(Stopped.into());
         }
+
         match level {
-            ReadLevel::ReadIndex => self.ask().await,
+            ReadLevel::ReadIndex => self.ask_driver().await,
             ReadLevel::Lease => match self.published.lease_read(self.clock.now()) {
-                Ok(index) if self.published.last_applied() >= index => Ok(index),
-                Ok(index) => {
-                    let _room = self.room.try_acquire().map_err(|_| ReadError::Overloaded)?;
-                    self.wait_for(index).await
-                }
-                Err(_) => self.ask().await,
+                Ok(index) => self.catch_up_to(index).await,
+                Err(_) => self.ask_driver().await,
             },
             ReadLevel::Stale => {
-                if let Some(lost) = self.lost.filter(|lost| self.published.last_applied() < *lost) {
-                    let _room = self.room.try_acquire().map_err(|_| ReadError::Overloaded)?;
-                    self.wait_for(lost).await?;
+                if let Some(lost) = self.lost {
+                    self.catch_up_to(lost).await?;
                 }
                 Ok(self.published.last_applied())
             }
         }
     }
 
-    /// Asks the owner of the node for a committed index and waits until that index is applied (rule
-    /// R4).
-    async fn ask(&self) -> Result<Index, ReadError> {
-        let _room = self.room.try_acquire().map_err(|_| ReadError::Overloaded)?;
-        let (reader, outcome) = oneshot::channel();
+    /// Asks the driver for a committed index and waits until that index is applied (rule R4).
+    async fn ask_driver(&self) -> Result<Index, ReadError> {
+        let _room = self.reserve_room()?;
+
+        let (reader, answer) = oneshot::channel();
         self.readers.try_send(reader).map_err(|refused| match refused {
             mpsc::error::TrySendError::Full(_) => ReadError::Overloaded,
             mpsc::error::TrySendError::Closed(_) => Stopped.into(),
         })?;
-        self.wait_for(outcome.await.map_err(|_| Stopped)??).await
+        let index = answer.await.map_err(|_| Stopped)??;
+
+        self.wait_for(index).await
+    }
+
+    /// Returns once this index is applied. The read takes room only if it has to wait.
+    async fn catch_up_to(&self, index: Index) -> Result<Index, ReadError> {
+        if self.published.last_applied() >= index {
+            return Ok(index);
+        }
+
+        let _room = self.reserve_room()?;
+        self.wait_for(index).await
+    }
+
+    fn reserve_room(&self) -> Result<SemaphorePermit<'_>, ReadError> {
+        self.room.try_acquire().map_err(|_| ReadError::Overloaded)
     }
 
     /// How long this node's lease still lasts.
     pub(crate) fn lease_left(&self) -> Duration {
-        match self.readers.is_closed() {
-            true => Duration(0),
-            false => self.published.lease_left(self.clock.now()),
+        if self.readers.is_closed() {
+            return Duration(0);
         }
+        self.published.lease_left(self.clock.now())
     }
 
     /// The number of waiting reads.
@@ -141,7 +155,7 @@ impl ReadPath {
     async fn wait_for(&self, index: Index) -> Result<Index, ReadError> {
         let mut applied = self.applied.clone();
         let reached = applied.wait_for(|applied| *applied >= index).await;
-        // The state machine has ended, so nothing more will be applied.
+        // After an error, the state machine has ended, so nothing more will be applied.
         reached.map(|_| index).map_err(|_| Stopped.into())
     }
 }
@@ -185,6 +199,7 @@ impl ReadRounds {
         if self.queued.is_empty() || self.asked.len() >= UNDER_WAY {
             return None;
         }
+
         let token = self.next;
         self.next = Token(token.0.wrapping_add(1));
         self.asked.insert(token, std::mem::take(&mut self.queued));

@@ -13,52 +13,72 @@ use crate::transport::Packet;
 impl<H: NodeHost> Driver<H> {
     pub(super) fn receive(&mut self, packet: Packet) -> Result<(), StopReason> {
         self.follow_founders()?;
-        let (own, envelope) = ((&self.node, &self.protocol.params), &packet.envelope);
-        if !packet.is_complete() || self.agreement.refuses(self.node.id(), envelope.from) {
-            self.observer.metrics.dropped.inc();
-            return Ok(());
-        }
-        match self.old_copies.admits(own, envelope, || self.clock.now()) {
+
+        match self.judge(&packet) {
             Ruling::Accept => {}
             Ruling::HandOver => return self.hand_over("a readmitted member needs a new term"),
             _ => {
-                self.observer.metrics.dropped.inc();
+                self.count_dropped();
                 return Ok(());
             }
         }
-        let Some(Packet { envelope, records, state }) = self.within_room(packet) else {
-            return Ok(());
-        };
-        let copy = match (&envelope.message.body, &state) {
-            (Body::InstallSnapshot { snapshot }, Some(bytes)) => {
-                Some(MachineState { last: snapshot.last, bytes: bytes.clone() })
-            }
-            _ => None,
-        };
-        if let MessageView::Added(body @ AddedBody::SnapshotCopy(_)) = envelope.message.view() {
-            let (from, to, term) = (envelope.from, envelope.to, envelope.message.term);
-            if self.snapshots.takes_copies() {
-                self.receive_added(AddedEnvelope { from, to, term, body })?;
-            }
-        } else {
-            self.removal.received(&self.node, &envelope.message);
-            let source = match state {
-                Some(bytes) => ContentSource::Snapshot(bytes),
-                None if records.is_empty() => ContentSource::Protocol,
-                None => ContentSource::Message(records),
-            };
-            self.step(Input::Receive(envelope), source)?;
+        let Some(packet) = self.within_room(packet) else { return Ok(()) };
+
+        let snapshot = snapshot_in(&packet);
+        self.pass_to_protocol(packet)?;
+
+        // A node that has lost its snapshot may restore this one.
+        if let Some(state) = snapshot {
+            self.tell_snapshots_of(SnapshotEvent::Arrived(state.last), Ok(&state))?;
         }
-        copy.map_or(Ok(()), |it| self.tell_snapshots_of(SnapshotEvent::Arrived(it.last), Ok(&it)))
+        Ok(())
+    }
+
+    /// Whether the protocol may get this packet.
+    fn judge(&mut self, packet: &Packet) -> Ruling {
+        let envelope = &packet.envelope;
+        if !packet.is_complete() || self.agreement.refuses(self.node.id(), envelope.from) {
+            return Ruling::Ignore;
+        }
+        self.old_copies.admits(&self.node, &self.protocol.params, envelope, || self.clock.now())
+    }
+
+    fn pass_to_protocol(&mut self, packet: Packet) -> Result<(), StopReason> {
+        let Packet { envelope, records, state } = packet;
+        if let MessageView::Added(body @ AddedBody::SnapshotCopy(_)) = envelope.message.view() {
+            if !self.snapshots.takes_copies() {
+                return Ok(());
+            }
+            let term = envelope.message.term;
+            return self.receive_added(AddedEnvelope {
+                from: envelope.from,
+                to: envelope.to,
+                term,
+                body,
+            });
+        }
+
+        self.removal.received(&self.node, &envelope.message);
+        let source = match state {
+            Some(bytes) => ContentSource::Snapshot(bytes),
+            None if records.is_empty() => ContentSource::Protocol,
+            None => ContentSource::Message(records),
+        };
+        self.step(Input::Receive(envelope), source)
     }
 
     pub(super) fn receive_added(&mut self, envelope: AddedEnvelope) -> Result<(), StopReason> {
-        if self.agreement.refuses(self.node.id(), envelope.from)
-            || self.removal.members.is_old_copy()
-        {
-            self.observer.metrics.dropped.inc();
+        let is_refused = self.agreement.refuses(self.node.id(), envelope.from);
+        if is_refused || self.removal.members.is_old_copy() {
+            self.count_dropped();
             return Ok(());
         }
+
         self.step(AddedInput::Receive(envelope), ContentSource::Protocol)
     }
+}
+
+fn snapshot_in(packet: &Packet) -> Option<MachineState> {
+    let Body::InstallSnapshot { snapshot } = &packet.envelope.message.body else { return None };
+    Some(MachineState { last: snapshot.last, bytes: packet.state.clone()? })
 }

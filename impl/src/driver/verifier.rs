@@ -86,21 +86,27 @@ impl Verifier {
     pub(crate) fn start(
         verify: Verify,
         params: Params,
-        (now, storage, node): (Instant, &dyn Storage, &Node),
+        now: Instant,
+        storage: &dyn Storage,
+        node: &Node,
         metrics: &Metrics,
     ) -> Verifier {
         let steps = metrics.verified_steps.clone();
         let mut verifier = Verifier { monitor: None, verify, steps, error: Arc::default() };
+
         if !matches!(verifier.verify, Verify::Off) {
             let started = Monitor::start(params, now, storage.recovered(), node);
-            verifier.monitor = started.map_err(|step| verifier.fail(step)).ok();
+            match started {
+                Ok(monitor) => verifier.monitor = Some(monitor),
+                Err(step) => drop(verifier.fail(step)),
+            }
         }
         verifier
     }
 
     /// Whether the node may run.
     pub(crate) fn started(&self) -> Result<(), StopReason> {
-        self.error.get().map_or(Ok(()), |_| Err(StopReason::Killed))
+        if self.error.get().is_some() { Err(StopReason::Killed) } else { Ok(()) }
     }
 
     /// The copy of an input that [`Verifier::step`] needs.
@@ -147,6 +153,7 @@ impl Verifier {
         if file.is_none() {
             error!(step = text, "this step has failed its verification");
         }
+
         let error = self.error.get_or_init(|| VerifyError { step, file });
         error!("{error}");
         StopReason::Killed
@@ -157,13 +164,18 @@ impl Verifier {
 /// breaks type inference in programs that compare numbers.
 fn file_text(step: &BrokenStep) -> String {
     let bytes = postcard::to_allocvec(step).expect("every part of a step has a known length");
-    let line =
-        |bytes: &[u8]| bytes.iter().map(|byte| format!("{byte:02x}")).collect::<Vec<_>>().concat();
-    let digits = bytes.chunks(48).map(line).collect::<Vec<_>>().join("\n");
-    let (header, id) = (BrokenStep::FILE_HEADER, step.before().id());
+    let lines: Vec<String> = bytes.chunks(48).map(hexadecimal).collect();
+    let digits = lines.join("\n");
+
+    let header = BrokenStep::FILE_HEADER;
+    let id = step.before().id();
     format!(
         "{header}\n# Node {id}: {step}.\n# `quorate-model explore --trace FILE` explains it.\n{digits}\n"
     )
+}
+
+fn hexadecimal(bytes: &[u8]) -> String {
+    bytes.iter().map(|byte| format!("{byte:02x}")).collect()
 }
 
 /// Writes the first file that does not exist yet, or else replaces the last one.
@@ -172,6 +184,7 @@ fn save(folder: &Path, node: u64, text: &str) -> io::Result<PathBuf> {
     let named = |number: u32| folder.join(format!("violation-{node}-{number}.trace"));
     let free = (1..MOST_FILES).map(named).find(|path| !path.exists());
     let path = free.unwrap_or_else(|| named(MOST_FILES));
+
     let mut file = File::create(&path)?;
     let written = file.write_all(text.as_bytes()).and_then(|()| file.sync_all());
     // Half a file would explain nothing.

@@ -15,7 +15,7 @@ use crate::machine::pending::{PendingProposals, ProposalAnswer};
 use crate::machine::schedule::SnapshotSchedule;
 use crate::machine::sessions::Sessions;
 use crate::machine::snapshots::{SnapshotResult, Snapshots};
-use crate::machine::thread::MachineThread;
+use crate::machine::thread::{MachineThread, RealSnapshot};
 use crate::runtime::host::NodeHost;
 use crate::runtime::limits::{Limits, SizeLimit};
 use crate::storage::chunks::ChunkStore;
@@ -98,7 +98,8 @@ impl ApplyQueue {
     /// Restores a leader's snapshot. It replaces all entries that it covers, so those are not
     /// delivered any more.
     pub(crate) fn restore(&mut self, state: MachineState) {
-        (self.restore, self.lacks_state) = (Some(state), false);
+        self.restore = Some(state);
+        self.lacks_state = false;
     }
 
     /// Asks for a snapshot of everything that was delivered.
@@ -113,7 +114,9 @@ impl ApplyQueue {
 
     /// The log is durable up to `index`.
     pub(crate) fn persisted(&mut self, index: Index) {
-        self.durable = self.durable.and(Some(index));
+        if self.is_durable() {
+            self.durable = Some(index);
+        }
     }
 
     /// The last entry that the machine may get.
@@ -169,6 +172,7 @@ impl ApplyQueue {
         self.waits = false;
         while self.is_behind() {
             let Ok(permit) = self.queue.try_reserve() else { break };
+
             if let Some(state) = self.restore.take() {
                 self.delivered = state.last.index;
                 permit.send(MachineWork::Restore(state));
@@ -182,6 +186,7 @@ impl ApplyQueue {
                 permit.send(MachineWork::SnapshotCopy);
                 continue;
             }
+
             let in_memory = fetches.in_memory(Consumer::Machine, storage);
             let (batch, away) = next_batch(self, log, &in_memory, pending)?;
             if let Some(last) = batch.last() {
@@ -193,6 +198,7 @@ impl ApplyQueue {
                 return Ok(());
             }
         }
+
         fetches.has(Consumer::Machine, self.delivered);
         Ok(())
     }
@@ -206,9 +212,11 @@ fn next_batch(
     in_memory: &EntriesInMemory<'_>,
     pending: &mut PendingProposals,
 ) -> Result<(Vec<Committed>, Option<EntryId>), MissingEntry> {
-    let SizeLimit { count, bytes } = delivery.most;
-    let (mut batch, mut length, mut index) = (Vec::new(), 0_usize, delivery.delivered);
-    while index < delivery.limit() && batch.len() < count {
+    let mut batch = Vec::new();
+    let mut bytes = 0_usize;
+    let mut index = delivery.delivered;
+
+    while index < delivery.limit() && batch.len() < delivery.most.count {
         index = index.next();
         let term = log.term_at(index).ok_or(MissingEntry(index))?;
         let id = EntryId { term, index };
@@ -217,10 +225,12 @@ fn next_batch(
             Lookup::Away => return Ok((batch, Some(id))),
             Lookup::Gone => return Err(MissingEntry(index)),
         };
-        length = length.saturating_add(record.len());
-        if length > bytes && !batch.is_empty() {
+
+        bytes = bytes.saturating_add(record.len());
+        if bytes > delivery.most.bytes && !batch.is_empty() {
             break;
         }
+
         let command = match record.content {
             Content::NoOp | Content::Configuration => None,
             Content::Command(payload) => Some(payload),
@@ -244,51 +254,72 @@ pub(crate) struct Applier {
 /// Why the state machine's thread has ended, unless it panicked.
 type MachineFailure = Arc<OnceLock<String>>;
 
+/// What the state machine's thread begins with.
+pub(crate) struct MachineParts<M> {
+    pub(crate) machine: Sessions<M>,
+    /// The machine has applied everything up to this entry.
+    pub(crate) last: EntryId,
+    pub(crate) schedule: SnapshotSchedule,
+    pub(crate) published: Arc<Published>,
+    pub(crate) metrics: Arc<Metrics>,
+    pub(crate) stalls: Arc<Stalls>,
+    pub(crate) chunks: ChunkStore,
+}
+
 impl Applier {
-    /// Starts the thread with a machine that has applied everything up to `last`. Also returns the
-    /// queue to the thread, and the snapshots that the thread takes.
+    /// Starts the thread. Also returns the queue to the thread, and the snapshots that the thread takes.
     pub(crate) fn start(
-        mut machine: Sessions<impl StateMachine>,
-        (last, mut schedule): (EntryId, SnapshotSchedule),
+        parts: MachineParts<impl StateMachine>,
         limits: &Limits,
-        published: Arc<Published>,
-        (metrics, stalls): (Arc<Metrics>, Arc<Stalls>),
-        chunks: ChunkStore,
         host: &impl NodeHost,
     ) -> (Applier, ApplyQueue, mpsc::Receiver<SnapshotResult>) {
-        let (from, is_durable) = (last.index, machine.is_durable());
+        let MachineParts { mut machine, last, mut schedule, published, metrics, stalls, chunks } =
+            parts;
+        let is_durable = machine.is_durable();
         schedule.reads_state = !is_durable;
-        let (alive, applied) = watch::channel(from);
+
+        let (mut delivery, queue) = ApplyQueue::new(last.index, limits);
+        if is_durable {
+            delivery.durable = Some(last.index);
+        }
+
+        let (alive, applied) = watch::channel(last.index);
         let (taken, snapshots) = mpsc::channel(1);
-        let (mut delivery, queue) = ApplyQueue::new(from, limits);
-        delivery.durable = is_durable.then_some(from);
-        let killed = Arc::new(AtomicBool::new(false));
-        let (kill, failure) = (Arc::clone(&killed), Arc::clone(&delivery.failure));
-        let outcomes = Arc::<RecentOutcomes>::default();
-        let mut apply = MachineThread {
+        let applier = Applier {
+            applied,
+            outcomes: Arc::default(),
+            exporter: Exporter::new(&delivery.queue),
+            killed: Arc::default(),
+        };
+
+        let has_state = is_durable || last.index > Index::ZERO;
+        let mut thread = MachineThread {
             machine,
-            pace: host.calls_take_time().then(|| BatchPace::new(stalls.patience)),
+            pace: if host.calls_take_time() { Some(BatchPace::new(stalls.patience)) } else { None },
             stalls,
-            outcomes: Arc::clone(&outcomes),
-            last: (is_durable || from > Index::ZERO).then_some(last),
+            outcomes: Arc::clone(&applier.outcomes),
+            last: if has_state { Some(last) } else { None },
             resumed: last,
             can_commit: false,
-            real: Default::default(),
+            real: RealSnapshot::Unwanted,
             schedule,
             published,
             host: host.clone(),
             snapshots: Snapshots { taken, metrics, chunks, alive },
         };
+
+        let killed = Arc::clone(&applier.killed);
+        let failure = Arc::clone(&delivery.failure);
         host.serve(queue, move |work| {
-            if kill.load(Ordering::Acquire) {
+            if killed.load(Ordering::Acquire) {
                 return false;
             }
-            // Stored before the queue closes, so the owner finds it when it notices the closed
-            // queue.
-            apply.perform(work).map_err(|why| failure.set(why)).is_ok()
+            let Err(why) = thread.perform(work) else { return true };
+            // Stored before the queue closes, so the owner finds it when it notices the closed queue.
+            let _ = failure.set(why);
+            false
         });
-        let exporter = Exporter::new(&delivery.queue);
-        (Applier { applied, outcomes, exporter, killed }, delivery, snapshots)
+        (applier, delivery, snapshots)
     }
 
     /// Ends the thread after its current batch.

@@ -66,9 +66,10 @@ pub(crate) struct Proposal {
 
 /// Refuses the proposals for a term that this node does not lead.
 pub(crate) fn refuse_other_terms(proposals: &mut Vec<Proposal>, node: &Node) {
-    let led = node.is_leader().then(|| node.current_term());
+    let leads = |term: Term| node.is_leader() && node.current_term() == term;
     let leader = node.leader().filter(|leader| *leader != node.id());
-    for late in proposals.extract_if(.., |it| it.only_in.is_some() && it.only_in != led) {
+
+    for late in proposals.extract_if(.., |it| it.only_in.is_some_and(|term| !leads(term))) {
         late.answer.send(Err(ProposeError::NotLeader { leader }));
     }
 }
@@ -118,7 +119,7 @@ impl Proposer {
 
     /// Proposes an entry on this node. Returns the outcome once this node has applied the entry.
     pub(crate) async fn propose(&self, payload: Payload) -> Result<Applied, ProposeError> {
-        self.submit(payload, None, None).await
+        self.enqueue_and_wait(payload, None, None).await
     }
 
     /// Like [`propose`](Self::propose), but only if this node leads `term` when it logs the entry.
@@ -127,7 +128,7 @@ impl Proposer {
         term: Term,
         payload: Payload,
     ) -> Result<Applied, ProposeError> {
-        self.submit(payload, Some(term), None).await
+        self.enqueue_and_wait(payload, Some(term), None).await
     }
 
     /// Like [`propose`](Self::propose). Also reports the entry to `logged` once it is in the log.
@@ -136,10 +137,10 @@ impl Proposer {
         payload: Payload,
         logged: Option<Arc<OnceLock<EntryId>>>,
     ) -> Result<Applied, ProposeError> {
-        self.submit(payload, None, logged).await
+        self.enqueue_and_wait(payload, None, logged).await
     }
 
-    async fn submit(
+    async fn enqueue_and_wait(
         &self,
         payload: Payload,
         only_in: Option<Term>,
@@ -150,7 +151,7 @@ impl Proposer {
         outcome.await.unwrap_or(Err(ProposeError::OutcomeUnknown))
     }
 
-    /// Passes an entry to this node, or tells the client at once why not.
+    /// Puts an entry into the driver's queue, or tells the client at once why not.
     pub(crate) fn enqueue(
         &self,
         payload: Payload,
@@ -158,19 +159,25 @@ impl Proposer {
         logged: Option<Arc<OnceLock<EntryId>>>,
         client: Recipient,
     ) {
-        let admitted = self.room_for(&payload).and_then(|room| match &self.stamper {
-            Some(stamper) => Ok((room, stamper.stamp(payload)?)),
-            None => Ok((room, payload)),
-        });
-        let (room, payload) = match admitted {
+        let (room, payload) = match self.admit(payload) {
             Ok(admitted) => admitted,
             Err(error) => return client.tell(Err(error)),
         };
+
         let answer = ProposalAnswer { client, room, logged };
         match self.proposals.try_send(Proposal { payload, answer, only_in }) {
             Ok(()) => {}
             Err(TrySendError::Full(it)) => it.answer.send(Err(ProposeError::Overloaded)),
             Err(TrySendError::Closed(it)) => it.answer.send(Err(ProposeError::Stopped)),
+        }
+    }
+
+    /// Reserves room for an entry, and stamps it.
+    fn admit(&self, entry: Payload) -> Result<(OwnedSemaphorePermit, Payload), ProposeError> {
+        let room = self.room_for(&entry)?;
+        match &self.stamper {
+            Some(stamper) => Ok((room, stamper.stamp(entry)?)),
+            None => Ok((room, entry)),
         }
     }
 
@@ -181,9 +188,14 @@ impl Proposer {
         if !is_known(entry) {
             return Err(ProposeError::Unreadable);
         }
-        let (length, limit) = (command_length(entry), self.most_bytes.min(pieces::KEPT));
-        let too_large = ProposeError::TooLarge { length, limit };
-        let permits = u32::try_from(length).ok().filter(|_| length <= limit).ok_or(too_large)?;
+
+        let length = command_length(entry);
+        let limit = self.most_bytes.min(pieces::KEPT);
+        let permits = match u32::try_from(length) {
+            Ok(permits) if length <= limit => permits,
+            _ => return Err(ProposeError::TooLarge { length, limit }),
+        };
+
         let room = Arc::clone(&self.bytes).try_acquire_many_owned(permits);
         room.map_err(|_| ProposeError::Overloaded)
     }
@@ -227,8 +239,9 @@ impl PendingProposals {
             if let Some(logged) = &answer.logged {
                 logged.get_or_init(|| EntryId { term, index: Index(index) });
             }
-            let before = self.waiting.insert(Index(index), (term, answer));
-            answer_unknown(before);
+            if let Some((_, replaced)) = self.waiting.insert(Index(index), (term, answer)) {
+                replaced.send(Err(ProposeError::OutcomeUnknown));
+            }
         }
     }
 
@@ -246,12 +259,15 @@ impl PendingProposals {
     /// The node publishes `view`. If the node no longer leads the term of a proposal, it cannot
     /// learn the proposal's outcome. The exception is an entry that is already committed.
     pub(crate) fn viewed(&mut self, id: NodeId, view: ReadView) {
-        let leads = (view.leader == Some(id)).then_some(view.term);
-        let open = self.waiting.split_off(&view.commit_index.next());
-        let (kept, forsaken): (BTreeMap<_, _>, BTreeMap<_, _>) =
-            open.into_iter().partition(|(_, (term, _))| Some(*term) == leads);
-        self.waiting.extend(kept);
-        forsaken.into_values().for_each(|answer| answer_unknown(Some(answer)));
+        let uncommitted = self.waiting.split_off(&view.commit_index.next());
+        for (index, (term, answer)) in uncommitted {
+            let still_leads = view.leader == Some(id) && view.term == term;
+            if still_leads {
+                self.waiting.insert(index, (term, answer));
+            } else {
+                answer.send(Err(ProposeError::OutcomeUnknown));
+            }
+        }
     }
 
     /// A snapshot has replaced all entries up to `index`. This node cannot learn the outcome of its
@@ -264,15 +280,9 @@ impl PendingProposals {
 
     /// The node stops, so the outcome of every proposal stays unknown.
     pub(crate) fn abandon_all(&mut self) {
-        std::mem::take(&mut self.waiting)
-            .into_values()
-            .for_each(|answer| answer_unknown(Some(answer)));
-    }
-}
-
-fn answer_unknown(waiting: Option<(Term, ProposalAnswer)>) {
-    if let Some((_, answer)) = waiting {
-        answer.send(Err(ProposeError::OutcomeUnknown));
+        for (_, answer) in std::mem::take(&mut self.waiting).into_values() {
+            answer.send(Err(ProposeError::OutcomeUnknown));
+        }
     }
 }
 

@@ -14,10 +14,11 @@ use crate::machine::batch_pace::BatchPace;
 use crate::machine::durable::stub;
 use crate::machine::outcomes::RecentOutcomes;
 use crate::machine::schedule::{BYTES_PER_ENTRY, SnapshotSchedule};
-use crate::machine::sessions::Sessions;
+use crate::machine::sessions::{CommandOutcome, Sessions};
 use crate::machine::snapshots::Snapshots;
 use crate::machine::{Applied, StateMachine};
 use crate::runtime::host::NodeHost;
+use crate::storage::record::MachineState;
 use crate::telemetry::health::{MachineProgress, Stalls};
 
 /// Whether a peer's wish for a snapshot with data is open.
@@ -55,7 +56,9 @@ pub(super) struct MachineThread<M: StateMachine, H> {
 /// be ahead of their checkpoint.
 impl<M: StateMachine, H> Drop for MachineThread<M, H> {
     fn drop(&mut self) {
-        if let Some(last) = self.last.filter(|_| self.can_commit && !std::thread::panicking())
+        if self.can_commit
+            && !std::thread::panicking()
+            && let Some(last) = self.last
             && let Err(error) = self.machine.commit(last)
         {
             warn!(error, "the state machine ends without a commit");
@@ -64,36 +67,144 @@ impl<M: StateMachine, H> Drop for MachineThread<M, H> {
 }
 
 impl<M: StateMachine, H: NodeHost> MachineThread<M, H> {
+    /// Does one job. After an error, the thread ends and the node stops.
     pub(super) fn perform(&mut self, work: MachineWork) -> Result<(), String> {
         match work {
-            MachineWork::Restore(state) => {
-                let last = state.last.index;
-                self.can_commit = false;
-                self.machine.save_replaced_state(|| self.stalls.progress.advance())?;
-                let restored =
-                    self.machine.restore(Counted(state.bytes.reader(), &self.stalls.progress));
-                restored.map_err(|error| {
-                    format!("it cannot read the snapshot up to entry {last}: {error}")
-                })?;
-                self.machine.commit_restored(state.last)?;
-                self.schedule.covered(last);
-                self.applied(state.last);
-                Ok(())
-            }
+            MachineWork::Apply(batch) => self.apply_batch(batch),
+            MachineWork::Restore(state) => self.restore(state),
             MachineWork::Snapshot => self.snapshot(),
-            // The driver gets the snapshot that is being written, and asks again if that one will not do.
-            MachineWork::SnapshotCopy
-                if self.real == RealSnapshot::Begun && !self.snapshots.has_room() =>
-            {
-                Ok(())
-            }
-            MachineWork::SnapshotCopy => {
-                self.real = RealSnapshot::Wanted;
-                self.snapshot()
-            }
+            MachineWork::SnapshotCopy => self.snapshot_for_peer(),
             MachineWork::Export(job) => self.export(job),
-            MachineWork::Apply(batch) => self.batch(batch),
         }
+    }
+
+    /// Applies a batch, and then takes a snapshot or commits if that is due.
+    fn apply_batch(&mut self, batch: Vec<Committed>) -> Result<(), String> {
+        let Some(last) = batch.last().map(|committed| committed.id) else { return Ok(()) };
+        let bytes = batch.iter().map(logged_bytes).sum();
+
+        self.apply_at_pace(batch)?;
+        self.save_if_due(last, bytes)
+    }
+
+    /// Divides a batch among several calls of the machine, if one call would take too long.
+    fn apply_at_pace(&mut self, mut batch: Vec<Committed>) -> Result<(), String> {
+        let Some(mut pace) = self.pace.take() else { return self.apply_and_answer(batch) };
+
+        while !batch.is_empty() {
+            let began = self.stalls.clock.now();
+            let entries = pace.entries(began).min(batch.len());
+            let rest = batch.split_off(entries);
+
+            self.stalls.entries_in_call.store(entries, Ordering::Release);
+            self.apply_and_answer(batch)?;
+            pace.applied(entries, began, self.stalls.clock.now());
+            batch = rest;
+        }
+
+        self.stalls.entries_in_call.store(0, Ordering::Release);
+        self.pace = Some(pace);
+        Ok(())
+    }
+
+    fn apply_and_answer(&mut self, batch: Vec<Committed>) -> Result<(), String> {
+        let Some(last) = batch.last().map(|committed| committed.id) else { return Ok(()) };
+
+        // After an error or a panic, the machine may hold a part of the batch, which it must never commit.
+        self.can_commit = false;
+        let outcomes = self.call_machine(&batch, last)?;
+        self.can_commit = true;
+
+        // Publish first, so that a client's next read on this node sees its command.
+        self.applied(last);
+        self.answer_clients(batch, outcomes);
+        Ok(())
+    }
+
+    /// Returns an outcome for each entry that has a command. `last` ends the batch.
+    fn call_machine(
+        &mut self,
+        batch: &[Committed],
+        last: EntryId,
+    ) -> Result<Vec<CommandOutcome>, String> {
+        let commands: Vec<(EntryId, &[u8])> =
+            batch.iter().filter_map(|it| Some((it.id, it.command.as_deref()?))).collect();
+
+        match catch_unwind(AssertUnwindSafe(|| self.machine.apply(&commands))) {
+            Ok(outcomes) => outcomes.map_err(|error| error.to_string()),
+            Err(panic) => {
+                // `StopReason::MachineGone` has no room for the entries.
+                let first = batch[0].id.index.0;
+                error!(
+                    first,
+                    last = last.index.0,
+                    "the state machine panicked at one of these entries"
+                );
+                resume_unwind(panic)
+            }
+        }
+    }
+
+    /// Also keeps the outcomes that have no client here, because this node may have forwarded their commands.
+    fn answer_clients(&self, batch: Vec<Committed>, outcomes: Vec<CommandOutcome>) {
+        let commands = batch.into_iter().filter(|committed| committed.command.is_some());
+        let mut unclaimed = Vec::new();
+
+        for (Committed { id, answer, .. }, outcome) in commands.zip(outcomes) {
+            match answer {
+                Some(answer) => {
+                    answer.send(outcome.map(|response| Applied { entry: id, response }))
+                }
+                None => unclaimed.push((id, outcome)),
+            }
+        }
+        self.outcomes.add(unclaimed);
+    }
+
+    /// Takes a snapshot or commits, if that is due after a batch of so many bytes.
+    fn save_if_due(&mut self, last: EntryId, bytes: u64) -> Result<(), String> {
+        let is_due = self.schedule.applied(last.index, bytes);
+        let can_repeat = self.machine.typed_parts().is_some_and(|it| it.can_repeat_snapshot());
+        if is_due || can_repeat || self.real == RealSnapshot::Wanted {
+            self.snapshot()?;
+        }
+
+        // `snapshot` has not committed if one for a peer is still being written, which may take hours.
+        if is_due && self.can_commit && self.machine.is_durable() {
+            self.schedule.covered(last.index);
+            self.commit(last)?;
+        }
+
+        if self.can_commit && self.machine.wants_commit() {
+            self.commit(last)?;
+        }
+        Ok(())
+    }
+
+    fn restore(&mut self, state: MachineState) -> Result<(), String> {
+        let index = state.last.index;
+        self.can_commit = false;
+        self.machine.save_replaced_state(|| self.stalls.progress.advance())?;
+
+        let bytes = Counted(state.bytes.reader(), &self.stalls.progress);
+        self.machine
+            .restore(bytes)
+            .map_err(|error| format!("it cannot read the snapshot up to entry {index}: {error}"))?;
+        self.machine.commit_restored(state.last)?;
+
+        self.schedule.covered(index);
+        self.applied(state.last);
+        Ok(())
+    }
+
+    fn snapshot_for_peer(&mut self) -> Result<(), String> {
+        // The driver gets the snapshot that is being written, and asks again if that one will not do.
+        if self.real == RealSnapshot::Begun && !self.snapshots.has_room() {
+            return Ok(());
+        }
+
+        self.real = RealSnapshot::Wanted;
+        self.snapshot()
     }
 
     /// Publishes that the machine contains every entry up to this one.
@@ -114,8 +225,12 @@ impl<M: StateMachine, H: NodeHost> MachineThread<M, H> {
     /// Begins a snapshot, unless the previous one is still being written. A durable machine commits, and
     /// writes a stub unless a peer waits.
     fn snapshot(&mut self) -> Result<(), String> {
-        let Some(last) = self.last.filter(|_| self.snapshots.has_room()) else { return Ok(()) };
+        let Some(last) = self.last else { return Ok(()) };
+        if !self.snapshots.has_room() {
+            return Ok(());
+        }
         self.commit(last)?;
+
         if self.machine.is_durable() && self.real != RealSnapshot::Wanted {
             self.real = RealSnapshot::Unwanted;
             // Fails only if the node has stopped.
@@ -126,79 +241,15 @@ impl<M: StateMachine, H: NodeHost> MachineThread<M, H> {
         } else {
             return Ok(());
         }
+
         self.schedule.covered(last.index);
         Ok(())
     }
+}
 
-    /// Applies entries, then answers their clients. So no client hears of a command before this node
-    /// has applied it.
-    fn apply(&mut self, batch: Vec<Committed>) -> Result<(), String> {
-        let Some(last) = batch.last().map(|committed| committed.id) else { return Ok(()) };
-        let commands: Vec<(EntryId, &[u8])> =
-            batch.iter().filter_map(|it| Some((it.id, &**it.command.as_ref()?))).collect();
-        self.can_commit = false;
-        let outcomes = catch_unwind(AssertUnwindSafe(|| self.machine.apply(&commands)));
-        let outcomes = outcomes.unwrap_or_else(|panic| {
-            // `StopReason::MachineGone` has no room for the entries.
-            let first = batch[0].id.index.0;
-            error!(
-                first,
-                last = last.index.0,
-                "the state machine panicked at one of these entries"
-            );
-            resume_unwind(panic)
-        });
-        let outcomes = outcomes.map_err(|wrong| wrong.to_string())?;
-        self.can_commit = true;
-        self.applied(last);
-        let answered = batch.into_iter().filter(|committed| committed.command.is_some());
-        let mut unclaimed = Vec::new();
-        for (Committed { id, answer, .. }, outcome) in answered.zip(outcomes) {
-            match answer {
-                Some(answer) => {
-                    answer.send(outcome.map(|response| Applied { entry: id, response }))
-                }
-                None => unclaimed.push((id, outcome)),
-            }
-        }
-        self.outcomes.add(unclaimed);
-        Ok(())
-    }
-
-    fn apply_at_pace(&mut self, mut batch: Vec<Committed>) -> Result<(), String> {
-        let Some(mut pace) = self.pace.take() else { return self.apply(batch) };
-        while !batch.is_empty() {
-            let began = self.stalls.clock.now();
-            let entries = pace.entries(began).min(batch.len());
-            let rest = batch.split_off(entries);
-            self.stalls.entries_in_call.store(entries, Ordering::Release);
-            self.apply(batch)?;
-            pace.applied(entries, began, self.stalls.clock.now());
-            batch = rest;
-        }
-        self.stalls.entries_in_call.store(0, Ordering::Release);
-        self.pace = Some(pace);
-        Ok(())
-    }
-
-    /// Applies a batch, and then takes a snapshot or commits if that is due.
-    fn batch(&mut self, batch: Vec<Committed>) -> Result<(), String> {
-        let Some(last) = batch.last().map(|committed| committed.id) else { return Ok(()) };
-        let lengths = batch.iter().map(|it| it.command.as_ref().map_or(0, |bytes| bytes.len()));
-        let bytes = lengths.map(|length| length as u64 + BYTES_PER_ENTRY).sum();
-        self.apply_at_pace(batch)?;
-        let is_due = self.schedule.applied(last.index, bytes);
-        let is_possible_now = self.machine.typed_parts().is_some_and(|it| it.can_repeat_snapshot());
-        if is_due || is_possible_now || self.real == RealSnapshot::Wanted {
-            self.snapshot()?;
-        }
-        if is_due && self.can_commit && self.machine.is_durable() {
-            // A snapshot for a peer is still being written, which may take hours.
-            self.schedule.covered(last.index);
-            self.commit(last)?;
-        }
-        if self.can_commit && self.machine.wants_commit() { self.commit(last) } else { Ok(()) }
-    }
+/// About the bytes that this entry has on the disk.
+fn logged_bytes(entry: &Committed) -> u64 {
+    entry.command.as_ref().map_or(0, |command| command.len() as u64) + BYTES_PER_ENTRY
 }
 
 /// Counts each read as progress, so that a long restore does not look stuck.

@@ -1,69 +1,42 @@
 //! Starts a node on a storage, a transport, a clock and a state machine, and stops it again.
 
 pub(crate) mod builder;
+mod client_ends;
 mod first_state;
 pub(crate) mod open;
+mod parts;
 pub(crate) mod salvage;
 mod settings;
 
 use std::any::Any;
-use std::sync::Arc;
-use std::time::Duration;
 
-use quorate_spec::{
-    Effects, EntryId, Index, Log, Moment, NodeId, ParamsError, Protocol, ReadView, Sound,
-};
-use quorate_sync::Published;
+use quorate_spec::{EntryId, Index, Log, Node, ParamsError, ReadView};
 use thiserror::Error;
-use tokio::sync::{mpsc, watch};
+use tokio::sync::watch;
 use tokio::task::JoinHandle;
 use tracing::{Instrument, Span, info_span, warn};
 
-use crate::client::abandoned::{self, AbandonedCommands};
 use crate::client::handle::Handle;
-use crate::client::preferred::PreferredLeaders;
-use crate::client::session_pool::SessionPool;
-use crate::client::{membership, raise_level};
 use crate::disk::DiskStorage;
-use crate::driver::agreement::PeerAgreement;
-use crate::driver::changes::Changes;
-use crate::driver::control::{Control, offer_added};
+use crate::driver::control::Control;
 use crate::driver::errors::StopReason;
-use crate::driver::leadership_transfers::Transfers;
-use crate::driver::old_copies::OldCopyWatch;
-use crate::driver::outbox::PacketOutbox;
-use crate::driver::reads::{ReadPath, ReadRounds, forget_leader};
-use crate::driver::removal::RemovalWatch;
-use crate::driver::snapshots::Snapshots;
-use crate::driver::upkeep::Upkeep;
-use crate::driver::verifier::Verifier;
-use crate::driver::{Drive, Driver, Inputs};
+use crate::driver::reads::forget_leader;
+use crate::driver::{Drive, Driver};
 use crate::machine::StateMachine;
 use crate::machine::apply::Applier;
 use crate::machine::checkpoint::{StoreOwner, StoreStage, WRONG_STORE};
 use crate::machine::level::ClusterLevel;
-use crate::machine::pending::{PendingProposals, Proposer};
 use crate::machine::replaced_state::ReplacedState;
-use crate::machine::schedule::{LogBudget, SnapshotSchedule};
 use crate::machine::sessions::Sessions;
-use crate::machine::sessions::pieces::UnfinishedCommands;
-use crate::machine::typed::TypedParts;
 use crate::machine::typed::encoding::OTHER_TYPE;
 use crate::node::builder::Builder;
-use crate::peers::settings::{Settings, Timing};
+use crate::node::client_ends::MachineEnds;
+use crate::node::parts::{NodeParts, ResumedMachine};
 use crate::runtime::host::{NodeHost, Process, off_runtime};
 use crate::runtime::limits::LimitsError;
-use crate::runtime::random::SplitMix;
 use crate::runtime::safeguards::Safeguard;
-use crate::storage::fetches::Fetches;
-use crate::storage::record::Payload;
 use crate::storage::{AnyStorage, Storage};
-use crate::telemetry::health::Stalls;
-use crate::telemetry::metrics::Metrics;
-use crate::telemetry::observer::Observer;
-use crate::telemetry::vitals::VitalsWatch;
-use crate::transport::forward::Forwarder;
-use crate::transport::{Inbox, Transport, Wire};
+use crate::transport::Wire;
 
 /// Why a node did not start.
 #[derive(Clone, PartialEq, Eq, Debug, Error)]
@@ -152,12 +125,14 @@ impl Builder {
         machine: M,
     ) -> Result<RunningNode, StartError> {
         self.refuse_first_state()?;
-        let disk = (&storage as &dyn Any).downcast_ref();
-        let directory = disk.map(DiskStorage::identity);
+
+        let disk: Option<&DiskStorage> = (&storage as &dyn Any).downcast_ref();
         self.replaced = disk.and_then(ReplacedState::of);
         self.owner =
-            directory.map(|directory| StoreOwner { directory, stage: StoreStage::Running });
+            disk.map(|disk| StoreOwner { directory: disk.identity(), stage: StoreStage::Running });
         self.adopt_level(&machine);
+
+        // The machine may block while it restores its state, which tokio forbids on the threads of its tasks.
         let runtime = tokio::runtime::Handle::try_current();
         off_runtime(|| {
             let _within = runtime.as_ref().map(|runtime| runtime.enter());
@@ -177,8 +152,9 @@ impl Builder {
         self.assemble(host.clone(), &host, storage, wire, machine)
     }
 
+    /// Puts the node together, and starts its threads and tasks. `parts.rs` has the single steps.
     fn assemble<M: StateMachine>(
-        self,
+        mut self,
         host: impl Drive,
         threads: &impl NodeHost,
         storage: Box<dyn AnyStorage>,
@@ -187,87 +163,23 @@ impl Builder {
     ) -> Result<RunningNode, StartError> {
         self.validate()?;
         let (schedule, budget) = self.schedule(&*storage);
-        let Builder { id, params, limits, clock, verify, preferred, owner, .. } = self;
-        // All threads and tasks that start here log with the node's id.
-        let span = info_span!("node", %id);
-        let within = span.enter();
-        let protocol = Protocol { rules: Sound, params };
-        let mut random = SplitMix::seeded(self.seed);
-        let moment = Moment { now: clock.now(), draw: random.next() };
-        let node = protocol.start(id, storage.recovered(), moment);
-        let base = node.log().base();
-        let known = ClusterLevel::known(self.level);
-        let machine = Sessions::new(machine, limits.sessions).knowing(known);
-        let mut machine = machine.owned_by(owner).saving_to(self.replaced);
-        let (resumed, lost) = resume_or_ask(&mut machine, &node, &*storage, letters.is_some())?;
-        let shown = MachineEnds::of(&machine);
 
-        let metrics = Arc::new(Metrics::of(id, &storage.syncs()));
-        let book = transport.address_book();
-        book.iter().for_each(|book| book.set_timing(Timing::new(&params)));
-        book.iter().for_each(|book| book.set_settings(Settings::new(&params, machine.limits())));
-        let stalls = Arc::new(Stalls::new(Arc::clone(&clock), self.stuck_after));
-        let observer = Observer::new(Arc::clone(&metrics), stalls, &node, params.election_timeout);
-        let verifier = Verifier::start(verify, params, (moment.now, &*storage, &node), &metrics);
-        let first_view = protocol.read_view(&node);
-        let published = Arc::new(Published::new(first_view, resumed.index));
-        let (applier, delivery, snapshots) = Applier::start(
-            machine,
-            (resumed, schedule),
-            &limits,
-            Arc::clone(&published),
-            (Arc::clone(&metrics), Arc::clone(&observer.stalls)),
-            storage.chunks(),
-            threads,
-        );
-        let ((requests, control), (stops, stopped)) =
-            (mpsc::channel(CONTROLS), watch::channel(None));
-        let (proposer, proposals) = Proposer::new(&limits, self.stamper);
-        let (most, applied) = (limits.waiting_reads, applier.applied.clone());
-        let (reads, readers) =
-            ReadPath::new(most, Arc::clone(&clock), Arc::clone(&published), applied);
-        let upkeep =
-            Upkeep::new(storage.chunks(), requests.downgrade(), self.scrub, lost, &metrics);
-        let ends = ClientEnds { proposer, control: requests, reads, shown, preferred, stopped };
-        let (progress, taken, came) = (storage.progress(), vec![], vec![]);
-        let inputs =
-            Inputs { control, progress, packets, proposals, readers, snapshots, taken, came };
-        let run = host.unique();
-        let (held, dropped) = (limits.held_limit(), metrics.dropped.clone());
-        let driver = Driver {
-            inputs,
-            was_lone_proposal: false,
-            snapshots: Snapshots::new(base.index),
-            fetches: Fetches::new(&limits),
-            outbox: PacketOutbox::new(id, Arc::clone(&transport), held, dropped),
-            pending: PendingProposals::default(),
-            changes: Changes::default(),
-            transfers: Transfers::default(),
-            reads: ReadRounds::new(run),
-            effects: Effects::default(),
-            awaited_commit: None,
-            logged_bytes: 0,
-            compacted_padding: 0,
-            budget,
-            upkeep,
-            removal: RemovalWatch::new(&node, book.clone()),
-            old_copies: OldCopyWatch::new(&node, run, book.clone()),
-            agreement: PeerAgreement::new(book),
-            next_stuck_handover: moment.now,
-            protocol,
-            node,
-            limits,
-            clock,
-            random,
-            storage,
-            delivery,
-            published,
-            view: watch::Sender::new(first_view),
-            observer,
-            verifier,
-            host,
-        };
-        let handle = ends.into_handle(&driver, &applier, &transport, letters, known);
+        // All threads and tasks that start here log with the node's id.
+        let span = info_span!("node", id = %self.id);
+        let within = span.enter();
+
+        // Nothing can fail after this recovery, so a failed start leaves no thread or task behind.
+        let protocol = self.start_protocol(&*storage);
+        let machine = self.resume_machine(machine, &protocol.node, &*storage, letters.is_some())?;
+
+        let shown = MachineEnds::of(&machine.sessions, ClusterLevel::known(self.level));
+        let parts = NodeParts::new(self, protocol, &machine, budget, storage, &transport);
+        let (applier, delivery, snapshots) = parts.start_machine(machine, schedule, threads);
+        let (ends, inputs) = parts.connect(&applier, shown, packets, snapshots);
+        let driver = parts.into_driver(host, inputs, delivery, ends.control.downgrade());
+
+        let (stops, stopped) = watch::channel(None);
+        let handle = ends.into_handle(&driver, &applier, &transport, letters, stopped);
         drop(within);
         Ok(RunningNode { handle, driver: spawn(driver, stops, span), applier })
     }
@@ -281,102 +193,32 @@ impl Builder {
         Ok(())
     }
 
-    fn schedule(&self, storage: &dyn Storage) -> (SnapshotSchedule, Arc<LogBudget>) {
-        let base = storage.recovered().log.base();
-        let state_bytes = storage.state(base).map_or(0, |state| state.bytes.len());
-        let budget =
-            Arc::new(LogBudget::new(self.bytes_per_snapshot, state_bytes, storage.syncs()));
-        let entries = self.limits.entries_per_snapshot;
-        (SnapshotSchedule::new(entries, Arc::clone(&budget), base.index), budget)
-    }
-}
+    /// Wraps the machine in its sessions, and brings it to an entry from which the node's log continues.
+    fn resume_machine<M: StateMachine>(
+        &mut self,
+        machine: M,
+        node: &Node,
+        storage: &dyn Storage,
+        has_letters: bool,
+    ) -> Result<ResumedMachine<M>, StartError> {
+        let mut sessions = Sessions::new(machine, self.limits.sessions)
+            .knowing(ClusterLevel::known(self.level))
+            .owned_by(self.owner)
+            .saving_to(self.replaced.take());
+        let resumed = resume(&mut sessions, node.log(), storage);
 
-/// The clients' ends of the channels to the driver and the state machine.
-struct ClientEnds {
-    proposer: Proposer,
-    control: mpsc::Sender<Control>,
-    reads: ReadPath,
-    shown: MachineEnds,
-    preferred: PreferredLeaders,
-    stopped: watch::Receiver<Option<StopReason>>,
-}
-
-/// What clients see of the state machine.
-struct MachineEnds {
-    level: watch::Receiver<ClusterLevel>,
-    unfinished: watch::Receiver<UnfinishedCommands>,
-    typed: Option<TypedParts>,
-    sessions: Arc<SessionPool>,
-}
-
-impl MachineEnds {
-    fn of(machine: &Sessions<impl StateMachine>) -> MachineEnds {
-        MachineEnds {
-            level: machine.level(),
-            unfinished: machine.unfinished(),
-            typed: machine.typed_parts(),
-            sessions: Arc::new(SessionPool::new(machine.limits())),
+        // Only the attempt to restore the snapshot finds its damage.
+        let base = node.log().base();
+        let is_damaged =
+            storage.state(base).is_some_and(|state| state.bytes.damage().is_reported());
+        if is_damaged {
+            accept_lost_snapshot(resumed.err(), node, storage, has_letters)?;
+            return Ok(ResumedMachine { sessions, last: EntryId::ZERO, lost: Some(base) });
         }
-    }
-}
 
-impl ClientEnds {
-    /// Also starts the tasks that work for the clients of other nodes, and for the cluster's level.
-    fn into_handle(
-        self,
-        driver: &Driver<impl Drive>,
-        applier: &Applier,
-        transport: &Arc<dyn Transport>,
-        letters: Option<Inbox<(NodeId, Payload)>>,
-        known: ClusterLevel,
-    ) -> Handle {
-        let ClientEnds { proposer, control, mut reads, shown, preferred, stopped } = self;
-        let MachineEnds { level, unfinished, typed, sessions } = shown;
-        let Driver { observer, removal, limits, .. } = driver;
-        reads.lost = driver.upkeep.lost();
-        let (view, members) = (driver.view.subscribe(), Arc::clone(&removal.members));
-        let forwarder = letters.map(|letters| {
-            let (transport, unique) = (Arc::clone(transport), driver.host.unique());
-            let cluster = (view.clone(), Arc::clone(&members), Arc::clone(&applier.outcomes));
-            Forwarder::start(transport, letters, proposer.clone(), cluster, limits, unique, known)
-        });
-        if let Some(forwarder) = &forwarder {
-            let queue = control.downgrade();
-            forwarder.pass_added_to(move |envelope| offer_added(&queue, envelope));
-        }
-        let (applied, stalls) = (applier.applied.clone(), Arc::clone(&observer.stalls));
-        let snapshot_has_failed = typed.as_ref().map(TypedParts::failure_flag).unwrap_or_default();
-        let (abandoned, given_up) = AbandonedCommands::new();
-        let handle = Handle {
-            id: driver.node.id(),
-            forwarder,
-            proposer,
-            control,
-            reads,
-            view,
-            level,
-            unfinished,
-            abandoned,
-            preferred,
-            members,
-            book: transport.address_book(),
-            changing: Arc::default(),
-            vitals: VitalsWatch { owner: observer.vitals(), applied, stalls, snapshot_has_failed },
-            metrics: Arc::clone(&observer.metrics),
-            inbox: driver.inputs.packets.level(),
-            // Weak, so that a handle does not keep the connections open.
-            transport: Arc::downgrade(transport),
-            stopped,
-            verify_error: Arc::clone(&driver.verifier.error),
-            exporter: applier.exporter.clone(),
-            is_durable: driver.delivery.is_durable(),
-            typed,
-            sessions,
-        };
-        abandoned::start(&handle, given_up, limits.forward_patience);
-        raise_level::start(&handle, known);
-        membership::serve(&handle, Duration::from_nanos(driver.protocol.params.election_timeout.0));
-        handle
+        let last = resumed?;
+        let lost = if sessions.awaited_replacement().is_some() { Some(base) } else { None };
+        Ok(ResumedMachine { sessions, last, lost })
     }
 }
 
@@ -409,33 +251,33 @@ impl Drop for StopNotice {
     }
 }
 
-/// Like [`resume`], but a node whose snapshot is damaged starts with an empty machine if it can ask a peer. The
-/// second result is then the last entry of that snapshot.
-fn resume_or_ask<M: StateMachine>(
-    machine: &mut Sessions<M>,
-    node: &quorate_spec::Node,
+/// Lets a node with a damaged snapshot start with an empty machine, if it can ask a peer for another snapshot.
+/// `error` is the result of the attempt to restore the damaged one.
+fn accept_lost_snapshot(
+    error: Option<StartError>,
+    node: &Node,
     storage: &dyn Storage,
     has_letters: bool,
-) -> Result<(EntryId, Option<EntryId>), StartError> {
-    let (log, last) = (node.log(), node.log().base());
-    let resumed = resume(machine, log, storage);
-    if !storage.state(last).is_some_and(|state| state.bytes.damage().is_reported()) {
-        return resumed.map(|resumed| (resumed, machine.awaited_replacement().map(|_| last)));
-    }
-    let why = match resumed {
-        Err(StartError::NotRestored { why, .. }) => why,
+) -> Result<(), StartError> {
+    let last = node.log().base();
+    let why = match error {
+        Some(StartError::NotRestored { why, .. }) => why,
         _ => "a part of it is damaged, and the state machine has ignored that".to_owned(),
     };
-    let has_peers = has_letters && log.configuration().members().any(|id| id != node.id());
-    if !has_peers || storage.chunks().owner().is_none() || !Safeguard::FetchesLostSnapshot.is_on() {
+
+    let has_peers = has_letters && node.log().configuration().members().any(|id| id != node.id());
+    let can_replace =
+        has_peers && storage.chunks().owner().is_some() && Safeguard::FetchesLostSnapshot.is_on();
+    if !can_replace {
         return Err(StartError::NotRestored { last, why });
     }
+
     warn!(
         index = last.index.0,
         why,
         "the snapshot is lost, so the node asks its peers for one, and acknowledges nothing until then: check the disk"
     );
-    Ok((EntryId::ZERO, Some(last)))
+    Ok(())
 }
 
 /// Brings the machine to an entry from which the log continues, and returns that entry.
@@ -445,14 +287,14 @@ fn resume<M: StateMachine>(
     storage: &dyn Storage,
 ) -> Result<EntryId, StartError> {
     let last = log.base();
-    let state = (last.index > Index::ZERO)
-        .then(|| storage.state(last).ok_or(StartError::StateMissing(last)));
-    let snapshot = state.transpose()?.map(|state| state.bytes);
+    let mut snapshot = None;
+    if last.index > Index::ZERO {
+        let state = storage.state(last).ok_or(StartError::StateMissing(last))?;
+        snapshot = Some(state.bytes);
+    }
+
     machine.resume(log, snapshot).map_err(|why| StartError::NotRestored { last, why })
 }
-
-/// The number of operator requests that may wait. Further callers wait for room.
-const CONTROLS: usize = 16;
 
 impl RunningNode {
     /// The handle that controls the node.

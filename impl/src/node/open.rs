@@ -1,11 +1,13 @@
 //! Opens a complete node: its log in a directory, TCP to its peers, and your state machine.
 
 use std::collections::BTreeSet;
+use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::sync::Arc;
 
 use quorate_spec::{Configuration, NodeId};
 use thiserror::Error;
+use tokio::net::TcpListener;
 
 use crate::client::handle::Handle;
 use crate::client::replica::Replica;
@@ -20,6 +22,9 @@ use crate::node::{RunningNode, StartError};
 use crate::storage::Storage;
 use crate::tcp::{Addresses, ClusterId, Security, TcpOptions, TcpTransport, TransportError};
 use crate::transport::Wire;
+
+/// A socket for the peers, and its address.
+type Listening = (TcpListener, SocketAddr);
 
 /// Where a node runs, and how it finds its peers.
 #[derive(Clone, Debug)]
@@ -191,6 +196,7 @@ impl TcpNode {
             // After a failure, the node has the history of its last periodic save.
             let _ = on_a_thread(move || book.save_history()).await;
         }
+
         let reason = self.running.shutdown().await;
         self.network.shutdown().await;
         reason
@@ -222,93 +228,128 @@ impl Builder {
     pub async fn open<M: StateMachine>(
         mut self,
         site: Site,
-        mut machine: M,
+        machine: M,
     ) -> Result<TcpNode, NodeError> {
         self.adopt_level(&machine);
-        let (id, limits) = (self.id, self.network);
-        if !cfg!(target_os = "linux") {
-            tracing::warn!(
-                node = %id, system = std::env::consts::OS,
-                "nobody has tested on this system that data survives a crash: use Linux in production"
-            );
+        warn_of_untested_system(self.id);
+        self.validate_network_limits()?;
+
+        DiskStorage::refuse_lost_identity(&site.directory)?;
+        let is_new = !DiskStorage::is_at(&site.directory);
+        // An existing node continues with the members in its log.
+        let members =
+            if is_new { first_members(self.id, &site)? } else { Configuration::default() };
+
+        // A new node listens first, so that a wrong address leaves no directory behind. An existing directory is
+        // opened first: if another process uses both, the error should name the directory.
+        let listening = if is_new { Some(self.listen(&site).await?) } else { None };
+        let (storage, machine) = self.open_directory(&site, is_new, members, machine).await?;
+        self.end_founding(is_new);
+
+        match self.start_network(site, listening, &storage).await {
+            Ok((network, wire)) => self.start_over_tcp(storage, network, wire, machine).await,
+            Err(error) => {
+                // Releases the directory, so that the caller can try again.
+                storage.close().await;
+                Err(error.into())
+            }
         }
+    }
+
+    /// Checks that the transport can carry the longest request.
+    fn validate_network_limits(&self) -> Result<(), StartError> {
         let mut longest = self.limits;
         if self.stamper.is_some() {
             // A request holds at least one entry, with its stamp.
             longest.bytes_per_request = longest.bytes_per_request.max(ENTRY + LONGEST_STAMP);
         }
-        longest.validate_with(&limits).map_err(StartError::Limits)?;
-        let Site { cluster, directory, listen, peers: addresses, security, begin } = site;
-        DiskStorage::refuse_lost_identity(&directory)?;
-        let is_new = !DiskStorage::is_at(&directory);
-        let configuration = match &begin {
-            // The node continues with what it has.
-            _ if !is_new => Configuration::default(),
-            Begin::Found(members) => founding_configuration(id, members.clone(), &addresses)?,
-            Begin::Join => Configuration::default(),
-            Begin::Resume if DiskStorage::is_unfinished_at(&directory) => {
-                return Err(NodeError::Unfinished(directory));
-            }
-            Begin::Resume => return Err(NodeError::NothingThere(directory)),
-        };
-        // An existing directory is opened before the address. If another process uses both, the
-        // error should name the directory.
-        let listening = || TcpTransport::listen(&cluster, id, &listen, &security, &limits);
-        let early = if is_new { Some(listening().await?) } else { None };
-        let mut disk = DiskOptions::new(cluster.number(), id, configuration);
-        disk.recent_bytes = self.recent_bytes.unwrap_or(disk.recent_bytes);
-        let mut bytes = None;
-        if is_new && matches!(begin, Begin::Found(_)) {
-            (machine, bytes) = self.create_with_state(&directory, disk.clone(), machine).await?;
+        longest.validate_with(&self.network).map_err(StartError::Limits)
+    }
+
+    async fn listen(&self, site: &Site) -> Result<Listening, TransportError> {
+        TcpTransport::listen(&site.cluster, self.id, &site.listen, &site.security, &self.network)
+            .await
+    }
+
+    /// Creates or opens the directory, and makes it ready for the start. Returns the machine again.
+    async fn open_directory<M: StateMachine>(
+        &mut self,
+        site: &Site,
+        is_new: bool,
+        members: Configuration,
+        mut machine: M,
+    ) -> Result<(DiskStorage, M), NodeError> {
+        let mut options = DiskOptions::new(site.cluster.number(), self.id, members);
+        options.recent_bytes = self.recent_bytes.unwrap_or(options.recent_bytes);
+
+        let mut state_bytes = None;
+        if is_new && matches!(site.begin, Begin::Found(_)) {
+            (machine, state_bytes) =
+                self.create_with_state(&site.directory, options.clone(), machine).await?;
         }
-        let storage = open_storage(disk, directory).await;
-        let storage = storage.map_err(|error| match error {
-            // The directory only contains a number, but an operator knows the name.
-            OpenError::OtherCluster { path: directory, .. } => {
-                NodeError::OtherCluster { directory, cluster: cluster.clone() }
-            }
-            error => error.into(),
-        })?;
-        if let Begin::Found(members) = &begin {
-            warn_of_other_founders(id, members, &storage);
+
+        let storage = open_storage(site, options).await?;
+        if let Begin::Found(founders) = &site.begin {
+            warn_of_other_founders(self.id, founders, &storage);
         }
+
         let prepared = async {
             self.reconcile(&storage).await?;
-            self.open_choice(&storage, machine, bytes).await
+            self.open_choice(&storage, machine, state_bytes).await
         };
-        let machine = match prepared.await {
-            Ok(machine) => machine,
+        match prepared.await {
+            Ok(machine) => Ok((storage, machine)),
             Err(error) => {
                 storage.close().await;
-                return Err(error);
+                Err(error)
             }
+        }
+    }
+
+    /// Starts the transport. It begins to listen now, unless it is `listening` already.
+    async fn start_network(
+        &self,
+        site: Site,
+        listening: Option<Listening>,
+        storage: &DiskStorage,
+    ) -> Result<(Arc<TcpTransport>, Wire), TransportError> {
+        let listening = match listening {
+            Some(listening) => listening,
+            None => self.listen(&site).await?,
         };
-        self.end_founding(is_new);
-        let (register, chunks) = (storage.register(), storage.chunks());
-        let listening = match early {
-            Some(listening) => Ok(listening),
-            None => listening().await,
+
+        let options = TcpOptions {
+            cluster: site.cluster,
+            id: self.id,
+            listen: site.listen,
+            addresses: site.peers,
+            security: site.security,
+            limits: self.network,
+            register: storage.register(),
+            chunks: storage.chunks(),
         };
-        let options =
-            TcpOptions { cluster, id, listen, addresses, security, limits, register, chunks };
-        let members = Some(storage.recovered().log.configuration().members().collect());
-        let started =
-            listening.and_then(|listening| TcpTransport::start_on(listening, options, members));
-        let (network, arrivals) = match started {
-            Ok(started) => started,
-            Err(error) => {
-                // Releases the directory, so that the caller can try again.
-                storage.close().await;
-                return Err(error.into());
-            }
-        };
+        let members = storage.recovered().log.configuration().members().collect();
+        let (network, arrivals) = TcpTransport::start_on(listening, options, Some(members))?;
+
         let network = Arc::new(network);
         let wire = Wire {
             transport: network.clone(),
             packets: arrivals.packets,
             letters: Some(arrivals.letters),
         };
+        Ok((network, wire))
+    }
+
+    /// Starts the node. After an error, the directory and the address are free again.
+    async fn start_over_tcp<M: StateMachine>(
+        self,
+        storage: DiskStorage,
+        network: Arc<TcpTransport>,
+        wire: Wire,
+        machine: M,
+    ) -> Result<TcpNode, NodeError> {
         let mut progress = storage.progress();
+
         match on_a_thread(|| self.start(storage, wire, machine)).await {
             Ok(running) => Ok(TcpNode { running, network }),
             Err(error) => {
@@ -322,9 +363,18 @@ impl Builder {
     }
 }
 
-/// Opens the directory.
-async fn open_storage(options: DiskOptions, directory: PathBuf) -> Result<DiskStorage, OpenError> {
-    on_a_thread(|| DiskStorage::open_repairable(directory, options)).await
+/// Opens the site's directory, and creates it if there is none.
+async fn open_storage(site: &Site, options: DiskOptions) -> Result<DiskStorage, NodeError> {
+    let directory = site.directory.clone();
+    let opened = on_a_thread(|| DiskStorage::open_repairable(directory, options)).await;
+
+    opened.map_err(|error| match error {
+        // The directory only contains a number, but an operator knows the name.
+        OpenError::OtherCluster { path, .. } => {
+            NodeError::OtherCluster { directory: path, cluster: site.cluster.clone() }
+        }
+        error => error.into(),
+    })
 }
 
 /// Does the work on a thread that may wait for the disk.
@@ -337,21 +387,44 @@ pub(super) async fn on_a_thread<T: Send + 'static>(work: impl FnOnce() -> T + Se
     })
 }
 
+fn warn_of_untested_system(id: NodeId) {
+    if !cfg!(target_os = "linux") {
+        tracing::warn!(
+            node = %id, system = std::env::consts::OS,
+            "nobody has tested on this system that data survives a crash: use Linux in production"
+        );
+    }
+}
+
 /// Warns if the list of founders names a node that is no member, and was no founder. The node may have been
 /// founded with another list.
 fn warn_of_other_founders(id: NodeId, founders: &BTreeSet<NodeId>, storage: &DiskStorage) {
     let members: BTreeSet<NodeId> = storage.recovered().log.configuration().members().collect();
     let is_known = |id: &NodeId| members.contains(id) || storage.register().is_founder(*id);
+
     if !founders.iter().all(is_known) && !members.is_empty() {
-        let list = |ids: &BTreeSet<NodeId>| {
-            ids.iter().map(NodeId::to_string).collect::<Vec<_>>().join(" ")
-        };
         tracing::warn!(
             node = %id, members = list(&members), founders = list(founders),
             "the directory has other members than the list of founders, which only counts at the \
              first start. If you have not changed the members since then, this node was founded \
              with another list and belongs to another cluster: start it on a new directory"
         );
+    }
+}
+
+fn list(ids: &BTreeSet<NodeId>) -> String {
+    ids.iter().map(NodeId::to_string).collect::<Vec<_>>().join(" ")
+}
+
+/// The configuration with which a new directory begins.
+fn first_members(id: NodeId, site: &Site) -> Result<Configuration, NodeError> {
+    match &site.begin {
+        Begin::Found(founders) => founding_configuration(id, founders.clone(), &site.peers),
+        Begin::Join => Ok(Configuration::default()),
+        Begin::Resume if DiskStorage::is_unfinished_at(&site.directory) => {
+            Err(NodeError::Unfinished(site.directory.clone()))
+        }
+        Begin::Resume => Err(NodeError::NothingThere(site.directory.clone())),
     }
 }
 
@@ -364,9 +437,10 @@ fn founding_configuration(
     if !members.contains(&id) {
         return Err(NodeError::NotAFounder(id));
     }
-    let lost = members.iter().find(|member| **member != id && !addresses.knows(**member));
-    match lost {
-        Some(lost) => Err(NodeError::NoAddress(*lost)),
+
+    let unknown = members.iter().find(|member| **member != id && !addresses.knows(**member));
+    match unknown {
+        Some(unknown) => Err(NodeError::NoAddress(*unknown)),
         None => Ok(Configuration::of(members)),
     }
 }

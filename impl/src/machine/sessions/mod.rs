@@ -101,11 +101,20 @@ struct UnappliedCommands<'a> {
 
 impl<M: StateMachine> Sessions<M> {
     pub(crate) fn new(machine: M, limits: SessionLimits) -> Sessions<M> {
-        let (table, pieces) = (SessionTable::new(limits), Pieces::default());
-        let (level, known) = (watch::Sender::default(), ClusterLevel::known(u32::MAX));
-        let unfinished = watch::Sender::default();
-        machine.typed_parts().inspect(|typed| typed.set_level(ClusterLevel::default()));
-        Sessions { table, pieces, level, known, unfinished, owner: None, replaced: None, machine }
+        if let Some(typed) = machine.typed_parts() {
+            typed.set_level(ClusterLevel::default());
+        }
+
+        Sessions {
+            table: SessionTable::new(limits),
+            pieces: Pieces::default(),
+            level: watch::Sender::default(),
+            known: ClusterLevel::known(u32::MAX),
+            unfinished: watch::Sender::default(),
+            owner: None,
+            replaced: None,
+            machine,
+        }
     }
 
     /// Refuses every level above this one. Without this call, the state machine decides what it reads.
@@ -128,7 +137,8 @@ impl<M: StateMachine> Sessions<M> {
 
     /// Drops all sessions and incomplete commands. Their clients belong to another cluster.
     pub(super) fn forget_sessions(&mut self, limits: SessionLimits) {
-        (self.table, self.pieces) = (SessionTable::new(limits), Pieces::default());
+        self.table = SessionTable::new(limits);
+        self.pieces = Pieces::default();
     }
 
     /// The limits that are in force: the configured ones, or the snapshot's.
@@ -151,12 +161,12 @@ impl<M: StateMachine> Sessions<M> {
     }
 
     fn show_unfinished(&self) {
-        if !self.pieces.lengths().eq(self
-            .unfinished
-            .borrow()
-            .iter()
-            .map(|(at, length)| (*at, *length)))
-        {
+        let shown = self.unfinished.borrow();
+        let is_shown = self.pieces.lengths().eq(shown.iter().map(|(at, length)| (*at, *length)));
+        // `send_replace` needs the lock that `shown` holds.
+        drop(shown);
+
+        if !is_shown {
             self.unfinished.send_replace(self.pieces.lengths().collect());
         }
     }
@@ -165,13 +175,21 @@ impl<M: StateMachine> Sessions<M> {
         if !self.known.covers(to) {
             return Err(ApplyError::UnknownLevel);
         }
-        let level = *self.level.borrow();
-        if !level.covers(to) {
-            let ClusterLevel { library, machine } = level.join(to);
-            info!(library, machine, "the cluster has reached a higher level");
-            self.typed_parts().inspect(|typed| typed.set_level(level.join(to)));
-            self.level.send_replace(level.join(to));
+        let before = *self.level.borrow();
+        if before.covers(to) {
+            return Ok(());
         }
+
+        let level = before.join(to);
+        info!(
+            library = level.library,
+            machine = level.machine,
+            "the cluster has reached a higher level"
+        );
+        if let Some(typed) = self.typed_parts() {
+            typed.set_level(level);
+        }
+        self.level.send_replace(level);
         Ok(())
     }
 
@@ -182,12 +200,15 @@ impl<M: StateMachine> Sessions<M> {
         batch: &[(EntryId, &[u8])],
     ) -> Result<Vec<CommandOutcome>, ApplyError> {
         let mut outcomes: Vec<CommandOutcome> = batch.iter().map(|_| Ok(Vec::new())).collect();
+        // Commands collect here, so that the machine gets as many as possible in one call.
         let mut fresh = UnappliedCommands::default();
+
         for (place, (id, bytes)) in batch.iter().enumerate() {
             if !is_known(bytes) {
                 return Err(ApplyError::UnknownKind(id.index));
             }
             self.pieces.expire(id.index);
+
             match read(bytes) {
                 None => outcomes[place] = Err(ProposeError::Unreadable),
                 Some(LoggedRequest::Plain(bytes)) => fresh.push(place, None, *id, bytes),
@@ -209,24 +230,38 @@ impl<M: StateMachine> Sessions<M> {
                     Err(error) => outcomes[place] = Err(error),
                 },
                 Some(LoggedRequest::Named(name, bytes)) => {
-                    let mut verdict = self.table.admit(id.index, name);
-                    if verdict == Admission::Soon {
-                        self.flush(&mut fresh, &mut outcomes)?;
-                        verdict = self.table.admit(id.index, name);
-                    }
-                    match verdict {
+                    match self.admit(id.index, name, &mut fresh, &mut outcomes)? {
                         Admission::Apply => fresh.push(place, Some(name), *id, bytes),
                         Admission::Answer(response) => outcomes[place] = Ok(response),
                         Admission::Refuse(error) => outcomes[place] = Err(error),
-                        // Cannot happen, because `flush` has just stored all answers.
+                        // Cannot happen, because `admit` has then stored all answers.
                         Admission::Soon => outcomes[place] = Err(ProposeError::OutcomeUnknown),
                     }
                 }
             }
         }
+
         self.flush(&mut fresh, &mut outcomes)?;
         self.show_unfinished();
         Ok(outcomes)
+    }
+
+    /// Decides what to do with a command of a session. If an earlier attempt is among the collected commands,
+    /// applies those first.
+    fn admit(
+        &mut self,
+        at: Index,
+        name: CommandName,
+        fresh: &mut UnappliedCommands<'_>,
+        outcomes: &mut [CommandOutcome],
+    ) -> Result<Admission, ApplyError> {
+        let verdict = self.table.admit(at, name);
+        if verdict != Admission::Soon {
+            return Ok(verdict);
+        }
+
+        self.flush(fresh, outcomes)?;
+        Ok(self.table.admit(at, name))
     }
 
     /// Applies an entry that was logged in pieces. Such an entry cannot be a piece itself.
@@ -247,12 +282,16 @@ impl<M: StateMachine> Sessions<M> {
         if fresh.commands.is_empty() {
             return Ok(());
         }
+
         let responses =
             self.machine.apply_or_stop(&fresh.commands).map_err(ApplyError::UnknownCommand)?;
         if responses.len() != fresh.commands.len() {
-            let (commands, responses) = (fresh.commands.len(), responses.len());
-            return Err(ApplyError::WrongCount { commands, responses });
+            return Err(ApplyError::WrongCount {
+                commands: fresh.commands.len(),
+                responses: responses.len(),
+            });
         }
+
         for ((place, name), response) in fresh.places.drain(..).zip(responses) {
             if let Some(name) = name {
                 self.table.answered(name, &response);
@@ -278,8 +317,10 @@ impl<M: StateMachine> Sessions<M> {
 
     /// Captures everything but the state machine.
     pub(super) fn capture(&self) -> impl FnOnce(&mut dyn Write) -> io::Result<()> + Send + use<M> {
-        let (level, table, pieces) =
-            (*self.level.borrow(), self.table.clone(), self.pieces.clone());
+        let level = *self.level.borrow();
+        let table = self.table.clone();
+        let pieces = self.pieces.clone();
+
         move |out: &mut dyn Write| {
             level.write(out)?;
             table.write(out)?;
@@ -297,6 +338,7 @@ impl<M: StateMachine> Sessions<M> {
     pub(super) fn restore_own(&mut self, state: &mut dyn Read) -> io::Result<()> {
         let (level, mut state) = ClusterLevel::read(state)?;
         self.raise(level).map_err(io::Error::other)?;
+
         self.table = SessionTable::read(self.table.limits(), &mut state)?;
         self.pieces = Pieces::read(&mut state)?;
         self.show_unfinished();

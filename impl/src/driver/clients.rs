@@ -1,0 +1,127 @@
+//! Passes the proposals and the reads of clients to the protocol, many in each step.
+
+use quorate_spec::{Effects, Input, Instant, Refusal};
+
+use super::Driver;
+use crate::driver::errors::StopReason;
+use crate::machine::errors::ProposeError;
+use crate::machine::pending::{Proposal, refuse_other_terms};
+use crate::runtime::host::NodeHost;
+use crate::storage::record::{ContentSource, Payload};
+
+impl<H: NodeHost> Driver<H> {
+    /// Without room, proposals stay in their queue.
+    pub(super) fn has_room_for_proposals(&self) -> bool {
+        self.node.unwritten().len() < self.limits.unwritten_writes
+            && self.pending.len() < self.limits.waiting_proposals
+            && !self.snapshots.holds_log()
+    }
+
+    /// Lets other clients propose first. Those that were answered together ask again together, and
+    /// one write for all of them costs less than one for each. A lone client has nobody to wait for.
+    pub(super) async fn gather_proposals(&mut self) {
+        let most = self.proposals_per_write();
+        let taken = &mut self.inputs.taken_proposals;
+
+        let is_lone_client = self.was_lone_proposal && taken.len() == 1 && self.pending.len() == 0;
+        if !is_lone_client {
+            tokio::task::yield_now().await;
+        }
+
+        while taken.len() < most
+            && let Ok(proposal) = self.inputs.proposals.try_recv()
+        {
+            taken.push(proposal);
+        }
+        self.was_lone_proposal = taken.len() == 1;
+    }
+
+    /// Proposes everything taken from the clients' queue as one write.
+    pub(super) fn propose(&mut self) -> Result<(), StopReason> {
+        refuse_other_terms(&mut self.inputs.taken_proposals, &self.node);
+        let taken = &self.inputs.taken_proposals;
+        if taken.is_empty() {
+            return Ok(());
+        }
+
+        // The protocol gets only the number of the commands. Their bytes go to the storage.
+        let input = Input::Propose { count: taken.len() as u64 };
+        let payloads = taken.iter().map(|proposal| Payload::clone(&proposal.payload)).collect();
+        let now = self.take_step(input, ContentSource::Clients(payloads))?;
+
+        // Includes waiting reads, so that their heartbeat round travels with the entries and a
+        // flood of proposals cannot starve them.
+        self.take_waiting_reads();
+        self.ask_for_reads()?;
+        self.transmit(now)
+    }
+
+    /// Lets the clients of this step's proposals wait for their commit, or tells them why the protocol has
+    /// refused.
+    pub(super) fn settle_proposals(&mut self, effects: &Effects) {
+        let answers = self.inputs.taken_proposals.drain(..).map(|proposal| proposal.answer);
+
+        match effects.proposed {
+            Some(proposed) => self.pending.proposed(proposed, answers.collect()),
+            None => {
+                let error = error_for(&effects.refused);
+                for answer in answers {
+                    answer.send(Err(error.clone()));
+                }
+            }
+        }
+    }
+
+    /// Answers the clients whose proposals are still in the queue of a node that stops.
+    pub(super) fn refuse_proposals(&mut self) {
+        self.inputs.proposals.close();
+        while let Ok(Proposal { answer, .. }) = self.inputs.proposals.try_recv() {
+            answer.send(Err(ProposeError::Stopped));
+        }
+    }
+
+    /// Lets other clients ask first: each round costs two packets for each peer, however many reads it serves.
+    pub(super) async fn gather_reads(&mut self) {
+        tokio::task::yield_now().await;
+        self.take_waiting_reads();
+    }
+
+    fn take_waiting_reads(&mut self) {
+        while let Ok(reader) = self.inputs.readers.try_recv() {
+            self.inputs.taken_reads.push(reader);
+        }
+    }
+
+    /// Starts the waiting reads and sends their heartbeat round to the peers.
+    pub(super) fn start_reads(&mut self) -> Result<(), StopReason> {
+        if let Some(now) = self.ask_for_reads()? {
+            self.transmit(now)?;
+        }
+        Ok(())
+    }
+
+    /// Passes the waiting reads to the node, without sending anything to the peers yet. Returns the time of
+    /// the last step, if there was one.
+    fn ask_for_reads(&mut self) -> Result<Option<Instant>, StopReason> {
+        self.reads.queue(self.inputs.taken_reads.drain(..));
+        if self.removal.members.is_removed() || self.removal.members.is_old_copy() {
+            self.reads.refuse_all(Refusal::NotAVoter);
+        }
+
+        let mut asked_at = None;
+        while let Some(token) = self.reads.ask() {
+            asked_at = Some(self.take_step(Input::Read(token), ContentSource::Protocol)?);
+        }
+        Ok(asked_at)
+    }
+}
+
+/// What clients hear when the protocol has refused their proposals.
+fn error_for(refused: &[Refusal]) -> ProposeError {
+    let error = refused.iter().find_map(|refusal| match refusal {
+        Refusal::NotLeader { leader } => Some(ProposeError::NotLeader { leader: *leader }),
+        Refusal::TransferInFlight => Some(ProposeError::HandingOver),
+        _ => None,
+    });
+    error.unwrap_or(ProposeError::Overloaded)
+}

@@ -1,0 +1,141 @@
+//! Makes the [`Handle`] of a starting node, and starts the tasks that work beside the driver.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use quorate_spec::NodeId;
+use tokio::sync::{mpsc, watch};
+
+use crate::client::abandoned::{self, AbandonedCommands};
+use crate::client::handle::Handle;
+use crate::client::preferred::PreferredLeaders;
+use crate::client::session_pool::SessionPool;
+use crate::client::{membership, raise_level};
+use crate::driver::control::{Control, offer_added};
+use crate::driver::errors::StopReason;
+use crate::driver::reads::ReadPath;
+use crate::driver::{Drive, Driver};
+use crate::machine::StateMachine;
+use crate::machine::apply::Applier;
+use crate::machine::level::ClusterLevel;
+use crate::machine::pending::Proposer;
+use crate::machine::sessions::Sessions;
+use crate::machine::sessions::pieces::UnfinishedCommands;
+use crate::machine::typed::TypedParts;
+use crate::storage::record::Payload;
+use crate::telemetry::vitals::VitalsWatch;
+use crate::transport::forward::Forwarder;
+use crate::transport::{Inbox, Transport};
+
+/// The clients' ends of the channels to the driver and the state machine.
+pub(super) struct ClientEnds {
+    pub(super) proposer: Proposer,
+    pub(super) control: mpsc::Sender<Control>,
+    pub(super) reads: ReadPath,
+    pub(super) shown: MachineEnds,
+    pub(super) preferred: PreferredLeaders,
+}
+
+/// What clients see of the state machine.
+pub(super) struct MachineEnds {
+    /// The newest level that this program knows.
+    known: ClusterLevel,
+    level: watch::Receiver<ClusterLevel>,
+    unfinished: watch::Receiver<UnfinishedCommands>,
+    typed: Option<TypedParts>,
+    sessions: Arc<SessionPool>,
+}
+
+impl MachineEnds {
+    pub(super) fn of(machine: &Sessions<impl StateMachine>, known: ClusterLevel) -> MachineEnds {
+        MachineEnds {
+            known,
+            level: machine.level(),
+            unfinished: machine.unfinished(),
+            typed: machine.typed_parts(),
+            sessions: Arc::new(SessionPool::new(machine.limits())),
+        }
+    }
+}
+
+impl ClientEnds {
+    /// Also starts the tasks that work for the clients of other nodes, and for the cluster's level.
+    pub(super) fn into_handle(
+        mut self,
+        driver: &Driver<impl Drive>,
+        applier: &Applier,
+        transport: &Arc<dyn Transport>,
+        letters: Option<Inbox<(NodeId, Payload)>>,
+        stopped: watch::Receiver<Option<StopReason>>,
+    ) -> Handle {
+        self.reads.lost = driver.upkeep.lost();
+        let forwarder =
+            letters.map(|letters| self.start_forwarder(driver, applier, transport, letters));
+
+        let MachineEnds { known, level, unfinished, typed, sessions } = self.shown;
+        let vitals = VitalsWatch {
+            owner: driver.observer.vitals(),
+            applied: applier.applied.clone(),
+            stalls: Arc::clone(&driver.observer.stalls),
+            snapshot_has_failed: typed.as_ref().map(TypedParts::failure_flag).unwrap_or_default(),
+        };
+        let (abandoned, given_up) = AbandonedCommands::new();
+
+        let handle = Handle {
+            id: driver.node.id(),
+            forwarder,
+            proposer: self.proposer,
+            control: self.control,
+            reads: self.reads,
+            view: driver.view.subscribe(),
+            level,
+            unfinished,
+            abandoned,
+            preferred: self.preferred,
+            members: Arc::clone(&driver.removal.members),
+            book: transport.address_book(),
+            changing: Arc::default(),
+            vitals,
+            metrics: Arc::clone(&driver.observer.metrics),
+            inbox: driver.inputs.packets.level(),
+            transport: Arc::downgrade(transport),
+            stopped,
+            verify_error: Arc::clone(&driver.verifier.error),
+            exporter: applier.exporter.clone(),
+            is_durable: driver.delivery.is_durable(),
+            typed,
+            sessions,
+        };
+
+        abandoned::start(&handle, given_up, driver.limits.forward_patience);
+        raise_level::start(&handle, known);
+        membership::serve(&handle, Duration::from_nanos(driver.protocol.params.election_timeout.0));
+        handle
+    }
+
+    /// Starts the task that takes the letters of peers. It passes added messages on to the driver.
+    fn start_forwarder(
+        &self,
+        driver: &Driver<impl Drive>,
+        applier: &Applier,
+        transport: &Arc<dyn Transport>,
+        letters: Inbox<(NodeId, Payload)>,
+    ) -> Forwarder {
+        let view = driver.view.subscribe();
+        let members = Arc::clone(&driver.removal.members);
+        let outcomes = Arc::clone(&applier.outcomes);
+        let forwarder = Forwarder::start(
+            Arc::clone(transport),
+            letters,
+            self.proposer.clone(),
+            (view, members, outcomes),
+            &driver.limits,
+            driver.host.unique(),
+            self.shown.known,
+        );
+
+        let queue = self.control.downgrade();
+        forwarder.pass_added_to(move |envelope| offer_added(&queue, envelope));
+        forwarder
+    }
+}

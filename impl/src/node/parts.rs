@@ -1,0 +1,242 @@
+//! Makes the parts of a starting node: the protocol, the state machine's thread, the queues and the driver.
+
+use std::sync::Arc;
+
+use quorate_spec::{Effects, EntryId, Instant, Moment, Node, Protocol, ReadView, Sound};
+use quorate_sync::Published;
+use tokio::sync::{mpsc, watch};
+
+use super::builder::Builder;
+use super::client_ends::{ClientEnds, MachineEnds};
+use crate::driver::agreement::PeerAgreement;
+use crate::driver::changes::Changes;
+use crate::driver::control::Control;
+use crate::driver::leadership_transfers::Transfers;
+use crate::driver::old_copies::OldCopyWatch;
+use crate::driver::outbox::PacketOutbox;
+use crate::driver::reads::{ReadPath, ReadRounds};
+use crate::driver::removal::RemovalWatch;
+use crate::driver::snapshots::Snapshots;
+use crate::driver::upkeep::Upkeep;
+use crate::driver::verifier::Verifier;
+use crate::driver::{Driver, Inputs};
+use crate::machine::StateMachine;
+use crate::machine::apply::{Applier, ApplyQueue, MachineParts};
+use crate::machine::pending::{PendingProposals, Proposer};
+use crate::machine::schedule::{LogBudget, SnapshotSchedule};
+use crate::machine::sessions::Sessions;
+use crate::machine::snapshots::SnapshotResult;
+use crate::peers::AddressBook;
+use crate::peers::settings::{Settings, Timing};
+use crate::runtime::host::NodeHost;
+use crate::runtime::random::SplitMix;
+use crate::storage::fetches::Fetches;
+use crate::storage::{AnyStorage, Storage};
+use crate::telemetry::health::Stalls;
+use crate::telemetry::metrics::Metrics;
+use crate::telemetry::observer::Observer;
+use crate::transport::{Inbox, Packet, Transport};
+
+/// The number of operator requests that may wait. Further callers wait for room.
+const CONTROLS: usize = 16;
+
+/// The protocol, with the state that the storage has recovered.
+pub(super) struct StartedProtocol {
+    protocol: Protocol,
+    pub(super) node: Node,
+    random: SplitMix,
+    now: Instant,
+}
+
+/// A state machine from which the log continues.
+pub(super) struct ResumedMachine<M> {
+    pub(super) sessions: Sessions<M>,
+    /// The machine has applied everything up to this entry.
+    pub(super) last: EntryId,
+    /// The last entry of the node's snapshot, if a peer has to replace that snapshot.
+    pub(super) lost: Option<EntryId>,
+}
+
+/// A node that has recovered, and of which nothing runs yet.
+pub(super) struct NodeParts {
+    settings: Builder,
+    started: StartedProtocol,
+    /// See [`ResumedMachine::lost`].
+    lost: Option<EntryId>,
+    budget: Arc<LogBudget>,
+    storage: Box<dyn AnyStorage>,
+    transport: Arc<dyn Transport>,
+    book: Option<AddressBook>,
+    observer: Observer,
+    verifier: Verifier,
+    first_view: ReadView,
+    published: Arc<Published>,
+}
+
+impl Builder {
+    /// When snapshots are due, and how many bytes the log may have.
+    pub(super) fn schedule(&self, storage: &dyn Storage) -> (SnapshotSchedule, Arc<LogBudget>) {
+        let base = storage.recovered().log.base();
+        let state_bytes = storage.state(base).map_or(0, |state| state.bytes.len());
+        let budget =
+            Arc::new(LogBudget::new(self.bytes_per_snapshot, state_bytes, storage.syncs()));
+
+        let entries = self.limits.entries_per_snapshot;
+        (SnapshotSchedule::new(entries, Arc::clone(&budget), base.index), budget)
+    }
+
+    pub(super) fn start_protocol(&self, storage: &dyn Storage) -> StartedProtocol {
+        let protocol = Protocol { rules: Sound, params: self.params };
+        let mut random = SplitMix::seeded(self.seed);
+        let moment = Moment { now: self.clock.now(), draw: random.next() };
+
+        let node = protocol.start(self.id, storage.recovered(), moment);
+        StartedProtocol { protocol, node, random, now: moment.now }
+    }
+}
+
+impl NodeParts {
+    /// Gives the node's settings to the transport, and begins to measure and to verify the node.
+    pub(super) fn new(
+        settings: Builder,
+        started: StartedProtocol,
+        machine: &ResumedMachine<impl StateMachine>,
+        budget: Arc<LogBudget>,
+        storage: Box<dyn AnyStorage>,
+        transport: &Arc<dyn Transport>,
+    ) -> NodeParts {
+        let params = settings.params;
+        let node = &started.node;
+        let metrics = Arc::new(Metrics::of(settings.id, &storage.syncs()));
+
+        let book = transport.address_book();
+        if let Some(book) = &book {
+            book.set_timing(Timing::new(&params));
+            // The limits of the snapshot may have replaced the configured ones.
+            book.set_settings(Settings::new(&params, machine.sessions.limits()));
+        }
+
+        let stalls = Arc::new(Stalls::new(Arc::clone(&settings.clock), settings.stuck_after));
+        let observer = Observer::new(Arc::clone(&metrics), stalls, node, params.election_timeout);
+        let verify = settings.verify.clone();
+        let verifier = Verifier::start(verify, params, started.now, &*storage, node, &metrics);
+
+        let first_view = started.protocol.read_view(node);
+        NodeParts {
+            settings,
+            started,
+            lost: machine.lost,
+            budget,
+            storage,
+            transport: Arc::clone(transport),
+            book,
+            observer,
+            verifier,
+            first_view,
+            published: Arc::new(Published::new(first_view, machine.last.index)),
+        }
+    }
+
+    /// See [`Applier::start`].
+    pub(super) fn start_machine(
+        &self,
+        machine: ResumedMachine<impl StateMachine>,
+        schedule: SnapshotSchedule,
+        threads: &impl NodeHost,
+    ) -> (Applier, ApplyQueue, mpsc::Receiver<SnapshotResult>) {
+        let parts = MachineParts {
+            machine: machine.sessions,
+            last: machine.last,
+            schedule,
+            published: Arc::clone(&self.published),
+            metrics: Arc::clone(&self.observer.metrics),
+            stalls: Arc::clone(&self.observer.stalls),
+            chunks: self.storage.chunks(),
+        };
+        Applier::start(parts, &self.settings.limits, threads)
+    }
+
+    /// Makes the queues from the clients to the driver, and returns both their ends.
+    pub(super) fn connect(
+        &self,
+        applier: &Applier,
+        shown: MachineEnds,
+        packets: Inbox<Packet>,
+        snapshots: mpsc::Receiver<SnapshotResult>,
+    ) -> (ClientEnds, Inputs) {
+        let Builder { limits, clock, stamper, preferred, .. } = &self.settings;
+        let (control, requests) = mpsc::channel(CONTROLS);
+        let (proposer, proposals) = Proposer::new(limits, stamper.clone());
+        let (reads, readers) = ReadPath::new(
+            limits.waiting_reads,
+            Arc::clone(clock),
+            Arc::clone(&self.published),
+            applier.applied.clone(),
+        );
+
+        let ends = ClientEnds { proposer, control, reads, shown, preferred: preferred.clone() };
+        let inputs = Inputs {
+            control: requests,
+            progress: self.storage.progress(),
+            packets,
+            proposals,
+            readers,
+            snapshots,
+            taken_proposals: Vec::new(),
+            taken_reads: Vec::new(),
+        };
+        (ends, inputs)
+    }
+
+    /// `control` lets the driver's own tasks reach the driver.
+    pub(super) fn into_driver<H: NodeHost>(
+        self,
+        host: H,
+        inputs: Inputs,
+        delivery: ApplyQueue,
+        control: mpsc::WeakSender<Control>,
+    ) -> Driver<H> {
+        let Builder { id, limits, clock, scrub, .. } = self.settings;
+        let StartedProtocol { protocol, node, random, now } = self.started;
+        let metrics = &self.observer.metrics;
+        let upkeep = Upkeep::new(self.storage.chunks(), control, scrub, self.lost, metrics);
+        let outbox =
+            PacketOutbox::new(id, self.transport, limits.held_limit(), metrics.dropped.clone());
+        // Tells this run of the node from its earlier ones.
+        let run = host.unique();
+
+        Driver {
+            inputs,
+            was_lone_proposal: false,
+            snapshots: Snapshots::new(node.log().base().index),
+            fetches: Fetches::new(&limits),
+            outbox,
+            pending: PendingProposals::default(),
+            changes: Changes::default(),
+            transfers: Transfers::default(),
+            reads: ReadRounds::new(run),
+            effects: Effects::default(),
+            awaited_commit: None,
+            logged_bytes: 0,
+            compacted_padding: 0,
+            budget: self.budget,
+            upkeep,
+            removal: RemovalWatch::new(&node, self.book.clone()),
+            old_copies: OldCopyWatch::new(&node, run, self.book.clone()),
+            agreement: PeerAgreement::new(self.book),
+            next_stuck_handover: now,
+            protocol,
+            node,
+            limits,
+            clock,
+            random,
+            storage: self.storage,
+            delivery,
+            published: self.published,
+            view: watch::Sender::new(self.first_view),
+            observer: self.observer,
+            verifier: self.verifier,
+            host,
+        }
+    }
+}
