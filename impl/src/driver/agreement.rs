@@ -22,7 +22,9 @@ impl PeerAgreement {
 
     /// Reads what the peers have said by now.
     pub(super) fn refresh(&mut self) {
-        if let Some(book) = self.book.as_ref().filter(|it| it.has_changed(&mut self.changes)) {
+        if let Some(book) = &self.book
+            && book.has_changed(&mut self.changes)
+        {
             self.standing = book.standing();
         }
     }
@@ -34,7 +36,8 @@ impl PeerAgreement {
     }
 
     pub(super) fn has_old_copy(&self, me: NodeId, peer: NodeId) -> bool {
-        [me, peer].iter().any(|id| self.standing.old_copies.contains(id))
+        let old_copies = &self.standing.old_copies;
+        (old_copies.contains(&me) || old_copies.contains(&peer))
             && Safeguard::RefusesOldCopies.is_on()
     }
 

@@ -1,6 +1,6 @@
 //! Answers operators who wait for a leadership transfer (thesis §3.10).
 
-use quorate_spec::{Instant, Node, NodeId, Params, Refusal, Term};
+use quorate_spec::{Index, Instant, Node, NodeId, Params, Refusal, Term};
 use thiserror::Error;
 use tokio::sync::oneshot;
 use tracing::{Span, info, info_span};
@@ -52,14 +52,22 @@ pub enum TransferError {
 /// The transfer is safe whichever voter this returns.
 pub(crate) fn successor(node: &Node, params: &Params, now: Instant) -> Option<NodeId> {
     let recent = params.heartbeat_interval.0.saturating_mul(2);
-    let voters = node.log().configuration().voters.iter().filter(|id| **id != node.id());
     let peers = &node.leadership()?.peers;
-    let ranked = voters.filter_map(|id| {
-        let peer = peers.get(id)?;
-        let silent = peer.last_contact.filter(|at| now.0.saturating_sub(at.0) > recent);
-        Some(((silent.is_none(), silent.map_or(peer.match_index.0, |since| since.0)), *id))
+    let voters = node.log().configuration().voters.iter().filter(|id| **id != node.id());
+
+    let candidates = voters.filter_map(|id| Some((*id, peers.get(id)?)));
+    let best = candidates.max_by_key(|(_, peer)| match peer.last_contact {
+        Some(at) if now.0.saturating_sub(at.0) > recent => Readiness::SilentSince(at),
+        _ => Readiness::HasLogUpTo(peer.match_index),
     });
-    ranked.max_by_key(|(rank, _)| *rank).map(|(_, id)| id)
+    best.map(|(id, _)| id)
+}
+
+/// How soon a voter could take over. The greater value is the better one.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+enum Readiness {
+    SilentSince(Instant),
+    HasLogUpTo(Index),
 }
 
 /// The channel to a waiting operator.
@@ -99,38 +107,49 @@ impl Transfers {
         answer: TransferAnswer,
         until: Instant,
     ) {
-        match refused {
+        if let Some(refusal) = refused {
+            info!(%to, %refusal, "a leadership transfer was refused");
             // The operator may have stopped waiting, here and below.
-            Some(refusal) => {
-                info!(%to, %refusal, "a leadership transfer was refused");
-                let _ = answer.send(Err(TransferError::Refused(refusal)));
-            }
-            None => {
-                let term = node.current_term();
-                let span = info_span!("transfer_leadership", term = term.0, %to);
-                span.in_scope(|| info!("the leadership transfer begins"));
-                self.waiting = Some(PendingTransfer { term, to, until, answer, span });
-            }
+            let _ = answer.send(Err(TransferError::Refused(refusal)));
+            return;
         }
+
+        let term = node.current_term();
+        let span = info_span!("transfer_leadership", term = term.0, %to);
+        span.in_scope(|| info!("the leadership transfer begins"));
+        self.waiting = Some(PendingTransfer { term, to, until, answer, span });
     }
 
     /// Checks after each step whether the transfer has ended.
     pub(crate) fn answer_if_ended(&mut self, node: &Node, now: Instant) {
-        let Some(PendingTransfer { term, to, until, .. }) = &self.waiting else { return };
-        let (term, to) = (*term, *to);
-        let leadership = node.leadership().filter(|_| node.current_term() == term);
-        let outcome = match (leadership, node.leader()) {
-            (Some(leadership), _) if leadership.transfer.is_some() => return,
-            (Some(_), _) => Err(TransferError::GivenUp { to }),
-            (None, None) if now < *until => return,
-            (None, None) => Err(TransferError::NobodyLeads { to }),
-            (None, Some(leader)) if leader == to => Ok(()),
-            (None, Some(leader)) if leader == node.id() => Err(TransferError::GivenUp { to }),
-            (None, Some(leader)) => Err(TransferError::AnotherLeads { to, leader }),
+        let Some(outcome) = self.waiting.as_ref().and_then(|it| it.outcome(node, now)) else {
+            return;
         };
+
         if let Some(PendingTransfer { answer, span, .. }) = self.waiting.take() {
             span.in_scope(|| info!(?outcome, "the leadership transfer has ended"));
             let _ = answer.send(outcome);
+        }
+    }
+}
+
+impl PendingTransfer {
+    /// `None` while the transfer may still succeed.
+    fn outcome(&self, node: &Node, now: Instant) -> Option<Result<(), TransferError>> {
+        let to = self.to;
+        if let Some(leadership) = node.leadership()
+            && node.current_term() == self.term
+        {
+            let is_under_way = leadership.transfer.is_some();
+            return if is_under_way { None } else { Some(Err(TransferError::GivenUp { to })) };
+        }
+
+        match node.leader() {
+            None if now < self.until => None,
+            None => Some(Err(TransferError::NobodyLeads { to })),
+            Some(leader) if leader == to => Some(Ok(())),
+            Some(leader) if leader == node.id() => Some(Err(TransferError::GivenUp { to })),
+            Some(leader) => Some(Err(TransferError::AnotherLeads { to, leader })),
         }
     }
 }

@@ -4,9 +4,10 @@
 use quorate_spec::{Input, NodeId, Refusal, Target};
 
 use super::Driver;
+use crate::driver::changes::ChangeAnswer;
 use crate::driver::control::{Control, Status};
 use crate::driver::errors::{ChangeError, StopReason};
-use crate::driver::leadership_transfers;
+use crate::driver::leadership_transfers::{self, TransferAnswer};
 use crate::runtime::host::NodeHost;
 use crate::storage::record::ContentSource;
 
@@ -24,40 +25,11 @@ impl<H: NodeHost> Driver<H> {
             Control::RollCall(answer) => {
                 let _ = answer.send(self.roll_call());
             }
-            // No request for a vote could leave yet.
-            Control::Campaign(answer) if self.upkeep.choosing.is_some() => {
-                let _ = answer.send(None);
-            }
-            Control::Campaign(answer) if self.snapshots.is_lost() => {
-                let _ = answer.send(Some(Refusal::CannotLead(self.node.id())));
-            }
             Control::Campaign(answer) => {
-                self.step(Input::Campaign, ContentSource::Protocol)?;
-                let _ = answer.send(self.effects.refused.first().copied());
+                let _ = answer.send(self.campaign()?);
             }
-            Control::ChangeMembers(target, answer) => {
-                if let Some(unknown) = self.unknown_in(&target) {
-                    let _ = answer.send(Err(ChangeError::Unknown(unknown)));
-                    return Ok(());
-                }
-                self.step(Input::ChangeMembers(target.clone()), ContentSource::Protocol)?;
-                let refused = self.effects.refused.first().copied();
-                self.changes.asked(&self.node, target, refused, answer);
-                self.changes.warn_of_silence(&self.node, &self.protocol.params, self.clock.now());
-                self.changes.answer_if_ended(&self.node);
-            }
-            Control::Transfer(to, answer) => {
-                let now = self.clock.now();
-                let params = &self.protocol.params;
-                let until = leadership_transfers::deadline(params, now);
-                let successor = || leadership_transfers::successor(&self.node, params, now);
-                // Without a successor, the protocol refuses with the reason.
-                let to = to.or_else(successor).unwrap_or(self.node.id());
-                self.step(Input::TransferLeadership(to), ContentSource::Protocol)?;
-                let refused = self.effects.refused.first().copied();
-                self.transfers.asked(&self.node, to, refused, answer, until);
-                self.transfers.answer_if_ended(&self.node, now);
-            }
+            Control::ChangeMembers(target, answer) => self.change_members(target, answer)?,
+            Control::Transfer(to, answer) => self.transfer(to, answer)?,
             Control::Snapshot(answer) => self.operator_wants_snapshot(answer)?,
             Control::Upkeep(event) => self.upkeep_event(event)?,
             Control::Added(envelope) => self.receive_added(envelope)?,
@@ -66,15 +38,64 @@ impl<H: NodeHost> Driver<H> {
         Ok(())
     }
 
+    /// Starts an election, or returns why not.
+    fn campaign(&mut self) -> Result<Option<Refusal>, StopReason> {
+        // While the founders choose their first state, no request for a vote could leave.
+        if self.upkeep.choosing.is_some() {
+            return Ok(None);
+        }
+        if self.snapshots.is_lost() {
+            return Ok(Some(Refusal::CannotLead(self.node.id())));
+        }
+
+        self.step(Input::Campaign, ContentSource::Protocol)?;
+        Ok(self.refusal())
+    }
+
+    fn change_members(&mut self, target: Target, answer: ChangeAnswer) -> Result<(), StopReason> {
+        if let Some(unknown) = self.unknown_in(&target) {
+            let _ = answer.send(Err(ChangeError::Unknown(unknown)));
+            return Ok(());
+        }
+
+        self.step(Input::ChangeMembers(target.clone()), ContentSource::Protocol)?;
+        self.changes.asked(&self.node, target, self.refusal(), answer);
+
+        // The step did not know of this operator yet, and the change may be complete already.
+        self.changes.warn_of_silence(&self.node, &self.protocol.params, self.clock.now());
+        self.changes.answer_if_ended(&self.node);
+        Ok(())
+    }
+
+    fn transfer(&mut self, to: Option<NodeId>, answer: TransferAnswer) -> Result<(), StopReason> {
+        let now = self.clock.now();
+        let params = &self.protocol.params;
+        let until = leadership_transfers::deadline(params, now);
+        let to = to.or_else(|| leadership_transfers::successor(&self.node, params, now));
+        // Without a successor, the protocol refuses with the reason.
+        let to = to.unwrap_or(self.node.id());
+
+        self.step(Input::TransferLeadership(to), ContentSource::Protocol)?;
+        self.transfers.asked(&self.node, to, self.refusal(), answer, until);
+        self.transfers.answer_if_ended(&self.node, now);
+        Ok(())
+    }
+
+    /// Why the protocol has refused the input of the latest step.
+    fn refusal(&self) -> Option<Refusal> {
+        self.effects.refused.first().copied()
+    }
+
     /// A new member that this leader has no address for, or knows with another directory.
     fn unknown_in(&self, Target { voters, learners }: &Target) -> Option<NodeId> {
-        let present = |id: &NodeId| {
-            let mut members = self.node.log().configuration().members();
-            *id == self.node.id() || members.any(|member| member == *id)
-        };
-        let mut coming = voters.iter().chain(learners).copied().filter(|id| !present(id));
-        let is_unknown = |id: NodeId| !self.outbox.knows(id) || self.agreement.objects_to(id);
-        coming.find(|id| self.node.is_leader() && is_unknown(*id))
+        if !self.node.is_leader() {
+            return None;
+        }
+
+        let present = self.node.log().configuration();
+        let is_new = |id: &NodeId| *id != self.node.id() && !present.members().any(|it| it == *id);
+        let is_unknown = |id: &NodeId| !self.outbox.knows(*id) || self.agreement.objects_to(*id);
+        voters.iter().chain(learners).copied().filter(is_new).find(is_unknown)
     }
 
     fn status(&self) -> Status {

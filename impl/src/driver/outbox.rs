@@ -50,6 +50,7 @@ impl Room for &RequestRoom<'_> {
         if self.transport.is_congested(self.peer) {
             return 0;
         }
+
         let most = usize::try_from(self.limits.entries_per_request).unwrap_or(usize::MAX);
         let RequestContents { records, want, .. } = &mut *self.found.borrow_mut();
         let mut bytes = 0;
@@ -62,6 +63,7 @@ impl Room for &RequestRoom<'_> {
                 }
                 Lookup::Away | Lookup::Gone => break,
             };
+
             bytes += record.len();
             if !records.is_empty() && bytes > self.limits.bytes_per_request {
                 break;
@@ -101,8 +103,15 @@ impl PacketOutbox {
         most: SizeLimit,
         dropped: Counter,
     ) -> PacketOutbox {
-        let (gate, persisted) = (Gate::default(), WriteId::NONE);
-        PacketOutbox { id, gate, added: Gate::default(), persisted, most, transport, dropped }
+        PacketOutbox {
+            id,
+            gate: Gate::default(),
+            added: Gate::default(),
+            persisted: WriteId::NONE,
+            most,
+            transport,
+            dropped,
+        }
     }
 
     /// The room in the next request to this peer.
@@ -149,11 +158,18 @@ impl PacketOutbox {
         }
     }
 
+    /// One packet with contents always fits, because a large one could never be sent otherwise.
     fn has_room_for(&self, packet: &Packet) -> bool {
-        let (SizeLimit { count, bytes }, length) = (self.most, packet.contents_len());
-        let before = || self.gate.held().map(|(_, held)| held.contents_len()).sum::<usize>();
-        let fits = |before: usize| before == 0 || before.saturating_add(length) <= bytes;
-        self.held() < count && (length == 0 || fits(before()))
+        if self.held() >= self.most.count {
+            return false;
+        }
+        let length = packet.contents_len();
+        if length == 0 {
+            return true;
+        }
+
+        let held: usize = self.gate.held().map(|(_, held)| held.contents_len()).sum();
+        held == 0 || held.saturating_add(length) <= self.most.bytes
     }
 
     /// Every write up to `id` is durable, so the messages that waited for them are sent.

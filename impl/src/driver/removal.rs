@@ -30,15 +30,16 @@ impl RemovalWatch {
     pub(crate) fn new(node: &Node, book: Option<AddressBook>) -> RemovalWatch {
         let was_member = node.log().all_configurations().any(|(_, it)| it.is_member(node.id()))
             || book.as_ref().is_some_and(AddressBook::was_member);
-        let (members, shown) = Default::default();
+
         let mut watch = RemovalWatch {
-            members,
+            members: Arc::default(),
             book,
-            shown,
+            shown: Configuration::default(),
             settled_at: None,
             was_member,
             dismissed_at: Index::ZERO,
         };
+
         watch.show(node.log().configuration());
         watch.stepped(node, Index::ZERO);
         watch
@@ -58,7 +59,9 @@ impl RemovalWatch {
     fn show(&mut self, latest: &Configuration) {
         self.shown = latest.clone();
         self.members.set(latest.members().collect());
-        self.book.iter().for_each(|book| book.set_members(latest.members().collect()));
+        if let Some(book) = &self.book {
+            book.set_members(latest.members().collect());
+        }
     }
 
     /// `told` is the latest committed configuration without this node that a peer has named. So a node
@@ -68,20 +71,35 @@ impl RemovalWatch {
         if *latest != self.shown {
             self.show(latest);
         }
-        if at <= node.commit_index() && self.settled_at.replace(at) != Some(at) {
-            self.book.iter().for_each(|book| book.set_settled(at, latest.members().collect()));
+        if at <= node.commit_index() && self.settled_at != Some(at) {
+            self.settle(at, latest);
         }
-        self.dismissed_at = self.dismissed_at.max(told);
+
         let is_member = latest.is_member(node.id());
         self.was_member |= is_member;
+        self.dismissed_at = self.dismissed_at.max(told);
+
+        let is_left_out = !is_member || self.dismissed_at > at;
         // A leader serves until its removal is committed. After a restart, no node knows whether it is.
-        let is_removed =
-            self.was_member && !node.is_leader() && (!is_member || self.dismissed_at > at);
-        if is_removed != self.members.is_removed() {
-            self.members.set_removed(is_removed);
-            if is_removed {
-                warn!("this node was removed from the cluster, and refuses reads and writes");
-            }
+        self.show_removal(self.was_member && is_left_out && !node.is_leader());
+    }
+
+    /// Tells the address book that the configuration in the entry `at` is committed.
+    fn settle(&mut self, at: Index, committed: &Configuration) {
+        self.settled_at = Some(at);
+        if let Some(book) = &self.book {
+            book.set_settled(at, committed.members().collect());
+        }
+    }
+
+    fn show_removal(&self, is_removed: bool) {
+        if is_removed == self.members.is_removed() {
+            return;
+        }
+
+        self.members.set_removed(is_removed);
+        if is_removed {
+            warn!("this node was removed from the cluster, and refuses reads and writes");
         }
     }
 }

@@ -60,11 +60,19 @@ impl<H: NodeHost> Scrub<H> {
         files: Weak<dyn StoredFiles>,
         control: mpsc::WeakSender<Control>,
         metrics: Arc<Metrics>,
-        (pace, election_timeout): (ScrubPace, quorate_spec::Duration),
+        pace: ScrubPace,
+        election_timeout: quorate_spec::Duration,
     ) -> Scrub<H> {
-        let (election_timeout, damaged) =
-            (Duration::from_nanos(election_timeout.0), BTreeSet::new());
-        Scrub { host, files, control, metrics, pace, election_timeout, pause: None, damaged }
+        Scrub {
+            host,
+            files,
+            control,
+            metrics,
+            pace,
+            election_timeout: Duration::from_nanos(election_timeout.0),
+            pause: None,
+            damaged: BTreeSet::new(),
+        }
     }
 
     /// Runs until the storage is closed. After `shutdown`, it makes the last repairs, and then stops the node.
@@ -74,6 +82,7 @@ impl<H: NodeHost> Scrub<H> {
             asked = shutdown => if asked.is_err() { return },
             () = self.passes() => return,
         }
+
         let patience = self.election_timeout.saturating_mul(LAST_REPAIRS);
         panics("scrubbing", async { drop(timeout(patience, self.last_repairs()).await) }).await;
         if !self.damaged.is_empty() {
@@ -82,6 +91,7 @@ impl<H: NodeHost> Scrub<H> {
                 "the node stops with damaged files, and may not start again"
             );
         }
+
         if let Some(control) = self.control.upgrade() {
             let _ = control.send(Control::Shutdown).await;
         }
@@ -98,6 +108,7 @@ impl<H: NodeHost> Scrub<H> {
         }
     }
 
+    /// Checks the small files, the missing ones, and those that wait for their repair.
     async fn check_quickly(&mut self) -> Option<()> {
         let quick = self.list(true).await?.into_iter().chain(self.damaged.clone());
         self.check_all(BTreeSet::from_iter(quick)).await
@@ -112,17 +123,27 @@ impl<H: NodeHost> Scrub<H> {
         }
     }
 
-    /// `None` if the pass could not be finished.
+    /// Rests, looks at the small files, and then makes a pass if one is due. `None` if the files could not be
+    /// reached: see [`on_files`].
     async fn rest_and_pass(&mut self) -> Option<()> {
         for _ in 0..REST {
             sleep(self.election_timeout).await;
             self.check_all(self.damaged.clone()).await?;
         }
         self.check_all(self.list(true).await?).await?;
-        if self.pause.is_some_and(|(began, period)| began.elapsed() < period) {
-            return Some(());
+
+        let is_due = self.pause.is_none_or(|(began, period)| began.elapsed() >= period);
+        if is_due {
+            self.pass().await?;
         }
-        let (began, read_before) = (Instant::now(), self.metrics.stored.scrubbed_bytes.get());
+        Some(())
+    }
+
+    /// Reads all files, and sets the time of the next pass.
+    async fn pass(&mut self) -> Option<()> {
+        let began = Instant::now();
+        let read_before = self.metrics.stored.scrubbed_bytes.get();
+
         let mut looked = began;
         for file in self.list(false).await? {
             if looked.elapsed() >= self.election_timeout.saturating_mul(REST) {
@@ -131,9 +152,13 @@ impl<H: NodeHost> Scrub<H> {
             }
             self.check(file).await?;
         }
-        let is_small = self.metrics.stored.scrubbed_bytes.get() - read_before < SMALL_PASS_BYTES;
-        let period = self.pace.period.or((!is_small).then_some(DEFAULT_PERIOD));
-        self.pause = period.map(|period| (began, period));
+
+        let read = self.metrics.stored.scrubbed_bytes.get() - read_before;
+        self.pause = match self.pace.period {
+            Some(period) => Some((began, period)),
+            None if read < SMALL_PASS_BYTES => None,
+            None => Some((began, DEFAULT_PERIOD)),
+        };
         self.metrics.stored.scrubs.inc();
         Some(())
     }
@@ -167,42 +192,59 @@ impl<H: NodeHost> Scrub<H> {
                 Err(damage) => return self.repair(file, damage).await,
             }
         }
-        if self.damaged.remove(&file) {
-            self.metrics.stored.repairs.inc();
-            self.metrics.stored.damaged_files.set(signed(self.damaged.len() as u64));
-            if self.damaged.is_empty() {
-                info!("the damage is repaired");
-            }
-        }
+
+        self.note_intact(&file);
         Some(())
     }
 
-    async fn repair(
-        &mut self,
-        file: StoredFile,
-        FileDamage { path, error }: FileDamage,
-    ) -> Option<()> {
-        if self.damaged.insert(file.clone()) {
-            // The cause may have harmed other files too.
-            self.pause = None;
-            self.metrics.stored.damages.inc();
-            self.metrics.stored.damaged_files.set(signed(self.damaged.len() as u64));
-            if self.damaged.len() <= MOST_NAMED {
-                warn!(file = %path.display(), %error, "a stored file is damaged, so the node repairs it: check the disk");
-            }
-        }
+    async fn repair(&mut self, file: StoredFile, damage: FileDamage) -> Option<()> {
+        self.note_damage(&file, &damage);
+        // The failed check has read the chunk, which counts against the rate.
         let read = match &file {
-            StoredFile::Chunk(name) if error.kind() != std::io::ErrorKind::NotFound => name.length,
+            StoredFile::Chunk(name) if damage.error.kind() != std::io::ErrorKind::NotFound => {
+                name.length
+            }
             _ => 0,
         };
-        if Safeguard::Repairs.is_on()
-            && let Some(remedy) =
-                on_files(&self.host, &self.files, move |files| files.repair(&file)).await?
-        {
-            tell(&self.control, UpkeepEvent::Damaged(remedy)).await;
+
+        if Safeguard::Repairs.is_on() {
+            let remedy =
+                on_files(&self.host, &self.files, move |files| files.repair(&file)).await?;
+            if let Some(remedy) = remedy {
+                tell(&self.control, UpkeepEvent::Damaged(remedy)).await;
+            }
         }
+
         self.sleep_for(read.into()).await;
         Some(())
+    }
+
+    fn note_damage(&mut self, file: &StoredFile, FileDamage { path, error }: &FileDamage) {
+        let is_new = self.damaged.insert(file.clone());
+        if !is_new {
+            return;
+        }
+        // The cause may have harmed other files too.
+        self.pause = None;
+
+        self.metrics.stored.damages.inc();
+        self.metrics.stored.damaged_files.set(signed(self.damaged.len() as u64));
+        if self.damaged.len() <= MOST_NAMED {
+            warn!(file = %path.display(), %error, "a stored file is damaged, so the node repairs it: check the disk");
+        }
+    }
+
+    fn note_intact(&mut self, file: &StoredFile) {
+        let was_damaged = self.damaged.remove(file);
+        if !was_damaged {
+            return;
+        }
+
+        self.metrics.stored.repairs.inc();
+        self.metrics.stored.damaged_files.set(signed(self.damaged.len() as u64));
+        if self.damaged.is_empty() {
+            info!("the damage is repaired");
+        }
     }
 
     async fn sleep_for(&self, bytes: u64) {

@@ -2,7 +2,7 @@
 
 use std::io;
 
-use quorate_spec::{AddedInput, AnyInput, EntryId, Index, Input};
+use quorate_spec::{AddedInput, AnyInput, EntryId, Index, Input, NodeId};
 use thiserror::Error;
 use tokio::sync::oneshot;
 use tracing::{info, warn};
@@ -37,6 +37,7 @@ impl<H: NodeHost> Driver<H> {
     /// Does what is due after any event of the driver.
     pub(super) fn poll_snapshots(&mut self) -> Result<(), StopReason> {
         self.check_transfers()?;
+
         let was_held = self.snapshots.holds_log();
         loop {
             self.watch_room();
@@ -44,6 +45,7 @@ impl<H: NodeHost> Driver<H> {
             let Some(action) = self.decide(SnapshotEvent::Poll).pop() else { break };
             self.act(action, Err(NO_ROOM))?;
         }
+
         if self.snapshots.holds_log() && !was_held {
             self.observer.metrics.stored.log_waits.inc();
         }
@@ -67,6 +69,7 @@ impl<H: NodeHost> Driver<H> {
             self.observer.metrics.stored.snapshot_lost.set(0);
             self.observer.metrics.stored.repairs.inc();
         }
+
         actions.into_iter().try_for_each(|action| self.act(action, state))
     }
 
@@ -74,10 +77,14 @@ impl<H: NodeHost> Driver<H> {
         if let Some(room) = &mut self.upkeep.room {
             room.snapshot_ended(self.upkeep.chunks.bytes());
         }
+
         match taken {
             Ok(state) => {
-                let (last, has_data) = (state.last.index, !state.bytes.is_stub());
-                self.tell_snapshots_of(SnapshotEvent::Taken { last, has_data }, Ok(&state))
+                let event = SnapshotEvent::Taken {
+                    last: state.last.index,
+                    has_data: !state.bytes.is_stub(),
+                };
+                self.tell_snapshots_of(event, Ok(&state))
             }
             Err((last, why)) => self.tell_snapshots_of(SnapshotEvent::NotTaken(last), Err(&why)),
         }
@@ -89,9 +96,11 @@ impl<H: NodeHost> Driver<H> {
     ) -> Result<(), StopReason> {
         self.upkeep.operators.retain(|(_, answer)| !answer.is_closed());
         self.upkeep.operators.push((self.published.last_applied(), answer));
-        let why = match self.delivery.lacks_state {
-            true => "the node has lost its snapshot, and waits for a peer to send one",
-            false => NO_ROOM,
+
+        let why = if self.delivery.lacks_state {
+            "the node has lost its snapshot, and waits for a peer to send one"
+        } else {
+            NO_ROOM
         };
         self.tell_snapshots_of(SnapshotEvent::OperatorAsks, Err(why))
     }
@@ -103,13 +112,21 @@ impl<H: NodeHost> Driver<H> {
             self.upkeep.sent.remove(&peer);
             self.tell_snapshots(SnapshotEvent::Unreadable(peer))?;
         }
-        self.upkeep.sent.retain(|_, _| self.snapshots.transfers() > 0);
+
+        if self.snapshots.transfers() == 0 {
+            self.upkeep.sent.clear();
+        }
         Ok(())
     }
 
+    /// Gives the event to the decisions, together with the present facts.
     fn decide(&mut self, event: SnapshotEvent) -> Vec<SnapshotAction> {
-        let (log, room) = (self.node.log(), self.upkeep.room.as_ref());
+        let log = self.node.log();
+        let room = self.upkeep.room.as_ref();
         let length = self.log_length();
+        // While the founders choose, they may yet reject this machine's state.
+        let is_choosing = self.upkeep.choosing.is_some();
+
         let facts = Facts {
             settings: SnapshotSettings {
                 election_timeout: self.protocol.params.election_timeout,
@@ -120,12 +137,7 @@ impl<H: NodeHost> Driver<H> {
             },
             node: &self.node,
             now: self.observer.woken().unwrap_or_else(|| self.clock.now()),
-            // The founders may yet reject this machine's state.
-            applied: self
-                .upkeep
-                .choosing
-                .as_ref()
-                .map_or(self.published.last_applied(), |_| Index::ZERO),
+            applied: if is_choosing { Index::ZERO } else { self.published.last_applied() },
             needs_room: room.and_then(|it| it.due),
             is_full: room.is_some_and(|it| it.left == 0),
             is_long: &|| length.bound().is_some(),
@@ -136,6 +148,7 @@ impl<H: NodeHost> Driver<H> {
         self.snapshots.step(event, &facts)
     }
 
+    /// Performs one action. `state` is as for [`Driver::tell_snapshots_of`].
     fn act(
         &mut self,
         action: SnapshotAction,
@@ -143,47 +156,72 @@ impl<H: NodeHost> Driver<H> {
     ) -> Result<(), StopReason> {
         let snapshot = || state.expect("the event has brought a snapshot").clone();
         match action {
-            SnapshotAction::Step(input) => {
-                if let AnyInput::Base(Input::TransferLeadership(to)) = input {
-                    let reason = "it has no intact snapshot for its peers";
-                    warn!(%to, reason, "the node hands its leadership over");
-                }
-                if let AnyInput::Base(Input::SnapshotTaken { index }) = input {
-                    self.warn_of_cut(index);
-                }
-                let bytes = state.map(|it| it.bytes.clone());
-                self.step(input, bytes.map_or(ContentSource::Protocol, ContentSource::Snapshot))?;
-            }
+            SnapshotAction::Step(input) => self.step_for_snapshots(input, state.ok())?,
             SnapshotAction::Take { needs_data: true } => self.delivery.wants_copy = true,
             SnapshotAction::Take { needs_data: false } => self.delivery.snapshot(),
-            SnapshotAction::SendStored(to) => {
-                let base = self.node.log().base();
-                // If a reader has just found damage, the transfer stalls and the peer asks again.
-                if let Some(bytes) = sendable(&*self.storage, base) {
-                    let input = AddedInput::SendSnapshot { to, index: base.index };
-                    self.step(input, ContentSource::Snapshot(bytes))?;
-                }
-            }
+            SnapshotAction::SendStored(to) => self.send_stored_snapshot(to)?,
             SnapshotAction::Keep => self.submit_snapshot(snapshot()),
-            SnapshotAction::Rewrite => {
-                let state = snapshot();
-                let last = state.last.index;
-                let no_thread = Err(io::Error::other("the system has no thread left"));
-                self.in_background(
-                    move |files| UpkeepEvent::Rewritten(last, files.rewrite(state)),
-                    UpkeepEvent::Rewritten(last, no_thread),
-                );
-            }
+            SnapshotAction::Rewrite => self.rewrite_snapshot(snapshot()),
             SnapshotAction::Restore => self.delivery.restore(snapshot()),
-            SnapshotAction::Answer { last, is_durable } => {
-                let failure = || SnapshotError::Failed(state.err().unwrap_or(NO_ROOM).to_owned());
-                for (_, answer) in self.upkeep.operators.extract_if(.., |(at, _)| *at <= last) {
-                    // The operator may have stopped waiting.
-                    let _ = answer.send(is_durable.then_some(last).ok_or_else(failure));
-                }
+            SnapshotAction::Answer { last, is_durable: true } => self.answer_snapshot(last, None),
+            SnapshotAction::Answer { last, is_durable: false } => {
+                self.answer_snapshot(last, Some(state.err().unwrap_or(NO_ROOM)));
             }
         }
+
+        // The action may have brought work for the state machine.
         self.deliver()
+    }
+
+    fn step_for_snapshots(
+        &mut self,
+        input: AnyInput,
+        state: Option<&MachineState>,
+    ) -> Result<(), StopReason> {
+        match input {
+            AnyInput::Base(Input::TransferLeadership(to)) => {
+                let reason = "it has no intact snapshot for its peers";
+                warn!(%to, reason, "the node hands its leadership over");
+            }
+            AnyInput::Base(Input::SnapshotTaken { index }) => self.warn_of_cut(index),
+            _ => {}
+        }
+
+        let source = match state {
+            Some(state) => ContentSource::Snapshot(state.bytes.clone()),
+            None => ContentSource::Protocol,
+        };
+        self.step(input, source)
+    }
+
+    fn send_stored_snapshot(&mut self, to: NodeId) -> Result<(), StopReason> {
+        let base = self.node.log().base();
+        // If a reader has just found damage, the transfer stalls and the peer asks again.
+        let Some(bytes) = sendable(&*self.storage, base) else { return Ok(()) };
+
+        let input = AddedInput::SendSnapshot { to, index: base.index };
+        self.step(input, ContentSource::Snapshot(bytes))
+    }
+
+    fn rewrite_snapshot(&self, state: MachineState) {
+        let last = state.last.index;
+        let no_thread = Err(io::Error::other("the system has no thread left"));
+        self.in_background(
+            move |files| UpkeepEvent::Rewritten(last, files.rewrite(state)),
+            UpkeepEvent::Rewritten(last, no_thread),
+        );
+    }
+
+    /// Answers the operators for whom a snapshot up to `last` is enough.
+    fn answer_snapshot(&mut self, last: Index, failure: Option<&str>) {
+        for (_, answer) in self.upkeep.operators.extract_if(.., |(at, _)| *at <= last) {
+            let outcome = match failure {
+                Some(why) => Err(SnapshotError::Failed(why.to_owned())),
+                None => Ok(last),
+            };
+            // The operator may have stopped waiting.
+            let _ = answer.send(outcome);
+        }
     }
 
     pub(super) fn submit_snapshot(&mut self, state: MachineState) {
@@ -196,5 +234,6 @@ impl<H: NodeHost> Driver<H> {
 
 /// The stored snapshot up to `last`, if a peer can restore it.
 pub(super) fn sendable(storage: &dyn Storage, last: EntryId) -> Option<StateBytes> {
-    storage.state(last).map(|it| it.bytes).filter(|it| !it.is_stub() && !it.damage().is_reported())
+    let state = storage.state(last)?;
+    Some(state.bytes).filter(|bytes| !bytes.is_stub() && !bytes.damage().is_reported())
 }

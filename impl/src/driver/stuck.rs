@@ -14,6 +14,7 @@ use crate::driver::errors::StopReason;
 use crate::runtime::clock::span;
 use crate::runtime::host::NodeHost;
 use crate::storage::record::ContentSource;
+use crate::telemetry::obstacle::CommitObstacle;
 
 /// The longest time between two attempts.
 const LONGEST_PAUSE: Duration = Duration::from_secs(60);
@@ -25,13 +26,12 @@ impl<H: NodeHost> Driver<H> {
     /// One slow command makes all nodes look stuck. So the pause doubles with each attempt, and leadership
     /// changes hands only a few times.
     pub(super) fn hand_over_if_stuck(&mut self) -> Result<(), StopReason> {
-        let is_due = |now: &Instant| self.node.is_leader() && *now >= self.next_stuck_handover;
-        let now = self.observer.woken().filter(is_due);
-        let Some((now, stuck)) =
-            now.and_then(|now| Some((now, self.observer.stalls.of_machine(now)?)))
-        else {
+        let Some(now) = self.observer.woken() else { return Ok(()) };
+        if !self.node.is_leader() || now < self.next_stuck_handover {
             return Ok(());
-        };
+        }
+        let Some(stuck) = self.observer.stalls.of_machine(now) else { return Ok(()) };
+
         self.next_stuck_handover = now.after(span(stuck.min(LONGEST_PAUSE)));
         warn!(seconds = stuck.as_secs(), "the leader's state machine makes no progress");
         self.hand_over("its state machine is stuck")
@@ -46,21 +46,45 @@ impl<H: NodeHost> Driver<H> {
         self.step(Input::TransferLeadership(to), ContentSource::Protocol)
     }
 
+    /// Shows why this leader commits nothing, once its writes have waited for long.
     pub(super) fn watch_commit(&mut self) {
-        let (node, Some(now)) = (&self.node, self.observer.woken()) else { return };
-        let commit = node.commit_index();
-        let waits =
-            node.is_leader() && (commit < node.log().last().index || self.snapshots.holds_log());
-        let since = self.awaited_commit.filter(|it| waits && it.0 == commit).map_or(now, |it| it.1);
-        self.awaited_commit = waits.then_some((commit, since));
+        let Some(now) = self.observer.woken() else { return };
+        let since = self.note_awaited_commit(now);
+
         let patience = self.protocol.params.election_timeout.0.saturating_mul(COMMIT_PATIENCE);
-        let obstacle =
-            (now.0.saturating_sub(since.0) >= patience).then(|| self.snapshots.obstacle(node));
-        let (shown, value) =
-            (&self.observer.metrics.stored.commit_obstacle, obstacle.map_or(0, |it| it as i64));
-        if shown.get() != value {
-            shown.set(value);
-            obstacle.inspect(|reason| warn!(%reason, "the leader cannot commit"));
+        let is_overdue = now.0.saturating_sub(since.0) >= patience;
+        let obstacle = if is_overdue { Some(self.snapshots.obstacle(&self.node)) } else { None };
+        self.show_obstacle(obstacle);
+    }
+
+    /// Returns since when writes have waited at the present commit index. That is `now` if none waits.
+    fn note_awaited_commit(&mut self, now: Instant) -> Instant {
+        let commit = self.node.commit_index();
+        let has_uncommitted = commit < self.node.log().last().index;
+        let writes_wait = self.node.is_leader() && (has_uncommitted || self.snapshots.holds_log());
+        if !writes_wait {
+            self.awaited_commit = None;
+            return now;
+        }
+
+        let since = match self.awaited_commit {
+            Some((awaited, since)) if awaited == commit => since,
+            _ => now,
+        };
+        self.awaited_commit = Some((commit, since));
+        since
+    }
+
+    fn show_obstacle(&self, obstacle: Option<CommitObstacle>) {
+        let shown = &self.observer.metrics.stored.commit_obstacle;
+        let value = obstacle.map_or(0, |it| it as i64);
+        if shown.get() == value {
+            return;
+        }
+
+        shown.set(value);
+        if let Some(reason) = obstacle {
+            warn!(%reason, "the leader cannot commit");
         }
     }
 }

@@ -74,11 +74,9 @@ impl Upkeep {
     ) -> Upkeep {
         metrics.stored.snapshot_lost.set(lost.is_some().into());
         metrics.stored.damages.inc_by(lost.is_some().into());
-        let room = chunks
-            .owner()
-            .as_ref()
-            .and_then(Weak::upgrade)
-            .map(|files| LogRoom::new(files.space()));
+
+        let files = chunks.owner().and_then(|files| files.upgrade());
+        let room = files.map(|files| LogRoom::new(files.space()));
         Upkeep {
             chunks,
             control,
@@ -108,26 +106,45 @@ impl<H: NodeHost> Driver<H> {
         if self.upkeep.lost.is_some() {
             self.begin_loss()?;
         }
-        let Upkeep { chunks, control, scrub_pace, .. } = &self.upkeep;
-        if let Some(files) = chunks.owner().filter(|_| scrub_pace.bytes_per_second > 0) {
-            let (host, metrics) = (self.host.clone(), self.observer.metrics.clone());
-            let pace = (*scrub_pace, self.protocol.params.election_timeout);
-            let scrub = Scrub::new(host, files, control.clone(), metrics, pace);
-            let (tells, shutdown) = oneshot::channel();
-            self.upkeep.scrub = Some(tells);
-            tokio::spawn(scrub.run(shutdown).in_current_span());
-        }
+
+        self.start_scrub();
         self.tell_snapshots(SnapshotEvent::Started)
+    }
+
+    /// Starts the task of the scrub, unless the storage has no files or the scrub is off.
+    fn start_scrub(&mut self) {
+        let Some(files) = self.upkeep.chunks.owner() else { return };
+        if self.upkeep.scrub_pace.bytes_per_second == 0 {
+            return;
+        }
+
+        let scrub = Scrub::new(
+            self.host.clone(),
+            files,
+            self.upkeep.control.clone(),
+            self.observer.metrics.clone(),
+            self.upkeep.scrub_pace,
+            self.protocol.params.election_timeout,
+        );
+        let (tells, shutdown) = oneshot::channel();
+        self.upkeep.scrub = Some(tells);
+        tokio::spawn(scrub.run(shutdown).in_current_span());
     }
 
     /// Lets the scrub make its last repairs, after which it asks for the shutdown again.
     pub(super) fn shut_down(&mut self) -> Result<(), StopReason> {
-        let scrub = self.upkeep.scrub.take().filter(|_| !self.delivery.lacks_state);
-        scrub.and_then(|it| it.send(()).ok()).ok_or(StopReason::Shutdown)
+        match self.upkeep.scrub.take() {
+            // Repairs need the machine's state.
+            Some(scrub) if !self.delivery.lacks_state => {
+                scrub.send(()).map_err(|()| StopReason::Shutdown)
+            }
+            _ => Err(StopReason::Shutdown),
+        }
     }
 
     fn begin_loss(&mut self) -> Result<(), StopReason> {
-        (self.delivery.lacks_state, self.upkeep.life) = (true, self.host.unique());
+        self.delivery.lacks_state = true;
+        self.upkeep.life = self.host.unique();
         self.observer.metrics.stored.snapshot_lost.set(1);
         self.tell_snapshots(SnapshotEvent::Lost)
     }
@@ -158,7 +175,10 @@ impl<H: NodeHost> Driver<H> {
             }
             UpkeepEvent::Swept => {}
             UpkeepEvent::Lack(answer) => drop(answer.send(self.lack())),
-            UpkeepEvent::Supply(peer, lack, answer) => _ = answer.send(self.supplies(peer, lack)?),
+            UpkeepEvent::Supply(peer, lack, answer) => {
+                let helps = self.supplies(peer, lack)?;
+                let _ = answer.send(helps);
+            }
         }
         Ok(())
     }
@@ -169,19 +189,24 @@ impl<H: NodeHost> Driver<H> {
         if self.upkeep.choosing.is_some() {
             return Some((Lack::default(), Vec::new()));
         }
-        let (mut lack, leader) = (self.snapshots.lack(&self.node)?, self.node.leader());
+
+        let mut lack = self.snapshots.lack(&self.node)?;
         lack.life = self.upkeep.life;
+
+        let leader = self.node.leader();
         let members = self.node.log().configuration().members();
         let others = members.filter(|id| *id != self.node.id() && Some(*id) != leader);
         Some((lack, leader.into_iter().chain(others).collect()))
     }
 
+    /// Takes the request of a peer that lacks its snapshot. Returns whether this node sends one.
     fn supplies(&mut self, peer: NodeId, lack: Lack) -> Result<bool, StopReason> {
         let is_stuck = self.observer.stalls.of_machine(self.clock.now()).is_some();
         let is_refused = self.agreement.refuses(self.node.id(), peer);
         if is_stuck || is_refused || !self.removal.members.contains(peer) {
             return Ok(false);
         }
+
         let is_new = self.snapshots.request_of(peer).is_none();
         self.tell_snapshots(SnapshotEvent::PeerAsks(peer, lack))?;
         let helps = self.snapshots.request_of(peer).is_some();
@@ -191,16 +216,20 @@ impl<H: NodeHost> Driver<H> {
         Ok(helps)
     }
 
-    /// Works on the storage's files in the background, and brings the result back as an event.
+    /// Works on the storage's files in the background, and brings the result back as an event. If the work cannot
+    /// run, the event is `failed`.
     pub(super) fn in_background(
         &self,
         work: impl FnOnce(&dyn StoredFiles) -> UpkeepEvent + Send + 'static,
         failed: UpkeepEvent,
     ) {
         let Some(files) = self.upkeep.chunks.owner() else { return };
-        let (host, control) = (self.host.clone(), self.upkeep.control.clone());
+        let host = self.host.clone();
+        let control = self.upkeep.control.clone();
+
         let task = async move {
-            tell(&control, on_files(&host, &files, work).await.unwrap_or(failed)).await
+            let event = on_files(&host, &files, work).await.unwrap_or(failed);
+            tell(&control, event).await;
         };
         tokio::spawn(task.in_current_span());
     }
@@ -213,8 +242,14 @@ pub(super) async fn on_files<T: Send + 'static>(
     files: &Weak<dyn StoredFiles>,
     work: impl FnOnce(&dyn StoredFiles) -> T + Send + 'static,
 ) -> Option<T> {
-    let ((answer, result), files) = (oneshot::channel(), Weak::clone(files));
-    host.spawn(move || drop(answer.send(files.upgrade().map(|files| work(&*files))))).ok()?;
+    let files = Weak::clone(files);
+    let (answer, result) = oneshot::channel();
+    let started = host.spawn(move || {
+        let done = files.upgrade().map(|files| work(&*files));
+        let _ = answer.send(done);
+    });
+
+    started.ok()?;
     result.await.ok().flatten()
 }
 

@@ -144,12 +144,15 @@ impl Snapshots {
     }
 
     pub(super) fn step(&mut self, event: SnapshotEvent, facts: &Facts) -> Vec<SnapshotAction> {
-        let (Snapshots { stored, peers, is_asked }, mut actions) = (&mut *self, Vec::new());
+        let Snapshots { stored, peers, is_asked } = self;
+        let mut actions = Vec::new();
+
         match event {
             SnapshotEvent::Started => actions.extend(commit_of_store(facts)),
             SnapshotEvent::Lost => stored.lose(facts.node),
             SnapshotEvent::Poll => actions.extend(self.poll(facts)),
             SnapshotEvent::OperatorAsks => actions.extend(stored.operator_asks(facts)),
+            // A node without a state cannot help.
             SnapshotEvent::PeerAsks(..) if stored.lack(facts.node).is_some() => {}
             SnapshotEvent::PeerAsks(peer, lack) => {
                 actions.extend(peers.asks(peer, lack, stored.intact(facts), facts));
@@ -188,22 +191,31 @@ impl Snapshots {
         actions
     }
 
+    /// The most urgent action that is due.
     fn poll(&mut self, facts: &Facts) -> Option<SnapshotAction> {
         let Snapshots { stored, peers, is_asked } = self;
         stored.hold_log(facts);
-        let input = peers.expire(facts);
-        if let Some(input) = input.or_else(|| stored.cut(facts, |at| peers.need_log(at, facts))) {
+
+        if let Some(input) = peers.expire(facts) {
+            return Some(SnapshotAction::Step(input.into()));
+        }
+        if let Some(input) = stored.cut(facts, |at| peers.need_log(at, facts)) {
             return Some(SnapshotAction::Step(input.into()));
         }
         if let Some(peer) = peers.send_stored(stored, facts) {
             return Some(SnapshotAction::SendStored(peer));
         }
+
         if *is_asked || !stored.is_ready(facts) {
             return None;
         }
         let needs_data = peers.want_snapshot(facts);
-        *is_asked = needs_data || stored.wants_snapshot(facts);
-        is_asked.then_some(SnapshotAction::Take { needs_data })
+        if !needs_data && !stored.wants_snapshot(facts) {
+            return None;
+        }
+
+        *is_asked = true;
+        Some(SnapshotAction::Take { needs_data })
     }
 
     /// The form in which the protocol gets this input, if at all (rules S13, S14).
@@ -228,7 +240,7 @@ fn commit_of_store(Facts { node, applied, .. }: &Facts) -> Option<SnapshotAction
     let entry = EntryId { term: node.log().term_at(*applied)?, index: *applied };
     let input = AddedInput::Committed { entry, term: node.current_term() };
     let is_new = *applied > node.commit_index() && Safeguard::TellsKnownCommit.is_on();
-    is_new.then(|| SnapshotAction::Step(input.into()))
+    if is_new { Some(SnapshotAction::Step(input.into())) } else { None }
 }
 
 /// Spaces attempts out, because each one may read the whole state and fill the disk.

@@ -105,6 +105,7 @@ impl Snapshots {
             let has_log = |it: &Progress| it.last_contact.is_none() || !lags(it, node);
             self.request_of(id).is_none() && progress(id, node).is_none_or(has_log)
         };
+
         if self.holds_log() && node.commit_index() == node.log().last().index {
             CommitObstacle::DiskIsFull
         } else if node.log().configuration().all_voters().all(is_whole) {
@@ -118,6 +119,8 @@ impl Snapshots {
 }
 
 impl PeerSnapshots {
+    /// Notes the request of a peer that has lost its snapshot, if this node can help. `stored` is the last entry of
+    /// this node's intact snapshot.
     pub(super) fn asks(
         &mut self,
         peer: NodeId,
@@ -130,6 +133,7 @@ impl PeerSnapshots {
             Some(known) => known.is_served && known.lack.life == lack.life,
             None => self.on_its_way(peer, node).is_some_and(|it| it.last >= lack.lost.index),
         };
+
         let can_take = can_use(peer, lack, facts.applied, facts) && self.retry.is_due(facts);
         let has_stored = stored.is_some_and(|last| replaces(peer, lack, last, facts));
         let can_serve = Sound.may_apply_for_peer(node.log(), lack.lost) && (has_stored || can_take);
@@ -138,24 +142,46 @@ impl PeerSnapshots {
             return None;
         }
         self.requests.insert(peer, Request { lack, until: facts.in_timeouts(PATIENCE), is_served });
-        let (term, body) =
-            (lack.term.unwrap_or(lack.lost.term), AddedBody::SnapshotLost(lack.lost));
+
+        // The peer's snapshot was committed, which may be news to the protocol.
+        if lack.lost.index <= node.commit_index() {
+            return None;
+        }
+        let term = lack.term.unwrap_or(lack.lost.term);
+        let body = AddedBody::SnapshotLost(lack.lost);
         let news = AddedInput::Receive(AddedEnvelope { from: peer, to: node.id(), term, body });
-        (lack.lost.index > node.commit_index()).then(|| SnapshotAction::Step(news.into()))
+        Some(SnapshotAction::Step(news.into()))
     }
 
     /// The peers that wait for a snapshot up to `last`.
     fn waiting(&self, last: Index, facts: &Facts) -> impl Iterator<Item = NodeId> {
-        let node = facts.node;
-        let lost = self.requests.iter();
-        let lost =
-            lost.filter(move |(id, it)| !it.is_served && replaces(**id, it.lack, last, facts));
-        // A snapshot for a follower that is down would be written again and again.
-        let lagging = followers(node)
-            .filter(move |(_, it)| lags(it, node) && has_answered(it, facts))
-            .filter(move |(id, _)| self.on_its_way(**id, node).is_none() && !(facts.is_sendable)())
-            .filter(move |_| Safeguard::RepeatsSnapshots.is_on() || last > node.log().base().index);
+        let lost = self
+            .requests
+            .iter()
+            .filter(move |(id, it)| !it.is_served && replaces(**id, it.lack, last, facts));
+        let lagging = followers(facts.node)
+            .filter(move |(id, it)| self.follower_waits(**id, it, last, facts));
+
         lost.map(|(id, _)| *id).chain(lagging.map(|(id, _)| *id))
+    }
+
+    /// Whether a follower lags behind the log, and only a new snapshot up to `last` can help it.
+    fn follower_waits(
+        &self,
+        peer: NodeId,
+        follower: &Progress,
+        last: Index,
+        facts: &Facts,
+    ) -> bool {
+        let node = facts.node;
+        // A snapshot for a follower that is down would be written again and again.
+        if !lags(follower, node) || !has_answered(follower, facts) {
+            return false;
+        }
+        if self.on_its_way(peer, node).is_some() || (facts.is_sendable)() {
+            return false;
+        }
+        Safeguard::RepeatsSnapshots.is_on() || last > node.log().base().index
     }
 
     pub(super) fn wait(&self, facts: &Facts) -> bool {
@@ -166,15 +192,20 @@ impl PeerSnapshots {
         self.wait(facts) && self.retry.is_due(facts)
     }
 
+    /// Sends a new snapshot up to `index` to the peers that wait for it.
     pub(super) fn send(&mut self, index: Index, facts: &Facts) -> Vec<SnapshotAction> {
         // A leader's snapshot may have overtaken this one.
-        let is_in_log = index >= facts.node.log().base().index;
-        let peers: BTreeSet<NodeId> = self.waiting(index, facts).filter(|_| is_in_log).collect();
-        let send = |to| {
+        if index < facts.node.log().base().index {
+            return Vec::new();
+        }
+
+        let peers: BTreeSet<NodeId> = self.waiting(index, facts).collect();
+        let mut actions = Vec::new();
+        for to in peers {
             self.begin(to, index, facts);
-            SnapshotAction::Step(AddedInput::SendSnapshot { to, index }.into())
-        };
-        peers.into_iter().map(send).collect()
+            actions.push(SnapshotAction::Step(AddedInput::SendSnapshot { to, index }.into()));
+        }
+        actions
     }
 
     /// Begins a transfer to a peer for which the stored snapshot is enough. Returns that peer.
@@ -184,14 +215,18 @@ impl PeerSnapshots {
         facts: &Facts,
     ) -> Option<NodeId> {
         let mut unserved = self.requests.iter().filter(|(_, it)| !it.is_served).peekable();
-        let last = unserved.peek().and_then(|_| stored.intact(facts))?;
+        // Most polls end here, before `intact` asks the storage.
+        unserved.peek()?;
+
+        let last = stored.intact(facts)?;
         let (&peer, _) = unserved.find(|(id, it)| replaces(**id, it.lack, last, facts))?;
         self.begin(peer, last, facts);
         Some(peer)
     }
 
     pub(super) fn begin(&mut self, peer: NodeId, last: Index, facts: &Facts) {
-        let (moved, until) = ((facts.moved)(peer), facts.in_timeouts(PATIENCE));
+        let moved = (facts.moved)(peer);
+        let until = facts.in_timeouts(PATIENCE);
         let term = facts.node.current_term();
         self.transfers.insert(peer, Transfer { last, term, begun: moved, moved, until });
         self.requests.entry(peer).and_modify(|it| it.is_served = last >= it.lack.lost.index);
@@ -204,58 +239,83 @@ impl PeerSnapshots {
     /// From the second failure in a row on, a leader hands over if another voter has the data.
     pub(super) fn failed(&mut self, facts: &Facts) -> Option<SnapshotAction> {
         self.retry.fail(facts);
+        if self.retry.failures < 2 {
+            return None;
+        }
+
         let log = facts.node.log();
+        let is_whole_voter =
+            |id: &NodeId| log.configuration().is_voter(*id) && !self.requests.contains_key(id);
+        let has_data = |it: &Progress| it.match_index >= log.base().index.max(Index(1));
         let heirs = followers(facts.node)
-            .filter(|(id, _)| log.configuration().is_voter(**id) && !self.requests.contains_key(id))
-            .filter(|(_, it)| {
-                has_answered(it, facts) && it.match_index >= log.base().index.max(Index(1))
-            });
+            .filter(|(id, it)| is_whole_voter(id) && has_answered(it, facts) && has_data(it));
+
         let (heir, _) = heirs.max_by_key(|(_, it)| it.match_index)?;
-        (self.retry.failures > 1)
-            .then(|| SnapshotAction::Step(Input::TransferLeadership(*heir).into()))
+        Some(SnapshotAction::Step(Input::TransferLeadership(*heir).into()))
     }
 
     /// Ends stalled transfers and old requests. Tells the protocol of a transfer that it still waits for.
     pub(super) fn expire(&mut self, facts: &Facts) -> Option<Input> {
-        self.requests.retain(|_, it| facts.now < it.until);
-        self.transfers.retain(|peer, it| {
-            if it.until <= facts.now {
-                let moved = (facts.moved)(*peer);
-                if moved == it.moved {
-                    // The snapshot was readable to the end.
-                    self.retry.failures = 0;
-                    return false;
-                }
-                (it.moved, it.until) = (moved, facts.in_timeouts(PATIENCE));
+        self.requests.retain(|_, request| facts.now < request.until);
+        self.end_stalled_transfers(facts);
+
+        followers(facts.node).find_map(|(&peer, follower)| match follower.pace {
+            Pace::Snapshot(index) if !self.transfers.contains_key(&peer) => {
+                Some(Input::SnapshotFailed { peer, index })
             }
+            _ => None,
+        })
+    }
+
+    fn end_stalled_transfers(&mut self, facts: &Facts) {
+        self.transfers.retain(|peer, transfer| {
+            if facts.now < transfer.until {
+                return true;
+            }
+
+            let moved = (facts.moved)(*peer);
+            if moved == transfer.moved {
+                // The snapshot was readable to the end.
+                self.retry.failures = 0;
+                return false;
+            }
+
+            transfer.moved = moved;
+            transfer.until = facts.in_timeouts(PATIENCE);
             true
         });
-        followers(facts.node).find_map(|(&peer, it)| {
-            let Pace::Snapshot(index) = it.pace else { return None };
-            (!self.transfers.contains_key(&peer)).then_some(Input::SnapshotFailed { peer, index })
-        })
     }
 
     /// Whether an active follower needs the entries up to `index`. A large snapshot takes a while to arrive. If the
     /// log were cut meanwhile, the follower would need the next snapshot, and so on for as long as clients write.
     pub(super) fn need_log(&self, index: Index, facts: &Facts) -> bool {
-        let needs = |(peer, it): (&NodeId, &Progress)| match self.on_its_way(*peer, facts.node) {
-            Some(sent) => {
-                sent.last < index && (has_answered(it, facts) || (facts.moved)(*peer) > sent.begun)
-            }
-            None => {
-                (Index(1)..index).contains(&it.match_index)
-                    && !lags(it, facts.node)
-                    && (has_answered(it, facts) || (facts.catches_up)(*peer))
-            }
-        };
-        followers(facts.node).any(needs) && !(facts.is_long)()
+        let is_needed = followers(facts.node)
+            .any(|(peer, it)| self.follower_needs_log(*peer, it, index, facts));
+        is_needed && !(facts.is_long)()
+    }
+
+    fn follower_needs_log(
+        &self,
+        peer: NodeId,
+        follower: &Progress,
+        index: Index,
+        facts: &Facts,
+    ) -> bool {
+        let answers = has_answered(follower, facts);
+        if let Some(sent) = self.on_its_way(peer, facts.node) {
+            return sent.last < index && (answers || (facts.moved)(peer) > sent.begun);
+        }
+
+        let reads_log =
+            (Index(1)..index).contains(&follower.match_index) && !lags(follower, facts.node);
+        reads_log && (answers || (facts.catches_up)(peer))
     }
 
     /// The snapshot that this leader has sent in its term, unless the follower has acknowledged it.
     fn on_its_way(&self, peer: NodeId, node: &Node) -> Option<&Transfer> {
         let sent = self.transfers.get(&peer).filter(|it| it.term == node.current_term())?;
-        (progress(peer, node)?.match_index < sent.last).then_some(sent)
+        let is_acknowledged = progress(peer, node)?.match_index >= sent.last;
+        if is_acknowledged { None } else { Some(sent) }
     }
 
     pub(super) fn is_busy(&self) -> bool {
@@ -279,9 +339,10 @@ fn replaces(peer: NodeId, lack: Lack, last: Index, facts: &Facts) -> bool {
 
 /// Only a leader's snapshot may end after the peer's log (rule S15).
 fn can_use(peer: NodeId, lack: Lack, last: Index, facts: &Facts) -> bool {
-    match facts.node.is_leader() {
-        true => is_introduced(peer, facts.node, facts.settings.introduces),
-        false => last <= lack.last,
+    if facts.node.is_leader() {
+        is_introduced(peer, facts.node, facts.settings.introduces)
+    } else {
+        last <= lack.last
     }
 }
 

@@ -82,11 +82,13 @@ impl StoredSnapshots {
     }
 
     pub(super) fn lose(&mut self, node: &Node) {
-        (self.loss, self.damaged) = (Loss::Lacking(node.current_term()), Some(self.durable));
+        self.loss = Loss::Lacking(node.current_term());
+        self.damaged = Some(self.durable);
     }
 
     pub(super) fn lack(&self, node: &Node) -> Option<Lack> {
-        let (Loss::Lacking(term), log) = (self.loss, node.log()) else { return None };
+        let Loss::Lacking(term) = self.loss else { return None };
+        let log = node.log();
         Some(Lack { lost: log.base(), last: log.last().index, life: 0, term: Some(term) })
     }
 
@@ -97,12 +99,14 @@ impl StoredSnapshots {
         if !fits || self.lack(facts.node).is_none() {
             return Vec::new();
         }
+
         self.loss = Loss::Restored;
         self.store(last.index, true, facts).into_iter().chain([SnapshotAction::Restore]).collect()
     }
 
     pub(super) fn installed(&mut self, last: Index) {
-        (self.submitted, self.compacted) = (last, last);
+        self.submitted = last;
+        self.compacted = last;
         if self.loss != Loss::None {
             self.loss = Loss::Restored;
         }
@@ -110,12 +114,14 @@ impl StoredSnapshots {
 
     /// If the machine has applied nothing new, the last snapshot is written again: its files may have rotted.
     pub(super) fn operator_asks(&mut self, facts: &Facts) -> Option<SnapshotAction> {
-        let (applied, has_state) = (facts.applied, self.lack(facts.node).is_none());
+        let applied = facts.applied;
+        let has_state = self.lack(facts.node).is_none();
         let can_rewrite = facts.settings.can_rewrite && self.submitted > Index::ZERO;
         if has_state && (can_rewrite || applied > self.finished) {
             self.requested = Some(applied);
             return None;
         }
+
         let is_durable = has_state && applied <= self.durable;
         Some(SnapshotAction::Answer { last: applied.max(self.durable), is_durable })
     }
@@ -144,6 +150,7 @@ impl StoredSnapshots {
             self.submitted = last;
             return Some(SnapshotAction::Keep);
         }
+
         let was_abandoned = last > self.durable && Safeguard::RewritesAbandonedSnapshots.is_on();
         // With data in the place of a stub, a broken transfer needs no further snapshot.
         let replaces_stub = has_data && facts.settings.is_durable;
@@ -151,8 +158,9 @@ impl StoredSnapshots {
             || replaces_stub
             || self.damaged == Some(last)
             || self.requested.is_some();
+
         self.is_rewriting = facts.settings.can_rewrite && last == self.submitted && repeats;
-        self.is_rewriting.then_some(SnapshotAction::Rewrite)
+        if self.is_rewriting { Some(SnapshotAction::Rewrite) } else { None }
     }
 
     pub(super) fn not_taken(&mut self, last: Index, facts: &Facts) -> Option<SnapshotAction> {
@@ -168,6 +176,7 @@ impl StoredSnapshots {
     ) -> impl Iterator<Item = SnapshotAction> + use<> {
         let success = if kept > self.finished { self.kept(kept) } else { None };
         self.finished = self.finished.max(kept);
+
         let failure = if abandoned > self.finished { self.failed(abandoned, facts) } else { None };
         self.finished = self.finished.max(abandoned);
         success.into_iter().chain(failure)
@@ -180,8 +189,12 @@ impl StoredSnapshots {
         facts: &Facts,
     ) -> Option<SnapshotAction> {
         self.is_rewriting = false;
-        self.damaged.take_if(|damaged| is_durable && *damaged == last);
-        if is_durable { self.kept(last) } else { self.failed(last, facts) }
+        if !is_durable {
+            return self.failed(last, facts);
+        }
+
+        self.damaged.take_if(|damaged| *damaged == last);
+        self.kept(last)
     }
 
     fn kept(&mut self, last: Index) -> Option<SnapshotAction> {
@@ -189,8 +202,11 @@ impl StoredSnapshots {
         if last < self.compacted {
             return None;
         }
-        (self.durable, self.loss) = (last, Loss::None);
-        (self.retry, self.holds_until) = Default::default();
+
+        self.durable = last;
+        self.loss = Loss::None;
+        self.retry = Retry::default();
+        self.holds_until = None;
         self.answer(last, true)
     }
 
@@ -200,20 +216,29 @@ impl StoredSnapshots {
         self.answer(last, false)
     }
 
+    /// The answer for the operators, if any wait. Those who need a later snapshot go on waiting.
     fn answer(&mut self, last: Index, is_durable: bool) -> Option<SnapshotAction> {
-        self.requested = Some(self.requested?).filter(|wanted| *wanted > last);
+        let wanted = self.requested?;
+        if wanted <= last {
+            self.requested = None;
+        }
         Some(SnapshotAction::Answer { last, is_durable })
     }
 
     /// The log waits only for a snapshot that can come. A follower needs further entries to learn of a commit,
     /// and a disk that cannot hold the data still serves until it is full.
     pub(super) fn hold_log(&mut self, facts: &Facts) {
-        let node = facts.node;
-        let end = || if node.is_leader() { node.log().last().index } else { node.commit_index() };
-        let can_come =
-            || end() > self.compacted && facts.settings.is_on && self.lack(node).is_none();
         let has_hope = self.holds_until.is_none_or(|until| facts.now < until);
-        self.holds_log = facts.is_full && can_come() && has_hope && Safeguard::HoldsLog.is_on();
+        self.holds_log = facts.is_full
+            && self.snapshot_can_come(facts)
+            && has_hope
+            && Safeguard::HoldsLog.is_on();
+    }
+
+    fn snapshot_can_come(&self, facts: &Facts) -> bool {
+        let node = facts.node;
+        let end = if node.is_leader() { node.log().last().index } else { node.commit_index() };
+        end > self.compacted && facts.settings.is_on && self.lack(node).is_none()
     }
 
     /// Cuts the log at the durable snapshot. Followers delay that, unless the disk is small or damaged.
@@ -222,20 +247,33 @@ impl StoredSnapshots {
         facts: &Facts,
         is_needed: impl Fn(Index) -> bool,
     ) -> Option<Input> {
-        let (index, compacted) = (self.durable, self.compacted);
-        self.damaged.take_if(|last| *last < compacted);
-        // A leader may have replaced the end of the log.
-        let within_log = |last: Index| last.min(facts.node.log().last().index);
-        self.damaged_log = self.damaged_log.map(within_log).filter(|last| *last > compacted);
-        if index <= compacted || index > facts.node.commit_index() || self.damaged >= Some(index) {
+        self.forget_obsolete_damage(facts.node);
+
+        let index = self.durable;
+        let is_new = index > self.compacted;
+        let is_committed = index <= facts.node.commit_index();
+        let is_intact = self.damaged < Some(index);
+        if !(is_new && is_committed && is_intact) {
             return None;
         }
+
         let is_urgent = self.damaged.or(self.damaged_log).or(facts.needs_room).is_some();
         if !is_urgent && is_needed(index) {
             return None;
         }
+
         self.compacted = index;
         Some(Input::SnapshotTaken { index })
+    }
+
+    /// Damage no longer matters once the log begins after it.
+    fn forget_obsolete_damage(&mut self, node: &Node) {
+        let compacted = self.compacted;
+        self.damaged.take_if(|last| *last < compacted);
+
+        // A leader may have replaced the end of the log.
+        let damaged_log = self.damaged_log.map(|last| last.min(node.log().last().index));
+        self.damaged_log = damaged_log.filter(|last| *last > compacted);
     }
 
     /// The snapshot with which the log begins, if it is this node's state and no damage is known.
@@ -243,7 +281,7 @@ impl StoredSnapshots {
         let base = facts.node.log().base().index;
         let is_own = self.loss == Loss::None && facts.applied >= base.max(Index(1));
         let is_whole = base > Index::ZERO && self.damaged < Some(base);
-        (is_own && is_whole && (facts.is_sendable)()).then_some(base)
+        if is_own && is_whole && (facts.is_sendable)() { Some(base) } else { None }
     }
 
     /// Whether the machine has a state that is worth a snapshot, and the storage is free for it.
@@ -258,10 +296,11 @@ impl StoredSnapshots {
         let is_needed = self.damaged >= Some(self.durable)
             || self.damaged_log.is_some_and(is_reached)
             || facts.needs_room.is_some_and(is_reached);
+
         let can_store = facts.settings.can_rewrite || facts.applied > self.submitted;
         let is_on = facts.settings.is_on || self.loss == Loss::Restored;
         let may_try = is_on && can_store && self.retry.is_due(facts);
-        self.requested.is_some() || is_needed && may_try
+        self.requested.is_some() || (is_needed && may_try)
     }
 
     fn is_writing(&self) -> bool {
