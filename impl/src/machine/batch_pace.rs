@@ -33,7 +33,8 @@ impl BatchPace {
         if took <= self.quick {
             self.entries = self.entries.max(2 * entries);
         } else if took > 2 * self.quick {
-            self.entries = ((entries as f64 * self.quick.div_duration_f64(took)) as usize).max(1);
+            let quick_share = self.quick.div_duration_f64(took);
+            self.entries = ((entries as f64 * quick_share) as usize).max(1);
         }
         self.last_end = ended;
     }

@@ -52,18 +52,23 @@ pub(crate) enum StoreStage {
 impl StoreOwner {
     /// Refuses a store whose checkpoint names `found`, unless this owner may continue with it.
     pub(super) fn admit(self, found: StoreOwner) -> Result<(), String> {
-        let (own, DirectoryIdentity { cluster, node, incarnation }) =
-            (self.directory, found.directory);
         if found.stage == StoreStage::Salvaged && self.stage != StoreStage::Salvaged {
             return Err(format!(
                 "{WRONG_STORE}. The store holds a salvaged state, which can only found a new cluster. Give \
                  this node its own store, or an empty one if it joins"
             ));
         }
-        let whose = match found.directory {
-            same if same == own => return Ok(()),
-            _ if cluster != own.cluster => "another cluster",
-            _ => "another node, or to an earlier directory of this one",
+
+        let own = self.directory;
+        if found.directory == own {
+            return Ok(());
+        }
+
+        let DirectoryIdentity { cluster, node, incarnation } = found.directory;
+        let whose = if cluster == own.cluster {
+            "another node, or to an earlier directory of this one"
+        } else {
+            "another cluster"
         };
         Err(format!(
             "{WRONG_STORE}. The store belongs to {whose}: its checkpoint names \
@@ -81,11 +86,15 @@ impl StoreOwner {
 
     fn parse(mut bytes: &[u8]) -> Option<StoreOwner> {
         let mut next = || number(&mut bytes).ok();
-        let (format, cluster, node, incarnation) = (next()?, next()?, NodeId(next()?), next()?);
+        if next()? != OWNER {
+            return None;
+        }
+
+        let directory =
+            DirectoryIdentity { cluster: next()?, node: NodeId(next()?), incarnation: next()? };
         let stages = [StoreStage::Running, StoreStage::Founding, StoreStage::Salvaged];
         let stage = *stages.get(usize::try_from(next()?).ok()?)?;
-        let directory = DirectoryIdentity { cluster, node, incarnation };
-        (format == OWNER && bytes.is_empty()).then_some(StoreOwner { directory, stage })
+        if bytes.is_empty() { Some(StoreOwner { directory, stage }) } else { None }
     }
 }
 
@@ -94,31 +103,46 @@ impl<M: StateMachine> Sessions<M> {
     pub(super) fn checkpoint_at(&self, last: EntryId) -> io::Result<Vec<u8>> {
         let mut bytes = [FORMAT, last.term.0, last.index.0].map(u64::to_le_bytes).concat();
         self.capture()(&mut bytes)?;
-        let mut owner = self.owner.into_iter().flat_map(StoreOwner::numbers);
-        owner.try_for_each(|it| put(&mut bytes, it))?;
+        if let Some(owner) = self.owner {
+            for number in owner.numbers() {
+                put(&mut bytes, number)?;
+            }
+        }
+
         let checksum = xxh3_64(&bytes);
-        put(&mut bytes, checksum).map(|()| bytes)
+        put(&mut bytes, checksum)?;
+        Ok(bytes)
     }
 
     /// Reads the checkpoint of the machine's store, and takes over its sessions and its level.
     pub(super) fn load_checkpoint(&mut self) -> Result<Option<StoreCheckpoint>, String> {
-        let bytes = self.machine.durable_state().map(|store| store.checkpoint()).transpose();
-        let bytes = bytes.map_err(|error| format!("its store cannot be read: {error}"))?.flatten();
-        let Some(bytes) = bytes else { return Ok(None) };
+        let Some(store) = self.machine.durable_state() else { return Ok(None) };
+        let stored =
+            store.checkpoint().map_err(|error| format!("its store cannot be read: {error}"))?;
+        let Some(bytes) = stored else { return Ok(None) };
+
         let (last, mut rest) = open(&bytes).ok_or(DAMAGED)?;
         self.restore_own(&mut rest).map_err(|error| error.to_string())?;
-        let owner = (!rest.is_empty()).then(|| StoreOwner::parse(rest).ok_or(DAMAGED));
-        Ok(Some(StoreCheckpoint { last, owner: owner.transpose()? }))
+
+        let owner =
+            if rest.is_empty() { None } else { Some(StoreOwner::parse(rest).ok_or(DAMAGED)?) };
+        Ok(Some(StoreCheckpoint { last, owner }))
     }
 }
 
 /// The entry of a checkpoint, and the bytes from its sessions on.
 fn open(checkpoint: &[u8]) -> Option<(EntryId, &[u8])> {
     let (mut rest, checksum) = checkpoint.split_last_chunk()?;
-    let is_intact = xxh3_64(rest) == u64::from_le_bytes(*checksum);
+    if xxh3_64(rest) != u64::from_le_bytes(*checksum) {
+        return None;
+    }
+
     let mut next = || number(&mut rest).ok();
-    let (format, term, index) = (next()?, Term(next()?), Index(next()?));
-    (is_intact && format == FORMAT).then_some((EntryId { term, index }, rest))
+    if next()? != FORMAT {
+        return None;
+    }
+    let last = EntryId { term: Term(next()?), index: Index(next()?) };
+    Some((last, rest))
 }
 
 #[cfg(test)]

@@ -91,11 +91,14 @@ impl<M: StateMachine> Sessions<M> {
         if !self.is_durable() {
             return Ok(());
         }
-        let mut commit = || {
-            let bytes = self.checkpoint_at(last)?;
-            self.machine.durable_state().map_or(Ok(()), |store| store.commit(&bytes))
-        };
-        commit().map_err(|error| format!("its store cannot commit entry {}: {error}", last.index))
+
+        let committed = self.commit_store(last);
+        committed.map_err(|error| format!("its store cannot commit entry {}: {error}", last.index))
+    }
+
+    fn commit_store(&mut self, last: EntryId) -> io::Result<()> {
+        let checkpoint = self.checkpoint_at(last)?;
+        self.machine.durable_state().map_or(Ok(()), |store| store.commit(&checkpoint))
     }
 
     /// Brings the machine to an entry from which this log continues, and returns that entry. `snapshot` is
@@ -105,48 +108,73 @@ impl<M: StateMachine> Sessions<M> {
         log: &Log,
         snapshot: Option<StateBytes>,
     ) -> Result<EntryId, String> {
-        let (base, end) = (log.base(), log.last().index);
-        let is_real = snapshot.as_ref().is_some_and(|it| !it.is_stub());
-        if !is_real && let Some(typed) = self.typed_parts() {
+        let base = log.base();
+        let real_snapshot = snapshot.as_ref().filter(|it| !it.is_stub());
+        if real_snapshot.is_none()
+            && let Some(typed) = self.typed_parts()
+        {
             typed.check_unused()?;
         }
+
         if let Some(replaced) = self.awaited_replacement() {
             // An interrupted restore may have left a peer's checkpoint.
             if !replaced.is_saved() {
                 self.own_checkpoint(None)?;
             }
-            let snapshot = snapshot.filter(|_| is_real);
-            return snapshot.map_or(Ok(EntryId::ZERO), |it| self.resume_from(base, &it));
+            return real_snapshot.map_or(Ok(EntryId::ZERO), |it| self.resume_from(base, it));
         }
-        let checkpoint = self.own_checkpoint(is_real.then_some(base))?;
-        let is_salvage = self.owner.is_some_and(|it| it.stage == StoreStage::Salvaged);
-        match (checkpoint.map(|it| (it.last, it.owner)), snapshot) {
-            (Some((last, owner)), _) if last == base || log.contains(last) => {
-                if owner.is_none() && self.owner.is_some() {
-                    self.commit(last)?;
-                }
-                Ok(last)
-            }
-            // The store has more than the intact part of a damaged log.
-            (Some((last, Some(_))), _) if is_salvage && last.index > end => Ok(last),
-            (Some((last, _)), _) if last.index >= base.index => Err(format!(
-                "the state machine's store has entry {} of term {}, and the log, which ends with entry \
-                 {end}, does not. The store belongs to another node, or the directory is an old copy",
-                last.index, last.term
-            )),
-            (checkpoint, Some(snapshot)) if snapshot.is_stub() && self.is_durable() => {
-                Err(format!(
-                    "the state machine's store ends with entry {}, but it had committed entry {}, and the log \
+
+        let restorable = if real_snapshot.is_some() { Some(base) } else { None };
+        let checkpoint = self.own_checkpoint(restorable)?;
+        if let Some(checkpoint) = checkpoint
+            && checkpoint.last.index >= base.index
+        {
+            return self.resume_from_store(checkpoint, log);
+        }
+
+        // The machine is behind the log, so only the snapshot can fill the gap.
+        match snapshot {
+            Some(snapshot) if snapshot.is_stub() && self.is_durable() => Err(format!(
+                "the state machine's store ends with entry {}, but it had committed entry {}, and the log \
                  was compacted up to there. The store was lost or replaced, or its `commit` does not sync",
-                    checkpoint.map_or(Index::ZERO, |(last, _)| last.index),
-                    base.index
-                ))
-            }
-            (_, Some(snapshot)) => self.resume_from(base, &snapshot),
-            (_, None) => Ok(base),
+                checkpoint.map_or(Index::ZERO, |it| it.last.index),
+                base.index
+            )),
+            Some(snapshot) => self.resume_from(base, &snapshot),
+            None => Ok(base),
         }
     }
 
+    /// Continues with a store that is not behind the log, if the log has the store's last entry.
+    fn resume_from_store(
+        &mut self,
+        checkpoint: StoreCheckpoint,
+        log: &Log,
+    ) -> Result<EntryId, String> {
+        let StoreCheckpoint { last, owner } = checkpoint;
+        if last == log.base() || log.contains(last) {
+            // The new checkpoint names the owner.
+            if owner.is_none() && self.owner.is_some() {
+                self.commit(last)?;
+            }
+            return Ok(last);
+        }
+
+        let end = log.last().index;
+        let is_salvage = self.owner.is_some_and(|it| it.stage == StoreStage::Salvaged);
+        // The store has more than the intact part of a damaged log.
+        if is_salvage && owner.is_some() && last.index > end {
+            return Ok(last);
+        }
+
+        Err(format!(
+            "the state machine's store has entry {} of term {}, and the log, which ends with entry \
+             {end}, does not. The store belongs to another node, or the directory is an old copy",
+            last.index, last.term
+        ))
+    }
+
+    /// Restores the snapshot up to `last`.
     fn resume_from(&mut self, last: EntryId, snapshot: &StateBytes) -> Result<EntryId, String> {
         self.save_replaced_state(|| ())?;
         self.restore(snapshot.reader()).map_err(|error| error.to_string())?;
@@ -163,6 +191,7 @@ impl<M: StateMachine> Sessions<M> {
         let Some((own, found)) = self.owner.zip(checkpoint.owner) else {
             return Ok(Some(checkpoint));
         };
+
         // A machine whose snapshot is a copy of its file restores the leader's checkpoint too. If it crashes
         // before its own commit, it has to restore again.
         let is_from_snapshot = restorable == Some(checkpoint.last)

@@ -6,6 +6,7 @@
 
 use std::fs::File;
 use std::io::{self, BufReader, BufWriter, Read, Write};
+use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -63,6 +64,7 @@ impl<W: Write> HashedState<W> {
         let mut buffered = BufWriter::with_capacity(BYTES_PER_PAUSE, &mut self);
         write(&mut buffered).and_then(|()| buffered.flush())?;
         drop(buffered);
+
         // The machine may have ignored the error.
         if self.has_failed {
             return Err(io::Error::other("an earlier part could not be written"));
@@ -99,8 +101,11 @@ impl ExportReader {
         if length < HEAD as u64 || number(&mut file)?.to_le_bytes() != FORMAT {
             return Err(invalid("it is no file of `Handle::export`, or a newer version wrote it"));
         }
-        let last = EntryId { term: Term(number(&mut file)?), index: Index(number(&mut file)?) };
-        let head = ExportHead { last, level: ClusterLevel::from_number(number(&mut file)?) };
+
+        let term = Term(number(&mut file)?);
+        let index = Index(number(&mut file)?);
+        let level = ClusterLevel::from_number(number(&mut file)?);
+        let head = ExportHead { last: EntryId { term, index }, level };
         let length = length.checked_sub((HEAD + OUT_LEN) as u64).ok_or_else(damaged)?;
         Ok(ExportReader { head, file, length })
     }
@@ -110,6 +115,7 @@ impl ExportReader {
         let mut state = (&mut self.file).take(self.length);
         let (hash, _) =
             HashedState::new(self.head, out).take(|out| io::copy(&mut state, out).map(drop))?;
+
         let mut stored = [0; OUT_LEN];
         self.file.read_exact(&mut stored)?;
         if hash == stored { Ok(hash) } else { Err(damaged()) }
@@ -162,18 +168,22 @@ impl<M: StateMachine, H: NodeHost> MachineThread<M, H> {
         if self.can_commit && self.machine.is_durable() {
             self.commit(last)?;
         }
+
         let head = ExportHead { last, level: *self.machine.level().borrow() };
         let write = self.machine.machine.snapshot();
-        let (node, alive) = (self.snapshots.taken.clone(), self.snapshots.alive.clone());
+        let node = self.snapshots.taken.clone();
+        let alive = self.snapshots.alive.clone();
+
         // Without a thread, the job is dropped, and the caller gets an error.
         let _ = self.host.spawn(move || {
             let is_wanted = || !node.is_closed() && !job.answer.is_closed();
-            let save = std::panic::AssertUnwindSafe(|| save(&job.path, head, write, is_wanted));
-            let saved = std::panic::catch_unwind(save)
+            let saved = catch_unwind(AssertUnwindSafe(|| save(&job.path, head, write, is_wanted)))
                 .unwrap_or_else(|_| Err(io::Error::other("the state machine has panicked")));
+
             if saved.is_ok() {
                 info!(index = last.index.0, file = %job.path.display(), "exported the state");
             }
+            // Without an answer, the caller hears that the node has stopped.
             if saved.is_ok() || !node.is_closed() {
                 let _ = job.answer.send(saved.map(|()| last));
             }
@@ -190,6 +200,7 @@ pub(super) fn save(
     is_wanted: impl Fn() -> bool,
 ) -> io::Result<()> {
     refuse_other_file(path)?;
+
     let mut draft = PartialFile::create(path, is_wanted)?;
     draft.write_all(&head.to_bytes())?;
     let (hash, _) = HashedState::new(head, &mut draft).take(write)?;
@@ -199,16 +210,20 @@ pub(super) fn save(
 
 /// A wrong path must not replace the store or a file of the node.
 fn refuse_other_file(path: &Path) -> io::Result<()> {
-    let is_export = match std::fs::metadata(path) {
+    let found = match std::fs::metadata(path) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(()),
-        found => {
-            found?.is_file() && {
-                let mut first = Vec::new();
-                File::open(path)?.take(FORMAT.len() as u64).read_to_end(&mut first)?;
-                first.is_empty() || first == FORMAT
-            }
-        }
+        found => found?,
     };
+    if found.is_file() && is_empty_or_export(path)? {
+        return Ok(());
+    }
+
     let why = "it exists, and is no earlier export. Choose another name";
-    if is_export { Ok(()) } else { Err(io::Error::new(io::ErrorKind::AlreadyExists, why)) }
+    Err(io::Error::new(io::ErrorKind::AlreadyExists, why))
+}
+
+fn is_empty_or_export(path: &Path) -> io::Result<bool> {
+    let mut first = Vec::new();
+    File::open(path)?.take(FORMAT.len() as u64).read_to_end(&mut first)?;
+    Ok(first.is_empty() || first == FORMAT)
 }

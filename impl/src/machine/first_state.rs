@@ -42,12 +42,8 @@ fn continuing(last: EntryId) -> EntryId {
 }
 
 fn described(last: EntryId, hash: Hash, bytes: u64) -> FirstSnapshot {
-    let [a, b, c, d, e, f, g, h, ..] = *hash.as_bytes();
-    FirstSnapshot {
-        last: continuing(last),
-        digest: u64::from_le_bytes([a, b, c, d, e, f, g, h]),
-        bytes,
-    }
+    let start = hash.as_bytes().first_chunk().expect("a hash has more than eight bytes");
+    FirstSnapshot { last: continuing(last), digest: u64::from_le_bytes(*start), bytes }
 }
 
 impl<M: StateMachine> Sessions<M> {
@@ -58,11 +54,18 @@ impl<M: StateMachine> Sessions<M> {
         own: DirectoryIdentity,
         out: &mut dyn Write,
     ) -> Result<Option<FirstSnapshot>, FirstStateError> {
+        // Loading a checkpoint replaces the limits by the stored ones.
         let limits = self.limits();
         let checkpoint = self.load_checkpoint().map_err(FirstStateError::Machine)?;
         self.forget_sessions(limits);
+
         let refusal = match (source, checkpoint) {
-            (FirstState::Export(path), None) => return self.copy_export(path, out).map(Some),
+            (FirstState::Export(path), None) => {
+                let copied = self.copy_export(path, out);
+                return copied
+                    .map(Some)
+                    .map_err(|error| FirstStateError::Export(path.clone(), error));
+            }
             (FirstState::Export(_), Some(_)) => {
                 "the state machine's store has a checkpoint, and the export would replace its data. \
                  Start with an empty store"
@@ -78,23 +81,20 @@ impl<M: StateMachine> Sessions<M> {
         Err(FirstStateError::Machine(refusal.to_owned()))
     }
 
-    fn copy_export(
-        &mut self,
-        path: &Path,
-        out: &mut dyn Write,
-    ) -> Result<FirstSnapshot, FirstStateError> {
-        let mut copy = || {
-            let export = ExportReader::open(path)?;
-            let ExportHead { last, level } = export.head;
-            self.raise(level).map_err(io::Error::other)?;
-            self.capture()(out)?;
-            let bytes = export.length;
-            Ok(described(last, export.copy(out)?, bytes))
-        };
-        copy().map_err(|error| FirstStateError::Export(path.to_path_buf(), error))
+    fn copy_export(&mut self, path: &Path, out: &mut dyn Write) -> io::Result<FirstSnapshot> {
+        let export = ExportReader::open(path)?;
+        let ExportHead { last, level } = export.head;
+        let bytes = export.length;
+
+        // An export has only the machine's bytes. A snapshot begins with the level and the sessions.
+        self.raise(level).map_err(io::Error::other)?;
+        self.capture()(out)?;
+        let hash = export.copy(out)?;
+        Ok(described(last, hash, bytes))
     }
 
-    /// A durable machine keeps its data where it is, and its log begins with a stub.
+    /// Takes the data that the machine has. A durable machine keeps that data where it is, and its log begins with
+    /// a stub.
     fn adopt(
         &mut self,
         source: &FirstState,
@@ -102,20 +102,11 @@ impl<M: StateMachine> Sessions<M> {
         own: DirectoryIdentity,
         out: &mut dyn Write,
     ) -> Result<Option<FirstSnapshot>, String> {
-        let unreadable = |error| format!("its state cannot be saved for the new cluster: {error}");
         let last = checkpoint.map_or(FIRST, |it| continuing(it.last));
-        let head = ExportHead { last, level: *self.level().borrow() };
         if !self.is_durable() {
-            self.capture()(out).map_err(unreadable)?;
-            let taken = HashedState::new(head, out).take(self.machine.snapshot());
-            let (mut hash, bytes) = taken.map_err(unreadable)?;
-            // The bytes of a hash map differ from founder to founder.
-            if let Some(digest) = self.typed_parts().and_then(|typed| typed.hash_map_digest()) {
-                let write = |out: &mut dyn Write| out.write_all(&digest.to_le_bytes());
-                hash = HashedState::new(head, io::sink()).take(write).map_err(unreadable)?.0;
-            }
-            return Ok(Some(described(last, hash, bytes)));
+            return self.copy_machine(last, out).map(Some).map_err(unreadable);
         }
+
         // Release 3 took no snapshot before the first commit, so a store need not be able to write one.
         let may_fail = *source == FirstState::UnownedStore
             && checkpoint.is_none()
@@ -134,10 +125,25 @@ impl<M: StateMachine> Sessions<M> {
         if bytes == 0 && checkpoint.is_none() {
             return Ok(None);
         }
+
         out.write_all(&STUB).map_err(unreadable)?;
         self.owner = Some(StoreOwner { directory: own, stage: StoreStage::Founding });
         self.commit(last)?;
         Ok(Some(described(last, hash, bytes)))
+    }
+
+    /// Writes a real snapshot of the machine.
+    fn copy_machine(&self, last: EntryId, out: &mut dyn Write) -> io::Result<FirstSnapshot> {
+        let head = ExportHead { last, level: *self.level().borrow() };
+        self.capture()(out)?;
+        let (mut hash, bytes) = HashedState::new(head, out).take(self.machine.snapshot())?;
+
+        // The bytes of a hash map differ from founder to founder.
+        if let Some(digest) = self.typed_parts().and_then(|typed| typed.hash_map_digest()) {
+            let write = |out: &mut dyn Write| out.write_all(&digest.to_le_bytes());
+            (hash, _) = HashedState::new(head, io::sink()).take(write)?;
+        }
+        Ok(described(last, hash, bytes))
     }
 
     /// The hash and the length of the machine's snapshot.
@@ -147,6 +153,10 @@ impl<M: StateMachine> Sessions<M> {
         catch_unwind(AssertUnwindSafe(take))
             .unwrap_or_else(|_| Err(io::Error::other("the state machine has panicked")))
     }
+}
+
+fn unreadable(error: io::Error) -> String {
+    format!("its state cannot be saved for the new cluster: {error}")
 }
 
 /// Whether no node continues from this checkpoint, so that the founder `own` may take the store.

@@ -53,14 +53,18 @@ impl ClusterLevel {
 
     /// The higher number of each part.
     pub(crate) fn join(self, other: ClusterLevel) -> ClusterLevel {
-        let (library, machine) = (self.library.max(other.library), self.machine.max(other.machine));
-        ClusterLevel { library, machine }
+        ClusterLevel {
+            library: self.library.max(other.library),
+            machine: self.machine.max(other.machine),
+        }
     }
 
     /// The lower number of each part.
     pub(crate) fn meet(self, other: ClusterLevel) -> ClusterLevel {
-        let (library, machine) = (self.library.min(other.library), self.machine.min(other.machine));
-        ClusterLevel { library, machine }
+        ClusterLevel {
+            library: self.library.min(other.library),
+            machine: self.machine.min(other.machine),
+        }
     }
 
     /// The library's part in the lower half, and the state machine's in the upper one.
@@ -102,6 +106,7 @@ impl ClusterLevel {
                      start the program that has this store",
                 ));
             }
+            // Level zero has written nothing, so these bytes belong to the rest.
             _ => (ClusterLevel::default(), first.to_vec()),
         };
         Ok((level, io::Cursor::new(unread).chain(from)))

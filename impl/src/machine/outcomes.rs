@@ -40,6 +40,7 @@ impl RecentOutcomes {
         if kept.waiting == 0 {
             return;
         }
+
         kept.bytes += outcomes.iter().map(weight).sum::<usize>();
         kept.outcomes.extend(outcomes);
         while kept.bytes > MOST_BYTES
@@ -47,6 +48,7 @@ impl RecentOutcomes {
         {
             kept.bytes -= weight(&oldest);
         }
+
         drop(kept);
         self.grown.notify_waiters();
     }

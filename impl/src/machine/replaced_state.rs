@@ -30,7 +30,11 @@ pub(crate) struct ReplacedState {
 impl ReplacedState {
     pub(crate) fn of(storage: &DiskStorage) -> Option<ReplacedState> {
         let register = storage.register();
-        register.may_lack_state().then(|| ReplacedState {
+        if !register.may_lack_state() {
+            return None;
+        }
+
+        Some(ReplacedState {
             register,
             file: storage.path().join(REPLACED),
             last: storage.recovered().log.base(),
@@ -53,6 +57,7 @@ impl<M: StateMachine> Sessions<M> {
     pub(super) fn save_replaced_state(&self, advance: impl Fn()) -> Result<(), String> {
         let unsaved = self.awaited_replacement().filter(|it| !it.is_saved());
         let Some(ReplacedState { file, last, .. }) = unsaved else { return Ok(()) };
+
         let head = ExportHead { last: *last, level: *self.level().borrow() };
         let goes_on = || {
             advance();
@@ -65,6 +70,7 @@ impl<M: StateMachine> Sessions<M> {
                 file.display()
             )
         })?;
+
         warn!(
             file = %file.display(),
             "another founder's state replaces the data of this node, which is saved as an export. Delete \
@@ -76,6 +82,7 @@ impl<M: StateMachine> Sessions<M> {
     /// Commits a restored snapshot.
     pub(super) fn commit_restored(&mut self, last: EntryId) -> Result<(), String> {
         self.commit(last)?;
+
         let Some(replaced) = self.replaced.take() else { return Ok(()) };
         let noted = replaced.register.choose(ChoiceEvent::Restored);
         noted.map(drop).map_err(|error| format!("the end of its restore cannot be saved: {error}"))

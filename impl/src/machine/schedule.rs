@@ -95,16 +95,20 @@ impl SnapshotSchedule {
         if self.entries_per_snapshot == u64::MAX {
             return false;
         }
-        let counted = std::mem::replace(&mut self.padding, self.budget.padding());
-        let bytes = bytes + self.padding - counted;
-        self.bytes += bytes;
-        last.0 - self.covered.0 >= self.entries_per_snapshot
+
+        let padding = self.budget.padding();
+        self.bytes += bytes + padding - self.padding;
+        self.padding = padding;
+
+        let entries = last.0 - self.covered.0;
+        entries >= self.entries_per_snapshot
             || self.bytes >= self.budget.of_snapshots(1, self.reads_state)
     }
 
     /// A snapshot up to `last` was begun or restored.
     pub(crate) fn covered(&mut self, last: Index) {
-        (self.covered, self.bytes) = (last, 0);
+        self.covered = last;
+        self.bytes = 0;
     }
 }
 

@@ -51,23 +51,25 @@ impl Snapshots {
     ) -> bool {
         let Ok(room) = self.taken.clone().try_reserve_owned() else { return false };
         let write = machine.snapshot();
-        let page = SnapshotSink {
+        let sink = SnapshotSink {
             cutter: Cutter::new(&self.chunks),
             node: self.taken.clone(),
             metrics: Arc::clone(&self.metrics),
             counted: 0,
         };
-        let (chunks, metrics) = (self.chunks.clone(), Arc::clone(&self.metrics));
+
+        let chunks = self.chunks.clone();
+        let metrics = Arc::clone(&self.metrics);
         let alive = self.alive.clone();
         let started = host.spawn(move || {
             // Makes room first. Chunks of a broken transfer stay.
             chunks.sweep();
-            let written = || written(last, write, page);
-            let taken = catch_unwind(AssertUnwindSafe(written));
+            let taken = catch_unwind(AssertUnwindSafe(|| write_snapshot(last, write, sink)));
             if matches!(taken, Ok(Err(_))) {
                 // Frees what the abandoned snapshot has written, because the disk may be full.
                 chunks.sweep();
             }
+
             let is_snapshot = matches!(taken, Ok(Ok(_)));
             room.send(taken);
             if is_snapshot {
@@ -75,6 +77,7 @@ impl Snapshots {
             }
             drop(alive);
         });
+
         if let Err(error) = &started {
             warn!(%error, "no thread for the snapshot, which is taken later");
             // There is room, because the closure has dropped its reservation.
@@ -84,26 +87,29 @@ impl Snapshots {
     }
 }
 
-/// Writes a snapshot.
-fn written(
+/// Lets the machine's captured state write itself into the sink.
+fn write_snapshot(
     last: EntryId,
     write: impl FnOnce(&mut dyn Write) -> io::Result<()>,
-    mut page: SnapshotSink,
+    mut sink: SnapshotSink,
 ) -> TakenSnapshot {
     let index = last.index.0;
     let _within = info_span!("snapshot", index).entered();
     info!("started to write a snapshot");
-    page.metrics.snapshot_bytes.set(0);
-    let written = write(&mut page).and_then(|()| page.cutter.finish());
-    page.count();
+    sink.metrics.snapshot_bytes.set(0);
+
+    let written = write(&mut sink).and_then(|()| sink.cutter.finish());
+    sink.count();
+
     match written {
         Ok(bytes) => {
-            info!(index, bytes = bytes.len(), new = page.cutter.new_bytes, "took a snapshot");
+            info!(index, bytes = bytes.len(), new = sink.cutter.new_bytes, "took a snapshot");
             Ok(MachineState { last, bytes })
         }
-        Err(error) if page.node.is_closed() => Err((last.index, error.to_string())),
+        // A node that stops abandons its snapshot, which is no failure.
+        Err(error) if sink.node.is_closed() => Err((last.index, error.to_string())),
         Err(error) => {
-            page.metrics.snapshots_failed.inc();
+            sink.metrics.snapshots_failed.inc();
             warn!(index, %error, "the snapshot failed, so the log was not compacted");
             Err((last.index, error.to_string()))
         }

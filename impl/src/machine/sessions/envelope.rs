@@ -69,11 +69,9 @@ pub(crate) fn close(session: SessionId) -> Payload {
 /// Encodes a piece of a long entry.
 pub(crate) fn piece(piece: Piece<'_>) -> Payload {
     let Piece { first, offset, is_last, bytes } = piece;
-    with_trailer(
-        bytes.to_vec(),
-        &[first.unwrap_or(Index::ZERO).0, offset],
-        if is_last { LAST_PIECE } else { PIECE },
-    )
+    let first = first.unwrap_or(Index::ZERO);
+    let kind = if is_last { LAST_PIECE } else { PIECE };
+    with_trailer(bytes.to_vec(), &[first.0, offset], kind)
 }
 
 /// Encodes the request to raise the level.
@@ -83,6 +81,7 @@ pub(crate) fn rise(level: ClusterLevel) -> Payload {
 
 /// The place in an entry at which a command ends. `None` if no command ends in this entry.
 pub(crate) fn command_end(entry: &[u8]) -> Option<usize> {
+    // The last piece of a long entry ends like that entry, before its own trailer.
     let whole = match *entry.last()? {
         LAST_PIECE => &entry[..entry.len().checked_sub(PIECE_TRAILER)?],
         _ => entry,
@@ -96,7 +95,9 @@ pub(crate) fn command_end(entry: &[u8]) -> Option<usize> {
 
 fn with_trailer(mut command: Vec<u8>, numbers: &[u64], kind: u8) -> Payload {
     command.reserve_exact(numbers.len() * 8 + 1);
-    numbers.iter().for_each(|number| command.extend_from_slice(&number.to_le_bytes()));
+    for number in numbers {
+        command.extend_from_slice(&number.to_le_bytes());
+    }
     command.push(kind);
     command.into()
 }
@@ -134,24 +135,23 @@ pub(crate) fn read(bytes: &[u8]) -> Option<LoggedRequest<'_>> {
             Some(LoggedRequest::Named(name, command))
         }
         OPEN if rest.is_empty() => Some(LoggedRequest::Open),
-        CLOSE => {
-            let (rest, session) = number(rest)?;
-            rest.is_empty().then_some(LoggedRequest::Close(SessionId(session)))
-        }
+        CLOSE => Some(LoggedRequest::Close(SessionId(only_number(rest)?))),
         PIECE | LAST_PIECE => {
             let (rest, offset) = number(rest)?;
             let (bytes, first) = number(rest)?;
             // No entry has the index 0, so 0 means `None`.
-            let first = Some(Index(first)).filter(|first| *first > Index::ZERO);
+            let first = if first == 0 { None } else { Some(Index(first)) };
             let is_last = *kind == LAST_PIECE;
             Some(LoggedRequest::Piece(Piece { first, offset, is_last, bytes }))
         }
-        RISE => {
-            let (rest, level) = number(rest)?;
-            rest.is_empty().then_some(LoggedRequest::Rise(ClusterLevel::from_number(level)))
-        }
+        RISE => Some(LoggedRequest::Rise(ClusterLevel::from_number(only_number(rest)?))),
         _ => None,
     }
+}
+
+/// The number that these bytes are, if they are nothing else.
+fn only_number(bytes: &[u8]) -> Option<u64> {
+    Some(u64::from_le_bytes(bytes.try_into().ok()?))
 }
 
 /// Splits off the last number.

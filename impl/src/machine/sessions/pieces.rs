@@ -75,10 +75,12 @@ impl Pieces {
         if bytes.is_empty() || command.length as u64 != offset {
             return Err(ProposeError::Unreadable);
         }
+
         command.pieces.push(bytes.into());
         if is_last {
             return Ok(Some(command.pieces.concat()));
         }
+
         command.length += bytes.len();
         command.used = at;
         self.0.insert(first, command);
@@ -99,8 +101,8 @@ impl Pieces {
     fn trim(&mut self) {
         while self.0.values().map(|command| command.length).sum::<usize>() > KEPT {
             let oldest = self.0.iter().min_by_key(|(_, command)| command.used);
-            let oldest = oldest.map(|(first, _)| *first);
-            oldest.map(|first| self.0.remove(&first));
+            let Some((&first, _)) = oldest else { break };
+            self.0.remove(&first);
         }
     }
 
@@ -109,10 +111,12 @@ impl Pieces {
     pub(crate) fn write(&self, out: &mut dyn Write) -> io::Result<()> {
         put(out, self.0.len() as u64)?;
         for (first, PartialCommand { used, length, pieces }) in &self.0 {
-            [first.0, used.0, *length as u64]
-                .into_iter()
-                .try_for_each(|number| put(out, number))?;
-            pieces.iter().try_for_each(|piece| out.write_all(piece))?;
+            put(out, first.0)?;
+            put(out, used.0)?;
+            put(out, *length as u64)?;
+            for piece in pieces {
+                out.write_all(piece)?;
+            }
         }
         Ok(())
     }
@@ -121,12 +125,13 @@ impl Pieces {
     pub(crate) fn read(from: &mut dyn Read) -> io::Result<Pieces> {
         let mut all = BTreeMap::new();
         for _ in 0..number(from)? {
-            let (first, used, length) = (Index(number(from)?), Index(number(from)?), number(from)?);
+            let first = Index(number(from)?);
+            let used = Index(number(from)?);
+            let length = number(from)?;
             let whole = bytes(from, length)?;
-            all.insert(
-                first,
-                PartialCommand { used, length: whole.len(), pieces: vec![whole.into()] },
-            );
+
+            let command = PartialCommand { used, length: whole.len(), pieces: vec![whole.into()] };
+            all.insert(first, command);
         }
         Ok(Pieces(all))
     }
@@ -144,8 +149,9 @@ pub(crate) fn cut(entry: &[u8]) -> impl Iterator<Item = Piece<'_>> {
             length @ ..=PIECE => length,
             length => PIECE.min(length - NAMED_TRAILER),
         };
-        let (is_last, bytes) = (length == rest.len(), &rest[..length]);
-        let piece = Piece { first: None, offset: offset as u64, is_last, bytes };
+
+        let is_last = length == rest.len();
+        let piece = Piece { first: None, offset: offset as u64, is_last, bytes: &rest[..length] };
         offset += length;
         Some(piece)
     })

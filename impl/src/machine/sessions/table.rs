@@ -36,7 +36,9 @@ impl UseOrder {
     }
 
     fn push(&mut self, at: Index, session: SessionId) {
-        self.earlier.extend(self.latest.replace((at, session)));
+        if let Some((before, other)) = self.latest.replace((at, session)) {
+            self.earlier.insert(before, other);
+        }
     }
 
     fn remove(&mut self, at: Index) {
@@ -76,6 +78,54 @@ impl SessionState {
             Some((last, _)) if *last < serial => Err(self.answers.len()),
             _ => self.answers.binary_search_by_key(&serial, |(serial, _)| *serial),
         }
+    }
+
+    /// Raises `open_from` to this number, and drops the answers before it.
+    fn forget_answers_before(&mut self, open_from: u64) {
+        if open_from <= self.open_from {
+            return;
+        }
+
+        self.open_from = open_from;
+        while self.answers.front().is_some_and(|(serial, _)| *serial < open_from) {
+            self.answers.pop_front();
+        }
+    }
+
+    fn write_to(&self, out: &mut dyn Write) -> io::Result<()> {
+        put(out, self.used.0)?;
+        put(out, self.open_from)?;
+        put(out, self.answers.len() as u64)?;
+
+        for (serial, answer) in &self.answers {
+            put(out, *serial)?;
+            match answer {
+                StoredAnswer::Kept(response) => {
+                    put(out, response.len() as u64)?;
+                    out.write_all(response)?;
+                }
+                // Snapshots are taken between batches, when every command has its answer.
+                StoredAnswer::TooLong | StoredAnswer::Soon => put(out, TOO_LONG)?,
+            }
+        }
+        Ok(())
+    }
+
+    fn read_from(from: &mut dyn Read) -> io::Result<SessionState> {
+        let used = Index(number(from)?);
+        let open_from = number(from)?;
+
+        // The map sorts the answers, whatever order the bytes have.
+        let mut answers = BTreeMap::new();
+        for _ in 0..number(from)? {
+            let serial = number(from)?;
+            let answer = match number(from)? {
+                TOO_LONG => StoredAnswer::TooLong,
+                length => StoredAnswer::Kept(bytes(from, length)?.into()),
+            };
+            answers.insert(serial, answer);
+        }
+        Ok(SessionState { used, open_from, answers: answers.into_iter().collect() })
     }
 }
 
@@ -119,6 +169,7 @@ impl SessionTable {
             self.used.remove(used);
             self.sessions.remove(&oldest);
         }
+
         let memory = SessionState { used: at, open_from: 0, answers: VecDeque::new() };
         self.sessions.insert(SessionId(at.0), Arc::new(memory));
         self.used.push(at, SessionId(at.0));
@@ -136,27 +187,25 @@ impl SessionTable {
         let Some(memory) = self.sessions.get_mut(&name.session) else {
             return Admission::Refuse(ProposeError::SessionExpired);
         };
+
         // Copies the session if a snapshot is being written from it.
         let memory = Arc::make_mut(memory);
-        self.used.renew(name.session, std::mem::replace(&mut memory.used, at), at);
-        if name.open_from > memory.open_from {
-            memory.open_from = name.open_from;
-            while memory.answers.front().is_some_and(|(serial, _)| *serial < name.open_from) {
-                memory.answers.pop_front();
-            }
-        }
+        self.used.renew(name.session, memory.used, at);
+        memory.used = at;
+        memory.forget_answers_before(name.open_from);
+
         if name.serial < memory.open_from {
             return Admission::Refuse(ProposeError::Withdrawn);
         }
+        // The oldest open command always has room. Otherwise none could ever end after later ones had
+        // taken all of it.
+        let has_room = name.serial - memory.open_from < self.limits.open_commands.max(1) as u64;
+
         match memory.place_of(name.serial).map(|place| &memory.answers[place].1) {
             Ok(StoredAnswer::Kept(response)) => Admission::Answer(response.to_vec()),
             Ok(StoredAnswer::TooLong) => Admission::Refuse(ProposeError::AnswerNotKept),
             Ok(StoredAnswer::Soon) => Admission::Soon,
-            // The oldest open command always has room. Otherwise none could ever end after later ones had
-            // taken all of it.
-            Err(_) if name.serial - memory.open_from >= self.limits.open_commands.max(1) as u64 => {
-                Admission::Refuse(ProposeError::TooManyOpen)
-            }
+            Err(_) if !has_room => Admission::Refuse(ProposeError::TooManyOpen),
             Err(place) => {
                 memory.answers.insert(place, (name.serial, StoredAnswer::Soon));
                 Admission::Apply
@@ -167,38 +216,27 @@ impl SessionTable {
     /// Stores the state machine's answer to a new command.
     pub(crate) fn answered(&mut self, name: CommandName, response: &Response) {
         // The session may have expired since, or the client may no longer need the answer.
-        let memory = self.sessions.get_mut(&name.session).map(Arc::make_mut);
-        if let Some(memory) = memory
-            && let Ok(place) = memory.place_of(name.serial)
-        {
-            memory.answers[place].1 = match response.len() <= self.limits.answer_bytes {
-                true => StoredAnswer::Kept(SmallVec::from_slice(response)),
-                false => StoredAnswer::TooLong,
-            };
-        }
+        let Some(memory) = self.sessions.get_mut(&name.session).map(Arc::make_mut) else { return };
+        let Ok(place) = memory.place_of(name.serial) else { return };
+
+        memory.answers[place].1 = if response.len() <= self.limits.answer_bytes {
+            StoredAnswer::Kept(SmallVec::from_slice(response))
+        } else {
+            StoredAnswer::TooLong
+        };
     }
 
     /// Writes the table. Numbers have eight bytes, and each answer follows its length.
     pub(crate) fn write(&self, out: &mut dyn Write) -> io::Result<()> {
         put(out, FORMAT)?;
-        numbers(self.limits).into_iter().try_for_each(|limit| put(out, limit))?;
+        for limit in numbers(self.limits) {
+            put(out, limit)?;
+        }
+
         put(out, self.sessions.len() as u64)?;
         for (session, memory) in &self.sessions {
             put(out, session.0)?;
-            put(out, memory.used.0)?;
-            put(out, memory.open_from)?;
-            put(out, memory.answers.len() as u64)?;
-            for (serial, answer) in &memory.answers {
-                put(out, *serial)?;
-                match answer {
-                    StoredAnswer::Kept(response) => {
-                        put(out, response.len() as u64)?;
-                        out.write_all(response)?;
-                    }
-                    // Snapshots are taken between batches, when every command has its answer.
-                    StoredAnswer::TooLong | StoredAnswer::Soon => put(out, TOO_LONG)?,
-                }
-            }
+            memory.write_to(out)?;
         }
         Ok(())
     }
@@ -215,6 +253,7 @@ impl SessionTable {
                  node",
             ));
         }
+
         let mut limit = || usize::try_from(number(from)?).map_err(io::Error::other);
         let stored =
             SessionLimits { sessions: limit()?, open_commands: limit()?, answer_bytes: limit()? };
@@ -225,24 +264,15 @@ impl SessionTable {
                  limits: set the same limits on every node"
             );
         }
+
         let mut table = SessionTable::new(stored);
         for _ in 0..number(from)? {
-            let (session, used) = (SessionId(number(from)?), Index(number(from)?));
-            let open_from = number(from)?;
-            let mut answers = BTreeMap::new();
-            for _ in 0..number(from)? {
-                let (serial, length) = (number(from)?, number(from)?);
-                let answer = match length {
-                    TOO_LONG => StoredAnswer::TooLong,
-                    length => StoredAnswer::Kept(bytes(from, length)?.into()),
-                };
-                answers.insert(serial, answer);
-            }
-            let answers = answers.into_iter().collect();
-            let memory = Arc::new(SessionState { used, open_from, answers });
-            let before =
-                (table.used.earlier.insert(used, session), table.sessions.insert(session, memory));
-            if before != (None, None) {
+            let session = SessionId(number(from)?);
+            let memory = SessionState::read_from(from)?;
+
+            let shares_entry = table.used.earlier.insert(memory.used, session).is_some();
+            let shares_id = table.sessions.insert(session, Arc::new(memory)).is_some();
+            if shares_entry || shares_id {
                 return Err(io::Error::other("the snapshot contains a session twice"));
             }
         }
@@ -304,8 +334,8 @@ pub(super) fn bytes(from: &mut dyn Read, length: u64) -> io::Result<Vec<u8>> {
     let mut bytes = Vec::new();
     // Memory grows only with the bytes that are really there, even if `length` is wrong.
     from.take(length).read_to_end(&mut bytes)?;
-    match bytes.len() as u64 == length {
-        true => Ok(bytes),
-        false => Err(io::ErrorKind::UnexpectedEof.into()),
+    if bytes.len() as u64 != length {
+        return Err(io::ErrorKind::UnexpectedEof.into());
     }
+    Ok(bytes)
 }
