@@ -27,7 +27,8 @@ impl<T> RequestTask<T> {
     pub(super) async fn outcome(mut self) -> Option<T> {
         match (&mut self.0).await {
             Ok(outcome) => Some(outcome),
-            Err(error) => error.try_into_panic().ok().map(|panic| resume_unwind(panic)),
+            Err(error) if error.is_panic() => resume_unwind(error.into_panic()),
+            Err(_) => None,
         }
     }
 }

@@ -48,6 +48,7 @@ impl Handle {
     ) -> Result<EntryId, ExportError> {
         let file = file.into();
         self.read(level).await?;
+
         let written = self.exporter.export(file.clone()).await.ok_or(ReadError::from(Stopped))?;
         written.map_err(|source| ExportError::Write { file, source })
     }

@@ -19,24 +19,31 @@ const PAUSE: Duration = Duration::from_millis(5);
 impl WeakHandle {
     /// Compacts the log of a durable leader, if it begins with entry 1 and one of these nodes is new.
     pub(super) async fn compact_for(&self, members: BTreeSet<NodeId>) {
-        let is_needed = async || {
-            let status = self.request(Control::Status).await.ok()?.await.ok()?;
-            let is_new = !members.is_subset(&status.configuration.members().collect());
-            let leads = status.leader == Some(self.id) && status.commit_index > Index::ZERO;
-            (is_new && leads && status.base.index == Index::ZERO).then_some(())
-        };
-        let compact = async {
-            let mut committed = Index::ZERO;
-            while is_needed().await.is_some() {
-                if committed == Index::ZERO {
-                    committed = self.request(Control::Snapshot).await.ok()?.await.ok()?.ok()?;
-                }
-                sleep(PAUSE).await;
-            }
-            Some(())
-        };
         if self.is_durable {
-            let _ = timeout(PATIENCE, compact).await;
+            let _ = timeout(PATIENCE, self.compact_while_needed(&members)).await;
         }
+    }
+
+    /// Asks for one snapshot, and waits until the log is cut. `None` if the snapshot fails.
+    async fn compact_while_needed(&self, members: &BTreeSet<NodeId>) -> Option<()> {
+        let mut committed = Index::ZERO;
+        while self.needs_compaction(members).await? {
+            if committed == Index::ZERO {
+                let answer = self.request(Control::Snapshot).await.ok()?;
+                committed = answer.await.ok()?.ok()?;
+            }
+            sleep(PAUSE).await;
+        }
+        Some(())
+    }
+
+    /// `None` if the node has stopped.
+    async fn needs_compaction(&self, members: &BTreeSet<NodeId>) -> Option<bool> {
+        let answer = self.request(Control::Status).await.ok()?;
+        let status = answer.await.ok()?;
+
+        let has_newcomer = !members.is_subset(&status.configuration.members().collect());
+        let leads = status.leader == Some(self.id) && status.commit_index > Index::ZERO;
+        Some(has_newcomer && leads && status.base.index == Index::ZERO)
     }
 }

@@ -31,6 +31,39 @@ impl PreferredLeaders {
     }
 }
 
+/// Counts for how long the preferred members have been fit, and decides when one has waited long enough.
+struct Probation {
+    /// How many looks in a row each member has passed.
+    passed: BTreeMap<NodeId, u32>,
+    doublings: u32,
+    last_transfer: Instant,
+}
+
+impl Probation {
+    fn new() -> Probation {
+        Probation { passed: BTreeMap::new(), doublings: 0, last_transfer: Instant::now() }
+    }
+
+    /// Counts a look that has found these members fit. Returns the first one that has passed enough looks.
+    /// `pause` is the time between two looks.
+    fn look(&mut self, fit: &[NodeId], pause: Duration) -> Option<NodeId> {
+        let looks_of = |id: &NodeId| self.passed.get(id).map_or(1, |looks| looks + 1);
+        self.passed = fit.iter().map(|id| (*id, looks_of(id))).collect();
+
+        // Transfers are forgotten after twice the longest probation.
+        if self.last_transfer.elapsed() > pause.saturating_mul((2 * LOOKS) << MOST_DOUBLINGS) {
+            self.doublings = 0;
+        }
+        fit.iter().copied().find(|id| self.passed[id] >= LOOKS << self.doublings)
+    }
+
+    fn note_transfer(&mut self) {
+        self.doublings = MOST_DOUBLINGS.min(self.doublings + 1);
+        self.last_transfer = Instant::now();
+        self.passed.clear();
+    }
+}
+
 impl WeakHandle {
     /// Whether this node would be a good leader instead of `leader`: it is healthy, has applied the entry
     /// `committed`, and would not hand leadership back.
@@ -41,26 +74,24 @@ impl WeakHandle {
 
     /// Looks at the preferred members whenever this node leads, until it stops.
     pub(super) async fn follow_preference(&self, election_timeout: Duration) {
-        let (pause, mut view) = (election_timeout / 2, self.view.clone());
-        let (mut passed, mut doublings, mut tried) =
-            (BTreeMap::<NodeId, u32>::new(), 0, Instant::now());
+        let pause = election_timeout / 2;
+        let mut view = self.view.clone();
+        let mut probation = Probation::new();
+
         while self.preferred.before(self.id).next().is_some() {
             if view.borrow().leader != Some(self.id) {
-                passed.clear();
+                probation.passed.clear();
             }
             let leads = view.wait_for(|view| view.leader == Some(self.id)).await;
             let Ok(committed) = leads.map(|view| view.commit_index) else { return };
+
+            // The members have this pause to store and apply what is committed now.
             sleep(pause).await;
             let fit = self.fit_members(committed, election_timeout).await;
-            passed =
-                fit.iter().map(|id| (*id, passed.get(id).map_or(1, |looks| looks + 1))).collect();
-            if tried.elapsed() > pause.saturating_mul((2 * LOOKS) << MOST_DOUBLINGS) {
-                doublings = 0;
-            }
-            if let Some(to) = fit.into_iter().find(|id| passed[id] >= LOOKS << doublings) {
+
+            if let Some(to) = probation.look(&fit, pause) {
                 info!(%to, "the node hands its leadership to a preferred member");
-                (doublings, tried) = (MOST_DOUBLINGS.min(doublings + 1), Instant::now());
-                passed.clear();
+                probation.note_transfer();
                 // The driver logs the outcome.
                 let _ = self.request(|answer| Control::Transfer(Some(to), answer)).await;
             }
@@ -69,17 +100,14 @@ impl WeakHandle {
 
     /// The preferred voters that have stored and applied the entry `committed`, the best first.
     async fn fit_members(&self, committed: Index, patience: Duration) -> Vec<NodeId> {
-        let Ok(followers) = self.request(Control::Followers).await else { return Vec::new() };
-        let (followers, mut fit) = (followers.await.unwrap_or_default(), Vec::new());
-        let keeps_up = |it: &Follower| {
-            let is_current =
-                it.replication == Replication::Replicating && it.match_index >= committed;
-            it.is_voter && is_current && it.last_contact.is_some_and(|it| it < patience)
-        };
+        let Ok(answer) = self.request(Control::Followers).await else { return Vec::new() };
+        let followers = answer.await.unwrap_or_default();
+
+        let mut fit = Vec::new();
         for id in self.preferred.before(self.id) {
-            if followers.iter().any(|it| it.id == id && keeps_up(it))
-                && self.says_it_is_fit(id, committed, patience).await
-            {
+            let looks_fit =
+                followers.iter().any(|it| it.id == id && keeps_up(it, committed, patience));
+            if looks_fit && self.says_it_is_fit(id, committed, patience).await {
                 fit.push(id);
             }
         }
@@ -89,8 +117,17 @@ impl WeakHandle {
     async fn says_it_is_fit(&self, id: NodeId, committed: Index, patience: Duration) -> bool {
         // Without letters, the leader can judge only the member's log.
         let Some(forwarder) = &self.forwarder else { return true };
-        let answer =
-            timeout(patience, forwarder.send_errand(id, Errand::Fitness(committed).to_bytes()));
-        matches!(answer.await, Ok(Ok(answer)) if answer == [1])
+
+        let question = Errand::Fitness(committed).to_bytes();
+        let answer = timeout(patience, forwarder.send_errand(id, question)).await;
+        matches!(answer, Ok(Ok(answer)) if answer == [1])
     }
+}
+
+/// Whether this is a voter that has stored the entry `committed`, and has answered lately.
+fn keeps_up(follower: &Follower, committed: Index, patience: Duration) -> bool {
+    let is_current =
+        follower.replication == Replication::Replicating && follower.match_index >= committed;
+    let answers = follower.last_contact.is_some_and(|silence| silence < patience);
+    follower.is_voter && is_current && answers
 }

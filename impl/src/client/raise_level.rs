@@ -41,9 +41,12 @@ pub(crate) fn start(handle: &Handle, known: ClusterLevel) {
     if handle.level.borrow().covers(known) {
         return;
     }
+
     let Handle { id, level, view, control, proposer, forwarder, .. } = handle.clone();
-    let (control, node) = (control.downgrade(), proposer.clone());
+    let control = control.downgrade();
+    let node = proposer.clone();
     let mut raiser = LevelRaiser { id, known, level, view, control, proposer, forwarder };
+
     tokio::spawn(async move {
         tokio::select! {
             biased;
@@ -55,18 +58,20 @@ pub(crate) fn start(handle: &Handle, known: ClusterLevel) {
 
 impl LevelRaiser {
     async fn run(&mut self) {
-        let (id, mut pause) = (self.id, FIRST_PAUSE);
-        while self.view.wait_for(|view| view.leader == Some(id)).await.is_ok() {
+        let mut pause = FIRST_PAUSE;
+        while self.view.wait_for(|view| view.leader == Some(self.id)).await.is_ok() {
             let level = *self.level.borrow();
             if level.covers(self.known) {
                 return;
             }
+
             if let Ok(Some(common)) = timeout(PATIENCE, self.common_level()).await
                 && !level.covers(common)
             {
                 // After an error, the next round tries again.
                 let _ = self.proposer.propose(sessions::rise(common)).await;
             }
+
             sleep(pause).await;
             pause = (pause * 2).min(LONGEST_PAUSE);
         }
@@ -74,11 +79,15 @@ impl LevelRaiser {
 
     /// The highest level that all members know. `None` if one is silent, or the members change.
     async fn common_level(&self) -> Option<ClusterLevel> {
-        let (members, mut common) = (self.members().await?, self.known);
+        let members = self.members().await?;
+
+        let mut common = self.known;
         for member in members.iter().filter(|member| **member != self.id) {
-            common = common.meet(self.forwarder.as_ref()?.known_level(*member).await?);
+            let known = self.forwarder.as_ref()?.known_level(*member).await?;
+            common = common.meet(known);
         }
-        (self.members().await? == members).then_some(common)
+
+        if self.members().await? == members { Some(common) } else { None }
     }
 
     /// All voters and learners, and those that a change is adding.
@@ -86,6 +95,7 @@ impl LevelRaiser {
         let (answer, status) = oneshot::channel();
         self.control.upgrade()?.send(Control::Status(answer)).await.ok()?;
         let configuration = status.await.ok()?.configuration;
+
         let coming = configuration.destination();
         let coming = coming.voters.iter().chain(&coming.learners).copied();
         Some(configuration.members().chain(coming).collect())

@@ -14,40 +14,57 @@ use crate::driver::upkeep::UpkeepEvent;
 /// The answer of a member that sends a snapshot. An earlier release answers otherwise.
 const COMING: [u8; 1] = *b"y";
 
-/// The node warns once in this many rounds without a helper.
+/// The node warns after this many rounds without a helper.
+const FIRST_WARNING: u32 = 10;
+/// From then on, it warns once in this many rounds.
 const ROUNDS_PER_WARNING: u32 = 120;
 
 impl WeakHandle {
     /// Stays with the first member that helps, for as long as it does. Ends when the snapshot has come.
     pub(super) async fn ask_for_snapshot(self, election_timeout: Duration) {
-        let (mut helper, mut in_vain) = (None, 0);
+        let mut helper = None;
+        let mut rounds_in_vain = 0;
+
         while let Some((lack, mut members)) = self.lack().await {
+            // The present helper comes first.
             members.sort_by_key(|id| Some(*id) != helper);
-            helper = None;
-            for &id in &members {
-                if timeout(election_timeout, self.is_helped_by(id, lack)).await == Ok(true) {
-                    helper = Some(id);
-                    break;
-                }
-            }
-            in_vain = if helper.is_some() || members.is_empty() { 0 } else { in_vain + 1 };
-            if in_vain % ROUNDS_PER_WARNING == 10 {
+            helper = self.find_helper(&members, lack, election_timeout).await;
+
+            let is_in_vain = helper.is_none() && !members.is_empty();
+            rounds_in_vain = if is_in_vain { rounds_in_vain + 1 } else { 0 };
+            if rounds_in_vain % ROUNDS_PER_WARNING == FIRST_WARNING {
                 warn!("no member can replace the lost snapshot: start one that has the data");
             }
             sleep(election_timeout / 2).await;
         }
     }
 
+    /// Asks one member after the other, until one sends a snapshot.
+    async fn find_helper(
+        &self,
+        members: &[NodeId],
+        lack: Lack,
+        patience: Duration,
+    ) -> Option<NodeId> {
+        for &id in members {
+            if timeout(patience, self.is_helped_by(id, lack)).await == Ok(true) {
+                return Some(id);
+            }
+        }
+        None
+    }
+
+    /// What to ask for, and whom. `None` once the machine has a state, or if the node has stopped.
     async fn lack(&self) -> Option<(Lack, Vec<NodeId>)> {
-        self.request(|answer| Control::Upkeep(UpkeepEvent::Lack(answer))).await.ok()?.await.ok()?
+        let answer =
+            self.request(|answer| Control::Upkeep(UpkeepEvent::Lack(answer))).await.ok()?;
+        answer.await.ok()?
     }
 
     async fn is_helped_by(&self, id: NodeId, lack: Lack) -> bool {
         let Some(forwarder) = &self.forwarder else { return false };
-        forwarder
-            .send_errand(id, Errand::Snapshot(lack).to_bytes())
-            .await
-            .is_ok_and(|it| it == COMING)
+        let answer = forwarder.send_errand(id, Errand::Snapshot(lack).to_bytes()).await;
+        answer.is_ok_and(|answer| answer == COMING)
     }
 
     /// The answer to a member that has lost its snapshot.
