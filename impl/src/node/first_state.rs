@@ -3,13 +3,14 @@
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 
-use quorate_spec::EntryId;
+use quorate_spec::{EntryId, NodeId};
 use tracing::info;
 
 use super::StartError;
 use super::builder::Builder;
 use super::open::{NodeError, on_a_thread};
-use crate::disk::{DiskOptions, DiskStorage, OpenError, first_snapshot};
+use crate::disk::first_snapshot::{self, FirstSnapshot};
+use crate::disk::{DiskOptions, DiskStorage, OpenError};
 use crate::machine::StateMachine;
 use crate::machine::first_state::{FirstState, FirstStateError};
 use crate::machine::level::ClusterLevel;
@@ -58,19 +59,21 @@ impl Builder {
             }
             return Ok((machine, None));
         }
+
         // The store must stay as it is if the node cannot start.
         self.validate()?;
         let known = ClusterLevel::known(self.level);
         let mut machine = Sessions::new(machine, self.limits.sessions).knowing(known);
-        let (node, directory) = (self.id, directory.to_path_buf());
+        let node = self.id;
+        let directory = directory.to_path_buf();
+
         on_a_thread(move || {
             let mut bytes = None;
             first_snapshot::create(&directory, options, |own, out: &mut dyn Write| {
                 let first = machine.write_first_state(&source, own, out).map_err(explain)?;
-                if let Some(first) = first {
-bytes = Some(first.bytes);
-                    let (index, state) = (first.last.index.0, format!("{:016x}", first.digest));
-                    info!(%node, index, state, "the new cluster begins with a state, which all founders need");
+                if let Some(first) = &first {
+                    bytes = Some(first.bytes);
+                    log_first_state(node, first);
                 }
                 Ok::<_, NodeError>(first)
             })?;
@@ -87,32 +90,21 @@ bytes = Some(first.bytes);
         machine: M,
         bytes: Option<u64>,
     ) -> Result<M, NodeError> {
-        let (register, mut machine) =
-            (storage.register(), Sessions::new(machine, self.limits.sessions));
-        let is_due = !register.missing_founders().is_empty() && !register.choice().is_open();
-        if !is_due
-            || self.first_state != FirstState::UnownedStore
-            || !machine.has_varying_snapshots()
-        {
+        let mut machine = Sessions::new(machine, self.limits.sessions);
+        if !self.must_open_choice(storage, &mut machine) {
             return Ok(machine.into_machine());
         }
-        let (last, path) = (storage.recovered().log.base(), storage.path().join(REGISTER));
-        let is_from_export =
-            last != EntryId::ZERO && storage.state(last).is_some_and(|it| !it.bytes.is_stub());
-        if is_from_export {
-            return Ok(machine.into_machine());
-        }
+
+        let register = storage.register();
+        let last = storage.recovered().log.base();
+        let path = storage.path().join(REGISTER);
         on_a_thread(move || {
             let bytes = match bytes {
                 Some(bytes) => bytes,
                 None if last == EntryId::ZERO => 0,
-                None => {
-                    machine
-                        .measure(last)
-                        .map_err(|error| explain(FirstStateError::Machine(error.to_string())))?
-                        .1
-                }
+                None => length_of_state(&machine, last)?,
             };
+
             let noted = register.choose(ChoiceEvent::Measured(StateExtent { last, bytes }));
             noted.map_err(|error| OpenError::Io {
                 action: "write",
@@ -122,6 +114,25 @@ bytes = Some(first.bytes);
             Ok(machine.into_machine())
         })
         .await
+    }
+
+    /// Whether this is a founder whose first state is its own store, and who has not offered that state yet.
+    fn must_open_choice(
+        &self,
+        storage: &DiskStorage,
+        machine: &mut Sessions<impl StateMachine>,
+    ) -> bool {
+        let register = storage.register();
+        let is_due = !register.missing_founders().is_empty() && !register.choice().is_open();
+        let is_own_store = self.first_state == FirstState::UnownedStore;
+        if !(is_due && is_own_store && machine.has_varying_snapshots()) {
+            return false;
+        }
+
+        let last = storage.recovered().log.base();
+        let is_from_export =
+            last != EntryId::ZERO && storage.state(last).is_some_and(|it| !it.bytes.is_stub());
+        !is_from_export
     }
 
     /// Forgets the first state, which the directory has or does not need.
@@ -134,11 +145,25 @@ bytes = Some(first.bytes);
 
     /// Only a directory can begin with a state, so [`Builder::start`] would drop that state in silence.
     pub(super) fn refuse_first_state(&self) -> Result<(), StartError> {
-        let why = "only `Builder::open` founds a cluster from a state".to_owned();
-        match self.first_state {
-            FirstState::UnownedStore => Ok(()),
-            _ => Err(StartError::NotRestored { last: EntryId::default(), why }),
+        if self.first_state == FirstState::UnownedStore {
+            return Ok(());
         }
+
+        let why = "only `Builder::open` founds a cluster from a state".to_owned();
+        Err(StartError::NotRestored { last: EntryId::default(), why })
+    }
+}
+
+fn log_first_state(node: NodeId, first: &FirstSnapshot) {
+    let index = first.last.index.0;
+    let state = format!("{:016x}", first.digest);
+    info!(%node, index, state, "the new cluster begins with a state, which all founders need");
+}
+
+fn length_of_state(machine: &Sessions<impl StateMachine>, last: EntryId) -> Result<u64, NodeError> {
+    match machine.measure(last) {
+        Ok((_, bytes)) => Ok(bytes),
+        Err(error) => Err(explain(FirstStateError::Machine(error.to_string()))),
     }
 }
 

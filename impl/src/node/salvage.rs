@@ -102,6 +102,7 @@ impl Salvage {
         machine: M,
         accepts_damage: bool,
     ) -> Result<Salvaged, SalvageError> {
+        // Dropping this future drops `_waits`, which the thread notices.
         let (caller, _waits) = oneshot::channel();
         on_a_thread(move || self.apply_blocking(machine, accepts_damage, &caller)).await
     }
@@ -114,41 +115,34 @@ impl Salvage {
         caller: &oneshot::Sender<()>,
     ) -> Result<Salvaged, SalvageError> {
         let Salvage { directory, cluster, id, sessions } = self;
-        if !DiskStorage::is_at(&directory) && DiskStorage::refuse_lost_identity(&directory).is_ok()
-        {
+        let is_empty = !DiskStorage::is_at(&directory)
+            && DiskStorage::refuse_lost_identity(&directory).is_ok();
+        if is_empty {
             return Err(SalvageError::NothingThere(directory));
         }
+
         let mut remains = Remains::read(&directory, (cluster.number(), id), accepts_damage)?;
-        let (snapshot, damage) = (remains.snapshot.take(), remains.damage.take());
+        let snapshot = remains.snapshot.take();
+        let damage = remains.damage.take();
         let log = &remains.log;
+
         let owner = StoreOwner { directory: remains.owner, stage: StoreStage::Salvaged };
         let mut machine = Sessions::new(machine, sessions).owned_by(Some(owner));
         if remains.is_borrowed {
             let why = "this founder has not restored the first state of its cluster. Salvage another node";
             return Err(StartError::NotRestored { last: EntryId::ZERO, why: why.to_owned() }.into());
         }
+
         let resumed = machine.resume(log, snapshot);
         let mut done = resumed.map_err(|why| StartError::NotRestored { last: log.base(), why })?;
         while done.index < log.last().index {
-            let index = done.index.next();
             if caller.is_closed() {
-                return Err(SalvageError::NotApplied(index, "the call was cancelled".to_owned()));
+                let why = "the call was cancelled".to_owned();
+                return Err(SalvageError::NotApplied(done.index.next(), why));
             }
-            let term = log.term_at(index).expect("the log has every entry up to its last one");
-            let first = EntryId { term, index };
-            let stretch = Stretch { first, entries: 1024, bytes: 4 << 20 };
-            let records = Handle::current().block_on(remains.fetch(stretch))?;
-            let commands = records.iter().filter_map(|record| match &record.content {
-                Content::NoOp | Content::Configuration => None,
-                Content::Command(payload) => Some((record.id, &payload[..])),
-            });
-            done = records.last().map_or(done, |record| record.id);
-            let applied = machine.apply(&commands.collect::<Vec<_>>());
-            applied.map_err(|error| SalvageError::NotApplied(done.index, error.to_string()))?;
-            if machine.wants_commit() {
-                machine.commit(done).map_err(|why| SalvageError::NotApplied(done.index, why))?;
-            }
+            done = apply_stretch(&mut machine, &remains, done)?;
         }
+
         let damage = match damage {
             Some(damage) if done.index == Index::ZERO => return Err(damage.into()),
             damage => damage.map(|damage| describe(damage, done)),
@@ -156,6 +150,31 @@ impl Salvage {
         machine.commit(done).map_err(|why| SalvageError::NotApplied(done.index, why))?;
         Ok(Salvaged { last: done, damage, is_old_copy: remains.is_old_copy })
     }
+}
+
+/// Applies some of the entries after `done`, and returns the last of them.
+fn apply_stretch(
+    machine: &mut Sessions<impl StateMachine>,
+    remains: &Remains,
+    done: EntryId,
+) -> Result<EntryId, SalvageError> {
+    let index = done.index.next();
+    let term = remains.log.term_at(index).expect("the log has every entry up to its last one");
+    let stretch = Stretch { first: EntryId { term, index }, entries: 1024, bytes: 4 << 20 };
+    let records = Handle::current().block_on(remains.fetch(stretch))?;
+    let last = records.last().map_or(done, |record| record.id);
+
+    let commands = records.iter().filter_map(|record| match &record.content {
+        Content::NoOp | Content::Configuration => None,
+        Content::Command(payload) => Some((record.id, &payload[..])),
+    });
+    let applied = machine.apply(&commands.collect::<Vec<_>>());
+    applied.map_err(|error| SalvageError::NotApplied(last.index, error.to_string()))?;
+
+    if machine.wants_commit() {
+        machine.commit(last).map_err(|why| SalvageError::NotApplied(last.index, why))?;
+    }
+    Ok(last)
 }
 
 /// Names the damage, without the advice for a node that should start. A salvage may also get further than

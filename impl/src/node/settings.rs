@@ -29,19 +29,13 @@ impl Builder {
         clock: &dyn Clock,
         save: impl Fn(Settings) -> Saving,
     ) -> Result<(), Error> {
-        let node = self.id;
-        if let Some(saved) = saved {
-            let (stored, configured) = (saved.sessions(), self.limits.sessions);
-            // Under other limits, a replay of the log would apply other commands.
-            if stored != configured && last_entry > Index::ZERO {
-                warn!(
-                    %node, ?stored, ?configured,
-                    "this node has applied its log under other session limits than the configured ones, so it \
-                     keeps the stored limits"
-                );
-                self.limits.sessions = stored;
-            }
+        // Under other limits, a replay of the log would apply other commands.
+        if let Some(saved) = saved
+            && last_entry > Index::ZERO
+        {
+            self.keep_session_limits(saved);
         }
+
         let settings = Settings::new(&self.params, self.limits.sessions);
         let mut keeper = PromiseKeeper::new(settings.promise());
         let began = clock.now();
@@ -49,9 +43,10 @@ impl Builder {
             let waited = Duration(clock.now().0 - began.0);
             let promise = saved.map_or(Duration(0), Settings::promise);
             let has_limits = saved.map(Settings::sessions) == Some(settings.sessions());
+
             match keeper.step(PromiseEvent::Starting { saved: promise, waited }) {
                 PromiseAction::Wait(Duration(rest)) => {
-                    info!(%node, "the election timeout was longer, or leases are off now, so the node waits for its last promise to end");
+                    info!(node = %self.id, "the election timeout was longer, or leases are off now, so the node waits for its last promise to end");
                     tokio::time::sleep(std::time::Duration::from_nanos(rest)).await;
                 }
                 PromiseAction::Proceed if has_limits => return Ok(()),
@@ -62,12 +57,28 @@ impl Builder {
             }
         }
     }
+
+    fn keep_session_limits(&mut self, saved: Settings) {
+        let stored = saved.sessions();
+        let configured = self.limits.sessions;
+        if stored != configured {
+            warn!(
+                node = %self.id, ?stored, ?configured,
+                "this node has applied its log under other session limits than the configured ones, so it \
+                 keeps the stored limits"
+            );
+            self.limits.sessions = stored;
+        }
+    }
 }
 
 async fn save(storage: &DiskStorage, settings: Settings) -> Result<(), OpenError> {
-    let (register, path) = (storage.register(), storage.path().join(SETTINGS));
+    let register = storage.register();
     let saved = on_a_thread(move || register.save(SETTINGS, &settings.print())).await;
-    let failed =
-        |error| OpenError::Io { action: "write", path, source: std::io::Error::other(error) };
-    saved.map_err(failed)
+
+    saved.map_err(|error| OpenError::Io {
+        action: "write",
+        path: storage.path().join(SETTINGS),
+        source: std::io::Error::other(error),
+    })
 }
