@@ -42,6 +42,8 @@ pub enum Timer {
     ChangeMembers(Group, Group),
     /// It crashes, and starts again from its disk. Its clock keeps running.
     Crash,
+    /// A client sends it a command.
+    Write,
     // Only the walks have the rest.
     /// Like `Send`, with room for only one entry.
     SendOne(NodeId),
@@ -49,8 +51,6 @@ pub enum Timer {
     SendTwice(NodeId),
     /// Its oldest pending write becomes durable.
     Sync,
-    /// A client sends it a command.
-    Write,
     /// A client sees its commit index, and goes to read at this server.
     Read(NodeId),
     /// An operator asks it to campaign now.
@@ -88,6 +88,7 @@ impl Actor for RaftActor {
 
     fn on_msg(&self, _: Id, state: &mut Cow<Shared>, from: Id, msg: Msg, out: &mut Out<Self>) {
         self.handle(state, Event::Message(node_id(from), msg), out);
+
         // Stateright would leave a message in flight if it seemed to have no effect.
         state.to_mut();
     }
@@ -96,6 +97,7 @@ impl Actor for RaftActor {
         // Every timer stays set. Stateright 0.31 hashes sets of timers without their length, so it
         // would confuse states that differ only in which server has a timer.
         out.set_timer(*timer, model_timeout());
+
         if self.scenario.allows(state, *timer) {
             self.handle(state, Event::Timer(*timer), out);
         }
@@ -115,9 +117,11 @@ impl RaftActor {
     /// Lets the server react to the event, and sends its messages.
     pub fn handle(&self, state: &mut Cow<Shared>, event: Event, out: &mut Out<Self>) {
         let (server, sent) = self.steps.take(state, event);
+
         if server != **state {
             *state = Cow::Owned(server);
         }
+
         for (to, msg) in sent {
             out.send(actor_id(to), msg);
         }

@@ -1,8 +1,8 @@
 //! Bugs to plant, which show that each property can fail within the bounds.
 
 use quorate_spec::{
-    Configuration, Duration, HardState, Instant, NodeId, Params, Protocol, Refusal, Rules, Sound,
-    Target, Term,
+    Configuration, Duration, EntryId, HardState, Instant, NodeId, Params, Protocol, Refusal, Rules,
+    Sound, Target, Term,
 };
 
 /// A change of production's rules, which are called [`Sound`].
@@ -28,6 +28,8 @@ pub enum Bug {
     PreVoteForgetsVote,
     /// A new leader holds a lease before it has committed an entry of its term.
     LeaseBeforeOwnCommit,
+    /// A server votes without comparing the candidate's log with its own.
+    IgnoresLogs,
 }
 
 /// Each bug, a scenario that shows it, and the properties that it must break there.
@@ -42,6 +44,7 @@ pub const BUGS: &[(Bug, &str, &[&str])] = &[
     (Bug::ForgetsVote, "elect", &["ElectionSafety"]),
     (Bug::PreVoteForgetsVote, "elect", &["ElectionSafety"]),
     (Bug::LeaseBeforeOwnCommit, "lease", &["NoStaleRead"]),
+    (Bug::IgnoresLogs, "command", &["CommitSurvives", "StateMachineSafety", "NoFatalError"]),
 ];
 
 impl Bug {
@@ -67,12 +70,16 @@ impl Rules for Bug {
         if *self == Bug::ForgetsPromise { now } else { Sound.promise_on_restart(now, timeout) }
     }
 
+    fn log_is_up_to_date(&self, candidate: EntryId, voter: EntryId) -> Result<(), Refusal> {
+        if *self == Bug::IgnoresLogs { Ok(()) } else { Sound.log_is_up_to_date(candidate, voter) }
+    }
+
     fn vote_is_free(&self, voted_for: Option<NodeId>, candidate: NodeId) -> Result<(), Refusal> {
         if *self == Bug::VotesTwice { Ok(()) } else { Sound.vote_is_free(voted_for, candidate) }
     }
 
     fn vote_while_pre_candidate(&self, vote: Option<NodeId>) -> Option<NodeId> {
-        Sound.vote_while_pre_candidate(vote).filter(|_| *self != Bug::PreVoteForgetsVote)
+        if *self == Bug::PreVoteForgetsVote { None } else { Sound.vote_while_pre_candidate(vote) }
     }
 
     fn may_hold_lease(&self, committed: Option<Term>, current: Term) -> Result<(), Refusal> {

@@ -9,9 +9,15 @@ use stateright::util::{HashableHashMap, HashableHashSet};
 use crate::server::Sent;
 use crate::{Event, Server};
 
-/// A server that is cheap to copy, and is hashed only once.
+/// A server that is cheap to copy, and is hashed and renamed only once.
 #[derive(Clone)]
-pub struct Shared(Arc<(Server, OnceLock<u64>)>);
+pub struct Shared(Arc<Cached>);
+
+struct Cached {
+    server: Server,
+    hash: OnceLock<u64>,
+    renamed_copies: OnceLock<Vec<Arc<Shared>>>,
+}
 
 type React = Box<dyn Fn(&mut Server, Event) -> Sent + Send + Sync>;
 
@@ -30,31 +36,46 @@ struct Cache {
 
 impl Steps {
     pub(crate) fn new(react: React, is_cached: bool) -> Steps {
-        Steps { react, cache: is_cached.then(Mutex::default) }
+        let cache = if is_cached { Some(Mutex::default()) } else { None };
+        Steps { react, cache }
     }
 
     /// The server after the event, and the messages that it sends.
     pub(crate) fn take(&self, server: &Shared, event: Event) -> (Shared, Sent) {
-        let compute = |event: Event| {
-            let mut next = Server::clone(server);
-            let sent = (self.react)(&mut next, event);
-            (Shared::from(next), sent)
-        };
-        let Some(cache) = &self.cache else { return compute(event) };
+        let Some(cache) = &self.cache else { return self.compute(server, event) };
         let Cache { steps, servers } = &mut *cache.lock().expect("no step has panicked");
+
         let known = steps.entry((server.clone(), event)).or_insert_with_key(|(_, event)| {
-            let (next, sent) = compute(event.clone());
+            let (next, sent) = self.compute(server, event.clone());
             let next = servers.get(&next).cloned().unwrap_or(next);
             servers.insert(next.clone());
             (next, sent)
         });
         known.clone()
     }
+
+    fn compute(&self, server: &Server, event: Event) -> (Shared, Sent) {
+        let mut next = server.clone();
+        let sent = (self.react)(&mut next, event);
+        (Shared::from(next), sent)
+    }
+}
+
+impl Shared {
+    pub(crate) fn cached_hash(&self) -> u64 {
+        let hasher = BuildHasherDefault::<DefaultHasher>::new();
+        *self.0.hash.get_or_init(|| hasher.hash_one(&self.0.server))
+    }
+
+    /// The server under each order of names that its scenario allows. `symmetry.rs` fills this in.
+    pub(crate) fn renamed_copies(&self) -> &OnceLock<Vec<Arc<Shared>>> {
+        &self.0.renamed_copies
+    }
 }
 
 impl From<Server> for Shared {
     fn from(server: Server) -> Shared {
-        Shared(Arc::new((server, OnceLock::new())))
+        Shared(Arc::new(Cached { server, hash: OnceLock::new(), renamed_copies: OnceLock::new() }))
     }
 }
 
@@ -62,15 +83,13 @@ impl Deref for Shared {
     type Target = Server;
 
     fn deref(&self) -> &Server {
-        &self.0.0
+        &self.0.server
     }
 }
 
 impl Hash for Shared {
     fn hash<H: Hasher>(&self, hasher: &mut H) {
-        let (server, hash) = &*self.0;
-        hash.get_or_init(|| BuildHasherDefault::<DefaultHasher>::new().hash_one(server))
-            .hash(hasher);
+        self.cached_hash().hash(hasher);
     }
 }
 

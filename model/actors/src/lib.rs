@@ -5,26 +5,33 @@
 //! `scenarios.rs`, in this order.
 
 mod actor;
+mod bounds;
 mod bugs;
 mod cache;
+mod forget;
 mod past;
 mod properties;
 mod quorums;
 pub mod results;
 mod scenarios;
 mod server;
+mod start;
+mod symmetry;
 mod walk;
+mod witnesses;
 
 use quorate_spec::{Protocol, Rules};
 use stateright::actor::{ActorModel, ActorModelAction, ActorModelState, LossyNetwork, Network};
 
 pub use actor::{Event, Msg, RaftActor, Timer};
+pub use bounds::Scenario;
 pub use bugs::{BUGS, Bug};
 pub use cache::Shared;
-pub use properties::STAKES;
 pub use quorums::Group;
-pub use scenarios::{LARGE, SCENARIOS, SMALL, Scenario, WALKS};
+pub use scenarios::{LARGE, SCENARIOS, SMALL, WALKS};
 pub use server::Server;
+pub use symmetry::symmetry;
+pub use witnesses::STAKES;
 
 /// The model of a cluster.
 pub type RaftModel = ActorModel<RaftActor, Scenario>;
@@ -43,22 +50,28 @@ pub fn model_of<R>(scenario: Scenario, raft: Protocol<R>) -> RaftModel
 where
     R: Rules + Clone + Send + Sync + 'static,
 {
-    let servers = scenario.first_servers(&raft).into_iter();
+    let servers = start::first_servers(&scenario, &raft);
+    let actors = servers.into_iter().map(|server| RaftActor::new(raft.clone(), scenario, server));
+
     let network = if scenario.duplicates {
         Network::new_unordered_duplicating([])
     } else {
         Network::new_unordered_nonduplicating([])
     };
+    let losses = if scenario.is_lossy { LossyNetwork::Yes } else { LossyNetwork::No };
+
     let mut model = ActorModel::new(scenario, ())
-        .actors(servers.map(|server| RaftActor::new(raft.clone(), scenario, server)))
+        .actors(actors)
         .init_network(network)
-        .lossy_network(if scenario.is_lossy { LossyNetwork::Yes } else { LossyNetwork::No })
-        .within_boundary(|scenario, state| {
-            let messages = state.network.iter_deliverable().map(|envelope| envelope.msg);
-            scenario.contains(servers_of(state), messages, state.network.len())
-        });
-    model.properties = [properties::safety(), properties::witnesses()].concat();
+        .lossy_network(losses)
+        .within_boundary(is_within_bounds);
+    model.properties = [properties::safety(), witnesses::all()].concat();
     model
+}
+
+fn is_within_bounds(scenario: &Scenario, state: &State) -> bool {
+    let messages = state.network.iter_deliverable().map(|envelope| envelope.msg);
+    scenario.contains(servers_of(state), messages, state.network.len())
 }
 
 fn servers_of(state: &State) -> impl Iterator<Item = &Server> + Clone {

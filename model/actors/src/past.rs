@@ -31,6 +31,8 @@ pub(crate) struct Past {
     pub(crate) panicked: bool,
     /// Counted only if the scenario limits them.
     pub(crate) crashes: u8,
+    /// Likewise.
+    pub(crate) commands: u8,
 }
 
 impl Past {
@@ -68,34 +70,42 @@ impl Past {
         effects: &Effects,
         quorums: &Quorums,
     ) {
-        if node.is_leader() {
-            self.led.insert(node.current_term());
-        }
-        for change in &effects.changed {
-            match change {
-                (RoleName::Leader, _, Cause::HigherTerm) => self.deposed = led,
-                (_, RoleName::Candidate, _)
-                    if !self.has_leader(node) && quorums.elects(self.backers.with(node.id())) =>
-                {
-                    self.earned = node.current_term();
-                }
-                _ => {}
-            }
-        }
-        if node.role().name() != RoleName::PreCandidate {
-            self.backers = Group::default();
-        }
+        self.note_roles(node, led, effects, quorums);
+
         if let Some(commit) = effects.commit {
             for entry in node.log().known(Index(1), commit) {
                 self.committed.insert(entry);
             }
         }
+
         for read in &effects.reads {
             let seen = Index(read.token.0);
-            if let Some(answer) = read.outcome.ok().filter(|answer| *answer < seen) {
+            if let Ok(answer) = read.outcome
+                && answer < seen
+            {
                 self.stale_read = Some((answer, seen));
             }
         }
+
         self.fatal = self.fatal.or(effects.fatal);
+    }
+
+    fn note_roles(&mut self, node: &Node, led: Option<Term>, effects: &Effects, quorums: &Quorums) {
+        if node.is_leader() {
+            self.led.insert(node.current_term());
+        }
+
+        let is_backed = !self.has_leader(node) && quorums.elects(self.backers.with(node.id()));
+        for change in &effects.changed {
+            match change {
+                (RoleName::Leader, _, Cause::HigherTerm) => self.deposed = led,
+                (_, RoleName::Candidate, _) if is_backed => self.earned = node.current_term(),
+                _ => {}
+            }
+        }
+
+        if node.role().name() != RoleName::PreCandidate {
+            self.backers = Group::default();
+        }
     }
 }

@@ -34,6 +34,13 @@ impl Group {
         Group(self.0 & !other.0)
     }
 
+    /// Whether a majority of this group and a majority of the other can share no server.
+    pub(crate) fn has_majority_apart_from(self, other: Group) -> bool {
+        let majority = |group: Group| group.0.count_ones() / 2 + 1;
+        let servers = (self.0 | other.0).count_ones();
+        majority(self) + majority(other) <= servers
+    }
+
     pub(crate) fn ids(self) -> impl Iterator<Item = NodeId> {
         (0..5).map(NodeId).filter(move |id| self.has(*id))
     }
@@ -75,6 +82,10 @@ impl Quorums {
         // The servers outside `Group(g)` are `Group(31 - g)`.
         let rest = (other.election | other.commit).reverse_bits();
         let both = self.election & rest;
-        (both != 0).then(|| Group(both.trailing_zeros() as u8))
+        if both == 0 {
+            return None;
+        }
+
+        Some(Group(both.trailing_zeros() as u8))
     }
 }

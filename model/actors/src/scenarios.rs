@@ -1,64 +1,16 @@
-//! Where each search begins, and the numbers that bound it.
+//! The scenarios: where each search begins, and the numbers that bound it.
 
-use quorate_spec::{
-    Configuration, Durable, Duration, Instant, Kind, NodeId, Params, Protocol, RoleName, Rules,
-    Term,
-};
+use quorate_spec::{Duration, Instant, Params, Term};
 
-use crate::{Event, Group, Msg, Server, Timer};
+use crate::{Group, Scenario};
 
 /// What all clocks show at first. The servers started long before.
 pub(crate) const START: Instant = Instant(10);
 const THREE: Group = Group::first(3);
 
-/// The start and the bounds of one search.
-#[derive(Clone, Copy)]
-pub struct Scenario {
-    /// Its name on the command line.
-    pub name: &'static str,
-    /// The witnesses that the search must find.
-    pub witnesses: &'static [&'static str],
-    /// The protocol's settings.
-    pub params: Params,
-    /// All servers. One that is no voter or learner at first begins with an empty disk.
-    pub servers: Group,
-    /// The first voters.
-    pub voters: Group,
-    /// The first learners.
-    pub learners: Group,
-    /// The voters that an operator may ask any leader for, at any time. In a walk, any voters.
-    pub new_voters: Group,
-    /// Whether n0 already leads term 1. Otherwise all logs are empty.
-    pub led: bool,
-    /// The last term.
-    pub max_term: Term,
-    /// How far a clock advances at once. Any two clocks differ by at most this much.
-    pub tick: Duration,
-    /// How often each clock may advance. With 0, every timeout has passed by the next step.
-    pub ticks: u64,
-    /// How many servers may campaign at the same time.
-    pub candidates: usize,
-    /// How many of them may ask for pre-votes at the same time.
-    pub pre_candidates: usize,
-    /// How many crashes there may be, unless any number may.
-    pub crashes: Option<u8>,
-    /// How many messages the network may hold.
-    pub in_flight: usize,
-    /// Whether a message stays in flight after it has arrived, until it is lost.
-    pub duplicates: bool,
-    /// How many steps random walks take, if no search could visit every state.
-    pub steps: usize,
-    // The rest limits behaviour, and not numbers. Of the default scenarios, only `five` does that.
-    /// The servers that may campaign.
-    pub rivals: Group,
-    /// The last term whose leader may send entries and heartbeats.
-    pub sending: Term,
-    /// Whether a message may be lost.
-    pub is_lossy: bool,
-}
-
 /// What the program and the tests search by default.
-pub const SCENARIOS: [Scenario; 7] = [ELECT, BLACKOUT, LEASE, LEAVE, REMOVE, TWICE, FIVE];
+pub const SCENARIOS: [Scenario; 11] =
+    [ELECT, OVERTAKE, BLACKOUT, COMMAND, LEASE, THIRD, LEAVE, REMOVE, TWICE, FIVE, REPLACE];
 
 /// What they sample by default.
 pub const WALKS: [Scenario; 4] = [WALK3, WALK5, RACE3, RACE5];
@@ -66,7 +18,7 @@ pub const WALKS: [Scenario; 4] = [WALK3, WALK5, RACE3, RACE5];
 /// These run only by name, in seconds.
 pub const SMALL: [Scenario; 3] = [
     Scenario { name: "votes", ..ELECT },
-    Scenario { name: "restart", params: COARSE, tick: Duration(2), ticks: 3, ..LEASE },
+    RESTART,
     // A vote can arrive a term late.
     Scenario {
         name: "late",
@@ -90,7 +42,7 @@ pub const LARGE: [Scenario; 5] = [
         new_voters: THREE,
         ..REMOVE
     },
-    Scenario { name: "outage", witnesses: &["LedAfterBlackout"], crashes: None, ..SMALL[1] },
+    Scenario { name: "outage", witnesses: &["LedAfterBlackout"], crashes: None, ..RESTART },
     Scenario { name: "cross", witnesses: &["LeaderLags"], crashes: Some(0), in_flight: 2, ..LEASE },
     // An old and a new voter campaign.
     Scenario { name: "newcomer", rivals: Group(0b1010), ..FIVE },
@@ -108,6 +60,7 @@ const ELECT: Scenario = Scenario {
     voters: THREE,
     learners: Group(0),
     new_voters: THREE,
+    new_learners: Group(0),
     led: false,
     max_term: Term(1),
     tick: Duration(1),
@@ -115,12 +68,22 @@ const ELECT: Scenario = Scenario {
     candidates: 5,
     pre_candidates: 5,
     crashes: None,
+    commands: Some(0),
     in_flight: 1,
     duplicates: false,
     steps: 0,
     rivals: Group::ALL,
     sending: Term::LIMIT,
     is_lossy: true,
+};
+
+/// Like `elect`, with a second message in flight in place of the crashes.
+const OVERTAKE: Scenario = Scenario {
+    name: "overtake",
+    witnesses: &["RivalInLeadersTerm"],
+    crashes: Some(0),
+    in_flight: 2,
+    ..ELECT
 };
 
 /// All servers crash after a commit, and elect another leader.
@@ -133,6 +96,15 @@ const BLACKOUT: Scenario = Scenario {
     ..ELECT
 };
 
+/// Either leader gets a command, which the second leader may have to keep or to replace.
+const COMMAND: Scenario = Scenario {
+    name: "command",
+    witnesses: &["CommandCommitted", "RivalLacksCommit", "LogsConflict"],
+    crashes: Some(0),
+    commands: Some(1),
+    ..BLACKOUT
+};
+
 /// A lease expires, and another server takes over. Production's formula gives a lease of 2.
 const LEASE: Scenario = Scenario {
     name: "lease",
@@ -142,6 +114,19 @@ const LEASE: Scenario = Scenario {
     pre_candidates: 5,
     crashes: Some(1),
     ..BLACKOUT
+};
+
+/// Like `lease`, with a coarser clock.
+const RESTART: Scenario =
+    Scenario { name: "restart", params: COARSE, tick: Duration(2), ticks: 3, ..LEASE };
+
+/// Like `lease`, with a third term in place of the crash.
+const THIRD: Scenario = Scenario {
+    name: "third",
+    witnesses: &["ThirdTermLed", "RivalDuringLease"],
+    max_term: Term(3),
+    crashes: Some(0),
+    ..LEASE
 };
 
 /// The leader removes itself and hands over.
@@ -169,8 +154,8 @@ const REMOVE: Scenario = Scenario {
 /// Two messages overtake each other, and each may arrive any number of times.
 const TWICE: Scenario = Scenario {
     name: "twice",
-    witnesses: &["LeaderInherits", "LeaderDeposed"],
-    candidates: 1,
+    witnesses: &["RivalInLeadersTerm", "LeaderInherits", "LeaderDeposed"],
+    candidates: 2,
     crashes: Some(0),
     in_flight: 2,
     duplicates: true,
@@ -191,6 +176,15 @@ const FIVE: Scenario = Scenario {
     ..BLACKOUT
 };
 
+/// Like `five`, but the two learners and the two followers change places.
+const REPLACE: Scenario = Scenario {
+    name: "replace",
+    witnesses: &["MajoritiesCouldMiss", "ElectedWhileJoint", "ChangeCompleted"],
+    new_voters: Group(0b11001),
+    new_learners: Group(0b00110),
+    ..FIVE
+};
+
 /// A walk also has commands, reads, transfers, snapshots, slow disks and any change of members.
 const WALK3: Scenario = Scenario {
     name: "walk3",
@@ -199,6 +193,7 @@ const WALK3: Scenario = Scenario {
     max_term: Term(20),
     ticks: 200,
     crashes: None,
+    commands: None,
     in_flight: 16,
     steps: 1_000_000,
     ..LEASE
@@ -226,121 +221,5 @@ impl Scenario {
     /// The scenario of this name.
     pub fn named(name: &str) -> Option<Scenario> {
         Scenario::all().find(|scenario| scenario.name == name)
-    }
-
-    /// Whether random walks sample the scenario. Otherwise a search visits every state.
-    pub fn is_sampled(&self) -> bool {
-        self.steps > 0
-    }
-
-    /// When the clocks stop.
-    pub(crate) fn end(&self) -> Instant {
-        START.after(Duration(self.ticks * self.tick.0))
-    }
-
-    /// The timers of this server.
-    pub(crate) fn timers(&self, id: NodeId) -> Vec<Timer> {
-        let peers = || self.servers.ids().filter(move |peer| *peer != id);
-        let mut timers = Vec::new();
-        timers.extend((self.ticks > 0).then_some(Timer::Clock));
-        timers.extend((self.crashes != Some(0)).then_some(Timer::Crash));
-        // n0 may be the first leader.
-        if self.rivals.with(NodeId(0)).has(id) {
-            timers.push(Timer::Deadline);
-            timers.extend(peers().map(Timer::Send));
-            if self.new_voters != self.voters {
-                timers.push(Timer::ChangeMembers(self.new_voters, Group(0)));
-            }
-        }
-        if self.is_sampled() {
-            timers.extend([Timer::Sync, Timer::Write, Timer::Campaign, Timer::Snapshot]);
-            timers.extend(self.servers.ids().map(Timer::Read));
-            for kind in [Timer::SendOne, Timer::SendTwice, Timer::Transfer, Timer::GiveUp] {
-                timers.extend(peers().map(kind));
-            }
-            for voters in (1..=self.servers.0).map(Group) {
-                let learners = [Group(0), self.servers.without(voters)];
-                timers.extend(learners.map(|learners| Timer::ChangeMembers(voters, learners)));
-            }
-        }
-        timers
-    }
-
-    /// The bounds on one server: whether this timer may fire.
-    pub(crate) fn allows(&self, server: &Server, timer: Timer) -> bool {
-        let node = &server.node;
-        match timer {
-            Timer::Clock => server.now < self.end(),
-            Timer::Deadline => node.is_leader() || self.rivals.has(node.id()),
-            Timer::Send(_) | Timer::SendOne(_) | Timer::SendTwice(_) => match node.role().name() {
-                // A follower's only requests are the reads that it forwards.
-                RoleName::Follower => !node.forwards().is_empty(),
-                RoleName::PreCandidate => node.current_term() < self.max_term,
-                RoleName::Candidate => true,
-                RoleName::Leader => node.current_term() <= self.sending,
-            },
-            Timer::Sync => !server.writes.is_empty(),
-            Timer::ChangeMembers(..) | Timer::Write | Timer::Transfer(_) | Timer::GiveUp(_) => {
-                node.is_leader()
-            }
-            Timer::Crash | Timer::Campaign | Timer::Read(_) | Timer::Snapshot => true,
-        }
-    }
-
-    /// The bounds on the whole cluster, with this many messages in flight.
-    pub fn contains<'a>(
-        &self,
-        servers: impl Iterator<Item = &'a Server> + Clone,
-        mut messages: impl Iterator<Item = &'a Msg>,
-        in_flight: usize,
-    ) -> bool {
-        // One step tells two removed servers of their removal, so such a notice makes room for a second
-        // message. With leases, notices are the only AppendEntries without a time.
-        let is_notice = |msg: &Msg| {
-            let Msg::Raft { message, .. } = msg else { return false };
-            let has_no_time = self.params.lease.is_some() && message.stamp.sent.is_none();
-            message.body.kind() == Kind::AppendEntries && has_no_time
-        };
-        let all = || servers.clone();
-        let count = |role: RoleName| all().filter(|s| s.node.role().name() == role).count();
-        (in_flight <= self.in_flight || (in_flight == 2 && messages.any(is_notice)))
-            && all().all(|a| all().all(|b| a.now <= b.now.after(self.tick)))
-            && all().all(|s| s.node.current_term() <= self.max_term)
-            && count(RoleName::PreCandidate) <= self.pre_candidates
-            && count(RoleName::PreCandidate) + count(RoleName::Candidate) <= self.candidates
-            && self.crashes.is_none_or(|most| all().map(|s| s.past.crashes).sum::<u8>() <= most)
-    }
-
-    /// The servers, in the state in which the search begins.
-    pub(crate) fn first_servers(&self, raft: &Protocol<impl Rules>) -> Vec<Server> {
-        let mut first = Configuration::of(self.voters.ids());
-        first.learners = self.learners.ids().collect();
-        let mut servers = Vec::from_iter(self.servers.ids().map(|id| {
-            let known = if first.is_member(id) { first.clone() } else { Configuration::default() };
-            let mut server = Server::boot(raft, id, Durable::genesis(known), Instant(0));
-            server.now = START;
-            server.forget(raft, self);
-            server
-        }));
-        if let (true, [leader, followers @ ..]) = (self.led, &mut servers[..]) {
-            self.elect(raft, leader, followers);
-        }
-        servers
-    }
-
-    /// Makes n0 the leader of term 1, in four rounds: pre-votes, votes, its first entry, and the commit.
-    fn elect(&self, raft: &Protocol<impl Rules>, leader: &mut Server, followers: &mut [Server]) {
-        leader.react(raft, self, Event::Timer(Timer::Deadline));
-        for _ in 0..4 {
-            for follower in &mut *followers {
-                let id = follower.node.id();
-                for (_, request) in leader.react(raft, self, Event::Timer(Timer::Send(id))) {
-                    for (_, reply) in follower.react(raft, self, Event::Message(NodeId(0), request))
-                    {
-                        leader.react(raft, self, Event::Message(id, reply));
-                    }
-                }
-            }
-        }
     }
 }

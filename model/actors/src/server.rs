@@ -6,8 +6,8 @@ use std::sync::Arc;
 use quorate_spec::effects::Persist;
 use quorate_spec::role::Pace;
 use quorate_spec::{
-    Durable, Duration, Effects, Envelope, Gate, Input, Instant, Kind, Limit, Moment, Node, NodeId,
-    Outgoing, Protocol, ReadView, RoleName, Rules, Target, Token,
+    Durable, Effects, Envelope, Gate, Input, Instant, Kind, Limit, Moment, Node, NodeId, Outgoing,
+    Protocol, ReadView, Rules, Target, Token,
 };
 
 use crate::past::Past;
@@ -30,7 +30,7 @@ pub struct Server {
     pub(crate) disk: Arc<Durable>,
     /// The writes that are not durable yet, and the messages that wait for them.
     pub(crate) writes: Vec<Persist>,
-    gate: Gate<(NodeId, Msg)>,
+    pub(crate) gate: Gate<(NodeId, Msg)>,
     // The properties and bounds read the rest. The protocol never does.
     pub(crate) quorums: Arc<Quorums>,
     pub(crate) past: Past,
@@ -61,21 +61,25 @@ impl Server {
     pub(crate) fn react(
         &mut self,
         raft: &Protocol<impl Rules>,
-        at: &Scenario,
+        scenario: &Scenario,
         event: Event,
     ) -> Sent {
         let mut sent = Sent::new();
+
         let outcome = catch_unwind(AssertUnwindSafe(|| {
             match event {
-                Event::Timer(timer) => self.on_timer(raft, at, timer, &mut sent),
+                Event::Timer(timer) => self.on_timer(raft, scenario, timer, &mut sent),
                 Event::Message(from, msg) => self.on_message(raft, from, msg, &mut sent),
             }
+
             // Only the walks have slow disks.
-            while !at.is_sampled() && !self.writes.is_empty() {
+            while !scenario.is_sampled() && !self.writes.is_empty() {
                 self.sync(raft, &mut sent);
             }
-            self.forget(raft, at);
+
+            self.forget(raft, scenario);
         }));
+
         self.past.panicked |= outcome.is_err();
         sent
     }
@@ -83,13 +87,13 @@ impl Server {
     fn on_timer(
         &mut self,
         raft: &Protocol<impl Rules>,
-        at: &Scenario,
+        scenario: &Scenario,
         timer: Timer,
         sent: &mut Sent,
     ) {
         match timer {
             Timer::Clock => {
-                self.now = self.now.after(at.tick);
+                self.now = self.now.after(scenario.tick);
                 self.past.heard.take_if(|(_, until)| self.now >= *until);
             }
             Timer::Deadline => self.step(raft, Input::Tick, sent),
@@ -100,11 +104,8 @@ impl Server {
                 self.step(raft, Input::ChangeMembers(target), sent);
             }
             Timer::Crash => {
-                let mut past = self.past.clone();
-                past.backers = Group::default();
-                past.crashes += u8::from(at.crashes.is_some());
-                let disk = Durable::clone(&self.disk);
-                *self = Server { past, ..Server::boot(raft, self.node.id(), disk, self.now) };
+                self.past.crashes += u8::from(scenario.crashes.is_some());
+                self.restart(raft);
             }
             Timer::SendOne(peer) => self.request(raft, peer, 1, sent),
             Timer::SendTwice(peer) => {
@@ -112,7 +113,10 @@ impl Server {
                 sent.extend_from_within(..);
             }
             Timer::Sync => self.sync(raft, sent),
-            Timer::Write => self.step(raft, Input::Propose { count: 1 }, sent),
+            Timer::Write => {
+                self.past.commands += u8::from(scenario.commands.is_some());
+                self.step(raft, Input::Propose { count: 1 }, sent);
+            }
             Timer::Read(peer) => sent.push((peer, Msg::Read(self.view.commit_index))),
             Timer::Campaign => self.step(raft, Input::Campaign, sent),
             Timer::Transfer(peer) => self.step(raft, Input::TransferLeadership(peer), sent),
@@ -133,6 +137,7 @@ impl Server {
             Msg::Raft { message, backs } => {
                 let timeout = self.now.after(raft.params.election_timeout);
                 self.past.note_message(&self.node, from, &message, backs, timeout);
+
                 let envelope = Envelope { from, to: self.node.id(), message };
                 self.step(raft, Input::Receive(envelope), sent);
             }
@@ -141,18 +146,28 @@ impl Server {
         }
     }
 
+    /// Loses all that is not on the disk. The clock keeps running.
+    fn restart(&mut self, raft: &Protocol<impl Rules>) {
+        let past = Past { backers: Group::default(), ..self.past.clone() };
+        let disk = Durable::clone(&self.disk);
+        *self = Server { past, ..Server::boot(raft, self.node.id(), disk, self.now) };
+    }
+
     /// One step of the protocol, and its effects.
     fn step(&mut self, raft: &Protocol<impl Rules>, input: Input, sent: &mut Sent) {
-        let led = self.node.is_leader().then(|| self.node.current_term());
-        let mut effects = Effects::default();
+        let led = if self.node.is_leader() { Some(self.node.current_term()) } else { None };
+
         // The random draw 0 gives the shortest timeout. A late `Deadline` stands for the longer ones.
-        raft.step(&mut self.node, Moment { now: self.now, draw: 0 }, input, &mut effects);
+        let moment = Moment { now: self.now, draw: 0 };
+        let mut effects = Effects::default();
+        raft.step(&mut self.node, moment, input, &mut effects);
 
         let members = raft.configuration(&self.node);
         if *members != self.quorums.members {
             self.quorums = Arc::new(Quorums::new(&raft.rules, members));
         }
         self.past.note_step(&self.node, led, &effects, &self.quorums);
+
         self.writes.extend(effects.persist);
         self.view = effects.publish.unwrap_or(self.view);
         for outgoing in effects.send {
@@ -161,60 +176,25 @@ impl Server {
     }
 
     fn request(&mut self, raft: &Protocol<impl Rules>, to: NodeId, entries: u64, sent: &mut Sent) {
-        if let Some(outgoing) = raft.poll_transmit(&mut self.node, to, self.now, Limit { entries })
-        {
+        let request = raft.poll_transmit(&mut self.node, to, self.now, Limit { entries });
+        if let Some(outgoing) = request {
             self.send(outgoing, sent);
         }
     }
 
-    fn send(&mut self, Outgoing { needs, to, message }: Outgoing, sent: &mut Sent) {
+    /// Sends the message now, or once the write that it needs is durable.
+    fn send(&mut self, outgoing: Outgoing, sent: &mut Sent) {
+        let Outgoing { needs, to, message } = outgoing;
         let backs = message.body.kind() == Kind::PreVoteGrant && !self.past.has_leader(&self.node);
         sent.extend(self.gate.pass(needs, (to, Msg::Raft { message, backs })));
     }
 
+    /// Makes the oldest pending write durable.
     fn sync(&mut self, raft: &Protocol<impl Rules>, sent: &mut Sent) {
         let Persist { id, write } = self.writes.remove(0);
         Arc::make_mut(&mut self.disk).apply(&write);
+
         sent.extend(self.gate.persisted(id));
         self.step(raft, Input::Persisted(id), sent);
-    }
-
-    /// The only reduction: it forgets times and counts. Walks with clocks forget nothing, so they find
-    /// a bug that misreads such a value.
-    pub(crate) fn forget(&mut self, raft: &Protocol<impl Rules>, at: &Scenario) {
-        let Server { node, now, view, past, .. } = self;
-        if at.is_sampled() && at.ticks > 0 {
-            return;
-        }
-        // When the last request left, and when the election timer fires. So the server may repeat a
-        // request at any time, and campaign whenever its promise is over.
-        for peer in raft.recipients(node) {
-            let progress = node.leadership().and_then(|it| it.peers.get(&peer));
-            if progress.is_none_or(|it| it.sent_at.is_some()) {
-                node.set_request_time(peer, Instant(0));
-            }
-        }
-        node.forget_election_timer(*now);
-        // Without clocks, an election timeout passes after every step.
-        if at.ticks == 0 {
-            node.rebase(&raft.params, now.after(raft.params.election_timeout), *now);
-            past.heard = None;
-        }
-        // How long ago a timer or a lease ended.
-        node.rebase(&raft.params, *now, *now);
-        if let Some(lease) = raft.params.lease {
-            node.forget_answers(|sent| *now < raft.rules.lease_end(sent, lease.duration));
-        }
-        view.lease_until.take_if(|until| *now >= *until);
-        // How long after the last tick a timer would end.
-        node.cap_timers(&raft.params, at.end());
-        past.heard = past.heard.map(|(term, until)| (term, until.min(at.end().after(Duration(1)))));
-        // When a round of votes began. Only pre-votes name their round, by its time.
-        if at.ticks == 0 || node.role().name() == RoleName::Candidate {
-            node.rename_round(Instant(0));
-        }
-        if self.writes.is_empty() {
-            self.gate.renumber(node.renumber_writes());
-        }
     }
 }

@@ -1,144 +1,167 @@
-//! Stateright visits every state of each scenario, and finds a counterexample for each bug.
+//! The model checks. Each scenario and each walk is a test, and a failure prints a run with its cause.
 
-use quorate_actors::results::{Outcome, Verdict, search, shortest};
-use quorate_actors::{BUGS, Bug, SCENARIOS, STAKES, Scenario, WALKS, model};
+use std::panic::catch_unwind;
+use std::process::Command;
+
+use quorate_actors::results::{DEFAULT_SEED, Outcome, Report, Verdict, search};
+use quorate_actors::{Bug, SCENARIOS, STAKES, Scenario, WALKS, model};
 use serde_json::Value;
-use stateright::{Checker, Expectation, HasDiscoveries, Model};
 
-const OUTDATED: &str = "Run: cargo run -p quorate-actors -- --json > model/actors.json";
+/// Stateright visits every state of these scenarios.
+mod is_safe_in_every_state {
+    use super::check;
 
-/// What `quorate-model claims` reports of this scenario.
-fn recorded(kind: &str, name: &str) -> Value {
+    #[test]
+    fn elect_an_election_with_any_number_of_crashes() {
+        check("elect");
+    }
+
+    #[test]
+    fn overtake_an_election_with_two_messages_in_flight() {
+        check("overtake");
+    }
+
+    #[test]
+    fn blackout_all_servers_crash_and_elect_again() {
+        check("blackout");
+    }
+
+    #[test]
+    fn command_an_election_interrupts_a_write() {
+        check("command");
+    }
+
+    #[test]
+    fn lease_a_lease_expires_and_a_server_crashes() {
+        check("lease");
+    }
+
+    #[test]
+    fn third_elections_for_three_terms_with_leases() {
+        check("third");
+    }
+
+    #[test]
+    fn leave_the_leader_removes_itself_and_hands_over() {
+        check("leave");
+    }
+
+    #[test]
+    fn remove_the_leader_removes_both_followers() {
+        check("remove");
+    }
+
+    #[test]
+    fn twice_messages_arrive_again_and_again() {
+        check("twice");
+    }
+
+    #[test]
+    fn five_three_voters_become_five_by_joint_consensus() {
+        check("five");
+    }
+
+    #[test]
+    fn replace_two_learners_replace_two_voters() {
+        check("replace");
+    }
+}
+
+/// Seeded random walks sample these scenarios.
+mod is_safe_in_random_walks {
+    use super::check;
+
+    #[test]
+    fn walk3_three_servers_with_clocks_and_leases() {
+        check("walk3");
+    }
+
+    #[test]
+    fn walk5_five_servers_with_clocks_and_leases() {
+        check("walk5");
+    }
+
+    #[test]
+    fn race3_three_servers_without_clocks() {
+        check("race3");
+    }
+
+    #[test]
+    fn race5_five_servers_without_clocks() {
+        check("race5");
+    }
+}
+
+fn check(name: &str) {
+    let outcome = assert_passes(name, Bug::None);
+    assert_is_recorded(&outcome);
+}
+
+/// Fails with the text that the program prints.
+fn assert_passes(name: &str, bug: Bug) -> Outcome {
+    let scenario = Scenario::named(name).expect("the scenario exists");
+    let outcomes = [search(model(scenario, bug), None, DEFAULT_SEED, &|_| {})];
+
+    let report = Report { outcomes: &outcomes, bug, wanted: None, seed: DEFAULT_SEED };
+    assert!(report.has_passed(), "\n{report}\n");
+    println!("{report}");
+
+    let [outcome] = outcomes;
+    outcome
+}
+
+/// CLAIMS.md quotes `model/actors.json`, so that file must have this result.
+fn assert_is_recorded(outcome: &Outcome) {
+    const OUTDATED: &str = "No property is broken, but the result differs from the recorded one. \
+        If you meant to change the protocol or the model, run: just record";
+
     let all: Value = serde_json::from_str(include_str!("../../actors.json")).expect(OUTDATED);
-    let mut rows = all[kind].as_array().into_iter().flatten();
-    rows.find(|it| it["name"] == name).expect(OUTDATED).clone()
-}
+    let mut rows =
+        ["scenarios", "walks"].into_iter().flat_map(|kind| all[kind].as_array()).flatten();
+    let recorded = rows.find(|it| it["name"] == outcome.scenario.name).expect(OUTDATED);
 
-fn named(name: &str) -> Scenario {
-    Scenario::named(name).expect("the scenario exists")
-}
+    let (at_stake, word) = if outcome.scenario.is_sampled() {
+        assert_eq!(recorded["walks"], outcome.walks, "{OUTDATED}");
+        assert_eq!(recorded["highest_term"], outcome.highest_term.0, "{OUTDATED}");
+        (Verdict::Sampled, "sampled")
+    } else {
+        assert_eq!(recorded["states"], outcome.states, "{OUTDATED}");
+        (Verdict::Holds, "holds")
+    };
 
-fn walk(scenario: Scenario, bug: Bug, wanted: Option<&str>, seed: u64) -> Outcome {
-    search(model(scenario, bug), wanted, seed, &|_| {})
-}
+    for (property, _) in STAKES {
+        let is_at_stake = outcome.says(property, at_stake);
+        assert!(is_at_stake || outcome.says(property, Verdict::Vacuous), "{property}");
 
-#[test]
-fn every_property_holds_in_every_state_of_every_scenario() {
-    for scenario in SCENARIOS {
-        println!("{scenario}");
-        let checker = model(scenario, Bug::None).checker();
-        let checker = checker.finish_when(HasDiscoveries::AnyFailures).spawn_dfs().join();
-        for (property, _) in STAKES {
-            checker.assert_no_discovery(property);
-        }
-        for witness in scenario.witnesses {
-            checker.assert_any_discovery(witness);
-        }
-
-        let recorded = recorded("scenarios", scenario.name);
-        assert_eq!(recorded["states"], checker.unique_state_count(), "{OUTDATED}");
-        for (property, witness) in STAKES {
-            let verdict = if checker.discovery(witness).is_some() { "holds" } else { "n/a" };
-            assert_eq!(recorded["properties"][property], verdict, "{OUTDATED}");
-        }
+        let verdict = if is_at_stake { word } else { "n/a" };
+        assert_eq!(recorded["properties"][property], verdict, "{OUTDATED}");
     }
 }
 
 #[test]
-fn no_random_walk_breaks_a_property() {
-    for scenario in WALKS {
-        let outcome = walk(scenario, Bug::None, None, 1);
-        assert_eq!(outcome.run.map(|run| run.story), None, "{scenario}");
-        for witness in scenario.witnesses {
-            assert!(outcome.verdicts.contains(&(witness, Verdict::Seen)), "{witness}: {scenario}");
+fn every_default_scenario_and_walk_is_a_test() {
+    for Scenario { name, .. } in SCENARIOS.into_iter().chain(WALKS) {
+        let has_test = include_str!("actor_model.rs").contains(&format!("check({name:?})"));
+        assert!(has_test, "add a test for {name} to this file");
+    }
+}
+
+#[test]
+fn a_broken_rule_fails_a_test_with_the_text_that_the_program_prints() {
+    for name in ["elect", "race3"] {
+        let failure = catch_unwind(|| drop(assert_passes(name, Bug::VotesTwice)));
+        let failure = failure.expect_err("the check fails");
+        let text = failure.downcast_ref::<String>().expect("the failure has a text");
+
+        let mut program = Command::new(env!("CARGO_BIN_EXE_quorate-actors"));
+        let printed = program.args([name, "VotesTwice"]).output().expect("the program starts");
+        assert_eq!(text.trim(), String::from_utf8_lossy(&printed.stdout).trim());
+
+        let one_line = Vec::from_iter(text.split_whitespace()).join(" ");
+        let command = format!("quorate-actors -- explore {name} VotesTwice ElectionSafety");
+        for part in ["which violates ElectionSafety", "voted for both", &command] {
+            assert!(one_line.contains(part), "{part}: {text}");
         }
-        assert!(outcome.verdicts.iter().all(|(_, verdict)| *verdict != Verdict::Holds));
-        assert_eq!(recorded("walks", scenario.name)["walks"], outcome.walks, "{OUTDATED}");
-    }
-}
-
-#[test]
-fn every_bug_has_a_counterexample() {
-    for &(bug, scenario, broken) in BUGS {
-        for property in broken {
-            let outcome = shortest(model(named(scenario), bug), Some(property), &|_| {});
-            let run = outcome.run.unwrap_or_else(|| panic!("{bug:?} keeps {property}"));
-            assert!(!run.story.contains(property), "{bug:?} has no story: {}", run.story);
-        }
-    }
-}
-
-#[test]
-fn the_scenarios_of_release_5_still_catch_their_bugs() {
-    for (bug, scenario, property) in [
-        (Bug::NoJointConsensus, "shrink", "ElectionSafety"),
-        (Bug::NoPreVote, "shrink", "NonDisruption"),
-        (Bug::LongLease, "shrink", "LeaseExclusive"),
-        (Bug::ForgetsPromise, "restart", "LeaseExclusive"),
-        (Bug::VotesTwice, "late", "ElectionSafety"),
-        (Bug::ForgetsVote, "votes", "ElectionSafety"),
-    ] {
-        let outcome = shortest(model(named(scenario), bug), Some(property), &|_| {});
-        assert!(outcome.run.is_some(), "{bug:?} keeps {property} in {scenario}");
-    }
-}
-
-#[test]
-fn the_walks_find_bugs_without_a_scenario_and_shorten_their_runs() {
-    for (bug, scenario, property) in [
-        (Bug::NoJointConsensus, "race5", "QuorumIntersection"),
-        (Bug::VotesTwice, "race3", "ElectionSafety"),
-        (Bug::NoPreVote, "walk5", "NonDisruption"),
-        (Bug::LeaseBeforeOwnCommit, "walk3", "NoStaleRead"),
-    ] {
-        let run = walk(named(scenario), bug, Some(property), 1).run;
-        let run = run.unwrap_or_else(|| panic!("{bug:?} keeps {property} in {scenario}"));
-        let actions = run.path.into_actions();
-        let model = model(named(scenario), bug);
-        let holds = Model::property(&model, property).condition;
-        for left_out in 0..actions.len() {
-            let rest = [&actions[..left_out], &actions[left_out + 1..]].concat();
-            let path = stateright::Path::from_actions(&model, model.init_states().remove(0), &rest);
-            let states = path.map_or(Vec::new(), |path| path.into_states());
-            let is_run = states.iter().all(|state| Model::within_boundary(&model, state));
-            let breaks = states.iter().any(|state| !holds(&model, state));
-            assert!(!(is_run && breaks), "{bug:?} does not need step {left_out}");
-        }
-    }
-}
-
-#[test]
-fn the_seed_decides_the_walks() {
-    let short = Scenario { steps: 5_000, ..named("walk5") };
-    let walks = [1, 1, 2, 3].map(|seed| walk(short, Bug::None, None, seed));
-    let counts = walks.map(|it| (it.walks, it.states));
-    assert_eq!(counts[0], counts[1]);
-    assert!(counts[2] != counts[0] || counts[3] != counts[0], "{counts:?}");
-}
-
-#[test]
-fn a_node_accepts_the_settings_of_every_scenario() {
-    for scenario in Scenario::all() {
-        assert_eq!(scenario.params.validate(), Ok(()), "{scenario}");
-    }
-}
-
-#[test]
-fn every_property_is_put_to_the_test() {
-    let properties = model(SCENARIOS[0], Bug::None).properties;
-    let broken = Vec::from_iter(BUGS.iter().flat_map(|(_, _, broken)| *broken));
-    let needed = Vec::from_iter(SCENARIOS.iter().flat_map(|scenario| scenario.witnesses));
-    for property in &properties {
-        let name = &property.name;
-        if property.expectation == Expectation::Always {
-            assert!(broken.contains(&name), "no bug breaks {name}: add it to a row of BUGS");
-            assert!(STAKES.iter().any(|it| it.0 == *name), "{name} has no witness in STAKES");
-        } else {
-            assert!(needed.contains(&name), "no default scenario has {name} among its witnesses");
-        }
-    }
-    let stakes = STAKES.iter().map(|(_, witness)| witness);
-    for name in Scenario::all().flat_map(|it| it.witnesses).chain(stakes) {
-        assert!(properties.iter().any(|it| it.name == *name), "there is no witness {name}");
+        assert!(text.contains("\n  1. ") && !text.contains("\n 30. "), "{text}");
     }
 }

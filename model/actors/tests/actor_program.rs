@@ -92,7 +92,9 @@ fn a_property_holds_only_where_it_was_at_stake() {
         let (code, scenario) = check(arguments);
         assert_eq!(code, Some(0));
         assert_eq!(scenario["properties"]["NonDisruption"], "n/a");
-        assert_eq!(scenario["properties"]["QuorumIntersection"], "holds");
+        assert_eq!(scenario["properties"]["NoStaleRead"], "holds");
+        // {n1, n2} overlaps every majority of three, so even without joint consensus.
+        assert_eq!(scenario["properties"]["QuorumIntersection"], "n/a");
         assert_eq!(scenario["properties"]["WinnersDisagree"], "seen");
     }
     let (_, scenario) = check("votes");
@@ -116,7 +118,7 @@ fn each_counterexample_ends_with_its_cause_and_fits_the_terminal() {
         let (text, fits) = printed(&output);
         assert_eq!(output.status.code(), Some(1), "{arguments}");
         assert!(text.contains(cause) && fits, "{arguments}: {text}");
-        assert!(text.contains("unknown: the search stopped"), "{arguments}: {text}");
+        assert!(!text.contains("unknown"), "{arguments}: {text}");
     }
 }
 

@@ -1,70 +1,133 @@
-//! Searches one scenario on each processor, and shows the progress.
+//! Searches one scenario on each processor, and keeps the time limit.
 
-use std::cell::Cell;
-use std::io::{IsTerminal, stderr};
-use std::sync::{Arc, Mutex, mpsc};
+use std::collections::VecDeque;
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::mpsc::{self, Receiver, RecvTimeoutError, Sender};
+use std::sync::{Arc, Mutex};
 use std::thread;
 use std::time::{Duration, Instant};
 
-use quorate_actors::results::{Outcome, grouped, search, shortest};
-use quorate_actors::{Bug, Scenario, model};
+use quorate_actors::results::{Outcome, interrupt, search};
+use quorate_actors::{STAKES, Scenario, model};
 
+use crate::progress::Progress;
 use crate::request::Request;
 
-/// The outcomes in the order of the scenarios, up to the first that has a run.
+/// Most bugs show within so many steps of some walk.
+const SHORT_WALK: usize = 100_000;
+
+/// One search, as its thread sees it.
+struct Job {
+    scenario: Scenario,
+    states: Arc<AtomicUsize>,
+    result: Sender<Outcome>,
+}
+
+/// One search, as the main thread sees it.
+struct Awaited {
+    scenario: Scenario,
+    /// Whether it takes only the first steps of a walk that is repeated in full later.
+    is_short: bool,
+    states: Arc<AtomicUsize>,
+    result: Receiver<Outcome>,
+}
+
+/// The outcomes in the order of the scenarios, up to the first that has a run. So the result does not
+/// depend on the number of processors.
 pub(crate) fn search_all(request: &Request) -> Result<Vec<Outcome>, &'static str> {
-    let mut results = Vec::new();
-    let mut jobs = Vec::new();
-    for scenario in request.scenarios() {
-        let (sender, result) = mpsc::channel();
-        jobs.insert(0, (scenario, sender));
-        results.push(result);
+    let awaited = start_jobs(request);
+    let mut progress = Progress::new(awaited.len());
+
+    let mut outcomes = Vec::new();
+    for job in awaited {
+        let outcome = wait_for(&job, request.time_limit, &mut progress)?;
+        let has_run = outcome.run.is_some();
+
+        // The run of a short walk is also the run of the full one.
+        if has_run || !job.is_short {
+            outcomes.push(Outcome { scenario: job.scenario, ..outcome });
+        }
+        if has_run {
+            break;
+        }
     }
+
+    // The other searches would go on beside the Explorer.
+    interrupt();
+    Ok(outcomes)
+}
+
+fn start_jobs(request: &Request) -> Vec<Awaited> {
+    let mut jobs = VecDeque::new();
+    let mut awaited = Vec::new();
+    for (scenario, is_short) in plan(request) {
+        let steps = if is_short { scenario.steps.min(SHORT_WALK) } else { scenario.steps };
+        let states = Arc::new(AtomicUsize::new(0));
+        let (sender, result) = mpsc::channel();
+
+        let searched = Scenario { steps, ..scenario };
+        jobs.push_back(Job { scenario: searched, states: states.clone(), result: sender });
+        awaited.push(Awaited { scenario, is_short, states, result });
+    }
+
     let jobs = Arc::new(Mutex::new(jobs));
     for _ in 0..thread::available_parallelism().map_or(1, usize::from) {
         let jobs = jobs.clone();
         let request = request.clone();
-        let next = move || jobs.lock().ok()?.pop();
-        thread::spawn(move || {
-            while let Some((scenario, sender)) = next() {
-                drop(sender.send(search_one(scenario, &request)));
-            }
-        });
+        thread::spawn(move || work(&jobs, &request));
     }
-    let mut outcomes: Vec<Outcome> = Vec::new();
-    for result in results {
-        if outcomes.last().is_some_and(|it| it.run.is_some()) {
-            break;
-        }
-        outcomes.push(result.recv().map_err(|_| "The search has panicked, so it has no result.")?);
-    }
-    jobs.lock().into_iter().for_each(|mut jobs| jobs.clear());
-    Ok(outcomes)
+    awaited
 }
 
-fn search_one(scenario: Scenario, request: &Request) -> Outcome {
-    let (end, pause) = if stderr().is_terminal() { ('\r', 200) } else { ('\n', 10_000) };
-    let (verb, unit) =
-        if scenario.is_sampled() { ("Walking", "steps") } else { ("Searching", "states") };
-    let start = Instant::now();
-    let line = |count: usize| {
-        let seconds = start.elapsed().as_secs();
-        format!("{verb:<9} {:<8} {:>10} {unit:<6} {seconds:>3} s", scenario.name, grouped(count))
-    };
-    let shown = Cell::new(start);
-    let progress = |count: usize| {
-        if shown.get().elapsed() >= Duration::from_millis(pause) {
-            eprint!("{}{end}", line(count));
-            shown.set(Instant::now());
+/// Each scenario, and whether it is a short walk. Short walks go first, because they find most bugs
+/// within seconds.
+fn plan(request: &Request) -> Vec<(Scenario, bool)> {
+    let scenarios = request.scenarios();
+    let wants_witness = request.property.is_some_and(|name| STAKES.iter().all(|it| it.0 != name));
+    let has_search = scenarios.iter().any(|it| !it.is_sampled());
+
+    let mut plan = Vec::new();
+    if has_search && !wants_witness {
+        plan.extend(scenarios.iter().filter(|it| it.is_sampled()).map(|walk| (*walk, true)));
+    }
+    plan.extend(scenarios.into_iter().map(|scenario| (scenario, false)));
+    plan
+}
+
+fn work(jobs: &Mutex<VecDeque<Job>>, request: &Request) {
+    loop {
+        let job = jobs.lock().expect("no thread panics with this lock").pop_front();
+        let Some(Job { scenario, states, result }) = job else { return };
+
+        let count = |so_far: usize| states.store(so_far, Ordering::Relaxed);
+        let outcome = search(model(scenario, request.bug), request.property, request.seed, &count);
+
+        // Nobody listens once an earlier search has found a run.
+        if result.send(outcome).is_err() {
+            return;
         }
-    };
-    let model = || model(scenario, request.bug);
-    let expects_run = request.bug != Bug::None && !scenario.is_sampled();
-    let first = (!expects_run).then(|| search(model(), request.property, request.seed, &progress));
-    let outcome = match first {
-        Some(outcome) if outcome.run.is_none() || scenario.is_sampled() => outcome,
-        _ => shortest(model(), request.property, &progress),
-    };
-    eprintln!("{}", line(outcome.states));
-    outcome
+    }
+}
+
+fn wait_for(
+    job: &Awaited,
+    time_limit: Option<Instant>,
+    progress: &mut Progress,
+) -> Result<Outcome, &'static str> {
+    progress.begin_next();
+    loop {
+        if time_limit.is_some_and(|end| Instant::now() >= end) {
+            interrupt();
+        }
+
+        match job.result.recv_timeout(Duration::from_millis(50)) {
+            Ok(outcome) => return Ok(outcome),
+            Err(RecvTimeoutError::Timeout) => {
+                progress.show(&job.scenario, job.states.load(Ordering::Relaxed));
+            }
+            Err(RecvTimeoutError::Disconnected) => {
+                return Err("The search has panicked, so it has no result.");
+            }
+        }
+    }
 }

@@ -1,19 +1,23 @@
 //! The command line: checks the scenarios, or serves a run in Stateright's Explorer.
 
 mod explorer;
+mod help;
 mod jobs;
-mod report;
+mod json;
+mod progress;
 mod request;
+mod tables;
 
 use std::error::Error;
-use std::io::{Write, stdout};
+use std::io::{self, Write, stdout};
 use std::panic;
 use std::process::ExitCode;
 use std::sync::Once;
 
 use quorate_actors::Bug;
+use quorate_actors::results::{Outcome, Report};
 
-use request::{help, parse};
+use request::Request;
 
 fn main() -> ExitCode {
     // A panic in the protocol breaks NoFatalError, and happens again in each replay of that run.
@@ -33,33 +37,65 @@ fn main() -> ExitCode {
 
 fn run(words: &[String]) -> Result<ExitCode, Box<dyn Error>> {
     if words.iter().any(|word| word == "--help" || word == "-h") {
-        writeln!(stdout(), "{}", help())?;
+        writeln!(stdout(), "{}", help::help())?;
         return Ok(ExitCode::SUCCESS);
     }
-    let request = parse(words)?;
-    let listener = request.explore.then(|| explorer::reserve(&request.address)).transpose()?;
-    let is_sound = request.bug == Bug::None;
-    let only_opens = request.explore && is_sound && request.property.is_none();
-    let outcomes = if only_opens { Vec::new() } else { jobs::search_all(&request)? };
-    let failures = report::failures(&outcomes, request.property);
-    let found = outcomes.iter().find_map(|it| Some((it.scenario, it.run.as_ref()?)));
 
+    let request = Request::parse(words)?;
+    if request.explore {
+        return explore(&request);
+    }
+
+    let outcomes = jobs::search_all(&request)?;
+    let report = report(&outcomes, &request);
+    print(&report, &request)?;
+    Ok(exit_code(&report))
+}
+
+fn explore(request: &Request) -> Result<ExitCode, Box<dyn Error>> {
+    let listener = explorer::reserve(request.address())?;
+
+    let has_no_bug = request.bug == Bug::None;
+    if has_no_bug && request.property.is_none() {
+        explorer::serve(request.scenario_to_open(), request.bug, None, listener)?;
+        return Ok(ExitCode::SUCCESS);
+    }
+
+    let outcomes = jobs::search_all(request)?;
+    let report = report(&outcomes, request);
+    if let Some((scenario, run)) = report.run() {
+        explorer::serve(*scenario, request.bug, Some(run), listener)?;
+        return Ok(exit_code(&report));
+    }
+
+    print(&report, request)?;
+    if has_no_bug && report.has_passed() {
+        explorer::serve(request.scenario_to_open(), request.bug, None, listener)?;
+    }
+    Ok(exit_code(&report))
+}
+
+fn report<'a>(outcomes: &'a [Outcome], request: &Request) -> Report<'a> {
+    Report { outcomes, bug: request.bug, wanted: request.property, seed: request.seed }
+}
+
+fn print(report: &Report, request: &Request) -> io::Result<()> {
     if request.json {
-        writeln!(stdout(), "{:#}", report::json(&outcomes, &failures, &request))?;
-    } else if !only_opens && (listener.is_none() || found.is_none()) {
-        report::print(&mut stdout(), &outcomes, &failures, &request)?;
+        writeln!(stdout(), "{:#}", json::json(report))
+    } else if request.verbose {
+        let paragraphs = [report.findings(), tables::details(report), report.verdict()];
+        writeln!(stdout(), "{}", paragraphs.join("\n\n"))
+    } else {
+        writeln!(stdout(), "{report}")
     }
-    match (listener, found) {
-        (Some(listener), Some((scenario, run))) => {
-            explorer::serve(scenario, request.bug, Some(run), listener)?;
-        }
-        (Some(listener), None) if is_sound && failures.is_empty() => {
-            explorer::serve(request.scenario_to_open(), request.bug, None, listener)?;
-        }
-        _ => {}
+}
+
+fn exit_code(report: &Report) -> ExitCode {
+    if report.has_passed() {
+        ExitCode::SUCCESS
+    } else if report.failures().is_empty() {
+        ExitCode::from(3)
+    } else {
+        ExitCode::FAILURE
     }
-    if !failures.is_empty() {
-        return Ok(ExitCode::FAILURE);
-    }
-    Ok(if found.is_none() { ExitCode::SUCCESS } else { ExitCode::from(3) })
 }

@@ -1,166 +1,194 @@
 //! Reads the command line.
 
-use quorate_actors::results::wrapped;
-use quorate_actors::{BUGS, Bug, LARGE, SCENARIOS, SMALL, Scenario, WALKS, model};
+use std::ops::RangeInclusive;
+use std::time::{Duration, Instant};
 
-const USAGE: &str = "\
-Usage: quorate-actors [SCENARIO]... [BUG] [PROPERTY] [--seed N] [--json]
-       quorate-actors explore [SCENARIO]... [BUG] [PROPERTY] [--seed N]
-                              [--address HOST:PORT]
+use quorate_actors::results::{DEFAULT_SEED, grouped};
+use quorate_actors::{BUGS, Bug, SCENARIOS, Scenario, WALKS};
+use quorate_spec::Term;
 
-Checks every property in the default scenarios and random walks, and stops at
-the first counterexample. --seed draws other walks.
-With a PROPERTY, it stops only at that property's counterexample or example.
-With a BUG, the default scenario is one that catches it.
-`explore` serves the run in Stateright's Explorer, if the search finds one.
-Without a BUG and a run, it serves the sound model from its start.
-Exit codes: 0 passed, 1 a violation or a missing witness, 2 an error,
-3 stopped at the example of a witness.";
-
-/// The names that the larger checker, `quorate-model`, has for the same things.
-const ALIASES: [(&str, &str); 6] = [
-    ("ChangesInOneStep", "NoJointConsensus"),
-    ("LeaseOneTickLonger", "LongLease"),
-    ("PromiseLostAtRestart", "ForgetsPromise"),
-    ("VotesForEveryone", "VotesTwice"),
-    ("PersistsTermWithoutVote", "ForgetsVote"),
-    ("LinearizableRead", "NoStaleRead"),
-];
-
-pub(crate) const DEFAULT_SEED: u64 = 1;
+use crate::help::{ALIASES, properties, unknown};
 
 #[derive(Clone)]
 pub(crate) struct Request {
     /// The scenarios that the user has named.
     named: Vec<Scenario>,
+    bounds: Bounds,
+    address: Option<String>,
     pub(crate) bug: Bug,
     pub(crate) property: Option<&'static str>,
     pub(crate) seed: u64,
+    pub(crate) time_limit: Option<Instant>,
     pub(crate) explore: bool,
-    pub(crate) address: String,
     pub(crate) json: bool,
+    pub(crate) verbose: bool,
+}
+
+/// The bounds that replace those of each scenario.
+#[derive(Clone, Default)]
+struct Bounds {
+    terms: Option<usize>,
+    in_flight: Option<usize>,
+    /// `Some(None)` allows any number.
+    crashes: Option<Option<u8>>,
+    steps: Option<usize>,
 }
 
 impl Request {
-    /// The scenarios to search.
+    pub(crate) fn parse(words: &[String]) -> Result<Request, String> {
+        let mut request = Request {
+            named: Vec::new(),
+            bounds: Bounds::default(),
+            address: None,
+            bug: Bug::None,
+            property: None,
+            seed: DEFAULT_SEED,
+            time_limit: None,
+            explore: false,
+            json: false,
+            verbose: false,
+        };
+
+        let mut words = words.iter().map(String::as_str);
+        while let Some(word) = words.next() {
+            match word {
+                "explore" => request.explore = true,
+                "--json" => request.json = true,
+                "-v" | "--verbose" => request.verbose = true,
+                _ if !word.starts_with("--") => request.add_name(word)?,
+                _ => match word.split_once('=') {
+                    Some((option, value)) => request.set(option, Some(value))?,
+                    None => request.set(word, words.next())?,
+                },
+            }
+        }
+
+        request.check_combination()?;
+        Ok(request)
+    }
+
+    /// The scenarios to search, with the user's bounds.
     pub(crate) fn scenarios(&self) -> Vec<Scenario> {
-        let rows = || BUGS.iter().filter(|(bug, ..)| *bug == self.bug);
-        let breaks_wanted = rows().find(|row| self.property.is_none_or(|it| row.2.contains(&it)));
-        match breaks_wanted {
+        let catches_the_bug = BUGS.iter().find(|(bug, _, broken)| {
+            *bug == self.bug && self.property.is_none_or(|wanted| broken.contains(&wanted))
+        });
+
+        let scenarios = match catches_the_bug {
             _ if !self.named.is_empty() => self.named.clone(),
             Some((_, name, _)) => Vec::from_iter(Scenario::named(name)),
-            None => SCENARIOS.into_iter().chain(WALKS).collect(),
-        }
+            None => [&SCENARIOS[..], &WALKS].concat(),
+        };
+        scenarios.into_iter().map(|scenario| self.bounds.applied_to(scenario)).collect()
     }
 
     /// The scenario that `explore` shows from its start. `remove` has all that the model is about.
     pub(crate) fn scenario_to_open(&self) -> Scenario {
         let default = Scenario::named("remove").expect("the scenario exists");
-        self.named.first().copied().unwrap_or(default)
+        self.bounds.applied_to(self.named.first().copied().unwrap_or(default))
     }
-}
 
-pub(crate) fn parse(words: &[String]) -> Result<Request, String> {
-    let mut request = Request {
-        named: Vec::new(),
-        bug: Bug::None,
-        property: None,
-        seed: DEFAULT_SEED,
-        explore: false,
-        address: "127.0.0.1:3000".into(),
-        json: false,
-    };
-    let mut has_address = false;
-    let mut words = words.iter().map(String::as_str);
-    while let Some(word) = words.next() {
-        let (option, attached) = word.split_once('=').map_or((word, None), |(a, b)| (a, Some(b)));
-        let mut value = || attached.or_else(|| words.next());
+    pub(crate) fn address(&self) -> &str {
+        self.address.as_deref().unwrap_or("127.0.0.1:3000")
+    }
+
+    fn add_name(&mut self, word: &str) -> Result<(), String> {
+        let alias = ALIASES.iter().find(|(alias, _)| *alias == word);
+        let name = alias.map_or(word, |(_, name)| name);
+
+        let bug = BUGS.iter().map(|(bug, ..)| *bug).find(|bug| format!("{bug:?}") == name);
+        let property = properties().into_iter().find(|property| *property == name);
+
+        match (Scenario::named(name), bug, property) {
+            (Some(scenario), ..) => self.named.push(scenario),
+            (_, Some(bug), _) if self.bug == Bug::None => self.bug = bug,
+            (.., Some(_)) if self.property.is_none() => self.property = property,
+            (None, None, None) => return Err(unknown(word)),
+            _ => return Err("Name at most one bug and one property.".into()),
+        }
+        Ok(())
+    }
+
+    fn set(&mut self, option: &str, value: Option<&str>) -> Result<(), String> {
         match option {
-            "--address" => {
-                request.address = value().ok_or("--address needs HOST:PORT.")?.into();
-                has_address = true;
-            }
+            "--terms" => self.bounds.terms = Some(number(option, value, 1..=1_000_000)?),
+            "--in-flight" => self.bounds.in_flight = Some(number(option, value, 1..=1_000)?),
+            "--steps" => self.bounds.steps = Some(number(option, value, 1..=4_000_000_000)?),
+            "--crashes" => self.bounds.crashes = Some(crashes(value)?),
+            "--time-limit" => self.time_limit = Some(time_limit(value)?),
             "--seed" => {
-                let seed = value().and_then(|it| it.parse().ok());
-                request.seed = seed.ok_or("--seed needs a whole number, such as 7.")?;
+                let seed = value.and_then(|text| text.parse().ok());
+                self.seed = seed.ok_or("--seed needs a whole number, such as 7.")?;
             }
-            _ if word == "explore" => request.explore = true,
-            _ if word == "--json" => request.json = true,
-            _ => add_name(&mut request, word)?,
+            "--address" => self.address = Some(value.ok_or("--address needs HOST:PORT.")?.into()),
+            "--json" | "--verbose" => return Err(format!("{option} takes no value.")),
+            _ => return Err(unknown(option)),
         }
+        Ok(())
     }
-    if (request.explore && request.json) || (!request.explore && has_address) {
-        return Err("--address needs `explore`, and --json works only without it.".into());
-    }
-    Ok(request)
-}
 
-fn add_name(request: &mut Request, word: &str) -> Result<(), String> {
-    let name = ALIASES.iter().find(|(alias, _)| *alias == word).map_or(word, |(_, name)| name);
-    let bug = BUGS.iter().map(|(bug, ..)| *bug).find(|bug| format!("{bug:?}") == name);
-    let property = properties().into_iter().find(|property| *property == name);
-    match (Scenario::named(name), bug, property) {
-        (Some(scenario), ..) => request.named.push(scenario),
-        (_, Some(bug), _) if request.bug == Bug::None => request.bug = bug,
-        (.., Some(_)) if request.property.is_none() => request.property = property,
-        (None, None, None) => return Err(unknown(word)),
-        _ => return Err("Name at most one bug and one property.".into()),
-    }
-    Ok(())
-}
-
-fn unknown(word: &str) -> String {
-    let mut known = bugs();
-    known.extend(Scenario::all().map(|it| it.name.to_owned()));
-    let aliases = ALIASES.map(|(alias, _)| alias);
-    let options = ["explore", "--json", "--seed", "--address", "--help"];
-    known.extend(properties().into_iter().chain(aliases).chain(options).map(str::to_owned));
-    let ranked = known.into_iter().map(|name| (distance(word, &name), name));
-    let advice = match ranked.min().filter(|(distance, _)| *distance <= word.len().div_ceil(3)) {
-        Some((_, nearest)) => format!("Did you mean {nearest}?"),
-        None => {
-            "--help lists them. The larger checker, quorate-model, has more mutants and claims."
-                .into()
+    fn check_combination(&self) -> Result<(), &'static str> {
+        let is_misplaced = if self.explore { self.json } else { self.address.is_some() };
+        if is_misplaced {
+            return Err("--address needs `explore`, and --json works only without it.");
         }
-    };
-    wrapped(&format!("{word:?} is not a scenario, a bug, a property or an option. {advice}"), "")
-}
 
-/// How many letters must be changed, added or removed. Upper and lower case are the same.
-fn distance(a: &str, b: &str) -> usize {
-    let mut row = Vec::from_iter(0..=b.len());
-    for left in a.bytes() {
-        let mut diagonal = row[0];
-        row[0] += 1;
-        for (index, right) in b.bytes().enumerate() {
-            let changed = diagonal + usize::from(!left.eq_ignore_ascii_case(&right));
-            diagonal = row[index + 1];
-            row[index + 1] = changed.min(diagonal + 1).min(row[index] + 1);
+        let has_walk = self.scenarios().iter().any(Scenario::is_sampled);
+        if self.bounds.steps.is_some() && !has_walk {
+            return Err("--steps is for random walks, such as walk3. A search visits every state.");
         }
+        Ok(())
     }
-    row[b.len()]
 }
 
-pub(crate) fn help() -> String {
-    let names =
-        |scenarios: &[Scenario]| Vec::from_iter(scenarios.iter().map(|it| it.name)).join(" ");
-    let lists = [
-        format!("Default scenarios: {}", names(&SCENARIOS)),
-        format!("Default random walks: {}", names(&WALKS)),
-        format!("Further scenarios: {}", names(&SMALL)),
-        format!("Large scenarios: {}", names(&LARGE)),
-        format!("Bugs: {}", bugs().join(" ")),
-        format!("Properties and witnesses: {}", properties().join(" ")),
-    ];
-    format!("{USAGE}\n\n{}", lists.map(|list| wrapped(&list, "  ")).join("\n"))
+impl Bounds {
+    fn applied_to(&self, usual: Scenario) -> Scenario {
+        let mut scenario = Scenario {
+            max_term: self.terms.map_or(usual.max_term, |terms| Term(terms as u64)),
+            in_flight: self.in_flight.unwrap_or(usual.in_flight),
+            crashes: self.crashes.unwrap_or(usual.crashes),
+            ..usual
+        };
+        if usual.is_sampled() {
+            scenario.steps = self.steps.unwrap_or(usual.steps);
+        }
+
+        // Other bounds may leave no room for a witness, and that is no fault of the protocol.
+        let numbers = |it: &Scenario| (it.max_term, it.in_flight, it.crashes, it.steps);
+        if numbers(&scenario) != numbers(&usual) {
+            scenario.witnesses = &[];
+        }
+        scenario
+    }
 }
 
-fn bugs() -> Vec<String> {
-    let mut names = Vec::from_iter(BUGS.iter().map(|(bug, ..)| format!("{bug:?}")));
-    names.dedup();
-    names
+/// The option's value. It may have commas between its thousands, like the program's own numbers.
+fn number(
+    option: &str,
+    value: Option<&str>,
+    range: RangeInclusive<usize>,
+) -> Result<usize, String> {
+    let digits = value.unwrap_or_default().replace([',', '_'], "");
+    match digits.parse() {
+        Ok(number) if range.contains(&number) => Ok(number),
+        _ => Err(format!(
+            "{option} needs a whole number from {} to {}.",
+            range.start(),
+            grouped(*range.end())
+        )),
+    }
 }
 
-fn properties() -> Vec<&'static str> {
-    model(SCENARIOS[0], Bug::None).properties.iter().map(|property| property.name).collect()
+fn crashes(value: Option<&str>) -> Result<Option<u8>, &'static str> {
+    match value.unwrap_or_default().parse() {
+        _ if value == Some("any") => Ok(None),
+        Ok(most @ 0..=100) => Ok(Some(most)),
+        _ => Err("--crashes needs a whole number from 0 to 100, or `any`."),
+    }
+}
+
+fn time_limit(value: Option<&str>) -> Result<Instant, &'static str> {
+    let seconds = value.and_then(|text| text.parse().ok()).filter(|seconds| *seconds > 0.0);
+    let limit = seconds.and_then(|seconds| Duration::try_from_secs_f64(seconds).ok());
+    let end = limit.and_then(|limit| Instant::now().checked_add(limit));
+    end.ok_or("--time-limit needs a number of seconds above 0, such as 60.")
 }

@@ -1,4 +1,4 @@
-//! The bounds of a scenario, in plain words.
+//! The bounds of a scenario, in plain words and as flags.
 
 use std::fmt::{Display, Formatter, Result};
 
@@ -6,54 +6,127 @@ use super::text::{count, wrapped};
 use crate::scenarios::START;
 use crate::{Group, Scenario};
 
-/// The bounds in plain words.
+/// All bounds, as one paragraph.
 impl Display for Scenario {
     fn fmt(&self, f: &mut Formatter) -> Result {
-        let Scenario { name, voters, new_voters, params, .. } = self;
-        let start = if self.led { "n0 leads" } else { "Nobody leads" };
-        let mut text = format!("{name}: {start} the voters {voters:?}");
-        if self.is_sampled() {
-            text += &format!(", which may change to any of {:?}", self.servers);
-        } else if voters != new_voters {
-            text += &format!(", which may change to {new_voters:?}");
+        let mut sentences = vec![first_sentence(self), terms_and_messages(self), crashes(self)];
+        if let Some(most @ 1..) = self.commands {
+            sentences.push(format!("At most {}.", count(most.into(), "command")));
         }
-        let terms = count(self.max_term.0, "term");
-        let messages = count(self.in_flight as u64, "message");
-        text += &format!(". At most {terms}, and {messages} in flight");
-        text += if self.duplicates { ", which may arrive again and again. " } else { ". " };
-        text += &match self.crashes {
-            None => "Any number of crashes. ".into(),
-            Some(0) => "No crash. ".into(),
-            Some(1) => "At most 1 crash. ".into(),
-            Some(most) => format!("At most {most} crashes. "),
-        };
-        if self.candidates < 3 {
-            text += &format!("At most {} at a time. ", count(self.candidates as u64, "campaign"));
-        } else if self.pre_candidates < 3 {
-            text +=
-                &format!("At most {} at a time. ", count(self.pre_candidates as u64, "pre-vote"));
-        }
-        text += &match params.lease.filter(|_| self.ticks > 0) {
-            None => "No clocks and no leases.".into(),
-            Some(lease) => format!(
-                "Clocks go from {START} to {}, at most {} apart. Election timeout {}, lease {}.",
-                self.end(),
-                self.tick,
-                params.election_timeout,
-                lease.duration
-            ),
-        };
-        if self.rivals != Group::ALL {
-            text += &format!(" Only {:?} campaign.", self.rivals);
-        }
-        match self.sending.0 {
-            0 => text += " No leader sends entries.",
-            1 => text += " Only the first leader sends entries.",
-            _ => {}
-        }
-        if !self.is_lossy {
-            text += " A server may stay silent, but no message is lost.";
-        }
-        f.write_str(&wrapped(&text, "  "))
+        sentences.extend(campaigns(self));
+        sentences.push(clocks(self));
+        sentences.extend(limits_of_behaviour(self));
+
+        f.write_str(&wrapped(&sentences.join(" "), "  "))
+    }
+}
+
+/// The state before the first step of a run.
+pub(super) fn start_of(scenario: &Scenario) -> String {
+    let Scenario { voters, learners, .. } = scenario;
+    let mut members = format!("the voters {voters:?}");
+    if *learners != Group::default() {
+        members += &format!(" and the learners {learners:?}");
+    }
+
+    if scenario.led {
+        format!("n0 leads {members} in t1, and all have committed the entry 1@t1")
+    } else {
+        format!("nobody leads {members}, and all logs are empty")
+    }
+}
+
+/// The flags that give the scenario of this name these bounds.
+pub(super) fn changed_bounds(scenario: &Scenario) -> Vec<String> {
+    let usual = Scenario::named(scenario.name).unwrap_or(*scenario);
+
+    let mut flags = Vec::new();
+    if scenario.max_term != usual.max_term {
+        flags.push(format!("--terms {}", scenario.max_term.0));
+    }
+    if scenario.in_flight != usual.in_flight {
+        flags.push(format!("--in-flight {}", scenario.in_flight));
+    }
+    if scenario.crashes != usual.crashes {
+        flags.push(format!("--crashes {}", crashes_of(scenario)));
+    }
+    if scenario.steps != usual.steps {
+        flags.push(format!("--steps {}", scenario.steps));
+    }
+    flags
+}
+
+pub(super) fn crashes_of(scenario: &Scenario) -> String {
+    scenario.crashes.map_or("any".to_owned(), |most| most.to_string())
+}
+
+/// The bounds that leave out kinds of steps, and do not only count them.
+pub(super) fn limits_of_behaviour(scenario: &Scenario) -> Vec<String> {
+    let mut limits = Vec::new();
+    if scenario.rivals != Group::ALL {
+        limits.push(format!("Only {:?} campaign.", scenario.rivals));
+    }
+    match scenario.sending.0 {
+        0 => limits.push("No leader sends entries.".to_owned()),
+        1 => limits.push("Only the first leader sends entries.".to_owned()),
+        _ => {}
+    }
+    if !scenario.is_lossy {
+        limits.push("A server may stay silent, but no message is lost.".to_owned());
+    }
+    limits
+}
+
+fn first_sentence(scenario: &Scenario) -> String {
+    let Scenario { name, servers, voters, new_voters, .. } = scenario;
+    let leader = if scenario.led { "n0" } else { "Nobody" };
+    let start = format!("{name}: {leader} leads the voters {voters:?}");
+
+    if scenario.is_sampled() {
+        format!("{start}, which may change to any of {servers:?}.")
+    } else if voters != new_voters {
+        format!("{start}, which may change to {new_voters:?}.")
+    } else {
+        format!("{start}.")
+    }
+}
+
+fn terms_and_messages(scenario: &Scenario) -> String {
+    let terms = count(scenario.max_term.0, "term");
+    let messages = count(scenario.in_flight as u64, "message");
+    let duplicates = if scenario.duplicates { ", which may arrive again and again" } else { "" };
+    format!("At most {terms}, and {messages} in flight{duplicates}.")
+}
+
+fn crashes(scenario: &Scenario) -> String {
+    match scenario.crashes {
+        None => "Any number of crashes.".to_owned(),
+        Some(0) => "No crash.".to_owned(),
+        Some(1) => "At most 1 crash.".to_owned(),
+        Some(most) => format!("At most {most} crashes."),
+    }
+}
+
+fn campaigns(scenario: &Scenario) -> Option<String> {
+    let most = if scenario.candidates < 3 {
+        count(scenario.candidates as u64, "campaign")
+    } else if scenario.pre_candidates < 3 {
+        count(scenario.pre_candidates as u64, "pre-vote")
+    } else {
+        return None;
+    };
+    Some(format!("At most {most} at a time."))
+}
+
+fn clocks(scenario: &Scenario) -> String {
+    match scenario.params.lease {
+        Some(lease) if scenario.ticks > 0 => format!(
+            "Clocks go from {START} to {}, at most {} apart. Election timeout {}, lease {}.",
+            scenario.end(),
+            scenario.tick,
+            scenario.params.election_timeout,
+            lease.duration
+        ),
+        _ => "No clocks and no leases.".to_owned(),
     }
 }

@@ -175,6 +175,7 @@ impl Bug {
             Bug::ForgetsVote => "A server writes its term to disk, but not its vote.",
             Bug::PreVoteForgetsVote => "A server forgets its vote when it asks for pre-votes.",
             Bug::LeaseBeforeOwnCommit => "A new leader holds a lease before its first commit.",
+            Bug::IgnoresLogs => "A server votes without comparing the logs.",
         }
     }
 }

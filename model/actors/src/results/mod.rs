@@ -3,13 +3,17 @@
 mod bounds;
 mod diagram;
 mod labels;
+mod report;
 mod search;
 mod shorten;
+mod shortest;
 mod story;
+mod summary;
 mod text;
 
 pub use diagram::diagram;
 pub use labels::{describe, news};
-pub use search::{Outcome, Run, Verdict, search, shortest};
+pub use report::{DEFAULT_SEED, Report, steps};
+pub use search::{Outcome, Run, Verdict, interrupt, search};
 pub use story::story;
 pub use text::{grouped, wrapped};

@@ -14,18 +14,23 @@ pub(super) fn shorten(model: &RaftModel, actions: Vec<Action>, goal: Goal) -> Ve
     let mut run = replay(model, &actions, goal).expect("the run reaches its goal");
     loop {
         let before = run.len();
-        for length in [64, 32, 16, 12, 10, 8, 7, 6, 5, 4, 3, 2, 1] {
-            let mut start = 0;
-            while start + length <= run.len() {
-                let rest = [&run[..start], &run[start + length..]].concat();
-                match replay(model, &rest, goal) {
-                    Some(shorter) => run = shorter,
-                    None => start += length.div_ceil(8),
-                }
-            }
+        for length in [1024, 256, 64, 32, 16, 12, 10, 8, 7, 6, 5, 4, 3, 2, 1] {
+            remove_stretches(model, &mut run, length, goal);
         }
+
         if run.len() == before {
             return run;
+        }
+    }
+}
+
+fn remove_stretches(model: &RaftModel, run: &mut Vec<Action>, length: usize, goal: Goal) {
+    let mut start = 0;
+    while start + length <= run.len() {
+        let rest = [&run[..start], &run[start + length..]].concat();
+        match replay(model, &rest, goal) {
+            Some(shorter) => *run = shorter,
+            None => start += length.div_ceil(8),
         }
     }
 }
@@ -34,10 +39,12 @@ pub(super) fn shorten(model: &RaftModel, actions: Vec<Action>, goal: Goal) -> Ve
 fn replay(model: &RaftModel, actions: &[Action], goal: Goal) -> Option<Vec<Action>> {
     let mut state = model.init_states().remove(0);
     let mut taken = Vec::new();
+
     for action in actions {
         if goal(&state) {
             break;
         }
+
         let Some(action) = adapted(&state, action) else { continue };
         let next = model.next_state(&state, action.clone());
         if let Some(next) = next.filter(|next| Model::within_boundary(model, next)) {
@@ -45,7 +52,8 @@ fn replay(model: &RaftModel, actions: &[Action], goal: Goal) -> Option<Vec<Actio
             taken.push(action);
         }
     }
-    goal(&state).then_some(taken)
+
+    if goal(&state) { Some(taken) } else { None }
 }
 
 /// Without an earlier step, a message may carry another term or time. It then stands for the old one.

@@ -2,7 +2,8 @@
 
 /// The number with its noun, such as "1 term" or "2 terms".
 pub(super) fn count(number: u64, noun: &str) -> String {
-    format!("{number} {noun}{}", if number == 1 { "" } else { "s" })
+    let ending = if number == 1 { "" } else { "s" };
+    format!("{number} {noun}{ending}")
 }
 
 /// The text in lines of at most 80 columns. Each line after the first begins with `indent`.

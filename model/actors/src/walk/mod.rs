@@ -3,10 +3,10 @@
 //! Steps that are drawn evenly seldom finish an election. So a walk lets one server act for a while, and
 //! mostly lets its requests be answered. Most walks go on from a rare situation of an earlier one.
 
+mod dice;
 mod situations;
+mod starts;
 
-use std::collections::HashMap;
-use std::iter::successors;
 use std::rc::Rc;
 
 use quorate_spec::{NodeId, RoleName};
@@ -16,12 +16,12 @@ use stateright::actor::Envelope;
 
 use crate::actor::{actor_id, node_id};
 use crate::{Action, Group, Msg, RaftModel, Server, State, Timer, servers_of};
+use dice::Dice;
 use situations::situations;
+use starts::{Place, Starts};
 
 /// How many steps a walk adds to the run that it continues.
 const LENGTH: usize = 20;
-/// Up to this many steps, a later run to a situation sometimes replaces a shorter one.
-const DEPTH: usize = 150;
 
 /// Makes a move of this server towards this peer.
 type Move = fn(&mut Walker, NodeId, NodeId);
@@ -60,21 +60,19 @@ pub(crate) fn sample(
     seed: u64,
     stops_at: &mut dyn FnMut(&State) -> bool,
 ) -> Sample {
-    let first = Rc::new(Place { state: model.init_states().remove(0), depth: 0, trail: None });
+    let first = Place::first(model.init_states().remove(0));
     let mut walker = Walker {
         model,
         stops_at,
         dice: Dice(seed),
         haste: 0,
+        stalled: None,
         here: first.clone(),
-        situations: HashMap::new(),
-        starts: vec![(0, first.clone())],
+        starts: Starts::new(first),
         sample: Sample { walks: 0, steps: 0, run: None },
     };
+
     while walker.sample.steps < model.cfg.steps && walker.sample.run.is_none() {
-        let drawn = [(); 3].map(|()| &walker.starts[walker.dice.below(walker.starts.len())]);
-        let rare = drawn.into_iter().min_by_key(|(visits, _)| visits).map(|(_, place)| place);
-        walker.here = rare.filter(|_| walker.dice.below(20) > 0).unwrap_or(&first).clone();
         walker.walk();
     }
     walker.sample
@@ -86,61 +84,68 @@ struct Walker<'a> {
     dice: Dice,
     /// In this walk, a write or a message is left waiting once in so many times.
     haste: usize,
+    /// In this walk, this server's disk finishes a write only when a move chooses that.
+    stalled: Option<NodeId>,
     here: Rc<Place>,
-    /// The position of each situation in `starts`.
-    situations: HashMap<u64, usize>,
-    /// How often each situation has occurred, and a short run to it.
-    starts: Vec<(usize, Rc<Place>)>,
+    starts: Starts,
     sample: Sample,
 }
 
-/// A state, with the run that reaches it.
-struct Place {
-    state: State,
-    depth: usize,
-    trail: Option<Rc<Trail>>,
-}
-
-/// The last action of a run, and the run before it.
-struct Trail(Action, Option<Rc<Trail>>);
-
 impl Walker<'_> {
-    /// One walk, with weights of its own.
+    /// One walk, with a start and weights of its own.
     fn walk(&mut self) {
         self.sample.walks += 1;
+        self.here = self.starts.draw(&mut self.dice);
         self.haste = 4 << self.dice.below(4);
-        let mut moves = Vec::new();
-        for (step, weight, share) in MOVES {
-            let happens = self.dice.below(4) < share;
-            moves.resize(moves.len() + usize::from(happens) * (weight << self.dice.below(3)), step);
-        }
+        self.stalled = if self.dice.one_in(3) { Some(self.any_server()) } else { None };
+        let moves = self.draw_moves();
+
+        // Some moves are impossible, so `LENGTH` also limits the attempts.
         let end = self.here.depth + LENGTH;
-        // Some moves are impossible, so this also counts the attempts.
         for _ in 0..LENGTH {
             let (id, peers) = self.cast();
             for _ in 0..=self.dice.below(16) {
                 if self.here.depth >= end {
                     return;
                 }
-                if self.here.state.network.len() + 4 > self.model.cfg.in_flight {
+
+                let is_nearly_full = self.here.state.network.len() + 4 > self.model.cfg.in_flight;
+                if is_nearly_full {
                     self.drop_any();
                 }
+
                 let peer = self.dice.pick(&peers);
-                self.dice.pick(&moves)(self, id, peer);
+                let make_move = self.dice.pick(&moves);
+                make_move(self, id, peer);
             }
         }
     }
 
+    /// The moves of one walk, each as often as its weight says.
+    fn draw_moves(&mut self) -> Vec<Move> {
+        let mut moves = Vec::new();
+        for (make_move, usual_weight, share) in MOVES {
+            let happens = self.dice.below(4) < share;
+            let weight = usual_weight << self.dice.below(3);
+            if happens {
+                moves.resize(moves.len() + weight, make_move);
+            }
+        }
+        moves
+    }
+
     /// A server that acts for a while, and the peers that it reaches meanwhile.
     fn cast(&mut self) -> (NodeId, Vec<NodeId>) {
-        let busy =
-            servers_of(&self.here.state).filter(|s| s.node.role().name() != RoleName::Follower);
-        let busy = Vec::from_iter(busy.map(|s| s.node.id()));
-        let is_any = busy.is_empty() || self.dice.below(2) == 0;
+        let nodes = servers_of(&self.here.state).map(|server| &server.node);
+        let busy = nodes.filter(|node| node.role().name() != RoleName::Follower);
+        let busy = Vec::from_iter(busy.map(|node| node.id()));
+
+        let is_any = busy.is_empty() || self.dice.one_in(2);
         let id = if is_any { self.any_server() } else { self.dice.pick(&busy) };
-        let mut peers = Vec::from_iter(self.model.cfg.servers.ids().filter(|peer| *peer != id));
+
+        let mut peers = Vec::from_iter(self.model.cfg.peers_of(id));
         for _ in 0..peers.len() / 2 {
-            if self.dice.below(3) > 0 {
+            if !self.dice.one_in(3) {
                 peers.remove(self.dice.below(peers.len()));
             }
         }
@@ -148,7 +153,7 @@ impl Walker<'_> {
     }
 
     fn campaign(&mut self, id: NodeId) {
-        if self.server(id).node.campaign().is_none() || self.dice.below(4) == 0 {
+        if self.server(id).node.campaign().is_none() || self.dice.one_in(4) {
             self.fire(id, Timer::Campaign);
         }
     }
@@ -167,10 +172,14 @@ impl Walker<'_> {
 
     /// Lets one tick pass on every clock, or up to an election timeout and a tick.
     fn wait(&mut self) {
-        let count = self.model.actors.len();
-        let timeout = (self.model.cfg.params.election_timeout.0 / self.model.cfg.tick.0) as usize;
-        let long = 1 + self.dice.below(count * (timeout + 1));
-        for _ in 0..self.dice.pick(&[count, long]).min(self.model.cfg.ticks as usize) {
+        let scenario = &self.model.cfg;
+        let clocks = self.model.actors.len();
+        let timeout = (scenario.params.election_timeout.0 / scenario.tick.0) as usize;
+
+        let long_wait = 1 + self.dice.below(clocks * (timeout + 1));
+        let ticks = self.dice.pick(&[clocks, long_wait]).min(scenario.ticks as usize);
+
+        for _ in 0..ticks {
             let earliest = servers_of(&self.here.state).map(|s| s.now).min();
             let behind = servers_of(&self.here.state).filter(|s| Some(s.now) == earliest);
             let id = self.dice.pick(&Vec::from_iter(behind.map(|s| s.node.id())));
@@ -204,8 +213,9 @@ impl Walker<'_> {
         let before = self.here.clone();
         let is_new =
             |it: &Envelope<&Msg>| before.state.network.iter_deliverable().all(|old| old != *it);
-        while self.take(id, action) && self.dice.below(self.haste) > 0 {
-            if !self.server(id).writes.is_empty() {
+
+        while self.take(id, action) && !self.dice.one_in(self.haste) {
+            if !self.server(id).writes.is_empty() && self.stalled != Some(id) {
                 action = Timeout(actor_id(id), Timer::Sync);
             } else if let Some(Envelope { src, dst, msg }) = self.any_message(is_new) {
                 id = node_id(dst);
@@ -218,39 +228,37 @@ impl Walker<'_> {
 
     /// Takes this server's action, if the model allows it.
     fn take(&mut self, id: NodeId, action: Action) -> bool {
-        let model = self.model;
-        let next = model.next_state(&self.here.state, action.clone());
-        let is_open =
-            |state: &State| self.sample.run.is_none() && Model::within_boundary(model, state);
-        let Some(state) = next.filter(is_open) else { return false };
-        let trail = Some(Rc::new(Trail(action, self.here.trail.clone())));
-        self.here = Rc::new(Place { state, depth: self.here.depth + 1, trail });
+        if self.sample.run.is_some() {
+            return false;
+        }
+        let Some(state) = self.model.next_state(&self.here.state, action.clone()) else {
+            return false;
+        };
+        if !Model::within_boundary(self.model, &state) {
+            return false;
+        }
+
+        self.here = self.here.then(action, state);
         self.sample.steps += 1;
 
-        let Place { state, depth, trail } = &*self.here;
-        if (self.stops_at)(state) {
-            let backwards = Vec::from_iter(successors(trail.as_deref(), |it| it.1.as_deref()));
-            self.sample.run = Some(backwards.iter().rev().map(|it| it.0.clone()).collect());
+        if (self.stops_at)(&self.here.state) {
+            self.sample.run = Some(self.here.run());
         }
-        for situation in situations(state, id) {
-            let position = *self.situations.entry(situation).or_insert(self.starts.len());
-            if position == self.starts.len() {
-                self.starts.push((0, self.here.clone()));
-            }
-            let (visits, start) = &mut self.starts[position];
-            *visits += 1;
-            if *depth < start.depth || (visits.is_power_of_two() && *depth < DEPTH) {
-                *start = self.here.clone();
-            }
+        for situation in situations(&self.here.state, id) {
+            self.starts.visit(situation, &self.here);
         }
         true
     }
 
     fn any_message(&mut self, fits: impl Fn(&Envelope<&Msg>) -> bool) -> Option<Envelope<Msg>> {
         let mut all = Vec::from_iter(self.here.state.network.iter_deliverable().filter(fits));
+        if all.is_empty() {
+            return None;
+        }
+
         // The network's own order differs between machines.
         all.sort_unstable();
-        (!all.is_empty()).then(|| self.dice.pick(&all).to_cloned_msg())
+        Some(self.dice.pick(&all).to_cloned_msg())
     }
 
     fn any_server(&mut self) -> NodeId {
@@ -259,21 +267,5 @@ impl Walker<'_> {
 
     fn server(&self, id: NodeId) -> &Server {
         &self.here.state.actor_states[id.0 as usize]
-    }
-}
-
-/// The generator SplitMix64.
-struct Dice(u64);
-
-impl Dice {
-    fn below(&mut self, count: usize) -> usize {
-        self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
-        let mixed = (self.0 ^ self.0 >> 30).wrapping_mul(0xbf58_476d_1ce4_e5b9);
-        let mixed = (mixed ^ mixed >> 27).wrapping_mul(0x94d0_49bb_1331_11eb);
-        ((mixed ^ mixed >> 31) % count as u64) as usize
-    }
-
-    fn pick<T: Copy>(&mut self, items: &[T]) -> T {
-        items[self.below(items.len())]
     }
 }

@@ -8,30 +8,44 @@ use crate::{Msg, Server, State, servers_of};
 
 /// How this server stands to each other one, and to each message that it has sent or may get.
 pub(super) fn situations(state: &State, id: NodeId) -> Vec<u64> {
-    let server = |id: NodeId| &*state.actor_states[id.0 as usize];
+    let server = server_of(state, id);
+
     let mut situations = Vec::new();
     for other in servers_of(state).filter(|s| s.node.id() != id) {
-        situations.push(number(
-            1,
-            [standing(server(id), other), standing(other, server(id))].as_flattened(),
-        ));
-        situations.push(number(2, &durability(server(id), other)));
+        let standings = [standing(server, other), standing(other, server)];
+        situations.push(number(1, standings.as_flattened()));
+        situations.push(number(2, &durability(server, other)));
     }
-    let mut late = Vec::new();
-    for envelope in state.network.iter_deliverable() {
-        let ends = [node_id(envelope.src), node_id(envelope.dst)];
-        if let (Msg::Raft { message, .. }, true) = (envelope.msg, ends.contains(&id)) {
-            let [sender, receiver] = ends.map(server);
-            let lags = servers_of(state).any(|other| lags(receiver, other));
-            let facts = lateness(message, &sender.node, &receiver.node, lags);
-            late.push(number(16 + message.body.kind() as u64, &facts));
-        }
-    }
-    // The network's own order differs between machines.
-    late.sort_unstable();
-    [situations, late].concat()
+
+    situations.extend(situations_of_messages(state, id));
+    situations
 }
 
+fn situations_of_messages(state: &State, id: NodeId) -> Vec<u64> {
+    let mut situations = Vec::new();
+    for envelope in state.network.iter_deliverable() {
+        let Msg::Raft { message, .. } = envelope.msg else { continue };
+        let sender = server_of(state, node_id(envelope.src));
+        let receiver = server_of(state, node_id(envelope.dst));
+        if sender.node.id() != id && receiver.node.id() != id {
+            continue;
+        }
+
+        let receiver_lags = servers_of(state).any(|other| lags(receiver, other));
+        let facts = lateness(message, &sender.node, &receiver.node, receiver_lags);
+        situations.push(number(16 + message.body.kind() as u64, &facts));
+    }
+
+    // The network's own order differs between machines.
+    situations.sort_unstable();
+    situations
+}
+
+fn server_of(state: &State, id: NodeId) -> &Server {
+    &state.actor_states[id.0 as usize]
+}
+
+/// The server's role and promises, and how its term and log compare with the other's.
 fn standing(server: &Server, other: &Server) -> [u8; 8] {
     let Server { node, now, past, .. } = server;
     [
@@ -53,6 +67,7 @@ fn durability(server: &Server, other: &Server) -> [u8; 7] {
     let matched =
         progress.and_then(|it| other.node.log().known(it.match_index, it.match_index).next());
     let has_vote = other.node.campaign().is_some_and(|it| it.granted.contains(&node.id()));
+
     [
         node.role().name() as u8,
         other.node.role().name() as u8,

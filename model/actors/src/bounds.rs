@@ -1,0 +1,189 @@
+//! The bounds of a search: which timers a server has, and which states the search may enter.
+
+use quorate_spec::{Duration, Instant, Kind, NodeId, Params, RoleName, Term};
+
+use crate::scenarios::START;
+use crate::{Group, Msg, Server, Timer};
+
+/// The start and the bounds of one search.
+#[derive(Clone, Copy)]
+pub struct Scenario {
+    /// Its name on the command line.
+    pub name: &'static str,
+    /// The witnesses that the search must find.
+    pub witnesses: &'static [&'static str],
+    /// The protocol's settings.
+    pub params: Params,
+    /// All servers. One that is no voter or learner at first begins with an empty disk.
+    pub servers: Group,
+    /// The first voters.
+    pub voters: Group,
+    /// The first learners.
+    pub learners: Group,
+    /// The voters that an operator may ask any leader for, at any time. In a walk, any voters.
+    pub new_voters: Group,
+    /// The learners after that change.
+    pub new_learners: Group,
+    /// Whether n0 already leads term 1. Otherwise all logs are empty.
+    pub led: bool,
+    /// The last term.
+    pub max_term: Term,
+    /// How far a clock advances at once. Any two clocks differ by at most this much.
+    pub tick: Duration,
+    /// How often each clock may advance. With 0, every timeout has passed by the next step.
+    pub ticks: u64,
+    /// How many servers may campaign at the same time.
+    pub candidates: usize,
+    /// How many of them may ask for pre-votes at the same time.
+    pub pre_candidates: usize,
+    /// How many crashes there may be, unless any number may.
+    pub crashes: Option<u8>,
+    /// How many commands clients may send, unless any number may.
+    pub commands: Option<u8>,
+    /// How many messages the network may hold.
+    pub in_flight: usize,
+    /// Whether a message stays in flight after it has arrived, until it is lost.
+    pub duplicates: bool,
+    /// How many steps random walks take, if no search could visit every state.
+    pub steps: usize,
+    // The rest limits behaviour, and not numbers. Of the default scenarios, only those with five
+    // servers do that.
+    /// The servers that may campaign.
+    pub rivals: Group,
+    /// The last term whose leader may send entries and heartbeats.
+    pub sending: Term,
+    /// Whether a message may be lost.
+    pub is_lossy: bool,
+}
+
+impl Scenario {
+    /// Whether random walks sample the scenario. Otherwise a search visits every state.
+    pub fn is_sampled(&self) -> bool {
+        self.steps > 0
+    }
+
+    /// When the clocks stop.
+    pub(crate) fn end(&self) -> Instant {
+        START.after(Duration(self.ticks * self.tick.0))
+    }
+
+    /// The timers of this server.
+    pub(crate) fn timers(&self, id: NodeId) -> Vec<Timer> {
+        let mut timers = Vec::new();
+        if self.ticks > 0 {
+            timers.push(Timer::Clock);
+        }
+        if self.crashes != Some(0) {
+            timers.push(Timer::Crash);
+        }
+
+        // n0 may be the first leader.
+        let may_lead = self.rivals.has(id) || id == NodeId(0);
+        if may_lead {
+            timers.push(Timer::Deadline);
+            timers.extend(self.peers_of(id).map(Timer::Send));
+        }
+        if may_lead && self.commands != Some(0) {
+            timers.push(Timer::Write);
+        }
+        if may_lead && self.new_voters != self.voters {
+            timers.push(Timer::ChangeMembers(self.new_voters, self.new_learners));
+        }
+
+        if self.is_sampled() {
+            timers.extend(self.timers_of_walks(id));
+        }
+        timers
+    }
+
+    fn timers_of_walks(&self, id: NodeId) -> Vec<Timer> {
+        let mut timers = vec![Timer::Sync, Timer::Campaign, Timer::Snapshot];
+        timers.extend(self.servers.ids().map(Timer::Read));
+
+        for timer in [Timer::SendOne, Timer::SendTwice, Timer::Transfer, Timer::GiveUp] {
+            timers.extend(self.peers_of(id).map(timer));
+        }
+
+        // The servers that are no voters all leave, or all become learners.
+        for voters in (1..=self.servers.0).map(Group) {
+            timers.push(Timer::ChangeMembers(voters, Group(0)));
+            timers.push(Timer::ChangeMembers(voters, self.servers.without(voters)));
+        }
+        timers
+    }
+
+    pub(crate) fn peers_of(&self, id: NodeId) -> impl Iterator<Item = NodeId> {
+        self.servers.ids().filter(move |peer| *peer != id)
+    }
+
+    /// The bounds on one server: whether this timer may fire.
+    pub(crate) fn allows(&self, server: &Server, timer: Timer) -> bool {
+        let node = &server.node;
+        match timer {
+            Timer::Clock => server.now < self.end(),
+            Timer::Deadline => node.is_leader() || self.rivals.has(node.id()),
+            Timer::Send(_) | Timer::SendOne(_) | Timer::SendTwice(_) => match node.role().name() {
+                // A follower's only requests are the reads that it forwards.
+                RoleName::Follower => !node.forwards().is_empty(),
+                RoleName::PreCandidate => node.current_term() < self.max_term,
+                RoleName::Candidate => true,
+                RoleName::Leader => node.current_term() <= self.sending,
+            },
+            Timer::Sync => !server.writes.is_empty(),
+            Timer::ChangeMembers(..) | Timer::Write | Timer::Transfer(_) | Timer::GiveUp(_) => {
+                node.is_leader()
+            }
+            Timer::Crash | Timer::Campaign | Timer::Read(_) | Timer::Snapshot => true,
+        }
+    }
+
+    /// The bounds on the whole cluster, with this many messages in flight.
+    pub fn contains<'a>(
+        &self,
+        servers: impl Iterator<Item = &'a Server> + Clone,
+        mut messages: impl Iterator<Item = &'a Msg>,
+        in_flight: usize,
+    ) -> bool {
+        // One step tells two removed servers of their removal, so such a notice makes room for a
+        // second message.
+        let network_has_room = in_flight <= self.in_flight
+            || (in_flight == 2 && messages.any(|msg| self.is_notice_of_removal(msg)));
+
+        network_has_room && self.clocks_are_close(servers.clone()) && self.counts_fit(servers)
+    }
+
+    /// With leases, such notices are the only AppendEntries without a time.
+    fn is_notice_of_removal(&self, msg: &Msg) -> bool {
+        let Msg::Raft { message, .. } = msg else { return false };
+        let has_no_time = self.params.lease.is_some() && message.stamp.sent.is_none();
+        message.body.kind() == Kind::AppendEntries && has_no_time
+    }
+
+    fn clocks_are_close<'a>(&self, servers: impl Iterator<Item = &'a Server> + Clone) -> bool {
+        let mut clocks = servers.map(|server| server.now);
+        let earliest = clocks.clone().min().unwrap_or(START);
+        clocks.all(|now| now <= earliest.after(self.tick))
+    }
+
+    /// The bounds on terms, campaigns, crashes and commands.
+    fn counts_fit<'a>(&self, servers: impl Iterator<Item = &'a Server>) -> bool {
+        let mut term = Term(0);
+        let mut pre_candidates = 0;
+        let mut candidates = 0;
+        let mut crashes = 0;
+        let mut commands = 0;
+        for Server { node, past, .. } in servers {
+            term = term.max(node.current_term());
+            pre_candidates += usize::from(node.role().name() == RoleName::PreCandidate);
+            candidates += usize::from(node.campaign().is_some());
+            crashes += past.crashes;
+            commands += past.commands;
+        }
+
+        term <= self.max_term
+            && pre_candidates <= self.pre_candidates
+            && candidates <= self.candidates
+            && self.crashes.is_none_or(|most| crashes <= most)
+            && self.commands.is_none_or(|most| commands <= most)
+    }
+}

@@ -1,0 +1,126 @@
+//! The text of `--help`, and the advice for a word that the program does not know.
+
+use quorate_actors::results::wrapped;
+use quorate_actors::{BUGS, Bug, LARGE, SCENARIOS, SMALL, Scenario, WALKS, model};
+
+const USAGE: &str = "\
+Usage: quorate-actors [SCENARIO]... [BUG] [PROPERTY] [OPTION]...
+       quorate-actors explore [SCENARIO]... [BUG] [PROPERTY] [OPTION]...
+
+Checks every property in the default scenarios and random walks, and stops at
+the first counterexample.
+With a PROPERTY, it stops only at that property's counterexample or example.
+With a BUG, the default scenario is one that catches it.
+`explore` serves the run in Stateright's Explorer, if the search finds one.
+Without a BUG and a run, it serves a scenario from its start.
+
+  --terms N             the last term
+  --in-flight N         how many messages the network may hold
+  --crashes N           how many crashes there may be, or `any`
+  --steps N             how many steps each walk takes
+  --seed N              draws other walks
+  --time-limit SECONDS  ends the whole check early. There is none by default
+  -v, --verbose         adds all bounds, and a table of all verdicts
+  --json                prints the result for programs
+  --address HOST:PORT   where `explore` listens
+
+Exit codes: 0 passed, 1 a violation or a missing witness, 2 an error,
+3 incomplete: stopped at the time limit, or at the example of a witness.";
+
+const OTHER_CLUSTERS: &str = "\
+For other clusters, use the larger checker. For example:
+cargo run --release -p quorate-model -- check --voters 4 --terms 1";
+
+const OPTIONS: [&str; 11] = [
+    "explore",
+    "--terms",
+    "--in-flight",
+    "--crashes",
+    "--steps",
+    "--seed",
+    "--time-limit",
+    "--verbose",
+    "--json",
+    "--address",
+    "--help",
+];
+
+/// The names that the larger checker, `quorate-model`, has for the same things.
+pub(crate) const ALIASES: [(&str, &str); 6] = [
+    ("ChangesInOneStep", "NoJointConsensus"),
+    ("LeaseOneTickLonger", "LongLease"),
+    ("PromiseLostAtRestart", "ForgetsPromise"),
+    ("VotesForEveryone", "VotesTwice"),
+    ("PersistsTermWithoutVote", "ForgetsVote"),
+    ("LinearizableRead", "NoStaleRead"),
+];
+
+pub(crate) fn help() -> String {
+    let lists = [
+        format!("Default scenarios: {}", names(&SCENARIOS)),
+        format!("Default random walks: {}", names(&WALKS)),
+        format!("Further scenarios: {}", names(&SMALL)),
+        format!("Large scenarios: {}", names(&LARGE)),
+        format!("Bugs: {}", bugs().join(" ")),
+        format!("Properties and witnesses: {}", properties().join(" ")),
+    ];
+    let lists = lists.map(|list| wrapped(&list, "  ")).join("\n");
+
+    format!("{USAGE}\n\n{lists}\n\n{OTHER_CLUSTERS}")
+}
+
+/// The error for this word, with the nearest known one.
+pub(crate) fn unknown(word: &str) -> String {
+    let mut known = bugs();
+    known.extend(Scenario::all().map(|it| it.name.to_owned()));
+    known.extend(properties().into_iter().map(str::to_owned));
+    known.extend(ALIASES.map(|(alias, _)| alias.to_owned()));
+    known.extend(OPTIONS.map(str::to_owned));
+
+    // The dashes of an option make it no more like another.
+    let most_changes = word.trim_start_matches('-').len().div_ceil(3);
+    let ranked = known.into_iter().map(|name| (distance(word, &name), name));
+    let nearest = ranked.min().filter(|(distance, _)| *distance <= most_changes);
+
+    let error = format!("{word:?} is not a scenario, a bug, a property or an option.");
+    match nearest {
+        Some((_, nearest)) => wrapped(&format!("{error} Did you mean {nearest}?"), ""),
+        None => {
+            let advice = "--help lists them. quorate-model has more bounds, mutants and claims.";
+            format!("{}\n{OTHER_CLUSTERS}", wrapped(&format!("{error} {advice}"), ""))
+        }
+    }
+}
+
+/// The names of all properties and witnesses.
+pub(crate) fn properties() -> Vec<&'static str> {
+    model(SCENARIOS[0], Bug::None).properties.iter().map(|property| property.name).collect()
+}
+
+fn bugs() -> Vec<String> {
+    let mut names = Vec::from_iter(BUGS.iter().map(|(bug, ..)| format!("{bug:?}")));
+    names.dedup();
+    names
+}
+
+fn names(scenarios: &[Scenario]) -> String {
+    Vec::from_iter(scenarios.iter().map(|it| it.name)).join(" ")
+}
+
+/// How many letters must be changed, added or removed. Upper and lower case are the same.
+fn distance(a: &str, b: &str) -> usize {
+    // The distances from the part of `a` that was read so far to each beginning of `b`.
+    let mut row = Vec::from_iter(0..=b.len());
+
+    for left in a.bytes() {
+        let mut diagonal = row[0];
+        row[0] += 1;
+
+        for (index, right) in b.bytes().enumerate() {
+            let changed = diagonal + usize::from(!left.eq_ignore_ascii_case(&right));
+            diagonal = row[index + 1];
+            row[index + 1] = changed.min(diagonal + 1).min(row[index] + 1);
+        }
+    }
+    row[b.len()]
+}

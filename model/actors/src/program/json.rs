@@ -1,0 +1,54 @@
+//! The results for programs. `model/actors.json` is this output, and its fields are promised.
+
+use quorate_actors::Bug;
+use quorate_actors::results::{Outcome, Report, steps};
+use serde_json::{Map, Value, json};
+
+use crate::tables::word;
+
+pub(crate) fn json(report: &Report) -> Value {
+    let mut scenarios = Vec::new();
+    let mut walks = Vec::new();
+    for outcome in report.outcomes {
+        let mut fields = common_fields(outcome);
+        if outcome.scenario.is_sampled() {
+            fields["seed"] = report.seed.into();
+            fields["walks"] = outcome.walks.into();
+            fields["steps"] = outcome.states.into();
+            fields["highest_term"] = outcome.highest_term.0.into();
+            fields["finished"] = outcome.is_complete().into();
+            walks.push(fields);
+        } else {
+            fields["states"] = outcome.states.into();
+            fields["exhausted"] = outcome.is_complete().into();
+            scenarios.push(fields);
+        }
+    }
+
+    let bug = if report.bug == Bug::None { None } else { Some(format!("{:?}", report.bug)) };
+    // A script may take an empty list for a pass, so an interruption counts as a failure here.
+    let failures = [report.failures(), report.interruptions()].concat();
+
+    json!({
+        "passed": report.has_passed(),
+        "bug": bug,
+        "scenarios": scenarios,
+        "walks": walks,
+        "failures": failures,
+    })
+}
+
+fn common_fields(outcome: &Outcome) -> Value {
+    let Outcome { scenario, verdicts, run, .. } = outcome;
+    let verdicts = verdicts.iter().map(|&(name, verdict)| (name.into(), word(verdict).into()));
+    let run = run.as_ref().map(|run| {
+        json!({ "property": run.property, "steps": steps(scenario, run), "story": run.story })
+    });
+
+    json!({
+        "name": scenario.name,
+        "bounds": scenario.to_string(),
+        "properties": Map::from_iter(verdicts),
+        "run": run,
+    })
+}

@@ -1,0 +1,101 @@
+//! What `-v` adds: all bounds of each scenario, and the verdict on each property and witness there.
+
+use quorate_actors::STAKES;
+use quorate_actors::results::{Outcome, Report, Verdict, grouped, wrapped};
+
+const WIDTH: usize = 80;
+
+const SEARCHES: &str = "Unless a scenario says otherwise, every server may campaign and send, any \
+message may be lost or delayed, and there are no commands. A node accepts all these settings. The \
+searches have no snapshots or slow disks. Their only reads are those that a leader answers under its \
+lease. States that differ only in the names of like servers count once.";
+
+const LEGEND: &str = "\
+holds: true in every state, and a witness shows that it was at stake.
+n/a: never at stake. seen, -: whether a witness, a harmless event, happens.";
+
+const UNKNOWN: &str = "unknown: the search stopped before it had seen every state.";
+
+const WALKS: &str = "Random walks add commands, all reads, transfers, snapshots, slow disks and \
+duplicated requests. They are only a sample of all runs.";
+
+pub(crate) fn details(report: &Report) -> String {
+    let (walks, searches): (Vec<&Outcome>, Vec<&Outcome>) =
+        report.outcomes.iter().partition(|it| it.scenario.is_sampled());
+
+    let mut paragraphs = Vec::new();
+    if !searches.is_empty() {
+        paragraphs.push(bounds(&searches));
+        paragraphs.push(wrapped(SEARCHES, ""));
+        paragraphs.extend(tables(&searches, "states"));
+        paragraphs.push(LEGEND.to_owned());
+    }
+
+    if !walks.is_empty() {
+        paragraphs.push(bounds(&walks));
+        paragraphs.push(wrapped(&format!("{WALKS} Their seed is {}.", report.seed), ""));
+        paragraphs.extend(tables(&walks, "steps"));
+    }
+
+    if !report.outcomes.iter().all(Outcome::is_complete) {
+        paragraphs.push(UNKNOWN.to_owned());
+    }
+    paragraphs.join("\n\n")
+}
+
+/// The word for a verdict, also in JSON.
+pub(crate) fn word(verdict: Verdict) -> &'static str {
+    match verdict {
+        Verdict::Holds => "holds",
+        Verdict::Sampled => "sampled",
+        Verdict::Vacuous => "n/a",
+        Verdict::Violated => "VIOLATED",
+        Verdict::Seen => "seen",
+        Verdict::NotSeen => "not seen",
+        Verdict::Unknown => "unknown",
+    }
+}
+
+fn bounds(outcomes: &[&Outcome]) -> String {
+    Vec::from_iter(outcomes.iter().map(|it| it.scenario.to_string())).join("\n")
+}
+
+/// One column for each outcome. Columns that do not fit go into a further table.
+fn tables(outcomes: &[&Outcome], unit: &str) -> Vec<String> {
+    // The properties come first, and walks list no witnesses.
+    let first = outcomes[0];
+    let rows = if first.scenario.is_sampled() { STAKES.len() } else { first.verdicts.len() };
+
+    let mut names = vec![""];
+    names.extend(first.verdicts[..rows].iter().map(|(name, _)| *name));
+    names.push(unit);
+    let margin = names.iter().map(|name| name.len()).max().unwrap_or(0);
+    let heads = Vec::from_iter(names.iter().map(|name| format!("{name:margin$}")));
+
+    let mut tables = Vec::new();
+    let mut lines = heads.clone();
+    for outcome in outcomes {
+        let cells = column(outcome, rows);
+        let width = cells.iter().map(String::len).max().unwrap_or(0);
+        if lines[0].len() + width >= WIDTH {
+            tables.push(lines.join("\n"));
+            lines = heads.clone();
+        }
+
+        for (line, cell) in lines.iter_mut().zip(cells) {
+            *line += &format!(" {cell:>width$}");
+        }
+    }
+    tables.push(lines.join("\n"));
+    tables
+}
+
+fn column(outcome: &Outcome, rows: usize) -> Vec<String> {
+    let mut cells = vec![outcome.scenario.name.to_owned()];
+    for (_, verdict) in &outcome.verdicts[..rows] {
+        let cell = if *verdict == Verdict::NotSeen { "-" } else { word(*verdict) };
+        cells.push(cell.to_owned());
+    }
+    cells.push(grouped(outcome.states));
+    cells
+}

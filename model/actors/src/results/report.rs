@@ -1,0 +1,207 @@
+//! The verdict on a check, and its counterexample. The program and the tests both print this.
+
+use std::fmt::{Display, Formatter, Result};
+
+use super::bounds::{changed_bounds, start_of};
+use super::summary::summary;
+use super::text::{grouped, wrapped};
+use super::{Outcome, Run, Verdict, describe, news};
+use crate::{BUGS, Bug, STAKES, Scenario};
+
+/// The seed of the walks, unless the user chooses another.
+pub const DEFAULT_SEED: u64 = 1;
+
+const PROGRAM: &str = "cargo run -p quorate-actors --";
+
+/// What was asked, and what the searches have found.
+pub struct Report<'a> {
+    /// One for each scenario, up to the first that has a run.
+    pub outcomes: &'a [Outcome],
+    /// The planted bug.
+    pub bug: Bug,
+    /// The property or witness that the user has asked for.
+    pub wanted: Option<&'a str>,
+    /// The seed of the walks.
+    pub seed: u64,
+}
+
+impl Display for Report<'_> {
+    fn fmt(&self, f: &mut Formatter) -> Result {
+        write!(f, "{}\n\n{}", self.findings(), self.verdict())
+    }
+}
+
+impl Report<'_> {
+    /// Whether every search came to its end, and nothing failed.
+    pub fn has_passed(&self) -> bool {
+        self.failures().is_empty() && self.outcomes.iter().all(Outcome::is_complete)
+    }
+
+    /// The run that ended the check, with its scenario.
+    pub fn run(&self) -> Option<(&Scenario, &Run)> {
+        self.outcomes.iter().find_map(|it| Some((&it.scenario, it.run.as_ref()?)))
+    }
+
+    /// Each violation, and each witness that a scenario should have reached.
+    pub fn failures(&self) -> Vec<String> {
+        let mut failures = Vec::new();
+        for Outcome { scenario, verdicts, .. } in self.outcomes {
+            for (name, verdict) in verdicts {
+                if *verdict == Verdict::Violated {
+                    failures.push(format!("{name} is violated in {}.", scenario.name));
+                } else if *verdict == Verdict::NotSeen && scenario.witnesses.contains(name) {
+                    failures.push(format!("{} never reaches its witness {name}.", scenario.name));
+                }
+            }
+        }
+
+        if let Some(name) = self.wanted_with(Verdict::NotSeen) {
+            failures.push(format!("None of these scenarios reaches the witness {name}."));
+        }
+        failures
+    }
+
+    /// How far each search came before the time limit ended it.
+    pub fn interruptions(&self) -> Vec<String> {
+        let interrupted = self.outcomes.iter().filter(|it| it.is_interrupted);
+        let sentences = interrupted.map(|Outcome { scenario, states, .. }| {
+            let unit = if scenario.is_sampled() { "steps" } else { "states" };
+            format!("The time limit ended {} after {} {unit}.", scenario.name, grouped(*states))
+        });
+        sentences.collect()
+    }
+
+    /// The run and its cause. Without a run: where each property holds, and within which bounds.
+    pub fn findings(&self) -> String {
+        let mut paragraphs = Vec::new();
+        if self.bug != Bug::None {
+            let planted = format!("The servers have the planted bug {:?}.", self.bug);
+            paragraphs.push(wrapped(&format!("{planted} {}", self.bug.about()), ""));
+        }
+
+        match self.run() {
+            Some((scenario, run)) => {
+                paragraphs.extend(told(scenario, run));
+                let command = self.command_to_explore(scenario, run.property);
+                paragraphs.push(format!("To see it in a browser:\n{command}"));
+            }
+            None => {
+                paragraphs.extend(summary(self.outcomes));
+                paragraphs.extend(self.violation_without_a_run());
+            }
+        }
+        paragraphs.join("\n\n")
+    }
+
+    /// The last lines. Scripts may read their first word.
+    pub fn verdict(&self) -> String {
+        let failures = self.failures();
+        let interruptions = self.interruptions();
+
+        if !failures.is_empty() {
+            Vec::from_iter(failures.iter().map(|it| format!("Failed: {it}"))).join("\n")
+        } else if let Some((_, run)) = self.run() {
+            format!("Stopped: this run reaches {}. The search is incomplete.", run.property)
+        } else if !interruptions.is_empty() {
+            let advice = "no violation so far. Raise --time-limit, or lower a bound.";
+            format!("{}\n\nIncomplete: {advice}", interruptions.join("\n"))
+        } else {
+            self.passed()
+        }
+    }
+
+    fn passed(&self) -> String {
+        let total = |is_sampled: bool| -> usize {
+            let of_kind = self.outcomes.iter().filter(|it| it.scenario.is_sampled() == is_sampled);
+            of_kind.map(|it| it.states).sum()
+        };
+        let passed = match total(false) {
+            0 => format!("Passed: no violation in this sample of {} steps.", grouped(total(true))),
+            states => format!(
+                "Passed: no violation in any of the {} states within these bounds.",
+                grouped(states)
+            ),
+        };
+
+        let is_vacuous = |(name, _): &(&str, &str)| self.all_say(name, Verdict::Vacuous);
+        if let Some(name) = self.wanted_with(Verdict::Vacuous) {
+            let row = BUGS.iter().find(|(_, _, broken)| broken.contains(&name));
+            let (_, scenario, _) = row.expect("a test demands a bug for each property");
+            let caveat =
+                format!("But {name} was never at stake here. The scenario {scenario} tests it:");
+            format!("{passed}\n{}\n{PROGRAM} {scenario} {name}", wrapped(&caveat, ""))
+        } else if STAKES.iter().all(is_vacuous) {
+            format!("{passed}\nBut no property was ever at stake, so this shows little.")
+        } else {
+            passed
+        }
+    }
+
+    /// The wanted property or witness, if every scenario gives it this verdict.
+    fn wanted_with(&self, verdict: Verdict) -> Option<&str> {
+        self.wanted.filter(|name| self.all_say(name, verdict))
+    }
+
+    fn all_say(&self, name: &str, verdict: Verdict) -> bool {
+        !self.outcomes.is_empty() && self.outcomes.iter().all(|it| it.says(name, verdict))
+    }
+
+    /// A search for one property goes on when another property fails.
+    fn violation_without_a_run(&self) -> Option<String> {
+        self.outcomes.iter().find_map(|outcome| {
+            let (name, _) = outcome.verdicts.iter().find(|(_, it)| *it == Verdict::Violated)?;
+            let arguments = self.arguments(&outcome.scenario, name);
+            Some(format!("To see a run that violates {name}:\n{PROGRAM} {arguments}"))
+        })
+    }
+
+    fn command_to_explore(&self, scenario: &Scenario, property: &str) -> String {
+        format!("{PROGRAM} explore {}", self.arguments(scenario, property))
+    }
+
+    /// The arguments that find this property's run again.
+    fn arguments(&self, scenario: &Scenario, property: &str) -> String {
+        let mut words = vec![scenario.name.to_owned()];
+        if self.bug != Bug::None {
+            words.push(format!("{:?}", self.bug));
+        }
+        words.extend(changed_bounds(scenario));
+        if self.seed != DEFAULT_SEED {
+            words.push(format!("--seed {}", self.seed));
+        }
+        words.push(property.to_owned());
+        words.join(" ")
+    }
+}
+
+/// Three paragraphs: the steps, the servers after the last step, and the cause.
+fn told(scenario: &Scenario, run: &Run) -> [String; 3] {
+    let mut lines = vec![
+        format!("The search stopped at this run, which {} {}:", run.verb, run.property),
+        wrapped(&format!("     At first, {}.", start_of(scenario)), "     "),
+    ];
+    for (number, step) in (1..).zip(steps(scenario, run)) {
+        lines.push(wrapped(&format!("{number:>3}. {step}"), "     "));
+    }
+
+    let mut servers = Vec::new();
+    for server in &run.path.last_state().actor_states {
+        servers.extend(format!("{server:?}").lines().map(|line| wrapped(line, "     ")));
+    }
+
+    [lines.join("\n"), servers.join("\n"), wrapped(&run.story, "")]
+}
+
+/// Each step of the run, as a sentence.
+pub fn steps(scenario: &Scenario, run: &Run) -> Vec<String> {
+    let states = run.path.clone().into_states();
+    let actions = run.path.clone().into_actions();
+
+    let mut steps = Vec::new();
+    for (action, ends) in actions.iter().zip(states.windows(2)) {
+        let mut parts = vec![describe(action)];
+        parts.extend(news(scenario, &ends[0], &ends[1]));
+        steps.push(parts.join(", and "));
+    }
+    steps
+}

@@ -1,0 +1,181 @@
+//! What the program says of a check, within its usual bounds and within the user's.
+
+use std::process::Command;
+
+use serde_json::Value;
+
+struct Answer {
+    code: i32,
+    text: String,
+    error: String,
+}
+
+fn run(arguments: &str) -> Answer {
+    let mut program = Command::new(env!("CARGO_BIN_EXE_quorate-actors"));
+    let output = program.args(arguments.split(' ')).output().expect("the program starts");
+    Answer {
+        code: output.status.code().expect("the program exits"),
+        text: String::from_utf8(output.stdout).expect("UTF-8"),
+        error: String::from_utf8(output.stderr).expect("UTF-8").replace('\n', " "),
+    }
+}
+
+fn json(arguments: &str) -> (i32, Value) {
+    let answer = run(&format!("{arguments} --json"));
+    (answer.code, serde_json::from_str(&answer.text).expect("the output is JSON"))
+}
+
+/// The arguments of the command that the text ends with, or has before its verdict.
+fn printed_command(text: &str) -> &str {
+    let mut commands =
+        text.lines().filter_map(|it| it.strip_prefix("cargo run -p quorate-actors -- "));
+    commands.next().expect(text)
+}
+
+#[test]
+fn a_pass_begins_with_one_line_for_each_property_and_keeps_its_tables_for_verbose() {
+    let Answer { code, text, .. } = run("elect leave walk3 --steps 20000");
+    let lines = Vec::from_iter(text.lines());
+    assert_eq!(code, 0);
+    assert!(lines[0].starts_with("ElectionSafety     holds in "), "{text}");
+    assert!(lines[0].ends_with(" states: elect"), "{text}");
+    assert!(lines[1].starts_with("QuorumIntersection is only sampled"), "{text}");
+    assert!(text.contains("  messages in flight  1\n"), "{text}");
+    assert!(text.contains("  terms               1; 2 in leave\n"), "{text}");
+    assert!(lines[lines.len() - 1].starts_with("Passed: "), "{text}");
+    assert!(lines.len() <= 25 && lines.iter().all(|line| line.len() <= 80), "{text}");
+    assert!(!text.contains("n/a"), "{text}");
+
+    let verbose = run("elect -v").text;
+    assert!(verbose.contains("n/a") && verbose.contains("Any number of crashes"), "{verbose}");
+}
+
+#[test]
+fn a_failure_begins_with_its_run_and_names_only_what_the_run_breaks() {
+    let Answer { code, text, .. } = run("NoJointConsensus QuorumIntersection");
+    assert_eq!(code, 1);
+    assert!(text.lines().take(8).any(|line| line.starts_with("  1. ")), "{text}");
+    assert!(text.ends_with("\n\nFailed: QuorumIntersection is violated in five.\n"), "{text}");
+}
+
+#[test]
+fn the_verdict_says_if_the_wanted_property_was_never_at_stake() {
+    for (arguments, property) in
+        [("leave NoPreVote", "NonDisruption"), ("elect", "QuorumIntersection")]
+    {
+        let Answer { code, text, .. } = run(&format!("{arguments} {property}"));
+        assert_eq!(code, 0);
+        assert!(text.contains("\nPassed: "), "{text}");
+        assert!(text.contains(&format!("But {property} was never at stake")), "{text}");
+
+        let (scenario, _) = printed_command(&text).split_once(' ').expect("two words");
+        let recorded: Value = include_str!("../../actors.json").parse().expect("JSON");
+        let mut scenarios = recorded["scenarios"].as_array().into_iter().flatten();
+        let advised = scenarios.find(|it| it["name"] == scenario).expect("a default scenario");
+        assert_eq!(advised["properties"][property], "holds");
+    }
+
+    assert!(!run("elect ElectionSafety").text.contains("But "));
+}
+
+#[test]
+fn a_violation_of_another_property_than_the_wanted_one_has_a_command_for_its_run() {
+    let Answer { code, text, .. } = run("elect ForgetsVote --crashes 1 LeaseExclusive");
+    assert_eq!(code, 1);
+    assert!(run(printed_command(&text)).text.contains("which violates ElectionSafety"), "{text}");
+}
+
+#[test]
+fn flags_change_the_bounds() {
+    let states = |arguments: &str| {
+        let (code, report) = json(arguments);
+        assert_eq!((code, &report["passed"]), (0, &true.into()), "{report}");
+        report["scenarios"][0]["states"].as_u64().expect("a number")
+    };
+    assert!(states("elect --crashes 0") < states("elect --crashes=1"));
+    assert!(states("leave --terms 1 --crashes 0") < states("leave --crashes 0"));
+    assert!(states("elect --crashes 0") == states("overtake --in-flight 1"));
+
+    let (_, report) = json("race3 --steps 3,000 --terms 2");
+    let steps = report["walks"][0]["steps"].as_u64().expect("a number");
+    assert!((3_000..3_200).contains(&steps), "{report}");
+    assert_eq!(report["walks"][0]["highest_term"], 2);
+}
+
+#[test]
+fn wider_bounds_find_a_bug_that_narrower_ones_hide() {
+    assert_eq!(run("elect ForgetsVote --crashes 0").code, 0);
+    assert_eq!(run("elect ForgetsVote --crashes 1").code, 1);
+}
+
+#[test]
+fn the_smallest_bounds_cause_no_false_violation() {
+    let Answer { code, text, .. } = run("--terms 1 --in-flight 1 --crashes 0 --steps 1");
+    assert_eq!(code, 0, "{text}");
+    assert!(text.contains("LeaseExclusive     was never at stake"), "{text}");
+
+    let text = run("blackout --terms 1 --crashes 0").text;
+    assert!(text.contains("But no property was ever at stake"), "{text}");
+}
+
+#[test]
+fn the_printed_command_finds_the_same_run_again() {
+    for arguments in [
+        "overtake VotesTwice --in-flight 1 --crashes 2 --terms 2",
+        "race5 IgnoresLogs --seed 3 --crashes 1 --steps 500000",
+    ] {
+        let first = run(arguments).text;
+        let again = printed_command(&first).strip_prefix("explore ").expect(&first);
+        assert_eq!(run(again).text, first);
+    }
+}
+
+#[test]
+fn a_short_walk_runs_before_the_searches() {
+    let (code, report) = json("elect race3 VotesTwice");
+    assert_eq!((code, &report["scenarios"]), (1, &Value::Array(Vec::new())));
+    assert_eq!(report["walks"], json("race3 VotesTwice").1["walks"]);
+}
+
+#[test]
+fn a_search_that_meets_the_time_limit_never_passes() {
+    let arguments = "five walk3 --terms 9 --in-flight 5 --steps 50000000 --time-limit 0.2";
+
+    let Answer { code, text, .. } = run(arguments);
+    assert_eq!(code, 3);
+    assert!(text.contains("The time limit ended five after "), "{text}");
+    assert!(text.contains("The time limit ended walk3 after "), "{text}");
+    assert!(text.contains("\nIncomplete: "), "{text}");
+    assert!(!text.contains("Passed") && !text.contains("holds"), "{text}");
+
+    let (code, report) = json(arguments);
+    assert_eq!((code, &report["passed"]), (3, &false.into()));
+    assert_eq!(report["failures"].as_array().map(Vec::len), Some(2));
+    assert_eq!(report["scenarios"][0]["exhausted"], false);
+    assert_eq!(report["scenarios"][0]["properties"]["ElectionSafety"], "unknown");
+    assert_eq!(report["walks"][0]["properties"]["ElectionSafety"], "unknown");
+
+    assert_eq!(run("elect --time-limit 3600").code, 0);
+}
+
+#[test]
+fn a_bound_that_makes_no_sense_is_an_error() {
+    for (arguments, reason) in [
+        ("elect --terms 0", "--terms needs a whole number from 1"),
+        ("elect --terms", "--terms needs a whole number from 1"),
+        ("elect --in-flight 0", "--in-flight needs a whole number from 1"),
+        ("elect --crashes -1", "or `any`"),
+        ("elect --crashes 256", "from 0 to 100"),
+        ("walk3 --steps 0", "--steps needs a whole number from 1"),
+        ("elect --steps 10", "--steps is for random walks"),
+        ("elect --time-limit 0", "above 0"),
+        ("elect --time-limit inf", "above 0"),
+        ("elect --term 2", "Did you mean --terms?"),
+        ("elect --voters 5", "-p quorate-model -- check --voters"),
+        ("elect --servers=7", "-p quorate-model -- check --voters"),
+    ] {
+        let Answer { code, error, .. } = run(arguments);
+        assert_eq!(code, 2, "{arguments}");
+        assert!(error.contains(reason), "{arguments}: {error}");
+    }
+}
