@@ -1,5 +1,7 @@
 //! Applies one log entry, of any level.
 
+use std::cell::Cell;
+
 use serde_bytes::Bytes;
 
 use super::SHORT_REPLIES;
@@ -8,10 +10,24 @@ use super::effects::{DEFERRED, OUT_OF_MEMORY};
 use super::entry::{BatchGroup, ClientBatch, CommandBatch, LeaderStamp, TimedBatch, encode};
 use super::execution::{BatchRun, WORK};
 use super::operation::Batch;
+use super::replay::ScriptBatch;
 use super::waiting::ClientRoom;
 use crate::resp::{LONGEST_REPLY, RespReplies};
 
 const UNSTAMPED: &str = "TRYAGAIN nothing was changed: the leader ran an older version";
+
+/// The replies to one batch.
+struct BatchReplies {
+    bytes: Vec<u8>,
+    /// Whether they are the same on every node. Only then may the entry's response hold them.
+    is_whole: bool,
+}
+
+impl BatchReplies {
+    fn whole(bytes: Vec<u8>) -> BatchReplies {
+        BatchReplies { bytes, is_whole: true }
+    }
+}
 
 /// The replies to each batch that the response to an entry of level 2 holds. Long ones are empty or missing.
 pub(crate) fn kept_replies(response: &[u8]) -> Vec<Vec<u8>> {
@@ -22,10 +38,13 @@ pub(crate) fn kept_replies(response: &[u8]) -> Vec<Vec<u8>> {
 impl Data {
     /// Applies an entry of level 0. A reply that would pass `limit` bytes becomes an error.
     pub(super) fn apply_untimed(&mut self, batch: &Batch<'_>, limit: usize) -> Vec<u8> {
-        self.generation += u64::from(self.generation > 0);
+        self.count_old_entry();
+
         let mut room = |length| length <= limit;
         let mut run = BatchRun::new(batch.protocol, 0, self.time(), &mut room);
-        batch.operations.iter().for_each(|operation| self.execute(operation, &mut run));
+        for operation in &batch.operations {
+            self.execute(operation, &mut run);
+        }
         run.replies.bytes
     }
 
@@ -36,22 +55,26 @@ impl Data {
         stamp: Option<LeaderStamp>,
         client: Option<&ClientRoom>,
     ) -> (Vec<u8>, Vec<u8>) {
-        self.generation += u64::from(self.generation > 0);
+        self.count_old_entry();
+        if let Some(stamp) = stamp {
+            self.begin_entry(stamp);
+        }
+
         let TimedBatch { protocol, is_transaction, operations, .. } = batch;
         let batch = CommandBatch { database: 0, protocol, is_transaction, operations };
-        stamp.into_iter().for_each(|stamp| self.begin_entry(stamp));
-        let (replies, is_whole) = match stamp.map(|stamp| stamp.max_memory) {
-            None => (batch.refusal(UNSTAMPED), true),
-            Some(limit) if !is_transaction => self.apply_commands(&batch, (1, limit), client),
+        let replies = match stamp.map(|stamp| stamp.max_memory) {
+            None => batch.refusal(UNSTAMPED),
+            Some(limit) if !is_transaction => self.apply_commands(&batch, 1, limit, client),
             // At this level, a transaction is refused by an estimate.
             Some(limit) if self.has_room(0, &batch.operations, limit) => {
-                self.apply_commands(&batch, (1, u64::MAX), client)
+                self.apply_commands(&batch, 1, u64::MAX, client)
             }
-            Some(_) => (batch.refusal(OUT_OF_MEMORY), true),
+            Some(_) => batch.refusal(OUT_OF_MEMORY),
         };
-        let is_short = is_whole && replies.len() <= SHORT_REPLIES;
-        let response = if is_short { replies.clone() } else { Vec::new() };
-        (replies, response)
+
+        let is_short = replies.is_whole && replies.bytes.len() <= SHORT_REPLIES;
+        let response = if is_short { replies.bytes.clone() } else { Vec::new() };
+        (replies.bytes, response)
     }
 
     /// Applies an entry of level 2 or 3. Returns the replies for the clients at this node, and the response.
@@ -64,89 +87,156 @@ impl Data {
         self.generation += 1;
         self.begin_entry(stamp);
         self.reservations.retain(|reservation| Some(reservation.holder) != group.holder);
-        let (mut all, limit) = (Vec::with_capacity(group.batches.len()), stamp.max_memory);
+
+        let limit = stamp.max_memory;
         let mut undelayed = self.undelayed(&group.batches);
+        let mut all = Vec::with_capacity(group.batches.len());
         for (place, batch) in group.batches.iter().enumerate() {
-            self.generation += 1;
-            all.push(match batch {
-                _ if self.defers(batch.located(), self.time()) => {
-                    (RespReplies::of_error(DEFERRED), true)
-                }
-                ClientBatch::Commands(batch) => {
-                    let replies =
-                        self.apply_commands(batch, (group.level, limit), clients.get(place));
-                    undelayed.iter_mut().for_each(|data| data.clone_from(self));
-                    replies
-                }
-                ClientBatch::Calls(time, calls) | ClientBatch::LateCalls(time, calls) => {
-                    let after = match batch.script().filter(|_| group.level >= 3) {
-                        Some(script) => self.after_script(script, limit, &mut undelayed),
-                        None => self.after_calls(*time, calls, limit),
-                    };
-                    let after = after.map(|after| {
-                        *self = after;
-                        batch.script().into_iter().for_each(|it| self.notify_expired_in(it));
-                    });
-                    (after.map_or_else(RespReplies::of_error, |()| b"+OK\r\n".into()), true)
-                }
-            });
+            let client = clients.get(place);
+            all.push(self.apply_batch(batch, group.level, limit, client, &mut undelayed));
         }
-        // Each batch takes up to two bytes for its length, and so does their number.
-        let mut left = SHORT_REPLIES.saturating_sub(2 * all.len() + 2);
-        let kept = all.iter().map(|(replies, is_whole)| {
-            let kept = if *is_whole && replies.len() <= left { &replies[..] } else { &[] };
-            left -= kept.len();
-            Bytes::new(kept)
-        });
-        let mut response = encode(&kept.collect::<Vec<_>>());
-        response.shrink_to_fit();
-        (all.into_iter().map(|(replies, _)| replies).collect(), response)
+
+        let response = group_response(&all);
+        (all.into_iter().map(|replies| replies.bytes).collect(), response)
     }
 
-    /// Returns the replies, and whether they are the same on every node.
+    /// An entry of level 0 or 1 begins a generation only after the first entry of level 2.
+    fn count_old_entry(&mut self) {
+        if self.generation > 0 {
+            self.generation += 1;
+        }
+    }
+
+    /// Applies one batch of a group. `undelayed` is the result of [`Data::undelayed`], and follows the changes.
+    fn apply_batch(
+        &mut self,
+        batch: &ClientBatch<'_>,
+        level: u32,
+        limit: u64,
+        client: Option<&ClientRoom>,
+        undelayed: &mut Option<Data>,
+    ) -> BatchReplies {
+        self.generation += 1;
+        if self.defers(batch.located(), self.time()) {
+            return BatchReplies::whole(RespReplies::of_error(DEFERRED));
+        }
+
+        match batch {
+            ClientBatch::Commands(commands) => {
+                let replies = self.apply_commands(commands, level, limit, client);
+                if let Some(undelayed) = undelayed {
+                    undelayed.clone_from(self);
+                }
+                replies
+            }
+            ClientBatch::Calls(time, calls) | ClientBatch::LateCalls(time, calls) => {
+                let is_late = matches!(batch, ClientBatch::LateCalls(..));
+                let script = ScriptBatch { time: *time, calls, is_late };
+                BatchReplies::whole(self.apply_script(script, level, limit, undelayed))
+            }
+        }
+    }
+
+    /// Applies all calls of the batch, or none. Replies `OK`, or why nothing has changed.
+    fn apply_script(
+        &mut self,
+        script: ScriptBatch<'_>,
+        level: u32,
+        limit: u64,
+        undelayed: &mut Option<Data>,
+    ) -> Vec<u8> {
+        let after = if level >= 3 {
+            self.after_script(script, limit, undelayed)
+        } else {
+            self.after_calls(script.time, script.calls, limit)
+        };
+
+        match after {
+            Ok(after) => {
+                *self = after;
+                self.notify_expired_in(script);
+                b"+OK\r\n".into()
+            }
+            Err(error) => RespReplies::of_error(error),
+        }
+    }
+
+    /// Applies a pipeline or a transaction, as far as the data stays within `limit` bytes.
     fn apply_commands(
         &mut self,
         batch: &CommandBatch<'_>,
-        (level, limit): (u32, u64),
+        level: u32,
+        limit: u64,
         client: Option<&ClientRoom>,
-    ) -> (Vec<u8>, bool) {
-        let is_whole = std::cell::Cell::new(!batch.operations.iter().any(|it| it.is_publish()));
+    ) -> BatchReplies {
+        // Replies differ between nodes if they count subscribers, or need the room of a client.
+        let publishes = batch.operations.iter().any(|it| it.is_publish());
+        let is_whole = Cell::new(!publishes);
         let mut room = |length| {
-            is_whole.set(is_whole.get() && length <= SHORT_REPLIES);
-            length <= SHORT_REPLIES
-                || length <= LONGEST_REPLY && client.is_some_and(|it| it(length))
+            if length <= SHORT_REPLIES {
+                return true;
+            }
+            is_whole.set(false);
+            length <= LONGEST_REPLY && client.is_some_and(|has_room| has_room(length))
         };
         let mut run = BatchRun::new(batch.protocol, batch.database, self.time(), &mut room);
         run.level = level;
-        let before = batch.is_transaction.then(|| self.clone());
-        let operations = match batch.is_transaction {
-            true => self.begin_transaction(&batch.operations, &mut run).unwrap_or_default(),
-            false => &batch.operations,
-        };
+
+        let mut before_transaction = None;
+        let mut operations = &batch.operations[..];
+        if batch.is_transaction {
+            before_transaction = Some(self.clone());
+            operations = self.begin_transaction(operations, &mut run).unwrap_or_default();
+        }
+
         for operation in operations {
             if !self.execute_within(limit, operation, &mut run) {
-                if let Some(before) = before {
+                if let Some(before) = before_transaction {
                     *self = before;
-                    return (batch.refusal(OUT_OF_MEMORY), true);
+                    return batch.refusal(OUT_OF_MEMORY);
                 }
                 run.replies.error(OUT_OF_MEMORY);
             }
+
+            // Each command of a pipeline has a budget of its own.
             if !batch.is_transaction {
                 run.work = WORK;
             }
-            is_whole.set(is_whole.get() && run.replies.bytes.len() <= SHORT_REPLIES);
+
+            if run.replies.bytes.len() > SHORT_REPLIES {
+                is_whole.set(false);
+            }
+            // Neither a client nor the response would take these replies.
             if client.is_none() && !is_whole.get() {
                 run.replies.bytes.clear();
             }
         }
-        (run.replies.bytes, is_whole.get())
+
+        BatchReplies { bytes: run.replies.bytes, is_whole: is_whole.get() }
     }
+}
+
+/// The response to an entry of level 2 or 3, which [`kept_replies`] reads.
+fn group_response(all: &[BatchReplies]) -> Vec<u8> {
+    // Each batch takes up to two bytes for its length, and so does their number.
+    let mut left = SHORT_REPLIES.saturating_sub(2 * all.len() + 2);
+    let mut kept = Vec::with_capacity(all.len());
+    for replies in all {
+        let is_kept = replies.is_whole && replies.bytes.len() <= left;
+        let bytes = if is_kept { &replies.bytes[..] } else { &[] };
+        left -= bytes.len();
+        kept.push(Bytes::new(bytes));
+    }
+
+    let mut response = encode(&kept);
+    response.shrink_to_fit();
+    response
 }
 
 impl CommandBatch<'_> {
     /// The replies if no operation runs.
-    fn refusal(&self, error: &str) -> Vec<u8> {
+    fn refusal(&self, error: &str) -> BatchReplies {
         let count = if self.is_transaction { 1 } else { self.operations.len() };
-        RespReplies::of_error(error).repeat(count)
+        BatchReplies::whole(RespReplies::of_error(error).repeat(count))
     }
 }

@@ -44,11 +44,14 @@ pub(crate) fn write<'a>(
     out.write_all(if further == 0 { &FORMAT } else { &WITH_PARTS })?;
     write_text(addresses, &mut out)?;
     write_keys(count, keys, &mut out)?;
+
     if further > 0 {
         out.write_all(&further.to_le_bytes())?;
         parts(&mut out)?;
         write_text(&[], &mut out)?;
     }
+
+    // The checksum covers only what has left the buffer.
     out.flush()?;
     let sum = out.get_ref().crc32c().to_le_bytes();
     out.write_all(&sum)?;
@@ -59,32 +62,45 @@ pub(crate) fn write<'a>(
 /// use no item before this function has returned.
 pub(crate) fn read(
     backup: impl Read,
+    item: impl FnMut(BackupItem) -> io::Result<()>,
+) -> io::Result<u64> {
+    match read_items(backup, item) {
+        Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => Err(damaged()),
+        outcome => outcome,
+    }
+}
+
+fn read_items(
+    backup: impl Read,
     mut item: impl FnMut(BackupItem) -> io::Result<()>,
 ) -> io::Result<u64> {
-    let damaged = || invalid("the backup is incomplete or damaged: use another one");
-    let whole = || {
-        let mut content = Crc32cReader::new(io::BufReader::with_capacity(64 << 10, backup));
-        let format = number(&mut content)?;
-        if format != FORMAT && format != WITH_PARTS {
-            return Err(invalid(
-                "this is no backup of `quorate backup`, or one of a newer version",
-            ));
+    let mut content = Crc32cReader::new(io::BufReader::with_capacity(64 << 10, backup));
+    let format = number(&mut content)?;
+    if format != FORMAT && format != WITH_PARTS {
+        return Err(invalid("this is no backup of `quorate backup`, or one of a newer version"));
+    }
+
+    let _addresses = read_text(&mut content)?;
+    let mut count = read_keys(&mut content, |key| item(BackupItem::Key(key)))?;
+
+    if format == WITH_PARTS {
+        let further = u64::from_le_bytes(number(&mut content)?);
+        if further == 0 {
+            return Err(damaged());
         }
-        read_text(&mut content)?;
-        let mut count = read_keys(&mut content, |key| item(BackupItem::Key(key)))?;
-        if format == WITH_PARTS {
-            let further = Some(u64::from_le_bytes(number(&mut content)?)).filter(|it| *it > 0);
-            count = further.and_then(|further| further.checked_add(count)).ok_or_else(damaged)?;
-            read_parts(&mut content, |part| item(BackupItem::Part(part)))?;
-        }
-        let (expected, mut rest) = (content.crc32c(), content.into_inner());
-        let is_whole =
-            u32::from_le_bytes(number(&mut rest)?) == expected && rest.read(&mut [0])? == 0;
-        is_whole.then_some(count).ok_or_else(damaged)
-    };
-    whole().map_err(
-        |error| if error.kind() == io::ErrorKind::UnexpectedEof { damaged() } else { error },
-    )
+        count = count.checked_add(further).ok_or_else(damaged)?;
+        read_parts(&mut content, |part| item(BackupItem::Part(part)))?;
+    }
+
+    let expected_sum = content.crc32c();
+    let mut rest = content.into_inner();
+    let stored_sum = u32::from_le_bytes(number(&mut rest)?);
+    let is_whole = stored_sum == expected_sum && rest.read(&mut [0])? == 0;
+    if is_whole { Ok(count) } else { Err(damaged()) }
+}
+
+fn damaged() -> io::Error {
+    invalid("the backup is incomplete or damaged: use another one")
 }
 
 pub(crate) fn write_keys<'a>(
@@ -109,10 +125,16 @@ pub(crate) fn read_keys(
 ) -> io::Result<u64> {
     let count = u64::from_le_bytes(number(from)?);
     for _ in 0..count {
-        let [first, second] = [number(from)?, number(from)?].map(u32::from_le_bytes);
-        let end = u64::from_le_bytes(number(from)?);
-        let name = bytes(from, first, LONGEST)?;
-        key((name, bytes(from, second, LONGEST - first)?, (end != NEVER).then_some(end)))?;
+        let name_length = u32::from_le_bytes(number(from)?);
+        let value_length = u32::from_le_bytes(number(from)?);
+        let end = match u64::from_le_bytes(number(from)?) {
+            NEVER => None,
+            end => Some(end),
+        };
+
+        let name = bytes(from, name_length, LONGEST)?;
+        let value = bytes(from, value_length, LONGEST - name_length)?;
+        key((name, value, end))?;
     }
     Ok(count)
 }
@@ -155,6 +177,7 @@ fn bytes(from: &mut impl Read, length: u32, most: u32) -> io::Result<Vec<u8>> {
             "the file is damaged: it claims a key that is longer than any request",
         ));
     }
+
     let mut bytes = vec![0; length as usize];
     from.read_exact(&mut bytes)?;
     Ok(bytes)

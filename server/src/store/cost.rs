@@ -55,16 +55,21 @@ impl<'a> BatchCost<'a> {
         if let Op::Select(database) = operation {
             self.database = *database;
         }
-        self.add_bytes(match operation.copied_keys() {
+
+        let bytes = match operation.copied_keys() {
             Some(names) => sum(names.iter().map(|key| self.of_content(key))),
             None => self.of_part(operation),
-        });
+        };
+        self.add_bytes(bytes);
     }
 
     /// Lets later operations count with what this one may write.
     pub(crate) fn note_write(&mut self, operation: &Op<'_>, request_bytes: usize) {
+        if operation.is_read() {
+            return;
+        }
+
         let beyond_request = match operation {
-            _ if operation.is_read() => return,
             Op::WriteString { write: StringWrite::SetRange(offset, _), .. } => size(*offset),
             Op::WriteString { write: StringWrite::Append(bytes), .. } => {
                 self.own.appended += bytes.len();
@@ -75,6 +80,7 @@ impl<'a> BatchCost<'a> {
             }
             _ => 0,
         };
+
         self.own.longest = self.own.longest.max(request_bytes.saturating_add(beyond_request));
         self.own.total += request_bytes;
     }
@@ -83,8 +89,10 @@ impl<'a> BatchCost<'a> {
     fn of_part(&self, operation: &Op<'_>) -> usize {
         let keys = self.keys();
         match operation {
+            // Only positions that count from the same side bound the length.
             Op::Range { key, start, end } if (*start < 0) == (*end < 0) => {
-                self.of_content(key).min(size(end.abs_diff(*start)).saturating_add(FRAMING))
+                let asked = size(end.abs_diff(*start)).saturating_add(FRAMING);
+                self.of_content(key).min(asked)
             }
             Op::Range { key, .. } => self.of_content(key),
             Op::WriteString { key, write: StringWrite::SetRange(offset, _) } => {
@@ -97,7 +105,8 @@ impl<'a> BatchCost<'a> {
             }
             Op::Names(pattern) => {
                 let stored = self.of_visits(keys.stored(), keys.longest_name());
-                matched(stored.saturating_add(self.earlier.total + self.own.total), Some(pattern))
+                let pending = self.earlier.total + self.own.total;
+                matched(stored.saturating_add(pending), Some(pattern))
             }
             Op::Scan { page, .. } => {
                 matched(self.of_visits(size(page.count), keys.longest_name()), page.pattern)
@@ -115,6 +124,7 @@ impl<'a> BatchCost<'a> {
                 _ => fields.and_then(|it| it.get(name)).map_or(0, <[u8]>::len),
             })
         };
+
         match read {
             HashRead::Get(name) => of_field(name),
             HashRead::GetSome(names) => sum(names.iter().map(of_field)),
@@ -131,10 +141,11 @@ impl<'a> BatchCost<'a> {
     }
 
     fn of_content(&self, key: &[u8]) -> usize {
-        self.of_value(match self.keys().longest() {
+        let stored_bytes = match self.keys().longest() {
             longest @ ..SHORT_BYTES => longest,
             _ => self.keys().get(key).map_or(0, KeyRecord::content_bytes),
-        })
+        };
+        self.of_value(stored_bytes)
     }
 
     fn of_visits(&self, count: usize, longest: usize) -> usize {
@@ -159,6 +170,7 @@ impl<'a> BatchCost<'a> {
     }
 }
 
+/// The cost of visiting so many bytes of names, and of comparing them with the pattern.
 fn matched(bytes: usize, pattern: Option<Text<'_>>) -> usize {
     bytes.saturating_mul(1 + pattern.map_or(0, |it| it.len() / PATTERN_BYTES))
 }

@@ -6,7 +6,7 @@ use super::Nodes;
 use super::effects::KeyReservation;
 use super::entry::{ClusterMillis, LeaderStamp};
 use super::keys::Keys;
-use super::operation::{StoreOperation, Text, UnixMillis};
+use super::operation::{StoreOperation, UnixMillis};
 use super::outbox::Outbox;
 use super::record::KeyRecord;
 use super::restore::StagedRestore;
@@ -105,11 +105,13 @@ impl Data {
     pub(super) fn begin_entry(&mut self, stamp: LeaderStamp) {
         self.notify_expired(stamp.time);
         self.advance(stamp.time);
+
         let time = self.time();
         let wall = stamp.wall.saturating_add(time - stamp.time);
         if self.generation == 0 || wall.abs_diff(self.wall) > JITTER {
             self.wall = wall;
         }
+
         self.restore.take_if(|restore| time > restore.deadline());
         self.reservations.retain(|reservation| time <= reservation.until);
     }
@@ -136,13 +138,15 @@ impl Data {
         horizon: ClusterMillis,
     ) -> bool {
         let is_near = |end: Option<ClusterMillis>| end.is_some_and(|end| end < horizon);
-        self.databases.iter().filter(|keys| is_near(keys.first_end())).any(|keys| {
-            let ends = |key: &Text<'_>| is_near(keys.get(key).and_then(KeyRecord::end));
-            reads.iter().any(|operation| match operation.keys() {
-                Some(names) => names.iter().any(ends),
-                None => is_near(keys.coming_ends().next()),
-            })
-        })
+        let meets_near_end = |keys: &Keys, operation: &StoreOperation<'_>| match operation.keys() {
+            Some(names) => names.iter().any(|key| is_near(keys.get(key).and_then(KeyRecord::end))),
+            None => is_near(keys.coming_ends().next()),
+        };
+
+        self.databases
+            .iter()
+            .filter(|keys| is_near(keys.first_end()))
+            .any(|keys| reads.iter().any(|operation| meets_near_end(keys, operation)))
     }
 }
 

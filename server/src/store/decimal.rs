@@ -4,11 +4,17 @@
 use super::execution::StoreResult;
 
 const DECIMALS: i32 = 17;
+/// The most bytes of a number.
+const LONGEST_NUMBER: usize = 5_120;
 
 /// A number as Redis reads it. It may be infinite.
 pub(crate) fn float(text: &[u8]) -> Option<f64> {
-    let text = std::str::from_utf8(text.get(..=5_120).is_none().then_some(text)?).ok()?;
-    text.parse().ok().filter(|number: &f64| !number.is_nan())
+    if text.len() > LONGEST_NUMBER {
+        return None;
+    }
+
+    let number: f64 = std::str::from_utf8(text).ok()?.parse().ok()?;
+    if number.is_nan() { None } else { Some(number) }
 }
 
 /// The sum as text. `invalid` is the error for a summand that is no number.
@@ -17,11 +23,19 @@ pub(super) fn sum(first: &[u8], second: &[u8], invalid: &'static str) -> StoreRe
     if !rough.is_finite() {
         return Err("ERR increment would produce NaN or Infinity");
     }
-    let exact = || units(first)?.checked_add(units(second)?);
-    let Some(sum) = exact() else { return Ok(rough.to_string()) };
-    let (sign, one) = (if sum < 0 { "-" } else { "" }, 10_u128.pow(DECIMALS.cast_unsigned()));
-    let text = format!("{sign}{}.{:017}", sum.unsigned_abs() / one, sum.unsigned_abs() % one);
+
+    let Some(sum) = exact_sum(first, second) else { return Ok(rough.to_string()) };
+
+    let sign = if sum < 0 { "-" } else { "" };
+    let one = 10_u128.pow(DECIMALS.cast_unsigned());
+    let whole = sum.unsigned_abs() / one;
+    let fraction = sum.unsigned_abs() % one;
+    let text = format!("{sign}{whole}.{fraction:017}");
     Ok(text.trim_end_matches('0').trim_end_matches('.').to_owned())
+}
+
+fn exact_sum(first: &[u8], second: &[u8]) -> Option<i128> {
+    units(first)?.checked_add(units(second)?)
 }
 
 /// The number in units of the last decimal place, rounded. `None` if it is too large.
@@ -30,12 +44,16 @@ fn units(text: &[u8]) -> Option<i128> {
     let (digits, exponent) = text.split_once(['e', 'E']).unwrap_or((text, "0"));
     let (whole, fraction) = digits.split_once('.').unwrap_or((digits, ""));
     let number: i128 = format!("{whole}{fraction}").parse().ok()?;
+
     let shift = exponent.parse::<i32>().ok()?.checked_add(DECIMALS - fraction.len() as i32)?;
-    match 10_i128.checked_pow(shift.unsigned_abs()) {
-        factor if shift >= 0 => number.checked_mul(factor?),
-        Some(divisor) => Some(number.checked_add(number.signum() * (divisor / 2))? / divisor),
-        None => Some(0),
+    let power = 10_i128.checked_pow(shift.unsigned_abs());
+    if shift >= 0 {
+        return number.checked_mul(power?);
     }
+
+    let Some(divisor) = power else { return Some(0) };
+    let half = number.signum() * (divisor / 2);
+    Some(number.checked_add(half)? / divisor)
 }
 
 #[cfg(test)]

@@ -64,16 +64,22 @@ impl Data {
         if !self.execute_within(limit, operation, run) {
             return Err(OUT_OF_MEMORY);
         }
+
+        // The reply of `PUBLISH` differs from node to node.
         let agreed = if operation.is_publish() { &[][..] } else { &run.replies.bytes };
-        let (length, digest) = (agreed.len(), xxh3_128(agreed));
-        run.spend(length as u64 + 1)?;
+        let digest = xxh3_128(agreed);
+        run.spend(agreed.len() as u64 + 1)?;
         Ok(digest.to_le_bytes())
     }
 
     /// Begins or ends the calls of a script with this time.
     pub(crate) fn set_script_time(&mut self, time: Option<ClusterMillis>) {
-        self.generation += u64::from(time.is_some());
-        self.databases.iter_mut().for_each(|keys| keys.script_time = time);
+        if time.is_some() {
+            self.generation += 1;
+        }
+        for keys in &mut self.databases {
+            keys.script_time = time;
+        }
     }
 
     /// The data after the calls of an entry of level 2, if each gets the reply that the script saw.
@@ -83,17 +89,21 @@ impl Data {
         calls: &[ScriptCall<'_>],
         limit: u64,
     ) -> StoreResult<Data> {
-        let (mut data, mut room) = (self.clone(), |length| length <= LONGEST_REPLY);
+        let mut room = |length| length <= LONGEST_REPLY;
         let mut run = BatchRun::new(RespVersion::Resp2, 0, time, &mut room);
         run.level = 2;
+
+        let mut data = self.clone();
         data.set_script_time(Some(time));
         for call in calls {
-            (run.database, run.replies.protocol) = (call.database, call.protocol);
+            run.database = call.database;
+            run.replies.protocol = call.protocol;
             if data.call(limit, &call.operation, &mut run)? != call.seen {
                 return Err(CONFLICT);
             }
         }
         data.set_script_time(None);
+
         Ok(data)
     }
 
@@ -103,11 +113,12 @@ impl Data {
             places.dedup();
         }
         places.take_if(|places| places.len() > MOST_PLACES);
-        if self.reservations.len() >= MOST_RESERVATIONS
-            || self.reservations.iter().any(|other| other.covers(places.as_deref()))
-        {
+
+        let is_full = self.reservations.len() >= MOST_RESERVATIONS;
+        if is_full || self.reservations.iter().any(|other| other.covers(places.as_deref())) {
             return Err(DEFERRED);
         }
+
         self.reservations.push(KeyReservation { holder, until: self.time() + RESERVED, places });
         Ok(())
     }
@@ -119,31 +130,37 @@ impl Data {
         now: ClusterMillis,
     ) -> bool {
         let holding = || self.reservations.iter().filter(|it| now <= it.until);
-        holding().next().is_some()
-            && operations.into_iter().filter(|(_, it)| !it.is_read()).any(
-                |(database, operation)| {
-                    let places = match operation {
-                        StoreOperation::Reserve { places, .. } => places.clone(),
-                        _ => operation.keys().map(|keys| {
-                            let target = match operation {
-                                StoreOperation::Copy { database: Some(target), .. } => *target,
-                                _ => database,
-                            };
-                            let databases =
-                                keys.first().into_iter().flat_map(|_| [database, target]);
-                            keys.iter().map(|key| place(key)).chain(databases.map(whole)).collect()
-                        }),
-                    };
-                    holding().any(|reservation| reservation.covers(places.as_deref()))
-                },
-            )
+        if holding().next().is_none() {
+            return false;
+        }
+
+        let mut writes = operations.into_iter().filter(|(_, operation)| !operation.is_read());
+        writes.any(|(database, write)| {
+            let places = written_places(database, write);
+            holding().any(|reservation| reservation.covers(places.as_deref()))
+        })
     }
 
     /// Whether a reservation that still holds at `now` may cover one of these places.
     pub(crate) fn is_reserved(&self, places: Option<&[u64]>, now: ClusterMillis) -> bool {
-        let is_wide = |it: &KeyReservation| it.places.iter().flatten().any(|own| *own >= PLACES);
-        self.reservations.iter().any(|it| now <= it.until && (it.covers(places) || is_wide(it)))
+        let mut holding = self.reservations.iter().filter(|it| now <= it.until);
+        holding.any(|it| it.covers(places) || it.has_whole_database())
     }
+}
+
+/// The places of the keys that a write in this database may change, and of their databases. `None` stands for all.
+fn written_places(database: u8, write: &StoreOperation<'_>) -> Option<Vec<u64>> {
+    let target = match write {
+        StoreOperation::Reserve { places, .. } => return places.clone(),
+        StoreOperation::Copy { database: Some(target), .. } => *target,
+        _ => database,
+    };
+
+    let keys = write.keys()?;
+    if keys.is_empty() {
+        return Some(Vec::new());
+    }
+    Some(keys.iter().map(|key| place(key)).chain([whole(database), whole(target)]).collect())
 }
 
 /// The place that stands for all keys of a database. No key has it.
@@ -152,10 +169,18 @@ fn whole(database: u8) -> u64 {
 }
 
 impl KeyReservation {
+    /// Whether the reservation covers one of these places. `None` stands for all.
     fn covers(&self, places: Option<&[u64]>) -> bool {
-        let is_own =
-            |place| self.places.as_ref().is_none_or(|own| own.binary_search(place).is_ok());
-        places.is_none_or(|places| places.iter().any(is_own))
+        let Some(places) = places else { return true };
+        places.iter().any(|place| self.has(*place))
+    }
+
+    fn has(&self, place: u64) -> bool {
+        self.places.as_ref().is_none_or(|own| own.binary_search(&place).is_ok())
+    }
+
+    fn has_whole_database(&self) -> bool {
+        self.places.iter().flatten().any(|own| *own >= PLACES)
     }
 }
 
@@ -164,23 +189,29 @@ pub(crate) fn places_of<'a, 'b: 'a>(
     operations: impl IntoIterator<Item = (u8, &'a StoreOperation<'b>)>,
     level: u32,
 ) -> Option<Vec<u64>> {
-    let (mut places, mut databases) = (BTreeSet::new(), BTreeSet::new());
+    let mut places = BTreeSet::new();
+    let mut databases = BTreeSet::new();
     for (database, operation) in operations {
-        let keys = operation.keys();
-        if keys.is_none() && (level < 3 || *operation == StoreOperation::Flush { all: true }) {
-            return None;
-        }
-        if keys.as_ref().is_none_or(|keys| !keys.is_empty()) {
-            databases.insert(whole(database));
-        }
-        match keys {
-            Some(keys) => places.extend(keys.iter().map(|key| place(key))),
-            None => places.extend([whole(database)]),
+        match operation.keys() {
+            None if level < 3 || *operation == StoreOperation::Flush { all: true } => return None,
+            None => {
+                databases.insert(whole(database));
+                places.insert(whole(database));
+            }
+            Some(keys) if keys.is_empty() => {}
+            Some(keys) => {
+                databases.insert(whole(database));
+                places.extend(keys.iter().map(|key| place(key)));
+            }
         }
     }
+
     // Places cover their keys in all databases, so they are needless beside whole databases.
     if places.is_superset(&databases) || places.len() > MOST_PLACES {
-        return (level >= 3 || databases.is_empty()).then(|| databases.into_iter().collect());
+        if level < 3 && !databases.is_empty() {
+            return None;
+        }
+        return Some(databases.into_iter().collect());
     }
     Some(places.into_iter().collect())
 }

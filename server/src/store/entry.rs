@@ -99,11 +99,8 @@ impl<'a> ClientBatch<'a> {
         let (ClientBatch::Calls(time, calls) | ClientBatch::LateCalls(time, calls)) = self else {
             return None;
         };
-        Some(ScriptBatch {
-            time: *time,
-            calls,
-            is_late: matches!(self, ClientBatch::LateCalls(..)),
-        })
+        let is_late = matches!(self, ClientBatch::LateCalls(..));
+        Some(ScriptBatch { time: *time, calls, is_late })
     }
 
     pub(crate) fn operations(&self) -> impl Iterator<Item = &StoreOperation<'a>> {
@@ -112,14 +109,15 @@ impl<'a> ClientBatch<'a> {
 
     /// The operations with their databases.
     pub(crate) fn located(&self) -> impl Iterator<Item = (u8, &StoreOperation<'a>)> {
-        let first = if let ClientBatch::Commands(batch) = self { batch.database } else { 0 };
-        let (commands, calls) = match self {
-            ClientBatch::Commands(batch) => (&batch.operations[..], &[][..]),
+        // One of the two lists is empty. Their chain has the same type for every kind of batch.
+        let (first_database, commands, calls) = match self {
+            ClientBatch::Commands(batch) => (batch.database, &batch.operations[..], &[][..]),
             ClientBatch::Calls(_, calls) | ClientBatch::LateCalls(_, calls) => {
-                (&[][..], &calls[..])
+                (0, &[][..], &calls[..])
             }
         };
-        let commands = commands.iter().scan(first, |database, operation| {
+
+        let commands = commands.iter().scan(first_database, |database, operation| {
             if let StoreOperation::Select(chosen) = operation {
                 *database = *chosen;
             }
@@ -138,12 +136,17 @@ impl TimedBatch<'_> {
 /// An entry of level 2 or 3, from batches that are encoded already.
 pub(crate) fn group(level: u32, ticket: u64, holder: Option<u64>, batches: &[&[u8]]) -> Vec<u8> {
     let form = if level >= 3 { GROUP_3 } else { GROUP };
-    [&[&encode(&(form, ticket, holder, batches.len()))[..]], batches].concat().concat()
+    let head = encode(&(form, ticket, holder, batches.len()));
+    let pieces = [&[&head[..]], batches].concat();
+    pieces.concat()
 }
 
 /// The bytes of [`ClientBatch::Calls`] or its late form, from so many calls that are encoded already.
 pub(crate) fn calls(time: ClusterMillis, is_late: bool, count: usize, calls: &[u8]) -> Vec<u8> {
-    [&encode(&(1 + u32::from(is_late), time, count)), calls].concat()
+    // Postcard names a variant by its position in the enum.
+    let variant: u32 = if is_late { 2 } else { 1 };
+    let head = encode(&(variant, time, count));
+    [&head, calls].concat()
 }
 
 pub(crate) fn encode(part: &impl Serialize) -> Vec<u8> {
@@ -165,29 +168,35 @@ impl LeaderStamp {
     }
 
     fn from_bytes(bytes: &[u8]) -> Option<LeaderStamp> {
-        let (&[time, wall, max_memory], []) = bytes.strip_prefix(&[STAMP])?.as_chunks() else {
-            return None;
-        };
-        let [time, wall, max_memory] = [time, wall, max_memory].map(u64::from_le_bytes);
-        Some(LeaderStamp { time, wall, max_memory })
+        let numbers = bytes.strip_prefix(&[STAMP])?;
+        let (&[time, wall, max_memory], []) = numbers.as_chunks() else { return None };
+
+        Some(LeaderStamp {
+            time: u64::from_le_bytes(time),
+            wall: u64::from_le_bytes(wall),
+            max_memory: u64::from_le_bytes(max_memory),
+        })
     }
 }
 
 impl StoreEntry<'_> {
     /// `None` if this version cannot read the entry.
     pub(super) fn from_bytes(bytes: &[u8]) -> Option<StoreEntry<'_>> {
-        if let [form @ (GROUP | GROUP_3), group @ ..] = bytes {
-            // Only a leader that stamps can log at this level.
-            let (group, stamp) = postcard::take_from_bytes(group).ok()?;
-            let group = BatchGroup { level: if *form == GROUP { 2 } else { 3 }, ..group };
-            return Some(StoreEntry::Group(group, LeaderStamp::from_bytes(stamp)?));
+        match bytes {
+            [form @ (GROUP | GROUP_3), rest @ ..] => {
+                let level = if *form == GROUP { 2 } else { 3 };
+                let (group, stamp) = postcard::take_from_bytes(rest).ok()?;
+                // Only a leader that stamps can log at this level.
+                let stamp = LeaderStamp::from_bytes(stamp)?;
+                Some(StoreEntry::Group(BatchGroup { level, ..group }, stamp))
+            }
+            [TIMED, rest @ ..] => {
+                let (batch, stamp) = postcard::take_from_bytes(rest).ok()?;
+                let stamp =
+                    if stamp.is_empty() { None } else { Some(LeaderStamp::from_bytes(stamp)?) };
+                Some(StoreEntry::Timed(batch, stamp))
+            }
+            _ => postcard::from_bytes(bytes).ok().map(StoreEntry::Untimed),
         }
-        let Some(timed) = bytes.strip_prefix(&[TIMED]) else {
-            return postcard::from_bytes(bytes).ok().map(StoreEntry::Untimed);
-        };
-        Some(match postcard::take_from_bytes(timed).ok()? {
-            (batch, []) => StoreEntry::Timed(batch, None),
-            (batch, stamp) => StoreEntry::Timed(batch, Some(LeaderStamp::from_bytes(stamp)?)),
-        })
     }
 }

@@ -34,7 +34,7 @@ impl DataExcerpt {
         if record.weight() > HEAVIEST_KEY {
             return false;
         }
-        KeyPart::write(database, record, (record.end(), 0), &mut self.parts).is_ok()
+        KeyPart::write(database, record, record.end(), 0, &mut self.parts).is_ok()
     }
 
     pub(crate) fn bytes(&self) -> usize {
@@ -43,9 +43,11 @@ impl DataExcerpt {
 
     /// Data that has only these keys.
     pub(crate) fn to_data(&self) -> io::Result<Data> {
-        let (mut data, mut parts) = (Data::default(), &self.parts[..]);
+        let mut data = Data::default();
         data.advance(self.time);
         data.wall = self.wall;
+
+        let mut parts = &self.parts[..];
         while !parts.is_empty() {
             let bytes = read_text(&mut parts)?;
             let part = KeyPart::from_bytes(&bytes)?;

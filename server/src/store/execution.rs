@@ -49,13 +49,17 @@ impl<'a> BatchRun<'a> {
 
     /// The end of a key with this time to live.
     pub(super) fn end_after(&self, millis: u64) -> ClusterMillis {
-        self.now.saturating_add(millis).saturating_add(if millis > 0 { self.delay } else { 0 })
+        let delay = if millis > 0 { self.delay } else { 0 };
+        self.now.saturating_add(millis).saturating_add(delay)
     }
 
     pub(super) fn spend(&mut self, work: u64) -> StoreResult {
-        let left = self.work.checked_sub(work);
-        self.work = left.unwrap_or(0);
-        left.map(drop).ok_or(TOO_MUCH_WORK)
+        if work > self.work {
+            self.work = 0;
+            return Err(TOO_MUCH_WORK);
+        }
+        self.work -= work;
+        Ok(())
     }
 
     /// Asks for room for these values. The answer may differ from node to node, so it must decide no write.
@@ -70,10 +74,12 @@ impl<'a> BatchRun<'a> {
 
     /// Replies a value or null, or an error if there is no room.
     pub(super) fn reply_value(&mut self, value: Option<&[u8]>) {
-        match value.map_or(Ok(()), |_| self.make_room(&[value])) {
-            Ok(()) => self.replies.values(&[value]),
-            Err(error) => self.replies.error(error),
+        if value.is_some()
+            && let Err(error) = self.make_room(&[value])
+        {
+            return self.replies.error(error);
         }
+        self.replies.values(&[value]);
     }
 
     pub(super) fn reply_list(&mut self, values: &[Option<&[u8]>]) -> StoreResult {

@@ -1,6 +1,6 @@
 //! Frees large amounts of removed data on a thread of its own, so that no client waits for that.
 
-use std::sync::mpsc::{SyncSender, sync_channel};
+use std::sync::mpsc::{Receiver, SyncSender, sync_channel};
 use std::sync::{Arc, LazyLock};
 use std::time::Duration;
 
@@ -16,22 +16,34 @@ const PATIENCE: u32 = 1_000;
 static FREEING: LazyLock<SyncSender<Arc<Data>>> = LazyLock::new(|| {
     let (sender, states) = sync_channel::<Arc<Data>>(MOST_WAITING);
     // Without a thread, sending fails.
-    let _ = std::thread::Builder::new().name("freeing".to_owned()).spawn(move || {
-        for state in states {
-            let read = (0..PATIENCE).take_while(|_| Arc::strong_count(&state) > 1);
-            read.for_each(|_| std::thread::sleep(Duration::from_millis(1)));
-        }
-    });
+    let _ = std::thread::Builder::new().name("freeing".to_owned()).spawn(|| free_all(states));
     sender
 });
 
+fn free_all(states: Receiver<Arc<Data>>) {
+    for state in states {
+        for _ in 0..PATIENCE {
+            if Arc::strong_count(&state) == 1 {
+                break;
+            }
+            std::thread::sleep(Duration::from_millis(1));
+        }
+    }
+}
+
 /// Drops a state that has this successor. Returns whether the other thread does that.
 pub(super) fn drop_state(before: Arc<Data>, after: &Data) -> bool {
+    removes_much(&before, after) && FREEING.try_send(before).is_ok()
+}
+
+fn removes_much(before: &Data, after: &Data) -> bool {
+    if before.bytes().saturating_sub(after.bytes()) >= LARGE_BYTES {
+        return true;
+    }
+
     // A copy may take the place of what was removed, so the total need not shrink.
     let mut databases = before.databases.iter().zip(&after.databases);
-    let is_large = before.bytes().saturating_sub(after.bytes()) >= LARGE_BYTES
-        || databases.any(|(old, new)| new.discarded.wrapping_sub(old.discarded) >= LARGE_BYTES);
-    is_large && FREEING.try_send(before).is_ok()
+    databases.any(|(old, new)| new.discarded.wrapping_sub(old.discarded) >= LARGE_BYTES)
 }
 
 /// Has glibc merge the small blocks that were freed since the last call, as it does before a large allocation.

@@ -95,6 +95,7 @@ impl Fields {
         let before = self.records.get(name).map(|field| (field.version(), field.weight()));
         let (position, freed) = before.unwrap_or((position, 0));
         let field = KeyRecord::new(name, value, None).with_version(position);
+
         self.bytes = self.bytes - freed + field.weight();
         self.next = self.next.max(position.saturating_add(1));
         self.longest = self.longest.max(name.len() + value.len());
@@ -119,36 +120,56 @@ impl Fields {
 
     /// Returns whether a field was written or removed. After an error, none was.
     fn write(&mut self, write: &HashWrite<'_>, run: &mut BatchRun<'_>) -> StoreResult<bool> {
-        let mut is_changed = true;
         match write {
             HashWrite::Set { pairs, counts } => {
-                let new = pairs.iter().filter(|(name, value)| self.set(name, value)).count();
-                if *counts { run.reply_count(new) } else { run.replies.ok() }
+                let mut new = 0;
+                for (name, value) in pairs {
+                    new += usize::from(self.set(name, value));
+                }
+
+                if *counts {
+                    run.reply_count(new);
+                } else {
+                    run.replies.ok();
+                }
+                Ok(true)
             }
             HashWrite::SetIfAbsent(name, value) => {
-                is_changed = self.get(name).is_none() && self.set(name, value);
-                run.replies.integer(is_changed.into());
+                let is_absent = self.get(name).is_none();
+                if is_absent {
+                    self.set(name, value);
+                }
+                run.replies.integer(is_absent.into());
+                Ok(is_absent)
             }
             HashWrite::Delete(names) => {
-                let count = names.iter().filter(|name| self.remove(name)).count();
-                is_changed = count > 0;
-                run.reply_count(count);
+                let mut removed = 0;
+                for name in names {
+                    removed += usize::from(self.remove(name));
+                }
+                run.reply_count(removed);
+                Ok(removed > 0)
             }
             HashWrite::Increment(name, amount) => {
                 let before = self.get(name).map_or(Some(0), integer);
-                let sum = before.ok_or("ERR hash value is not an integer")?.checked_add(*amount);
-                let sum = sum.ok_or("ERR increment or decrement would overflow")?;
+                let before = before.ok_or("ERR hash value is not an integer")?;
+                let sum = before
+                    .checked_add(*amount)
+                    .ok_or("ERR increment or decrement would overflow")?;
+
                 self.set(name, sum.to_string().as_bytes());
                 run.replies.integer(sum);
+                Ok(true)
             }
             HashWrite::IncrementFloat(name, amount) => {
                 let before = self.get(name).unwrap_or(b"0");
                 let sum = decimal::sum(before, amount, "ERR hash value is not a float")?;
+
                 self.set(name, sum.as_bytes());
                 run.replies.bulk(sum);
+                Ok(true)
             }
         }
-        Ok(is_changed)
     }
 
     /// The fields that `HRANDFIELD` replies.
@@ -158,10 +179,13 @@ impl Fields {
         count: i64,
         run: &mut BatchRun<'_>,
     ) -> StoreResult<Vec<&KeyRecord>> {
-        let (len, wanted) = (self.records.len() as u64, count.unsigned_abs());
-        if run.level >= 3 && len > SMALL as u64 && wanted <= len / NEIGHBOURS as u64 {
+        let len = self.records.len() as u64;
+        let wanted = count.unsigned_abs();
+        let wants_few_of_many = len > SMALL as u64 && wanted <= len / NEIGHBOURS as u64;
+        if run.level >= 3 && wants_few_of_many {
             return self.draw(seed, count, run);
         }
+
         run.spend(VISIT * len + self.bytes)?;
         let mut fields: Vec<&KeyRecord> = self.records.iter().collect();
         if count >= 0 || fields.is_empty() {
@@ -169,24 +193,35 @@ impl Fields {
             fields.truncate(usize::try_from(count).unwrap_or(usize::MAX));
             return Ok(fields);
         }
-        if count.unsigned_abs() > MOST_SAMPLES {
+
+        // With a negative count, each field is drawn by itself, and may repeat.
+        if wanted > MOST_SAMPLES {
             return Err(REPLY_TOO_LONG);
         }
-        run.spend(VISIT * count.unsigned_abs())?;
+        run.spend(VISIT * wanted)?;
         let draw = |turn: i64| xxh3_64_with_seed(&turn.to_le_bytes(), seed) % fields.len() as u64;
         Ok((count..0).map(|turn| fields[draw(turn) as usize]).collect())
     }
 
     /// Like [`Fields::sample`], for few fields of many.
     fn draw(&self, seed: u64, count: i64, run: &mut BatchRun<'_>) -> StoreResult<Vec<&KeyRecord>> {
-        let (mut drawn, mut names, mut turn) = (Vec::new(), BTreeSet::new(), 0_u64);
+        let may_repeat = count < 0;
+        let mut drawn = Vec::new();
+        let mut names = BTreeSet::new();
+        let mut turn = 0_u64;
+
         while (drawn.len() as u64) < count.unsigned_abs() {
             run.spend(VISIT * NEIGHBOURS as u64)?;
             turn += 1;
+
             let random = xxh3_64_with_seed(&turn.to_le_bytes(), seed);
             let mut around = self.records.around(random % PLACES);
             let field = around.nth((random / PLACES) as usize % NEIGHBOURS);
-            drawn.extend(field.filter(|field| count < 0 || names.insert(field.key())));
+            if let Some(field) = field
+                && (may_repeat || names.insert(field.key()))
+            {
+                drawn.push(field);
+            }
         }
         Ok(drawn)
     }
@@ -195,7 +230,10 @@ impl Fields {
 impl Keys {
     /// The fields of a key. An absent key has none.
     fn fields(&self, key: &[u8]) -> StoreResult<Fields> {
-        self.get(key).map_or(Ok(Fields::default()), |it| it.fields().cloned().ok_or(WRONG_TYPE))
+        match self.get(key) {
+            Some(record) => record.fields().cloned().ok_or(WRONG_TYPE),
+            None => Ok(Fields::default()),
+        }
     }
 
     pub(super) fn read_hash(
@@ -208,7 +246,8 @@ impl Keys {
         match read {
             HashRead::Get(name) => run.reply_value(fields.get(name)),
             HashRead::GetSome(names) => {
-                run.reply_list(&names.iter().map(|name| fields.get(name)).collect::<Vec<_>>())?;
+                let values: Vec<_> = names.iter().map(|name| fields.get(name)).collect();
+                run.reply_list(&values)?;
             }
             HashRead::Exists(name) => run.replies.integer(fields.get(name).is_some().into()),
             HashRead::Length(name) => run.reply_count(fields.get(name).map_or(0, <[u8]>::len)),
@@ -217,9 +256,11 @@ impl Keys {
                 run.spend(4 * VISIT * fields.records.len() as u64)?;
                 let parts = parts(&fields.in_order(), *names, *values);
                 run.make_room(&parts)?;
-                match *names && *values {
-                    true => run.replies.map(parts.len() / 2),
-                    false => run.replies.array(parts.len()),
+
+                if *names && *values {
+                    run.replies.map(parts.len() / 2);
+                } else {
+                    run.replies.array(parts.len());
                 }
                 run.replies.values(&parts);
             }
@@ -236,15 +277,12 @@ impl Keys {
                 run.reply_value(found.first().map(|field| field.key()));
             }
             HashRead::Sample { seed, count: Some(count), values } => {
-                let parts = parts(&fields.sample(*seed, *count, run)?, true, *values);
-                if !*values || run.replies.protocol == RespVersion::Resp2 {
-                    return run.reply_list(&parts);
-                }
-                run.make_room(&parts)?;
-                run.replies.array(parts.len() / 2);
-                for pair in parts.chunks(2) {
-                    run.replies.array(2);
-                    run.replies.values(pair);
+                let found = fields.sample(*seed, *count, run)?;
+                let parts = parts(&found, true, *values);
+                if *values && run.replies.protocol == RespVersion::Resp3 {
+                    reply_pairs(&parts, run)?;
+                } else {
+                    run.reply_list(&parts)?;
                 }
             }
         }
@@ -257,15 +295,21 @@ impl Keys {
         write: &HashWrite<'_>,
         run: &mut BatchRun<'_>,
     ) -> StoreResult {
-        let found = self.get(key).map(|it| it.fields().map(|_| it.end()).ok_or(WRONG_TYPE));
-        let (exists, end) = (found.is_some(), found.transpose()?.flatten());
-        let (mut fields, discarded) = (Fields::default(), self.discarded);
+        let (exists, end) = match self.get(key) {
+            Some(record) if record.fields().is_none() => return Err(WRONG_TYPE),
+            Some(record) => (true, record.end()),
+            None => (false, None),
+        };
+
+        // The fields leave their record for the write. A write to a clone would copy a path of the trie.
+        let discarded = self.discarded;
+        let mut fields = Fields::default();
         if exists {
-            // A write to a clone would copy a path of the trie.
             self.swap_fields(key, &mut fields);
         }
         let bytes = fields.bytes;
         let outcome = fields.write(write, run);
+
         if outcome.is_ok() && fields.records.len() == 0 {
             self.remove(key);
             self.discarded = self.discarded.wrapping_add(bytes);
@@ -279,9 +323,29 @@ impl Keys {
     }
 }
 
+/// The names or the values of the fields, or both in turns.
 fn parts<'a>(fields: &[&'a KeyRecord], names: bool, values: bool) -> Vec<Option<&'a [u8]>> {
-    let both = |field: &&'a KeyRecord| [names.then(|| field.key()), values.then(|| field.value())];
-    fields.iter().flat_map(both).filter(Option::is_some).collect()
+    let mut parts = Vec::new();
+    for field in fields {
+        if names {
+            parts.push(Some(field.key()));
+        }
+        if values {
+            parts.push(Some(field.value()));
+        }
+    }
+    parts
+}
+
+/// Replies a list with a list for each name and its value.
+fn reply_pairs(parts: &[Option<&[u8]>], run: &mut BatchRun<'_>) -> StoreResult {
+    run.make_room(parts)?;
+    run.replies.array(parts.len() / 2);
+    for pair in parts.chunks(2) {
+        run.replies.array(2);
+        run.replies.values(pair);
+    }
+    Ok(())
 }
 
 #[cfg(test)]

@@ -2,7 +2,7 @@
 //! each key, but new readers wait meanwhile. So the work must be small, whatever the data holds.
 
 use super::data::Data;
-use super::entry::{ClientBatch, StoreEntry};
+use super::entry::{ClientBatch, ClusterMillis, StoreEntry};
 use super::hashes::HashWrite;
 use super::operation::{StoreOperation, Text};
 
@@ -16,30 +16,44 @@ const LONGEST_CONTENT: usize = 4 << 10;
 impl Data {
     /// Whether these entries only do simple things to a few small keys.
     pub(super) fn is_small_change(&self, entries: &[StoreEntry<'_>]) -> bool {
-        let mut keys = 0;
-        let mut is_small_batch = |batch: &ClientBatch<'_>| {
-            let ClientBatch::Commands(batch) = batch else { return false };
-            let is_simple = |operation| {
-                let Some((names, count)) = simple_keys(operation) else { return false };
-                keys += count;
-                let is_small = |key: &Text<'_>| {
-                    self.is_small_key(batch.database, key)
-                        || matches!(operation, StoreOperation::WriteHash { .. })
-                            && self.has_small_fields(batch.database, key)
-                };
-                keys <= MOST_KEYS && names.iter().all(is_small)
-            };
-            !batch.is_transaction && batch.operations.iter().all(is_simple)
-        };
-        let is_small_entry = |entry: &StoreEntry<'_>| {
-            let StoreEntry::Group(group, stamp) = entry else { return false };
-            let mut expiring = self.databases.iter().flat_map(|it| it.expiring_before(stamp.time));
-            expiring.by_ref().take(MOST_KEYS).all(|name| name.len() <= LONGEST_CONTENT)
-                && expiring.next().is_none()
-                && group.batches.iter().all(&mut is_small_batch)
-        };
         // An entry drops a restore that has waited for too long.
-        self.restore.is_none() && entries.iter().all(is_small_entry)
+        if self.restore.is_some() {
+            return false;
+        }
+
+        let mut touched = 0;
+        entries.iter().all(|entry| {
+            let StoreEntry::Group(group, stamp) = entry else { return false };
+            self.has_small_expiry(stamp.time)
+                && group.batches.iter().all(|batch| self.is_small_batch(batch, &mut touched))
+        })
+    }
+
+    /// Whether only a few keys with short names expire before this moment.
+    fn has_small_expiry(&self, until: ClusterMillis) -> bool {
+        let mut expiring = self.databases.iter().flat_map(|keys| keys.expiring_before(until));
+        let are_short = expiring.by_ref().take(MOST_KEYS).all(|name| name.len() <= LONGEST_CONTENT);
+        are_short && expiring.next().is_none()
+    }
+
+    /// `touched` counts the keys and fields of all batches so far.
+    fn is_small_batch(&self, batch: &ClientBatch<'_>, touched: &mut usize) -> bool {
+        let ClientBatch::Commands(batch) = batch else { return false };
+        if batch.is_transaction {
+            return false;
+        }
+
+        batch.operations.iter().all(|operation| {
+            let Some((names, count)) = simple_keys(operation) else { return false };
+            *touched += count;
+
+            let writes_hash = matches!(operation, StoreOperation::WriteHash { .. });
+            let is_small = |key: &Text<'_>| {
+                self.is_small_key(batch.database, key)
+                    || (writes_hash && self.has_small_fields(batch.database, key))
+            };
+            *touched <= MOST_KEYS && names.iter().all(is_small)
+        })
     }
 
     /// A hash with an end may expire first, and a write then frees all of it.

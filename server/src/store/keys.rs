@@ -52,7 +52,8 @@ pub(super) struct ExpiringKeys {
 
 impl ExpiringKeys {
     pub(super) fn iter(&self) -> impl Iterator<Item = &[u8]> {
-        let [start, end] = [self.span.start, self.span.end].map(|time| (time, Box::default()));
+        let start = (self.span.start, Box::default());
+        let end = (self.span.end, Box::default());
         self.ends.range(start..end).map(|(_, key)| &key[..])
     }
 }
@@ -120,12 +121,15 @@ impl Keys {
 
     /// Whether the key was written, removed or has ended after the generation `since`.
     pub(super) fn has_changed(&self, key: &[u8], since: u64, existed: bool) -> bool {
-        let was_removed = || self.removed.get(&slot(place(key))).is_some_and(|it| *it > since);
-        self.restored > since
-            || match self.items.get(key) {
-                Some(record) => record.version() > since || existed && self.has_ended(record),
-                None => existed || was_removed(),
-            }
+        if self.restored > since {
+            return true;
+        }
+
+        match self.items.get(key) {
+            Some(record) => record.version() > since || (existed && self.has_ended(record)),
+            None if existed => true,
+            None => self.removed.get(&slot(place(key))).is_some_and(|version| *version > since),
+        }
     }
 
     /// The earliest end in memory.
@@ -182,12 +186,15 @@ impl Keys {
     }
 
     fn note(&mut self, key: &[u8], change: KeyChange) {
-        self.journal.iter_mut().for_each(|journal| journal.push((key.into(), change)));
+        if let Some(journal) = &mut self.journal {
+            journal.push((key.into(), change));
+        }
     }
 
     /// Like [`Keys::put`], but the record keeps its version.
     pub(super) fn load(&mut self, record: KeyRecord) {
         self.forget(record.key());
+
         if let Some(end) = record.end() {
             self.ends.insert_mut((end, record.key().into()));
         }
@@ -195,6 +202,7 @@ impl Keys {
         self.bytes += record.weight();
         self.longest = self.longest.max(record.content_bytes());
         self.longest_name = self.longest_name.max(record.key().len());
+
         self.items.insert(record);
     }
 
@@ -215,10 +223,17 @@ impl Keys {
         if level >= 3 && items.len() > MOST_VISITED {
             self.restored = self.generation;
         } else {
-            items.iter().for_each(|record| self.note_removal(record.place(), record.version()));
+            for record in items.iter() {
+                self.note_removal(record.place(), record.version());
+            }
         }
+
         self.discarded = self.discarded.wrapping_add(self.bytes);
-        (self.ends, self.ended, self.bytes, self.longest, self.longest_name) = Default::default();
+        self.ends = RedBlackTreeSetSync::default();
+        self.ended = 0;
+        self.bytes = 0;
+        self.longest = 0;
+        self.longest_name = 0;
     }
 
     /// Removes at most so many keys whose end is before this moment, the earliest first. Returns their number.
@@ -238,9 +253,15 @@ impl Keys {
         }
         self.restored = self.generation;
         newer.advance(self.time);
+
+        // The smaller set is loaded into the larger one.
         if self.stored() > newer.stored() {
-            return newer.items.iter().for_each(|record| self.load(record.clone()));
+            for record in newer.items.iter() {
+                self.load(record.clone());
+            }
+            return;
         }
+
         for record in self.items.iter() {
             if newer.items.get(record.key()).is_none() {
                 newer.load(record.clone());
@@ -258,15 +279,17 @@ impl Keys {
     /// Takes the key out of everything but `items`. Returns whether it was visible, and its version.
     fn forget(&mut self, key: &[u8]) -> Option<(bool, u64)> {
         let record = self.items.get(key)?;
-        let (end, weight, has_ended) = (record.end(), record.weight(), self.has_ended(record));
-        let found = (self.is_visible(record), record.version());
-        if let Some(end) = end {
+        let weight = record.weight();
+        let was_visible = self.is_visible(record);
+
+        if let Some(end) = record.end() {
             self.ends.remove_mut(&(end, key.into()));
         }
-        self.ended -= usize::from(has_ended);
+        self.ended -= usize::from(self.has_ended(record));
         self.bytes -= weight;
         self.discarded = self.discarded.wrapping_add(weight);
-        Some(found)
+
+        Some((was_visible, record.version()))
     }
 }
 

@@ -9,7 +9,7 @@ use super::data::Data;
 use super::entry::ClusterMillis;
 use super::execution::BatchRun;
 use super::hashes::HashWrite;
-use super::operation::{Expiry, StoreOperation as Op, Text};
+use super::operation::{Expiry, StoreOperation as Op};
 use super::outbox::{ChannelMessage, OutboxItem};
 use super::properties::any_read;
 use super::replay::ScriptBatch;
@@ -63,13 +63,18 @@ impl KeyspaceEvents {
         key: &'a [u8],
         event: &'a str,
     ) -> impl Iterator<Item = ChannelMessage<'a>> {
-        let by_key = self.has('K').then(|| {
+        let mut by_key = None;
+        if self.has('K') {
             let channel = [format!("__keyspace@{database}__:").as_bytes(), key].concat();
-            ChannelMessage::new(channel, event.as_bytes())
-        });
-        let by_event = self.has('E').then(|| {
-            ChannelMessage::new(format!("__keyevent@{database}__:{event}").into_bytes(), key)
-        });
+            by_key = Some(ChannelMessage::new(channel, event.as_bytes()));
+        }
+
+        let mut by_event = None;
+        if self.has('E') {
+            let channel = format!("__keyevent@{database}__:{event}").into_bytes();
+            by_event = Some(ChannelMessage::new(channel, key));
+        }
+
         by_key.into_iter().chain(by_event)
     }
 }
@@ -78,27 +83,39 @@ impl FromStr for KeyspaceEvents {
     type Err = String;
 
     fn from_str(text: &str) -> Result<KeyspaceEvents, String> {
-        let bits = |letter| match (letter, LETTERS.find(letter)) {
-            ('A', _) => Ok(ALL),
-            (_, Some(bit)) => Ok(1 << bit),
-            ('m', _) => Err("there are no events for missed keys: remove `m`".to_owned()),
-            _ => Err(format!("{letter:?} is no class of events: write for example KEA or Ex")),
-        };
-        let events = text.trim().chars().try_fold(0, |all, it| bits(it).map(|bits| all | bits));
-        let events = KeyspaceEvents(events?);
-        let has_channel = events.has('K') || events.has('E');
-        match !events.is_on() || has_channel && "g$hxn".chars().any(|it| events.has(it)) {
-            true => Ok(events),
-            false => Err("this sends nothing: write K or E with a class, such as KEA or Ex".into()),
+        let mut events = KeyspaceEvents::default();
+        for letter in text.trim().chars() {
+            events.0 |= bits_of(letter)?;
         }
+
+        let has_channel = events.has('K') || events.has('E');
+        let has_class = "g$hxn".chars().any(|class| events.has(class));
+        if events.is_on() && !(has_channel && has_class) {
+            return Err("this sends nothing: write K or E with a class, such as KEA or Ex".into());
+        }
+        Ok(events)
+    }
+}
+
+fn bits_of(letter: char) -> Result<u16, String> {
+    match (letter, LETTERS.find(letter)) {
+        ('A', _) => Ok(ALL),
+        (_, Some(bit)) => Ok(1 << bit),
+        ('m', _) => Err("there are no events for missed keys: remove `m`".to_owned()),
+        _ => Err(format!("{letter:?} is no class of events: write for example KEA or Ex")),
     }
 }
 
 impl fmt::Display for KeyspaceEvents {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (all, rest) =
-            if self.0 & ALL == ALL { ("A", KeyspaceEvents(self.0 & !ALL)) } else { ("", *self) };
-        write!(out, "{all}{}", LETTERS.chars().filter(|it| rest.has(*it)).collect::<String>())
+        let mut rest = *self;
+        if self.0 & ALL == ALL {
+            out.write_str("A")?;
+            rest.0 &= !ALL;
+        }
+
+        let letters: String = LETTERS.chars().filter(|letter| rest.has(*letter)).collect();
+        out.write_str(&letters)
     }
 }
 
@@ -111,8 +128,12 @@ impl Data {
         write: impl FnOnce(&mut Data, &mut BatchRun<'_>),
     ) {
         let databases = databases_of(operation, run.database);
-        databases.iter().for_each(|it| self.keys_mut(*it).journal = Some(KeyJournal::new()));
+        for database in databases {
+            self.keys_mut(database).journal = Some(KeyJournal::new());
+        }
+
         write(self, run);
+
         let mut changes = Vec::new();
         for database in databases {
             let journal = self.keys_mut(database).journal.take().unwrap_or_default();
@@ -122,17 +143,20 @@ impl Data {
         if matches!(operation, Op::Rename { .. } | Op::Copy { .. }) {
             changes.sort_by_key(|(.., change)| *change);
         }
+
         match &changes[..] {
             // `SET` with a moment in the past creates nothing, and ends a key that exists.
             [(database, key, KeyChange::Created), _] if !self.has(*database, key) => {}
             [(database, key, KeyChange::Written)] if !self.has(*database, key) => {
                 self.notify(*database, key, EXPIRED);
             }
-            changes => changes.iter().for_each(|(database, key, change)| {
-                events_of(operation, *change)
-                    .iter()
-                    .for_each(|it| self.notify(*database, key, *it));
-            }),
+            changes => {
+                for (database, key, change) in changes {
+                    for event in events_of(operation, *change) {
+                        self.notify(*database, key, *event);
+                    }
+                }
+            }
         }
     }
 
@@ -141,6 +165,7 @@ impl Data {
         if !self.outbox.events().has_expiry() {
             return;
         }
+
         for (database, keys) in (0..).zip(self.databases.iter()) {
             if let Some(keys) = keys.expiring(until) {
                 self.outbox.add(OutboxItem::Expired { database, keys });
@@ -150,19 +175,31 @@ impl Data {
 
     /// Notes the keys that a script has written, and whose moment of expiry has passed before its entry.
     pub(super) fn notify_expired_in(&mut self, script: ScriptBatch<'_>) {
-        let calls = script.calls.iter().filter(|_| self.outbox.events().has_expiry());
-        let keys = calls.filter(|call| !call.operation.is_read()).flat_map(|call| {
-            let databases = databases_of(&call.operation, call.database);
-            let keys = call.operation.keys().unwrap_or_default().into_iter();
-            keys.flat_map(move |key| databases.map(|database| (database, key)))
-        });
-        let is_expired = |(database, key): &(u8, Text<'_>)| {
-            let stored = self.keys(*database).items.get(key);
-            let end = stored.filter(|it| it.version() == self.generation).and_then(|it| it.end());
-            end.is_some_and(|end| (script.time..self.time()).contains(&end))
-        };
-        let expired: BTreeSet<_> = keys.filter(is_expired).collect();
-        expired.into_iter().for_each(|(database, key)| self.notify(database, key, EXPIRED));
+        if !self.outbox.events().has_expiry() {
+            return;
+        }
+
+        let mut expired = BTreeSet::new();
+        for call in script.calls.iter().filter(|call| !call.operation.is_read()) {
+            for key in call.operation.keys().unwrap_or_default() {
+                for database in databases_of(&call.operation, call.database) {
+                    if self.has_written_expired(database, key, script.time) {
+                        expired.insert((database, key));
+                    }
+                }
+            }
+        }
+
+        for (database, key) in expired {
+            self.notify(database, key, EXPIRED);
+        }
+    }
+
+    /// Whether the present generation has written the key, with an end between `since` and now.
+    fn has_written_expired(&self, database: u8, key: &[u8], since: ClusterMillis) -> bool {
+        let Some(record) = self.keys(database).items.get(key) else { return false };
+        record.version() == self.generation
+            && record.end().is_some_and(|end| (since..self.time()).contains(&end))
     }
 
     fn notify(&mut self, database: u8, key: &[u8], (class, event): KeyEvent) {
@@ -182,6 +219,7 @@ fn databases_of(operation: &Op<'_>, database: u8) -> [u8; 2] {
 fn events_of(operation: &Op<'_>, change: KeyChange) -> &'static [KeyEvent] {
     const SET: KeyEvent = ('$', "set");
     const PERSIST: KeyEvent = ('g', "persist");
+
     let (written, removed): (&[KeyEvent], &[KeyEvent]) = match operation {
         Op::Set { expiry: Expiry::At(_) | Expiry::After(_), .. } => (&[SET, EXPIRE], &[DELETE]),
         Op::Set { expiry: Expiry::Never | Expiry::Keep, .. }
@@ -227,6 +265,7 @@ fn events_of(operation: &Op<'_>, change: KeyChange) -> &'static [KeyEvent] {
         | Op::PinScript(_)
         | Op::Publish { .. } => (&[], &[]),
     };
+
     match change {
         KeyChange::Created => &[('n', "new")],
         KeyChange::Removed => removed,

@@ -87,7 +87,8 @@ impl<'a> Op<'a> {
             Op::Sweep(_) => Op::RemoveExpired(now),
             other => other,
         };
-        (nearest.level() == 0).then_some(nearest)
+
+        if nearest.level() == 0 { Some(nearest) } else { None }
     }
 }
 

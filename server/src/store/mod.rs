@@ -104,7 +104,8 @@ impl Store {
     /// Returns a test of whether the state machine has been at work at any moment since this call.
     pub(crate) fn watch_work(&self) -> impl Fn() -> bool {
         let before = self.0.work_marks.load(Relaxed);
-        move || before % 2 == 1 || self.0.work_marks.load(Relaxed) != before
+        let was_at_work = before % 2 == 1;
+        move || was_at_work || self.0.work_marks.load(Relaxed) != before
     }
 
     /// Follows the state.
@@ -138,7 +139,8 @@ impl Store {
 
     fn publish(&self, data: Data) {
         let data = Arc::new(data);
-        freeing::drop_state(self.0.data.send_replace(Arc::clone(&data)), &data);
+        let before = self.0.data.send_replace(Arc::clone(&data));
+        freeing::drop_state(before, &data);
         self.announce(&data);
     }
 
@@ -147,39 +149,82 @@ impl Store {
         let next = data.next_sweep();
         self.0.next_sweep.send_if_modified(|known| std::mem::replace(known, next) != next);
         self.0.nodes.send_if_modified(|known| {
-            !Arc::ptr_eq(&std::mem::replace(known, Arc::clone(&data.nodes)), &data.nodes)
+            let before = std::mem::replace(known, Arc::clone(&data.nodes));
+            !Arc::ptr_eq(&before, &data.nodes)
         });
+    }
+
+    /// The entries of these commands, if they may change the published data in place.
+    fn small_change<'a>(&self, commands: &[Command<'a>]) -> Option<Vec<StoreEntry<'a>>> {
+        let bytes: usize = commands.iter().map(|command| command.bytes.len()).sum();
+        if bytes > in_place::MOST_BYTES {
+            return None;
+        }
+
+        let entries: Vec<_> = commands.iter().map(decode).collect();
+        if self.now().is_small_change(&entries) { Some(entries) } else { None }
+    }
+
+    /// Changes the published data. New readers wait meanwhile.
+    fn apply_in_place(&self, entries: Vec<StoreEntry<'_>>) -> AppliedEntries {
+        let outbox = Outbox::new(&self.0.subscribers);
+        freeing::merge_freed_blocks();
+
+        let mut applied = AppliedEntries::default();
+        self.0.data.send_modify(|published| {
+            // This clones what a reader or a snapshot still holds.
+            let data = Arc::make_mut(published);
+            data.outbox = outbox;
+            applied = self.apply_to(data, entries.into_iter());
+        });
+
+        self.announce(&self.now());
+        applied
+    }
+
+    /// Changes a clone of the data, and then publishes it.
+    fn apply_to_draft(&self, commands: &[Command<'_>]) -> AppliedEntries {
+        let mut data = self.draft();
+        let applied = self.apply_to(&mut data, commands.iter().map(decode));
+        self.publish(data);
+        applied
     }
 
     fn apply_to<'a>(
         &self,
         data: &mut Data,
-        entries: impl Iterator<Item = StoreEntry<'a>>,
+        entries: impl ExactSizeIterator<Item = StoreEntry<'a>>,
     ) -> AppliedEntries {
         // Entries of level 0 return their replies as responses. All of those exist at the same time.
-        let (mut left, mut answered) = (2 * LONGEST_REPLY, Vec::new());
-        let perform = |entry| match entry {
-            StoreEntry::Untimed(batch) => {
-                let replies = data.apply_untimed(&batch, left.clamp(SHORT_REPLIES, LONGEST_REPLY));
-                left = left.saturating_sub(replies.len());
-                replies
+        let mut left = 2 * LONGEST_REPLY;
+        let mut responses = Vec::with_capacity(entries.len());
+        let mut answered = Vec::new();
+
+        for entry in entries {
+            match entry {
+                StoreEntry::Untimed(batch) => {
+                    let limit = left.clamp(SHORT_REPLIES, LONGEST_REPLY);
+                    let replies = data.apply_untimed(&batch, limit);
+                    left = left.saturating_sub(replies.len());
+                    responses.push(replies);
+                }
+                StoreEntry::Timed(batch, stamp) => {
+                    let client = self.0.waiting.take(batch.ticket);
+                    let room = client.as_ref().and_then(|client| client.rooms.first());
+                    let (replies, response) = data.apply_timed(batch, stamp, room);
+                    answered.extend(client.map(|client| (client.replies, vec![replies])));
+                    responses.push(response);
+                }
+                StoreEntry::Group(group, stamp) => {
+                    let client = self.0.waiting.take(group.ticket);
+                    let rooms = client.as_ref().map_or(&[][..], |client| &client.rooms);
+                    let (replies, response) = data.apply_group(&group, stamp, rooms);
+                    answered.extend(client.map(|client| (client.replies, replies)));
+                    responses.push(response);
+                }
             }
-            StoreEntry::Timed(batch, stamp) => {
-                let client = self.0.waiting.take(batch.ticket);
-                let room = client.as_ref().and_then(|client| client.rooms.first());
-                let (replies, response) = data.apply_timed(batch, stamp, room);
-                answered.extend(client.map(|client| (client.replies, vec![replies])));
-                response
-            }
-            StoreEntry::Group(group, stamp) => {
-                let client = self.0.waiting.take(group.ticket);
-                let rooms = client.as_ref().map_or(&[][..], |client| &client.rooms);
-                let (replies, response) = data.apply_group(&group, stamp, rooms);
-                answered.extend(client.map(|client| (client.replies, replies)));
-                response
-            }
-        };
-        let responses = entries.map(perform).collect();
+        }
+
         AppliedEntries { responses, answered, outbox: std::mem::take(&mut data.outbox) }
     }
 }
@@ -193,7 +238,7 @@ struct AppliedEntries {
 }
 
 fn decode<'a>(command: &Command<'a>) -> StoreEntry<'a> {
-    // To skip what other nodes execute would make this node another one. So it stops.
+    // A node that skipped the entry would differ from the others. So it stops.
     StoreEntry::from_bytes(command.bytes).unwrap_or_else(|| {
         panic!("a newer version wrote entry {}: upgrade this node", command.id.index)
     })
@@ -207,35 +252,19 @@ pub(crate) fn count(keys: u64) -> String {
 impl StateMachine for Store {
     fn apply(&mut self, commands: &[Command<'_>]) -> Vec<Response> {
         self.0.work_marks.fetch_add(1, Relaxed);
-        let (entries, bytes) =
-            (commands.iter().map(decode), commands.iter().map(|it| it.bytes.len()));
-        let mut applied = AppliedEntries::default();
-        let few =
-            (bytes.sum::<usize>() <= in_place::MOST_BYTES).then(|| Vec::from_iter(entries.clone()));
-        match few.filter(|few| self.now().is_small_change(few)) {
-            Some(few) => {
-                let outbox = Outbox::new(&self.0.subscribers);
-                freeing::merge_freed_blocks();
-                self.0.data.send_modify(|published| {
-                    // This clones what a reader or a snapshot still holds.
-                    let data = Arc::make_mut(published);
-                    data.outbox = outbox;
-                    applied = self.apply_to(data, few.into_iter());
-                });
-                self.announce(&self.now());
-            }
-            None => {
-                let mut data = self.draft();
-                applied = self.apply_to(&mut data, entries);
-                self.publish(data);
-            }
-        }
+
+        let applied = match self.small_change(commands) {
+            Some(entries) => self.apply_in_place(entries),
+            None => self.apply_to_draft(commands),
+        };
+
         // A subscriber that reads a key after its event finds the change.
         applied.outbox.deliver();
         for (client, replies) in applied.answered {
             // The client may have gone.
             let _ = client.send(replies);
         }
+
         self.0.work_marks.fetch_add(1, Relaxed);
         applied.responses
     }

@@ -71,8 +71,10 @@ pub(super) struct Outbox {
 
 impl Outbox {
     pub(super) fn new(subscribers: &Arc<Subscribers>) -> Outbox {
-        let subscribers = (!subscribers.is_empty()).then(|| Arc::clone(subscribers));
-        Outbox { subscribers, ..Outbox::default() }
+        if subscribers.is_empty() {
+            return Outbox::default();
+        }
+        Outbox { subscribers: Some(Arc::clone(subscribers)), ..Outbox::default() }
     }
 
     /// The events that a subscriber may wait for.
@@ -82,23 +84,24 @@ impl Outbox {
 
     /// Returns the number of subscriptions at this node that get the message.
     pub(super) fn publish(&mut self, channel: &[u8], payload: &[u8]) -> usize {
-        let receivers = self.subscribers.as_ref().map(|it| it.receivers(channel));
-        if receivers.is_some() {
-            self.add(OutboxItem::Published { channel: channel.into(), payload: payload.into() });
-        }
-        receivers.unwrap_or(0)
+        let Some(subscribers) = &self.subscribers else { return 0 };
+        let receivers = subscribers.receivers(channel);
+        self.add(OutboxItem::Published { channel: channel.into(), payload: payload.into() });
+        receivers
     }
 
     pub(super) fn add(&mut self, item: OutboxItem) {
-        if !self.has_overflowed() {
-            let texts = match &item {
-                OutboxItem::Published { channel, payload } => channel.len() + payload.len(),
-                OutboxItem::Changed { key, .. } => key.len(),
-                OutboxItem::Expired { .. } => 0,
-            };
-            self.bytes += OVERHEAD + texts;
-            self.items.push_front_mut(item);
+        if self.has_overflowed() {
+            return;
         }
+
+        let texts = match &item {
+            OutboxItem::Published { channel, payload } => channel.len() + payload.len(),
+            OutboxItem::Changed { key, .. } => key.len(),
+            OutboxItem::Expired { .. } => 0,
+        };
+        self.bytes += OVERHEAD + texts;
+        self.items.push_front_mut(item);
     }
 
     fn has_overflowed(&self) -> bool {
@@ -110,15 +113,14 @@ impl Outbox {
         if self.has_overflowed() {
             return subscribers.close_all("too many messages came at once");
         }
+
         self.items.reverse_mut();
-        let (mut items, round) = (self.items.iter().peekable(), subscribers.begin_round());
+        let mut items = self.items.iter().peekable();
+        let round = subscribers.begin_round();
         while let Some(source) = items.peek().map(|item| item.source()) {
             let alike = std::iter::from_fn(|| items.next_if(|item| item.source() == source));
-            subscribers.deliver(
-                alike.flat_map(|it| it.messages(subscribers.events)),
-                source,
-                round,
-            );
+            let messages = alike.flat_map(|item| item.messages(subscribers.events));
+            subscribers.deliver(messages, source, round);
         }
     }
 }

@@ -55,7 +55,8 @@ impl<'a> KeyPart<'a> {
     pub(super) fn write(
         database: u8,
         record: &KeyRecord,
-        (end, version): (Option<u64>, u64),
+        end: Option<u64>,
+        version: u64,
         out: &mut dyn Write,
     ) -> io::Result<()> {
         let key = Bytes::new(record.key());
@@ -63,17 +64,24 @@ impl<'a> KeyPart<'a> {
             let part = KeyPart { database, key, end, version, content };
             write_text(&postcard::to_allocvec(&part).map_err(invalid)?, out)
         };
+
         let Some(fields) = record.fields() else {
             return write(PartContent::String(Bytes::new(record.value())));
         };
-        let (mut pairs, mut first, mut bytes) = (Vec::new(), 0, 0);
+
+        let most_bytes = PART_BYTES.max(key.len().min(16 << 20));
+        let mut pairs = Vec::new();
+        let mut first = 0;
+        let mut bytes = 0;
         for (position, field) in (0..).zip(fields.in_order()) {
             // Two lengths take up to 8 bytes.
             let length = field.key().len() + field.value().len() + 8;
-            if bytes > 0 && bytes + length > PART_BYTES.max(key.len().min(16 << 20)) {
+            if bytes > 0 && bytes + length > most_bytes {
                 write(PartContent::Fields(first, std::mem::take(&mut pairs)))?;
-                (first, bytes) = (position, 0);
+                first = position;
+                bytes = 0;
             }
+
             pairs.push((Bytes::new(field.key()), Bytes::new(field.value())));
             bytes += length;
         }
@@ -94,6 +102,7 @@ impl<'a> KeyPart<'a> {
                 KeyRecord::hash(self.key, fields, end)
             }
         };
+
         keys.load(record.with_version(version));
     }
 }

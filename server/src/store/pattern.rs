@@ -19,35 +19,56 @@ pub(super) fn covers(pattern: &[u8], channel: &[u8], steps: u64) -> Option<bool>
 pub(crate) fn among(pattern: Option<&[u8]>, channels: Vec<Topic>) -> StoreResult<Vec<Topic>> {
     let mut room = |_| false;
     let mut run = BatchRun::new(RespVersion::Resp2, 0, 0, &mut room);
-    let kept = |it: Topic| run.matches(pattern, &it).map(|is| is.then_some(it)).transpose();
-    channels.into_iter().filter_map(kept).collect()
+
+    let mut matching = Vec::new();
+    for channel in channels {
+        if run.matches(pattern, &channel)? {
+            matching.push(channel);
+        }
+    }
+    Ok(matching)
 }
 
 impl BatchRun<'_> {
     /// Whether the name matches. Every name matches if there is no pattern.
     pub(super) fn matches(&mut self, pattern: Option<&[u8]>, name: &[u8]) -> StoreResult<bool> {
         self.spend(VISIT)?;
-        let Some(pattern) = pattern.filter(|pattern| *pattern != b"*") else { return Ok(true) };
-        if name.is_empty() {
-            return Ok(pattern.is_empty());
+        match pattern {
+            None | Some(b"*") => Ok(true),
+            Some(pattern) if name.is_empty() => Ok(pattern.is_empty()),
+            Some(pattern) => self.matches_bytes(pattern, name),
         }
+    }
+
+    fn matches_bytes(&mut self, mut pattern: &[u8], mut name: &[u8]) -> StoreResult<bool> {
+        // The pattern after the last star, and the name after the bytes that this star has taken.
         // Only the last star ever has to take more bytes, so no recursion is needed.
-        let (mut pattern, mut name, mut star) = (pattern, name, None::<(&[u8], &[u8])>);
+        let mut after_star = None;
+
         loop {
             self.spend(STEP)?;
             match (pattern, name) {
                 ([b'*'], _) | ([], []) => return Ok(true),
-                ([b'*', rest @ ..], _) => (pattern, star) = (rest, Some((rest, name))),
+                ([b'*', rest @ ..], _) => {
+                    pattern = rest;
+                    after_star = Some((pattern, name));
+                }
                 (_, []) => return Ok(false),
                 (_, [byte, others @ ..]) => {
                     let (is_match, rest) = first_matches(pattern, *byte);
-                    self.spend(STEP * (pattern.len() - rest.len()).saturating_sub(1) as u64)?;
-                    match star {
-                        _ if is_match => (pattern, name) = (rest, others),
-                        Some((after, [_, later @ ..])) => {
-                            (pattern, name, star) = (after, later, Some((after, later)));
-                        }
-                        _ => return Ok(false),
+                    let further_bytes = (pattern.len() - rest.len()).saturating_sub(1);
+                    self.spend(STEP * further_bytes as u64)?;
+
+                    if is_match {
+                        pattern = rest;
+                        name = others;
+                    } else if let Some((after, [_, later @ ..])) = after_star {
+                        // The star takes one more byte.
+                        pattern = after;
+                        name = later;
+                        after_star = Some((pattern, name));
+                    } else {
+                        return Ok(false);
                     }
                 }
             }
@@ -64,6 +85,7 @@ fn first_matches(pattern: &[u8], byte: u8) -> (bool, &[u8]) {
         [b'[', class @ ..] => (false, class),
         [b'\\', it, rest @ ..] | [it, rest @ ..] => return (*it == byte, rest),
     };
+
     let mut is_member = false;
     loop {
         let (from, to, rest) = match class {

@@ -1,6 +1,5 @@
 //! What a node needs to know about an operation before it executes it.
 
-use serde_bytes::Bytes;
 use smallvec::{SmallVec, smallvec};
 
 use super::hashes::{HashRead, HashWrite};
@@ -10,6 +9,9 @@ use super::restore::RestoreStep;
 use super::strings::StringWrite;
 
 type KeyNames<'a> = SmallVec<[Text<'a>; 2]>;
+
+/// The most bytes of an `i64` as text.
+const LONGEST_INTEGER: usize = 20;
 
 /// A pattern for the operations that change nothing. They need no memory, and send no events.
 /// The caller imports `StoreOperation` as `Op`.
@@ -57,6 +59,7 @@ impl<'a> Op<'a> {
     pub(super) fn growth(&self, before: &dyn Fn(Text<'_>) -> u64) -> Option<u64> {
         let set =
             |key: Text<'_>, value, has_end| weight(key, value, has_end).saturating_sub(before(key));
+
         match self {
             Op::Set { key, value, expiry, .. } => {
                 Some(set(key, value.len(), *expiry != Expiry::Never))
@@ -66,7 +69,7 @@ impl<'a> Op<'a> {
             }
             // A counter that exists keeps counting.
             Op::Increment { key, .. } => {
-                Some(if before(key) == 0 { weight(key, 20, false) } else { 0 })
+                Some(if before(key) == 0 { weight(key, LONGEST_INTEGER, false) } else { 0 })
             }
             Op::Restore { step, .. } => match step {
                 RestoreStep::Keys(keys) => Some(
@@ -120,7 +123,7 @@ impl<'a> Op<'a> {
                 pairs.iter().map(|(name, value)| weight(name, value.len(), false)).sum()
             }
             HashWrite::SetIfAbsent(name, value) => weight(name, value.len(), false),
-            HashWrite::Increment(name, _) => weight(name, 20, false),
+            HashWrite::Increment(name, _) => weight(name, LONGEST_INTEGER, false),
             HashWrite::IncrementFloat(..) | HashWrite::Delete(_) => return None,
         };
         Some(weight(key, 0, false) + fields)
@@ -145,7 +148,8 @@ impl<'a> Op<'a> {
         match self {
             Op::Set { key, expiry, .. } | Op::GetAndExpire { key, expiry } => match expiry {
                 Expiry::Never | Expiry::Keep => None,
-                _ => Some((*key, matches!(expiry, Expiry::After(_)))),
+                Expiry::At(_) => Some((*key, false)),
+                Expiry::After(_) => Some((*key, true)),
             },
             Op::ExpireAfter { key, .. } => Some((*key, true)),
             Op::ExpireAt { key, .. } => Some((*key, false)),
@@ -181,14 +185,19 @@ impl<'a> Op<'a> {
             Op::Size | Op::Names(_) | Op::Scan { .. } | Op::RandomName(_) | Op::Flush { .. } => {
                 return None;
             }
-            Op::RemoveExpired(_) | Op::SetNode { .. } | Op::Sweep(_) | Op::Restore { .. } => {
-                smallvec![]
-            }
-            Op::Select(_) | Op::Time | Op::Reserve { .. } | Op::SweepOlder { .. } => smallvec![],
-            Op::Publish { .. } => smallvec![],
-            Op::HasScripts(_) | Op::LoadScript(_) | Op::PinScript(_) | Op::FlushScripts => {
-                smallvec![]
-            }
+            Op::RemoveExpired(_)
+            | Op::SetNode { .. }
+            | Op::Sweep(_)
+            | Op::Restore { .. }
+            | Op::Select(_)
+            | Op::Time
+            | Op::Reserve { .. }
+            | Op::SweepOlder { .. }
+            | Op::Publish { .. }
+            | Op::HasScripts(_)
+            | Op::LoadScript(_)
+            | Op::PinScript(_)
+            | Op::FlushScripts => smallvec![],
         })
     }
 
@@ -265,18 +274,19 @@ impl<'a> Op<'a> {
     /// A rough measure of the operation's length. It is never 0.
     pub(crate) fn bytes(&self) -> usize {
         const EACH: usize = 32;
-        let of = |text: &Bytes| EACH + text.len();
-        EACH + match self {
+
+        let content = match self {
             Op::GetAll(keys) | Op::Exists(keys) | Op::Delete(keys) | Op::HasScripts(keys) => {
                 EACH * keys.len()
             }
             Op::SetAll(pairs)
             | Op::SetAllIfAbsent(pairs)
             | Op::WriteHash { write: HashWrite::Set { pairs, .. }, .. } => {
-                pairs.iter().map(|(_, value)| of(value)).sum()
+                pairs.iter().map(|(_, value)| EACH + value.len()).sum()
             }
             Op::Set { value, .. } | Op::Publish { payload: value, .. } => value.len(),
             _ => 0,
-        }
+        };
+        EACH + content
     }
 }

@@ -1,6 +1,7 @@
 //! Executes the operations that change nothing.
 
 use super::data::Data;
+use super::entry::ClusterMillis;
 use super::execution::{BatchRun, StoreResult, VISIT, signed};
 use super::keys::Keys;
 use super::operation::{ScanPage, StoreOperation, Text, TimeUnit};
@@ -10,7 +11,9 @@ use super::strings;
 impl Data {
     /// Replies to an operation that changes nothing, and ignores any other.
     pub(crate) fn read(&self, operation: &StoreOperation<'_>, run: &mut BatchRun<'_>) {
-        self.try_read(operation, run).unwrap_or_else(|error| run.replies.error(error));
+        if let Err(error) = self.try_read(operation, run) {
+            run.replies.error(error);
+        }
     }
 
     pub(super) fn try_read(
@@ -18,11 +21,7 @@ impl Data {
         operation: &StoreOperation<'_>,
         run: &mut BatchRun<'_>,
     ) -> StoreResult {
-        let (keys, now) = (self.keys(run.database), run.now);
-        let of_end = |key: Text<'_>, shown: &dyn Fn(u64) -> u64| match keys.get(key) {
-            None => -2,
-            Some(record) => record.end().map_or(-1, |end| signed(shown(end))),
-        };
+        let keys = self.keys(run.database);
         match operation {
             StoreOperation::Get(key) => run.reply_value(keys.string(key)?.map(KeyRecord::value)),
             StoreOperation::GetAll(names) => {
@@ -34,14 +33,14 @@ impl Data {
             }
             StoreOperation::TimeToLive { key, now, unit } => {
                 let now = self.cluster_time(*now);
-                let left = |end: u64| end.saturating_sub(now).div_ceil(unit.millis());
-                run.replies.integer(of_end(key, &left));
+                keys.reply_end(key, |end| end.saturating_sub(now).div_ceil(unit.millis()), run);
             }
             StoreOperation::Remaining { key, unit } => {
-                run.replies.integer(of_end(key, &|end| unit.round(end.saturating_sub(now))));
+                let now = run.now;
+                keys.reply_end(key, |end| unit.round(end.saturating_sub(now)), run);
             }
             StoreOperation::EndOf { key, unit } => {
-                run.replies.integer(of_end(key, &|end| unit.round(self.wall_time(end))));
+                keys.reply_end(key, |end| unit.round(self.wall_time(end)), run);
             }
             StoreOperation::Size => run.reply_count(keys.len()),
             StoreOperation::Select(database) => {
@@ -57,7 +56,7 @@ impl Data {
                 run.reply_value(Some(strings::range(keys.text(key)?, *start, *end)));
             }
             StoreOperation::Common { first, second, reply } => {
-                keys.compare([first, second], *reply, run)?;
+                keys.compare(first, second, *reply, run)?;
             }
             StoreOperation::Names(pattern) => {
                 let all = ScanPage { cursor: 0, count: u64::MAX, pattern: Some(pattern) };
@@ -69,14 +68,17 @@ impl Data {
                 run.reply_page(cursor, &names)?;
             }
             StoreOperation::RandomName(seed) => {
-                let name = keys.name_from(seed % PLACES, run)?;
-                let name = if name.is_some() { name } else { keys.name_from(0, run)? };
+                let mut name = keys.name_from(seed % PLACES, run)?;
+                if name.is_none() {
+                    name = keys.name_from(0, run)?;
+                }
                 run.reply_value(name);
             }
             StoreOperation::Time => {
-                let wall = self.wall_time(now);
-                let parts = [wall / 1_000, wall % 1_000 * 1_000].map(|it| it.to_string());
-                run.reply_list(&parts.each_ref().map(|it| Some(it.as_bytes())))?;
+                let wall = self.wall_time(run.now);
+                let seconds = (wall / 1_000).to_string();
+                let micros = (wall % 1_000 * 1_000).to_string();
+                run.reply_list(&[Some(seconds.as_bytes()), Some(micros.as_bytes())])?;
             }
             StoreOperation::ReadHash { key, read } => keys.read_hash(key, read, run)?,
             StoreOperation::HasScripts(digests) => {
@@ -136,12 +138,22 @@ impl Data {
             }
             [StoreOperation::Unchanged(_), commands @ ..] | commands => commands,
         };
+
         run.replies.array(commands.len());
         Some(commands)
     }
 }
 
 impl Keys {
+    /// Replies the key's end as `shown` converts it. As in Redis, -2 stands for no key, and -1 for no end.
+    fn reply_end(&self, key: &[u8], shown: impl Fn(ClusterMillis) -> u64, run: &mut BatchRun<'_>) {
+        let reply = match self.get(key) {
+            None => -2,
+            Some(record) => record.end().map_or(-1, |end| signed(shown(end))),
+        };
+        run.replies.integer(reply);
+    }
+
     /// The names of one page, and the next cursor.
     fn scan(
         &self,
@@ -150,17 +162,20 @@ impl Keys {
         run: &mut BatchRun<'_>,
     ) -> StoreResult<(Vec<Option<&[u8]>>, u64)> {
         let (found, cursor) = self.items.page(page.cursor, page.count(run), run.level);
-        let is_wanted =
-            |it: &&KeyRecord| self.is_visible(it) && kind.is_none_or(|kind| kind == it.kind());
-        let found = page.matching(found, run)?.into_iter().filter(is_wanted);
-        Ok((found.map(|record| Some(record.key())).collect(), cursor))
+        let names = page
+            .matching(found, run)?
+            .into_iter()
+            .filter(|record| self.is_visible(record))
+            .filter(|record| kind.is_none_or(|kind| kind == record.kind()))
+            .map(|record| Some(record.key()));
+        Ok((names.collect(), cursor))
     }
 
     /// The first name from this place on.
     fn name_from(&self, mut cursor: u64, run: &mut BatchRun<'_>) -> StoreResult<Option<&[u8]>> {
         loop {
-            let (names, next) =
-                self.scan(&ScanPage { cursor, count: 8, pattern: None }, None, run)?;
+            let page = ScanPage { cursor, count: 8, pattern: None };
+            let (names, next) = self.scan(&page, None, run)?;
             if !names.is_empty() || next == 0 {
                 return Ok(names.first().copied().flatten());
             }
@@ -180,7 +195,8 @@ impl ScanPage<'_> {
         records: Vec<&'a KeyRecord>,
         run: &mut BatchRun<'_>,
     ) -> StoreResult<Vec<&'a KeyRecord>> {
-        let (mut matching, pattern) = (Vec::new(), self.pattern.map(|it| &it[..]));
+        let pattern = self.pattern.map(|it| &it[..]);
+        let mut matching = Vec::new();
         for record in records {
             if run.matches(pattern, record.key())? {
                 matching.push(record);

@@ -15,8 +15,9 @@ use super::hashes::Fields;
 const KEY_OVERHEAD: u64 = 112;
 const END_OVERHEAD: u64 = 112;
 
-/// Where the parts of a record begin, after its end.
-const VERSION: usize = 8;
+/// Where the parts of a record begin. Its head has the end, the version and the length of the key.
+const END: usize = 0;
+const VERSION: usize = END + 8;
 const LENGTH: usize = VERSION + 8;
 const KEY: usize = LENGTH + 4;
 /// The end of a key that has none.
@@ -70,7 +71,7 @@ impl KeyRecord {
     }
 
     pub(super) fn with_end(&self, end: Option<ClusterMillis>) -> KeyRecord {
-        self.clone().with_number(0, number(end))
+        self.clone().with_number(END, end_bytes(end))
     }
 
     pub(super) fn with_version(self, version: u64) -> KeyRecord {
@@ -125,7 +126,10 @@ impl KeyRecord {
     }
 
     pub(super) fn end(&self) -> Option<ClusterMillis> {
-        Some(self.number(0)).filter(|end| *end != NEVER)
+        match self.number(END) {
+            NEVER => None,
+            end => Some(end),
+        }
     }
 
     /// For a key, the generation that wrote it last. For a field, its position in the hash.
@@ -169,15 +173,17 @@ pub(super) fn place(key: &[u8]) -> u64 {
 
 fn packed(key: &[u8], value: &[u8], end: Option<ClusterMillis>) -> Box<[u8]> {
     let length = u32::try_from(key.len()).expect("a request is shorter than 4 GiB").to_le_bytes();
-    [&number(end)[..], &[0; 8], &length, key, value].concat().into()
+    let version = [0; 8];
+    [&end_bytes(end)[..], &version, &length, key, value].concat().into()
 }
 
-fn number(end: Option<ClusterMillis>) -> [u8; 8] {
+fn end_bytes(end: Option<ClusterMillis>) -> [u8; 8] {
     end.map_or(NEVER, |end| end.min(NEVER - 1)).to_le_bytes()
 }
 
 fn key_end(bytes: &[u8]) -> usize {
-    KEY + u32::from_le_bytes(*bytes[LENGTH..].first_chunk().expect("a record has a head")) as usize
+    let length = bytes[LENGTH..].first_chunk().expect("a record has a head");
+    KEY + u32::from_le_bytes(*length) as usize
 }
 
 /// The memory that a key with a value of this length counts as.

@@ -43,10 +43,11 @@ impl Data {
     /// The data on which the ends that these scripts read are checked, if a delay may change those. No delay
     /// is added there, as at the node that ran the scripts.
     pub(super) fn undelayed(&self, batches: &[ClientBatch<'_>]) -> Option<Data> {
-        let operations =
-            || batches.iter().filter(|it| it.script().is_some()).flat_map(ClientBatch::operations);
-        let is_relative = |it: &StoreOperation<'_>| it.new_end().is_some_and(|(_, is)| is);
-        (operations().any(reads_end) && operations().any(is_relative)).then(|| self.clone())
+        let scripts = batches.iter().filter(|batch| batch.script().is_some());
+        let operations = || scripts.clone().flat_map(ClientBatch::operations);
+
+        let is_needed = operations().any(reads_end) && operations().any(sets_time_to_live);
+        if is_needed { Some(self.clone()) } else { None }
     }
 
     /// The data after the calls, if each gets the reply that the script saw.
@@ -56,54 +57,92 @@ impl Data {
         limit: u64,
         undelayed: &mut Option<Data>,
     ) -> StoreResult<Data> {
-        let as_seen = ReplayRules { rewinds: true, delay: 0, compares_ends: true, limit: u64::MAX };
-        let seen = undelayed.as_mut().map(|data| {
+        let mut seen = None;
+        if let Some(data) = undelayed {
+            let as_seen =
+                ReplayRules { rewinds: true, delay: 0, compares_ends: true, limit: u64::MAX };
             data.generation = self.generation;
-            data.replay(script, as_seen)
-        });
-        let (seen, delay) = (seen.transpose()?, self.time().saturating_sub(script.time));
-        let operations = || script.calls.iter().map(|call| &call.operation);
-        if !script.is_late
-            && delay > FRESH_TIME
-            && operations().any(|it| *it == StoreOperation::Time)
-            && !operations().all(StoreOperation::is_read)
-        {
+            seen = Some(data.replay(script, as_seen)?);
+        }
+
+        let delay = self.time().saturating_sub(script.time);
+        if !script.is_late && delay > FRESH_TIME && script.reads_clock_and_writes() {
             return Err(EXPIRED);
         }
+
         let rules =
             ReplayRules { rewinds: script.is_late, delay, compares_ends: seen.is_none(), limit };
-        let late = ReplayRules { rewinds: true, ..rules };
         match self.replay(script, rules) {
-            Err(CONFLICT) if !script.is_late && delay > 0 && self.replay(script, late).is_ok() => {
-                Err(EXPIRED)
+            Ok(after) => {
+                *undelayed = seen;
+                Ok(after)
             }
-            after => after.inspect(|_| *undelayed = seen),
+            Err(CONFLICT) if !script.is_late && delay > 0 => {
+                let as_late = ReplayRules { rewinds: true, ..rules };
+                let only_ends_differ = self.replay(script, as_late).is_ok();
+                Err(if only_ends_differ { EXPIRED } else { CONFLICT })
+            }
+            Err(error) => Err(error),
         }
     }
 
     fn replay(&self, script: ScriptBatch<'_>, rules: ReplayRules) -> StoreResult<Data> {
-        let (mut data, mut room) = (self.clone(), |length| length <= LONGEST_REPLY);
+        let mut data = self.clone();
         if rules.rewinds && script.time < self.time() {
             data.wall = self.wall_time(script.time);
-            data.databases.iter_mut().for_each(|keys| keys.rewind(script.time));
+            for keys in &mut data.databases {
+                keys.rewind(script.time);
+            }
         }
+
+        let mut room = |length| length <= LONGEST_REPLY;
         let mut run = BatchRun::new(RespVersion::Resp2, 0, script.time, &mut room);
         run.delay = rules.delay;
-        let is_absent = |digest| digest == xxh3_128(b":-2\r\n").to_le_bytes();
+
         data.set_script_time(Some(script.time));
         for call in script.calls {
-            (run.database, run.replies.protocol) = (call.database, call.protocol);
+            run.database = call.database;
+            run.replies.protocol = call.protocol;
             let reply = data.call(rules.limit, &call.operation, &mut run)?;
-            let may_differ = !rules.compares_ends && reads_end(&call.operation);
-            if reply != call.seen && !(may_differ && is_absent(reply) == is_absent(call.seen)) {
+            if !rules.accepts(call, reply) {
                 return Err(CONFLICT);
             }
         }
         data.set_script_time(None);
+
         data.advance(self.time());
         data.wall = self.wall;
         Ok(data)
     }
+}
+
+impl ScriptBatch<'_> {
+    fn reads_clock_and_writes(&self) -> bool {
+        self.calls.iter().any(|call| call.operation == StoreOperation::Time)
+            && self.calls.iter().any(|call| !call.operation.is_read())
+    }
+}
+
+impl ReplayRules {
+    /// Whether the reply with this digest counts as the one that the script saw.
+    fn accepts(&self, call: &ScriptCall<'_>, reply: [u8; 16]) -> bool {
+        if reply == call.seen {
+            return true;
+        }
+
+        // Another end passes, as long as the key exists both times.
+        let may_differ = !self.compares_ends && reads_end(&call.operation);
+        may_differ && says_absent(reply) == says_absent(call.seen)
+    }
+}
+
+/// Whether this is the digest of what `PTTL` replies for an absent key.
+fn says_absent(digest: [u8; 16]) -> bool {
+    digest == xxh3_128(b":-2\r\n").to_le_bytes()
+}
+
+fn sets_time_to_live(operation: &StoreOperation<'_>) -> bool {
+    operation.new_end().is_some_and(|(_, is_relative)| is_relative)
 }
 
 fn reads_end(operation: &StoreOperation<'_>) -> bool {

@@ -52,19 +52,23 @@ impl StagedRestore {
 
 impl Data {
     pub(super) fn restore(&mut self, id: u64, step: &RestoreStep<'_>) -> Result<(), String> {
-        if let RestoreStep::Begin { overwrite: false } | RestoreStep::Finish { overwrite: false } =
-            step
-            && self.len() > 0
-        {
+        let needs_empty_cluster = matches!(
+            step,
+            RestoreStep::Begin { overwrite: false } | RestoreStep::Finish { overwrite: false }
+        );
+        if needs_empty_cluster && self.len() > 0 {
             let keys = super::count(self.len() as u64);
             return Err(format!(
                 "ERR the cluster has {keys}: restore into an empty one, or use --overwrite"
             ));
         }
+
         if let RestoreStep::Begin { .. } = step {
             self.restore = Some(StagedRestore::new(id, self.time()));
             return Ok(());
         }
+
+        // The restore leaves the data here, and returns only after a step that adds keys.
         let own = self.restore.take_if(|restore| restore.id == id);
         let mut restore =
             own.ok_or("ERR another restore has begun, or this one paused for too long")?;
@@ -77,19 +81,19 @@ impl Data {
             }
             RestoreStep::Parts(parts) => {
                 for part in parts {
-                    part.load(
-                        part.end.map(|end| self.cluster_time(end)),
-                        0,
-                        &mut restore.databases,
-                    );
+                    let end = part.end.map(|end| self.cluster_time(end));
+                    part.load(end, 0, &mut restore.databases);
                 }
             }
             RestoreStep::Finish { .. } => {
-                (0..).zip(restore.databases).for_each(|(at, keys)| self.keys_mut(at).merge(keys));
+                for (database, keys) in (0..).zip(restore.databases) {
+                    self.keys_mut(database).merge(keys);
+                }
                 return Ok(());
             }
             RestoreStep::Begin { .. } | RestoreStep::Abandon => return Ok(()),
         }
+
         restore.used = self.time();
         self.restore = Some(restore);
         Ok(())

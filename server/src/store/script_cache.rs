@@ -15,14 +15,16 @@ const MOST_PINNED_BYTES: usize = 64 << 20;
 const FULL: &str =
     "ERR too many scripts are loaded: the limits are 10,000 scripts and 64 MiB. Use SCRIPT FLUSH";
 
-/// A digest and its source.
-type CachedScript = Arc<(String, Box<[u8]>)>;
+struct CachedScript {
+    digest: String,
+    source: Box<[u8]>,
+}
 
 /// The scripts. A clone costs nothing and does not change any more.
 #[derive(Clone, Default)]
 pub(crate) struct ScriptCache {
     /// From the oldest on.
-    recent: Arc<VecDeque<CachedScript>>,
+    recent: Arc<VecDeque<Arc<CachedScript>>>,
     /// What `SCRIPT LOAD` has stored at level 3, by digest. Only `SCRIPT FLUSH` removes it.
     pinned: RedBlackTreeMapSync<Vec<u8>, Box<[u8]>>,
     pinned_bytes: usize,
@@ -40,8 +42,8 @@ impl ScriptCache {
         if let Some(source) = self.pinned.get(&digest.to_ascii_lowercase()) {
             return Some(source);
         }
-        let found = self.recent.iter().find(|it| it.0.as_bytes().eq_ignore_ascii_case(digest));
-        found.map(|script| &script.1[..])
+        let found = self.recent.iter().find(|it| it.digest.as_bytes().eq_ignore_ascii_case(digest));
+        found.map(|script| &script.source[..])
     }
 
     pub(crate) fn count(&self) -> usize {
@@ -50,7 +52,7 @@ impl ScriptCache {
 
     /// The scripts that newer ones may push out.
     pub(super) fn sources(&self) -> impl Iterator<Item = &[u8]> {
-        self.recent.iter().map(|script| &script.1[..])
+        self.recent.iter().map(|script| &script.source[..])
     }
 
     pub(super) fn pinned(&self) -> Vec<&[u8]> {
@@ -62,13 +64,15 @@ impl ScriptCache {
         if self.pinned.contains_key(&digest) {
             return Ok(());
         }
-        if self.pinned.size() >= MOST_PINNED || self.pinned_bytes + source.len() > MOST_PINNED_BYTES
-        {
+
+        let bytes = self.pinned_bytes + source.len();
+        if self.pinned.size() >= MOST_PINNED || bytes > MOST_PINNED_BYTES {
             return Err(FULL);
         }
-        Arc::make_mut(&mut self.recent).retain(|it| it.0.as_bytes() != digest);
+
+        Arc::make_mut(&mut self.recent).retain(|script| script.digest.as_bytes() != digest);
         self.pinned.insert_mut(digest, source.into());
-        self.pinned_bytes += source.len();
+        self.pinned_bytes = bytes;
         Ok(())
     }
 
@@ -77,11 +81,14 @@ impl ScriptCache {
         if self.get(digest.as_bytes()).is_some() {
             return;
         }
+
         let mut bytes = source.len() + self.sources().map(<[u8]>::len).sum::<usize>();
         let scripts = Arc::make_mut(&mut self.recent);
-        scripts.push_back(Arc::new((digest, source.into())));
+        scripts.push_back(Arc::new(CachedScript { digest, source: source.into() }));
+
         while scripts.len() > MOST_SCRIPTS || bytes > MOST_BYTES {
-            bytes -= scripts.pop_front().map_or(bytes, |script| script.1.len());
+            let Some(oldest) = scripts.pop_front() else { break };
+            bytes -= oldest.source.len();
         }
     }
 }

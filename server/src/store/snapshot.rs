@@ -23,6 +23,7 @@ use super::data::{DATABASES, Data};
 use super::effects::KeyReservation;
 use super::entry::encode;
 use super::keys::Keys;
+use super::operation::UnixMillis;
 use super::part::KeyPart;
 use super::record::KeyRecord;
 use super::restore::StagedRestore;
@@ -45,22 +46,32 @@ struct SnapshotRest<'a> {
 impl Data {
     /// Writes a backup of all keys that have not ended. Their ends are times of day.
     pub(crate) fn write_backup(&self, out: impl Write) -> io::Result<()> {
-        let end = |record: &KeyRecord| record.end().map(|end| self.wall_time(end));
-        let live = |keys: &'_ Keys, record: &KeyRecord| keys.is_visible(record);
-        let mut strings = self.databases[0].sorted();
-        strings.retain(|record| live(&self.databases[0], record) && record.fields().is_none());
-        let parts = |out: &mut dyn Write| {
-            for (database, keys) in (0..).zip(&self.databases) {
-                let further = keys.items.iter().filter(|it| database > 0 || it.fields().is_some());
-                for record in further.filter(|record| live(keys, record)) {
-                    KeyPart::write(database, record, (end(record), 0), out)?;
+        let first = &self.databases[0];
+        let mut strings = first.sorted();
+        strings.retain(|record| first.is_visible(record) && record.fields().is_none());
+
+        let addresses = encode(&*self.nodes);
+        let keys = strings.iter().map(|it| (it.key(), it.value(), self.wall_end(it)));
+        let further = (self.len() - strings.len()) as u64;
+        let parts = |out: &mut dyn Write| self.write_further_keys(out);
+        backup::write(&addresses, strings.len(), keys, further, parts, out)
+    }
+
+    /// Writes the parts of a backup: all keys but the strings of database 0.
+    fn write_further_keys(&self, out: &mut dyn Write) -> io::Result<()> {
+        for (database, keys) in (0..).zip(&self.databases) {
+            for record in keys.items.iter() {
+                let is_further = database > 0 || record.fields().is_some();
+                if is_further && keys.is_visible(record) {
+                    KeyPart::write(database, record, self.wall_end(record), 0, out)?;
                 }
             }
-            Ok(())
-        };
-        let (keys, further) = (strings.iter(), (self.len() - strings.len()) as u64);
-        let keys = keys.map(|record| (record.key(), record.value(), end(record)));
-        backup::write(&encode(&*self.nodes), strings.len(), keys, further, parts, out)
+        }
+        Ok(())
+    }
+
+    fn wall_end(&self, record: &KeyRecord) -> Option<UnixMillis> {
+        record.end().map(|end| self.wall_time(end))
     }
 }
 
@@ -72,31 +83,24 @@ pub(super) fn write(data: &Data, out: &mut dyn Write) -> io::Result<()> {
         _ => GROUPED,
     };
     let pinned: Vec<&Bytes> = data.scripts.pinned().into_iter().map(Bytes::new).collect();
+
     out.write_all(if pinned.is_empty() { &format } else { &PINNED })?;
     write_text(&encode(&*data.nodes), &mut out)?;
     put_keys(format, &data.databases, &mut out)?;
+
     if format != backup::FORMAT {
-        out.write_all([data.time(), data.wall].map(u64::to_le_bytes).as_flattened())?;
-        out.write_all(&[u8::from(data.restore.is_some())])?;
-        if let Some(restore) = &data.restore {
-            out.write_all([restore.id, restore.used].map(u64::to_le_bytes).as_flattened())?;
-            put_keys(format, &restore.databases, &mut out)?;
-        }
+        put_clocks_and_restore(format, data, &mut out)?;
     }
     if format == GROUPED {
-        let removals = |keys: &Keys| keys.removed.iter().map(|(slot, it)| (*slot, *it)).collect();
-        let rest = SnapshotRest {
-            generation: data.generation,
-            watched: data.databases.each_ref().map(|keys| (keys.restored, removals(keys))),
-            scripts: data.scripts.sources().map(Bytes::new).collect(),
-            reservations: data.reservations.clone(),
-        };
-        write_text(&encode(&rest), &mut out)?;
+        put_rest(data, &mut out)?;
     }
     if !pinned.is_empty() {
-        pinned.iter().try_for_each(|source| write_text(&encode(source), &mut out))?;
+        for source in &pinned {
+            write_text(&encode(source), &mut out)?;
+        }
         write_text(&[], &mut out)?;
     }
+
     out.flush()
 }
 
@@ -108,26 +112,16 @@ pub(super) fn read(from: &mut dyn Read) -> io::Result<Data> {
     if ![backup::FORMAT, TIMED, GROUPED].contains(&format) {
         return Err(invalid("this is no state of a key-value server, or one of a newer version"));
     }
+
     let nodes = Arc::new(postcard::from_bytes(&read_text(from)?).map_err(invalid)?);
     let mut data = Data { nodes, ..Data::default() };
     take_keys(format, &mut data.databases, from)?;
+
     if format != backup::FORMAT {
-        data.advance(u64::from_le_bytes(number(from)?));
-        data.wall = u64::from_le_bytes(number(from)?);
-        if number(from)? != [0] {
-            let [id, used] = [number(from)?, number(from)?].map(u64::from_le_bytes);
-            let restore = data.restore.insert(StagedRestore::new(id, used));
-            take_keys(format, &mut restore.databases, from)?;
-        }
+        take_clocks_and_restore(format, &mut data, from)?;
     }
     if format == GROUPED {
-        let bytes = read_text(from)?;
-        let rest: SnapshotRest<'_> = postcard::from_bytes(&bytes).map_err(invalid)?;
-        (data.generation, data.reservations) = (rest.generation, rest.reservations);
-        rest.scripts.iter().for_each(|source| data.scripts.load(source));
-        for (keys, (restored, removed)) in data.databases.iter_mut().zip(rest.watched) {
-            (keys.restored, keys.removed) = (restored, removed.into_iter().collect());
-        }
+        take_rest(&mut data, from)?;
     }
     if named == PINNED {
         read_parts(from, |bytes| {
@@ -135,10 +129,73 @@ pub(super) fn read(from: &mut dyn Read) -> io::Result<Data> {
             data.scripts.pin(source).map_err(invalid)
         })?;
     }
+
     match from.read(&mut [0])? {
         0 => Ok(data),
         _ => Err(invalid("there are bytes after the state of the key-value server")),
     }
+}
+
+fn put_clocks_and_restore(format: [u8; 8], data: &Data, out: &mut impl Write) -> io::Result<()> {
+    out.write_all(&data.time().to_le_bytes())?;
+    out.write_all(&data.wall.to_le_bytes())?;
+
+    out.write_all(&[u8::from(data.restore.is_some())])?;
+    if let Some(restore) = &data.restore {
+        out.write_all(&restore.id.to_le_bytes())?;
+        out.write_all(&restore.used.to_le_bytes())?;
+        put_keys(format, &restore.databases, out)?;
+    }
+    Ok(())
+}
+
+fn take_clocks_and_restore(
+    format: [u8; 8],
+    data: &mut Data,
+    from: &mut impl Read,
+) -> io::Result<()> {
+    data.advance(u64::from_le_bytes(number(from)?));
+    data.wall = u64::from_le_bytes(number(from)?);
+
+    let has_restore = number(from)? != [0];
+    if has_restore {
+        let id = u64::from_le_bytes(number(from)?);
+        let used = u64::from_le_bytes(number(from)?);
+        let restore = data.restore.insert(StagedRestore::new(id, used));
+        take_keys(format, &mut restore.databases, from)?;
+    }
+    Ok(())
+}
+
+fn put_rest(data: &Data, out: &mut impl Write) -> io::Result<()> {
+    let watched = data.databases.each_ref().map(|keys| {
+        let removals = keys.removed.iter().map(|(slot, version)| (*slot, *version));
+        (keys.restored, removals.collect())
+    });
+
+    let rest = SnapshotRest {
+        generation: data.generation,
+        watched,
+        scripts: data.scripts.sources().map(Bytes::new).collect(),
+        reservations: data.reservations.clone(),
+    };
+    write_text(&encode(&rest), out)
+}
+
+fn take_rest(data: &mut Data, from: &mut impl Read) -> io::Result<()> {
+    let bytes = read_text(from)?;
+    let rest: SnapshotRest<'_> = postcard::from_bytes(&bytes).map_err(invalid)?;
+
+    data.generation = rest.generation;
+    data.reservations = rest.reservations;
+    for source in rest.scripts {
+        data.scripts.load(source);
+    }
+    for (keys, (restored, removed)) in data.databases.iter_mut().zip(rest.watched) {
+        keys.restored = restored;
+        keys.removed = removed.into_iter().collect();
+    }
+    Ok(())
 }
 
 /// Includes the keys that have ended, because their memory decides which writes are refused.
@@ -151,9 +208,10 @@ fn put_keys(
         let keys = databases[0].sorted().into_iter().map(|it| (it.key(), it.value(), it.end()));
         return write_keys(databases[0].stored(), keys, out);
     }
+
     for (database, keys) in (0..).zip(databases) {
         for record in keys.sorted() {
-            KeyPart::write(database, record, (record.end(), record.version()), out)?;
+            KeyPart::write(database, record, record.end(), record.version(), out)?;
         }
     }
     write_text(&[], out)
@@ -166,12 +224,15 @@ fn take_keys(
 ) -> io::Result<()> {
     if format == GROUPED {
         return read_parts(from, |bytes| {
-            KeyPart::from_bytes(&bytes).map(|part| part.load(part.end, part.version, databases))
+            let part = KeyPart::from_bytes(&bytes)?;
+            part.load(part.end, part.version, databases);
+            Ok(())
         });
     }
+
     read_keys(from, |(key, value, end)| {
         databases[0].load(KeyRecord::new(&key, &value, end));
         Ok(())
-    })
-    .map(drop)
+    })?;
+    Ok(())
 }

@@ -54,100 +54,146 @@ impl Keys {
         run: &mut BatchRun<'_>,
     ) -> StoreResult {
         let record = self.string(key)?;
-        let (before, end) = (record.map(KeyRecord::value), record.and_then(KeyRecord::end));
+        let before = record.map(KeyRecord::value);
+        let end = record.and_then(KeyRecord::end);
         let old = before.unwrap_or_default();
-        let (offset, bytes) = match write {
-            StringWrite::Append(bytes) => (old.len() as u64, bytes),
-            StringWrite::SetRange(_, bytes) if bytes.is_empty() => {
-                run.reply_count(old.len());
-                return Ok(());
+
+        match write {
+            StringWrite::Append(bytes) => {
+                let value = overwritten(key, old, old.len() as u64, bytes, run)?;
+                self.put(KeyRecord::new(key, &value, end));
+                run.reply_count(value.len());
             }
-            StringWrite::SetRange(offset, bytes) => (*offset, bytes),
+            StringWrite::SetRange(_, bytes) if bytes.is_empty() => run.reply_count(old.len()),
+            StringWrite::SetRange(offset, bytes) => {
+                let value = overwritten(key, old, *offset, bytes, run)?;
+                self.put(KeyRecord::new(key, &value, end));
+                run.reply_count(value.len());
+            }
             StringWrite::IncrementFloat(amount) => {
                 let invalid = "ERR value is not a valid float";
                 let sum = decimal::sum(before.unwrap_or(b"0"), amount, invalid)?;
                 self.put(KeyRecord::new(key, sum.as_bytes(), end));
                 run.replies.bulk(sum);
-                return Ok(());
             }
             StringWrite::Take => {
                 run.reply_value(before);
                 self.remove(key);
-                return Ok(());
             }
-        };
-        if offset.saturating_add((key.len() + bytes.len()) as u64) > LONGEST_REQUEST as u64 {
-            return Err("ERR string exceeds maximum allowed size: a key and its value have 32 MiB");
         }
-        let range = offset as usize..offset as usize + bytes.len();
-        let length = old.len().max(range.end);
-        run.spend(2 * length as u64)?;
-        let mut value = vec![0; length];
-        value[..old.len()].copy_from_slice(old);
-        value[range].copy_from_slice(bytes);
-        self.put(KeyRecord::new(key, &value, end));
-        run.reply_count(length);
         Ok(())
     }
 
     /// `LCS`.
     pub(super) fn compare(
         &self,
-        keys: [Text<'_>; 2],
+        first_key: &[u8],
+        second_key: &[u8],
         reply: CommonReply,
         run: &mut BatchRun<'_>,
     ) -> StoreResult {
-        let [Ok(first), Ok(second)] = keys.map(|key| self.text(key)) else {
+        let (Ok(first), Ok(second)) = (self.text(first_key), self.text(second_key)) else {
             return Err("ERR The specified keys must contain string values");
         };
+
         let pieces = common_pieces(first, second, run)?;
-        let length = pieces.iter().map(|(_, length)| length).sum();
         match reply {
-            CommonReply::Length => run.reply_count(length),
+            CommonReply::Length => run.reply_count(total_length(&pieces)),
             CommonReply::Text => {
-                let text =
-                    pieces.iter().rev().flat_map(|([at, _], length)| &first[*at..][..*length]);
-                run.reply_value(Some(&text.copied().collect::<Vec<u8>>()));
-            }
-            CommonReply::Pieces { least, lengths } => {
-                let shown = || pieces.iter().filter(|(_, length)| *length as u64 >= least);
-                run.make_room(&vec![None; 4 * shown().count()])?;
-                run.replies.map(2);
-                run.replies.bulk("matches");
-                run.replies.array(shown().count());
-                for (starts, length) in shown() {
-                    run.replies.array(2 + usize::from(lengths));
-                    for start in starts {
-                        run.replies.array(2);
-                        run.reply_count(*start);
-                        run.reply_count(start + length - 1);
-                    }
-                    if lengths {
-                        run.reply_count(*length);
-                    }
+                let mut text = Vec::new();
+                for piece in pieces.iter().rev() {
+                    text.extend_from_slice(&first[piece.starts[0]..][..piece.length]);
                 }
-                run.replies.bulk("len");
-                run.reply_count(length);
+                run.reply_value(Some(&text));
             }
+            CommonReply::Pieces { least, lengths } => reply_pieces(&pieces, least, lengths, run)?,
         }
         Ok(())
     }
+}
+
+/// The key's value `old`, with `bytes` from `offset` on. Zeros fill a gap before them.
+fn overwritten(
+    key: &[u8],
+    old: &[u8],
+    offset: u64,
+    bytes: &[u8],
+    run: &mut BatchRun<'_>,
+) -> StoreResult<Vec<u8>> {
+    if offset.saturating_add((key.len() + bytes.len()) as u64) > LONGEST_REQUEST as u64 {
+        return Err("ERR string exceeds maximum allowed size: a key and its value have 32 MiB");
+    }
+
+    let range = offset as usize..offset as usize + bytes.len();
+    let length = old.len().max(range.end);
+    run.spend(2 * length as u64)?;
+
+    let mut value = vec![0; length];
+    value[..old.len()].copy_from_slice(old);
+    value[range].copy_from_slice(bytes);
+    Ok(value)
 }
 
 /// The bytes from `start` to `end`, both included. A negative position counts from the end.
 pub(super) fn range(text: &[u8], start: i64, end: i64) -> &[u8] {
     let length = signed(text.len() as u64);
     let position = |at: i64| if at < 0 { (length + at).max(0) } else { at };
-    let (from, to) = (position(start), position(end).min(length - 1));
-    if from > to || start < 0 && end < start { &[] } else { &text[from as usize..=to as usize] }
+    let from = position(start);
+    let to = position(end).min(length - 1);
+
+    // Two negative positions in the wrong order may both have become 0.
+    let is_empty = from > to || (start < 0 && end < start);
+    if is_empty { &[] } else { &text[from as usize..=to as usize] }
 }
 
-/// The pieces of the longest common subsequence, from the last one on: both starts, and the length.
+/// Bytes of the longest common subsequence that are adjacent in both strings.
+struct CommonPiece {
+    /// Its position in each string.
+    starts: [usize; 2],
+    length: usize,
+}
+
+fn total_length(pieces: &[CommonPiece]) -> usize {
+    pieces.iter().map(|piece| piece.length).sum()
+}
+
+/// The reply of `LCS` with `IDX`.
+fn reply_pieces(
+    pieces: &[CommonPiece],
+    least: u64,
+    with_lengths: bool,
+    run: &mut BatchRun<'_>,
+) -> StoreResult {
+    let shown = pieces.iter().filter(|piece| piece.length as u64 >= least);
+    let count = shown.clone().count();
+    run.make_room(&vec![None; 4 * count])?;
+
+    run.replies.map(2);
+    run.replies.bulk("matches");
+    run.replies.array(count);
+    for piece in shown {
+        run.replies.array(2 + usize::from(with_lengths));
+        for start in piece.starts {
+            run.replies.array(2);
+            run.reply_count(start);
+            run.reply_count(start + piece.length - 1);
+        }
+        if with_lengths {
+            run.reply_count(piece.length);
+        }
+    }
+
+    run.replies.bulk("len");
+    run.reply_count(total_length(pieces));
+    Ok(())
+}
+
+/// The pieces of the longest common subsequence, from the last one on.
 fn common_pieces(
     first: &[u8],
     second: &[u8],
     run: &mut BatchRun<'_>,
-) -> StoreResult<Vec<([usize; 2], usize)>> {
+) -> StoreResult<Vec<CommonPiece>> {
     let width = second.len() + 1;
     let cells = width.saturating_mul(first.len() + 1);
     if cells > MOST_CELLS {
@@ -156,23 +202,32 @@ fn common_pieces(
         );
     }
     run.spend(16 * cells as u64)?;
-    // The shorter string has at most 4,096 bytes.
+
+    // For each two prefixes, the length of their longest common subsequence.
+    // It fits, because the shorter string has at most 4,096 bytes.
     let mut longest = vec![0_u16; cells];
     for (row, one) in (1..).zip(first) {
         for (cell, other) in (row * width + 1..).zip(second) {
-            longest[cell] = match one == other {
-                true => longest[cell - width - 1] + 1,
-                false => longest[cell - width].max(longest[cell - 1]),
+            longest[cell] = if one == other {
+                longest[cell - width - 1] + 1
+            } else {
+                longest[cell - width].max(longest[cell - 1])
             };
         }
     }
-    let (mut pieces, mut row, mut column) = (Vec::new(), first.len(), second.len());
+
+    // Walks back from the last cell.
+    let mut pieces: Vec<CommonPiece> = Vec::new();
+    let mut row = first.len();
+    let mut column = second.len();
     while row > 0 && column > 0 {
         let cell = row * width + column;
         if first[row - 1] == second[column - 1] {
-            let before = pieces.pop_if(|(starts, _)| *starts == [row, column]);
-            (row, column) = (row - 1, column - 1);
-            pieces.push(([row, column], 1 + before.map_or(0, |(_, length)| length)));
+            let adjacent = pieces.pop_if(|piece| piece.starts == [row, column]);
+            let length = 1 + adjacent.map_or(0, |piece| piece.length);
+            row -= 1;
+            column -= 1;
+            pieces.push(CommonPiece { starts: [row, column], length });
         } else if longest[cell - width] > longest[cell - 1] {
             row -= 1;
         } else {

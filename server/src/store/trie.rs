@@ -36,17 +36,25 @@ impl RecordSet {
     }
 
     pub(super) fn get(&self, key: &[u8]) -> Option<&KeyRecord> {
-        let (place, mut node, mut bits) = (place(key), &self.root, PLACE_BITS);
+        let place = place(key);
+        let mut node = &self.root;
+        let mut bits = PLACE_BITS;
         while let TrieNode::Branch(children) = node {
             bits -= DIGIT_BITS;
             node = &children[digit(place, bits)];
         }
-        search(node.records(), place, key).ok().map(|at| &node.records()[at].1)
+
+        let records = node.records();
+        let at = search(records, place, key).ok()?;
+        Some(&records[at].1)
     }
 
     /// Copies the path to the record, as far as a clone shares it. The record must keep its key.
     pub(super) fn get_mut(&mut self, key: &[u8]) -> Option<&mut KeyRecord> {
-        let (place, mut node, mut bits) = (place(key), &mut self.root, PLACE_BITS);
+        let place = place(key);
+        let mut node = &mut self.root;
+        let mut bits = PLACE_BITS;
+
         loop {
             match node {
                 TrieNode::Empty => return None,
@@ -63,11 +71,13 @@ impl RecordSet {
     }
 
     pub(super) fn insert(&mut self, record: KeyRecord) {
-        self.len += usize::from(self.root.insert(PLACE_BITS, record.place(), record));
+        let is_new = self.root.insert(PLACE_BITS, record.place(), record);
+        self.len += usize::from(is_new);
     }
 
     pub(super) fn remove(&mut self, key: &[u8]) {
-        self.len -= usize::from(self.root.remove(PLACE_BITS, place(key), key));
+        let was_there = self.root.remove(PLACE_BITS, place(key), key);
+        self.len -= usize::from(was_there);
     }
 
     pub(super) fn iter(&self) -> impl Iterator<Item = &KeyRecord> {
@@ -82,8 +92,13 @@ impl RecordSet {
     /// About `count` records from the place `cursor` on, and the next cursor. That is 0 after the last one.
     /// From level 3 on, a cursor is a multiple of ten, because Lua prints only 14 digits of a number.
     pub(super) fn page(&self, cursor: u64, count: usize, level: u32) -> (Vec<&KeyRecord>, u64) {
-        let (mut page, mut last) = (Vec::new(), u64::MAX);
-        for (place, record) in self.from(cursor).take_while(|_| cursor < PLACES) {
+        if cursor >= PLACES {
+            return (Vec::new(), 0);
+        }
+
+        let mut page = Vec::new();
+        let mut last = u64::MAX;
+        for (place, record) in self.from(cursor) {
             // A cursor cannot point between two keys of one place.
             let next = if level >= 3 { place - place % 10 } else { *place };
             if page.len() >= count && last < next {
@@ -98,12 +113,15 @@ impl RecordSet {
     /// The records from this place on.
     fn from(&self, cursor: u64) -> impl Iterator<Item = &(u64, KeyRecord)> {
         // For each level, the nodes that are still to come.
-        let (mut later, mut node, mut bits) = (Vec::new(), &self.root, PLACE_BITS);
+        let mut later = Vec::new();
+        let mut node = &self.root;
+        let mut bits = PLACE_BITS;
         while let TrieNode::Branch(children) = node {
             bits -= DIGIT_BITS;
             later.push(children[digit(cursor, bits) + 1..].iter());
             node = &children[digit(cursor, bits)];
         }
+
         let leaves = std::iter::from_fn(move || {
             loop {
                 match later.last_mut()?.next() {
@@ -113,7 +131,9 @@ impl RecordSet {
                 }
             }
         });
-        node.records().iter().filter(move |(place, _)| *place >= cursor).chain(leaves.flatten())
+
+        let first_leaf = node.records().iter().filter(move |(place, _)| *place >= cursor);
+        first_leaf.chain(leaves.flatten())
     }
 }
 
@@ -134,6 +154,7 @@ impl TrieNode {
             let bits = bits - DIGIT_BITS;
             return Arc::make_mut(children)[digit(place, bits)].insert(bits, place, record);
         }
+
         let at = match (search(self.records(), place, record.key()), &mut *self) {
             (Ok(at), TrieNode::Leaf(records)) => {
                 Arc::make_mut(records)[at].1 = record;
@@ -141,13 +162,16 @@ impl TrieNode {
             }
             (Ok(at) | Err(at), _) => at,
         };
+
         let (before, after) = self.records().split_at(at);
         let records = before.iter().cloned().chain([(place, record)]).chain(after.iter().cloned());
         if self.records().len() < LEAF_RECORDS || bits == 0 {
             *self = TrieNode::leaf(records);
         } else {
             let mut branch = TrieNode::Branch(Arc::default());
-            records.for_each(|(place, record)| _ = branch.insert(bits, place, record));
+            for (place, record) in records {
+                branch.insert(bits, place, record);
+            }
             *self = branch;
         }
         true
@@ -161,8 +185,12 @@ impl TrieNode {
             *self = TrieNode::leaf(before.iter().chain(&after[1..]).cloned());
             return true;
         };
-        let (children, bits) = (Arc::make_mut(children), bits - DIGIT_BITS);
+
+        let children = Arc::make_mut(children);
+        let bits = bits - DIGIT_BITS;
         let was_there = children[digit(place, bits)].remove(bits, place, key);
+
+        // A branch with few records becomes a leaf again. A child that is a branch counts as too many.
         let size = |child: &TrieNode| match child {
             TrieNode::Branch(_) => LEAF_RECORDS,
             _ => child.records().len(),

@@ -50,7 +50,8 @@ impl WaitingClients {
     }
 
     pub(crate) fn enter(&self, rooms: Vec<ClientRoom>) -> ReplyTicket<'_> {
-        let (number, (sender, replies)) = (self.unique(), oneshot::channel());
+        let number = self.unique();
+        let (sender, replies) = oneshot::channel();
         self.lock().insert(number, WaitingClient { rooms, replies: sender });
         ReplyTicket { clients: self, number, replies }
     }

@@ -26,19 +26,25 @@ impl Data {
         if !self.has_room(run.database, std::slice::from_ref(operation), limit) {
             return false;
         }
+
         let surely_fits =
             operation.most_measured_growth().is_some_and(|most| self.bytes() + most <= limit);
-        let is_measured = !surely_fits && operation.growth(&|_| 0).is_none();
-        let before = is_measured.then(|| (self.clone(), run.replies.bytes.len()));
-        self.execute(operation, run);
-        match before {
-            Some((before, replied)) if self.bytes() > limit.max(before.bytes()) => {
-                *self = before;
-                run.replies.bytes.truncate(replied);
-                false
-            }
-            _ => true,
+        if surely_fits || operation.growth(&|_| 0).is_some() {
+            self.execute(operation, run);
+            return true;
         }
+
+        // The growth shows only afterwards, so the operation may have to be undone.
+        let before = self.clone();
+        let replied = run.replies.bytes.len();
+        self.execute(operation, run);
+
+        let fits = self.bytes() <= limit.max(before.bytes());
+        if !fits {
+            *self = before;
+            run.replies.bytes.truncate(replied);
+        }
+        fits
     }
 
     /// Whether operations of level 1 leave the data within `limit` bytes, or do not let it grow.
@@ -48,22 +54,30 @@ impl Data {
         operations: &[StoreOperation<'_>],
         limit: u64,
     ) -> bool {
-        let (room, keys) = (limit.saturating_sub(self.bytes()), self.keys(database));
+        let room = limit.saturating_sub(self.bytes());
+        let keys = self.keys(database);
         let sum = |before: &dyn Fn(Text<'_>) -> u64| -> u64 {
             operations.iter().filter_map(|operation| operation.growth(before)).sum()
         };
+
         // The first sum needs no look-up.
         sum(&|_| 0) <= room || sum(&|key| keys.get(key).map_or(0, KeyRecord::weight)) <= room
     }
 
     /// Executes an operation, and replies to it.
     pub(crate) fn execute(&mut self, operation: &StoreOperation<'_>, run: &mut BatchRun<'_>) {
-        let write = |data: &mut Data, run: &mut BatchRun<'_>| {
-            data.write_keys(operation, run).unwrap_or_else(|error| run.replies.error(error));
-        };
-        match self.outbox.events().is_on() && !operation.is_read() && operation.names_keys() {
-            true => self.with_events(operation, run, write),
-            false => write(self, run),
+        let may_notify =
+            self.outbox.events().is_on() && !operation.is_read() && operation.names_keys();
+        if may_notify {
+            self.with_events(operation, run, |data, run| data.write(operation, run));
+        } else {
+            self.write(operation, run);
+        }
+    }
+
+    fn write(&mut self, operation: &StoreOperation<'_>, run: &mut BatchRun<'_>) {
+        if let Err(error) = self.write_keys(operation, run) {
+            run.replies.error(error);
         }
     }
 
@@ -78,6 +92,7 @@ impl Data {
             Expiry::At(end) => Some(self.cluster_time(end)),
             Expiry::After(millis) => Some(run.end_after(millis)),
         });
+
         let keys = self.keys_mut(run.database);
         match operation {
             StoreOperation::Set { key, value, condition, expiry, reply } => {
@@ -88,34 +103,42 @@ impl Data {
                     _ => keys.get(key),
                 };
                 let holds = condition.holds(before.map(KeyRecord::value));
+
                 match reply {
                     SetReply::Done if holds => run.replies.ok(),
                     SetReply::Done => run.replies.null(),
                     SetReply::Before => run.reply_value(before.map(KeyRecord::value)),
                     SetReply::Number => run.replies.integer(holds.into()),
                 }
-                let end =
-                    if *expiry == Expiry::Keep { before.and_then(KeyRecord::end) } else { end };
+
                 if holds {
+                    let keeps_end = *expiry == Expiry::Keep;
+                    let end = if keeps_end { before.and_then(KeyRecord::end) } else { end };
                     keys.put(KeyRecord::new(key, value, end));
                 }
             }
             StoreOperation::SetAll(pairs) => {
-                pairs.iter().for_each(|(key, value)| keys.put(KeyRecord::new(key, value, None)));
+                keys.set_all(pairs);
                 run.replies.ok();
             }
             StoreOperation::SetAllIfAbsent(pairs) => {
                 let holds = pairs.iter().all(|(key, _)| keys.get(key).is_none());
-                let pairs = pairs.iter().filter(|_| holds);
-                pairs.for_each(|(key, value)| keys.put(KeyRecord::new(key, value, None)));
+                if holds {
+                    keys.set_all(pairs);
+                }
                 run.replies.integer(holds.into());
             }
             StoreOperation::Delete(names) => {
-                run.reply_count(names.iter().filter(|key| keys.remove(key)).count());
+                let mut removed = 0;
+                for key in names {
+                    removed += usize::from(keys.remove(key));
+                }
+                run.reply_count(removed);
             }
             StoreOperation::DeleteIfEqual { key, expected } => {
                 let holds = keys.string(key)?.is_some_and(|it| it.value() == &expected[..]);
-                run.replies.integer((holds && keys.remove(key)).into());
+                let is_removed = holds && keys.remove(key);
+                run.replies.integer(is_removed.into());
             }
             StoreOperation::Add { key, amount } => {
                 let lenient = |text: &[u8]| std::str::from_utf8(text).ok()?.parse().ok();
@@ -129,23 +152,30 @@ impl Data {
                 let found = keys.get(key).filter(|it| at.is_some() || it.end().is_some());
                 let changed = found.map(|it| it.with_end(end));
                 run.replies.integer(changed.is_some().into());
-                changed.into_iter().for_each(|record| keys.put(record));
+                if let Some(record) = changed {
+                    keys.put(record);
+                }
             }
             StoreOperation::ExpireAfter { key, millis, conditions } => {
-                let past = run.now.saturating_add_signed(*millis);
-                let end = u64::try_from(*millis).map_or(past, |millis| run.end_after(millis));
-                run.replies.integer(keys.expire(key, end, run.now, conditions).into());
+                let end = match u64::try_from(*millis) {
+                    Ok(millis) => run.end_after(millis),
+                    Err(_) => run.now.saturating_add_signed(*millis),
+                };
+                let holds = keys.expire(key, end, run.now, conditions);
+                run.replies.integer(holds.into());
             }
             StoreOperation::ExpireAt { key, conditions, .. } => {
-                run.replies.integer(keys.expire(key, end.unwrap_or(0), run.now, conditions).into());
+                let holds = keys.expire(key, end.unwrap_or(0), run.now, conditions);
+                run.replies.integer(holds.into());
             }
             StoreOperation::GetAndExpire { key, .. } => {
                 let record = keys.string(key)?;
                 run.reply_value(record.map(KeyRecord::value));
-                match (end, record) {
-                    (Some(end), _) => drop(keys.expire(key, end, run.now, &[])),
-                    (None, Some(it)) if it.end().is_some() => keys.put(it.with_end(None)),
-                    (None, _) => {}
+
+                if let Some(end) = end {
+                    keys.expire(key, end, run.now, &[]);
+                } else if let Some(record) = record.filter(|it| it.end().is_some()) {
+                    keys.put(record.with_end(None));
                 }
             }
             StoreOperation::WriteString { key, write } => keys.write_string(key, write, run)?,
@@ -155,6 +185,7 @@ impl Data {
         Ok(())
     }
 
+    /// Executes any other write, and passes a read on. An arm that does not return replies `OK`.
     fn write_others(
         &mut self,
         operation: &StoreOperation<'_>,
@@ -173,9 +204,9 @@ impl Data {
             StoreOperation::SetNode { id, address } => {
                 let nodes = Arc::make_mut(&mut self.nodes);
                 match address {
-                    Some(address) => drop(nodes.insert(*id, (*address).to_owned())),
-                    None => drop(nodes.remove(id)),
-                }
+                    Some(address) => nodes.insert(*id, (*address).to_owned()),
+                    None => nodes.remove(id),
+                };
             }
             StoreOperation::Restore { id, step } => {
                 if let Err(error) = self.restore(*id, step) {
@@ -184,8 +215,11 @@ impl Data {
                 }
             }
             StoreOperation::Rename { from, to, replace } => {
-                self.keys(run.database).get(from).ok_or("ERR no such key")?;
-                let is_done = from != to && self.copy(from, (run.database, to), *replace, run)?;
+                if !self.has(run.database, from) {
+                    return Err("ERR no such key");
+                }
+
+                let is_done = from != to && self.copy(from, run.database, to, *replace, run)?;
                 if is_done {
                     self.keys_mut(run.database).remove(from);
                 }
@@ -195,11 +229,12 @@ impl Data {
                 }
             }
             StoreOperation::Copy { from, to, database, replace, is_move } => {
-                let target = (database.unwrap_or(run.database), *to);
-                if target == (run.database, *from) {
+                let target = database.unwrap_or(run.database);
+                if target == run.database && to == from {
                     return Err("ERR source and destination objects are the same");
                 }
-                let is_done = self.copy(from, target, *replace, run)?;
+
+                let is_done = self.copy(from, target, to, *replace, run)?;
                 if is_done && *is_move {
                     self.keys_mut(run.database).remove(from);
                 }
@@ -208,7 +243,9 @@ impl Data {
             }
             StoreOperation::Flush { all: false } => self.keys_mut(run.database).clear(run.level),
             StoreOperation::Flush { all: true } => {
-                (0..).take(DATABASES).for_each(|database| self.keys_mut(database).clear(run.level));
+                for database in (0..).take(DATABASES) {
+                    self.keys_mut(database).clear(run.level);
+                }
             }
             StoreOperation::LoadScript(source) => self.scripts.load(source),
             StoreOperation::PinScript(source) => self.scripts.pin(source)?,
@@ -220,29 +257,36 @@ impl Data {
             }
             _ => return self.try_read(operation, run),
         }
+
         run.replies.ok();
         Ok(())
     }
 
     fn sweep(&mut self, before: ClusterMillis, most: usize) {
-        self.databases.iter_mut().fold(most, |left, keys| left - keys.sweep(before, left));
+        let mut left = most;
+        for keys in &mut self.databases {
+            left -= keys.sweep(before, left);
+        }
     }
 
-    /// Returns whether the key exists, and the target was free or may be replaced.
+    /// Copies `from` of the run's database to `to` in `database`. Returns whether the key exists, and the target
+    /// was free or may be replaced.
     fn copy(
         &mut self,
         from: Text<'_>,
-        (database, to): (u8, Text<'_>),
+        database: u8,
+        to: Text<'_>,
         replace: bool,
         run: &BatchRun<'_>,
     ) -> StoreResult<bool> {
-        let is_free = replace || !self.has(database, to);
-        let Some(record) = self.keys(run.database).get(from).filter(|_| is_free) else {
+        if !replace && self.has(database, to) {
             return Ok(false);
-        };
+        }
+        let Some(record) = self.keys(run.database).get(from) else { return Ok(false) };
         if to.len() > MODEST_NAME && to.len() + record.content_bytes() > LONGEST_REQUEST {
             return Err("ERR the new name is too long: a key and its value have 32 MiB");
         }
+
         let record = record.with_key(to);
         self.keys_mut(database).note_replacement(to);
         self.keys_mut(database).put(record);
@@ -251,6 +295,12 @@ impl Data {
 }
 
 impl Keys {
+    fn set_all(&mut self, pairs: &[(Text<'_>, Text<'_>)]) {
+        for (key, value) in pairs {
+            self.put(KeyRecord::new(key, value, None));
+        }
+    }
+
     fn add(
         &mut self,
         key: &[u8],
@@ -259,9 +309,11 @@ impl Keys {
     ) -> StoreResult<i64> {
         let before = self.string(key)?;
         let number = before.map_or(Some(0), |record| parse(record.value()));
-        let sum = number.ok_or("ERR value is not an integer or out of range")?.checked_add(amount);
-        let sum = sum.ok_or("ERR increment or decrement would overflow")?;
-        self.put(KeyRecord::new(key, sum.to_string().as_bytes(), before.and_then(KeyRecord::end)));
+        let number = number.ok_or("ERR value is not an integer or out of range")?;
+        let sum = number.checked_add(amount).ok_or("ERR increment or decrement would overflow")?;
+
+        let end = before.and_then(KeyRecord::end);
+        self.put(KeyRecord::new(key, sum.to_string().as_bytes(), end));
         Ok(sum)
     }
 
@@ -282,12 +334,16 @@ impl Keys {
             EndCondition::Later => before.is_some_and(|before| end > before),
             EndCondition::Earlier => before.is_none_or(|before| end < before),
         });
-        if holds && end > now {
+        if !holds {
+            return false;
+        }
+
+        if end > now {
             self.put(record.with_end(Some(end)));
-        } else if holds {
+        } else {
             self.remove(key);
         }
-        holds
+        true
     }
 }
 
