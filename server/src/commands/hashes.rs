@@ -10,6 +10,7 @@ pub(super) fn parse<'a>(name: &str, texts: Vec<Text<'a>>) -> Parsed<'a> {
     let [key, arguments @ ..] = &texts[..] else { return Err(wrong_arguments(name)) };
     let read = |read| StoreOperation::ReadHash { key, read };
     let write = |write| StoreOperation::WriteHash { key, write };
+
     Ok(match (name, arguments) {
         ("HGET", [field]) => read(HashRead::Get(field)),
         ("HMGET", fields) => read(HashRead::GetSome(fields.to_vec())),
@@ -39,7 +40,8 @@ pub(super) fn parse<'a>(name: &str, texts: Vec<Text<'a>>) -> Parsed<'a> {
         ("HDEL", fields) => write(HashWrite::Delete(fields.to_vec())),
         ("HINCRBY", [field, amount]) => write(HashWrite::Increment(field, number(amount)?)),
         ("HINCRBYFLOAT", [field, amount]) => {
-            if float(amount).ok_or("ERR value is not a valid float")?.is_infinite() {
+            let number = float(amount).ok_or("ERR value is not a valid float")?;
+            if number.is_infinite() {
                 return Err("ERR value is NaN or Infinity".to_owned());
             }
             write(HashWrite::IncrementFloat(field, amount))

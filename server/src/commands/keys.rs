@@ -18,12 +18,7 @@ pub(super) fn parse<'a>(name: &str, texts: Vec<Text<'a>>) -> Parsed<'a> {
         ("SELECT", [number]) => StoreOperation::Select(database(number)?),
         ("SCAN", [cursor, options @ ..]) => {
             let (page, kind) = scan(cursor, options, "TYPE")?;
-            let kinds = ["string", "hash", "list", "set", "zset", "stream"];
-            let known = |kind: Text<'_>| {
-                keyword(kind, &kinds)
-                    .ok_or_else(|| format!("ERR unknown type name '{}'", shown(kind)))
-            };
-            StoreOperation::Scan { page, kind: kind.map(known).transpose()? }
+            StoreOperation::Scan { page, kind: kind.map(known_kind).transpose()? }
         }
         ("RENAME" | "RENAMENX", [from, to]) => {
             StoreOperation::Rename { from, to, replace: name == "RENAME" }
@@ -32,22 +27,35 @@ pub(super) fn parse<'a>(name: &str, texts: Vec<Text<'a>>) -> Parsed<'a> {
             let database = Some(database(target)?);
             StoreOperation::Copy { from: key, to: key, database, replace: false, is_move: true }
         }
-        ("COPY", [from, to, options @ ..]) => {
-            let (mut target, mut replace, mut options) = (None, false, options.iter());
-            while let Some(option) = options.next() {
-                match keyword(option, &["DB", "REPLACE"]).ok_or(SYNTAX)? {
-                    "DB" => target = Some(database(options.next().ok_or(SYNTAX)?)?),
-                    _ => replace = true,
-                }
-            }
-            StoreOperation::Copy { from, to, database: target, replace, is_move: false }
-        }
+        ("COPY", [from, to, options @ ..]) => copy_with(from, to, options)?,
         ("FLUSHDB" | "FLUSHALL", options) if is_flush_mode(options) => {
             StoreOperation::Flush { all: name == "FLUSHALL" }
         }
         ("FLUSHDB" | "FLUSHALL", _) => return Err(SYNTAX.to_owned()),
         _ => return Err(wrong_arguments(name)),
     })
+}
+
+/// The argument of `TYPE` in `SCAN`.
+fn known_kind(kind: Text<'_>) -> Result<&'static str, ErrorReply> {
+    keyword(kind, &["string", "hash", "list", "set", "zset", "stream"])
+        .ok_or_else(|| format!("ERR unknown type name '{}'", shown(kind)))
+}
+
+/// `COPY` with its options.
+fn copy_with<'a>(from: Text<'a>, to: Text<'a>, options: &[Text<'a>]) -> Parsed<'a> {
+    let mut target = None;
+    let mut replace = false;
+
+    let mut options = options.iter();
+    while let Some(option) = options.next() {
+        match keyword(option, &["DB", "REPLACE"]).ok_or(SYNTAX)? {
+            "DB" => target = Some(database(options.next().ok_or(SYNTAX)?)?),
+            _ => replace = true,
+        }
+    }
+
+    Ok(StoreOperation::Copy { from, to, database: target, replace, is_move: false })
 }
 
 /// The arguments of `SCAN` or `HSCAN`. Also returns the last word of the command's `own` option.
@@ -57,21 +65,24 @@ pub(super) fn scan<'a>(
     own: &'static str,
 ) -> Result<(ScanPage<'a>, Option<Text<'a>>), ErrorReply> {
     let cursor = std::str::from_utf8(cursor).ok().and_then(parse_cursor);
-    let mut page =
-        ScanPage { cursor: cursor.ok_or("ERR invalid cursor")?, count: 10, pattern: None };
-    let (mut found, mut options) = (None, options.iter().copied());
+    let cursor = cursor.ok_or("ERR invalid cursor")?;
+    let mut page = ScanPage { cursor, count: 10, pattern: None };
+    let mut found = None;
+
+    let mut options = options.iter().copied();
     while let Some(option) = options.next() {
         let name = keyword(option, &["MATCH", "COUNT", own]).ok_or(SYNTAX)?;
         let argument = if name == "NOVALUES" { option } else { options.next().ok_or(SYNTAX)? };
         match name {
             "MATCH" => page.pattern = Some(argument),
-            "COUNT" => {
-                page.count =
-                    number(argument)?.try_into().ok().filter(|it| *it > 0).ok_or(SYNTAX)?;
-            }
+            "COUNT" => match number(argument)? {
+                count @ 1.. => page.count = count.cast_unsigned(),
+                _ => return Err(SYNTAX.to_owned()),
+            },
             _ => found = Some(argument),
         }
     }
+
     Ok((page, found))
 }
 
@@ -79,5 +90,8 @@ pub(super) fn scan<'a>(
 fn parse_cursor(text: &str) -> Option<u64> {
     let Some(mantissa) = text.strip_suffix("e+14") else { return text.parse().ok() };
     let (first, rest) = mantissa.split_once('.').unwrap_or((mantissa, ""));
-    format!("{first}{rest:0<14}").parse().ok().filter(|_| first.len() == 1 && rest.len() <= 14)
+    if first.len() != 1 || rest.len() > 14 {
+        return None;
+    }
+    format!("{first}{rest:0<14}").parse().ok()
 }

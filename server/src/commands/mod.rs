@@ -48,27 +48,37 @@ pub(crate) struct ScriptCommand<'a> {
 /// before it queues a command in a transaction.
 pub(crate) fn find(words: &[&[u8]]) -> Result<&'static CommandSpec, ErrorReply> {
     let mut command = named(words[0]).ok_or_else(|| unknown(words))?;
-    if let (
-        name @ ("CLIENT" | "CONFIG" | "COMMAND" | "SCRIPT" | "SENTINEL" | "PUBSUB"),
-        Some(second),
-    ) = (command.name, words.get(1))
-    {
-        let sub = |it: &CommandSpec| it.name.strip_prefix(name)?.strip_prefix('|');
-        let is_it = |it: &&CommandSpec| sub(it).is_some_and(|it| is(it, second));
-        let unknown = || match is("HELP", second) {
-            true => {
-                let all: Vec<&str> = COMMANDS.iter().filter_map(sub).collect();
-                format!("ERR this server has no help, and these subcommands: {}", all.join(", "))
-            }
-            false => format!("ERR unknown subcommand '{}'. Try {name} HELP.", shown(second)),
-        };
-        command = COMMANDS.iter().find(is_it).ok_or_else(unknown)?;
+
+    let has_subcommands =
+        matches!(command.name, "CLIENT" | "CONFIG" | "COMMAND" | "SCRIPT" | "SENTINEL" | "PUBSUB");
+    if has_subcommands && let Some(second) = words.get(1) {
+        command = subcommand(command.name, second)?;
     }
+
     let count = words.len().cast_signed();
-    match count == command.arity || command.arity < 0 && count >= -command.arity {
-        true => Ok(command),
-        false => Err(wrong_arguments(command.name)),
+    let fits = if command.arity < 0 { count >= -command.arity } else { count == command.arity };
+    if fits { Ok(command) } else { Err(wrong_arguments(command.name)) }
+}
+
+fn subcommand(parent: &str, word: &[u8]) -> Result<&'static CommandSpec, ErrorReply> {
+    if let Some((_, command)) = subcommands(parent).find(|(name, _)| is(name, word)) {
+        return Ok(command);
     }
+
+    if is("HELP", word) {
+        let all: Vec<&str> = subcommands(parent).map(|(name, _)| name).collect();
+        let all = all.join(", ");
+        return Err(format!("ERR this server has no help, and these subcommands: {all}"));
+    }
+    Err(format!("ERR unknown subcommand '{}'. Try {parent} HELP.", shown(word)))
+}
+
+/// The subcommands of a command, each after its second word.
+fn subcommands(parent: &str) -> impl Iterator<Item = (&'static str, &'static CommandSpec)> {
+    COMMANDS.iter().filter_map(move |command| {
+        let name = command.name.strip_prefix(parent)?.strip_prefix('|')?;
+        Some((name, command))
+    })
 }
 
 /// The command with this first word.
@@ -79,7 +89,8 @@ pub(crate) fn named(word: &[u8]) -> Option<&'static CommandSpec> {
 fn unknown(words: &[&[u8]]) -> ErrorReply {
     let arguments: String =
         words[1..].iter().take(8).map(|word| format!("'{}' ", shown(word))).collect();
-    let (name, why) = (shown(words[0]), why_absent(words[0]).unwrap_or_default());
+    let name = shown(words[0]);
+    let why = why_absent(words[0]).unwrap_or_default();
     format!("ERR unknown command '{name}', with args beginning with: {arguments}{why}")
 }
 
@@ -92,6 +103,7 @@ pub(crate) fn why_absent(word: &[u8]) -> Option<String> {
 /// What the command asks for. `command` comes from [`find`].
 pub(crate) fn parse<'a>(command: &CommandSpec, arguments: &[&'a [u8]]) -> ParsedCommand<'a> {
     let texts = || arguments.iter().map(|argument| Bytes::new(argument)).collect();
+
     let parsed = match (command.group, command.name) {
         (CommandGroup::Strings, name) => strings::parse(name, texts()).map(ParsedCommand::Store),
         (CommandGroup::Expiry, name) => {
@@ -101,7 +113,8 @@ pub(crate) fn parse<'a>(command: &CommandSpec, arguments: &[&'a [u8]]) -> Parsed
         (CommandGroup::Hashes, name) => hashes::parse(name, texts()).map(ParsedCommand::Store),
         (CommandGroup::Scripts, name) => parse_script(name, texts()),
         (CommandGroup::Messages, "PUBLISH") => {
-            let (channel, payload) = (Bytes::new(arguments[0]), Bytes::new(arguments[1]));
+            let channel = Bytes::new(arguments[0]);
+            let payload = Bytes::new(arguments[1]);
             Ok(ParsedCommand::Store(StoreOperation::Publish { channel, payload }))
         }
         (CommandGroup::Transactions | CommandGroup::Messages | CommandGroup::Connection, _) => {
@@ -127,7 +140,9 @@ pub(crate) fn known(mut requests: &[u8]) -> impl Iterator<Item = KnownRequest<'_
         let (words, length) = request::arguments(requests)?;
         let command = find(&words).ok()?;
         requests = &requests[length..];
-        Some(KnownRequest { command, parsed: parse(command, &words[1..]), words, length })
+
+        let parsed = parse(command, &words[1..]);
+        Some(KnownRequest { command, words, parsed, length })
     })
 }
 
@@ -142,18 +157,22 @@ fn parse_script<'a>(name: &str, texts: Vec<Text<'a>>) -> Result<ParsedCommand<'a
         ("SCRIPT|FLUSH", _) => return Err("ERR SCRIPT FLUSH only support SYNC|ASYNC option".into()),
         ("SCRIPT|LOAD", [_, script]) => (*script, None),
         (_, [script, count, rest @ ..]) => {
-            let count = usize::try_from(number(count)?);
-            let count = count.map_err(|_| "ERR Number of keys can't be negative")?;
+            let Ok(count) = usize::try_from(number(count)?) else {
+                return Err("ERR Number of keys can't be negative".into());
+            };
             let too_many = "ERR Number of keys can't be greater than number of args";
             let (keys, arguments) = rest.split_at_checked(count).ok_or(too_many)?;
             (*script, Some((keys.to_vec(), arguments.to_vec())))
         }
         _ => return Err(wrong_arguments(name)),
     };
+
     if script.len() > LONGEST_SCRIPT {
         return Err(format!("ERR the script is too long: the limit is {LONGEST_SCRIPT} bytes"));
     }
-    let (is_digest, may_write) = (name.starts_with("EVALSHA"), !name.ends_with("_RO"));
+
+    let is_digest = name.starts_with("EVALSHA");
+    let may_write = !name.ends_with("_RO");
     Ok(ParsedCommand::Script(ScriptCommand { script, is_digest, inputs, may_write }))
 }
 
@@ -170,8 +189,10 @@ fn pairs<'a>(name: &str, texts: &[Text<'a>]) -> Result<Vec<(Text<'a>, Text<'a>)>
 }
 
 fn database(text: Text<'_>) -> Result<u8, ErrorReply> {
-    let database = u8::try_from(number(text)?).ok().filter(|it| usize::from(*it) < DATABASES);
-    database.ok_or_else(|| "ERR DB index is out of range".to_owned())
+    match u8::try_from(number(text)?) {
+        Ok(database) if usize::from(database) < DATABASES => Ok(database),
+        _ => Err("ERR DB index is out of range".to_owned()),
+    }
 }
 
 /// A random number. It is part of the operation, so every node makes the same choice.

@@ -15,7 +15,9 @@ pub(super) fn parse<'a>(name: &str, texts: Vec<Text<'a>>) -> Parsed<'a> {
         expiry,
         reply,
     };
-    let (never, write) = (Expiry::Never, |key, write| StoreOperation::WriteString { key, write });
+    let write = |key, write| StoreOperation::WriteString { key, write };
+    let never = Expiry::Never;
+
     Ok(match (name, &texts[..]) {
         ("GET", [key]) => StoreOperation::Get(key),
         ("SET", [key, value, options @ ..]) => set_with(key, value, options)?,
@@ -95,13 +97,18 @@ fn expiry(command: &str, option: Option<(&str, Text<'_>)>) -> Result<Expiry, Err
 
 /// `GETEX`. Its option may come again.
 fn get_with<'a>(key: Text<'a>, options: &[Text<'a>]) -> Parsed<'a> {
-    let (mut end, mut options) = (None, options.iter().copied());
+    let mut end = None;
+
+    let mut options = options.iter().copied();
     while let Some(option) = options.next() {
-        let name = keyword(option, &["EX", "PX", "EXAT", "PXAT", "PERSIST"]);
-        let name =
-            name.filter(|name| end.is_none_or(|(before, _)| before == *name)).ok_or(SYNTAX)?;
-        end = Some((name, if name == "PERSIST" { option } else { options.next().ok_or(SYNTAX)? }));
+        let name = keyword(option, &["EX", "PX", "EXAT", "PXAT", "PERSIST"]).ok_or(SYNTAX)?;
+        if end.is_some_and(|(before, _)| before != name) {
+            return Err(SYNTAX.to_owned());
+        }
+        let argument = if name == "PERSIST" { option } else { options.next().ok_or(SYNTAX)? };
+        end = Some((name, argument));
     }
+
     match end {
         None => Ok(StoreOperation::Get(key)),
         Some(_) => Ok(StoreOperation::GetAndExpire { key, expiry: expiry("GETEX", end)? }),
@@ -110,7 +117,11 @@ fn get_with<'a>(key: Text<'a>, options: &[Text<'a>]) -> Parsed<'a> {
 
 /// The options of `LCS`.
 fn common_reply(options: &[Text<'_>]) -> Result<CommonReply, ErrorReply> {
-    let (mut length, mut pieces, mut least, mut lengths) = (false, false, 0, false);
+    let mut length = false;
+    let mut pieces = false;
+    let mut least = 0;
+    let mut lengths = false;
+
     let mut options = options.iter();
     while let Some(option) = options.next() {
         match keyword(option, &["LEN", "IDX", "WITHMATCHLEN", "MINMATCHLEN"]).ok_or(SYNTAX)? {
@@ -120,6 +131,7 @@ fn common_reply(options: &[Text<'_>]) -> Result<CommonReply, ErrorReply> {
             _ => least = number(options.next().ok_or(SYNTAX)?)?.try_into().unwrap_or(0),
         }
     }
+
     match (length, pieces) {
         (true, true) => {
             Err("ERR If you want both the length and indexes, please just use IDX.".into())
@@ -132,13 +144,12 @@ fn common_reply(options: &[Text<'_>]) -> Result<CommonReply, ErrorReply> {
 
 /// `SET` with its options: `NX`, `XX` or `IFEQ value`; `GET`; `EX`, `PX`, `EXAT`, `PXAT` or `KEEPTTL`. An
 /// option may come again, but not together with another one of its group.
-fn set_with<'a>(
-    key: Text<'a>,
-    value: Text<'a>,
-    options: &[Text<'a>],
-) -> Result<StoreOperation<'a>, ErrorReply> {
-    let (mut condition, mut reply) = (SetCondition::Always, SetReply::Done);
-    let (mut end, mut options) = (None, options.iter().copied());
+fn set_with<'a>(key: Text<'a>, value: Text<'a>, options: &[Text<'a>]) -> Parsed<'a> {
+    let mut condition = SetCondition::Always;
+    let mut reply = SetReply::Done;
+    let mut end = None;
+
+    let mut options = options.iter().copied();
     while let Some(option) = options.next() {
         let names = ["NX", "XX", "IFEQ", "GET", "KEEPTTL", "EX", "PX", "EXAT", "PXAT"];
         let name = keyword(option, &names).ok_or(SYNTAX)?;
@@ -157,6 +168,7 @@ fn set_with<'a>(
             _ => end = Some((name, options.next().ok_or(SYNTAX)?)),
         }
     }
+
     let expiry = expiry("SET", end)?;
     Ok(StoreOperation::Set { key, value, condition, expiry, reply })
 }
@@ -172,8 +184,11 @@ fn end_conditions(options: &[Text<'_>]) -> Result<Vec<EndCondition>, ErrorReply>
             Some(_) => EndCondition::Earlier,
             None => return Err(format!("ERR Unsupported option {}", shown(option))),
         };
-        conditions.extend((!conditions.contains(&condition)).then_some(condition));
+        if !conditions.contains(&condition) {
+            conditions.push(condition);
+        }
     }
+
     if conditions.contains(&EndCondition::Absent) && conditions.len() > 1 {
         return Err(
             "ERR NX and XX, GT or LT options at the same time are not compatible".to_owned()
@@ -192,8 +207,10 @@ fn millis(name: &str, text: Text<'_>, unit: TimeUnit, from: u64) -> Result<i64, 
 }
 
 fn positive(name: &str, text: Text<'_>, unit: TimeUnit, from: u64) -> Result<u64, ErrorReply> {
-    let millis = u64::try_from(millis(name, text, unit, from)?).ok();
-    millis.filter(|millis| *millis > 0).ok_or_else(|| bad_expiry(name))
+    match millis(name, text, unit, from)? {
+        millis @ 1.. => Ok(millis.cast_unsigned()),
+        _ => Err(bad_expiry(name)),
+    }
 }
 
 fn bad_expiry(name: &str) -> ErrorReply {

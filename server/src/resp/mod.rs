@@ -66,10 +66,12 @@ impl RespReplies {
 
     /// Text for people, with several lines.
     pub(crate) fn text(&mut self, text: &str) {
-        let start = self.bytes.len();
         if self.protocol == RespVersion::Resp2 {
             return self.bulk(text);
         }
+
+        // A verbatim string differs from a bulk string only in its first byte.
+        let start = self.bytes.len();
         self.bulk(format!("txt:{text}"));
         self.bytes[start] = b'=';
     }
@@ -124,18 +126,23 @@ impl RespReplies {
 
 /// The number of bytes of the first reply. Replies of the store and of scripts are lines, strings, lists and maps.
 pub(crate) fn reply_length(replies: &[u8]) -> usize {
-    let (mut at, mut missing) = (0, 1);
+    let mut at = 0;
+    let mut missing = 1;
+
     while missing > 0
         && let Some(end) = replies.iter().skip(at).position(|byte| *byte == b'\r')
     {
         let number = replies.get(at + 1..at + end).and_then(request::integer);
-        match (replies[at], number.and_then(|number| usize::try_from(number).ok())) {
+        let number = number.and_then(|number| usize::try_from(number).ok());
+        match (replies[at], number) {
             (b'$', Some(length)) => at += length + 2,
             (b'*' | b'~', Some(count)) => missing += count,
             (b'%', Some(count)) => missing += 2 * count,
             _ => {}
         }
-        (at, missing) = (at + end + 2, missing - 1);
+        at += end + 2;
+        missing -= 1;
     }
+
     at.min(replies.len())
 }

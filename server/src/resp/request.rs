@@ -44,6 +44,7 @@ pub(crate) enum Malformed {
 pub(crate) struct RequestScanner {
     /// The end of the last complete string.
     at: usize,
+    /// How many strings of the request are still to come.
     missing: usize,
 }
 
@@ -61,17 +62,24 @@ impl RequestScanner {
                 put(&words(first)?, out);
                 return Ok(Some(length));
             };
+
             // Redis takes a negative number of arguments for an empty request.
             match usize::try_from(integer(count).ok_or(Malformed::Count)?) {
                 Ok(0) | Err(_) => return Ok(Some(length)),
                 Ok(count) if count > MOST_ARGUMENTS => return Err(Malformed::TooLong),
-                Ok(count) => (self.at, self.missing) = (length, count),
+                Ok(count) => {
+                    self.at = length;
+                    self.missing = count;
+                }
             }
         }
+
         while self.missing > 0 {
             let Some((_, end)) = string(bytes, self.at)? else { return Ok(None) };
-            (self.at, self.missing) = (end, self.missing - 1);
+            self.at = end;
+            self.missing -= 1;
         }
+
         let length = std::mem::take(&mut self.at);
         out.extend_from_slice(&bytes[..length]);
         Ok(Some(length))
@@ -83,6 +91,7 @@ impl RequestScanner {
 pub(crate) fn arguments(requests: &[u8]) -> Option<(Vec<&[u8]>, usize)> {
     let (first, mut at) = line(requests).ok()??;
     let count = usize::try_from(integer(first.get(1..)?)?).ok()?;
+
     let mut arguments = Vec::with_capacity(count);
     for _ in 0..count {
         let (argument, end) = string(requests, at).ok()??;
@@ -96,7 +105,10 @@ pub(crate) fn arguments(requests: &[u8]) -> Option<(Vec<&[u8]>, usize)> {
 pub(crate) fn integer(text: &[u8]) -> Option<i64> {
     let is_plain = matches!(text, b"0" | [b'1'..=b'9', ..] | [b'-', b'1'..=b'9', ..]);
     // The length comes first, so that a long value costs no time.
-    std::str::from_utf8((is_plain && text.len() <= 20).then_some(text)?).ok()?.parse().ok()
+    if !is_plain || text.len() > 20 {
+        return None;
+    }
+    std::str::from_utf8(text).ok()?.parse().ok()
 }
 
 /// The string that begins at `at`, and the place after it.
@@ -104,11 +116,14 @@ fn string(bytes: &[u8], at: usize) -> Result<Option<(&[u8], usize)>, Malformed> 
     let Some((head, length)) = line(&bytes[at..])? else { return Ok(None) };
     let digits = head.strip_prefix(b"$").ok_or(Malformed::NotString(bytes[at]))?;
     let size = integer(digits).and_then(|size| usize::try_from(size).ok());
+    let size = size.ok_or(Malformed::Length)?;
+
     let begin = at + length;
-    let end = begin.saturating_add(size.ok_or(Malformed::Length)?);
+    let end = begin.saturating_add(size);
     if end > LONGEST_REQUEST {
         return Err(Malformed::TooLong);
     }
+
     match bytes.get(end..end + 2) {
         None => Ok(None),
         Some(b"\r\n") => Ok(Some((&bytes[begin..end], end + 2))),
@@ -133,9 +148,13 @@ fn words(mut line: &[u8]) -> Result<Vec<Vec<u8>>, Malformed> {
     if is_http(line) {
         return Err(Malformed::Http);
     }
-    let (mut words, mut word, mut quote) = (Vec::new(), None::<Vec<u8>>, None);
-    let digit = |byte: &u8| char::from(*byte).to_digit(16).unwrap_or_default() as u8;
+
+    let mut words = Vec::new();
+    let mut word: Option<Vec<u8>> = None;
+    let mut quote = None;
+
     loop {
+        // The byte that the word gains, if any, and how many bytes of the line stand for it.
         let (byte, length) = match (quote, line) {
             (Some(_), []) => return Err(Malformed::Quotes),
             (None, []) => return Ok(words.into_iter().chain(word).collect()),
@@ -155,17 +174,32 @@ fn words(mut line: &[u8]) -> Result<Vec<Vec<u8>>, Malformed> {
             (Some(b'"'), [b'\\', b'x', high, low, ..])
                 if high.is_ascii_hexdigit() && low.is_ascii_hexdigit() =>
             {
-                (Some(digit(high) << 4 | digit(low)), 4)
+                (Some((hex_digit(*high) << 4) | hex_digit(*low)), 4)
             }
-            (Some(b'"'), [b'\\', escaped, ..]) => {
-                let place = b"nrtba".iter().position(|letter| letter == escaped);
-                (Some(place.map_or(*escaped, |place| b"\n\r\t\x08\x07"[place])), 2)
-            }
+            (Some(b'"'), [b'\\', letter, ..]) => (Some(unescaped(*letter)), 2),
             (Some(b'\''), [b'\\', b'\'', ..]) => (Some(b'\''), 2),
             (_, [byte, ..]) => (Some(*byte), 1),
         };
+
+        // A quote alone begins a word too, so `""` is an empty one.
         word.get_or_insert_default().extend(byte);
         line = &line[length..];
+    }
+}
+
+fn hex_digit(byte: u8) -> u8 {
+    char::from(byte).to_digit(16).unwrap_or_default() as u8
+}
+
+/// The byte that a letter stands for after a backslash.
+fn unescaped(letter: u8) -> u8 {
+    match letter {
+        b'n' => b'\n',
+        b'r' => b'\r',
+        b't' => b'\t',
+        b'b' => 0x08,
+        b'a' => 0x07,
+        other => other,
     }
 }
 
@@ -174,10 +208,13 @@ fn is_http(line: &[u8]) -> bool {
     let words: Vec<&[u8]> = line.splitn(4, |byte| *byte == b' ').collect();
     let is = |name: &&str| words[0].eq_ignore_ascii_case(name.as_bytes());
     let has_version = matches!(words[..], [_, _, version] if version.starts_with(b"HTTP/"));
+
+    // `GET` is also a command of Redis, so the version has to tell.
     ["POST", "Host:"].iter().any(is)
-        || has_version && ["GET", "HEAD", "PUT", "PATCH", "DELETE", "OPTIONS"].iter().any(is)
+        || (has_version && ["GET", "HEAD", "PUT", "PATCH", "DELETE", "OPTIONS"].iter().any(is))
 }
 
+/// Appends the words as a request. No words are no request.
 fn put(words: &[Vec<u8>], out: &mut Vec<u8>) {
     if !words.is_empty() {
         out.extend_from_slice(format!("*{}\r\n", words.len()).as_bytes());
