@@ -32,21 +32,29 @@ fn returned(outcome: Result<Value, JsonError>) -> mlua::Result<(Value, Option<St
 }
 
 pub(super) fn encode(lua: &Lua, value: Value) -> mlua::Result<(Value, Option<String>)> {
-    let mut text = Vec::new();
-    returned(
-        write(lua, &value, 0, &mut text).and_then(|()| Ok(Value::String(lua.create_string(text)?))),
-    )
+    returned(to_json(lua, &value))
 }
 
 pub(super) fn decode(lua: &Lua, text: Value) -> mlua::Result<(Value, Option<String>)> {
     let Some(text) = lua.coerce_string(text)? else {
         return Ok((Value::Nil, Some("bad argument #1 to 'decode' (string expected)".to_owned())));
     };
-    let mut reader = JsonReader { lua, text: &text.as_bytes(), at: 0 };
-    returned(reader.value(0).and_then(|value| match reader.peek() {
+    returned(from_json(lua, &text.as_bytes()))
+}
+
+fn to_json(lua: &Lua, value: &Value) -> Result<Value, JsonError> {
+    let mut text = Vec::new();
+    write(lua, value, 0, &mut text)?;
+    Ok(Value::String(lua.create_string(text)?))
+}
+
+fn from_json(lua: &Lua, text: &[u8]) -> Result<Value, JsonError> {
+    let mut reader = JsonReader { lua, text, at: 0 };
+    let value = reader.value(0)?;
+    match reader.peek() {
         None => Ok(value),
         Some(_) => Err(reader.expected("the end")),
-    }))
+    }
 }
 
 fn cannot(what: &str) -> JsonError {
@@ -57,6 +65,7 @@ fn write(lua: &Lua, value: &Value, depth: usize, out: &mut Vec<u8>) -> Result<()
     if out.len() > LONGEST_REPLY {
         return Err(mlua::Error::MemoryError(String::new()).into());
     }
+
     match value {
         Value::Nil | Value::LightUserData(_) => out.extend(b"null"),
         Value::Boolean(it) => out.extend(it.to_string().bytes()),
@@ -65,9 +74,9 @@ fn write(lua: &Lua, value: &Value, depth: usize, out: &mut Vec<u8>) -> Result<()
         }
         // Lua prints 14 digits, as cjson does.
         Value::Integer(_) | Value::Number(_) => {
-            lua.coerce_string(value.clone())?
-                .into_iter()
-                .for_each(|it| out.extend(&*it.as_bytes()));
+            if let Some(text) = lua.coerce_string(value.clone())? {
+                out.extend(&*text.as_bytes());
+            }
         }
         Value::String(text) => write_string(text, out),
         Value::Table(_) if depth >= DEEPEST => return Err(cannot("table: excessive nesting")),
@@ -77,40 +86,56 @@ fn write(lua: &Lua, value: &Value, depth: usize, out: &mut Vec<u8>) -> Result<()
     Ok(())
 }
 
+/// A table is an array if it has keys, and all are positive integers. Otherwise it is an object.
 fn write_table(lua: &Lua, table: &Table, depth: usize, out: &mut Vec<u8>) -> Result<(), JsonError> {
-    let (mut count, mut last) = (0, Some(0));
+    let mut count = 0;
+    let mut last = 0;
+    let mut has_only_positions = true;
     table.for_each(|key: Value, _: Value| {
         count += 1;
-        last = last.zip(key.as_integer().filter(|it| *it > 0)).map(|(last, it)| it.max(last));
+        match key.as_integer() {
+            Some(position @ 1..) => last = position.max(last),
+            _ => has_only_positions = false,
+        }
         Ok(())
     })?;
-    match last.filter(|last| *last > 0) {
-        Some(last) if last > 10 && last > 2 * count => {
-            return Err(cannot("table: excessively sparse array"));
-        }
-        Some(last) => {
-            for position in 1..=last {
-                out.push(if position == 1 { b'[' } else { b',' });
-                write(lua, &table.raw_get(position)?, depth, out)?;
-            }
-            out.push(b']');
-        }
-        None => {
-            out.push(b'{');
-            for (position, pair) in table.pairs::<Value, Value>().enumerate() {
-                let (key, value) = pair?;
-                let key = lua.coerce_string(key)?;
-                out.extend((position > 0).then_some(b','));
-                write_string(
-                    &key.ok_or_else(|| cannot("table: key must be a number or string"))?,
-                    out,
-                );
-                out.push(b':');
-                write(lua, &value, depth, out)?;
-            }
-            out.push(b'}');
-        }
+
+    if count == 0 || !has_only_positions {
+        return write_object(lua, table, depth, out);
     }
+    if last > 10 && last > 2 * count {
+        return Err(cannot("table: excessively sparse array"));
+    }
+
+    for position in 1..=last {
+        out.push(if position == 1 { b'[' } else { b',' });
+        write(lua, &table.raw_get(position)?, depth, out)?;
+    }
+    out.push(b']');
+    Ok(())
+}
+
+fn write_object(
+    lua: &Lua,
+    table: &Table,
+    depth: usize,
+    out: &mut Vec<u8>,
+) -> Result<(), JsonError> {
+    out.push(b'{');
+    for (position, pair) in table.pairs::<Value, Value>().enumerate() {
+        let (key, value) = pair?;
+        let Some(key) = lua.coerce_string(key)? else {
+            return Err(cannot("table: key must be a number or string"));
+        };
+
+        if position > 0 {
+            out.push(b',');
+        }
+        write_string(&key, out);
+        out.push(b':');
+        write(lua, &value, depth, out)?;
+    }
+    out.push(b'}');
     Ok(())
 }
 
@@ -139,37 +164,45 @@ impl JsonReader<'_> {
             Some(b'[' | b'{') if depth >= DEEPEST => Err(self.expected("less nesting")),
             Some(b'[') => self.table(b']', depth + 1),
             Some(b'{') => self.table(b'}', depth + 1),
-            _ => {
-                let is_word = |byte: &&u8| byte.is_ascii_alphanumeric() || b"+-.".contains(byte);
-                let word = &self.text[self.at..]
-                    [..self.text[self.at..].iter().take_while(is_word).count()];
-                let value = match std::str::from_utf8(word).unwrap_or_default() {
-                    "null" => Value::NULL,
-                    "true" => Value::Boolean(true),
-                    "false" => Value::Boolean(false),
-                    number => Value::Number(number.parse().map_err(|_| self.expected("value"))?),
-                };
-                self.at += word.len();
-                Ok(value)
-            }
+            _ => self.word(),
         }
+    }
+
+    /// A number, a boolean or null.
+    fn word(&mut self) -> Result<Value, JsonError> {
+        let rest = &self.text[self.at..];
+        let is_in_word = |byte: &&u8| byte.is_ascii_alphanumeric() || b"+-.".contains(byte);
+        let length = rest.iter().take_while(is_in_word).count();
+
+        let value = match std::str::from_utf8(&rest[..length]).unwrap_or_default() {
+            "null" => Value::NULL,
+            "true" => Value::Boolean(true),
+            "false" => Value::Boolean(false),
+            number => Value::Number(number.parse().map_err(|_| self.expected("value"))?),
+        };
+        self.at += length;
+        Ok(value)
     }
 
     /// An array or an object, which ends with `close`.
     fn table(&mut self, close: u8, depth: usize) -> Result<Value, JsonError> {
-        let (table, mut position) = (self.lua.create_table()?, 0);
+        let table = self.lua.create_table()?;
+        let mut position = 0;
         self.at += 1;
+
         while !self.skip(close) {
             if position > 0 && !self.skip(b',') {
                 return Err(self.expected("comma or end"));
             }
             position += 1;
+
             let key = if close == b']' { Value::Integer(position) } else { self.string()? };
             if close == b'}' && !self.skip(b':') {
                 return Err(self.expected("colon"));
             }
             table.raw_set(key, self.value(depth)?)?;
         }
+
         Ok(Value::Table(table))
     }
 
@@ -177,6 +210,7 @@ impl JsonReader<'_> {
         if !self.skip(b'"') {
             return Err(self.expected("object key string"));
         }
+
         let mut bytes = Vec::new();
         loop {
             match &self.text[self.at..] {
@@ -189,7 +223,8 @@ impl JsonReader<'_> {
                 }
                 [b'\\', letter, ..] => {
                     let position = LETTERS.iter().position(|it| it == letter);
-                    bytes.push(ESCAPED[position.ok_or_else(|| self.expected("an escape"))?]);
+                    let position = position.ok_or_else(|| self.expected("an escape"))?;
+                    bytes.push(ESCAPED[position]);
                     self.at += 1;
                 }
                 [byte, ..] => bytes.push(*byte),
@@ -197,6 +232,7 @@ impl JsonReader<'_> {
             self.at += 1;
         }
         self.at += 1;
+
         Ok(Value::String(self.lua.create_string(bytes)?))
     }
 
@@ -204,7 +240,8 @@ impl JsonReader<'_> {
     fn unicode(&mut self) -> Option<String> {
         let mut units = Vec::new();
         while let Some(rest) = self.text[self.at..].strip_prefix(b"\\u") {
-            units.push(u16::from_str_radix(std::str::from_utf8(rest.get(..4)?).ok()?, 16).ok()?);
+            let digits = std::str::from_utf8(rest.get(..4)?).ok()?;
+            units.push(u16::from_str_radix(digits, 16).ok()?);
             self.at += 6;
         }
         String::from_utf16(&units).ok()
@@ -218,7 +255,9 @@ impl JsonReader<'_> {
 
     fn skip(&mut self, byte: u8) -> bool {
         let is_next = self.peek() == Some(byte);
-        self.at += usize::from(is_next);
+        if is_next {
+            self.at += 1;
+        }
         is_next
     }
 

@@ -27,6 +27,7 @@ fn power_of_ten(steps: i32) -> Binary {
         power = power.with_bits(if steps > 0 { 101 } else { 128 });
         power.mantissa = if steps > 0 { power.mantissa * STEP } else { power.mantissa / STEP };
     }
+
     let power = power.with_bits(65);
     Binary { mantissa: power.mantissa.div_ceil(2), exponent: power.exponent + 1 }
 }
@@ -39,6 +40,8 @@ fn interval(number: f64) -> ([u128; 3], i32) {
         0 => (fraction, -1074),
         biased => (fraction + HIDDEN_BIT, biased - 1075),
     };
+
+    // Below a power of two, the numbers lie twice as close.
     let below = if mantissa == HIDDEN_BIT { 1 } else { 2 };
     let quarters = [4 * mantissa - below, 4 * mantissa, 4 * mantissa + 2];
     let shift = quarters[2].leading_zeros() - 64;
@@ -48,12 +51,14 @@ fn interval(number: f64) -> ([u128; 3], i32) {
 /// The significant digits of a finite number above zero, and the power of ten of the last one.
 pub(super) fn digits(number: f64) -> (u128, i32) {
     let (interval, exponent) = interval(number);
+
     // The least power that leaves at most 60 bits after the point.
     let too_low = (-f64::from(exponent + 87) * std::f64::consts::LOG10_2) as i32 / 8 - 2;
     let (steps, power) = (too_low..)
         .map(|steps| (steps, power_of_ten(steps)))
         .find(|(_, power)| exponent + power.exponent + 64 >= -60)
         .expect("the powers grow");
+
     let one = 1_u128 << -(exponent + power.exponent + 64);
     let [lower, middle, upper] = interval.map(|it| (it * power.mantissa + (1 << 63)) >> 64);
 
@@ -65,6 +70,7 @@ pub(super) fn digits(number: f64) -> (u128, i32) {
         let step = one * 10_u128.pow(scale.max(0).unsigned_abs());
         let middle = middle * factor;
         let lowest = lower * factor + u128::from(scale < 0);
+
         let mut digits = upper * factor / step;
         let distance = |digits: u128| (digits * step).abs_diff(middle);
         if digits * step < lowest {
@@ -75,5 +81,6 @@ pub(super) fn digits(number: f64) -> (u128, i32) {
         }
         Some((digits, scale - 4 - 8 * steps))
     };
+
     (-19..=9).rev().find_map(with_last_digit_at).expect("19 digits tell any two numbers apart")
 }

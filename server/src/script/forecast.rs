@@ -11,7 +11,7 @@ use std::time::{Duration, Instant};
 use serde::{Deserialize, Serialize};
 use serde_bytes::{ByteBuf, Bytes};
 
-use super::job::CallLog;
+use super::call_log::CallLog;
 use super::{CallHandler, ScriptEngine, ScriptInput};
 use crate::resp::RespVersion;
 use crate::store::excerpt::DataExcerpt;
@@ -94,26 +94,27 @@ impl ForecastRequest<'_> {
         engine: &mut dyn ScriptEngine,
         slice: Duration,
     ) -> Vec<Option<ScriptForecast>> {
-        let (mut forecasts, began) = (Vec::new(), Instant::now());
-        let Ok(mut data) = self.excerpt.to_data() else { return forecasts };
+        let began = Instant::now();
+        let Ok(mut data) = self.excerpt.to_data() else { return Vec::new() };
         let mut log = CallLog::new(&mut data, self.level, MOST_GROWTH);
+
+        let mut forecasts = Vec::new();
         for (mut database, step) in self.steps {
             match step {
                 // After a failure, the node finds the later forecasts wrong.
                 ForecastStep::Write(write) => {
-                    drop(log.call(&mut database, RespVersion::Resp2, write))
+                    let _ = log.call(&mut database, RespVersion::Resp2, write);
                 }
                 ForecastStep::Script { source, inputs, protocol, may_write } => {
                     let ForecastSource { digest, body, is_read_only } = &self.sources[source];
                     let script =
                         ScriptInput { digest, source: body, inputs: Some(inputs), protocol };
-                    forecasts.push(ScriptForecast::record(
-                        engine,
-                        &script,
-                        &mut |protocol, words| {
-                            log.answer(&mut database, protocol, words, may_write && !is_read_only)
-                        },
-                    ));
+                    let may_write = may_write && !is_read_only;
+                    let answer: CallHandler<'_> = &mut |protocol, words| {
+                        log.answer(&mut database, protocol, words, may_write)
+                    };
+                    forecasts.push(ScriptForecast::record(engine, &script, answer));
+
                     if began.elapsed() >= slice {
                         break;
                     }
@@ -137,12 +138,14 @@ impl ScriptForecast {
             if calls.len() + bytes > FORECAST_BYTES {
                 return Err("the forecast is too long".to_owned());
             }
+
             let words = words.iter().map(|word| Bytes::new(word)).collect();
             let call = ForecastCall { protocol, words, reply: Bytes::new(&reply) };
             calls = postcard::to_extend(&call, std::mem::take(&mut calls))
                 .expect("a call is plain data");
             Ok(reply)
         });
+
         let result = end.ok().filter(|result| calls.len() + result.len() <= FORECAST_BYTES)?;
         Some(ScriptForecast { calls: calls.into(), result: result.into() })
     }
@@ -151,8 +154,9 @@ impl ScriptForecast {
     pub(super) fn confirm(self, answer: CallHandler<'_>) -> Option<Vec<u8>> {
         let mut rest = &self.calls[..];
         while !rest.is_empty() {
-            let call: ForecastCall<'_>;
-            (call, rest) = postcard::take_from_bytes(rest).ok()?;
+            let (call, later) = postcard::take_from_bytes::<ForecastCall<'_>>(rest).ok()?;
+            rest = later;
+
             let words: Vec<&[u8]> = call.words.iter().map(|word| &word[..]).collect();
             if words.is_empty() {
                 return None;

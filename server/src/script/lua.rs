@@ -32,20 +32,7 @@ pub(super) struct Interpreter {
 impl Interpreter {
     pub(super) fn new() -> mlua::Result<Interpreter> {
         let lua = Lua::new_with(StdLib::TABLE | StdLib::STRING | StdLib::MATH, LuaOptions::new())?;
-        let digest = |lua: &Lua, text: Value| {
-            Ok(lua.coerce_string(text)?.map_or_else(|| sha1(b""), |text| sha1(&text.as_bytes())))
-        };
-        let host = lua.create_table()?;
-        host.set("version", REDIS_VERSION)?;
-        host.set("null", Value::NULL)?;
-        host.set("seed", crate::commands::seed() >> 33)?;
-        host.set("sha1", lua.create_function(digest)?)?;
-        host.set("line", lua.create_function(|lua, ()| Ok(line(lua)))?)?;
-        // Called by the handler of errors, this returns the function that has failed.
-        let source = |lua: &Lua, ()| Ok(lua.inspect_stack(2, |it| it.function()));
-        host.set("source", lua.create_function(source)?)?;
-        host.set("encode", lua.create_function(cjson::encode)?)?;
-        host.set("decode", lua.create_function(cjson::decode)?)?;
+        let host = host(&lua)?;
         let (environment, run) =
             lua.load(include_str!("prelude.lua")).set_name("@prelude").call(host)?;
         lua.set_memory_limit(MOST_BYTES)?;
@@ -56,6 +43,7 @@ impl Interpreter {
         if let Some(known) = self.compiled.get(script.digest) {
             return Ok(known.clone());
         }
+
         let chunk = self.lua.load(&script.source[..]).set_name(NAME).set_mode(ChunkMode::Text);
         let function = chunk.set_environment(self.environment.clone()).into_function()?;
         self.compiled.insert(script.digest.to_owned(), function.clone());
@@ -67,43 +55,30 @@ impl Interpreter {
         script: &ScriptInput<'_>,
         call: CallHandler<'_>,
     ) -> mlua::Result<ScriptEnd> {
-        let (function, lua) = (self.compile(script)?, &self.lua);
+        let function = self.compile(script)?;
         let Some((keys, arguments)) = &script.inputs else { return Ok(Ok(Vec::new())) };
-        let list = |texts: &[Text<'_>]| {
-            let table = lua.create_table()?;
-            texts.iter().try_for_each(|it| table.raw_push(lua.create_string(it)?)).map(|()| table)
-        };
+
+        // The error with which a call has ended the script.
         let mut stopped = None;
+        let lua = &self.lua;
         let (is_ok, result, version, is_raised): (bool, Value, u8, bool) = lua.scope(|scope| {
             let dispatch =
                 scope.create_function_mut(|lua, (version, count, words): (u8, usize, Table)| {
-                    let reply = match convert::words(count, &words)? {
-                        Ok(words) => call(
-                            protocol(version),
-                            &words.iter().map(|it| &it[..]).collect::<Vec<_>>(),
-                        ),
-                        Err(error) => Ok(RespReplies::of_error(error)),
-                    };
-                    let reply =
-                        reply.map_err(|error| mlua::Error::runtime(stopped.insert(error)))?;
-                    convert::value(lua, &mut &reply[..])
+                    match pass_on(call, protocol(version), count, &words)? {
+                        Ok(reply) => convert::value(lua, &mut &reply[..]),
+                        Err(error) => Err(mlua::Error::runtime(stopped.insert(error))),
+                    }
                 })?;
-            self.run.call((function, dispatch, list(keys)?, list(arguments)?))
+            self.run.call((function, dispatch, list(lua, keys)?, list(lua, arguments)?))
         })?;
-        Ok(match (stopped, is_ok, result) {
-            (Some(error), ..) => Err(error),
-            (None, true, result) => {
-                ReplyWriter::reply(&result, script.protocol, protocol(version))?
-            }
-            (None, false, Value::String(error)) => match error.to_string_lossy() {
-                error if is_raised => Ok(RespReplies::of_error(&error)),
-                error if error.contains("stack overflow") || error == "error in error handling" => {
-                    Err(exceeded("stack overflow"))
-                }
-                error => Ok(RespReplies::of_error(&error)),
-            },
-            (None, false, _) => Err(out_of_memory()),
-        })
+
+        if let Some(error) = stopped {
+            return Ok(Err(error));
+        }
+        if !is_ok {
+            return Ok(failure(&result, is_raised));
+        }
+        ReplyWriter::reply(&result, script.protocol, protocol(version))
     }
 }
 
@@ -116,6 +91,7 @@ impl ScriptEngine for Interpreter {
             mlua::Error::MemoryError(_) => Err(out_of_memory()),
             error => Err(exceeded(&error.to_string())),
         });
+
         if self.lua.used_memory() > IDLE_BYTES || self.compiled.len() > MOST_COMPILED {
             // Also undoes whatever a script has done to the collector.
             *self = Interpreter::new().map_err(|error| exceeded(&error.to_string()))?;
@@ -126,6 +102,67 @@ impl ScriptEngine for Interpreter {
     fn forecast(&mut self, request: ForecastRequest<'_>) -> Vec<Option<ScriptForecast>> {
         request.run(self, SLICE)
     }
+}
+
+/// The values and functions of this program that the prelude needs.
+fn host(lua: &Lua) -> mlua::Result<Table> {
+    let host = lua.create_table()?;
+    host.set("version", REDIS_VERSION)?;
+    host.set("null", Value::NULL)?;
+    host.set("seed", crate::commands::seed() >> 33)?;
+
+    host.set("sha1", lua.create_function(digest)?)?;
+    host.set("line", lua.create_function(|lua, ()| Ok(line(lua)))?)?;
+    // Called by the handler of errors, this returns the function that has failed.
+    let source = |lua: &Lua, ()| Ok(lua.inspect_stack(2, |it| it.function()));
+    host.set("source", lua.create_function(source)?)?;
+    host.set("encode", lua.create_function(cjson::encode)?)?;
+    host.set("decode", lua.create_function(cjson::decode)?)?;
+    Ok(host)
+}
+
+fn digest(lua: &Lua, text: Value) -> mlua::Result<String> {
+    Ok(match lua.coerce_string(text)? {
+        Some(text) => sha1(&text.as_bytes()),
+        None => sha1(b""),
+    })
+}
+
+/// `KEYS` or `ARGV`.
+fn list(lua: &Lua, texts: &[Text<'_>]) -> mlua::Result<Table> {
+    let table = lua.create_table()?;
+    for text in texts {
+        table.raw_push(lua.create_string(text)?)?;
+    }
+    Ok(table)
+}
+
+/// Passes the arguments of `redis.call` on to its handler, and returns the answer.
+fn pass_on(
+    call: CallHandler<'_>,
+    protocol: RespVersion,
+    count: usize,
+    arguments: &Table,
+) -> mlua::Result<ScriptEnd> {
+    Ok(match convert::words(count, arguments)? {
+        Ok(words) => {
+            let words: Vec<&[u8]> = words.iter().map(Vec::as_slice).collect();
+            call(protocol, &words)
+        }
+        Err(error) => Ok(RespReplies::of_error(error)),
+    })
+}
+
+/// The end of a script that has failed with this value.
+fn failure(error: &Value, is_raised: bool) -> ScriptEnd {
+    let Value::String(error) = error else { return Err(out_of_memory()) };
+    let error = error.to_string_lossy();
+
+    let names_overflow = error.contains("stack overflow") || error == "error in error handling";
+    if names_overflow && !is_raised {
+        return Err(exceeded("stack overflow"));
+    }
+    Ok(RespReplies::of_error(&error))
 }
 
 fn out_of_memory() -> String {
@@ -140,7 +177,8 @@ fn protocol(version: u8) -> RespVersion {
 fn line(lua: &Lua) -> Option<usize> {
     let of_script = |level| {
         lua.inspect_stack(level, |it| {
-            it.current_line().filter(|_| it.source().source.as_deref() == Some(NAME))
+            let is_script = it.source().source.as_deref() == Some(NAME);
+            if is_script { it.current_line() } else { None }
         })
     };
     (0..8).map_while(of_script).flatten().next()

@@ -3,6 +3,7 @@
 //! The interpreter runs in a process of its own (`worker.rs`). Nothing inside a process can interrupt a
 //! pattern that backtracks, or survive an overflow of the C stack.
 
+mod call_log;
 mod cjson;
 mod convert;
 mod digits;

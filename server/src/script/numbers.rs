@@ -10,6 +10,7 @@ pub(super) fn argument_text(number: f64) -> String {
     if number.abs() <= LARGEST_INTEGER && number.fract() == 0.0 {
         return (number as i64).to_string();
     }
+
     let sign = if number.is_sign_negative() { "-" } else { "" };
     match number.abs() {
         size if size.is_nan() => format!("{sign}nan"),
@@ -33,6 +34,7 @@ fn magnitude(number: f64) -> String {
     let digits = digits.to_string();
     let length = digits.len() as i32;
     let exponent = scale + length - 1;
+
     let zeros = |count: i32| "0".repeat(count.unsigned_abs() as usize);
     let has_point = scale < 0 && (scale > -7 || exponent.abs() < 4);
     if (0..8).contains(&scale) {

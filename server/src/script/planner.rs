@@ -5,8 +5,9 @@ use std::collections::HashMap;
 use serde_bytes::Bytes;
 
 use super::ScriptEngine;
+use super::call_log::{digest_of, without_shebang};
 use super::forecast::{ForecastRequest, ForecastSource, ForecastStep, JobForecasts};
-use super::job::{ScriptJob, digest_of, without_shebang};
+use super::job::ScriptJob;
 use crate::commands::{self, ParsedCommand, ScriptCommand};
 use crate::resp::RespVersion;
 use crate::store::Data;
@@ -47,17 +48,21 @@ impl ForecastPlanner {
                 break;
             }
         }
+
         let GroupPlan { request, mut jobs, planned, .. } = plan;
         if planned.is_empty() {
             // Without forecasts, the size of a request does not limit the group.
             jobs.extend(queued.map(|_| JobForecasts::default()));
             return jobs;
         }
+
         let digests: Vec<String> = request.sources.iter().map(|it| it.digest.clone()).collect();
         let forecasts = engine.forecast(request);
         if forecasts.is_empty() {
             // Any of these scripts may have ended the worker.
-            digests.iter().for_each(|digest| self.pause(digest, LONGEST_PAUSE_RUNS));
+            for digest in &digests {
+                self.pause(digest, LONGEST_PAUSE_RUNS);
+            }
         } else if let Some(first_left) = planned.get(forecasts.len()) {
             // The worker has used the group's time up.
             jobs.truncate(first_left.job + 1);
@@ -65,6 +70,7 @@ impl ForecastPlanner {
             jobs[first_left.job].is_partial = true;
             jobs.pop_if(|job| job.scripts.is_empty());
         }
+
         for (script, forecast) in planned.iter().zip(forecasts) {
             if forecast.is_none() {
                 self.note_miss(&digests[script.source]);
@@ -119,9 +125,15 @@ struct PlannedScript {
 impl<'a> GroupPlan<'a> {
     fn new(data: &'a Data, level: u32) -> GroupPlan<'a> {
         let excerpt = DataExcerpt::new(data);
-        let request = ForecastRequest { excerpt, level, sources: Vec::new(), steps: Vec::new() };
-        let (jobs, planned, sources, keys) = Default::default();
-        GroupPlan { data, request, jobs, planned, sources, keys, bytes: 0 }
+        GroupPlan {
+            data,
+            request: ForecastRequest { excerpt, level, sources: Vec::new(), steps: Vec::new() },
+            jobs: Vec::new(),
+            planned: Vec::new(),
+            sources: HashMap::new(),
+            keys: HashMap::new(),
+            bytes: 0,
+        }
     }
 
     fn is_full(&self) -> bool {
@@ -130,13 +142,16 @@ impl<'a> GroupPlan<'a> {
     }
 
     fn add_job(&mut self, job: &'a ScriptJob, planner: &mut ForecastPlanner) {
-        let (mut forecasts, mut database) = (JobForecasts::default(), job.database);
+        let job_number = self.jobs.len();
+        let mut forecasts = JobForecasts::default();
+        let mut database = job.database;
+
         for request in commands::known(&job.requests) {
             if self.is_full() {
-                forecasts.is_partial =
-                    self.planned.last().is_some_and(|it| it.job == self.jobs.len());
+                forecasts.is_partial = self.planned.last().is_some_and(|it| it.job == job_number);
                 break;
             }
+
             self.bytes += request.length;
             let is_short = request.length <= LONGEST_COMMAND;
             match request.parsed {
@@ -153,14 +168,15 @@ impl<'a> GroupPlan<'a> {
                     let source =
                         source.filter(|at| planner.count_run(&self.request.sources[*at].digest));
                     if let Some(source) = self.add_script(command, source, database, job.protocol) {
-                        let (job, position) = (self.jobs.len(), forecasts.scripts.len());
-                        self.planned.push(PlannedScript { job, position, source });
+                        let position = forecasts.scripts.len();
+                        self.planned.push(PlannedScript { job: job_number, position, source });
                     }
                     forecasts.scripts.push_back(None);
                 }
                 ParsedCommand::Store(_) | ParsedCommand::Connection | ParsedCommand::Wrong(_) => {}
             }
         }
+
         self.jobs.push(forecasts);
     }
 
@@ -172,49 +188,57 @@ impl<'a> GroupPlan<'a> {
         database: u8,
         protocol: RespVersion,
     ) -> Option<usize> {
-        let (inputs, may_write) = (command.inputs?, command.may_write);
-        let is_known = self.add_keys(database, &inputs.0, source.is_some());
-        let source = source.filter(|_| is_known)?;
-        self.request
-            .steps
-            .push((database, ForecastStep::Script { source, inputs, protocol, may_write }));
+        let inputs = command.inputs?;
+        let (keys, _) = &inputs;
+        if !self.add_keys(database, keys, source.is_some()) {
+            return None;
+        }
+
+        let source = source?;
+        let step = ForecastStep::Script { source, inputs, protocol, may_write: command.may_write };
+        self.request.steps.push((database, step));
         Some(source)
     }
 
     /// Copies the keys of a command, and returns whether the worker can run it. If not, the worker misses the
     /// command's writes, so no later step may use these keys.
     fn add_keys(&mut self, database: u8, keys: &[Text<'a>], is_wanted: bool) -> bool {
-        let mut is_known = is_wanted && keys.len() <= MOST_KEYS;
-        for key in keys {
-            if !is_known {
-                break;
-            }
-            let copy = || self.request.excerpt.add(self.data, database, key);
-            is_known = *self.keys.entry((database, *key)).or_insert_with(copy);
-        }
+        let is_known = is_wanted
+            && keys.len() <= MOST_KEYS
+            && keys.iter().all(|key| self.add_key(database, key));
         if !is_known {
             self.keys.extend(keys.iter().take(MOST_KEYS).map(|key| ((database, *key), false)));
         }
         is_known
     }
 
+    /// Copies a key unless an earlier step has named it. Returns whether the worker will know the key.
+    fn add_key(&mut self, database: u8, key: Text<'a>) -> bool {
+        let copy = || self.request.excerpt.add(self.data, database, key);
+        *self.keys.entry((database, key)).or_insert_with(copy)
+    }
+
+    /// The position of the script among the request's sources. `None` if it can get no forecast.
     fn source_of(&mut self, command: &ScriptCommand<'a>) -> Option<usize> {
         *self.sources.entry((command.script, command.is_digest)).or_insert_with(|| {
-            let digest = digest_of(command);
-            let stored = self.data.scripts().get(digest.as_bytes())?;
-            let source = if command.is_digest { stored } else { &command.script[..] };
-            let (body, is_read_only) = without_shebang(source).ok()?;
-            // A second run draws again, so a random branch that spoils its forecast would be taken too rarely.
-            if body.len() > LONGEST_COMMAND || body.windows(6).any(|word| word == b"random") {
-                return None;
-            }
-            self.bytes += body.len();
-            self.request.sources.push(ForecastSource {
-                digest,
-                body: Bytes::new(body),
-                is_read_only,
-            });
+            let source = forecast_source(self.data, command)?;
+            self.bytes += source.body.len();
+            self.request.sources.push(source);
             Some(self.request.sources.len() - 1)
         })
     }
+}
+
+/// The source of a script that the store knows, if it is fit for a forecast.
+fn forecast_source<'a>(data: &'a Data, command: &ScriptCommand<'a>) -> Option<ForecastSource<'a>> {
+    let digest = digest_of(command);
+    let stored = data.scripts().get(digest.as_bytes())?;
+    let source = if command.is_digest { stored } else { &command.script[..] };
+    let (body, is_read_only) = without_shebang(source).ok()?;
+
+    // A second run draws again, so a random branch that spoils its forecast would be taken too rarely.
+    if body.len() > LONGEST_COMMAND || body.windows(6).any(|word| word == b"random") {
+        return None;
+    }
+    Some(ForecastSource { digest, body: Bytes::new(body), is_read_only })
 }

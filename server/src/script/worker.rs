@@ -29,8 +29,9 @@ pub(crate) const COMMAND: &str = "script-worker";
 const PROCESSOR_TIME: Duration = Duration::from_secs(1);
 /// The same for all forecasts of a request. Its scripts then run one by one, each with its full time.
 const FORECAST_TIME: Duration = Duration::from_millis(50);
+/// How often the worker looks at its processor time.
 const LOOK: Duration = Duration::from_millis(100);
-/// The exit code of a worker whose script has used that time up.
+/// The exit code of a worker whose task has used its time up.
 const TIMED_OUT: i32 = 3;
 /// How long the node waits for a worker that does not get to run. No client waits longer.
 const PATIENCE: Duration = Duration::from_secs(120);
@@ -67,9 +68,15 @@ impl ScriptWorker {
     /// Sends the task, and returns the worker that has it.
     fn begin(&mut self, task: &WorkerTask<'_>) -> io::Result<WorkerProcess> {
         // The write fails if the worker was killed while it was idle.
-        let sent = |mut worker: WorkerProcess| send(&mut worker.link, task).map(|()| worker);
-        let worker = self.0.take().and_then(|worker| sent(worker).ok());
-        worker.map_or_else(|| WorkerProcess::start().and_then(sent), Ok)
+        if let Some(mut worker) = self.0.take()
+            && send(&mut worker.link, task).is_ok()
+        {
+            return Ok(worker);
+        }
+
+        let mut worker = WorkerProcess::start()?;
+        send(&mut worker.link, task)?;
+        Ok(worker)
     }
 }
 
@@ -87,6 +94,8 @@ impl ScriptEngine for ScriptWorker {
             warn!(%error, "cannot start the process for scripts");
             format!("ERR cannot start the process for scripts: {error}")
         })?;
+
+        // Only a worker whose script has come to its end is kept. Dropping any other kills it.
         match worker.converse(call) {
             Ok(Ok(end)) => {
                 self.0 = Some(worker);
@@ -109,9 +118,12 @@ impl WorkerProcess {
         let (ours, theirs) = UnixStream::pair()?;
         ours.set_read_timeout(Some(PATIENCE))?;
         ours.set_write_timeout(Some(PATIENCE))?;
+
         // This path is the running program, even after an upgrade has replaced its file.
-        let running = Some(PathBuf::from("/proc/self/exe")).filter(|path| path.exists());
-        let mut command = Command::new(running.map_or_else(std::env::current_exe, Ok)?);
+        let running = PathBuf::from("/proc/self/exe");
+        let program = if running.exists() { running } else { std::env::current_exe()? };
+
+        let mut command = Command::new(program);
         // The environment may hold the password. Ctrl-C must reach only the node, which stops in order.
         command.arg0("quorate").arg(COMMAND).env_clear().process_group(0);
         command.env("MALLOC_ARENA_MAX", "1").stdout(Stdio::null()).stderr(Stdio::null());
@@ -132,7 +144,8 @@ impl WorkerProcess {
                     return Err(io::ErrorKind::InvalidData.into());
                 }
                 WorkerMessage::Call(protocol, words) => {
-                    match call(protocol, &words.iter().map(|word| &word[..]).collect::<Vec<_>>()) {
+                    let words: Vec<&[u8]> = words.iter().map(|word| &word[..]).collect();
+                    match call(protocol, &words) {
                         Ok(reply) => send(&mut self.link, &Bytes::new(&reply))?,
                         Err(stopped) => return Ok(Err(stopped)),
                     }
@@ -178,6 +191,7 @@ static TURNS: AtomicU64 = AtomicU64::new(0);
 /// The command `script-worker`. It ends when the node closes the connection.
 pub(crate) fn serve() -> Result<(), CommandError> {
     let mut link = BufReader::new(UnixStream::from(io::stdin().as_fd().try_clone_to_owned()?));
+
     // If memory runs out, Linux then kills this process and not the node.
     let _ = std::fs::write("/proc/self/oom_score_adj", "1000");
     std::thread::Builder::new().spawn(watch_time)?;
@@ -185,33 +199,48 @@ pub(crate) fn serve() -> Result<(), CommandError> {
     for refused in restrict(setrlimit) {
         send(&mut link, &WorkerMessage::Unlimited(&refused))?;
     }
+
     while let Ok(request) = receive(&mut link) {
         let task = postcard::from_bytes(&request).map_err(|error| error.to_string())?;
-        IS_FORECAST.store(matches!(task, WorkerTask::Forecast(_)), Relaxed);
-        let script = match task {
-            WorkerTask::Run(script) => script,
-            WorkerTask::Forecast(request) => {
-                let forecasts = timed(|| interpreter.forecast(request));
-                send(&mut link, &WorkerMessage::Forecasts(forecasts))?;
-                continue;
-            }
-        };
-        let mut call = |protocol, words: &[&[u8]]| {
-            let call =
-                WorkerMessage::Call(protocol, words.iter().map(|it| Bytes::new(it)).collect());
-            let reply = send(&mut link, &call).and_then(|()| receive(&mut link));
-            let reply = reply.map_err(|error| error.to_string())?;
-            postcard::from_bytes::<&Bytes>(&reply)
-                .map(|it| it.to_vec())
-                .map_err(|it| it.to_string())
-        };
-        let end = timed(|| interpreter.run(&script, &mut call));
-        send(
-            &mut link,
-            &WorkerMessage::End(end.as_deref().map(Bytes::new).map_err(String::as_str)),
-        )?;
+        perform(task, &mut interpreter, &mut link)?;
     }
     Ok(())
+}
+
+/// Runs a task, and sends its result to the node.
+fn perform(
+    task: WorkerTask<'_>,
+    interpreter: &mut Interpreter,
+    link: &mut BufReader<UnixStream>,
+) -> io::Result<()> {
+    IS_FORECAST.store(matches!(task, WorkerTask::Forecast(_)), Relaxed);
+
+    match task {
+        WorkerTask::Run(script) => {
+            let call: CallHandler<'_> = &mut |protocol, words| call_node(link, protocol, words);
+            let end = timed(|| interpreter.run(&script, call));
+            let end = end.as_deref().map(Bytes::new).map_err(String::as_str);
+            send(link, &WorkerMessage::End(end))
+        }
+        WorkerTask::Forecast(request) => {
+            let forecasts = timed(|| interpreter.forecast(request));
+            send(link, &WorkerMessage::Forecasts(forecasts))
+        }
+    }
+}
+
+/// Has the node answer a `redis.call`.
+fn call_node(
+    link: &mut BufReader<UnixStream>,
+    protocol: RespVersion,
+    words: &[&[u8]],
+) -> Result<Vec<u8>, String> {
+    let words = words.iter().map(|word| Bytes::new(word)).collect();
+    send(link, &WorkerMessage::Call(protocol, words)).map_err(|error| error.to_string())?;
+
+    let message = receive(link).map_err(|error| error.to_string())?;
+    let reply: &Bytes = postcard::from_bytes(&message).map_err(|error| error.to_string())?;
+    Ok(reply.to_vec())
 }
 
 /// Runs a task whose time [`watch_time`] limits.
@@ -225,24 +254,36 @@ fn timed<T>(task: impl FnOnce() -> T) -> T {
 /// Sets the limits of this process, and returns those that the system refuses. Scripts have no function for
 /// files, and Lua counts its own memory. These limits hold even if the interpreter has a bug.
 fn restrict(set: impl Fn(Resource, Rlimit) -> rustix::io::Result<()>) -> Vec<String> {
-    let closed =
-        [Resource::Nofile, Resource::Fsize, Resource::Core, Resource::Nproc].map(|it| (it, 0));
-    let refusal = |(resource, most): (Resource, u64)| {
+    let limits = [
+        (Resource::Nofile, 0),
+        (Resource::Fsize, 0),
+        (Resource::Core, 0),
+        (Resource::Nproc, 0),
+        (Resource::Data, MOST_BYTES),
+    ];
+
+    let mut refused = Vec::new();
+    for (resource, most) in limits {
         let most = Some(getrlimit(resource).current.map_or(most, |before| before.min(most)));
-        let error = set(resource, Rlimit { current: most, maximum: most }).err()?;
-        Some(format!("{resource:?}: {error}"))
-    };
-    closed.into_iter().chain([(Resource::Data, MOST_BYTES)]).filter_map(refusal).collect()
+        if let Err(error) = set(resource, Rlimit { current: most, maximum: most }) {
+            refused.push(format!("{resource:?}: {error}"));
+        }
+    }
+    refused
 }
 
 /// Ends the process once a script has used its time up.
 fn watch_time() {
     let used = || Duration::try_from(clock_gettime(ClockId::ProcessCPUTime)).unwrap_or_default();
-    let (mut turn, mut began) = (0, used());
+    let mut known_turn = 0;
+    let mut began = used();
+
     loop {
         std::thread::sleep(LOOK);
         let limit = if IS_FORECAST.load(Relaxed) { FORECAST_TIME } else { PROCESSOR_TIME };
-        if std::mem::replace(&mut turn, TURNS.load(Relaxed)) != turn {
+        let turn = TURNS.load(Relaxed);
+        if turn != known_turn {
+            known_turn = turn;
             began = used();
         } else if turn % 2 == 1 && used() - began > limit {
             std::process::exit(TIMED_OUT);
@@ -263,6 +304,8 @@ fn receive(link: &mut BufReader<UnixStream>) -> io::Result<Vec<u8>> {
     if length > LONGEST_REPLY + (1 << 20) {
         return Err(io::ErrorKind::InvalidData.into());
     }
+
     let mut bytes = vec![0; length];
-    link.read_exact(&mut bytes).map(|()| bytes)
+    link.read_exact(&mut bytes)?;
+    Ok(bytes)
 }
