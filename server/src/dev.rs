@@ -31,56 +31,82 @@ pub(crate) struct DevOptions {
 const PEERS: u16 = 1_000;
 const ADMIN: u16 = 2_000;
 
-pub(crate) async fn run(
-    DevOptions { data, port, notify_keyspace_events }: DevOptions,
-) -> Result<(), CommandError> {
-    let highest = port.checked_add(2 + ADMIN);
-    highest.ok_or("the port is too high: choose one below 63,000")?;
-    let address = |id: u16, distance| format!("127.0.0.1:{}", port + id - 1 + distance);
-    let members: Vec<MemberAddress> = (1..=3)
-        .map(|id| MemberAddress { id: quorate::NodeId(id.into()), address: address(id, PEERS) })
-        .collect();
-    let options = |id: u16| options::ServeOptions {
-        id: id.into(),
-        data: data.join(id.to_string()),
-        members: vec![CommaList(members.clone())],
-        join: false,
-        clients: address(id, 0),
-        advertise_clients: None,
-        sentinel: None,
-        advertise_sentinel: None,
-        admin: address(id, ADMIN),
-        monitor: None,
-        listen: None,
-        cluster: "dev".to_owned(),
-        clock_drift: None,
-        // The three nodes share the memory of one process.
-        max_memory: Some(memory::for_data(memory::allowed()) / 3),
-        max_clients: options::DEFAULT_CLIENTS,
-        verify: false,
-        election_timeout: Duration::from_secs(1),
-        heartbeat: None,
-        scrub_period: None,
-        notify_keyspace_events,
-        access: Default::default(),
-        tls: TlsFiles::default(),
-    };
+pub(crate) async fn run(options: DevOptions) -> Result<(), CommandError> {
+    if options.port.checked_add(2 + ADMIN).is_none() {
+        return Err("the port is too high: choose one below 63,000".into());
+    }
+
     let mut servers = Vec::new();
     for id in 1..=3 {
-        servers.push(KeyValueServer::start(&options(id)).await?);
+        servers.push(KeyValueServer::start(&options.of_node(id)).await?);
     }
-    // The nodes run even if nobody reads this.
-    let _ = print(&format!(
-        "Three nodes run. Their data is in {}.\n  redis-cli -p {port} set colour blue\n  \
-         redis-cli -p {} get colour\n  quorate status --admin 127.0.0.1:{}\nPress Ctrl-C to stop them.",
-        data.display(),
-        port + 2,
-        port + ADMIN
-    ));
+    options.print_first_steps();
+
     stop_signal().await?;
-    let mut stopped = JoinSet::new();
+    stop_all(servers).await
+}
+
+/// Stops the servers at the same time, and waits for all of them, even after one has failed.
+async fn stop_all(servers: Vec<KeyValueServer>) -> Result<(), CommandError> {
+    let mut stops = JoinSet::new();
     for server in servers {
-        stopped.spawn(server.stop());
+        stops.spawn(server.stop());
     }
-    Ok(stopped.join_all().await.into_iter().collect::<Result<(), _>>()?)
+
+    for outcome in stops.join_all().await {
+        outcome?;
+    }
+    Ok(())
+}
+
+impl DevOptions {
+    fn of_node(&self, id: u16) -> options::ServeOptions {
+        let member = |id: u16| MemberAddress {
+            id: quorate::NodeId(id.into()),
+            address: self.address(id, PEERS),
+        };
+
+        options::ServeOptions {
+            id: id.into(),
+            data: self.data.join(id.to_string()),
+            members: vec![CommaList((1..=3).map(member).collect())],
+            join: false,
+            clients: self.address(id, 0),
+            advertise_clients: None,
+            sentinel: None,
+            advertise_sentinel: None,
+            admin: self.address(id, ADMIN),
+            monitor: None,
+            listen: None,
+            cluster: "dev".to_owned(),
+            clock_drift: None,
+            // The three nodes share the memory of one process.
+            max_memory: Some(memory::for_data(memory::allowed()) / 3),
+            max_clients: options::DEFAULT_CLIENTS,
+            verify: false,
+            election_timeout: Duration::from_secs(1),
+            heartbeat: None,
+            scrub_period: None,
+            notify_keyspace_events: self.notify_keyspace_events,
+            access: Default::default(),
+            tls: TlsFiles::default(),
+        }
+    }
+
+    /// The address that lies so many ports above the node's port for clients.
+    fn address(&self, id: u16, distance: u16) -> String {
+        format!("127.0.0.1:{}", self.port + id - 1 + distance)
+    }
+
+    fn print_first_steps(&self) {
+        let port = self.port;
+        // The nodes run even if nobody reads this.
+        let _ = print(&format!(
+            "Three nodes run. Their data is in {}.\n  redis-cli -p {port} set colour blue\n  \
+             redis-cli -p {} get colour\n  quorate status --admin 127.0.0.1:{}\nPress Ctrl-C to stop them.",
+            self.data.display(),
+            port + 2,
+            port + ADMIN
+        ));
+    }
 }

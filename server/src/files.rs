@@ -7,6 +7,7 @@ use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 
 use rustix::fs::{AtFlags, CWD, linkat};
+use tempfile::TempPath;
 
 /// A file that has no name yet. So it leaves nothing behind if the process is killed.
 pub(crate) struct DraftFile {
@@ -21,6 +22,7 @@ impl DraftFile {
         if path.metadata().is_ok_and(|existing| !existing.is_file()) {
             return Err(io::Error::other("it exists, and is not a file"));
         }
+
         let file = tempfile::tempfile_in(folder(path))?;
         // Some file systems have no permissions.
         let _ = file.set_permissions(PermissionsExt::from_mode(0o600));
@@ -30,28 +32,33 @@ impl DraftFile {
     /// Makes the file durable under its name.
     pub(crate) fn finish(mut self) -> io::Result<()> {
         self.file.sync_all()?;
-        let (folder, open) =
-            (folder(&self.path), format!("/proc/self/fd/{}", self.file.as_raw_fd()));
+
         // A link cannot replace a file, so the file gets an unused name first.
-        let link = |name: &Path| Ok(linkat(CWD, &open, CWD, name, AtFlags::SYMLINK_FOLLOW)?);
-        let named = match tempfile::Builder::new().make_in(folder, link) {
-            Ok(linked) => linked.into_temp_path(),
-            // Not every system can give a name to an open file.
-            Err(_) => {
-                let mut copy = tempfile::NamedTempFile::new_in(folder)?;
-                self.file.rewind()?;
-                io::copy(&mut self.file, &mut copy)?;
-                copy.as_file().sync_all()?;
-                copy.into_temp_path()
-            }
-        };
+        let folder = folder(&self.path);
+        let named = give_unused_name(&mut self.file, folder)?;
         if self.may_replace {
-            named.persist(&self.path)?
+            named.persist(&self.path)?;
         } else {
-            named.persist_noclobber(&self.path)?
+            named.persist_noclobber(&self.path)?;
         }
+
         File::open(folder)?.sync_all()
     }
+}
+
+fn give_unused_name(file: &mut File, folder: &Path) -> io::Result<TempPath> {
+    let open = format!("/proc/self/fd/{}", file.as_raw_fd());
+    let link = |name: &Path| Ok(linkat(CWD, &open, CWD, name, AtFlags::SYMLINK_FOLLOW)?);
+    if let Ok(linked) = tempfile::Builder::new().make_in(folder, link) {
+        return Ok(linked.into_temp_path());
+    }
+
+    // Not every system can give a name to an open file.
+    let mut copy = tempfile::NamedTempFile::new_in(folder)?;
+    file.rewind()?;
+    io::copy(file, &mut copy)?;
+    copy.as_file().sync_all()?;
+    Ok(copy.into_temp_path())
 }
 
 /// Writes the file if its text changes.
@@ -59,6 +66,7 @@ pub(crate) fn replace(path: &Path, text: &str) -> io::Result<()> {
     if std::fs::read_to_string(path).unwrap_or_default() == text {
         return Ok(());
     }
+
     let mut draft = DraftFile::new(path)?;
     draft.file.write_all(text.as_bytes())?;
     draft.finish()

@@ -31,7 +31,9 @@ static LINES: LazyLock<mpsc::SyncSender<Vec<u8>>> = LazyLock::new(|| {
     let (sender, lines) = mpsc::sync_channel::<Vec<u8>>(MOST_LINES);
     std::thread::spawn(move || {
         for line in lines {
-            DROPPED.fetch_add(io::stderr().write_all(&line).is_err().into(), Ordering::Relaxed);
+            if io::stderr().write_all(&line).is_err() {
+                DROPPED.fetch_add(1, Ordering::Relaxed);
+            }
             UNWRITTEN.fetch_sub(1, Ordering::Release);
         }
     });
@@ -40,12 +42,16 @@ static LINES: LazyLock<mpsc::SyncSender<Vec<u8>>> = LazyLock::new(|| {
 
 /// Sends log lines and the messages of panics through the queue.
 pub(crate) fn start(level: LevelFilter, format: LogFormat) {
-    let lines = tracing_subscriber::fmt().with_writer(|| LogQueue).with_max_level(level);
-    let lines = lines.with_ansi(false).log_internal_errors(false);
+    let lines = tracing_subscriber::fmt()
+        .with_writer(|| LogQueue)
+        .with_max_level(level)
+        .with_ansi(false)
+        .log_internal_errors(false);
     match format {
         LogFormat::Text => lines.init(),
         LogFormat::Json => lines.json().flatten_event(true).with_span_list(false).init(),
     }
+
     IS_JSON.store(format == LogFormat::Json, Ordering::Relaxed);
     std::panic::set_hook(Box::new(|panic| fail(&panic.to_string())));
 }
@@ -58,9 +64,10 @@ pub(crate) fn end_with(reason: &str) {
 
 /// Writes why the program or one of its threads ends.
 fn fail(reason: &str) {
-    match IS_JSON.load(Ordering::Relaxed) {
-        true => tracing::error!("{}", reason.trim_start_matches("error: ")),
-        false => say(&format!("{reason}\n")),
+    if IS_JSON.load(Ordering::Relaxed) {
+        tracing::error!("{}", reason.trim_start_matches("error: "));
+    } else {
+        say(&format!("{reason}\n"));
     }
 }
 
@@ -87,6 +94,7 @@ fn queue(line: &[u8]) {
         Some(beginning) => [beginning, b"\n"].concat(),
         None => line.to_vec(),
     };
+
     UNWRITTEN.fetch_add(1, Ordering::Relaxed);
     if LINES.try_send(line).is_err() {
         UNWRITTEN.fetch_sub(1, Ordering::Relaxed);
@@ -99,10 +107,10 @@ struct LogQueue;
 
 impl Write for LogQueue {
     fn write(&mut self, line: &[u8]) -> io::Result<usize> {
-        if LAST_WRITER.get().is_some_and(|id| *id != std::thread::current().id()) {
-            return Ok(line.len());
+        let may_log = LAST_WRITER.get().is_none_or(|id| *id == std::thread::current().id());
+        if may_log {
+            queue(line);
         }
-        queue(line);
         Ok(line.len())
     }
 

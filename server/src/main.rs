@@ -24,6 +24,7 @@ mod settings;
 mod store;
 mod time;
 
+use std::ffi::OsString;
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 use std::path::PathBuf;
 use std::pin::pin;
@@ -38,6 +39,7 @@ use tracing::level_filters::LevelFilter;
 use crate::logging::LogFormat;
 use crate::node::KeyValueServer;
 use crate::operator::ClosedOutput;
+use crate::serve::options::ServeOptions;
 use crate::settings::WrongSetting;
 
 /// What a command reports when it fails: what happened, and what to do next.
@@ -68,7 +70,7 @@ struct CommandLine {
 #[derive(Subcommand, Debug)]
 enum ServerCommand {
     /// Runs one node until SIGTERM. A leader then hands over first, so no client waits for an election timeout
-    Serve(Box<serve::options::ServeOptions>),
+    Serve(Box<ServeOptions>),
     /// Runs three nodes in this process, for a first look
     Dev(dev::DevOptions),
     /// Shows all nodes: who leads, and how far each one is
@@ -99,30 +101,52 @@ fn main() -> ExitCode {
     if arguments.get(1).is_some_and(|command| command == script::worker::COMMAND) {
         return script::worker::serve().map_or(ExitCode::FAILURE, |()| ExitCode::SUCCESS);
     }
+
+    let (line, warnings) = parse(arguments);
+    serve::memory::share_arenas();
+    start_logging(&line, &warnings);
+    run_to_the_end(line.command)
+}
+
+/// The command line with its variables and its file, and the warnings about them. Exits if a setting is wrong.
+fn parse(arguments: Vec<OsString>) -> (CommandLine, Vec<String>) {
     let mut warnings = Vec::new();
     let arguments = settings::complete(CommandLine::command(), arguments, &mut warnings)
         .unwrap_or_else(|error| refuse(&error));
-    let CommandLine { log, log_format, command, .. } = CommandLine::parse_from(arguments);
-    if let ServerCommand::Serve(options) = &command {
+
+    let line = CommandLine::parse_from(arguments);
+    if let ServerCommand::Serve(options) = &line.command {
         options.check().unwrap_or_else(|error| refuse(&error));
     }
-    serve::memory::share_arenas();
-    let usual = match command {
+    (line, warnings)
+}
+
+fn start_logging(line: &CommandLine, warnings: &[String]) {
+    let usual = match line.command {
         ServerCommand::Serve(_) => LevelFilter::INFO,
         _ => LevelFilter::WARN,
     };
-    logging::start(log.unwrap_or(usual), log_format);
-    warnings.iter().for_each(|warning| tracing::warn!("{warning}"));
+    logging::start(line.log.unwrap_or(usual), line.log_format);
+
+    for warning in warnings {
+        tracing::warn!("{warning}");
+    }
+}
+
+/// Runs the command, and waits for its last log lines.
+fn run_to_the_end(command: ServerCommand) -> ExitCode {
     let runtime = runtime_for(&command).expect("the system has threads");
-    // The message of a panic is in the queue too.
-    let outcome = catch_unwind(AssertUnwindSafe(|| runtime.block_on(run(command))))
-        .map(|outcome| outcome.or_else(|error| error.downcast::<ClosedOutput>().map(drop)));
+    // The message of a panic is in the log's queue too, so the panic has to wait.
+    let outcome = catch_unwind(AssertUnwindSafe(|| runtime.block_on(run(command))));
+    let outcome = outcome.map(ignore_closed_output);
     if let Ok(Err(error)) = &outcome {
         logging::end_with(&format!("error: {error}"));
     }
+
     // A thread may still wait for a name server.
     runtime.shutdown_timeout(Duration::from_secs(1));
     logging::finish();
+
     match outcome {
         Ok(Ok(())) => ExitCode::SUCCESS,
         Ok(Err(error)) if error.is::<WrongSetting>() => ExitCode::from(2),
@@ -131,13 +155,19 @@ fn main() -> ExitCode {
     }
 }
 
+fn ignore_closed_output(outcome: Result<(), CommandError>) -> Result<(), CommandError> {
+    match outcome {
+        Err(error) if error.is::<ClosedOutput>() => Ok(()),
+        outcome => outcome,
+    }
+}
+
 /// A node's tasks get half of the cores, because its log and its state machine have threads of their own.
 /// Fewer threads also wake each other less often.
 fn runtime_for(command: &ServerCommand) -> std::io::Result<Runtime> {
     let mut builder = tokio::runtime::Builder::new_multi_thread();
-    if matches!(command, ServerCommand::Serve(_))
-        && std::env::var_os("TOKIO_WORKER_THREADS").is_none()
-    {
+    let is_node = matches!(command, ServerCommand::Serve(_));
+    if is_node && std::env::var_os("TOKIO_WORKER_THREADS").is_none() {
         let cores = std::thread::available_parallelism().map_or(1, usize::from);
         builder.worker_threads(cores.div_ceil(2));
     }
@@ -151,28 +181,7 @@ fn refuse(error: &str) -> ! {
 
 async fn run(command: ServerCommand) -> Result<(), CommandError> {
     match command {
-        ServerCommand::Serve(options) => {
-            for variable in settings::unknown_variables(&CommandLine::command()) {
-                tracing::warn!(variable, "no flag belongs to this variable: check its spelling");
-            }
-            let mut hangup = signal(SignalKind::hangup())?;
-            let mut stop = pin!(stop_signal());
-            // A start may be interrupted at any moment.
-            let mut server = tokio::select! {
-                biased;
-                stopped = &mut stop => return stopped,
-                started = KeyValueServer::start(&options) => started?,
-            };
-            loop {
-                tokio::select! {
-                    stopped = &mut stop => break stopped?,
-                    reason = server.stopped() => return Err(reason),
-                    _ = hangup.recv() => server.reload(&options),
-                }
-            }
-            server.hand_over().await;
-            Ok(server.stop().await?)
-        }
+        ServerCommand::Serve(options) => serve_until_stopped(&options).await,
         ServerCommand::Dev(options) => dev::run(options).await,
         ServerCommand::Status(status) => status.run().await,
         ServerCommand::Members(members) => members.run().await,
@@ -187,10 +196,41 @@ async fn run(command: ServerCommand) -> Result<(), CommandError> {
     }
 }
 
+/// Runs a node until the process is asked to stop, or the node fails.
+async fn serve_until_stopped(options: &ServeOptions) -> Result<(), CommandError> {
+    warn_of_unknown_variables();
+    let mut hangup = signal(SignalKind::hangup())?;
+    let mut stop = pin!(stop_signal());
+
+    // A start may be interrupted at any moment.
+    let mut server = tokio::select! {
+        biased;
+        stopped = &mut stop => return stopped,
+        started = KeyValueServer::start(options) => started?,
+    };
+
+    loop {
+        tokio::select! {
+            stopped = &mut stop => break stopped?,
+            reason = server.stopped() => return Err(reason),
+            _ = hangup.recv() => server.reload(options),
+        }
+    }
+
+    server.hand_over().await;
+    Ok(server.stop().await?)
+}
+
+fn warn_of_unknown_variables() {
+    for variable in settings::unknown_variables(&CommandLine::command()) {
+        tracing::warn!(variable, "no flag belongs to this variable: check its spelling");
+    }
+}
+
 /// Waits until the process is asked to stop.
 async fn stop_signal() -> Result<(), CommandError> {
-    let (mut terminate, mut interrupt) =
-        (signal(SignalKind::terminate())?, signal(SignalKind::interrupt())?);
+    let mut terminate = signal(SignalKind::terminate())?;
+    let mut interrupt = signal(SignalKind::interrupt())?;
     tokio::select! {
         _ = terminate.recv() => {}
         _ = interrupt.recv() => {}

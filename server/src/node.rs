@@ -1,25 +1,28 @@
 //! Runs a node with its state machine, and serves Redis clients and operators.
 
+use std::net::SocketAddr;
 use std::num::NonZeroUsize;
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-use quorate::tcp::Security;
-use quorate::{NodeId, StopReason, TcpNode};
+use quorate::tcp::{ClusterId, Security};
+use quorate::{NodeId, Site, StopReason, TcpNode};
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use tokio::net::TcpListener;
 use tokio::sync::{Semaphore, watch};
-use tokio::task::{JoinHandle, JoinSet};
+use tokio::task::{JoinError, JoinHandle, JoinSet};
 use tokio::time::timeout;
 use tracing::{info, warn};
 
 use crate::CommandError;
-use crate::admin::listener::{self, AdminOwner, MOST_MONITORS, MOST_OPERATORS};
+use crate::admin::listener::{self, MOST_MONITORS, MOST_OPERATORS};
 use crate::admin::{Admin, MOST_TRANSFERS};
 use crate::serve::access::ClientAccess;
 use crate::serve::certificate::AuthorityExpiry;
-use crate::serve::options::ServeOptions;
+use crate::serve::options::{MemberAddress, ServeOptions};
 use crate::serve::planned_stop::PlannedStop;
+use crate::serve::proposals::Proposals;
 use crate::serve::sentinel_port::SentinelPort;
 use crate::serve::{self, NodeParts, addresses, clients, listen_on, memory};
 use crate::store::Store;
@@ -32,9 +35,7 @@ const FAREWELL: Duration = Duration::from_secs(5);
 /// A running node, its clients and its operators.
 pub(crate) struct KeyValueServer {
     node: TcpNode,
-    security: Security,
-    access: Arc<ClientAccess>,
-    authority: AuthorityExpiry,
+    credentials: Credentials,
     sentinel: Option<Arc<SentinelPort>>,
     clients: JoinHandle<()>,
     /// Everything else, which ends with this value.
@@ -45,100 +46,39 @@ pub(crate) struct KeyValueServer {
 impl KeyValueServer {
     /// Opens the node, and begins to accept clients and operators.
     pub(crate) async fn start(options: &ServeOptions) -> Result<KeyValueServer, CommandError> {
-        let listener = listen_on(&options.clients, "--clients").await?;
-        let security = options.tls.security()?;
-        let authority = AuthorityExpiry::default();
-        authority.read(&options.tls.authority().unwrap_or_default());
-        let operators = listener::listen(&options.admin, &security).await?;
-        let (clients, admin) = (listener.local_addr()?, operators.local_addr()?);
-        let access = Arc::new(ClientAccess::open(&options.access)?);
-        let monitors = listen_if_set(options.monitor.as_deref(), "--monitor").await?;
-        let sentinels = listen_if_set(options.sentinel.as_deref(), "--sentinel").await?;
-        let allowed = memory::allowed();
-        options.doubts(allowed).iter().for_each(|doubt| warn!("{doubt}"));
+        let (ports, credentials) = open_ports(options).await?;
+        let memory = MemoryLimits::choose(options);
 
-        let (site, remembered) =
-            (options.site(security.clone())?, addresses::remembered(&options.data)?);
+        let site = options.site(credentials.security.clone())?;
+        let remembered = addresses::remembered(&options.data)?;
         addresses::check_founders(&site)?;
-        let (cluster, directory) = (site.cluster.clone(), site.directory.clone());
-        let peers = site.peers.of(NodeId(options.id)).unwrap_or_default();
-        let mut tasks = JoinSet::new();
-        let files = files_for_clients(options.max_clients);
-        let owner = (security.clone(), (cluster.clone(), NodeId(options.id)));
-        let started = serve_admin(&mut tasks, (operators, monitors), owner, files);
-        let events = options.notify_keyspace_events.unwrap_or_default();
-        let store = Store::new(events, memory::for_clients(allowed));
-        let clock = Arc::new(ClusterClock::open(&options.data, store.clone()));
-        let (max_memory, leaders) =
-            (options.max_memory.unwrap_or(memory::for_data(allowed)), Arc::clone(&clock));
-        let stamp = move || {
-            Some(LeaderStamp { time: leaders.now()?, wall: time::now(), max_memory }.to_bytes())
-        };
-        let node = options.builder().stamp(stamp).open(site, store.clone()).await?;
 
-        if !clients.ip().to_canonical().is_loopback() {
-            access.warn_if_open(clients);
-        }
-        info!(node = options.id, %clients, %admin, max_memory, "the node runs");
+        // Operators and monitors get answers while the node opens.
+        let mut startup = Startup::new(options, credentials, memory, &site);
+        let started = startup.serve_admin(ports.operators, ports.monitors);
+        let opened = startup.open_node(site).await?;
+        startup.log_start(ports.client_address, ports.admin_address);
 
-        let advertised = options.advertise_clients.clone().unwrap_or(addresses::reachable(
-            clients,
-            &options.clients,
-            &peers,
-        ));
-        let sentinel =
-            sentinels.as_ref().map(|it| sentinel_port(it, options, &advertised)).transpose()?;
-        let parts = NodeParts {
-            sentinel: sentinel.clone(),
-            node: node.handle().clone(),
-            service: cluster.to_string(),
-            store: store.clone(),
-            clock,
-            authority: authority.clone(),
-            allowed_memory: allowed,
-            max_memory,
-        };
-        let proposals = serve::start(parts, options, &mut tasks);
-        let stop = Arc::new(PlannedStop::default());
-        let network = Arc::clone(node.network());
-        let admin = Admin {
-            cluster,
-            security: security.clone(),
-            node: node.handle().clone(),
-            network: Arc::clone(&network),
-            proposals: Arc::clone(&proposals),
-            directory,
-            clients: advertised,
-            naming: Default::default(),
-            has_met_peers: false.into(),
-            access: Arc::clone(&access),
-            transfers: Arc::new(Semaphore::new(MOST_TRANSFERS)),
-        };
-        let admin = Arc::new(admin);
-        tasks.spawn(addresses::import(remembered, store, network));
-        tasks.spawn(addresses::announce(Arc::clone(&proposals), peers));
-        tasks.spawn(Arc::clone(&admin).serve_nodes());
-        tasks.spawn(Arc::clone(&admin).keep_time());
-        tasks.spawn(Arc::clone(&admin).discover_members());
-        tasks.spawn(Arc::clone(&admin).share_seekers());
-        tasks.spawn(Arc::clone(&admin).watch_sentinels(options.election_timeout));
+        let advertised = startup.advertised(ports.client_address);
+        let sentinel = sentinel_port(ports.sentinels.as_ref(), options, &advertised)?;
+        let proposals = startup.execute_commands(&opened, sentinel.clone());
+        startup.share_addresses(&opened, &proposals, remembered);
+
+        let admin = startup.run_admin(&opened.node, &proposals, advertised);
         started.send_replace(Some(admin));
-        let most = options.max_clients.get().min(files);
-        let accept = clients::accept(
-            listener,
-            sentinels,
-            proposals,
-            Arc::clone(&access),
-            Arc::clone(&stop),
-            most,
-        );
-        let clients = tokio::spawn(accept);
-        Ok(KeyValueServer { node, security, access, authority, sentinel, clients, tasks, stop })
+
+        let stop = Arc::new(PlannedStop::default());
+        let clients = startup.accept_clients(ports.clients, ports.sentinels, proposals, &stop);
+
+        let Startup { credentials, tasks, .. } = startup;
+        Ok(KeyValueServer { node: opened.node, credentials, sentinel, clients, tasks, stop })
     }
 
     /// Reads the password and the certificates again. New connections use them. After an error, the old ones stay.
     pub(crate) fn reload(&self, options: &ServeOptions) {
-        match self.access.reload(&options.access) {
+        let Credentials { security, access, authority } = &self.credentials;
+
+        match access.reload(&options.access) {
             Ok(()) => info!(
                 "reloaded the password and the certificate for clients, as far as there are any"
             ),
@@ -146,10 +86,13 @@ impl KeyValueServer {
                 warn!(%error, "cannot reload the files for clients, so the old password and certificate stay")
             }
         }
-        let Security::Tls(used) = &self.security else { return };
+
+        let Security::Tls(used) = security else { return };
         match options.tls.reload(used) {
             Ok(()) => {
-                options.tls.authority().inspect(|pem| self.authority.read(pem));
+                if let Some(pem) = options.tls.authority() {
+                    authority.read(&pem);
+                }
                 info!("reloaded the certificates");
             }
             Err(error) => warn!(%error, "cannot reload the certificates, so the old ones stay"),
@@ -158,20 +101,14 @@ impl KeyValueServer {
 
     /// Waits until the node stops by itself, for example because its disk is full, or until a task of the server fails.
     pub(crate) async fn stopped(&mut self) -> CommandError {
-        let failed = async {
-            loop {
-                tokio::select! {
-                    ended = &mut self.clients => break ended.err(),
-                    Some(ended) = self.tasks.join_next() => if ended.is_err() { break ended.err() },
-                }
-            }
-        };
+        let handle = self.node.handle();
         tokio::select! {
             biased;
-            reason = self.node.handle().stopped() => {
-                self.node.handle().verify_error().map_or(reason.into(), |error| error.clone().into())
-            }
-            failure = failed => {
+            reason = handle.stopped() => match handle.verify_error() {
+                Some(error) => error.clone().into(),
+                None => reason.into(),
+            },
+            failure = failure(&mut self.clients, &mut self.tasks) => {
                 let why = failure.map_or_else(|| "it has ended".to_owned(), |it| it.to_string());
                 format!("a task of the server has failed, so the node stops: {why}. Start the node again").into()
             }
@@ -184,11 +121,13 @@ impl KeyValueServer {
         if handle.view().leader != Some(handle.id()) {
             return;
         }
+
         // Nobody waits for an election where there is only one voter.
-        let members = handle.status().await.map(|status| status.configuration.voters.len());
-        if members == Ok(1) {
+        let voters = handle.status().await.map(|status| status.configuration.voters.len());
+        if voters == Ok(1) {
             return;
         }
+
         if let Err(error) = handle.transfer(None).await {
             warn!(%error, "no other node took over, so the others have to elect a leader");
         }
@@ -199,16 +138,264 @@ impl KeyValueServer {
         if let Some(port) = &self.sentinel {
             port.resign(&self.stop).await;
         }
+
         self.stop.close();
         if timeout(FAREWELL, self.clients).await.is_err() {
             warn!("some clients did not read their last replies");
         }
+
         match self.node.shutdown().await {
             StopReason::Shutdown => info!("the node has stopped"),
             failure => return Err(failure),
         }
         Ok(())
     }
+}
+
+/// Waits until the task that accepts clients ends, or until another task fails.
+async fn failure(clients: &mut JoinHandle<()>, tasks: &mut JoinSet<()>) -> Option<JoinError> {
+    loop {
+        tokio::select! {
+            ended = &mut *clients => return ended.err(),
+            Some(ended) = tasks.join_next() => {
+                if let Err(error) = ended {
+                    return Some(error);
+                }
+            }
+        }
+    }
+}
+
+/// The sockets on which the server listens, apart from the node's own.
+struct ServerPorts {
+    clients: TcpListener,
+    operators: TcpListener,
+    monitors: Option<TcpListener>,
+    sentinels: Option<TcpListener>,
+    client_address: SocketAddr,
+    admin_address: SocketAddr,
+}
+
+/// The password and the certificates.
+struct Credentials {
+    security: Security,
+    access: Arc<ClientAccess>,
+    authority: AuthorityExpiry,
+}
+
+/// The bytes for the whole process, and for the data.
+#[derive(Clone, Copy)]
+struct MemoryLimits {
+    allowed: u64,
+    for_data: u64,
+}
+
+impl MemoryLimits {
+    /// Also warns of the options that are doubtful.
+    fn choose(options: &ServeOptions) -> MemoryLimits {
+        let allowed = memory::allowed();
+        for doubt in options.doubts(allowed) {
+            warn!("{doubt}");
+        }
+        MemoryLimits { allowed, for_data: options.max_memory.unwrap_or(memory::for_data(allowed)) }
+    }
+}
+
+/// What the steps of [`KeyValueServer::start`] share.
+struct Startup<'a> {
+    options: &'a ServeOptions,
+    credentials: Credentials,
+    memory: MemoryLimits,
+    cluster: ClusterId,
+    directory: PathBuf,
+    /// Where the other nodes reach this one.
+    peer_address: String,
+    /// The result of [`files_for_clients`].
+    files: usize,
+    tasks: JoinSet<()>,
+}
+
+/// A node, with its state machine and the clock that stamps its entries.
+struct OpenedNode {
+    node: TcpNode,
+    store: Store,
+    clock: Arc<ClusterClock>,
+}
+
+impl<'a> Startup<'a> {
+    fn new(
+        options: &'a ServeOptions,
+        credentials: Credentials,
+        memory: MemoryLimits,
+        site: &Site,
+    ) -> Startup<'a> {
+        Startup {
+            options,
+            credentials,
+            memory,
+            cluster: site.cluster.clone(),
+            directory: site.directory.clone(),
+            peer_address: site.peers.of(NodeId(options.id)).unwrap_or_default(),
+            files: files_for_clients(options.max_clients),
+            tasks: JoinSet::new(),
+        }
+    }
+
+    /// Serves operators and monitors from now on. Send the admin interface once the node has started.
+    fn serve_admin(
+        &mut self,
+        operators: TcpListener,
+        monitors: Option<TcpListener>,
+    ) -> watch::Sender<Option<Arc<Admin>>> {
+        let (started, admin) = watch::channel(None);
+        let owner = (self.cluster.clone(), NodeId(self.options.id));
+
+        if let Some(monitors) = monitors {
+            let most = (self.files / 16).clamp(4, MOST_MONITORS);
+            self.tasks.spawn(listener::serve_monitors(
+                monitors,
+                owner.clone(),
+                admin.clone(),
+                most,
+            ));
+        }
+
+        let security = self.credentials.security.clone();
+        let most = (self.files / 4).clamp(4, MOST_OPERATORS);
+        self.tasks.spawn(listener::serve_operators(operators, (security, owner), admin, most));
+        started
+    }
+
+    async fn open_node(&self, site: Site) -> Result<OpenedNode, CommandError> {
+        let events = self.options.notify_keyspace_events.unwrap_or_default();
+        let store = Store::new(events, memory::for_clients(self.memory.allowed));
+        let clock = Arc::new(ClusterClock::open(&self.options.data, store.clone()));
+
+        let max_memory = self.memory.for_data;
+        let stamp_clock = Arc::clone(&clock);
+        let stamp = move || {
+            let stamp = LeaderStamp { time: stamp_clock.now()?, wall: time::now(), max_memory };
+            Some(stamp.to_bytes())
+        };
+
+        let node = self.options.builder().stamp(stamp).open(site, store.clone()).await?;
+        Ok(OpenedNode { node, store, clock })
+    }
+
+    fn log_start(&self, clients: SocketAddr, admin: SocketAddr) {
+        if !clients.ip().to_canonical().is_loopback() {
+            self.credentials.access.warn_if_open(clients);
+        }
+
+        let max_memory = self.memory.for_data;
+        info!(node = self.options.id, %clients, %admin, max_memory, "the node runs");
+    }
+
+    /// The address at which clients reach the node's data.
+    fn advertised(&self, listening: SocketAddr) -> String {
+        match &self.options.advertise_clients {
+            Some(address) => address.clone(),
+            None => addresses::reachable(listening, &self.options.clients, &self.peer_address),
+        }
+    }
+
+    fn execute_commands(
+        &mut self,
+        opened: &OpenedNode,
+        sentinel: Option<Arc<SentinelPort>>,
+    ) -> Arc<Proposals> {
+        let parts = NodeParts {
+            sentinel,
+            node: opened.node.handle().clone(),
+            service: self.cluster.to_string(),
+            store: opened.store.clone(),
+            clock: Arc::clone(&opened.clock),
+            authority: self.credentials.authority.clone(),
+            allowed_memory: self.memory.allowed,
+            max_memory: self.memory.for_data,
+        };
+        serve::start(parts, self.options, &mut self.tasks)
+    }
+
+    fn share_addresses(
+        &mut self,
+        opened: &OpenedNode,
+        proposals: &Arc<Proposals>,
+        remembered: Vec<MemberAddress>,
+    ) {
+        let network = Arc::clone(opened.node.network());
+        self.tasks.spawn(addresses::import(remembered, opened.store.clone(), network));
+        self.tasks.spawn(addresses::announce(Arc::clone(proposals), self.peer_address.clone()));
+    }
+
+    /// Creates the admin interface, and starts its tasks.
+    fn run_admin(
+        &mut self,
+        node: &TcpNode,
+        proposals: &Arc<Proposals>,
+        advertised: String,
+    ) -> Arc<Admin> {
+        let admin = Arc::new(Admin {
+            cluster: self.cluster.clone(),
+            security: self.credentials.security.clone(),
+            node: node.handle().clone(),
+            network: Arc::clone(node.network()),
+            proposals: Arc::clone(proposals),
+            directory: self.directory.clone(),
+            clients: advertised,
+            naming: Default::default(),
+            has_met_peers: false.into(),
+            access: Arc::clone(&self.credentials.access),
+            transfers: Arc::new(Semaphore::new(MOST_TRANSFERS)),
+        });
+
+        self.tasks.spawn(Arc::clone(&admin).serve_nodes());
+        self.tasks.spawn(Arc::clone(&admin).keep_time());
+        self.tasks.spawn(Arc::clone(&admin).discover_members());
+        self.tasks.spawn(Arc::clone(&admin).share_seekers());
+        self.tasks.spawn(Arc::clone(&admin).watch_sentinels(self.options.election_timeout));
+        admin
+    }
+
+    fn accept_clients(
+        &self,
+        listener: TcpListener,
+        sentinels: Option<TcpListener>,
+        proposals: Arc<Proposals>,
+        stop: &Arc<PlannedStop>,
+    ) -> JoinHandle<()> {
+        let access = Arc::clone(&self.credentials.access);
+        let most = self.options.max_clients.get().min(self.files);
+        tokio::spawn(clients::accept(
+            listener,
+            sentinels,
+            proposals,
+            access,
+            Arc::clone(stop),
+            most,
+        ))
+    }
+}
+
+/// Listens on all ports, and reads the credentials that guard them.
+async fn open_ports(options: &ServeOptions) -> Result<(ServerPorts, Credentials), CommandError> {
+    let clients = listen_on(&options.clients, "--clients").await?;
+
+    let security = options.tls.security()?;
+    let authority = AuthorityExpiry::default();
+    authority.read(&options.tls.authority().unwrap_or_default());
+    let operators = listener::listen(&options.admin, &security).await?;
+
+    let client_address = clients.local_addr()?;
+    let admin_address = operators.local_addr()?;
+
+    let access = Arc::new(ClientAccess::open(&options.access)?);
+    let monitors = listen_if_set(options.monitor.as_deref(), "--monitor").await?;
+    let sentinels = listen_if_set(options.sentinel.as_deref(), "--sentinel").await?;
+
+    let ports =
+        ServerPorts { clients, operators, monitors, sentinels, client_address, admin_address };
+    Ok((ports, Credentials { security, access, authority }))
 }
 
 async fn listen_if_set(
@@ -221,31 +408,18 @@ async fn listen_if_set(
 
 /// `clients` is the address at which clients reach the node's data.
 fn sentinel_port(
-    listener: &TcpListener,
+    listener: Option<&TcpListener>,
     options: &ServeOptions,
     clients: &str,
-) -> std::io::Result<Arc<SentinelPort>> {
+) -> std::io::Result<Option<Arc<SentinelPort>>> {
+    let Some(listener) = listener else { return Ok(None) };
+
     let typed = options.sentinel.as_deref().unwrap_or_default();
     let reachable = addresses::reachable(listener.local_addr()?, typed, clients);
     let address = options.advertise_sentinel.clone().unwrap_or(reachable);
-    Ok(Arc::new(SentinelPort::new(NodeId(options.id), options.cluster.clone(), address)))
-}
 
-/// Serves operators and monitors from now on. Send the admin interface once the node has started.
-fn serve_admin(
-    tasks: &mut JoinSet<()>,
-    (operators, monitors): (TcpListener, Option<TcpListener>),
-    (security, owner): (Security, AdminOwner),
-    files: usize,
-) -> watch::Sender<Option<Arc<Admin>>> {
-    let (started, admin) = watch::channel(None);
-    if let Some(monitors) = monitors {
-        let most = (files / 16).clamp(4, MOST_MONITORS);
-        tasks.spawn(listener::serve_monitors(monitors, owner.clone(), admin.clone(), most));
-    }
-    let most = (files / 4).clamp(4, MOST_OPERATORS);
-    tasks.spawn(listener::serve_operators(operators, (security, owner), admin, most));
-    started
+    let port = SentinelPort::new(NodeId(options.id), options.cluster.clone(), address);
+    Ok(Some(Arc::new(port)))
 }
 
 /// How many clients the limit of open files allows. Each takes a file, and half of the files are for the node
@@ -255,6 +429,7 @@ fn files_for_clients(wanted: NonZeroUsize) -> usize {
     // Systems start programs with a low limit, which they may raise themselves.
     let raised = setrlimit(Resource::Nofile, Rlimit { current: files.maximum, ..files });
     let most = if raised.is_ok() { files.maximum } else { files.current };
+
     let half = most.and_then(|most| usize::try_from(most / 2).ok()).unwrap_or(usize::MAX);
     if half < wanted.get() {
         warn!(

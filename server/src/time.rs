@@ -19,6 +19,8 @@ use crate::store::operation::UnixMillis;
 const FRESH: i64 = 3_000;
 /// Covers rounding, and the drift of two clocks in that time.
 const MARGIN: i64 = 10;
+/// A smaller change of the distance to the time of day is not saved.
+const LEAST_SAVED_CHANGE: u64 = 50;
 /// The first word of the file with the saved distance: its version.
 const FORMAT: &str = "clock-1";
 
@@ -73,7 +75,9 @@ impl ClusterClock {
 
     /// The cluster's time, or a little less. `None` until the node has heard it.
     pub(crate) fn now(&self) -> Option<ClusterMillis> {
-        let (applied, ticks) = (self.store.time().cast_signed(), self.ticks());
+        let applied = self.store.time().cast_signed();
+        let ticks = self.ticks();
+
         let mut state = self.state();
         let copy = state.copy.as_mut()?;
         copy.least = copy.least.max(applied - ticks);
@@ -83,8 +87,12 @@ impl ClusterClock {
 
     /// The cluster's time, if necessary judged by this machine's time of day.
     pub(crate) fn guess(&self) -> ClusterMillis {
-        let by_day = || now().saturating_add_signed(self.state().saved).max(self.store.time());
-        self.now().unwrap_or_else(by_day)
+        if let Some(time) = self.now() {
+            return time;
+        }
+
+        let by_day = now().saturating_add_signed(self.state().saved);
+        by_day.max(self.store.time())
     }
 
     /// A moment that the cluster's clock has not reached.
@@ -97,7 +105,9 @@ impl ClusterClock {
     /// The cluster's clock showed `time` at some moment since the tick `asked`.
     pub(crate) fn hear(&self, time: ClusterMillis, asked: i64) {
         let confirmed = self.ticks();
-        let (least, most) = (time.cast_signed() - confirmed, time.cast_signed() - asked);
+        let least = time.cast_signed() - confirmed;
+        let most = time.cast_signed() - asked;
+
         let mut state = self.state();
         // An earlier answer may have come faster, and so say more.
         let least = state.copy.map_or(least, |copy| copy.least.clamp(least, most));
@@ -125,10 +135,12 @@ impl ClusterClock {
     pub(crate) fn unsaved(&self) -> Option<(PathBuf, String)> {
         let distance = self.now()?.cast_signed() - now().cast_signed();
         let mut state = self.state();
-        (distance.abs_diff(state.saved) > 50).then(|| {
-            state.saved = distance;
-            (self.file.clone(), format!("{FORMAT} {distance}\n"))
-        })
+        if distance.abs_diff(state.saved) <= LEAST_SAVED_CHANGE {
+            return None;
+        }
+
+        state.saved = distance;
+        Some((self.file.clone(), format!("{FORMAT} {distance}\n")))
     }
 
     fn state(&self) -> MutexGuard<'_, ClockState> {
