@@ -58,6 +58,7 @@ pub fn inbox<T: Weighed>(most: usize, bytes: usize) -> (InboxSender<T>, Inbox<T>
     let (sender, items) = mpsc::channel(most.max(1));
     let bytes = u32::try_from(bytes.max(1)).unwrap_or(u32::MAX);
     let room = Arc::new(Semaphore::new(bytes as usize));
+
     let level = Level { items: Arc::default(), room: Arc::clone(&room), bytes };
     (InboxSender { items: sender, level: level.clone() }, Inbox { items, level })
 }
@@ -130,12 +131,8 @@ impl<T: Weighed> InboxSender<T> {
     }
 
     /// Sends an item for which room was reserved.
-    pub(crate) async fn put(
-        &self,
-        item: T,
-        Reservation(bytes): Reservation,
-    ) -> Result<(), NotTaken> {
-        let place = self.level.place(bytes);
+    pub(crate) async fn put(&self, item: T, room: Reservation) -> Result<(), NotTaken> {
+        let place = self.level.place(room.0);
         self.items.send((item, place)).await.map_err(|_| NotTaken::Gone)
     }
 
@@ -154,10 +151,12 @@ impl<T: Weighed> InboxSender<T> {
         make: impl FnOnce() -> T,
     ) -> Result<(), NotTaken> {
         let bytes = self.level.share(bytes);
-        let bytes = Arc::clone(&self.level.room).try_acquire_many_owned(bytes);
-        let gone = self.level.room.is_closed();
-        let bytes = bytes.map_err(|_| if gone { NotTaken::Gone } else { NotTaken::Full });
-        let place = self.level.place(bytes?);
+        let Ok(room) = Arc::clone(&self.level.room).try_acquire_many_owned(bytes) else {
+            let is_gone = self.level.room.is_closed();
+            return Err(if is_gone { NotTaken::Gone } else { NotTaken::Full });
+        };
+
+        let place = self.level.place(room);
         self.items.try_send((make(), place)).map_err(|error| match error {
             mpsc::error::TrySendError::Full(_) => NotTaken::Full,
             mpsc::error::TrySendError::Closed(_) => NotTaken::Gone,
@@ -217,6 +216,7 @@ impl Level {
         self.bytes as usize - self.room.available_permits()
     }
 
+    /// The room that an item of this size takes. It is never more than the whole inbox.
     fn share(&self, bytes: usize) -> u32 {
         u32::try_from(bytes).unwrap_or(u32::MAX).min(self.bytes)
     }

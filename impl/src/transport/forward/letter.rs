@@ -74,7 +74,9 @@ impl Letter {
                 begin(&mut bytes, REFUSED, *ticket);
                 let (code, numbers) = code(error);
                 bytes.push(code);
-                numbers.into_iter().for_each(|number| put(&mut bytes, number));
+                for number in numbers {
+                    put(&mut bytes, number);
+                }
             }
             Letter::Ask { ticket, question } => {
                 begin(&mut bytes, ASK, *ticket);
@@ -96,9 +98,11 @@ impl Letter {
                 bytes.extend_from_slice(errand);
             }
             Letter::Added(envelope) => {
-                begin(&mut bytes, ADDED, envelope.body.first_version().map_or(u64::MAX, u64::from));
-                bytes
-                    .extend(postcard::to_allocvec(envelope).expect("a message has a known length"));
+                let first_version = envelope.body.first_version().map_or(u64::MAX, u64::from);
+                let message =
+                    postcard::to_allocvec(envelope).expect("a message has a known length");
+                begin(&mut bytes, ADDED, first_version);
+                bytes.extend(message);
             }
         }
         bytes.into()
@@ -108,6 +112,7 @@ impl Letter {
     pub(crate) fn from_bytes(bytes: &[u8]) -> Option<Letter> {
         let (kind, rest) = bytes.split_first()?;
         let (ticket, rest) = number(rest)?;
+
         match *kind {
             FORWARD => Some(Letter::Forward { ticket, entry: rest.into() }),
             APPLIED => {
@@ -118,22 +123,22 @@ impl Letter {
             REFUSED => {
                 let (code, rest) = rest.split_first()?;
                 let (first, rest) = number(rest)?;
-                let (second, rest) = number(rest)?;
-                let error = rest.is_empty().then(|| error(*code, [first, second]))??;
+                let (second, []) = number(rest)? else { return None };
+                let error = error(*code, [first, second])?;
                 Some(Letter::Forwarded { ticket, outcome: Err(error) })
             }
             ASK => Some(Letter::Ask { ticket, question: rest.to_vec() }),
             ANSWERED => Some(Letter::Answer { ticket, answer: Some(rest.to_vec()) }),
-            UNANSWERED => rest.is_empty().then_some(Letter::Answer { ticket, answer: None }),
-            ASK_LEVEL => rest.is_empty().then_some(Letter::AskLevel { ticket }),
+            UNANSWERED if rest.is_empty() => Some(Letter::Answer { ticket, answer: None }),
+            ASK_LEVEL if rest.is_empty() => Some(Letter::AskLevel { ticket }),
             LOGGED => {
-                let (entry, rest) = entry(rest)?;
-                rest.is_empty().then_some(Letter::Logged { ticket, entry })
+                let (entry, []) = entry(rest)? else { return None };
+                Some(Letter::Logged { ticket, entry })
             }
             ERRAND => Some(Letter::Errand { ticket, errand: rest.to_vec() }),
             ADDED if rest.len() <= LONGEST_ADDED => {
-                let (envelope, rest) = postcard::take_from_bytes(rest).ok()?;
-                rest.is_empty().then_some(Letter::Added(envelope))
+                let (envelope, []) = postcard::take_from_bytes(rest).ok()? else { return None };
+                Some(Letter::Added(envelope))
             }
             _ => None,
         }

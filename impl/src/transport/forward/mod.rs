@@ -35,8 +35,8 @@ use crate::runtime::members::Members;
 use crate::runtime::stopped::Stopped;
 use crate::runtime::task::panics;
 use crate::storage::record::Payload;
-use crate::transport::Transport;
 use crate::transport::inbox::Inbox;
+use crate::transport::{Disconnection, Transport};
 
 /// After this time without an outcome, the leader names the entry of a forwarded command.
 const SLOW: Duration = Duration::from_millis(200);
@@ -83,8 +83,8 @@ struct ForwardedProposal {
 }
 
 impl ForwardedProposals {
-    /// Returns the client that waits for this answer from this node.
-    fn asked(
+    /// Removes and returns the client that waits for this answer from this node.
+    fn take_client(
         &self,
         from: NodeId,
         ticket: u64,
@@ -100,7 +100,20 @@ impl ForwardedProposals {
             );
             return None;
         }
+
         waiting.remove(&ticket).map(|waiting| waiting.client)
+    }
+
+    /// Tells the client which entry its command has, if it has asked this node.
+    fn name_entry(&self, from: NodeId, ticket: u64, entry: EntryId) {
+        let mut waiting = self.waiting();
+        if let Some(proposal) = waiting.get_mut(&ticket)
+            && proposal.asked == from
+            && let Some(logged) = proposal.logged.take()
+        {
+            // The client may have stopped waiting.
+            let _ = logged.send(entry);
+        }
     }
 
     /// Gives up the commands that were forwarded to any other node, or to this leader in an earlier
@@ -108,7 +121,11 @@ impl ForwardedProposals {
     fn give_up_all_but(&self, leader: Option<NodeId>, term: Term) {
         // Dropping the channel gives the client an unknown outcome.
         self.waiting().retain(|_, waiting| {
-            Some(waiting.asked) == leader && *waiting.leads_in.get_or_insert(term) == term
+            if Some(waiting.asked) != leader {
+                return false;
+            }
+            let leads_in = *waiting.leads_in.get_or_insert(term);
+            leads_in == term
         });
     }
 
@@ -124,6 +141,14 @@ impl<T> Drop for Ticket<'_, T> {
     fn drop(&mut self) {
         lock(self.0).remove(&self.1);
     }
+}
+
+/// Sends a letter, and returns a future that ends if the letter or its answer may be lost. `None` if the letter
+/// was not sent.
+fn send_and_watch(transport: &dyn Transport, to: NodeId, letter: &Letter) -> Option<Disconnection> {
+    // Watch the connection first, so that no break is missed.
+    let broken = transport.watch_connection(to)?;
+    if transport.send_letter(to, letter.to_bytes()) { Some(broken) } else { None }
 }
 
 impl Forwarder {
@@ -146,23 +171,23 @@ impl Forwarder {
             room: Semaphore::new(limits.forwarded_proposals),
             waiting: Mutex::default(),
         };
-        let (shared, patience) = (Arc::new(shared), limits.forward_patience);
-        let [questions, errands] = [first; 2].map(|first| Arc::new(Questions::new(first)));
         let forwarder = Forwarder {
             transport,
             proposer,
-            shared,
-            questions,
-            errands,
+            shared: Arc::new(shared),
+            questions: Arc::new(Questions::new(first)),
+            errands: Arc::new(Questions::new(first)),
             outcomes,
             added: Arc::default(),
             view,
             members,
-            patience,
+            patience: limits.forward_patience,
             known,
         };
-        let (server, room) =
-            (forwarder.clone(), Arc::new(Semaphore::new(limits.forwarded_proposals)));
+
+        let server = forwarder.clone();
+        // The commands of other nodes have room of their own.
+        let room = Arc::new(Semaphore::new(limits.forwarded_proposals));
         tokio::spawn(async move {
             while panics("receiving forwarded commands", server.serve(&mut letters, &room)).await {}
         });
@@ -181,20 +206,25 @@ impl Forwarder {
         entry: Payload,
     ) -> Result<Applied, ProposeError> {
         let _room = self.shared.room.try_acquire().map_err(|_| ProposeError::Overloaded)?;
+
         let number = self.shared.next.fetch_add(1, Ordering::Relaxed);
-        let ((client, outcome), (logged, named)) = (oneshot::channel(), oneshot::channel());
+        let (client, outcome) = oneshot::channel();
+        let (logged, named) = oneshot::channel();
         let expected = self.outcomes.expect();
         self.wait(number, leader, client, logged);
         let ticket = Ticket(&self.shared.waiting, number);
+
         // After the node has stopped, nobody hands out answers or gives commands up.
         if self.proposer.is_closed() {
             return Err(ProposeError::Stopped);
         }
+
         let letter = Letter::Forward { ticket: number, entry };
-        // Watch the connection first, so that no break is missed.
-        let broken = self.transport.watch_connection(leader);
-        let broken = broken.filter(|_| self.transport.send_letter(leader, letter.to_bytes()));
-        let Some(broken) = broken else { return Err(ProposeError::Unreachable { leader }) };
+        let Some(broken) = send_and_watch(&*self.transport, leader, &letter) else {
+            return Err(ProposeError::Unreachable { leader });
+        };
+
+        // If the leader names the entry, this node's state machine may have the outcome first.
         let own = async {
             let entry = named.await.ok()?;
             Some(expected.of(entry).await.map(|response| Applied { entry, response }))
@@ -207,6 +237,7 @@ impl Forwarder {
             () = tokio::time::sleep(self.patience) => None,
         };
         drop(ticket);
+
         match outcome {
             Some(Err(ProposeError::Stopped)) => Err(ProposeError::NotLeader { leader: None }),
             Some(outcome) => outcome,
@@ -277,19 +308,24 @@ impl Forwarder {
         let mut waiting = self.shared.waiting();
         // Read the view under the lock: `give_up_all_but` then sees this client in every later view.
         let ReadView { term, leader, .. } = *self.view.borrow();
-        let leads_in = (leader == Some(asked)).then_some(term);
+        let leads_in = if leader == Some(asked) { Some(term) } else { None };
         waiting.insert(ticket, ForwardedProposal { client, logged: Some(logged), asked, leads_in });
     }
 
+    /// Receives letters and follows the leader, until the node stops.
     async fn serve(&self, letters: &mut Inbox<(NodeId, Payload)>, room: &Arc<Semaphore>) {
-        let (mut view, mut last, mut unreadable) = (self.view.clone(), None, false);
+        let mut view = self.view.clone();
+        let mut last = None;
+        let mut has_warned = false;
+
         loop {
             // Biased, because tokio's random choice would make simulated runs unrepeatable.
             let letter = tokio::select! {
                 biased;
                 () = self.proposer.closed() => None,
                 Ok(now) = view.wait_for(|now| Some((now.leader, now.term)) != last) => {
-                    let (leader, term) = (now.leader, now.term);
+                    let ReadView { leader, term, .. } = *now;
+                    // `wait` reads the view under the lock that comes next.
                     drop(now);
                     last = Some((leader, term));
                     self.shared.give_up_all_but(leader, term);
@@ -298,71 +334,75 @@ impl Forwarder {
                 letter = letters.recv() => letter,
             };
             let Some((from, letter)) = letter else { break };
+
             match Letter::from_bytes(&letter) {
+                Some(letter) => self.receive(from, letter, room),
                 // Nodes of other versions are refused in the handshake, so this is an error. One line
                 // is enough, because anyone could cause many.
-                None if unreadable => {}
+                None if has_warned => {}
                 None => {
-                    unreadable = true;
+                    has_warned = true;
                     warn!(
                         %from,
                         "ignored a forwarded command or an answer that cannot be read: run one version \
                          of Quorate on all nodes. Later cases are not logged"
                     );
                 }
-                Some(Letter::Forwarded { ticket, outcome }) => {
-                    if let Some(client) = self.shared.asked(from, ticket) {
-                        let _ = client.send(outcome);
-                    }
-                }
-                // A removed node may not know it yet.
-                Some(Letter::Forward { ticket, .. }) if !self.members.contains(from) => {
-                    self.answer(from, ticket, Err(ProposeError::NotLeader { leader: None }));
-                }
-                Some(Letter::Forward { ticket, entry }) => {
-                    let Ok(place) = Arc::clone(room).try_acquire_owned() else {
-                        self.answer(from, ticket, Err(ProposeError::Overloaded));
-                        continue;
-                    };
-                    let forwarder = self.clone();
-                    tokio::spawn(async move {
-                        let outcome = forwarder.propose_for(from, ticket, entry).await;
-                        forwarder.answer(from, ticket, outcome);
-                        drop(place);
-                    });
-                }
-                Some(Letter::Logged { ticket, entry }) => {
-                    let mut waiting = self.shared.waiting();
-                    let asked = waiting.get_mut(&ticket).filter(|waiting| waiting.asked == from);
-                    // The client may have stopped waiting.
-                    let _ = asked.and_then(|it| it.logged.take()).map(|logged| logged.send(entry));
-                }
-                Some(Letter::Added(envelope)) => {
-                    if let Some(sink) = self.added.get().filter(|_| envelope.from == from) {
-                        sink(envelope);
-                    }
-                }
-                Some(Letter::Errand { ticket, errand }) => {
-                    self.errands.asked(Arc::clone(&self.transport), from, ticket, errand);
-                }
-                Some(Letter::Ask { ticket, question }) => {
-                    let transport = Arc::clone(&self.transport);
-                    self.questions.asked(transport, from, ticket, question);
-                }
-                Some(Letter::Answer { ticket, answer }) => {
-                    self.questions.answered(from, ticket, answer);
-                }
-                Some(Letter::AskLevel { ticket }) => {
-                    let answer = Some(self.known.to_announcement());
-                    let letter = Letter::Answer { ticket, answer };
-                    // If the answer is lost, the leader asks again.
-                    let _ = self.transport.send_letter(from, letter.to_bytes());
-                }
             }
         }
+
         self.shared.waiting().clear();
         self.questions.end();
         self.errands.end();
+    }
+
+    fn receive(&self, from: NodeId, letter: Letter, room: &Arc<Semaphore>) {
+        match letter {
+            Letter::Forward { ticket, entry } => self.accept_command(from, ticket, entry, room),
+            Letter::Forwarded { ticket, outcome } => {
+                if let Some(client) = self.shared.take_client(from, ticket) {
+                    let _ = client.send(outcome);
+                }
+            }
+            Letter::Logged { ticket, entry } => self.shared.name_entry(from, ticket, entry),
+            Letter::Added(envelope) => {
+                if envelope.from == from
+                    && let Some(sink) = self.added.get()
+                {
+                    sink(envelope);
+                }
+            }
+            Letter::Errand { ticket, errand } => {
+                self.errands.asked(Arc::clone(&self.transport), from, ticket, errand);
+            }
+            Letter::Ask { ticket, question } => {
+                self.questions.asked(Arc::clone(&self.transport), from, ticket, question);
+            }
+            Letter::Answer { ticket, answer } => self.questions.answered(from, ticket, answer),
+            Letter::AskLevel { ticket } => {
+                let letter = Letter::Answer { ticket, answer: Some(self.known.to_announcement()) };
+                // If the answer is lost, the leader asks again.
+                let _ = self.transport.send_letter(from, letter.to_bytes());
+            }
+        }
+    }
+
+    /// Starts a task that proposes another node's command and answers it, or refuses the command.
+    fn accept_command(&self, from: NodeId, ticket: u64, entry: Payload, room: &Arc<Semaphore>) {
+        // A removed node may not know it yet.
+        if !self.members.contains(from) {
+            return self.answer(from, ticket, Err(ProposeError::NotLeader { leader: None }));
+        }
+        let Ok(place) = Arc::clone(room).try_acquire_owned() else {
+            return self.answer(from, ticket, Err(ProposeError::Overloaded));
+        };
+
+        let forwarder = self.clone();
+        tokio::spawn(async move {
+            let outcome = forwarder.propose_for(from, ticket, entry).await;
+            forwarder.answer(from, ticket, outcome);
+            drop(place);
+        });
     }
 
     /// Proposes another node's command. If the outcome is slow to come, names the entry to that node.
@@ -375,12 +415,14 @@ impl Forwarder {
         let logged = Arc::new(OnceLock::new());
         let mut outcome =
             std::pin::pin!(self.proposer.propose_and_tell(entry, Some(Arc::clone(&logged))));
+
         loop {
             if let Ok(outcome) = tokio::time::timeout(SLOW, &mut outcome).await {
                 return outcome;
             }
-            let letter = logged.get().map(|entry| Letter::Logged { ticket, entry: *entry });
-            if letter.is_some_and(|letter| self.transport.send_letter(from, letter.to_bytes())) {
+
+            let Some(&entry) = logged.get() else { continue };
+            if self.transport.send_letter(from, Letter::Logged { ticket, entry }.to_bytes()) {
                 return outcome.await;
             }
         }

@@ -10,8 +10,8 @@ use thiserror::Error;
 use tokio::sync::{Semaphore, mpsc, oneshot};
 use tokio::time::{sleep, timeout};
 
-use super::Ticket;
 use super::letter::Letter;
+use super::{Ticket, send_and_watch};
 use crate::runtime::lock::lock;
 use crate::runtime::stopped::Stopped;
 use crate::storage::record::Payload;
@@ -78,9 +78,12 @@ pub(super) struct Questions {
 impl Questions {
     /// Tickets start at `first`, as for [`Forwarder`](super::Forwarder::start).
     pub(super) fn new(first: u64) -> Questions {
-        let (waiting, program) = (Mutex::default(), Mutex::default());
-        let places = Arc::new(Semaphore::new(MOST));
-        Questions { next: AtomicU64::new(first), waiting, program, places }
+        Questions {
+            next: AtomicU64::new(first),
+            waiting: Mutex::default(),
+            program: Mutex::default(),
+            places: Arc::new(Semaphore::new(MOST)),
+        }
     }
 
     pub(super) async fn ask(
@@ -106,11 +109,9 @@ impl Questions {
         let (reply, answer) = oneshot::channel();
         lock(&self.waiting).insert(number, (node, reply));
         let _ticket = Ticket(&self.waiting, number);
+
         let letter = letter(number);
-        // Watch the connection first, so that no break is missed.
-        let broken = transport.watch_connection(node);
-        let broken = broken.filter(|_| transport.send_letter(node, letter.to_bytes()));
-        let broken = broken.ok_or(AskError::Unreachable(node))?;
+        let broken = send_and_watch(transport, node, &letter).ok_or(AskError::Unreachable(node))?;
         tokio::select! {
             biased;
             answer = answer => answer.map_err(|_| AskError::NoAnswer(node)),
@@ -122,8 +123,13 @@ impl Questions {
     pub(super) fn answered(&self, from: NodeId, ticket: u64, answer: Option<Vec<u8>>) {
         let mut waiting = lock(&self.waiting);
         // The answer may be too late. And other nodes could guess the ticket.
-        if waiting.get(&ticket).is_some_and(|(asked, _)| *asked == from)
-            && let (Some((_, program)), Some(answer)) = (waiting.remove(&ticket), answer)
+        if waiting.get(&ticket).is_none_or(|(asked, _)| *asked != from) {
+            return;
+        }
+
+        // After a refusal, the dropped channel tells the program.
+        if let Some((_, program)) = waiting.remove(&ticket)
+            && let Some(answer) = answer
         {
             let _ = program.send(answer);
         }
@@ -137,12 +143,15 @@ impl Questions {
         ticket: u64,
         question: Vec<u8>,
     ) {
-        let place = Arc::clone(&self.places).try_acquire_owned().ok();
-        let Some(place) = place.filter(|_| question.len() <= LONGEST) else {
-            let refusal = Letter::Answer { ticket, answer: None };
-            let _ = transport.send_letter(from, refusal.to_bytes());
-            return;
+        let place = match Arc::clone(&self.places).try_acquire_owned() {
+            Ok(place) if question.len() <= LONGEST => place,
+            _ => {
+                let refusal = Letter::Answer { ticket, answer: None };
+                let _ = transport.send_letter(from, refusal.to_bytes());
+                return;
+            }
         };
+
         let questions = Arc::clone(self);
         tokio::spawn(async move {
             let answer = questions.put(from, question).await;
@@ -156,9 +165,12 @@ impl Questions {
     async fn put(&self, from: NodeId, bytes: Vec<u8>) -> Option<Vec<u8>> {
         let (reply, answer) = oneshot::channel();
         let question = Question { from, bytes, reply };
+
         let program = lock(&self.program).clone()?;
         program.try_send(question).ok()?;
+        // The program's queue must be able to end while this question waits.
         drop(program);
+
         answer.await.ok()
     }
 
