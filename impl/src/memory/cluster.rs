@@ -80,10 +80,8 @@ impl<M: StateMachine> Cluster<M> {
     /// If this id was used before. Never reuse a node id.
     pub fn add(&mut self, id: NodeId) {
         let disk = MemoryDisk::new(Configuration::default());
-        assert!(
-            self.disks.insert(id, disk).is_none(),
-            "node id {id} was used before: choose a new id"
-        );
+        let earlier = self.disks.insert(id, disk);
+        assert!(earlier.is_none(), "node id {id} was used before: choose a new id");
     }
 
     /// Starts every node that is not running.
@@ -93,7 +91,10 @@ impl<M: StateMachine> Cluster<M> {
     pub fn start_all(&mut self) -> Result<(), StartError> {
         let idle: Vec<NodeId> =
             self.disks.keys().copied().filter(|id| !self.running.contains_key(id)).collect();
-        idle.into_iter().try_for_each(|id| self.start(id).map(drop))
+        for id in idle {
+            self.start(id)?;
+        }
+        Ok(())
     }
 
     /// Starts a node from its disk and returns its handle.
@@ -108,11 +109,15 @@ impl<M: StateMachine> Cluster<M> {
             !self.running.contains_key(&id),
             "node {id} is already running: stop or kill it first"
         );
+
         self.starts += 1;
         let seed = self.seed.wrapping_add(self.starts.wrapping_mul(0x9E37_79B9_7F4A_7C15));
-        let wire = self.network.attach(id, INBOX);
         let builder = Builder::new(id).params(self.params).limits(self.limits).seed(seed);
-        let (storage, machine) = (self.disk(id).open(), (self.machine)(id));
+
+        let wire = self.network.attach(id, INBOX);
+        let storage = self.disk(id).open();
+        let machine = (self.machine)(id);
+
         let node = match self.pausable_runtime() {
             Some(runtime) => builder
                 .clock(Arc::new(runtime.clone()))
@@ -124,8 +129,11 @@ impl<M: StateMachine> Cluster<M> {
 
     /// Only a runtime with one thread can pause its time.
     fn pausable_runtime(&mut self) -> Option<PausableRuntime> {
-        let runtime = tokio::runtime::Handle::try_current().ok();
-        let runtime = runtime.filter(|it| it.runtime_flavor() == RuntimeFlavor::CurrentThread)?;
+        let runtime = tokio::runtime::Handle::try_current().ok()?;
+        if runtime.runtime_flavor() != RuntimeFlavor::CurrentThread {
+            return None;
+        }
+
         let now = (tokio::time::Instant::now(), MonotonicClock::new().now());
         Some(PausableRuntime { runtime, origin: *self.origin.get_or_insert(now) })
     }

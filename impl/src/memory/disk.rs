@@ -59,27 +59,31 @@ impl MemoryDisk {
             resumed: None,
             fails: false,
         };
-        MemoryDisk {
-            platter: Arc::new(SharedDisk { state: Mutex::new(state), changed: Condvar::new() }),
-        }
+
+        let platter = SharedDisk { state: Mutex::new(state), changed: Condvar::new() };
+        MemoryDisk { platter: Arc::new(platter) }
     }
 
     /// Opens the disk for a starting node. After this, an earlier opening writes nothing more.
     #[must_use]
     pub fn open(&self) -> MemoryStorage {
-        let (opening, recovered, contents) = {
-            let mut state = self.platter.lock();
-            state.opening += 1;
-            // Deletes snapshots that the log does not begin with.
-            let base = state.durable.log.base();
-            state.contents.states.retain(|_, kept| kept.last == base);
-            (state.opening, state.durable.clone(), state.contents.clone())
-        };
+        let mut state = self.platter.lock();
+        state.opening += 1;
+        // Deletes snapshots that the log does not begin with.
+        let base = state.durable.log.base();
+        state.contents.states.retain(|_, kept| kept.last == base);
+
+        let opening = state.opening;
+        let recovered = state.durable.clone();
+        let contents = state.contents.clone();
+        drop(state);
         self.platter.changed.notify_all();
+
         let (jobs, queue) = mpsc::channel();
         let (report, progress) = watch::channel(WriteProgress::default());
         let platter = Arc::clone(&self.platter);
         thread::spawn(move || write_all(&platter, opening, &queue, &report));
+
         MemoryStorage { recovered, contents, jobs, progress, disk: self.clone() }
     }
 
@@ -97,7 +101,8 @@ impl MemoryDisk {
     /// Ends a stall.
     pub fn resume(&self) {
         let mut state = self.platter.lock();
-        state.resumed = TimeBrake::engage().filter(|_| state.waiting);
+        let brake = TimeBrake::engage();
+        state.resumed = if state.waiting { brake } else { None };
         state.stalled = false;
         self.platter.changed.notify_all();
     }
@@ -171,7 +176,8 @@ impl MemoryStorage {
 
     /// Paused time need not wait for a stalled disk.
     fn brake(&self) -> Option<TimeBrake> {
-        TimeBrake::engage().filter(|_| !self.disk.platter.lock().stalled)
+        let brake = TimeBrake::engage()?;
+        if self.disk.platter.lock().stalled { None } else { Some(brake) }
     }
 }
 
@@ -230,9 +236,12 @@ fn write_all(
         if state.opening != opening {
             return;
         }
+
+        // The brakes hold paused time until the report is out.
         let (jobs, _brakes): (Vec<_>, Vec<_>) = iter::once(first).chain(queue.try_iter()).unzip();
         let outcome = state.sync(jobs.into_iter());
         drop(state);
+
         match outcome {
             Ok((persisted, kept)) => report.send_modify(|progress| {
                 progress.persisted = progress.persisted.max(persisted);
@@ -267,10 +276,14 @@ impl DiskState {
         group: impl Iterator<Item = MemoryJob>,
     ) -> Result<(WriteId, Index), StorageError> {
         if std::mem::take(&mut self.fails) {
-            let (what, reason) = ("a group".to_owned(), "the test planted a failure".to_owned());
-            return Err(StorageError::Disk { what, reason });
+            return Err(StorageError::Disk {
+                what: "a group".to_owned(),
+                reason: "the test planted a failure".to_owned(),
+            });
         }
-        let (mut persisted, mut kept) = (WriteId::NONE, Index::ZERO);
+
+        let mut persisted = WriteId::NONE;
+        let mut kept = Index::ZERO;
         for job in group {
             match job {
                 MemoryJob::Write(persist, records) => {
@@ -284,6 +297,7 @@ impl DiskState {
                 }
             }
         }
+
         self.syncs += 1;
         Ok((persisted, kept))
     }
@@ -304,6 +318,7 @@ impl DiskContents {
             }
             None => {}
         }
+
         if let Some(log) = &write.log {
             self.records.split_off(&log.keep.next());
             self.records.extend(records.iter().map(|record| (record.id.index, record.clone())));
@@ -330,6 +345,7 @@ impl DiskContents {
         if self.read(first).is_none() {
             return Err(StorageError::entry(first.index, NOT_THERE));
         }
+
         Ok(stretch.of(self.records.range(first.index..).map(|(_, record)| record.clone())))
     }
 

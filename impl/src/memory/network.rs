@@ -64,6 +64,7 @@ impl Network {
         let (letters_in, letters) = inbox(capacity, MOST_BYTES);
         let inboxes = Inboxes { packets: packets_in, letters: letters_in };
         self.lock().inboxes.insert(id, inboxes);
+
         let transport = Arc::new(Port { id, network: self.clone() });
         Wire { transport, packets, letters: Some(letters) }
     }
@@ -117,8 +118,9 @@ impl Transport for Port {
         if let Some(tap) = tap {
             tap(&packet);
         }
-        let (from, to) = (packet.envelope.from, packet.envelope.to);
-        if self.network.carries(from, to)
+
+        let to = packet.envelope.to;
+        if self.network.carries(packet.envelope.from, to)
             && let Some(inboxes) = self.network.inboxes(to)
         {
             // A full or closed inbox loses the packet.

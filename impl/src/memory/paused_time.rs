@@ -4,7 +4,7 @@
 //! state machines, so every timeout would fire while they work. It does wait for its own blocking tasks.
 
 use std::io;
-use std::sync::mpsc::{RecvTimeoutError, Sender, channel};
+use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender, channel};
 use std::time::Duration;
 
 use tokio::runtime::Handle;
@@ -28,23 +28,31 @@ pub(super) struct TimeBrake {
 impl TimeBrake {
     /// `None` unless the time of the current runtime is paused.
     pub(super) fn engage() -> Option<TimeBrake> {
-        let runtime = Handle::try_current().ok().filter(|_| is_paused())?;
-        let (held, mut released) = channel();
-        runtime.spawn(async move {
-            while let Ok((Err(RecvTimeoutError::Timeout), receiver)) =
-                spawn_blocking(move || (released.recv_timeout(STEP), released)).await
-            {
-                released = receiver;
-                sleep(STEP).await;
-            }
-        });
+        let runtime = Handle::try_current().ok()?;
+        if !is_paused() {
+            return None;
+        }
+
+        let (held, released) = channel();
+        runtime.spawn(hold_time(released));
         Some(TimeBrake { _held: held })
+    }
+}
+
+/// Waits for a step of real time, and then for one of paused time, until the brake is dropped.
+async fn hold_time(mut released: Receiver<()>) {
+    loop {
+        let waited = spawn_blocking(move || (released.recv_timeout(STEP), released)).await;
+        let Ok((Err(RecvTimeoutError::Timeout), receiver)) = waited else { return };
+        released = receiver;
+        sleep(STEP).await;
     }
 }
 
 /// tokio has no call for this. A running clock moves together with the real one.
 fn is_paused() -> bool {
-    let (before, real) = (Instant::now(), std::time::Instant::now());
+    let before = Instant::now();
+    let real = std::time::Instant::now();
     while real.elapsed().is_zero() {}
     Instant::now() == before
 }
@@ -60,7 +68,8 @@ pub(super) struct PausableRuntime {
 impl Clock for PausableRuntime {
     fn now(&self) -> quorate_spec::Instant {
         let _within = self.runtime.enter();
-        self.origin.1.after(span(self.origin.0.elapsed()))
+        let (on_runtime, on_node) = self.origin;
+        on_node.after(span(on_runtime.elapsed()))
     }
 
     /// All nodes of the cluster share this clock, so it stops for all or for none.
@@ -85,13 +94,16 @@ impl NodeHost for PausableRuntime {
         mut queue: mpsc::Receiver<T>,
         work: impl FnMut(T) -> bool + Send + 'static,
     ) {
-        let ((pass, passed), (report, mut reports)) = (mpsc::channel(1), mpsc::channel(1));
+        let (pass, passed) = mpsc::channel(1);
+        let (report, mut reports) = mpsc::channel(1);
+
         // In this order, the reports end only after the state machine is dropped.
         let mut worker = (work, report);
         Process.serve(passed, move |item| {
             let (work, report) = &mut worker;
             work(item) && report.try_send(()).is_ok()
         });
+
         self.runtime.spawn(async move {
             while let Some(item) = queue.recv().await {
                 let _brake = TimeBrake::engage();
@@ -99,6 +111,7 @@ impl NodeHost for PausableRuntime {
                     return;
                 }
             }
+
             let _brake = TimeBrake::engage();
             drop(pass);
             reports.recv().await;
