@@ -62,7 +62,8 @@ impl TransferPauses {
 
     /// Like [`slowly`], for the work on a chunk of this many bytes.
     pub(crate) fn slowly<T>(&self, bytes: usize, work: impl FnOnce() -> T) -> T {
-        let (factor, began) = (*lock(&self.factor), Instant::now());
+        let factor = *lock(&self.factor);
+        let began = Instant::now();
         let result = with_pauses(factor, work);
         self.adjust(bytes, began.elapsed());
         result
@@ -84,13 +85,13 @@ pub(crate) fn is_slow() -> bool {
 
 /// Ends a piece of work. Outside [`slowly`] this does nothing, so a node starts at full speed.
 pub(crate) fn pause() {
-    let sleep = |time| {
+    let Some((since, factor)) = WORK_STARTED.get() else { return };
+
+    let since = after_pause((since, factor), Instant::now(), |time| {
         thread::sleep(time);
         Instant::now()
-    };
-    if let Some((since, factor)) = WORK_STARTED.get() {
-        WORK_STARTED.set(Some((after_pause((since, factor), Instant::now(), sleep), factor)));
-    }
+    });
+    WORK_STARTED.set(Some((since, factor)));
 }
 
 /// Sleeps if a pause is due. Returns the moment from which the next work counts.
@@ -103,10 +104,13 @@ fn after_pause(
     if worked < SHORTEST_WORK {
         return since;
     }
+
     let pause = worked.mul_f64(factor).min(LONGEST_PAUSE);
     let woke = sleep(pause);
+
     // A busy machine wakes the thread late. Without this credit, a snapshot would hardly advance there.
-    woke + woke.saturating_duration_since(now + pause).min(LONGEST_PAUSE).div_f64(factor)
+    let late = woke.saturating_duration_since(now + pause).min(LONGEST_PAUSE);
+    woke + late.div_f64(factor)
 }
 
 #[cfg(test)]

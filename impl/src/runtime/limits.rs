@@ -172,7 +172,6 @@ impl Limits {
     /// # Errors
     /// The first invalid limit, and what would be valid.
     pub fn validate(&self) -> Result<(), LimitsError> {
-        let most = Semaphore::MAX_PERMITS;
         for (limit, value) in [
             ("queued_proposals", self.queued_proposals),
             ("proposals_per_write", self.proposals_per_write),
@@ -189,6 +188,8 @@ impl Limits {
                 return Err(LimitsError::Zero { limit });
             }
         }
+
+        let most = Semaphore::MAX_PERMITS;
         for (limit, value) in [
             ("queued_proposals", self.queued_proposals),
             ("waiting_reads", self.waiting_reads),

@@ -23,14 +23,15 @@ const PAUSE: Duration = Duration::from_millis(100);
 /// Does the work. If it panics, logs that, pauses, and returns true: the caller then starts it again.
 pub(crate) async fn panics(task: &str, work: impl Future<Output = ()>) -> bool {
     let mut work = Box::pin(work);
-    let ended =
+    let has_panicked =
         poll_fn(|context| match catch_unwind(AssertUnwindSafe(|| work.as_mut().poll(context))) {
             Ok(poll) => poll.map(|()| false),
             Err(_) => Poll::Ready(true),
         });
-    if !ended.await {
+    if !has_panicked.await {
         return false;
     }
+
     drop(work);
     // The program's subscriber may be what panics.
     let _ = catch_unwind(|| tracing::error!(task, "a task has panicked, and starts again"));
