@@ -79,22 +79,34 @@ struct Waits {
 
 impl Stalls {
     pub(crate) fn new(clock: Arc<dyn Clock>, patience: Duration) -> Stalls {
-        let (progress, entries_in_call, waits) = Default::default();
-        Stalls { clock, patience, progress, entries_in_call, waits }
+        Stalls {
+            clock,
+            patience,
+            progress: MachineProgress::default(),
+            entries_in_call: AtomicUsize::new(0),
+            waits: Mutex::default(),
+        }
     }
 
     /// The driver is about to wait until `due`. `disk` is when its oldest unfinished write began.
     pub(crate) fn note(
         &self,
-        (now, due): (Instant, Instant),
+        now: Instant,
+        due: Instant,
         disk: Option<Instant>,
         has_unapplied: impl FnOnce() -> bool,
     ) {
         // Read in this order, a machine that has just finished never looks stuck.
-        let (progress, has_unapplied) = (self.progress.get(), has_unapplied());
+        let progress = self.progress.get();
+        let has_unapplied = has_unapplied();
+
         let mut waits = lock(&self.waits);
-        let earlier = waits.machine.filter(|(_, then)| *then == progress);
-        let machine = has_unapplied.then(|| earlier.unwrap_or((now, progress)));
+        let machine = match waits.machine {
+            _ if !has_unapplied => None,
+            // Without progress, the earlier wait goes on.
+            Some((since, earlier)) if earlier == progress => Some((since, progress)),
+            _ => Some((now, progress)),
+        };
         *waits = Waits { driver: Some(due), disk, machine, has_stopped: false };
     }
 
@@ -112,20 +124,31 @@ impl Stalls {
         let (since, progress) = lock(&self.waits).machine?;
         let further = self.entries_in_call.load(Ordering::Acquire).saturating_sub(1);
         let grace = (self.patience / PART_PER_ENTRY).saturating_mul(further as u32);
-        let stuck = self.overdue(since, now).filter(|stuck| *stuck - self.patience >= grace);
-        stuck.filter(|_| progress == self.progress.get())
+
+        let waited = self.overdue(since, now)?;
+        let is_stuck = waited - self.patience >= grace && progress == self.progress.get();
+        if is_stuck { Some(waited) } else { None }
     }
 
     pub(crate) fn check(&self) -> Result<(), Unhealthy> {
-        let (now, Waits { driver, disk, .. }) = (self.clock.now(), *lock(&self.waits));
-        let overdue = |since: Option<Instant>| self.overdue(since?, now);
-        let stuck = overdue(driver).map(Unhealthy::DriverStuck);
-        let stuck = stuck.or_else(|| overdue(disk).map(Unhealthy::DiskStuck));
-        stuck.or_else(|| self.of_machine(now).map(Unhealthy::MachineStuck)).map_or(Ok(()), Err)
+        let now = self.clock.now();
+        let Waits { driver, disk, .. } = *lock(&self.waits);
+
+        if let Some(time) = driver.and_then(|due| self.overdue(due, now)) {
+            return Err(Unhealthy::DriverStuck(time));
+        }
+        if let Some(time) = disk.and_then(|since| self.overdue(since, now)) {
+            return Err(Unhealthy::DiskStuck(time));
+        }
+        if let Some(time) = self.of_machine(now) {
+            return Err(Unhealthy::MachineStuck(time));
+        }
+        Ok(())
     }
 
     fn overdue(&self, since: Instant, now: Instant) -> Option<Duration> {
-        Some(Duration::from_nanos(now.0.saturating_sub(since.0))).filter(|it| *it >= self.patience)
+        let waited = Duration::from_nanos(now.0.saturating_sub(since.0));
+        if waited >= self.patience { Some(waited) } else { None }
     }
 }
 

@@ -77,19 +77,20 @@ impl Metrics {
     /// Creates the metrics of this node. `syncs` provides the histogram of its log's syncs.
     pub(crate) fn of(id: NodeId, syncs: &Syncs) -> Metrics {
         let mut all = registry(id);
-        let write_seconds = add_seconds(
-            &mut all,
-            "write",
-            "Time from issuing a write until it is durable",
-            latencies(),
-        );
+
+        let write = "Time from issuing a write until it is durable";
+        let write_seconds = add_seconds(&mut all, "write", write, latencies());
         let sync = "Time to write a group of writes to the disk and sync it";
         add_seconds(&mut all, "sync", sync, syncs.seconds());
-        let commit = "Time from accepting proposals until they are committed";
+
         let changes_of_role: Family<Label, Counter> =
             add(&mut all, "changes_of_role", "Changes of role, by the new role");
         // Prometheus sees an increase only if it has seen the value before.
-        ROLES.iter().for_each(|role| drop(changes_of_role.get_or_create(&[("to", name(*role))])));
+        for role in ROLES {
+            drop(changes_of_role.get_or_create(&[("to", name(role))]));
+        }
+
+        let commit = "Time from accepting proposals until they are committed";
         Metrics {
             id,
             unwritten: Gauge::default(),
@@ -157,81 +158,81 @@ impl Metrics {
 
     /// The node's condition and the lengths of its queues at this moment.
     fn sampled(&self, sample: &Sample) -> Registry {
-        let (vitals, mut all) = (&sample.vitals, registry(self.id));
-        let gauge = |value: usize| ConstGauge::new(signed(value as u64));
-        let mut labelled = |name: &str, help: &str, label, values: &[(&'static str, u64)]| {
-            let family: Family<Label, Gauge> = add(&mut all, name, help);
-            for (key, value) in values {
-                family.get_or_create(&[(label, *key)]).set(signed(*value));
-            }
-        };
-        labelled(
-            "role",
-            "1 for the node's current role, 0 for the others",
-            "role",
-            &ROLES.map(|role| (name(role), u64::from(vitals.role == role))),
-        );
-        labelled(
-            "index",
-            "Index of the last entry, and of the last durable, committed and applied one",
-            "kind",
-            &[
-                ("last", vitals.last.0),
-                ("durable", vitals.durable.0),
-                ("committed", vitals.commit.0),
-                ("applied", vitals.applied.0),
-            ],
-        );
-        labelled(
-            "lag_entries",
-            "Entries that are not committed yet, and committed entries that are not applied yet",
-            "kind",
-            &[("commit", vitals.commit_lag()), ("apply", vitals.apply_lag())],
-        );
-        let counted = |gauge: &Gauge| u64::try_from(gauge.get()).unwrap_or(0);
-        labelled(
-            "queued",
-            "Items that wait in each queue",
-            "queue",
-            &[
-                ("proposals", sample.queued_proposals as u64),
-                ("reads", sample.waiting_reads as u64),
-                ("forwarded proposals", sample.forwarded as u64),
-                ("packets", sample.packets as u64),
-                ("writes", counted(&self.unwritten)),
-                ("messages held for a write", counted(&self.held)),
-                ("proposals waiting for a commit", counted(&self.waiting)),
-                ("snapshots under way", counted(&self.moving)),
-            ],
-        );
-        all.register("term", "The node's term", ConstGauge::new(signed(vitals.term.0)));
-        all.register(
-            "proposal_bytes",
-            "Bytes of proposed commands without an answer yet",
-            gauge(sample.proposal_bytes),
-        );
-        all.register(
-            "inbox_bytes",
-            "Bytes of received packets that the node has not handled yet",
-            gauge(sample.packet_bytes),
-        );
-        all.register_with_unit(
-            "lease_left",
-            "Remaining time of the lease, in which reads need no network round trip",
-            Unit::Seconds,
-            ConstGauge::new(seconds(sample.lease_left)),
-        );
-        if let Some(expires) = sample.certificate_expires {
-            let since_1970 = expires.duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();
-            all.register_with_unit(
-                "certificate_expiry_timestamp",
-                "When the node's certificate expires, as a Unix time",
-                Unit::Seconds,
-                ConstGauge::new(signed(since_1970.as_secs())),
-            );
-        }
+        let mut all = registry(self.id);
+
+        show_role_and_log(&sample.vitals, &mut all);
+        self.show_queues(sample, &mut all);
+        all.register("term", "The node's term", ConstGauge::new(signed(sample.vitals.term.0)));
+        show_queued_bytes(sample, &mut all);
+        show_lease_and_certificate(sample, &mut all);
         traffic::show(&sample.traffic, &mut all);
+
         all
+    }
+
+    fn show_queues(&self, sample: &Sample, all: &mut Registry) {
+        let counted = |gauge: &Gauge| u64::try_from(gauge.get()).unwrap_or(0);
+        let queues = [
+            ("proposals", sample.queued_proposals as u64),
+            ("reads", sample.waiting_reads as u64),
+            ("forwarded proposals", sample.forwarded as u64),
+            ("packets", sample.packets as u64),
+            ("writes", counted(&self.unwritten)),
+            ("messages held for a write", counted(&self.held)),
+            ("proposals waiting for a commit", counted(&self.waiting)),
+            ("snapshots under way", counted(&self.moving)),
+        ];
+        add_labelled(all, "queued", "Items that wait in each queue", "queue", &queues);
+    }
+}
+
+fn show_role_and_log(vitals: &Vitals, all: &mut Registry) {
+    let roles = ROLES.map(|role| (name(role), u64::from(vitals.role == role)));
+    add_labelled(all, "role", "1 for the node's current role, 0 for the others", "role", &roles);
+
+    let indices = [
+        ("last", vitals.last.0),
+        ("durable", vitals.durable.0),
+        ("committed", vitals.commit.0),
+        ("applied", vitals.applied.0),
+    ];
+    let help = "Index of the last entry, and of the last durable, committed and applied one";
+    add_labelled(all, "index", help, "kind", &indices);
+
+    let lags = [("commit", vitals.commit_lag()), ("apply", vitals.apply_lag())];
+    let help = "Entries that are not committed yet, and committed entries that are not applied yet";
+    add_labelled(all, "lag_entries", help, "kind", &lags);
+}
+
+fn show_queued_bytes(sample: &Sample, all: &mut Registry) {
+    all.register(
+        "proposal_bytes",
+        "Bytes of proposed commands without an answer yet",
+        ConstGauge::new(signed(sample.proposal_bytes as u64)),
+    );
+    all.register(
+        "inbox_bytes",
+        "Bytes of received packets that the node has not handled yet",
+        ConstGauge::new(signed(sample.packet_bytes as u64)),
+    );
+}
+
+fn show_lease_and_certificate(sample: &Sample, all: &mut Registry) {
+    all.register_with_unit(
+        "lease_left",
+        "Remaining time of the lease, in which reads need no network round trip",
+        Unit::Seconds,
+        ConstGauge::new(seconds(sample.lease_left)),
+    );
+
+    if let Some(expires) = sample.certificate_expires {
+        let since_1970 = expires.duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();
+        all.register_with_unit(
+            "certificate_expiry_timestamp",
+            "When the node's certificate expires, as a Unix time",
+            Unit::Seconds,
+            ConstGauge::new(signed(since_1970.as_secs())),
+        );
     }
 }
 
@@ -246,6 +247,20 @@ pub(crate) fn add<M: Metric + Clone + Default>(all: &mut Registry, name: &str, h
     let metric = M::default();
     all.register(name, help, metric.clone());
     metric
+}
+
+/// Registers a gauge for each value of one label.
+fn add_labelled(
+    all: &mut Registry,
+    name: &str,
+    help: &str,
+    label: &'static str,
+    values: &[(&'static str, u64)],
+) {
+    let family: Family<Label, Gauge> = add(all, name, help);
+    for (key, value) in values {
+        family.get_or_create(&[(label, *key)]).set(signed(*value));
+    }
 }
 
 /// Registers a metric in seconds.

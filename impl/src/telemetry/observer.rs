@@ -69,7 +69,8 @@ impl Observer {
 
     /// The owner starts. Time before this is not a pause.
     pub(crate) fn begins(&mut self, now: Instant) {
-        (self.due, self.woken) = (now, Some(now));
+        self.due = now;
+        self.woken = Some(now);
     }
 
     /// The owner is about to wait, at most until `deadline`.
@@ -80,15 +81,17 @@ impl Observer {
         has_unapplied: impl FnOnce() -> bool,
     ) {
         self.wakes(now);
+
         let step = since(self.woken.take().unwrap_or(now), now);
         if step > self.longest_step {
             self.longest_step = step;
             self.metrics.longest_step.set(seconds(step));
         }
         self.look_for_pause(step);
+
         self.due = deadline.max(now);
         let oldest_write = self.writes.front().map(|(_, issued)| *issued);
-        self.stalls.note((now, self.due), oldest_write, has_unapplied);
+        self.stalls.note(now, self.due, oldest_write, has_unapplied);
     }
 
     /// The owner runs again. If it is much too late, the process was stopped, the machine was
@@ -98,6 +101,7 @@ impl Observer {
         if self.woken.is_some() {
             return;
         }
+
         let late = since(self.due, now);
         if late > self.longest_pause {
             self.longest_pause = late;
@@ -143,11 +147,25 @@ impl Observer {
 
     /// The node has taken a step.
     pub(crate) fn stepped(&mut self, node: &Node, effects: &Effects, now: Instant) {
+        self.note_roles(node, effects);
+        self.log_leader(node);
+        self.log_members(node);
+
+        self.time_commits(node, effects, now);
+        self.metrics.unwritten.set(signed(node.unwritten().len() as u64));
+    }
+
+    /// Logs and counts each change of the role.
+    fn note_roles(&self, node: &Node, effects: &Effects) {
+        let is_waiting = |role| matches!(role, RoleName::Follower | RoleName::PreCandidate);
+
         for (from, to, why) in &effects.changed {
-            let is_waiting = |role| matches!(role, RoleName::Follower | RoleName::PreCandidate);
-            let (is_routine, term) = (is_waiting(*from) && is_waiting(*to), node.current_term().0);
-            let (from, to) = (name(*from), name(*to));
             // Without a quorum, a node repeats its pre-vote after every election timeout.
+            let is_routine = is_waiting(*from) && is_waiting(*to);
+            let term = node.current_term().0;
+            let from = name(*from);
+            let to = name(*to);
+
             if is_routine {
                 debug!(term, from, to, ?why, "the role changed");
             } else {
@@ -155,7 +173,10 @@ impl Observer {
             }
             self.metrics.changes_of_role.get_or_create(&[("to", to)]).inc();
         }
-        self.log_changes(node);
+    }
+
+    /// Measures how long the leader's proposals wait for their commit.
+    fn time_commits(&mut self, node: &Node, effects: &Effects, now: Instant) {
         if !node.is_leader() {
             self.proposals.clear();
         }
@@ -163,33 +184,40 @@ impl Observer {
             let last = proposed.first.index.0 + proposed.count.saturating_sub(1);
             self.proposals.push_back((Index(last), now));
         }
+
         for taken in up_to(&mut self.proposals, node.commit_index()) {
             self.metrics.commit_seconds.observe(seconds(since(taken, now)));
         }
-        self.metrics.unwritten.set(signed(node.unwritten().len() as u64));
     }
 
-    /// Logs whom this node follows, and which members its log has. The leader also logs why its role
-    /// changed, and which request changes the members.
-    fn log_changes(&mut self, node: &Node) {
-        if node.leader() != self.leader {
-            let term = node.current_term().0;
-            match (node.leader(), self.leader) {
-                (Some(leader), _) => info!(term, %leader, "the cluster has a leader"),
-                (None, Some(before)) => info!(term, %before, "this node has lost its leader"),
-                (None, None) => {}
-            }
-            self.leader = node.leader();
+    /// Logs whom this node follows, if that has changed.
+    fn log_leader(&mut self, node: &Node) {
+        if node.leader() == self.leader {
+            return;
         }
+
+        let term = node.current_term().0;
+        match (node.leader(), self.leader) {
+            (Some(leader), _) => info!(term, %leader, "the cluster has a leader"),
+            (None, Some(before)) => info!(term, %before, "this node has lost its leader"),
+            (None, None) => {}
+        }
+        self.leader = node.leader();
+    }
+
+    /// Logs which members the node's log has, if they have changed.
+    fn log_members(&mut self, node: &Node) {
+        let (known_entry, before) = &self.members;
+        let (entry, members) = node.log().latest_configuration();
+        if entry == *known_entry {
+            return;
+        }
+
         // A snapshot moves the place of the latest configuration, but does not change the members.
-        if node.log().latest_configuration().0 != self.members.0 {
-            let latest = latest_members(node);
-            if latest.1 != self.members.1 {
-                let (entry, members) = (latest.0.0, &latest.1);
-                info!(entry, before = ?self.members.1, ?members, "the members change");
-            }
-            self.members = latest;
+        if members != before {
+            info!(entry = entry.0, ?before, ?members, "the members change");
         }
+        self.members = latest_members(node);
     }
 
     /// Publishes the node's current condition.

@@ -40,27 +40,35 @@ type Labels = Vec<(&'static str, String)>;
 pub(crate) fn show(traffic: &Traffic, all: &mut Registry) {
     let queued: Family<Labels, Gauge> =
         add(all, "peer_queued", "Packets and letters that wait to be sent to the peer");
-    let mut bytes = |name, help| {
-        let family = Family::<Labels, Gauge>::default();
-        all.register_with_unit(name, help, Unit::Bytes, family.clone());
-        family
-    };
-    let queued_bytes =
-        bytes("peer_queued", "Bytes of the packets and letters that wait to be sent to the peer");
-    let moved = bytes(
+    let queued_bytes = add_bytes(
+        all,
+        "peer_queued",
+        "Bytes of the packets and letters that wait to be sent to the peer",
+    );
+    let moved = add_bytes(
+        all,
         "transfer_moved",
         "Bytes transferred so far of the snapshot that is sent to the peer, or received from it",
     );
-    let whole = bytes("transfer_whole", "Size of that snapshot");
-    for (peer, on_its_way) in traffic {
+    let whole = add_bytes(all, "transfer_whole", "Size of that snapshot");
+
+    for (peer, with_peer) in traffic {
         let label = vec![("peer", peer.to_string())];
-        queued.get_or_create(&label).set(signed(on_its_way.queued as u64));
-        queued_bytes.get_or_create(&label).set(signed(on_its_way.queued_bytes as u64));
-        for (direction, transfer) in [("to", on_its_way.sending), ("from", on_its_way.receiving)] {
+        queued.get_or_create(&label).set(signed(with_peer.queued as u64));
+        queued_bytes.get_or_create(&label).set(signed(with_peer.queued_bytes as u64));
+
+        for (direction, transfer) in [("to", with_peer.sending), ("from", with_peer.receiving)] {
             let Some(Moved { bytes, of }) = transfer else { continue };
             let label = vec![("peer", peer.to_string()), ("direction", direction.to_owned())];
             moved.get_or_create(&label).set(signed(bytes));
             whole.get_or_create(&label).set(signed(of));
         }
     }
+}
+
+/// Registers gauges in bytes.
+fn add_bytes(all: &mut Registry, name: &str, help: &str) -> Family<Labels, Gauge> {
+    let family = Family::default();
+    all.register_with_unit(name, help, Unit::Bytes, family.clone());
+    family
 }

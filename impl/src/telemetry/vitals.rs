@@ -70,9 +70,10 @@ impl VitalsWatch {
     #[must_use]
     pub fn now(&self) -> Vitals {
         let last = Vitals { applied: *self.applied.borrow(), ..*self.owner.borrow() };
-        match self.has_stopped() {
-            true => Vitals { role: RoleName::Follower, leader: None, ..last },
-            false => last,
+        if self.has_stopped() {
+            Vitals { role: RoleName::Follower, leader: None, ..last }
+        } else {
+            last
         }
     }
 
@@ -105,6 +106,7 @@ impl VitalsWatch {
             // The state machine may end before the node does.
             Ok(()) = self.applied.changed() => {}
         }
+
         self.applied.mark_unchanged();
         self.owner.mark_unchanged();
         Some(self.now())
