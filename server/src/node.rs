@@ -262,7 +262,7 @@ impl<'a> Startup<'a> {
 
         let security = self.credentials.security.clone();
         let most = (self.files / 4).clamp(4, MOST_OPERATORS);
-        self.tasks.spawn(listener::serve_operators(operators, (security, owner), admin, most));
+        self.tasks.spawn(listener::serve_operators(operators, security, owner, admin, most));
         started
     }
 

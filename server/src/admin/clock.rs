@@ -33,6 +33,14 @@ pub(super) struct ClockReport {
     wall: UnixMillis,
 }
 
+/// What comes of asking another node for the time.
+enum TimeAnswer {
+    Report(ClockReport),
+    /// The node's version has no such clock.
+    NoClock,
+    Silence,
+}
+
 impl Admin {
     pub(super) fn clock_report(&self) -> ClockReport {
         let clock = &self.proposals.clock;
@@ -41,57 +49,70 @@ impl Admin {
 
     /// Runs until the node stops.
     pub(crate) async fn keep_time(self: Arc<Admin>) {
-        let (clock, mut view) = (&self.proposals.clock, self.node.watch());
+        let mut view = self.node.watch();
         // The leader about whose clock this node has warned.
         let mut warned = None;
+
         loop {
             let leader = view.borrow().leader;
-            let mut pause = PAUSE;
-            match leader {
-                Some(leader) if leader != self.node.id() => {
-                    pause = self.follow(leader, &mut warned).await;
-                }
-                Some(_) if clock.now().is_none() => {
-                    self.find_time().await;
-                    pause = SHORT_PAUSE;
-                }
-                Some(_) => clock.lead(),
-                None => {}
-            }
-            if let Some((file, text)) = clock.unsaved() {
-                let saved = spawn_blocking(move || files::replace(&file, &text)).await;
-                if let Ok(Err(error)) = saved {
-                    warn!(%error, "cannot save the distance between this node's clock and the cluster's");
-                }
-            }
+            let pause = self.set_clock(leader, &mut warned).await;
+            self.save_distance().await;
+
+            // A new leader ends the pause, and the end of the node ends this task.
             if let Ok(Err(_)) = timeout(pause, view.wait_for(|view| view.leader != leader)).await {
                 return;
             }
         }
     }
 
+    /// Sets the clock once. Returns the pause before the next time.
+    async fn set_clock(
+        self: &Arc<Admin>,
+        leader: Option<NodeId>,
+        warned: &mut Option<NodeId>,
+    ) -> Duration {
+        let clock = &self.proposals.clock;
+        match leader {
+            Some(leader) if leader != self.node.id() => self.follow(leader, warned).await,
+            Some(_) if clock.now().is_none() => {
+                self.find_time().await;
+                SHORT_PAUSE
+            }
+            Some(_) => {
+                clock.lead();
+                PAUSE
+            }
+            None => PAUSE,
+        }
+    }
+
+    async fn save_distance(&self) {
+        let Some((file, text)) = self.proposals.clock.unsaved() else { return };
+        let saved = spawn_blocking(move || files::replace(&file, &text)).await;
+        if let Ok(Err(error)) = saved {
+            warn!(%error, "cannot save the distance between this node's clock and the cluster's");
+        }
+    }
+
     /// Asks the leader for the time. Returns the pause before the next question.
     async fn follow(&self, leader: NodeId, warned: &mut Option<NodeId>) -> Duration {
         let clock = &self.proposals.clock;
-        let (asked, before) = (clock.ticks(), time::now());
+        let asked = clock.ticks();
+        let before = time::now();
         let report = match self.ask_time(leader).await {
-            Some(Some(report)) if !report.is_guess => report,
-            Some(None) => return PAUSE,
-            _ => return SHORT_PAUSE,
+            TimeAnswer::Report(report) if !report.is_guess => report,
+            TimeAnswer::Report(_) | TimeAnswer::Silence => return SHORT_PAUSE,
+            TimeAnswer::NoClock => return PAUSE,
         };
         clock.hear(report.time, asked);
+
         // Only the part of the difference that the way of the answer cannot explain.
-        let [least, most] =
-            [before, time::now()].map(|own| own.cast_signed() - report.wall.cast_signed());
+        let least = before.cast_signed() - report.wall.cast_signed();
+        let most = time::now().cast_signed() - report.wall.cast_signed();
         let difference = least.max(0) + most.min(0);
         clock.set_difference(difference);
-        let before = std::mem::replace(warned, (difference.abs() > TOLERATED).then_some(leader));
-        if warned.is_some() && *warned != before {
-            warn!(
-                %leader, ahead_by_ms = difference,
-                "this node's clock differs from the leader's by more than a second: set both with NTP"
-            );
-        }
+        warn_of_difference(leader, difference, warned);
+
         PAUSE
     }
 
@@ -103,45 +124,75 @@ impl Admin {
         let Ok(Ok(_)) = timeout(PATIENCE, self.node.read(ReadLevel::ReadIndex)).await else {
             return;
         };
-        let (clock, own) = (&self.proposals.clock, self.node.id());
+        let clock = &self.proposals.clock;
+        let own = self.node.id();
         let logged = self.proposals.store.time();
+
         let mut questions = JoinSet::new();
         for id in status.configuration.members().filter(|id| *id != own) {
             let admin = Arc::clone(self);
             questions.spawn(async move {
-                (id, admin.ask_time(id).await, admin.proposals.clock.ticks())
+                let answer = admin.ask_time(id).await;
+                (id, answer, admin.proposals.clock.ticks())
             });
         }
-        let (mut answered, mut guesses) = (vec![own], Vec::new());
+
+        let mut answered = vec![own];
+        let mut guesses = Vec::new();
         while let Some(Ok((id, answer, heard))) = questions.join_next().await {
             match answer {
-                Some(Some(report)) if !report.is_guess => return clock.hear(report.time, heard),
-                Some(report) => {
-                    answered.push(id);
-                    let guess = report.map(|report| report.time).filter(|time| *time > logged);
-                    guesses.extend(guess.map(|time| time.cast_signed() - heard));
+                TimeAnswer::Report(report) if !report.is_guess => {
+                    return clock.hear(report.time, heard);
                 }
-                None => {}
+                TimeAnswer::Report(report) => {
+                    answered.push(id);
+                    if report.time > logged {
+                        guesses.push(report.time.cast_signed() - heard);
+                    }
+                }
+                TimeAnswer::NoClock => answered.push(id),
+                TimeAnswer::Silence => {}
             }
         }
+
         if status.configuration.is_quorum(|id| answered.contains(&id)) {
-            let ticks = clock.ticks();
-            let guess = clock.guess();
-            if guess > logged || guesses.is_empty() {
-                guesses.push(guess.cast_signed() - ticks);
-            }
-            guesses.sort_unstable();
-            // The lower median: a single clock that was set forward ends no key.
-            clock.hear((ticks + guesses[(guesses.len() - 1) / 2]).cast_unsigned(), ticks);
+            self.adopt_median(guesses, logged);
         }
     }
 
-    /// `None` if the node does not answer, and `Some(None)` if its version has no such clock.
-    async fn ask_time(&self, node: NodeId) -> Option<Option<ClockReport>> {
-        match timeout(PATIENCE, self.ask_other(node, &AdminRequest::Clock)).await.ok()? {
-            Ok(report) => Some(Some(report)),
-            Err(Refused(StatusCode::CONFLICT, _)) => Some(None),
-            Err(_) => None,
+    /// Sets the clock by this node's guess and those of the others. Each of theirs is a distance to the ticks.
+    fn adopt_median(&self, mut guesses: Vec<i64>, logged: ClusterMillis) {
+        let clock = &self.proposals.clock;
+        let ticks = clock.ticks();
+        let own = clock.guess();
+        if own > logged || guesses.is_empty() {
+            guesses.push(own.cast_signed() - ticks);
         }
+
+        // The lower median: a single clock that was set forward ends no key.
+        guesses.sort_unstable();
+        let median = guesses[(guesses.len() - 1) / 2];
+        clock.hear((ticks + median).cast_unsigned(), ticks);
+    }
+
+    async fn ask_time(&self, node: NodeId) -> TimeAnswer {
+        match timeout(PATIENCE, self.ask_other(node, &AdminRequest::Clock)).await {
+            Ok(Ok(report)) => TimeAnswer::Report(report),
+            Ok(Err(Refused(StatusCode::CONFLICT, _))) => TimeAnswer::NoClock,
+            Ok(Err(_)) | Err(_) => TimeAnswer::Silence,
+        }
+    }
+}
+
+/// Warns once for each leader, and again only after the clocks have agreed in between.
+fn warn_of_difference(leader: NodeId, difference: i64, warned: &mut Option<NodeId>) {
+    if difference.abs() <= TOLERATED {
+        *warned = None;
+    } else if *warned != Some(leader) {
+        *warned = Some(leader);
+        warn!(
+            %leader, ahead_by_ms = difference,
+            "this node's clock differs from the leader's by more than a second: set both with NTP"
+        );
     }
 }

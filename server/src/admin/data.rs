@@ -50,6 +50,7 @@ pub(super) async fn snapshot(
 pub(super) async fn backup(State(admin): State<Arc<Admin>>) -> Result<Body, Refused> {
     let turn = admin.transfer_turn()?;
     admin.proposals.catch_up(&Caller::server()).await.map_err(Refused::unavailable)?;
+
     let data = admin.proposals.store.now();
     Ok(stream::body(move |out| {
         let _turn = turn;
@@ -70,60 +71,80 @@ pub(super) async fn restore(
             let _ = sender.send(frame.into_data().unwrap_or_default()).await;
         }
     };
+
     let reader = PieceReader { pieces, rest: Bytes::new() };
-    let ((), keys) =
-        tokio::join!(receive, load(&admin, reader, query.as_deref() == Some("overwrite")));
+    let overwrite = query.as_deref() == Some("overwrite");
+    let ((), keys) = tokio::join!(receive, load(&admin, reader, overwrite));
     Ok(Json(Restored { keys: keys? }))
 }
 
 /// Returns the number of keys.
 async fn load(admin: &Admin, backup: PieceReader, overwrite: bool) -> Result<u64, Refused> {
-    let (_turn, proposals) = (admin.transfer_turn()?, &admin.proposals);
+    let _turn = admin.transfer_turn()?;
+    let proposals = &admin.proposals;
     if proposals.level(&Caller::server()).await.map_err(Refused::unavailable)? == 0 {
         return Err(Refused::conflict(
             "nothing was restored, because a member is down or runs an older version: start or upgrade it",
         ));
     }
+
     let id = proposals.store.waiting().unique();
     let mut open = OpenRestore(Some((Arc::clone(proposals), id)));
-    step(proposals, id, RestoreStep::Begin { overwrite }).await?;
 
+    step(proposals, id, RestoreStep::Begin { overwrite }).await?;
+    let keys = stage_all(proposals, id, backup).await?;
+    step(proposals, id, RestoreStep::Finish { overwrite }).await?;
+
+    open.0 = None;
+    Ok(keys)
+}
+
+/// Has every node keep all keys of the backup aside, and returns their number.
+async fn stage_all(
+    proposals: &Arc<Proposals>,
+    id: u64,
+    backup: PieceReader,
+) -> Result<u64, Refused> {
     let (sender, mut slices) = mpsc::channel(1);
     let reading = spawn_blocking(move || cut(backup, &sender));
+
     let mut sent = JoinSet::new();
     while let Some(slice) = slices.recv().await {
         // A slice with a long value goes alone.
         let is_long = slice.last().is_some_and(|item| length(item) > 4 * SLICE_BYTES);
         settle(&mut sent, if is_long { 0 } else { SLICES - 1 }).await?;
+
         let proposals = Arc::clone(proposals);
         sent.spawn(async move { stage(&proposals, id, &slice).await });
     }
     settle(&mut sent, 0).await?;
+
     let keys = reading.await.map_err(io::Error::other).flatten();
-    let keys = keys.map_err(|error| Refused::conflict(format!("nothing was restored: {error}")))?;
-    step(proposals, id, RestoreStep::Finish { overwrite }).await?;
-    open.0 = None;
-    Ok(keys)
+    keys.map_err(not_restored)
 }
 
 /// Has every node keep the items aside.
 async fn stage(proposals: &Proposals, id: u64, slice: &[BackupItem]) -> Result<(), Refused> {
-    let (mut keys, mut parts) = (Vec::new(), Vec::new());
+    let mut keys = Vec::new();
+    let mut parts = Vec::new();
     for item in slice {
         match item {
             BackupItem::Key((key, value, end)) => {
                 keys.push((Text::new(key), Text::new(value), *end))
             }
-            BackupItem::Part(bytes) => parts
-                .push(KeyPart::from_bytes(bytes).map_err(|error| {
-                    Refused::conflict(format!("nothing was restored: {error}"))
-                })?),
+            BackupItem::Part(bytes) => {
+                parts.push(KeyPart::from_bytes(bytes).map_err(not_restored)?)
+            }
         }
     }
+
     if !keys.is_empty() {
         step(proposals, id, RestoreStep::Keys(keys)).await?;
     }
-    if parts.is_empty() { Ok(()) } else { step(proposals, id, RestoreStep::Parts(parts)).await }
+    if !parts.is_empty() {
+        step(proposals, id, RestoreStep::Parts(parts)).await?;
+    }
+    Ok(())
 }
 
 /// The bytes of an item in the log.
@@ -139,18 +160,22 @@ fn length(item: &BackupItem) -> usize {
 fn cut(backup: PieceReader, slices: &mpsc::Sender<KeySlice>) -> io::Result<u64> {
     let send =
         |slice| slices.blocking_send(slice).map_err(|_| io::Error::other("the restore has ended"));
-    let (mut slice, mut bytes) = (Vec::new(), 0);
-    let count = backup::read(backup, |key| {
-        let length = length(&key);
+
+    let mut slice = Vec::new();
+    let mut bytes = 0;
+    let count = backup::read(backup, |item| {
+        let length = length(&item);
         if bytes + length > SLICE_BYTES && bytes > 0 {
             send(std::mem::take(&mut slice))?;
             bytes = 0;
         }
-        slice.push(key);
+        slice.push(item);
         bytes += length;
         Ok(())
     })?;
-    send(slice).map(|()| count)
+
+    send(slice)?;
+    Ok(count)
 }
 
 /// Waits until at most so many slices are on their way.
@@ -166,27 +191,28 @@ async fn settle(sent: &mut JoinSet<Result<(), Refused>>, most: usize) -> Result<
 async fn step(proposals: &Proposals, id: u64, step: RestoreStep<'_>) -> Result<(), Refused> {
     let is_last = matches!(step, RestoreStep::Finish { .. });
     let caller = Caller { patience: PATIENCE, ..Caller::server() };
-    let why = match proposals.log(vec![StoreOperation::Restore { id, step }], &caller).await {
-        Ok(reply) if reply.starts_with(b"+") => return Ok(()),
+
+    match proposals.log(vec![StoreOperation::Restore { id, step }], &caller).await {
+        Ok(reply) if reply.starts_with(b"+") => Ok(()),
         Ok(reply) if reply.starts_with(b"-OOM") => {
-            "the keys do not fit into --max-memory".to_owned()
+            Err(not_restored("the keys do not fit into --max-memory"))
         }
         Ok(reply) => {
-            String::from_utf8_lossy(&reply).trim_start_matches("-ERR ").trim_end().to_owned()
+            let error = String::from_utf8_lossy(&reply);
+            Err(not_restored(error.trim_start_matches("-ERR ").trim_end()))
         }
-        Err(Unanswered::Unknown(_)) if is_last => {
-            return Err(Refused::unavailable(
-                "either all keys or none were restored: look at `quorate status`",
-            ));
-        }
+        Err(Unanswered::Unknown(_)) if is_last => Err(Refused::unavailable(
+            "either all keys or none were restored: look at `quorate status`",
+        )),
         Err(Unanswered::Refused(NOT_UPGRADED)) => {
-            "hashes and further databases need all nodes to be upgraded".to_owned()
+            Err(not_restored("hashes and further databases need all nodes to be upgraded"))
         }
-        Err(_) => {
-            return Err(Refused::unavailable("nothing was restored: look at `quorate status`"));
-        }
-    };
-    Err(Refused::conflict(format!("nothing was restored: {why}")))
+        Err(_) => Err(Refused::unavailable("nothing was restored: look at `quorate status`")),
+    }
+}
+
+fn not_restored(why: impl std::fmt::Display) -> Refused {
+    Refused::conflict(format!("nothing was restored: {why}"))
 }
 
 /// Frees the keys of a restore that does not finish. If this fails too, they expire.
@@ -213,24 +239,27 @@ impl Admin {
 pub(super) async fn disk_use(directory: &Path) -> Option<DiskUse> {
     static TURN: Semaphore = Semaphore::const_new(1);
     let directory = directory.to_owned();
+
     let ask = async {
         let turn = TURN.acquire().await.ok()?;
         let look = move || {
-            let (_turn, disk) = (turn, rustix::fs::statvfs(&directory).ok()?);
-            Some(DiskUse {
-                used: bytes_in(&directory),
-                free: disk.f_bavail.saturating_mul(disk.f_frsize),
-            })
+            // The thread keeps the turn, even after the timeout.
+            let _turn = turn;
+            let disk = rustix::fs::statvfs(&directory).ok()?;
+            let free = disk.f_bavail.saturating_mul(disk.f_frsize);
+            Some(DiskUse { used: bytes_in(&directory), free })
         };
         spawn_blocking(look).await.ok()?
     };
+
     timeout(Duration::from_secs(1), ask).await.ok()?
 }
 
 /// The bytes of all files in a directory.
 pub(super) fn bytes_in(directory: &Path) -> u64 {
-    let files = std::fs::read_dir(directory).into_iter().flatten().flatten();
+    let Ok(files) = std::fs::read_dir(directory) else { return 0 };
     files
+        .flatten()
         .map(|file| match file.metadata() {
             Ok(it) if it.is_dir() => bytes_in(&file.path()),
             Ok(it) => it.len(),

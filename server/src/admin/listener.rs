@@ -60,7 +60,8 @@ pub(crate) type StartingAdmin = watch::Receiver<Option<Arc<Admin>>>;
 
 pub(crate) async fn serve_operators(
     listener: TcpListener,
-    (security, owner): (Security, AdminOwner),
+    security: Security,
+    owner: AdminOwner,
     admin: StartingAdmin,
     most: usize,
 ) {
@@ -82,7 +83,8 @@ pub(crate) async fn serve_monitors(
 fn from_the_start(admin: StartingAdmin, routes: fn(Arc<Admin>) -> Router) -> Router {
     let built = Arc::new(OnceLock::new());
     Router::new().fallback(move |request: Request| {
-        let (mut admin, built) = (admin.clone(), Arc::clone(&built));
+        let mut admin = admin.clone();
+        let built = Arc::clone(&built);
         async move {
             let starting = || Refused::unavailable("the node is starting").into_response();
             let is_starting = admin.borrow().is_none();
@@ -91,12 +93,20 @@ fn from_the_start(admin: StartingAdmin, routes: fn(Arc<Admin>) -> Router) -> Rou
                 "/ready" if is_starting => return starting(),
                 _ => {}
             }
+
             let started = admin.wait_for(Option::is_some).await.ok().and_then(|it| it.clone());
             let Some(admin) = started else { return starting() };
             let routes = TowerToHyperService::new(built.get_or_init(|| routes(admin)).clone());
             routes.call(request).await.into_response()
         }
     })
+}
+
+/// The task that serves one connection.
+struct OpenConnection {
+    task: AbortHandle,
+    /// Whether the other side has sent a request.
+    has_asked: Arc<AtomicBool>,
 }
 
 /// Serves at most so many connections at a time, until the task is aborted.
@@ -108,38 +118,51 @@ async fn serve(
     most: usize,
 ) {
     let mut tasks = JoinSet::new();
-    // From the oldest on, and whether each has sent a request.
-    let mut open = VecDeque::<(AbortHandle, Arc<AtomicBool>)>::new();
+    // From the oldest on.
+    let mut open = VecDeque::<OpenConnection>::new();
+
     loop {
-        let Ok((stream, from)) = listener.accept().await.inspect_err(|error| {
-            warn!(%error, "cannot accept an operator, trying again");
-        }) else {
-            sleep(Duration::from_millis(100)).await;
-            continue;
-        };
+        let (stream, from) = accept(&listener).await;
+
         while tasks.try_join_next().is_some() {}
-        open.retain(|(task, _)| !task.is_finished());
-        if open.len() >= most {
-            // Silent connections must not keep a health check out.
-            let silent = open.iter().position(|(_, has_asked)| !has_asked.load(Relaxed));
-            let Some((task, _)) = silent.and_then(|place| open.remove(place)) else {
-                turn_away(stream, most);
-                continue;
-            };
-            task.abort();
-            // Lets the task close its file.
-            tokio::task::yield_now().await;
+        open.retain(|connection| !connection.task.is_finished());
+        if open.len() >= most && !close_oldest_silent(&mut open).await {
+            turn_away(stream, most);
+            continue;
         }
+
         let has_asked = Arc::new(AtomicBool::new(false));
         let served = serve_one(
             stream,
             from,
-            (security.clone(), owner.clone()),
+            security.clone(),
+            owner.clone(),
             router.clone(),
             Arc::clone(&has_asked),
         );
-        open.push_back((tasks.spawn(served), has_asked));
+        open.push_back(OpenConnection { task: tasks.spawn(served), has_asked });
     }
+}
+
+async fn accept(listener: &TcpListener) -> (TcpStream, SocketAddr) {
+    loop {
+        match listener.accept().await {
+            Ok(accepted) => return accepted,
+            Err(error) => warn!(%error, "cannot accept an operator, trying again"),
+        }
+        sleep(Duration::from_millis(100)).await;
+    }
+}
+
+/// Silent connections must not keep a health check out. Returns whether there was one.
+async fn close_oldest_silent(open: &mut VecDeque<OpenConnection>) -> bool {
+    let place = open.iter().position(|connection| !connection.has_asked.load(Relaxed));
+    let Some(silent) = place.and_then(|place| open.remove(place)) else { return false };
+
+    silent.task.abort();
+    // Lets the task close its file.
+    tokio::task::yield_now().await;
+    true
 }
 
 fn turn_away(stream: TcpStream, most: usize) {
@@ -154,7 +177,8 @@ fn turn_away(stream: TcpStream, most: usize) {
 async fn serve_one(
     stream: TcpStream,
     from: SocketAddr,
-    (security, owner): (Security, AdminOwner),
+    security: Security,
+    owner: AdminOwner,
     router: Router,
     has_asked: Arc<AtomicBool>,
 ) {
@@ -165,18 +189,19 @@ async fn serve_one(
     });
     let mut http = http1::Builder::new();
     http.timer(TokioTimer::new()).header_read_timeout(HEAD_PATIENCE).max_buf_size(LONGEST_HEAD);
+
     let served = match &security {
         Security::Open => http.serve_connection(TokioIo::new(stream), service).await,
         Security::Tls(tls) => {
-            let accepted =
-                timeout(PATIENCE, tls.accept_operator_or_node(stream, &owner.0, owner.1)).await;
-            match accepted {
+            let (cluster, node) = &owner;
+            match timeout(PATIENCE, tls.accept_operator_or_node(stream, cluster, *node)).await {
                 Ok(Ok(stream)) => http.serve_connection(TokioIo::new(stream), service).await,
                 Ok(Err(error)) => return warn!(%from, %error, "refused an operator"),
                 Err(_) => return debug!(%from, "an operator did not finish the TLS handshake"),
             }
         }
     };
+
     if let Err(error) = served {
         debug!(%from, %error, "the connection of an operator has ended");
     }
@@ -192,6 +217,7 @@ pub(super) async fn refuse_web_pages(
 ) -> Response {
     let mut hosts = request.headers().get_all(header::HOST).iter();
     let is_foreign = hosts.any(|host| !is_loopback(host.as_bytes()));
+
     let why = if request.headers().contains_key(header::ORIGIN) {
         "web pages may not ask this"
     } else if is_foreign && matches!(admin.security, Security::Open) {
@@ -203,9 +229,12 @@ pub(super) async fn refuse_web_pages(
 }
 
 fn is_loopback(host: &[u8]) -> bool {
-    Authority::try_from(host).is_ok_and(|authority| {
-        let host = authority.host().trim_matches(['[', ']']);
-        let is_address = host.parse::<IpAddr>().is_ok_and(|it| it.to_canonical().is_loopback());
-        (is_address || host.eq_ignore_ascii_case("localhost")) && !authority.as_str().contains('@')
-    })
+    let Ok(authority) = Authority::try_from(host) else { return false };
+    if authority.as_str().contains('@') {
+        return false;
+    }
+
+    let host = authority.host().trim_matches(['[', ']']);
+    let is_address = host.parse::<IpAddr>().is_ok_and(|it| it.to_canonical().is_loopback());
+    is_address || host.eq_ignore_ascii_case("localhost")
 }

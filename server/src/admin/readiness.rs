@@ -12,6 +12,8 @@ use super::report::NodeReport;
 use super::{Admin, PATIENCE, Refused};
 use crate::serve::proposals::{LOST_SNAPSHOT, OLD_COPY};
 
+const NO_LEADER: &str = "the node reaches no leader";
+
 /// The node can serve clients: it has a leader, and has applied what was acknowledged.
 pub(super) async fn ready(
     State(admin): State<Arc<Admin>>,
@@ -23,9 +25,12 @@ pub(super) async fn ready(
     if admin.node.has_lost_snapshot() {
         return Err(Refused::unavailable(LOST_SNAPSHOT));
     }
-    let read = timeout(PATIENCE, admin.node.read(ReadLevel::ReadIndex)).await;
-    read.map_err(|_| Refused::unavailable("the node reaches no leader"))?
-        .map_err(Refused::unavailable)?;
+
+    let Ok(read) = timeout(PATIENCE, admin.node.read(ReadLevel::ReadIndex)).await else {
+        return Err(Refused::unavailable(NO_LEADER));
+    };
+    read.map_err(Refused::unavailable)?;
+
     // Only once in a run: a later fault of a peer must not take this node away from its clients.
     if query.as_deref() == Some("peers") && !admin.has_met_peers.load(Relaxed) {
         admin.meet_peers().await?;
@@ -37,14 +42,13 @@ pub(super) async fn ready(
 impl Admin {
     /// Asks each voter that the leader reaches. An answer needs the connections in both directions.
     async fn meet_peers(&self) -> Result<(), Refused> {
-        let leader = self
-            .node
-            .view()
-            .leader
-            .ok_or_else(|| Refused::unavailable("the node reaches no leader"))?;
+        let leader = self.node.view().leader.ok_or_else(|| Refused::unavailable(NO_LEADER))?;
         let leader = self.report_of(leader).await?;
-        for id in leader.voters.iter().filter(|id| !leader.unreachable.contains_key(id)) {
-            if *id != leader.id && !leader.old_copies.contains(id) {
+
+        for id in &leader.voters {
+            let is_reached =
+                !leader.unreachable.contains_key(id) && !leader.old_copies.contains(id);
+            if is_reached && *id != leader.id {
                 self.report_of(NodeId(*id)).await?;
             }
         }

@@ -18,23 +18,29 @@ const PIECE: usize = 64 << 10;
 /// A body with the bytes that `write` writes, on a thread of its own. An error breaks the body off.
 pub(crate) fn body(write: impl FnOnce(&mut dyn Write) -> io::Result<()> + Send + 'static) -> Body {
     let (sender, pieces) = mpsc::channel(4);
-    let mut writer = BodyWriter(sender, Handle::current());
+    let mut writer = BodyWriter { pieces: sender, runtime: Handle::current() };
     tokio::task::spawn_blocking(move || {
         if let Err(error) = write(&mut writer) {
             // If there is no room for the error, the body ends early, which its checksum shows.
-            let _ = writer.0.try_send(Err(error));
+            let _ = writer.pieces.try_send(Err(error));
         }
     });
     Body::new(PieceBody(pieces))
 }
 
-struct BodyWriter(mpsc::Sender<io::Result<Bytes>>, Handle);
+struct BodyWriter {
+    pieces: mpsc::Sender<io::Result<Bytes>>,
+    runtime: Handle,
+}
 
 impl Write for BodyWriter {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         let piece = &bytes[..bytes.len().min(PIECE)];
-        let sent = self.1.block_on(self.0.send_timeout(Ok(Bytes::copy_from_slice(piece)), STALL));
-        sent.map(|()| piece.len()).map_err(|_| io::ErrorKind::BrokenPipe.into())
+        let send = self.pieces.send_timeout(Ok(Bytes::copy_from_slice(piece)), STALL);
+        match self.runtime.block_on(send) {
+            Ok(()) => Ok(piece.len()),
+            Err(_) => Err(io::ErrorKind::BrokenPipe.into()),
+        }
     }
 
     fn flush(&mut self) -> io::Result<()> {
@@ -52,7 +58,7 @@ impl hyper::body::Body for PieceBody {
         mut self: Pin<&mut Self>,
         context: &mut Context<'_>,
     ) -> Poll<Option<io::Result<Frame<Bytes>>>> {
-        self.0.poll_recv(context).map(|piece| piece.map(|piece| piece.map(Frame::data)))
+        self.0.poll_recv(context).map_ok(Frame::data)
     }
 }
 
