@@ -62,6 +62,11 @@ pub(crate) trait DiskFolder: Clone + Send + Sync + 'static {
         None
     }
 
+    /// How many files the process may have open. `None` if there is no limit, or the system does not say.
+    fn most_open_files(&self) -> Option<u64> {
+        None
+    }
+
     /// Whether only the part for the log is free, so that no large snapshot may grow.
     fn is_nearly_full(&self) -> bool {
         !self.has_room_for_snapshot(u64::MAX)
@@ -170,6 +175,11 @@ impl DiskFolder for Folder {
         let disk = rustix::fs::statvfs(&self.0).ok().filter(|disk| disk.f_blocks > 0)?;
         let bytes = |blocks: u64| blocks.saturating_mul(disk.f_frsize);
         Some(DiskUsage::new(bytes(disk.f_bavail), bytes(disk.f_blocks), Self::SEGMENT))
+    }
+
+    #[cfg(target_os = "linux")]
+    fn most_open_files(&self) -> Option<u64> {
+        rustix::process::getrlimit(rustix::process::Resource::Nofile).current
     }
 
     fn path(&self, name: &str) -> PathBuf {

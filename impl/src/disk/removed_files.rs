@@ -6,7 +6,7 @@
 use std::fs::File;
 use std::io;
 use std::os::unix::fs::MetadataExt;
-use std::sync::LazyLock;
+use std::sync::OnceLock;
 use std::sync::mpsc::{SyncSender, sync_channel};
 use std::thread;
 
@@ -16,11 +16,17 @@ use crate::runtime::background::{pause, slowly};
 const BYTES_PER_STEP: u64 = 256 << 10;
 
 /// Limits the room that removed files still take: 4 GiB of segments.
-const MOST_WAITING: usize = 256;
+const MOST_WAITING: u64 = 256;
+
+/// The waiting files are still open, so they get only this part of the process's limit of open files.
+const PART_OF_OPEN_FILES: u64 = 16;
 
 /// One thread serves all nodes of the process.
-static QUEUE: LazyLock<SyncSender<(File, Folder)>> = LazyLock::new(|| {
-    let (queue, files) = sync_channel(MOST_WAITING);
+static QUEUE: OnceLock<SyncSender<(File, Folder)>> = OnceLock::new();
+
+fn start_thread(most_open_files: Option<u64>) -> SyncSender<(File, Folder)> {
+    let share = most_open_files.unwrap_or(u64::MAX) / PART_OF_OPEN_FILES;
+    let (queue, files) = sync_channel(share.min(MOST_WAITING) as usize);
     let free = |(file, folder): (File, Folder)| {
         let goes_on = || {
             pause();
@@ -32,11 +38,12 @@ static QUEUE: LazyLock<SyncSender<(File, Folder)>> = LazyLock::new(|| {
     let work = move || files.into_iter().for_each(free);
     let _ = thread::Builder::new().name("quorate-remove".to_owned()).spawn(work);
     queue
-});
+}
 
 /// Frees the file in the background. Frees it at once if the queue is full or has no thread.
 pub(super) fn free_slowly(removed: File, folder: Folder) {
-    let _ = QUEUE.try_send((removed, folder));
+    let queue = QUEUE.get_or_init(|| start_thread(folder.most_open_files()));
+    let _ = queue.try_send((removed, folder));
 }
 
 /// Shortens the file step by step, as long as `goes_on` allows it.

@@ -186,6 +186,8 @@ impl<D: DiskFolder> LogEnd<D> {
                     _ => self.disk.create(&name)?,
                 });
                 self.is_abandoned = false;
+                // A program may change its limit while it runs.
+                self.space.note_file_limit(self.disk.most_open_files());
                 self.places.add(place.segment, Arc::clone(&file));
                 self.length = file.length()?;
                 self.file = Some(Arc::clone(&file));

@@ -2,7 +2,8 @@
 //!
 //! A follower that gets a snapshot needs every entry that is written meanwhile. Without them it needs the next
 //! snapshot, and so on for as long as clients write. So the default limits yield to such a catch-up, and only the
-//! room on the disk bounds the log (`log_room.rs`). A limit that the program has set always holds.
+//! room on the disk and the limit of open files bound the log (`log_room.rs`). A limit that the program has set
+//! always holds.
 
 use std::collections::BTreeMap;
 
@@ -10,6 +11,7 @@ use quorate_spec::{Index, NodeId};
 use tracing::warn;
 
 use super::Driver;
+use super::log_room::LogRoom;
 use super::roll_call::names;
 use crate::machine::schedule::SNAPSHOTS_KEPT_FOR_PEERS;
 use crate::runtime::host::NodeHost;
@@ -55,6 +57,7 @@ pub(super) enum LogBound {
     /// The follower takes entries hardly faster than clients write them.
     SlowFollower,
     Disk,
+    OpenFiles,
 }
 
 impl LogLength {
@@ -82,6 +85,7 @@ impl LogBound {
             LogBound::Bytes => "raise `Builder::bytes_per_snapshot`",
             LogBound::SlowFollower => "give the follower a faster link or disk, or write less",
             LogBound::Disk => "give this node a larger disk",
+            LogBound::OpenFiles => "raise this process's limit of open files (`ulimit -n`)",
         }
     }
 }
@@ -110,8 +114,8 @@ impl<H: NodeHost> Driver<H> {
 
     /// The log is about to be cut at `index`. Warns if that spoils a catch-up.
     pub(super) fn warn_of_cut(&mut self, index: Index) {
-        let needs_room = self.upkeep.room.as_ref().is_some_and(|room| room.due.is_some());
-        let bound = self.log_length().bound().or(needs_room.then_some(LogBound::Disk));
+        let room_bound = self.upkeep.room.as_ref().and_then(LogRoom::bound);
+        let bound = self.log_length().bound().or(room_bound);
         let peers = self.node.leadership().map(|it| &it.peers);
         let matched = |peer| peers.and_then(|it| it.get(&peer)).map_or(index, |it| it.match_index);
         let is_spoiled = |peer: NodeId, last: Index| matched(peer).max(last) < index;

@@ -3,6 +3,8 @@
 //! The next snapshot may be as large as the last one and all commands since. The log may have the free space
 //! beyond that and beyond the disk's reserve. When it has used half of this room, a snapshot is due. When it
 //! has used all, it waits for the snapshot: a leader takes no proposals, and a follower no entries.
+//!
+//! A snapshot is also due when the log has used up its share of the open files.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
@@ -11,6 +13,7 @@ use quorate_spec::{Body, Duration, Entries, Index, Instant};
 use tracing::warn;
 
 use super::Driver;
+use super::kept_log::LogBound;
 use super::upkeep::UpkeepEvent;
 use crate::machine::sessions::pieces::PIECE;
 use crate::runtime::host::NodeHost;
@@ -68,16 +71,26 @@ impl LogRoom {
             (self.compacted, self.due, self.chunks_before) = ((compacted, all), None, chunks);
         }
         self.chunks_before = self.chunks_before.min(chunks);
+        let logged = all.saturating_sub(self.compacted.1);
+
+        // Just after a compaction, the obsolete segments are still open.
+        let needs_files = space.lacks_files() && logged >= space.segment;
         let Some(usage) = space.usage() else {
             self.left = u64::MAX;
-            return false;
+            return needs_files;
         };
-        let logged = all.saturating_sub(self.compacted.1);
+
         let snapshot =
             (space.state.load(Relaxed) + logged).saturating_sub(chunks - self.chunks_before);
         let least = (space.segment / LEAST_PART).saturating_sub(logged);
         self.left = usage.free.saturating_sub(queued + usage.reserved + snapshot).max(least);
-        least == 0 && self.left < logged
+        needs_files || (least == 0 && self.left < logged)
+    }
+
+    /// Why the log must be cut now, even if a follower needs it.
+    pub(super) fn bound(&self) -> Option<LogBound> {
+        self.due?;
+        Some(if self.space.lacks_files() { LogBound::OpenFiles } else { LogBound::Disk })
     }
 }
 

@@ -2,6 +2,9 @@
 
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
 
+/// Each segment of the log stays open. The segments may take this part of the process's limit of open files.
+const PART_OF_OPEN_FILES: u64 = 4;
+
 /// How full a disk is, in bytes.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct DiskUsage {
@@ -40,6 +43,8 @@ pub(crate) struct Space {
     pub(crate) logged: AtomicU64,
     /// The segments that the log has now.
     pub(crate) log: AtomicU64,
+    /// The bytes of as many segments as may be open.
+    most_log: AtomicU64,
     /// Whether a snapshot has become obsolete, whose chunks may still be on the disk.
     pub(crate) has_garbage: AtomicBool,
 }
@@ -48,7 +53,18 @@ impl Space {
     pub(crate) fn new(segment: u32, usage: Option<DiskUsage>) -> Space {
         let space = Space { segment: segment.into(), ..Space::default() };
         space.note(usage);
+        space.note_file_limit(None);
         space
+    }
+
+    pub(crate) fn note_file_limit(&self, most_open_files: Option<u64>) {
+        let segments = most_open_files.unwrap_or(u64::MAX) / PART_OF_OPEN_FILES;
+        self.most_log.store(segments.saturating_mul(self.segment), Relaxed);
+    }
+
+    /// Whether the log has used up its share of the open files.
+    pub(crate) fn lacks_files(&self) -> bool {
+        self.log.load(Relaxed) >= self.most_log.load(Relaxed)
     }
 
     pub(crate) fn note(&self, usage: Option<DiskUsage>) {

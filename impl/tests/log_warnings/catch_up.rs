@@ -104,3 +104,24 @@ async fn a_limit_of_the_program_holds_and_the_warning_names_it() {
         assert!(matches!(&told[..], [one] if one.contains(name)), "{told:?}");
     }
 }
+
+/// The limit holds for a whole process, so the test runs itself again in another one.
+#[cfg(target_os = "linux")]
+#[tokio::test]
+async fn a_leader_cuts_its_log_before_it_runs_out_of_open_files() {
+    const NAME: &str = "catch_up::a_leader_cuts_its_log_before_it_runs_out_of_open_files";
+    if std::env::var_os("HAS_FEW_FILES").is_none() {
+        let mut shell = std::process::Command::new("sh");
+        shell.args(["-c", "ulimit -n 32; exec \"$@\"", "sh"]).env("HAS_FEW_FILES", "1");
+        shell.arg(std::env::current_exe().expect("the test has a path")).args(["--exact", NAME]);
+        let output = shell.output().expect("the test runs").stdout;
+        let output = String::from_utf8_lossy(&output);
+        assert!(output.contains("ok. 1 passed"), "{output}");
+        return;
+    }
+
+    // These are 27 segments, and the process needs more than five other files.
+    let (snapshots, told) = join_during(27 * 16, |builder| builder).await;
+    assert!(snapshots > 1);
+    assert!(matches!(&told[..], [one] if one.contains("limit of open files")), "{told:?}");
+}
