@@ -123,6 +123,11 @@ impl Fault {
         }
     }
 
+    /// Whether the two nodes have yet to meet, or still wait for a founder. Every pair of nodes begins like this.
+    pub(crate) fn is_not_yet(&self) -> bool {
+        matches!(self, Fault::Refused(it) | Fault::TurnedAway(it) if it.is_not_yet())
+    }
+
     /// Whether an operator has to act. Other faults disappear by themselves.
     #[must_use]
     pub fn needs_attention(&self) -> bool {

@@ -27,6 +27,7 @@ use super::seats::SeatGuard;
 use super::shared::{Duplex, Stream, TransportState};
 use super::snapshot;
 use super::tls::{self, Security};
+use super::trouble::TroubleKind;
 use super::wire_error::WireError;
 use crate::peers::introduction::{FIRST_VERSION, Locations};
 use crate::transport::inbox;
@@ -233,19 +234,53 @@ async fn serve_admitted(shared: &TransportState, visitor: Visitor, from: SocketA
         fault = disowned(shared, id, greeting.sender.directory) => fault,
         fault = heard => fault,
     };
-    let (me, may_log) = (shared.me.id, ended.needs_attention());
-    if let Some(suppressed) = may_log.then(|| shared.may_log(id)).flatten() {
+    log_end(shared, &greeting, from, &ended);
+    count_end(shared, &greeting, &ended);
+    if purpose == Purpose::Messages && ended != Fault::Replaced {
+        restart_outage_clock(shared, id);
+        shared.visits.ended(id, ended, shared.book.is_named(id));
+    }
+}
+
+/// Logs why a connection has ended. If the same fault repeats, `failures.rs` warns of it instead.
+fn log_end(shared: &TransportState, greeting: &Greeting, from: SocketAddr, ended: &Fault) {
+    let node = shared.me.id;
+    let peer = greeting.sender.id;
+    let purpose = greeting.purpose;
+
+    let is_repeat = shared.failures.is_repeat(shared.channel_from(peer, purpose), ended);
+    if ended.needs_attention()
+        && !is_repeat
+        && let Some(suppressed) = shared.may_log(peer)
+    {
         tracing::warn!(
-            node = %me, peer = %id, %from, ?purpose, %ended, suppressed,
-            "closed a connection from this peer"
+            %node, %peer, %from, ?purpose, %ended, suppressed, "closed a connection from this peer"
         );
     } else {
-        tracing::debug!(
-            node = %me, peer = %id, %from, ?purpose, %ended, "a connection from this peer has ended"
-        );
+        tracing::debug!(%node, %peer, %from, ?purpose, %ended, "a connection from this peer has ended");
     }
-    if purpose == Purpose::Messages && ended != Fault::Replaced {
-        shared.visits.ended(id, ended, shared.book.is_named(id));
+}
+
+/// Counts the end of a connection as a failure, if this node has closed it. A sender has many harmless reasons
+/// to close one, and counts its own failures.
+fn count_end(shared: &TransportState, greeting: &Greeting, ended: &Fault) {
+    let peer = greeting.sender.id;
+    let is_failure = *ended == Fault::Silent || ended.needs_attention();
+    if !is_failure || !shared.book.is_named(peer) {
+        return;
+    }
+
+    let kind = match (greeting.purpose, ended) {
+        (Purpose::Snapshot, _) => TroubleKind::SnapshotFails,
+        (_, Fault::Silent) => TroubleKind::Stalls,
+        _ => TroubleKind::Breaks,
+    };
+    shared.failures.count(shared.channel_from(peer, greeting.purpose), kind, ended);
+}
+
+fn restart_outage_clock(shared: &TransportState, id: NodeId) {
+    if let Some(peer) = shared.peer(id) {
+        peer.restart_outage_clock();
     }
 }
 
@@ -253,6 +288,13 @@ async fn serve_admitted(shared: &TransportState, visitor: Visitor, from: SocketA
 fn announce(shared: &TransportState, greeting: &Greeting, from: SocketAddr) {
     let (me, peer, incarnation) = (shared.me.id, greeting.sender.id, greeting.sender.incarnation);
     let restarted = shared.visits.began(greeting, from);
+    if restarted {
+        shared.failures.forget(shared.channel_from(peer, Purpose::Messages));
+        shared.failures.forget(shared.channel_from(peer, Purpose::Letters));
+    }
+    // The peer is back, and this node's next attempt to connect may be a few seconds away.
+    restart_outage_clock(shared, peer);
+
     // Any number of nodes with unknown addresses may connect, so they do not fill the log.
     if shared.book.is_named(peer) {
         tracing::info!(node = %me, %peer, %from, %incarnation, restarted, "this peer has connected");

@@ -1,5 +1,5 @@
-//! Limits how much strangers can write into a node's log. Anyone who can reach the node's port can
-//! cause one line with each connection.
+//! Limits how much strangers and lasting failures write into a node's log. Anyone who can reach the
+//! node's port can cause one line with each connection.
 
 use std::sync::Mutex;
 use std::time::Duration;
@@ -44,9 +44,38 @@ impl LogLimit {
     }
 }
 
+/// The time between two warnings of one lasting failure.
+const REMINDER: Duration = Duration::from_secs(600);
+
+/// Allows the first warning of a lasting failure, and further ones rarely.
+#[derive(Default)]
+pub(crate) struct Reminder {
+    warned: Option<Instant>,
+}
+
+impl Reminder {
+    /// Whether to warn now. If so, the next warning is due after a pause.
+    pub(crate) fn is_due(&mut self) -> bool {
+        let is_due = self.warned.is_none_or(|at| at.elapsed() >= REMINDER);
+        if is_due {
+            self.warned = Some(Instant::now());
+        }
+        is_due
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn a_lasting_failure_is_logged_at_once_and_then_rarely() {
+        let mut reminder = Reminder::default();
+        for expected in [true, false, true, false] {
+            assert_eq!(reminder.is_due(), expected);
+            tokio::time::advance(REMINDER / 2).await;
+        }
+    }
 
     #[tokio::test(start_paused = true)]
     async fn a_flood_of_log_lines_is_cut_and_the_rest_is_counted() {

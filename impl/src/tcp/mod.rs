@@ -28,13 +28,14 @@
 //! * **Snapshots** are sent in chunks on a connection of their own, at a limited rate. After an
 //!   interruption, the transfer continues where it stopped.
 //! * **Network failures** are detected by pings and pongs. If the other side is silent, the node
-//!   opens a new connection.
+//!   opens a new connection. A failure that lasts or repeats becomes a warning and a [`LinkTrouble`].
 
 mod backoff;
 pub mod codec;
 mod credentials;
 mod dialer;
 mod expiry;
+mod failures;
 mod fault;
 mod founding;
 pub(crate) mod frame;
@@ -59,6 +60,7 @@ mod snapshot;
 mod status;
 pub mod tls;
 mod transport;
+mod trouble;
 mod wire_error;
 
 pub use crate::peers::addresses::Addresses;
@@ -70,4 +72,5 @@ pub use operator::operator_name;
 pub use status::{Heard, LinkState, PeerStatus, SnapshotTransfer, TransportStatus};
 pub use tls::{Security, Tls, TlsError, TlsFault};
 pub use transport::{Arrivals, TcpOptions, TcpTransport, TransportError};
+pub use trouble::{LinkTrouble, TroubleKind};
 pub use wire_error::WireError;

@@ -17,16 +17,19 @@ use tracing::{Instrument, info_span};
 use super::backoff::Backoff;
 use super::codec;
 use super::dialer::Dialer;
+use super::failures::Channel;
 use super::fault::Fault;
 use super::frame::{self, FrameKind, FrameReader};
 use super::greeting::Purpose;
 use super::introductions::Introducer;
 use super::link::{self, PeerConnection};
+use super::log_limit::Reminder;
 use super::peer_verification::disowned;
 use super::queue::SendQueue;
 use super::shared::TransportState;
 use super::snapshot;
 use super::status::{LinkState, PeerStatus, SnapshotTransfer};
+use super::trouble::{LinkTrouble, TroubleKind};
 use super::wire_error::WireError;
 use crate::runtime::lock::lock;
 use crate::runtime::task::panics;
@@ -46,6 +49,8 @@ pub(crate) struct Peer {
     pub(crate) letters: SendQueue<Payload>,
     pub(crate) snapshot: Arc<snapshot::OutgoingSnapshot>,
     link: watch::Sender<LinkState>,
+    /// Since when a missing connection for packets, in either direction, counts as an outage.
+    outage_clock: Mutex<Instant>,
     /// The address that the last connection was opened to. No handshake has confirmed it.
     reached_at: Mutex<Option<IpAddr>>,
     sent: AtomicU64,
@@ -67,6 +72,7 @@ impl Peer {
             letters: SendQueue::new(&shared.limits),
             snapshot,
             link: watch::Sender::new(LinkState::Connecting),
+            outage_clock: Mutex::new(Instant::now()),
             reached_at: Mutex::default(),
             sent: AtomicU64::new(0),
             unsendable: AtomicU64::new(0),
@@ -113,6 +119,38 @@ impl Peer {
         }
     }
 
+    /// The status for operators. A peer whose settings this node refuses counts as down.
+    pub(crate) fn shown_status(&self, shared: &TransportState) -> PeerStatus {
+        let mut status = self.status();
+        if let Some(reason) = shared.book.refusal(self.id) {
+            status.link = LinkState::Down(Fault::Broken(reason));
+        }
+        status
+    }
+
+    /// A connection for packets has begun or ended, or is not expected to work yet.
+    pub(crate) fn restart_outage_clock(&self) {
+        *lock(&self.outage_clock) = Instant::now();
+    }
+
+    /// The connection for packets to the peer, or else from it, if that has been missing for long.
+    pub(crate) fn outage(&self, shared: &TransportState) -> Option<LinkTrouble> {
+        let me = shared.me.id;
+        let is_heard = shared.seats.connection(self.id, Purpose::Messages).is_some();
+        let (sender, receiver, fault) = match self.shown_status(shared).link {
+            LinkState::Down(fault) => (me, self.id, Some(fault)),
+            LinkState::Connected(_) if !is_heard => (self.id, me, None),
+            LinkState::Connected(_) | LinkState::Connecting => return None,
+        };
+
+        // The clock is read last, because it restarts before a connection is shown as ended.
+        let lasted = lock(&self.outage_clock).elapsed();
+        if !shared.failures.is_lasting(lasted) || shared.book.is_outsider(self.id) {
+            return None;
+        }
+        Some(LinkTrouble { sender, receiver, kind: TroubleKind::NoConnection, lasted, fault })
+    }
+
     pub(crate) fn traffic(&self) -> PeerTraffic {
         let PeerStatus { queued, queued_bytes, snapshot, .. } = self.status();
         let sending = snapshot.map(|SnapshotTransfer { bytes, of, .. }| Moved { bytes, of });
@@ -149,55 +187,31 @@ pub(crate) async fn run(shared: Arc<TransportState>, peer: Arc<Peer>) {
     }
 }
 
+/// Keeps a connection for packets open, and sends them.
 async fn send_packets(shared: &TransportState, peer: &Peer) {
     let limits = &shared.limits;
+    let channel = shared.channel_to(peer.id, Purpose::Messages);
     let seed = shared.me.incarnation.0 ^ peer.id.0;
     let mut backoff = Backoff::new(limits.first_backoff, limits.longest_backoff, seed);
-    // When the connection was lost, and whether that was logged.
-    let (mut down, mut told) = (Instant::now(), false);
+    let mut outage = Outage::begin();
+    let mut last_process = None;
     loop {
         let since = Instant::now();
         let fault = match link::open(shared, peer, Purpose::Messages).await {
             Ok(link) => {
-                peer.set_link(LinkState::Connected(link.incarnation));
-                tracing::info!(
-                    node = %shared.me.id, peer = %peer.id, address = peer.address(),
-                    incarnation = %link.incarnation, "connected"
-                );
-                let span = info_span!(
-                    "connection", direction = "out", node = %shared.me.id, peer = %peer.id
-                );
-                let disowned = disowned(shared, peer.id, link.directory);
-                let (queue, introducer) = (&peer.packets, Some(Introducer::default()));
-                let packets =
-                    send_queued(shared, peer, link, (queue, codec::encode_in), introducer);
-                let both = async {
-                    tokio::select! {
-                        fault = packets => fault,
-                        fault = disowned => fault,
-                        never = send_letters(shared, peer) => never,
-                    }
-                };
-                let fault = both.instrument(span).await;
-                shared.book.attempted(peer.id, &peer.address(), Err(fault.to_string()));
-                (down, told) = (Instant::now(), false);
+                // A restart explains why the last connection has ended.
+                if last_process.replace(link.incarnation) != Some(link.incarnation) {
+                    shared.failures.forget(channel);
+                }
+                let fault = use_connection(shared, peer, link).await;
+                count_failure(shared, channel, kind_of_end(shared, since, &fault), &fault);
+                outage = Outage::begin();
                 fault
             }
             Err(fault) => fault,
         };
-        let (me, to, address) = (shared.me.id, peer.id, peer.address());
-        // The program's list may name a removed node for good.
-        let is_needed = !shared.book.is_outsider(to);
-        let attention = is_needed && fault.needs_attention();
-        if peer.set_link(LinkState::Down(fault.clone())) && attention {
-            tracing::warn!(node = %me, peer = %to, address, %fault, "no connection");
-        } else if is_needed && !told && down.elapsed() > limits.silence {
-            told = true;
-            let seconds = down.elapsed().as_secs();
-            tracing::warn!(node = %me, peer = %to, address, %fault, seconds, "no connection");
-        } else {
-            tracing::debug!(node = %me, peer = %to, address, %fault, "no connection");
-        }
+        outage.go_on(shared, peer, &fault);
+
         // A connection that is accepted and closed at once does not count as a success.
         if since.elapsed() > limits.longest_backoff {
             backoff.reset();
@@ -206,29 +220,115 @@ async fn send_packets(shared: &TransportState, peer: &Peer) {
     }
 }
 
+/// Sends packets over this connection, and letters beside it. Returns why the connection has ended.
+async fn use_connection(shared: &TransportState, peer: &Peer, link: PeerConnection) -> Fault {
+    peer.restart_outage_clock();
+    peer.set_link(LinkState::Connected(link.incarnation));
+    tracing::info!(
+        node = %shared.me.id, peer = %peer.id, address = peer.address(),
+        incarnation = %link.incarnation, "connected"
+    );
+
+    let span = info_span!("connection", direction = "out", node = %shared.me.id, peer = %peer.id);
+    let disowned = disowned(shared, peer.id, link.directory);
+    let introducer = Some(Introducer::default());
+    let packets = send_queued(shared, peer, link, &peer.packets, codec::encode_in, introducer);
+    let both = async {
+        tokio::select! {
+            fault = packets => fault,
+            fault = disowned => fault,
+            never = send_letters(shared, peer) => never,
+        }
+    };
+    let fault = both.instrument(span).await;
+
+    peer.restart_outage_clock();
+    shared.book.attempted(peer.id, &peer.address(), Err(fault.to_string()));
+    // The letters may have failed for the same reason, and one outage must count once.
+    shared.failures.forget(shared.channel_to(peer.id, Purpose::Letters));
+    fault
+}
+
+/// A time without a connection for packets.
+struct Outage {
+    began: Instant,
+    reminder: Reminder,
+}
+
+impl Outage {
+    fn begin() -> Outage {
+        Outage { began: Instant::now(), reminder: Reminder::default() }
+    }
+
+    /// Shows and logs why there is still no connection.
+    fn go_on(&mut self, shared: &TransportState, peer: &Peer, fault: &Fault) {
+        // The program's list may name a removed node for good.
+        let is_needed = !shared.book.is_outsider(peer.id);
+        if !is_needed || fault.is_not_yet() {
+            peer.restart_outage_clock();
+        }
+        let is_news = peer.set_link(LinkState::Down(fault.clone()));
+
+        let node = shared.me.id;
+        let address = peer.address();
+        let lasted = self.began.elapsed();
+        if is_needed && is_news && fault.needs_attention() {
+            tracing::warn!(%node, peer = %peer.id, address, %fault, "no connection");
+        } else if is_needed && lasted > shared.limits.silence && self.reminder.is_due() {
+            let seconds = lasted.as_secs();
+            tracing::warn!(%node, peer = %peer.id, address, %fault, seconds, "no connection");
+        } else {
+            tracing::debug!(%node, peer = %peer.id, address, %fault, "no connection");
+        }
+    }
+}
+
 /// Sends letters as long as there is a connection for packets. If only the connection for letters
 /// breaks, the packets do not notice.
 async fn send_letters(shared: &TransportState, peer: &Peer) -> ! {
     let limits = &shared.limits;
+    let channel = shared.channel_to(peer.id, Purpose::Letters);
     let seed = shared.me.incarnation.0.rotate_left(32) ^ peer.id.0;
     let mut backoff = Backoff::new(limits.first_backoff, limits.longest_backoff, seed);
     let mut last = None;
     loop {
         let since = Instant::now();
-        let fault = match link::open(shared, peer, Purpose::Letters).await {
-            Ok(link) => send_queued(shared, peer, link, (&peer.letters, put_letter), None).await,
-            Err(fault) => fault,
+        let (kind, fault) = match link::open(shared, peer, Purpose::Letters).await {
+            Ok(link) => {
+                let fault = send_queued(shared, peer, link, &peer.letters, put_letter, None).await;
+                (kind_of_end(shared, since, &fault), fault)
+            }
+            Err(fault) => (TroubleKind::Breaks, fault),
         };
+
         if fault.needs_attention() && last.as_ref() != Some(&fault) {
             tracing::warn!(%fault, "no connection for forwarded commands and their answers");
         } else {
             tracing::debug!(%fault, "the connection for letters has ended");
         }
+        count_failure(shared, channel, kind, &fault);
         last = Some(fault);
+
         if since.elapsed() > limits.longest_backoff {
             backoff.reset();
         }
         tokio::time::sleep(backoff.wait()).await;
+    }
+}
+
+/// How a connection has failed whose attempt began at `since`. If its bytes stall, the receiver closes it
+/// after `silence`. So the sender sees only that the connection was closed, and not at once.
+fn kind_of_end(shared: &TransportState, since: Instant, fault: &Fault) -> TroubleKind {
+    let is_late = since.elapsed() >= shared.limits.silence;
+    match fault {
+        Fault::Silent | Fault::Closed if is_late => TroubleKind::Stalls,
+        _ => TroubleKind::Breaks,
+    }
+}
+
+fn count_failure(shared: &TransportState, channel: Channel, kind: TroubleKind, fault: &Fault) {
+    if !shared.book.is_outsider(channel.receiver) {
+        shared.failures.count(channel, kind, fault);
     }
 }
 
@@ -241,7 +341,8 @@ async fn send_queued<T: Weighed>(
     shared: &TransportState,
     peer: &Peer,
     link: PeerConnection,
-    (queue, encode): (&SendQueue<T>, Encode<T>),
+    queue: &SendQueue<T>,
+    encode: Encode<T>,
     mut introducer: Option<Introducer>,
 ) -> Fault {
     let limits = &shared.limits;

@@ -9,6 +9,7 @@ use quorate_spec::NodeId;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::sync::Semaphore;
 
+use super::failures::{Channel, Failures};
 use super::fault::Fault;
 use super::frame_budget::FrameBudget;
 use super::greeting::{Greeting, Purpose};
@@ -56,6 +57,7 @@ pub(crate) struct TransportState {
     pub(crate) receiving: Receiving,
     pub(crate) peers: Mutex<BTreeMap<NodeId, Arc<Peer>>>,
     pub(crate) visits: Visits,
+    pub(crate) failures: Failures,
     /// Places for connections from nodes whose address is unknown.
     pub(crate) strangers: Arc<Semaphore>,
     /// Limits the warnings that anyone can cause.
@@ -70,6 +72,14 @@ impl TransportState {
             to,
             purpose,
         )
+    }
+
+    pub(crate) fn channel_to(&self, receiver: NodeId, purpose: Purpose) -> Channel {
+        Channel { sender: self.me.id, receiver, purpose }
+    }
+
+    pub(crate) fn channel_from(&self, sender: NodeId, purpose: Purpose) -> Channel {
+        Channel { sender, receiver: self.me.id, purpose }
     }
 
     pub(crate) fn peers(&self) -> MutexGuard<'_, BTreeMap<NodeId, Arc<Peer>>> {

@@ -14,7 +14,7 @@ use tokio::net::TcpListener;
 use tokio::sync::Semaphore;
 use tokio::task::{JoinHandle, JoinSet};
 
-use super::fault::Fault;
+use super::failures::Failures;
 use super::founding;
 use super::frame_budget::FrameBudget;
 use super::greeting::Purpose;
@@ -26,8 +26,9 @@ use super::peer::{self, Peer};
 use super::seats::Seats;
 use super::shared::{TransportState, Visits};
 use super::snapshot::{Receiving, TransferPermits};
-use super::status::{LinkState, TransportStatus};
+use super::status::TransportStatus;
 use super::tls::{Security, TlsError};
+use super::trouble::LinkTrouble;
 use super::{incoming, introductions};
 use crate::peers::addresses::Addresses;
 use crate::peers::{AddressBook, Register};
@@ -185,6 +186,7 @@ impl TcpTransport {
             receiving: Receiving::default(),
             peers: Mutex::default(),
             visits: Visits::default(),
+            failures: Failures::new(id, limits.silence),
             strangers: Arc::new(Semaphore::new(limits.connections)),
             log_limit: LogLimit::default(),
         });
@@ -227,18 +229,11 @@ impl TcpTransport {
     pub fn status(&self) -> TransportStatus {
         let (turned_away, last_turned_away) = self.shared.visits.refusals();
         let (peers, inbox) = (self.shared.peers(), self.shared.inbox.level());
-        let status = |peer: &Peer| {
-            let mut status = peer.status();
-            if let Some(reason) = self.shared.book.refusal(peer.id) {
-                status.link = LinkState::Down(Fault::Broken(reason));
-            }
-            status
-        };
         TransportStatus {
             identity: self.shared.me.clone(),
             listening: self.shared.listening,
             encrypted: matches!(self.shared.security, Security::Tls(_)),
-            peers: peers.iter().map(|(id, peer)| (*id, status(peer))).collect(),
+            peers: peers.iter().map(|(id, peer)| (*id, peer.shown_status(&self.shared))).collect(),
             heard: self.shared.visits.heard(),
             receiving: self.shared.receiving.all(),
             inbox: inbox.items(),
@@ -247,6 +242,19 @@ impl TcpTransport {
             turned_away,
             last_turned_away,
         }
+    }
+
+    /// The links between this node and its peers that do not work, in either direction. Restarts and short
+    /// outages do not count.
+    ///
+    /// A link is listed once it has been down for twice [`NetLimits::silence`], or has failed three times over
+    /// that long. Such failures are forgotten after ten times `silence` without another one. Those of a snapshot
+    /// are forgotten once it arrives, or after thirty times `silence`.
+    #[must_use]
+    pub fn troubles(&self) -> Vec<LinkTrouble> {
+        let peers = Vec::from_iter(self.shared.peers().values().cloned());
+        let outages = peers.iter().filter_map(|peer| peer.outage(&self.shared));
+        outages.chain(self.shared.failures.troubles()).collect()
     }
 
     /// Closes all connections and stops listening. Drops everything that was not sent yet.

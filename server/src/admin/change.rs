@@ -29,6 +29,9 @@ impl Admin {
         for id in request.add.keys() {
             self.check_level(NodeId(*id)).await?;
         }
+        if !request.even_if_writes_stop {
+            self.check_succession(request).await?;
+        }
         if addresses::are_logged(&self.node) && !request.add.is_empty() {
             let set = |(id, address)| StoreOperation::SetNode { id, address: Some(address) };
             let added = request.add.iter().map(|(id, address)| (*id, address.trim())).map(set);

@@ -4,6 +4,7 @@ mod change;
 mod clock;
 mod data;
 mod discovery;
+mod leader_removal;
 pub(crate) mod listener;
 mod master_choice;
 mod nodes;
@@ -171,6 +172,7 @@ impl Admin {
             is_joint,
             missing_founders: numbers(&mut network.missing_founders.iter().copied()),
             unreachable: down.collect(),
+            troubles: self.network.troubles().iter().map(Into::into).collect(),
             level: self.node.level(),
             known_level: LEVEL,
             is_removed: self.node.is_removed(),

@@ -9,7 +9,7 @@ use std::time::Duration;
 use axum::Json;
 use axum::extract::State;
 use axum::http::StatusCode;
-use quorate::{AskError, NodeId, Question};
+use quorate::{AskError, Handle, NodeId, Question};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use tokio::task::JoinSet;
@@ -56,25 +56,19 @@ pub(super) async fn nodes(
     State(admin): State<Arc<Admin>>,
 ) -> Result<Json<BTreeMap<u64, MemberReport>>, Refused> {
     let own = admin.report().await?;
-    let mut asked = JoinSet::new();
-    // A voter that leaves is needed until the change is complete.
-    let members = &(&own.voters | &own.learners) | &own.old_voters;
-    for id in members.into_iter().filter(|id| *id != own.id) {
-        let admin = Arc::clone(&admin);
-        asked.spawn(async move {
-            let report = timeout(PATIENCE, admin.ask(NodeId(id), &AdminRequest::Report)).await;
-            (id, report.ok().and_then(Result::ok))
-        });
+    let mut others = own.members();
+    others.remove(&own.id);
+    let mut reports = admin.reports_of(others.iter().copied()).await;
+
+    let mut rows = BTreeMap::new();
+    for id in others {
+        let row = match (reports.remove(&id), own.unreachable.get(&id)) {
+            (Some(report), _) => MemberReport::Node(Box::new(report)),
+            (None, Some(why)) => MemberReport::Unreachable(why.clone()),
+            (None, None) => MemberReport::Unreachable("it does not answer".to_owned()),
+        };
+        rows.insert(id, row);
     }
-    let row = |(id, report): (u64, Option<Box<NodeReport>>)| match report {
-        Some(report) => (id, MemberReport::Node(report)),
-        None => {
-            let why = own.unreachable.get(&id).cloned();
-            (id, MemberReport::Unreachable(why.unwrap_or_else(|| "it does not answer".to_owned())))
-        }
-    };
-    let mut rows: BTreeMap<u64, MemberReport> =
-        asked.join_all().await.into_iter().map(row).collect();
     rows.insert(own.id, MemberReport::Node(Box::new(own)));
     Ok(Json(rows))
 }
@@ -187,11 +181,24 @@ impl Admin {
         node: NodeId,
         errand: &AdminRequest,
     ) -> Result<T, Refused> {
-        let question = serde_json::to_vec(errand).map_err(Refused::conflict)?;
-        read(&self.node.ask(node, question).await.map_err(|error| match error {
-            AskError::Unreachable(_) => Refused::not_begun(error),
-            _ => Refused::unavailable(error),
-        })?)
+        ask_through(&self.node, node, errand).await
+    }
+
+    /// Asks these other nodes for their reports, all at once. Leaves out those that do not answer in time.
+    pub(super) async fn reports_of(
+        &self,
+        ids: impl Iterator<Item = u64>,
+    ) -> BTreeMap<u64, NodeReport> {
+        let mut asked = JoinSet::new();
+        for id in ids {
+            let own = self.node.clone();
+            asked.spawn(async move {
+                let report = ask_through::<NodeReport>(&own, NodeId(id), &AdminRequest::Report);
+                let report = timeout(PATIENCE, report).await.ok()?.ok()?;
+                Some((id, report))
+            });
+        }
+        asked.join_all().await.into_iter().flatten().collect()
     }
 
     /// Has the leader do something. During an election, waits for the next leader. Never asks again after
@@ -219,6 +226,18 @@ impl Admin {
         let view = led.map_err(|_| none())?;
         view.map_err(Refused::unavailable)?.leader.ok_or_else(none)
     }
+}
+
+async fn ask_through<T: DeserializeOwned>(
+    own: &Handle,
+    node: NodeId,
+    errand: &AdminRequest,
+) -> Result<T, Refused> {
+    let question = serde_json::to_vec(errand).map_err(Refused::conflict)?;
+    read(&own.ask(node, question).await.map_err(|error| match error {
+        AskError::Unreachable(_) => Refused::not_begun(error),
+        _ => Refused::unavailable(error),
+    })?)
 }
 
 fn read<T: DeserializeOwned>(answer: &[u8]) -> Result<T, Refused> {

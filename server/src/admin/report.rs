@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use quorate::Follower;
+use quorate::tcp::{LinkTrouble, TroubleKind};
 use serde::{Deserialize, Serialize};
 
 /// A member, as far as it can be reached.
@@ -11,6 +12,16 @@ use serde::{Deserialize, Serialize};
 pub(crate) enum MemberReport {
     Node(Box<NodeReport>),
     Unreachable(String),
+}
+
+impl MemberReport {
+    /// The member's report, if it has answered.
+    pub(crate) fn node(&self) -> Option<&NodeReport> {
+        match self {
+            MemberReport::Node(report) => Some(report),
+            MemberReport::Unreachable(_) => None,
+        }
+    }
 }
 
 /// The state of one node. The report of an older version lacks newer fields.
@@ -48,6 +59,9 @@ pub(crate) struct NodeReport {
     pub(crate) missing_founders: BTreeSet<u64>,
     /// Why other nodes cannot be reached from this one.
     pub(crate) unreachable: BTreeMap<u64, String>,
+    /// The links to and from this node that do not work. Older versions report nothing.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(crate) troubles: Vec<TroubleReport>,
     /// The level of the cluster, and the newest one that this node's program knows.
     pub(crate) level: u32,
     pub(crate) known_level: u32,
@@ -66,6 +80,55 @@ pub(crate) struct NodeReport {
     /// What a leader knows of the other members. Older versions report nothing.
     #[serde(default)]
     pub(crate) followers: BTreeMap<u64, FollowerReport>,
+}
+
+impl NodeReport {
+    /// The leader of the latest term among these nodes.
+    pub(crate) fn leader_among<'a>(nodes: &[&'a NodeReport]) -> Option<&'a NodeReport> {
+        nodes.iter().copied().filter(|node| node.role == "leader").max_by_key(|node| node.term)
+    }
+
+    /// All members that this node knows. A voter that leaves is needed until the change is complete.
+    pub(crate) fn members(&self) -> BTreeSet<u64> {
+        &(&self.voters | &self.learners) | &self.old_voters
+    }
+}
+
+/// A link that has been down for long, or keeps failing.
+#[derive(Clone, Serialize, Deserialize, Debug)]
+pub(crate) struct TroubleReport {
+    pub(crate) from: u64,
+    pub(crate) to: u64,
+    pub(crate) kind: TroubleName,
+    /// The problem and its likely cause, for people.
+    pub(crate) text: String,
+}
+
+/// The name of a [`TroubleKind`] in JSON.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, Debug)]
+#[serde(rename_all = "snake_case")]
+pub(crate) enum TroubleName {
+    NoConnection,
+    Stalls,
+    Breaks,
+    SnapshotFails,
+    /// A kind that only later versions know.
+    #[serde(other)]
+    Other,
+}
+
+impl From<&LinkTrouble> for TroubleReport {
+    fn from(trouble: &LinkTrouble) -> TroubleReport {
+        let kind = match trouble.kind() {
+            TroubleKind::NoConnection => TroubleName::NoConnection,
+            TroubleKind::Stalls => TroubleName::Stalls,
+            TroubleKind::Breaks => TroubleName::Breaks,
+            TroubleKind::SnapshotFails => TroubleName::SnapshotFails,
+            _ => TroubleName::Other,
+        };
+        let text = trouble.to_string();
+        TroubleReport { from: trouble.sender().0, to: trouble.receiver().0, kind, text }
+    }
 }
 
 /// The request to readmit a node, and its answer.

@@ -217,6 +217,12 @@ impl ProgressLine {
     }
 }
 
+/// Writes a line to stderr that the next line of progress does not replace.
+pub(super) fn say_above_progress(line: &str) {
+    let erase = if std::io::stderr().is_terminal() { ERASE } else { "" };
+    logging::say(&format!("{erase}{line}\n"));
+}
+
 impl Drop for ProgressLine {
     fn drop(&mut self) {
         if self.is_on_terminal {

@@ -7,6 +7,7 @@ mod may_stop;
 mod readmit;
 mod recover;
 mod status;
+mod troubles;
 
 use std::collections::BTreeMap;
 use std::io::Write;
@@ -33,8 +34,8 @@ use crate::serve::options::{CommaList, MemberAddress};
 pub(crate) struct MembersCommand {
     #[command(subcommand)]
     change: MembersChange,
-    /// Makes the change although the new voters have no majority that answers. All writes then stop until the
-    /// silent nodes return
+    /// Makes the change although the new voters have no majority that answers, or cannot elect a leader among
+    /// them. All writes then stop until the nodes or their links return
     #[arg(long, global = true)]
     even_if_writes_stop: bool,
 }
@@ -109,6 +110,12 @@ impl MembersCommand {
         let change = MembersRequest { even_if_writes_stop: self.even_if_writes_stop, ..change };
         let client = AdminClient::new(&target)?;
         let change = client.post("/members", serde_json::to_vec(&change)?);
+        let change = async {
+            tokio::select! {
+                members = change => members,
+                never = troubles::keep_telling(&client) => never,
+            }
+        };
         let members = client.supervise("Changing the members", change).await;
         let members: Membership =
             members.map_err(|it| name_the_flag(it, self.even_if_writes_stop))?;

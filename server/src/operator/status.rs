@@ -8,9 +8,9 @@ use comfy_table::{CellAlignment, Table, presets};
 use tokio::time::sleep;
 
 use super::client::{AdminClient, AdminTarget};
-use super::print;
+use super::{print, troubles};
 use crate::CommandError;
-use crate::admin::report::{FollowerReport, MemberReport, NodeReport};
+use crate::admin::report::{FollowerReport, MemberReport, NodeReport, TroubleName};
 
 /// Shows all nodes: who leads, and how far each one is
 #[derive(Args, Debug)]
@@ -111,10 +111,15 @@ fn text(rows: &BTreeMap<u64, MemberReport>) -> String {
         }
     }
     text.push_str(&losses(&nodes().map(Box::as_ref).collect::<Vec<_>>(), &old_copies));
+    let troubles = troubles::lines(&nodes().map(Box::as_ref).collect::<Vec<_>>());
+    let transfer_fails =
+        |id| troubles.keys().any(|(_, to, kind)| *to == id && *kind == TroubleName::SnapshotFails);
     let followers = leader.iter().flat_map(|leader| &leader.followers);
     for (id, follower) in followers.filter(|(id, _)| !old_copies.contains(id)) {
-        text.extend(concern(follower).map(|concern| format!("\nnode {id} {concern}")));
+        let concern = concern(follower, transfer_fails(*id));
+        text.extend(concern.map(|concern| format!("\nnode {id} {concern}")));
     }
+    text.extend(troubles.values().map(|line| format!("\n{line}")));
     let newest = nodes().map(|node| node.known_level).max().unwrap_or(0);
     for node in nodes().filter(|node| node.known_level < newest) {
         text.push_str(&format!("\nnode {} runs an older version: upgrade it", node.id));
@@ -216,15 +221,16 @@ fn losses(nodes: &[&NodeReport], old_copies: &BTreeSet<&u64>) -> String {
 }
 
 /// What is unusual about a follower.
-fn concern(follower: &FollowerReport) -> Option<String> {
+fn concern(follower: &FollowerReport, transfer_fails: bool) -> Option<String> {
     match follower.silent_seconds {
         None => Some("has never answered this leader".to_owned()),
         Some(seconds) if seconds >= 3.0 => {
             Some(format!("last answered the leader {seconds:.0} s ago"))
         }
-        Some(_) => {
-            (follower.replication == "snapshot").then(|| "is receiving a snapshot".to_owned())
+        Some(_) if follower.replication == "snapshot" && !transfer_fails => {
+            Some("is receiving a snapshot".to_owned())
         }
+        Some(_) => None,
     }
 }
 

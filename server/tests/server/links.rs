@@ -2,8 +2,8 @@
 
 use std::io::{self, Read, Write};
 use std::net::{Shutdown, TcpListener, TcpStream};
-use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+use std::sync::{Arc, Mutex};
 use std::thread::spawn;
 
 use crate::cluster::{Cluster, free_port};
@@ -11,10 +11,17 @@ use crate::cluster::{Cluster, free_port};
 /// Where the greeting of a node has its id.
 const SENDER: std::ops::Range<usize> = 14..22;
 
+/// The most bytes of a packet on a path whose MTU is too small.
+const SMALL: usize = 1_400;
+
 #[derive(Clone, Default)]
 pub(crate) struct Links {
     /// The node that is cut off, or 0.
     cut: Arc<AtomicU64>,
+    /// The connections that lose everything, by caller and called node.
+    blocked: Arc<Mutex<Vec<(u64, u64)>>>,
+    /// The path that drops large packets, by sender and receiver.
+    narrow: Arc<Mutex<Option<(u64, u64)>>>,
     packets: Arc<AtomicU64>,
 }
 
@@ -43,6 +50,16 @@ impl Links {
         self.cut.store(id, Relaxed);
     }
 
+    /// From now on, a firewall silently blocks exactly the connections that the first node of a pair opens to the second.
+    pub(crate) fn block(&self, pairs: &[(u64, u64)]) {
+        *self.blocked.lock().unwrap() = pairs.to_vec();
+    }
+
+    /// From now on, large packets do not pass in this direction. As in TCP, all later bytes wait behind them.
+    pub(crate) fn drop_large_packets(&self, from: u64, to: u64) {
+        *self.narrow.lock().unwrap() = Some((from, to));
+    }
+
     /// How many pieces of bytes have passed between the nodes.
     pub(crate) fn packets(&self) -> u64 {
         self.packets.load(Relaxed)
@@ -52,17 +69,27 @@ impl Links {
         let (mut called, mut head) = (TcpStream::connect(("127.0.0.1", port))?, [0; SENDER.end]);
         caller.read_exact(&mut head)?;
         called.write_all(&head)?;
-        let ends = [id, u64::from_le_bytes(head[SENDER].try_into().expect("it has 8 bytes"))];
+        let sender = u64::from_le_bytes(head[SENDER].try_into().expect("it has 8 bytes"));
         let (links, back) = (self.clone(), [called.try_clone()?, caller.try_clone()?]);
-        spawn(move || links.copy(back, ends));
-        self.copy([caller, called], ends)
+        spawn(move || links.copy(back, (sender, id), (id, sender)));
+        self.copy([caller, called], (sender, id), (sender, id))
     }
 
-    fn copy(&self, [mut from, mut to]: [TcpStream; 2], ends: [u64; 2]) -> io::Result<()> {
+    /// Copies one direction of a connection. `connection` begins with the caller, and `path` with the sender.
+    fn copy(
+        &self,
+        [mut from, mut to]: [TcpStream; 2],
+        connection: (u64, u64),
+        path: (u64, u64),
+    ) -> io::Result<()> {
         let mut bytes = [0; 16 << 10];
+        let mut is_stalled = false;
         to.set_nodelay(true)?;
         while let Ok(length @ 1..) = from.read(&mut bytes) {
-            if !ends.contains(&self.cut.load(Relaxed)) {
+            is_stalled |= length > SMALL && *self.narrow.lock().unwrap() == Some(path);
+            let is_cut = [path.0, path.1].contains(&self.cut.load(Relaxed));
+            let is_blocked = self.blocked.lock().unwrap().contains(&connection);
+            if !is_stalled && !is_cut && !is_blocked {
                 self.packets.fetch_add(1, Relaxed);
                 to.write_all(&bytes[..length])?;
             }

@@ -1,5 +1,7 @@
 //! What a node tells its operator, and what it does not.
 
+mod troubles;
+
 use crate::client::Client;
 use crate::cluster::{Cluster, eventually};
 

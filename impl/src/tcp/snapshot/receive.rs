@@ -7,7 +7,7 @@ use std::sync::{Arc, Mutex, MutexGuard};
 use quorate_spec::{Body, EntryId, Envelope, NodeId};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::task::{JoinError, JoinHandle};
-use tracing::{Instrument, info, info_span, warn};
+use tracing::{Instrument, debug, info, info_span, warn};
 
 use super::{ATTEMPTS, NAMED_AT_ONCE, Offer, missing};
 use crate::runtime::background::TransferPauses;
@@ -17,6 +17,7 @@ use crate::storage::state::StateBytes;
 use crate::tcp::codec;
 use crate::tcp::fault::{Fault, SnapshotFault};
 use crate::tcp::frame::{self, FrameKind, FrameReader};
+use crate::tcp::greeting::Purpose;
 use crate::tcp::peer::write;
 use crate::tcp::shared::{Stream, TransportState};
 use crate::tcp::wire_error::WireError;
@@ -158,6 +159,7 @@ async fn take(
     shared.inbox.send(packet).await.map_err(|_| Fault::Closed)?;
     arriving.in_background(ChunkStore::delivered).await.map_err(ended)?;
     info!("received the whole snapshot");
+    shared.failures.forget(shared.channel_from(from, Purpose::Snapshot));
     answer(shared, arriving.frames, FrameKind::Done, |_| Ok(())).await
 }
 
@@ -228,7 +230,7 @@ impl IncomingSnapshot<'_> {
         let stored = self.in_background(move |store| {
             let (chunk, _) = pauses.slowly(bytes.len(), || store.put(&bytes, before))?;
             if chunk.name != name {
-                return Ok(None);
+                return io::Result::Ok(None);
             }
             // Strangers leave nothing behind.
             if is_known {
@@ -236,13 +238,23 @@ impl IncomingSnapshot<'_> {
             }
             Ok(Some(chunk))
         });
-        stored.await.map_err(ended)?.map_err(|error: io::Error| {
-            if error.kind() == io::ErrorKind::BrokenPipe {
-                return Fault::Closed;
-            }
+        stored.await.map_err(ended)?.map_err(|error| self.not_stored(&error))
+    }
+
+    /// The fault behind a chunk that the store has refused. Only the first of many equal faults is a warning.
+    fn not_stored(&self, error: &io::Error) -> Fault {
+        if error.kind() == io::ErrorKind::BrokenPipe {
+            return Fault::Closed;
+        }
+
+        let fault = SnapshotFault::NotStored.into();
+        let channel = self.shared.channel_from(self.from, Purpose::Snapshot);
+        if self.shared.failures.is_repeat(channel, &fault) {
+            debug!(%error, "the snapshot still cannot be stored");
+        } else {
             warn!(%error, "the snapshot cannot be stored, so its transfer ends");
-            SnapshotFault::NotStored.into()
-        })
+        }
+        fault
     }
 
     /// Uses the store on a thread that may wait for the disk. The thread keeps the permit, even if the

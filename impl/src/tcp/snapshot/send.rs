@@ -26,6 +26,7 @@ use crate::tcp::link::{self, PeerConnection};
 use crate::tcp::peer::{Peer, write};
 use crate::tcp::shared::{Stream, TransportState};
 use crate::tcp::status::{LinkState, SnapshotTransfer};
+use crate::tcp::trouble::TroubleKind;
 use crate::tcp::wire_error::WireError;
 use crate::transport::Packet;
 
@@ -161,6 +162,7 @@ async fn deliver(shared: &TransportState, peer: &Peer, offer: Offer, state: &Sta
     let limits = &shared.limits;
     let seed = !shared.me.incarnation.0 ^ peer.id.0;
     let mut backoff = Backoff::new(limits.first_backoff, limits.longest_backoff, seed);
+    let channel = shared.channel_to(peer.id, Purpose::Snapshot);
     let (mut furthest, mut is_careful) = (0, false);
     while peer.snapshot.latest(state).is_some() {
         let before = furthest;
@@ -170,12 +172,17 @@ async fn deliver(shared: &TransportState, peer: &Peer, offer: Offer, state: &Sta
                 if let Some(sent) = sent {
                     info!("the peer has received the snapshot");
                     peer.snapshot.arrived(&sent);
+                    shared.failures.forget(channel);
                 }
                 return;
             }
             Err(fault) => {
                 let (me, to) = (shared.me.id, peer.id);
                 tracing::debug!(node = %me, peer = %to, %fault, "a snapshot transfer was interrupted");
+                // A peer that is down has a warning of its own.
+                if peer.is_connected() && !shared.book.is_outsider(to) {
+                    shared.failures.count(channel, TroubleKind::SnapshotFails, &fault);
+                }
                 if furthest > before {
                     backoff.reset();
                 }
