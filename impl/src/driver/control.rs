@@ -31,7 +31,9 @@ pub(crate) enum Control {
 /// Queues an added message for the driver, or drops it. Peers get at most half of the queue, so that
 /// operators find room.
 pub(crate) fn offer_added(queue: &mpsc::WeakSender<Control>, envelope: AddedEnvelope) {
-    if let Some(queue) = queue.upgrade().filter(|it| 2 * it.capacity() > it.max_capacity()) {
+    let Some(queue) = queue.upgrade() else { return };
+    let is_mostly_free = 2 * queue.capacity() > queue.max_capacity();
+    if is_mostly_free {
         let _ = queue.try_send(Control::Added(envelope));
     }
 }

@@ -36,16 +36,19 @@ pub enum Replication {
 
 /// The other members. Empty unless the node leads.
 pub(super) fn of(node: &Node, now: Instant) -> Vec<Follower> {
-    let peers = node.leadership().into_iter().flat_map(|it| &it.peers);
-    let members =
-        peers.filter(|(id, _)| **id != node.id() && node.log().configuration().is_member(**id));
+    let Some(leadership) = node.leadership() else { return Vec::new() };
+    let configuration = node.log().configuration();
+    let members = leadership
+        .peers
+        .iter()
+        .filter(|(id, _)| **id != node.id() && configuration.is_member(**id));
+
+    let time_since = |at: Instant| Duration::from_nanos(now.0.saturating_sub(at.0));
     let followers = members.map(|(id, progress)| Follower {
         id: *id,
-        is_voter: node.log().configuration().is_voter(*id),
+        is_voter: configuration.is_voter(*id),
         match_index: progress.match_index,
-        last_contact: progress
-            .last_contact
-            .map(|at| Duration::from_nanos(now.0.saturating_sub(at.0))),
+        last_contact: progress.last_contact.map(time_since),
         replication: match progress.pace {
             Pace::Probe => Replication::Probing,
             Pace::Replicate(_) => Replication::Replicating,

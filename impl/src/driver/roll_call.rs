@@ -43,12 +43,14 @@ impl<H: NodeHost> Driver<H> {
     pub(super) fn roll_call(&self) -> Option<RollCall> {
         let node = &self.node;
         let leadership = node.leadership()?;
+
         let peers = leadership.peers.iter().filter(|(id, _)| **id != node.id());
         let peers = peers.map(|(id, peer)| {
             let is_whole = self.snapshots.request_of(*id).is_none();
             let match_index = if is_whole { peer.match_index } else { Index::ZERO };
             (*id, PeerAnswer { round: peer.heard.round, match_index })
         });
+
         Some(RollCall {
             term: node.current_term(),
             configuration: node.log().configuration().clone(),
@@ -65,18 +67,13 @@ impl RollCall {
     /// the nodes that are no members yet always count: those get no vote before they have caught up.
     pub(crate) fn shortfall(&self, first: &RollCall, target: &Target) -> Option<Shortfall> {
         let voters = Configuration::of(target.voters.iter().copied());
-        let absent = |is_absent: &dyn Fn(NodeId) -> bool| {
-            let absent: BTreeSet<NodeId> =
-                voters.all_voters().filter(|id| is_absent(*id)).collect();
-            (!absent.is_empty() && !voters.is_quorum(|id| !absent.contains(&id))).then_some(absent)
-        };
-        if let Some(silent) = absent(&|id| self.is_silent(first, id)) {
+        if let Some(silent) = missing_for_quorum(&voters, |id| self.is_silent(first, id)) {
             return Some(Shortfall::Silent(silent));
         }
-        let absent = absent(&|id| !self.acknowledges(first, id))?;
-        Some(Shortfall::Behind(
-            absent.into_iter().filter(|id| !self.is_silent(first, *id)).collect(),
-        ))
+
+        let mut behind = missing_for_quorum(&voters, |id| !self.acknowledges(first, id))?;
+        behind.retain(|id| !self.is_silent(first, *id));
+        Some(Shortfall::Behind(behind))
     }
 
     /// Whether writes wait for a voter that is behind, even without a change.
@@ -93,6 +90,16 @@ impl RollCall {
         let holds_writes_up = lags && self.configuration.is_voter(id);
         !self.is_silent(first, id) && !holds_writes_up
     }
+}
+
+/// The absent voters, if the others are no quorum.
+fn missing_for_quorum(
+    voters: &Configuration,
+    is_absent: impl Fn(NodeId) -> bool,
+) -> Option<BTreeSet<NodeId>> {
+    let absent: BTreeSet<NodeId> = voters.all_voters().filter(|id| is_absent(*id)).collect();
+    let has_quorum = absent.is_empty() || voters.is_quorum(|id| !absent.contains(&id));
+    if has_quorum { None } else { Some(absent) }
 }
 
 /// "node 3", or "nodes 3, 5".
