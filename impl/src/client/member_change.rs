@@ -107,8 +107,12 @@ impl MemberChange {
         let gives_up = !self.remove.is_empty()
             && self.remove.iter().all(is_new)
             && after.voters.iter().all(|id| present.voters.contains(id));
+        if !gives_up {
+            return None;
+        }
+
         let learners = after.learners.iter().copied().filter(|id| !present.voters.contains(id));
-        gives_up.then(|| Target { voters: present.voters.clone(), learners: learners.collect() })
+        Some(Target { voters: present.voters.clone(), learners: learners.collect() })
     }
 
     /// The members after this change, or why it makes no sense. `address_of` knows the present members.
@@ -117,19 +121,22 @@ impl MemberChange {
         before: &Target,
         address_of: impl Fn(NodeId) -> Option<String>,
     ) -> Result<Target, String> {
-        let [mut voters, mut learners] = [&before.voters, &before.learners]
-            .map(|ids| ids.iter().copied().collect::<BTreeSet<_>>());
+        let mut voters: BTreeSet<NodeId> = before.voters.iter().copied().collect();
+        let mut learners: BTreeSet<NodeId> = before.learners.iter().copied().collect();
+
         for id in &self.remove {
             if !voters.remove(id) && !learners.remove(id) {
                 return Err(format!("node {id} is no member, so it cannot be removed"));
             }
         }
+
         for id in &self.promote {
             if !learners.remove(id) {
                 return Err(format!("node {id} is no learner, so it cannot be promoted"));
             }
             voters.insert(*id);
         }
+
         for (id, address) in &self.add {
             if before.voters.contains(id) || before.learners.contains(id) {
                 return Err(format!("node {id} is a member already"));
@@ -137,6 +144,7 @@ impl MemberChange {
             if !is_address(address) {
                 return Err(format!("{address:?} is not HOST:PORT, for example 10.0.0.1:7000"));
             }
+
             let is_there = |other: &&NodeId| {
                 let other = self.add.get(other).cloned().or_else(|| address_of(**other));
                 other.is_some_and(|other| other.eq_ignore_ascii_case(address))
@@ -147,8 +155,14 @@ impl MemberChange {
                      remove node {other} in the same change"
                 ));
             }
-            if self.learners.contains(id) { &mut learners } else { &mut voters }.insert(*id);
+
+            if self.learners.contains(id) {
+                learners.insert(*id);
+            } else {
+                voters.insert(*id);
+            }
         }
+
         Ok(Target {
             voters: voters.into_iter().collect(),
             learners: learners.into_iter().collect(),

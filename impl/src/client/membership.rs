@@ -10,6 +10,7 @@ use quorate_spec::{Configuration, Index, NodeId, ReadView, Target};
 use serde::{Deserialize, Serialize};
 use tokio::sync::{Mutex, mpsc, oneshot, watch};
 use tokio::time::{Instant, sleep, timeout, timeout_at};
+use tracing::Instrument;
 
 use super::handle::Handle;
 use super::member_change::{MemberChange, MemberError};
@@ -62,7 +63,8 @@ impl Handle {
     /// # Errors
     /// [`MemberError`] says whether anything happened, and what to do next.
     pub async fn change(&self, change: &MemberChange) -> Result<Target, MemberError> {
-        let (changer, end) = (WeakHandle::of(self), Instant::now() + PATIENCE);
+        let changer = WeakHandle::of(self);
+        let end = Instant::now() + PATIENCE;
         loop {
             match changer.at_leader(change, end).await {
                 Err(MemberError::NoLeader) if Instant::now() < end => sleep(PAUSE).await,
@@ -101,6 +103,7 @@ impl Handle {
     pub async fn readmit(&self) -> io::Result<()> {
         let no_verdicts = || io::Error::other("only the built-in transport passes verdicts");
         let book = self.book.clone().ok_or_else(no_verdicts)?;
+
         tracing::warn!(node = %self.id(), "an operator has readmitted this node");
         book.admit(AdmissionEvent::Readmitted);
         tokio::task::spawn_blocking(move || book.save_history()).await?.map_err(io::Error::other)
@@ -136,7 +139,9 @@ const INSISTS: u8 = 1;
 impl Errand {
     pub(super) fn to_bytes(&self) -> Vec<u8> {
         let mut bytes = postcard::to_allocvec(self).expect("all lengths are known");
-        bytes.extend(matches!(self, Errand::Change(change) if change.insists).then_some(INSISTS));
+        if matches!(self, Errand::Change(change) if change.insists) {
+            bytes.push(INSISTS);
+        }
         bytes
     }
 
@@ -166,16 +171,16 @@ pub(super) struct WeakHandle {
     turn: Arc<Mutex<()>>,
 }
 
-/// Starts the tasks that do the errands of other nodes and look for a preferred leader. They end with the node.
+/// Starts the tasks that ask for a lost snapshot, do the errands of other nodes, and look for a preferred
+/// leader. They end with the node.
 pub(crate) fn serve(handle: &Handle, election_timeout: Duration) {
-    let (node, proposer) = (WeakHandle::of(handle), handle.proposer.clone());
-    if node.reads.lost.is_some()
-        || node.book.as_ref().is_some_and(|it| it.register().may_lack_state())
-    {
-        tokio::spawn(tracing::Instrument::in_current_span(
-            node.clone().ask_for_snapshot(election_timeout),
-        ));
+    let node = WeakHandle::of(handle);
+
+    let may_borrow_state = || node.book.as_ref().is_some_and(|it| it.register().may_lack_state());
+    if node.reads.lost.is_some() || may_borrow_state() {
+        tokio::spawn(node.clone().ask_for_snapshot(election_timeout).in_current_span());
     }
+
     if let Some(mut errands) = handle.forwarder.as_ref().map(Forwarder::errands) {
         let node = node.clone();
         tokio::spawn(async move {
@@ -184,6 +189,8 @@ pub(crate) fn serve(handle: &Handle, election_timeout: Duration) {
             }
         });
     }
+
+    let proposer = handle.proposer.clone();
     tokio::spawn(async move {
         let prefer = async {
             while panics("preferring a leader", node.follow_preference(election_timeout)).await {}
@@ -198,44 +205,55 @@ pub(crate) fn serve(handle: &Handle, election_timeout: Duration) {
 
 impl WeakHandle {
     pub(super) fn of(handle: &Handle) -> WeakHandle {
-        let Handle { id, control, reads, view, members, book, forwarder, changing, .. } =
-            handle.clone();
-        let (control, turn) = (control.downgrade(), changing);
-        let (vitals, preferred) = (handle.vitals(), handle.preferred.clone());
-        let is_durable = handle.is_durable;
         WeakHandle {
-            id,
-            is_durable,
-            vitals,
-            preferred,
-            control,
-            reads,
-            view,
-            members,
+            id: handle.id,
+            is_durable: handle.is_durable,
+            vitals: handle.vitals(),
+            preferred: handle.preferred.clone(),
+            control: handle.control.downgrade(),
+            reads: handle.reads.clone(),
+            view: handle.view.clone(),
+            members: Arc::clone(&handle.members),
             level: handle.level.clone(),
-            book,
-            forwarder,
-            turn,
+            book: handle.book.clone(),
+            forwarder: handle.forwarder.clone(),
+            turn: Arc::clone(&handle.changing),
         }
     }
 
+    /// Makes one attempt at the change, on this node or on its leader. Waits for a leader until `end`.
     async fn at_leader(&self, change: &MemberChange, end: Instant) -> Result<Target, MemberError> {
         if self.members.is_removed() {
             return Err(not_a_member(self.id));
         }
+
+        let leader = self.await_leader(end).await?;
+        if leader == self.id { self.make(change).await } else { self.pass_on(change, leader).await }
+    }
+
+    async fn await_leader(&self, end: Instant) -> Result<NodeId, MemberError> {
         let mut view = self.view.clone();
-        let led = timeout_at(end, view.wait_for(|view| view.leader.is_some())).await;
-        let led = led.map_err(|_| MemberError::NoLeader)?.map(|view| view.leader);
-        let leader = led.map_err(|_| MemberError::Stopped)?.ok_or(MemberError::NoLeader)?;
-        if leader == self.id {
-            return self.make(change).await;
+        match timeout_at(end, view.wait_for(|view| view.leader.is_some())).await {
+            Ok(Ok(view)) => view.leader.ok_or(MemberError::NoLeader),
+            Ok(Err(_)) => Err(MemberError::Stopped),
+            Err(_) => Err(MemberError::NoLeader),
         }
+    }
+
+    /// Sends the change to the leader as an errand, and waits for the outcome.
+    async fn pass_on(&self, change: &MemberChange, leader: NodeId) -> Result<Target, MemberError> {
         let is_old = self.book.as_ref().is_some_and(|book| !book.is_introduced(leader));
-        let Some(forwarder) = self.forwarder.as_ref().filter(|_| !is_old) else {
-            let reason = format!("this node cannot pass the change on: make it at node {leader}");
-            return Err(MemberError::Refused(reason));
+        let forwarder = match &self.forwarder {
+            Some(forwarder) if !is_old => forwarder,
+            _ => {
+                let reason =
+                    format!("this node cannot pass the change on: make it at node {leader}");
+                return Err(MemberError::Refused(reason));
+            }
         };
+
         let question = Errand::Change(change.clone()).to_bytes();
+        let mut view = self.view.clone();
         // A leader that was cut off may never answer.
         let replaced = async {
             let _ = view.wait_for(|view| view.leader.is_some_and(|it| it != leader)).await;
@@ -246,6 +264,7 @@ impl WeakHandle {
             answer = forwarder.send_errand(leader, question) => answer,
             () = replaced => Err(AskError::NoAnswer(leader)),
         };
+
         match answer {
             Ok(answer) => postcard::from_bytes(&answer).unwrap_or(Err(MemberError::OutcomeUnknown)),
             Err(AskError::Unreachable(_)) => Err(MemberError::NoLeader),
@@ -256,6 +275,7 @@ impl WeakHandle {
         }
     }
 
+    /// Does the errand of another node.
     async fn answer(self, question: Question) {
         let leads = self.view.borrow().leader == Some(self.id);
         let outcome = match Errand::from_bytes(&question.bytes) {
@@ -272,8 +292,12 @@ impl WeakHandle {
             Ok(Errand::Change(change)) => self.make(&change).await,
             Err(_) => Err(MemberError::Refused("the leader cannot read the change".to_owned())),
         };
-        let outcome = outcome
-            .map_err(|it| if it == MemberError::Stopped { MemberError::NoLeader } else { it });
+
+        // The asking node would take `Stopped` for its own stop.
+        let outcome = match outcome {
+            Err(MemberError::Stopped) => Err(MemberError::NoLeader),
+            outcome => outcome,
+        };
         question.answer(postcard::to_allocvec(&outcome).expect("all lengths are known"));
     }
 
@@ -283,6 +307,7 @@ impl WeakHandle {
         let after = self.prepare(change).await?;
         let outcome = self.request(|answer| Control::ChangeMembers(after.clone(), answer)).await?;
         drop(turn);
+
         outcome.await.map_err(|_| MemberError::OutcomeUnknown)??;
         Ok(after)
     }
@@ -292,6 +317,7 @@ impl WeakHandle {
         self.plan(change).await?;
         // A new leader can change the members once it has committed an entry.
         self.confirm_leadership().await?;
+
         if let Some(book) = &self.book {
             let mut trials = Vec::new();
             for (id, address) in &change.add {
@@ -302,6 +328,7 @@ impl WeakHandle {
             let _ = timeout(SHORT_PATIENCE, book.wait_until(|book| !book.is_unsaved())).await;
         }
         self.compact_for(change.add.keys().copied().collect()).await;
+
         // Meanwhile, another leader may have changed the members.
         if change.insists { self.plan(change).await } else { self.await_quorum(change).await }
     }
@@ -309,14 +336,19 @@ impl WeakHandle {
     /// Waits until a quorum has answered a new round of heartbeats.
     pub(super) async fn confirm_leadership(&self) -> Result<(), MemberError> {
         let read = timeout(PATIENCE, self.reads.read(ReadLevel::ReadIndex)).await;
-        read.ok().and_then(Result::ok).map(drop).ok_or(MemberError::NoLeader)
+        if matches!(read, Ok(Ok(_))) { Ok(()) } else { Err(MemberError::NoLeader) }
     }
 
     /// A node below the cluster's level would stop at that level's entry, perhaps as a voter. Silence proves nothing.
     async fn check_level(&self, id: NodeId) -> Result<(), MemberError> {
-        let (level, end) = (*self.level.borrow(), Instant::now() + 5 * SHORT_PATIENCE);
-        let forwarder = self.forwarder.as_ref().filter(|_| level != ClusterLevel::default());
-        while let Some(forwarder) = forwarder.filter(|_| Instant::now() < end) {
+        let level = *self.level.borrow();
+        let Some(forwarder) = &self.forwarder else { return Ok(()) };
+        if level == ClusterLevel::default() {
+            return Ok(());
+        }
+
+        let end = Instant::now() + 5 * SHORT_PATIENCE;
+        while Instant::now() < end {
             match timeout(SHORT_PATIENCE, forwarder.known_level(id)).await {
                 Ok(Some(known)) if known.covers(level) => break,
                 Ok(Some(_)) => {
@@ -330,6 +362,7 @@ impl WeakHandle {
         Ok(())
     }
 
+    /// The members after this change, if this node leads.
     async fn plan(&self, change: &MemberChange) -> Result<Target, MemberError> {
         let status =
             self.request(Control::Status).await?.await.map_err(|_| MemberError::Stopped)?;
@@ -344,7 +377,6 @@ impl WeakHandle {
         change: &MemberChange,
         present: &Configuration,
     ) -> Result<Target, MemberError> {
-        let address_of = |id| self.book.as_ref()?.address(id);
         let destination = present.destination();
         let stays =
             |id: &NodeId| destination.voters.contains(id) || destination.learners.contains(id);
@@ -352,9 +384,12 @@ impl WeakHandle {
             let why = format!("node {id} leaves already, in the change that is in progress");
             return Err(MemberError::Refused(why));
         }
+
+        let address_of = |id| self.book.as_ref()?.address(id);
         change.after(&destination, address_of).map_err(MemberError::Refused)
     }
 
+    /// Sends a request to the driver, and returns the channel for its answer.
     pub(super) async fn request<T>(
         &self,
         control: impl FnOnce(oneshot::Sender<T>) -> Control,
@@ -372,9 +407,13 @@ async fn reach(book: &AddressBook, id: NodeId, address: &str) -> Result<Trial, M
     let _ = timeout(PATIENCE, book.wait_until(|_| trial.outcome() == Some(Ok(())))).await;
     let outcome = trial.outcome().unwrap_or_else(|| Err(format!("{address} does not answer")));
     outcome.map_err(|reason| MemberError::Unreachable { id, reason })?;
+
     let _ = timeout(SHORT_PATIENCE, book.wait_until(|book| book.is_introduced(id))).await;
     let refusal = book.refusal(id).or_else(|| book.objection_to(id));
-    refusal.map_or(Ok(trial), |reason| Err(MemberError::Refused(reason)))
+    match refusal {
+        Some(reason) => Err(MemberError::Refused(reason)),
+        None => Ok(trial),
+    }
 }
 
 fn not_a_member(id: NodeId) -> MemberError {

@@ -21,6 +21,7 @@ impl WeakHandle {
         // An answer from before the command proves nothing: the node may have died a moment ago.
         self.confirm_leadership().await?;
         let first = self.roll_call().await?;
+
         let after = self.after(change, &first.configuration)?;
         let undone = change.undoing(&first.configuration, &after);
         if after.voters.is_empty() {
@@ -29,6 +30,7 @@ impl WeakHandle {
         if after.voters == first.configuration.voters || !Safeguard::ChecksNewQuorum.is_on() {
             return Ok(after);
         }
+
         // Giving up succeeds either way, and a caller may wait twice: in `prepare` and in `change`.
         let patience = if undone.is_some() { PATIENCE / 2 } else { PATIENCE };
         let patience = patience.max(2 * Duration::from_nanos(first.election_timeout.0));
@@ -40,6 +42,7 @@ impl WeakHandle {
             if call.term != first.term || call.configuration != first.configuration {
                 return Err(MemberError::NoLeader);
             }
+
             match call.shortfall(&first, &after) {
                 None => return Ok(after),
                 Some(_) if !is_last => sleep(PAUSE).await,
@@ -57,14 +60,17 @@ impl WeakHandle {
 
 /// A leader's refusal travels to a node of release 5 too, so it needs a variant that the release knows.
 fn refusal(shortfall: Shortfall, after: &Target) -> MemberError {
-    let (ids, [one, several], remedy) = match shortfall {
-        Shortfall::Silent(ids) => {
-            (ids, ["does not answer", "do not answer"], "First start or remove")
-        }
-        Shortfall::Behind(ids) => (ids, ["has not caught up", "have not caught up"], "Wait for"),
+    let problem = match &shortfall {
+        Shortfall::Silent(ids) if ids.len() == 1 => "does not answer",
+        Shortfall::Silent(_) => "do not answer",
+        Shortfall::Behind(ids) if ids.len() == 1 => "has not caught up",
+        Shortfall::Behind(_) => "have not caught up",
     };
-    let problem = if ids.len() == 1 { one } else { several };
-    let absent = names(ids);
+    let (absent, remedy) = match shortfall {
+        Shortfall::Silent(ids) => (names(ids), "First start or remove"),
+        Shortfall::Behind(ids) => (names(ids), "Wait for"),
+    };
+
     let voters = names(after.voters.iter().copied());
     MemberError::Refused(format!(
         "{absent} {problem}, so writes would stop with {voters} as the voters. {remedy} {absent}, or \
