@@ -130,14 +130,16 @@ fn only_the_scenarios_with_a_property_at_stake_count() {
     let scenario = |name, states, verdict| json!({ "name": name, "states": states, "properties": { "NoStaleRead": verdict } });
     let scenarios =
         [scenario("a", 3, "holds"), scenario("b", 10, "n/a"), scenario("c", 4, "holds")];
-    let file = json!({ "scenarios": scenarios, "walks": [{ "walks": 20 }, { "walks": 5 }] });
+    let walk = |steps, verdict| json!({ "steps": steps, "properties": { "NoStaleRead": verdict } });
+    let walks = [walk(20, "sampled"), walk(100, "n/a"), walk(5, "sampled")];
+    let file = json!({ "scenarios": scenarios, "walks": walks });
     let results: ActorResults = serde_json::from_value(file).unwrap();
     assert_eq!(results.property("LinearizableRead"), Some("NoStaleRead"));
     assert_eq!(results.property("ElectionSafety"), None);
     assert_eq!(
         results.sentences("NoStaleRead", |number| number.to_string()),
         "In the actor model, NoStaleRead holds in 2 scenarios (a, c), with 7 states. \
-         The model also takes 25 random walks, as a sample."
+         Random walks also sample it, in 25 steps."
     );
 }
 

@@ -236,12 +236,12 @@ fn every_command_prints_what_its_document_shows() {
 fn each_main_claim_is_broken_by_its_command() {
     let page = std::fs::read_to_string(root().join("CLAIMS.md")).expect("the file exists");
     let (first, _) = page.split_once("## All claims").expect("it is a heading");
-    let rows = Vec::from_iter(first.lines().filter(|line| line.starts_with("| **")));
+    let rows = Vec::from_iter(first.split("\n\n**").skip(1));
     let claims = ["ElectionSafety", "QuorumIntersection", "LeaseExclusive", "NonDisruption"];
     assert_eq!(rows.len(), claims.len());
     for (row, claim) in rows.into_iter().zip(claims) {
         assert!(row.contains(&format!("** ({claim}). ")), "{row}");
-        let command = row.rsplit('`').nth(1).expect("the last cell is a command");
+        let command = row.rsplit('`').nth(1).expect("the last item is a command");
         let arguments = command.strip_prefix("cargo run -p quorate-actors -- ").expect(command);
         let mut program = Command::new(quorate_test_support::cargo::actors_program());
         let output = program.args(arguments.split(' ')).output().expect("the program starts");

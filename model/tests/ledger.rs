@@ -106,10 +106,10 @@ fn every_link_of_the_claims_page_leads_to_a_file() {
 #[test]
 fn the_readme_has_the_recorded_bounds_of_quorum_intersection() {
     let text = page();
-    let row =
-        text.lines().find(|line| line.starts_with("| **Quorum intersection**")).expect("a row");
+    let row = text.split("\n\n**").find(|it| it.starts_with("Quorum intersection**"));
+    let row = row.expect("it is a main claim");
     for bounds in [
-        "`leave`, `remove`, `five`",
+        "`remove`, `five`, `replace`",
         "up to 5 servers, 2 terms and 1 message in flight",
         "5 servers, 3 terms, 1 crash, 1 command, 1 membership change",
         "snapshots, transfers",

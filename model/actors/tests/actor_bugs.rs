@@ -34,15 +34,16 @@ fn every_bug_has_a_counterexample() {
 
 #[test]
 fn a_property_holds_only_in_scenarios_where_its_own_bug_breaks_it() {
-    let own_bugs = [
-        ("ElectionSafety", Bug::VotesTwice),
-        ("QuorumIntersection", Bug::NoJointConsensus),
-        ("LeaseExclusive", Bug::LongLease),
-        ("NonDisruption", Bug::NoPreVote),
-        ("NoStaleRead", Bug::LeaseBeforeOwnCommit),
-        ("CommitSurvives", Bug::IgnoresLogs),
-        ("StateMachineSafety", Bug::IgnoresLogs),
-        ("NoFatalError", Bug::IgnoresLogs),
+    let own_bugs: [(&str, &[Bug]); 8] = [
+        ("ElectionSafety", &[Bug::VotesTwice]),
+        ("QuorumIntersection", &[Bug::NoJointConsensus]),
+        ("LeaseExclusive", &[Bug::LongLease]),
+        ("NonDisruption", &[Bug::NoPreVote]),
+        // The leader that lags may be a deposed one, or a new one.
+        ("NoStaleRead", &[Bug::LongLease, Bug::LeaseBeforeOwnCommit]),
+        ("CommitSurvives", &[Bug::IgnoresLogs]),
+        ("StateMachineSafety", &[Bug::IgnoresLogs]),
+        ("NoFatalError", &[Bug::IgnoresLogs]),
     ];
     assert_eq!(own_bugs.map(|(property, _)| property), STAKES.map(|(property, _)| property));
 
@@ -50,10 +51,10 @@ fn a_property_holds_only_in_scenarios_where_its_own_bug_breaks_it() {
     let mut unbroken = Vec::new();
     for scenario in recorded["scenarios"].as_array().expect("a list") {
         let name = scenario["name"].as_str().expect("a text");
-        for (property, bug) in own_bugs {
+        for (property, bugs) in own_bugs {
             let is_cited = scenario["properties"][property] == "holds";
-            if is_cited && !breaks(bug, property, named(name)) {
-                unbroken.push(format!("{name} {bug:?} {property}"));
+            if is_cited && !bugs.iter().any(|bug| breaks(*bug, property, named(name))) {
+                unbroken.push(format!("{name} {bugs:?} {property}"));
             }
         }
     }

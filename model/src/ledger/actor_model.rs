@@ -10,14 +10,15 @@ use serde::Deserialize;
 const PROGRAM: &str = "cargo run -p quorate-actors --";
 
 /// Each property of the actor model, with a bug that breaks it.
-const BUGS: [(&str, &str); 7] = [
-    ("ElectionSafety", "NoJointConsensus"),
+const BUGS: [(&str, &str); 8] = [
+    ("ElectionSafety", "VotesTwice"),
     ("QuorumIntersection", "NoJointConsensus"),
     ("LeaseExclusive", "LongLease"),
     ("NonDisruption", "NoPreVote"),
     ("NoStaleRead", "LongLease"),
-    ("StateMachineSafety", "NoJointConsensus"),
-    ("NoFatalError", "NoJointConsensus"),
+    ("CommitSurvives", "IgnoresLogs"),
+    ("StateMachineSafety", "IgnoresLogs"),
+    ("NoFatalError", "IgnoresLogs"),
 ];
 
 /// The result of the actor model's default command.
@@ -39,11 +40,19 @@ struct Scenario {
 
 #[derive(Deserialize)]
 struct RandomWalks {
-    walks: u64,
+    steps: u64,
+    #[serde(default)]
+    highest_term: u64,
     #[serde(default)]
     bounds: String,
     #[serde(default)]
     properties: BTreeMap<String, String>,
+}
+
+impl RandomWalks {
+    fn samples(&self, property: &str) -> bool {
+        self.properties.get(property).is_some_and(|verdict| verdict == "sampled")
+    }
 }
 
 impl ActorResults {
@@ -89,9 +98,11 @@ impl ActorResults {
                 named(&holding)
             ),
         };
-        let walks: u64 = self.walks.iter().map(|it| it.walks).sum();
-        if walks > 0 {
-            text += &format!(" The model also takes {} random walks, as a sample.", grouped(walks));
+
+        let sampled = self.walks.iter().filter(|it| it.samples(property));
+        let steps: u64 = sampled.map(|it| it.steps).sum();
+        if steps > 0 {
+            text += &format!(" Random walks also sample it, in {} steps.", grouped(steps));
         }
         text
     }
@@ -108,15 +119,18 @@ impl ActorResults {
         }
         let names = joined(holding.iter().map(|it| format!("`{}`", it.name)), ", ");
         let states = grouped(holding.iter().map(|it| it.states).sum());
-        let bounds = widest(holding.iter().map(|it| &*it.bounds));
-        let text = format!("It holds in {names}: {states} states, with up to {bounds}.");
-        let sampled = Vec::from_iter(self.walks.iter().filter(|it| has(&it.properties, "sampled")));
-        if sampled.is_empty() {
-            return text;
-        }
-        let walks = grouped(sampled.iter().map(|it| it.walks).sum());
-        let bounds = widest(sampled.iter().map(|it| &*it.bounds));
-        format!("{text} {walks} random walks sample up to {bounds}.")
+        let [servers, terms, messages] = widest(holding.iter().map(|it| &*it.bounds));
+        let text = format!(
+            "It holds in {names}: {states} states, with up to {servers}, {terms} and {messages} in flight."
+        );
+
+        let sampled = Vec::from_iter(self.walks.iter().filter(|it| it.samples(property)));
+        let Some(term) = sampled.iter().map(|it| it.highest_term).max() else { return text };
+        let steps = grouped(sampled.iter().map(|it| it.steps).sum());
+        let [servers, _, messages] = widest(sampled.iter().map(|it| &*it.bounds));
+        format!(
+            "{text} Random walks sample {steps} steps, with up to {servers} and {messages} in flight. They reach term {term}."
+        )
     }
 
     /// The command that checks this property, and the one that breaks it.
@@ -133,7 +147,7 @@ impl ActorResults {
 }
 
 /// The most servers, terms and messages that these bounds allow. The record has them only as sentences.
-fn widest<'a>(bounds: impl Iterator<Item = &'a str>) -> String {
+fn widest<'a>(bounds: impl Iterator<Item = &'a str>) -> [String; 3] {
     let words = bounds.flat_map(|text| text.split(|it: char| !it.is_ascii_alphanumeric()));
     let words = Vec::from_iter(words.filter(|word| !word.is_empty()));
     let last_id =
@@ -144,5 +158,5 @@ fn widest<'a>(bounds: impl Iterator<Item = &'a str>) -> String {
         let number = pairs.filter_map(|pair| pair[0].parse::<usize>().ok()).max();
         counted(number.expect("the bounds limit the terms and the messages"), unit)
     };
-    format!("{servers} servers, {} and {} in flight", most("term"), most("message"))
+    [counted(servers, "server"), most("term"), most("message")]
 }

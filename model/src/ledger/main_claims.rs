@@ -1,4 +1,4 @@
-//! Writes the first table of `CLAIMS.md`: what each kind of evidence shows of the four main claims.
+//! Writes the beginning of `CLAIMS.md`: what each kind of evidence shows of the four main claims.
 
 use std::fmt::Write;
 
@@ -22,6 +22,10 @@ const MAIN_CLAIMS: [(&str, Claim, &str); 4] = [
     ("Pre-vote", Claim::NonDisruption, "while a quorum hears a leader that does not hand over"),
 ];
 
+/// The actor model has late messages, so its NonDisruption needs this exception.
+const EARLIER_PRE_VOTE: &str = " In this model, a leader may still be deposed after a handover, or by \
+    pre-votes that a quorum granted before it heard that leader.";
+
 /// The beginning of the page.
 pub(super) fn section(results: &ResultFile) -> String {
     let slices = results.results.len();
@@ -34,30 +38,31 @@ pub(super) fn section(results: &ResultFile) -> String {
 A *claim* is a property that must always hold. There are three kinds of evidence:
 
 - The [actor model](model/actors/README.md) runs the protocol's code in Stateright, and visits every state of a few small *scenarios*.
-- The checker runs the same protocol code, and none of the actor model's own. It searches {slices} small clusters with fixed bounds, the *slices*, which have {millions} million states.
-  It catches all {mutants} mutants. A *mutant* is the protocol with one rule broken on purpose.
+- The checker runs the same protocol code. It searches {slices} small clusters with fixed bounds, the *slices*, which have {millions} million states.
+  It catches all {mutants} mutants. A *mutant* is the protocol with one rule broken on purpose. Both searches use [the same reductions](model/actors/README.md#what-is-not-checked).
 - The [proof](#what-is-proved-and-what-is-checked) has no bounds, but is about the algorithm, not the code.
 
 ## The main claims
 
-Each bound is the largest in any one scenario or slice, and none of them need reach all bounds at once. Each also has further limits: see [the scenarios](model/actors/README.md#what-is-checked) and [the words of the slices](#assumptions).
-Each command plants a bug in the actor model, and prints a run that breaks the claim.
-
-| claim | actor model | checker | proof | break it |
-|---|---|---|---|---|
+The bounds below come from different searches. For example, one search may have five servers, and another three terms, although none has both.
+The searches also have further limits: see [the scenarios](model/actors/README.md#what-is-checked) and [the words of the slices](#assumptions).
 "
     );
+
     let actors = ActorResults::built_in();
     for (topic, claim, scope) in MAIN_CLAIMS {
-        let cells = [
-            format!("**{topic}** ({claim}). {}", claim.entry().sentence),
-            actors.with_bounds(claim.name()),
-            checked(claim, results),
-            proved(claim, scope),
-            ActorResults::breaking(claim.name()).map(|command| format!("`{command}`")).collect(),
+        let exception = if claim == Claim::NonDisruption { EARLIER_PRE_VOTE } else { "" };
+        let command = String::from_iter(ActorResults::breaking(claim.name()));
+        let lines = [
+            format!("**{topic}** ({claim}). {}\n", claim.entry().sentence),
+            format!("- Actor model: {}{exception}", actors.with_bounds(claim.name())),
+            format!("- Checker: {}", checked(claim, results)),
+            format!("- {}", proved(claim, scope)),
+            format!("- Plant a bug, and watch it fail: `{command}`"),
         ];
+
         // Writing into a String cannot fail.
-        let _ = writeln!(text, "| {} |", cells.join(" | "));
+        let _ = writeln!(text, "\n{}", lines.join("\n"));
     }
     text
 }

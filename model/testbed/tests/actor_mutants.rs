@@ -6,7 +6,7 @@ use std::sync::Mutex;
 use std::thread;
 
 use quorate_actors::results::search;
-use quorate_actors::{SCENARIOS, WALKS, model_of};
+use quorate_actors::{SCENARIOS, Scenario, WALKS, model_of};
 use quorate_spec::Protocol;
 use quorate_testbed::rules::guards::Guards;
 use quorate_testbed::rules::mutants::Mutation;
@@ -33,11 +33,13 @@ fn mutants() -> Vec<Mutation> {
 
 /// Where the default check finds a violation, and of which property.
 fn catch(mutant: Mutation) -> Option<String> {
+    // The order only saves time. As in the program, the first steps of each walk go first.
+    let short_walks = WALKS.map(|walk| Scenario { steps: 100_000, ..walk });
     let mut scenarios = [&SCENARIOS[..], &WALKS].concat();
-    // The order only saves time.
-    let quick = ["race3", "elect", "walk3", "lease"];
-    scenarios.sort_by_key(|it| quick.iter().position(|name| *name == it.name).unwrap_or(4));
-    scenarios.into_iter().find_map(|scenario| {
+    let quick = ["elect", "race3", "replace", "lease", "walk3"];
+    scenarios.sort_by_key(|it| quick.iter().position(|name| *name == it.name).unwrap_or(5));
+
+    short_walks.into_iter().chain(scenarios).find_map(|scenario| {
         let raft = Protocol { rules: Guards::broken(mutant).silent(), params: scenario.params };
         let run = search(model_of(scenario, raft), None, 1, &|_| {}).run?;
         Some(format!("{} in {}", run.property, scenario.name))
@@ -54,7 +56,12 @@ fn the_readme_counts_the_mutants_that_the_actor_model_catches() {
 #[test]
 #[ignore = "slow: .ci/long actor-mutants"]
 fn the_actor_model_catches_each_mutant_unless_its_readme_names_the_limit() {
-    let waiting = Mutex::new(mutants());
+    // The hidden mutants take longest, so they come last.
+    let mut hidden = named_in("### Mutants that a limit hides");
+    let mut waiting = mutants();
+    waiting.sort_by_key(|mutant| !hidden.contains(&mutant.name()));
+
+    let waiting = Mutex::new(waiting);
     let missed = Mutex::new(Vec::new());
     let next = || waiting.lock().expect("no thread has panicked").pop();
     thread::scope(|scope| {
@@ -70,7 +77,6 @@ fn the_actor_model_catches_each_mutant_unless_its_readme_names_the_limit() {
         }
     });
     let mut missed = missed.into_inner().expect("no thread has panicked");
-    let mut hidden = named_in("### Mutants that a limit hides");
     missed.sort_unstable();
     hidden.sort_unstable();
     assert_eq!(missed, hidden);

@@ -76,9 +76,13 @@ pub const ACTOR_BUGS: [(&str, Mutation); 5] = [
 ];
 
 /// The properties of the actor model that belong to a claim of another name. A server stops with a fatal
-/// error only if its leader contradicts a committed entry.
-const ACTOR_PROPERTIES: [(&str, Claim); 2] =
-    [("NoStaleRead", Claim::LinearizableRead), ("NoFatalError", Claim::LeaderCompleteness)];
+/// error only if its leader contradicts a committed entry. CommitSurvives asks of every possible winner
+/// what LeaderCompleteness asks of every leader.
+const ACTOR_PROPERTIES: [(&str, Claim); 3] = [
+    ("NoStaleRead", Claim::LinearizableRead),
+    ("NoFatalError", Claim::LeaderCompleteness),
+    ("CommitSurvives", Claim::LeaderCompleteness),
+];
 
 /// The claim that checks this property of the actor model, if it has another name.
 #[must_use]
