@@ -198,8 +198,10 @@ impl<M: StateMachine> Sessions<M> {
             && found.directory.cluster == own.directory.cluster
             && found.stage == StoreStage::Running;
         match own.admit(found) {
+            Ok(()) => Ok(Some(checkpoint)),
+            // This counts as no checkpoint, so the snapshot is restored again.
             Err(_) if is_from_snapshot => Ok(None),
-            admitted => admitted.map(|()| Some(checkpoint)),
+            Err(refusal) => Err(refusal),
         }
     }
 }

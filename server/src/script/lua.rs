@@ -50,17 +50,20 @@ impl Interpreter {
         Ok(function)
     }
 
+    /// The outer error is the interpreter's own. The inner one has ended the script.
     fn try_run(
         &mut self,
         script: &ScriptInput<'_>,
         call: CallHandler<'_>,
     ) -> mlua::Result<ScriptEnd> {
         let function = self.compile(script)?;
+        // `SCRIPT LOAD` has no inputs, and only compiles.
         let Some((keys, arguments)) = &script.inputs else { return Ok(Ok(Vec::new())) };
 
         // The error with which a call has ended the script.
         let mut stopped = None;
         let lua = &self.lua;
+        // The results of `run` in `prelude.lua`. `version` is the protocol that the script has chosen.
         let (is_ok, result, version, is_raised): (bool, Value, u8, bool) = lua.scope(|scope| {
             let dispatch =
                 scope.create_function_mut(|lua, (version, count, words): (u8, usize, Table)| {

@@ -97,14 +97,16 @@ impl RecordSet {
         }
 
         let mut page = Vec::new();
-        let mut last = u64::MAX;
+        let mut last_place = None;
         for (place, record) in self.from(cursor) {
-            // A cursor cannot point between two keys of one place.
-            let next = if level >= 3 { place - place % 10 } else { *place };
-            if page.len() >= count && last < next {
-                return (page, next);
+            let next_cursor = if level >= 3 { place - place % 10 } else { *place };
+            // A page may end only where the next cursor lies beyond all of its records.
+            let may_end = last_place.is_some_and(|last| last < next_cursor);
+            if page.len() >= count && may_end {
+                return (page, next_cursor);
             }
-            last = *place;
+
+            last_place = Some(*place);
             page.push(record);
         }
         (page, 0)

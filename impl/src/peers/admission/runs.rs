@@ -54,9 +54,9 @@ impl Admission {
             return Ruling::Accept;
         };
 
-        // A node without a directory starts empty each time.
-        if let Some(Some(directory)) = self.records.met.get(&peer) {
-            let speaker = self.judge(peer, *directory, testimony, notices);
+        // Only a peer with a known directory is judged. A peer without one starts empty each time.
+        if let Some(directory) = self.records.met.get(&peer).copied().flatten() {
+            let speaker = self.judge(peer, directory, testimony, notices);
             self.speakers.insert(peer, speaker);
         }
         if self.is_old_copy(peer) {
