@@ -70,6 +70,24 @@ async fn the_bug_its_cause_and_the_whole_diagram_show_without_scrolling() {
 }
 
 #[tokio::test]
+async fn off_the_run_the_page_offers_no_search_and_never_shows_that_safety_holds() {
+    let Some(page) = Page::open().await else { return };
+    let _program = explore(&page, "LongLease", "LeaseExclusive").await;
+    page.click(".path-list li:nth-child(2) a").await;
+    page.until("app.selectedStep().path === '/0'").await;
+    take(&page, "n2 crashes and restarts").await;
+
+    // Stateright's box "Current state?" adds the list that would say so.
+    page.evaluate("(app.showCurrentStateProperties(true), 0)").await;
+    assert!(page.text("nav").await.contains("Safety holds"));
+    for text in ["Safety holds", "Run to completion"] {
+        let is_shown = page.evaluate(&format!("document.body.innerText.includes({text:?})")).await;
+        assert_eq!(is_shown, false, "{text}");
+    }
+    page.close().await;
+}
+
+#[tokio::test]
 async fn no_click_leaves_the_bounds_of_the_clocks() {
     let Some(page) = Page::open().await else { return };
     let _program = explore(&page, "LongLease", "LeaseExclusive").await;

@@ -4,83 +4,181 @@
 //! judges what the client sees.
 
 mod register;
+mod view;
 
+use std::error::Error;
+use std::io::{self, Write, stdout};
+use std::net::TcpListener;
 use std::process::ExitCode;
+use std::sync::Arc;
 
-use quorate_actors::results::{describe, grouped, wrapped};
-use quorate_actors::{Action, BUGS, Bug, Msg, Timer};
-use stateright::actor::register::RegisterMsg;
-use stateright::actor::{ActorModelAction, Envelope};
+use quorate_actors::results::page::{Page, Step, reserve};
+use quorate_actors::results::{Steps, grouped, news, wrapped};
+use quorate_actors::{BUGS, Bug};
 use stateright::{Checker, HasDiscoveries, Model};
 
-use register::{FIRST_VALUE, register};
+use register::{FIRST_VALUE, LINEARIZABLE, register, scenario};
+use view::{Register, cluster, step, story};
 
 const USAGE: &str = "\
 Usage: phantom-leader [BUG]
+       phantom-leader explore [BUG] [--address HOST:PORT]
 
 A client writes through one server. Once that has succeeded, it reads from
 another, which answers under its lease. Try the bug LongLease.
+`explore` serves the run in Stateright's Explorer, if the search finds one.
+Without a BUG, it searches nothing, and lets you choose each step.
 Exit codes: 0 every history is linearizable, 1 one is not, 2 an error.";
+
+/// The command line.
+struct Request {
+    bug: Bug,
+    /// Where to serve the Explorer, if at all.
+    address: Option<String>,
+}
+
+/// A run whose history is not linearizable.
+struct Violation {
+    reads_from_n0: bool,
+    run: Box<Steps>,
+    steps: Vec<Step>,
+}
 
 fn main() -> ExitCode {
     let words = Vec::from_iter(std::env::args_os().skip(1).map(|it| it.display().to_string()));
-    let named = |name: &str| BUGS.iter().map(|row| row.0).find(|bug| format!("{bug:?}") == name);
-    let bug = match &words[..] {
-        [] => Some(Bug::None),
-        [word] if word == "--help" || word == "-h" => {
-            println!("{USAGE}");
-            return ExitCode::SUCCESS;
-        }
-        [name] => named(name),
-        _ => None,
-    };
-    let Some(bug) = bug else {
-        eprintln!("{words:?} is not a bug. `quorate-actors --help` lists them.\n\n{USAGE}");
-        return ExitCode::from(2);
-    };
-    if check(bug, true) && check(bug, false) { ExitCode::SUCCESS } else { ExitCode::FAILURE }
+    run(&words).unwrap_or_else(|error| {
+        eprintln!("{error}");
+        ExitCode::from(2)
+    })
 }
 
-/// Whether every history is linearizable. Prints the result.
-fn check(bug: Bug, reads_from_n0: bool) -> bool {
-    let (writer, reader) = if reads_from_n0 { ("n1", "n0") } else { ("n0", "n1") };
-    println!(
+fn run(words: &[String]) -> Result<ExitCode, Box<dyn Error>> {
+    if words.iter().any(|word| word == "--help" || word == "-h") {
+        writeln!(stdout(), "{USAGE}")?;
+        return Ok(ExitCode::SUCCESS);
+    }
+
+    let Request { bug, address } = parse(words).map_err(|error| format!("{error}\n\n{USAGE}"))?;
+    let listener = address.as_deref().map(reserve).transpose()?;
+    let only_opens = listener.is_some() && bug == Bug::None;
+
+    let violation = if only_opens { None } else { search_both(bug)? };
+    match (&violation, listener) {
+        (Some(violation), Some(listener)) => serve_run(bug, violation, listener)?,
+        (Some(violation), None) => print_run(bug, violation)?,
+        (None, Some(listener)) if only_opens => {
+            page(bug, true).serve("Choose each step of the servers and the client:", listener)?;
+        }
+        (None, _) => {}
+    }
+    Ok(if violation.is_some() { ExitCode::FAILURE } else { ExitCode::SUCCESS })
+}
+
+fn parse(words: &[String]) -> Result<Request, String> {
+    let mut bug = None;
+    let mut explores = false;
+    let mut address = None;
+
+    let mut words = words.iter().map(String::as_str);
+    while let Some(word) = words.next() {
+        if word == "explore" {
+            explores = true;
+        } else if word == "--address" {
+            address = Some(words.next().ok_or("--address needs HOST:PORT.")?);
+        } else if let Some(value) = word.strip_prefix("--address=") {
+            address = Some(value);
+        } else if bug.replace(bug_named(word)?).is_some() {
+            return Err("Name at most one bug.".into());
+        }
+    }
+
+    if explores {
+        address = address.or(Some("127.0.0.1:3000"));
+    } else if address.is_some() {
+        return Err("--address needs `explore`.".into());
+    }
+    Ok(Request { bug: bug.unwrap_or(Bug::None), address: address.map(str::to_owned) })
+}
+
+fn bug_named(name: &str) -> Result<Bug, String> {
+    let mut bugs = BUGS.iter().map(|(bug, ..)| *bug);
+    bugs.find(|bug| format!("{bug:?}") == name)
+        .ok_or_else(|| format!("{name:?} is not a bug. `quorate-actors --help` lists them."))
+}
+
+/// Lets the client read from the old leader, and then from the new one.
+fn search_both(bug: Bug) -> io::Result<Option<Violation>> {
+    match search(bug, true)? {
+        Some(violation) => Ok(Some(violation)),
+        None => search(bug, false),
+    }
+}
+
+/// Prints what it searches, and the result if every history is linearizable.
+fn search(bug: Bug, reads_from_n0: bool) -> io::Result<Option<Violation>> {
+    let writer = if reads_from_n0 { "n1" } else { "n0" };
+    let reader = if reads_from_n0 { "n0" } else { "n1" };
+    writeln!(
+        stdout(),
         "The value is {FIRST_VALUE:?}. A client writes through {writer}, and then reads from {reader}."
-    );
+    )?;
     eprintln!("Searching. Without a bug, this takes up to a minute.");
-    let model = register(bug, reads_from_n0);
-    let checker = model.checker().finish_when(HasDiscoveries::AnyFailures).spawn_bfs().join();
-    let Some(path) = checker.discovery("Linearizable") else {
+
+    let checker = register(bug, reads_from_n0).checker();
+    let checker = checker.finish_when(HasDiscoveries::AnyFailures).spawn_bfs().join();
+    let Some(path) = checker.discovery(LINEARIZABLE) else {
         let states = grouped(checker.unique_state_count());
         let answers = if checker.discovery("ReadAnswered").is_some() { "can" } else { "cannot" };
-        println!("  Linearizable in all {states} states. {reader} {answers} answer the read.");
-        return true;
+        writeln!(
+            stdout(),
+            "  Linearizable in all {states} states. {reader} {answers} answer the read."
+        )?;
+        return Ok(None);
     };
-    for (number, action) in (1..).zip(path.into_actions()) {
-        println!("{}", wrapped(&format!("{number:>3}. {}", sentence(action)), "     "));
+
+    let mut run = Vec::new();
+    let mut steps = Vec::new();
+    for (state, action) in path.into_vec() {
+        let step = action.and_then(|action| step(&state, action));
+        run.push((cluster(&state), step.as_ref().and_then(Step::action)));
+        steps.extend(step);
     }
-    println!("\nFailed: Stateright's LinearizabilityTester rejects this history.");
-    println!("The client's write had succeeded, but its later read returns {FIRST_VALUE:?}.");
-    false
+    Ok(Some(Violation { reads_from_n0, run: run.into(), steps }))
 }
 
-fn sentence(action: ActorModelAction<RegisterMsg<u64, char, Msg>, Timer, ()>) -> String {
-    match action {
-        ActorModelAction::Deliver { src, dst, msg } => match msg {
-            RegisterMsg::Internal(msg) => describe(&Action::Deliver { src, dst, msg }),
-            RegisterMsg::Put(_, value) => {
-                format!("n{} gets the client's write of {value:?}", usize::from(dst))
-            }
-            RegisterMsg::PutOk(_) => "the client hears that its write has succeeded".into(),
-            RegisterMsg::Get(_) => {
-                format!("n{} answers the read under its lease", usize::from(dst))
-            }
-            RegisterMsg::GetOk(_, value) => format!("the client reads {value:?}"),
-        },
-        ActorModelAction::Drop(Envelope { src, dst, msg: RegisterMsg::Internal(msg) }) => {
-            describe(&Action::Drop(Envelope { src, dst, msg }))
+fn print_run(bug: Bug, violation: &Violation) -> io::Result<()> {
+    let Violation { run, steps, .. } = violation;
+    let mut out = stdout();
+
+    for (index, step) in steps.iter().enumerate() {
+        let mut line = format!("{:>3}. {}", index + 1, step.sentence());
+        for item in news(&scenario(), &run[index].0, &run[index + 1].0) {
+            line += &format!(", and {item}");
         }
-        ActorModelAction::Timeout(id, timer) => describe(&Action::Timeout(id, timer)),
-        other => format!("{other:?}"),
+        writeln!(out, "{}", wrapped(&line, "     "))?;
     }
+
+    if bug != Bug::None {
+        let planted = format!("The servers have the planted bug {bug:?}. {}", bug.about());
+        writeln!(out, "\n{}", wrapped(&planted, ""))?;
+    }
+    writeln!(out, "\n{}", wrapped(&story(LINEARIZABLE, run), ""))?;
+    if bug != Bug::None {
+        let command = "cargo run -p quorate-actors --bin phantom-leader -- explore";
+        writeln!(out, "\nTo see it in a browser:\n{command} {bug:?}")?;
+    }
+    writeln!(out, "\nFailed: Stateright's LinearizabilityTester rejects this history.")
+}
+
+fn serve_run(bug: Bug, violation: &Violation, listener: TcpListener) -> io::Result<()> {
+    let run = Some((LINEARIZABLE, violation.steps.clone()));
+    let page = Page { run, ..page(bug, violation.reads_from_n0) };
+
+    let story = wrapped(&story(LINEARIZABLE, &violation.run), "");
+    page.serve(&format!("{story}\nThis run violates {LINEARIZABLE}:"), listener)
+}
+
+fn page(bug: Bug, reads_from_n0: bool) -> Page {
+    let start = Arc::new(Register::start(register(bug, reads_from_n0)));
+    Page { scenario: scenario(), bug, start, run: None, story }
 }

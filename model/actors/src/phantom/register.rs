@@ -2,62 +2,82 @@
 
 use std::borrow::Cow;
 
-use quorate_actors::{Bug, Event, Msg, RaftActor, Scenario, Shared, Timer, model};
+use quorate_actors::{Bug, Event, Msg, RaftActor, Scenario, Server, Shared, Timer, model};
 use quorate_spec::{EntryId, Index, Log};
 use stateright::Expectation::{Always, Sometimes};
 use stateright::actor::register::{RegisterActor, RegisterActorState, RegisterMsg};
 use stateright::actor::{
-    Actor, ActorModel, ActorModelState, Command, Id, LossyNetwork, Network, Out, model_timeout,
+    Actor, ActorModel, ActorModelAction, ActorModelState, Command, Id, LossyNetwork, Network, Out,
+    model_timeout,
 };
 use stateright::semantics::register::Register;
 use stateright::semantics::{ConsistencyTester, LinearizabilityTester};
 
 pub(crate) const FIRST_VALUE: char = '-';
+pub(crate) const LINEARIZABLE: &str = "Linearizable";
 
 type History = LinearizabilityTester<Id, Register<char>>;
-type State = ActorModelState<RegisterActor<Store>, History>;
+pub(crate) type RegisterModel = ActorModel<RegisterActor<Store>, Scenario, History>;
+pub(crate) type RegisterState = ActorModelState<RegisterActor<Store>, History>;
+pub(crate) type RegisterAction = ActorModelAction<RegisterMsg<u64, char, Msg>, Timer, ()>;
 
-/// An actor, and the value that the client will write.
-pub(crate) struct Store(RaftActor, char);
+/// A server of the register.
+pub(crate) struct Store {
+    actor: RaftActor,
+    /// The value that the client will write. Entries have no content.
+    written: char,
+}
 
-/// The model of three servers whose lease expires, and a client.
-pub(crate) fn register(
-    bug: Bug,
-    reads_from_n0: bool,
-) -> ActorModel<RegisterActor<Store>, Scenario, History> {
+/// Three servers whose lease expires.
+pub(crate) fn scenario() -> Scenario {
     let restart = Scenario::named("restart").expect("the scenario exists");
-    let scenario = Scenario { crashes: Some(0), candidates: 1, ..restart };
+    Scenario { name: "phantom", crashes: Some(0), candidates: 1, ..restart }
+}
+
+/// The model of those servers and a client.
+pub(crate) fn register(bug: Bug, reads_from_n0: bool) -> RegisterModel {
     // Stateright derives the client's two servers and its value from its id, 3, and `server_count`.
-    let (server_count, written) = if reads_from_n0 { (2, 'B') } else { (3, 'A') };
-    let servers = model(scenario, bug).actors.into_iter();
-    ActorModel::new(scenario, History::new(Register(FIRST_VALUE)))
-        .actors(servers.map(|server| RegisterActor::Server(Store(server, written))))
+    let server_count = if reads_from_n0 { 2 } else { 3 };
+    let written = if reads_from_n0 { 'B' } else { 'A' };
+    let actors = model(scenario(), bug).actors.into_iter();
+
+    ActorModel::new(scenario(), History::new(Register(FIRST_VALUE)))
+        .actors(actors.map(|actor| RegisterActor::Server(Store { actor, written })))
         .actor(RegisterActor::Client { put_count: 1, server_count })
         .init_network(Network::new_unordered_nonduplicating([]))
         .lossy_network(LossyNetwork::Yes)
         .record_msg_out(RegisterMsg::record_invocations)
         .record_msg_in(RegisterMsg::record_returns)
         .within_boundary(is_within)
-        .property(Always, "Linearizable", |_, state| state.history.is_consistent())
+        .property(Always, LINEARIZABLE, |_, state| state.history.is_consistent())
         .property(Sometimes, "ReadAnswered", |_, state| {
             state.network.iter_deliverable().any(|it| matches!(it.msg, RegisterMsg::GetOk(..)))
         })
 }
 
 /// The scenario's bounds. The client's one message does not count.
-fn is_within(scenario: &Scenario, state: &State) -> bool {
-    let servers = state.actor_states.iter().filter_map(|actor| match &**actor {
-        RegisterActorState::Server((server, _)) => Some(&**server),
+fn is_within(scenario: &Scenario, state: &RegisterState) -> bool {
+    let servers = servers_of(state).map(|server| &**server);
+    let of_client = state.network.iter_deliverable().count() - messages_of(state).count();
+
+    // The scenario has no commands of its own, but the client's write counts as one.
+    let bounds = Scenario { commands: Some(1), ..*scenario };
+    bounds.contains(servers, messages_of(state), state.network.len() - of_client)
+}
+
+pub(crate) fn servers_of(state: &RegisterState) -> impl Iterator<Item = &Shared> + Clone {
+    state.actor_states.iter().filter_map(|actor| match &**actor {
+        RegisterActorState::Server((server, _)) => Some(server),
         RegisterActorState::Client { .. } => None,
-    });
-    let messages = || {
-        state.network.iter_deliverable().filter_map(|envelope| match envelope.msg {
-            RegisterMsg::Internal(msg) => Some(msg),
-            _ => None,
-        })
-    };
-    let of_client = state.network.iter_deliverable().count() - messages().count();
-    scenario.contains(servers, messages(), state.network.len() - of_client)
+    })
+}
+
+/// The messages between servers.
+fn messages_of(state: &RegisterState) -> impl Iterator<Item = &Msg> {
+    state.network.iter_deliverable().filter_map(|envelope| match envelope.msg {
+        RegisterMsg::Internal(msg) => Some(msg),
+        _ => None,
+    })
 }
 
 impl Actor for Store {
@@ -69,7 +89,7 @@ impl Actor for Store {
     type Storage = ();
 
     fn on_start(&self, id: Id, _: &Option<()>, out: &mut Out<Self>) -> Self::State {
-        (relay(out, |out| self.0.on_start(id, &None, out)), None)
+        (relay(out, |out| self.actor.on_start(id, &None, out)), None)
     }
 
     fn on_msg(
@@ -82,37 +102,45 @@ impl Actor for Store {
     ) {
         let mut server = Cow::Borrowed(&state.0);
         let mut write = state.1;
+
         match msg {
             RegisterMsg::Internal(msg) => {
-                relay(out, |out| self.0.on_msg(id, &mut server, from, msg, out))
+                relay(out, |out| self.actor.on_msg(id, &mut server, from, msg, out))
             }
             RegisterMsg::Put(request, _) if server.node.is_leader() => {
-                relay(out, |out| self.0.handle(&mut server, Event::Timer(Timer::Write), out));
+                relay(out, |out| self.actor.handle(&mut server, Event::Timer(Timer::Write), out));
                 write = Some((from, request, server.node.log().last()));
             }
             RegisterMsg::Get(request) => {
                 let Ok(index) = server.view.lease_read(server.now) else { return };
-                let value = if has_write(server.node.log(), index) { self.1 } else { FIRST_VALUE };
+                let value =
+                    if has_write(server.node.log(), index) { self.written } else { FIRST_VALUE };
                 out.send(from, RegisterMsg::GetOk(request, value));
             }
             // The message stays in flight until the server can serve it.
             _ => return,
         }
-        let is_committed =
-            |it: EntryId| it.index <= server.view.commit_index && server.node.log().contains(it);
-        if let Some((client, request, _)) = write.take_if(|(_, _, entry)| is_committed(*entry)) {
+
+        if let Some((client, request, entry)) = write
+            && has_committed(&server, entry)
+        {
             out.send(client, RegisterMsg::PutOk(request));
+            write = None;
         }
         *state = Cow::Owned((server.into_owned(), write));
     }
 
     fn on_timeout(&self, id: Id, state: &mut Cow<Self::State>, timer: &Timer, out: &mut Out<Self>) {
         let mut server = Cow::Borrowed(&state.0);
-        relay(out, |out| self.0.on_timeout(id, &mut server, timer, out));
+        relay(out, |out| self.actor.on_timeout(id, &mut server, timer, out));
         if let Cow::Owned(server) = server {
             *state = Cow::Owned((server, state.1));
         }
     }
+}
+
+fn has_committed(server: &Server, entry: EntryId) -> bool {
+    entry.index <= server.view.commit_index && server.node.log().contains(entry)
 }
 
 /// Whether the log has the write up to this index. Every other entry is the first of its term.
@@ -124,6 +152,7 @@ fn has_write(log: &Log, index: Index) -> bool {
 fn relay<T>(out: &mut Out<Store>, act: impl FnOnce(&mut Out<RaftActor>) -> T) -> T {
     let mut inner = Out::new();
     let result = act(&mut inner);
+
     for command in inner {
         match command {
             Command::Send(to, msg) => out.send(to, RegisterMsg::Internal(msg)),

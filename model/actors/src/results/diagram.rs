@@ -6,12 +6,21 @@ use stateright::actor::ActorModelAction::{Deliver, Drop, Timeout};
 use stateright::actor::{Envelope, Id};
 
 use super::labels::{lease, promise};
-use super::story::{Steps, quorums};
-use super::{describe, news};
+use super::news::{BREACH, news};
+use super::page::Step;
+use super::story::{Quorum, Steps, quorums};
+use super::text::wrapped;
 use crate::{Action, Group, Msg, Scenario, State, Timer, servers_of};
 
 const COLUMN: usize = 52;
 const LINE: usize = 16;
+/// The width of the texts to the right of the servers, and how many letters fit into it.
+const TEXT_WIDTH: usize = 580;
+const TEXT_LETTERS: usize = 80;
+
+const BRIGHT: &str = "#e7ecef";
+const PLAIN: &str = "#d0d5d9";
+const NEWS: &str = "#f2e27a";
 const LEASE: &str = "#5fd38d";
 const PROMISE: &str = "#ffa94d";
 const ALARM: &str = "#ff8787";
@@ -20,53 +29,47 @@ const MARKER: &str = "<marker id='arrow' markerWidth='6' markerHeight='6' refX='
 
 /// The diagram as SVG. `broken` is the property that the last state breaks.
 pub fn diagram(scenario: &Scenario, run: &Steps, broken: Option<&str>) -> String {
+    let actions = run.iter().filter_map(|(_, action)| action.clone());
+    diagram_of_steps(scenario, run, &Vec::from_iter(actions.map(Step::Cluster)), broken)
+}
+
+/// Like [`diagram`], for a run in which a client may take steps too.
+pub(super) fn diagram_of_steps(
+    scenario: &Scenario,
+    run: &Steps,
+    steps: &[Step],
+    broken: Option<&str>,
+) -> String {
     let first = &run[0].0;
-    let mut drawing =
-        Drawing { svg: String::new(), y: 0, columns: first.actor_states.len(), sent: Vec::new() };
-    let top = 2 * LINE - 4;
-    drawing.heading(scenario, first);
-    for two in run.windows(2) {
-        let [(before, Some(action)), (after, _)] = two else { continue };
-        drawing.step(scenario, before, action, after);
-    }
     let last = &run[run.len() - 1].0;
+    let columns = first.actor_states.len();
+    let mut drawing = Drawing { scenario, svg: String::new(), y: 0, columns, sent: Vec::new() };
+
+    drawing.heading(first);
+    for (index, step) in steps.iter().enumerate() {
+        drawing.step(index + 1, &run[index].0, step, &run[index + 1].0);
+    }
     drawing.advance(last, LINE);
-    let bottom = drawing.y;
+    let timelines = drawing.timelines();
+
     for quorum in broken.and_then(|name| quorums(name, run)).into_iter().flatten() {
-        drawing.y += LINE + 6;
-        for id in quorum.group.ids() {
-            let x = column(id.0 as usize);
-            let y = drawing.y - 5;
-            drawing.svg +=
-                &format!("<circle class='quorum' cx='{x}' cy='{y}' r='8' fill='{ALARM}'/>");
-        }
-        drawing.note(&format!("The quorum {:?} {}", quorum.group, quorum.deed), ALARM);
+        drawing.quorum(&quorum);
     }
     if scenario.ticks > 0 {
-        drawing.y += LINE;
-        for (index, server) in servers_of(last).enumerate() {
-            drawing.label(index, &server.now.to_string());
-        }
-        drawing.note(
-            &format!("The clocks, in blue on the way. They may differ by {}.", scenario.tick),
-            "#e7ecef",
-        );
+        drawing.last_clocks(last);
     }
-    let line = |index: usize| {
-        let x = column(index);
-        format!("<line x1='{x}' y1='{top}' x2='{x}' y2='{bottom}' class='svg-actor-timeline'/>")
-    };
-    let lines = String::from_iter((0..drawing.columns).map(line));
-    let width = column(drawing.columns) + 450;
+
+    let width = column(columns) + TEXT_WIDTH;
     let height = drawing.y + 8;
     format!(
         "<svg viewBox='0 0 {width} {height}' style='width: 100%; max-width: {width}px' \
-         font-family='sans-serif' font-size='13'>{MARKER}{lines}{}</svg>",
+         font-family='sans-serif' font-size='13'>{MARKER}{timelines}{}</svg>",
         drawing.svg
     )
 }
 
-struct Drawing {
+struct Drawing<'a> {
+    scenario: &'a Scenario,
     svg: String,
     /// The height of the latest row.
     y: usize,
@@ -75,128 +78,203 @@ struct Drawing {
     sent: Vec<(Envelope<Msg>, usize)>,
 }
 
-fn column(index: usize) -> usize {
-    24 + COLUMN * index
-}
-
-impl Drawing {
+impl Drawing<'_> {
     /// The servers' names, and what holds at the start.
-    fn heading(&mut self, scenario: &Scenario, first: &State) {
+    fn heading(&mut self, first: &State) {
+        let Scenario { led, voters, learners, params, .. } = self.scenario;
+
         self.y += LINE + 6;
-        (0..self.columns).for_each(|index| self.label(index, &format!("n{index}")));
-        let leader = if scenario.led { "n0 leads t1" } else { "nobody leads" };
-        self.note(&format!("At first, {leader}. The voters are {:?}.", scenario.voters), "#e7ecef");
-        if scenario.learners != Group::default() {
+        for index in 0..self.columns {
+            self.label(index, &format!("n{index}"));
+        }
+        let leader = if *led { "n0 leads t1" } else { "nobody leads" };
+        self.note(&format!("At first, {leader}. The voters are {voters:?}."), BRIGHT);
+
+        if *learners != Group::default() {
             self.y += LINE;
-            self.note(&format!("{:?} have the log, as learners.", scenario.learners), "#e7ecef");
+            self.note(&format!("{learners:?} have the log, as learners."), BRIGHT);
         }
         self.y += 8;
-        if scenario.params.lease.is_some() {
-            let leases = servers_of(first).filter_map(lease).max();
-            let promises = servers_of(first).filter_map(promise).max();
-            for (bar, until, colour) in [
-                ("Green bar: a leader's lease", leases, LEASE),
-                ("Orange bar: a follower's promise not to vote", promises, PROMISE),
-            ] {
-                self.advance(first, LINE);
-                let until = until.map_or(String::new(), |it| format!(", at first until {it}"));
-                self.note(&format!("{bar}{until}"), colour);
-            }
+
+        if params.lease.is_some() {
+            self.legend(first);
         }
     }
 
-    fn step(&mut self, scenario: &Scenario, before: &State, action: &Action, after: &State) {
-        let news = &news(scenario, before, after)[..];
-        // A tick gets a row only if it ends a lease or a promise. A message gets one when it arrives.
-        let has_row = match action {
-            Timeout(_, Timer::Clock | Timer::Sync) => !news.is_empty(),
-            Timeout(_, Timer::Send(_) | Timer::SendOne(_) | Timer::SendTwice(_)) => false,
-            _ => true,
-        };
+    fn legend(&mut self, first: &State) {
+        let leases = servers_of(first).filter_map(lease).max();
+        let promises = servers_of(first).filter_map(promise).max();
+        for (bar, until, colour) in [
+            ("Green bar: a leader's lease", leases, LEASE),
+            ("Orange bar: a follower's promise not to vote", promises, PROMISE),
+        ] {
+            self.advance(first, LINE);
+            let until = until.map_or(String::new(), |it| format!(", at first until {it}"));
+            self.note(&format!("{bar}{until}"), colour);
+        }
+    }
+
+    fn step(&mut self, number: usize, before: &State, step: &Step, after: &State) {
+        let news = news(self.scenario, before, after);
+        let has_row = !news.is_empty() || !is_routine(step);
+
+        let mut departure = self.y + 6;
         if has_row {
             self.advance(before, LINE + 4);
-            self.event(action);
-            if let (Timeout(id, _) | Deliver { dst: id, .. }, 1..) = (action, scenario.ticks) {
-                self.clock(usize::from(*id), after);
-            }
-            let is_crash = matches!(action, Timeout(_, Timer::Crash));
-            let colour = if is_crash { ALARM } else { "#d0d5d9" };
-            let what = if matches!(action, Timeout(_, Timer::Clock)) {
-                "time passes".into()
-            } else {
-                describe(action)
-            };
-            let (short, rest) = match news.split_first() {
-                Some((first, rest)) if what.len() + first.len() < 62 => (first.as_str(), rest),
-                _ => ("", news),
-            };
-            self.note(
-                &format!("{what} <tspan class='svg-event-label' dx='8'>{short}</tspan>"),
-                colour,
-            );
-            for line in rest {
-                self.advance(after, LINE);
-                self.note(
-                    &format!("<tspan class='svg-event-label' dx='16'>{line}</tspan>"),
-                    colour,
-                );
+            departure = self.y;
+            self.mark(step, after);
+            self.caption(number, step, &news, after);
+        }
+
+        for envelope in after.network.iter_deliverable() {
+            if before.network.iter_deliverable().all(|old| old != envelope) {
+                self.sent.push((envelope.to_cloned_msg(), departure));
             }
         }
-        let is_new = |it: &Envelope<&Msg>| before.network.iter_deliverable().all(|old| old != *it);
-        let left = self.y + if has_row { 0 } else { 6 };
-        self.sent.extend(
-            after.network.iter_deliverable().filter(is_new).map(|it| (it.to_cloned_msg(), left)),
-        );
     }
 
-    /// The arrow or the mark of an action.
-    fn event(&mut self, action: &Action) {
-        let y = self.y - 4;
-        let x = |id: &Id| column(usize::from(*id));
-        let departure = |src: &Id, dst: &Id, msg: &Msg| {
-            let same = |it: &Envelope<Msg>| (it.src, it.dst, &it.msg) == (*src, *dst, msg);
-            let left = self.sent.iter().rfind(|(it, _)| same(it)).map_or(y, |(_, left)| left - 4);
-            format!("x1='{}' y1='{left}'", x(src))
+    /// The step's sentence and its news, on as many lines as they need.
+    fn caption(&mut self, number: usize, step: &Step, news: &[String], after: &State) {
+        let sentence = match step {
+            Step::Cluster(Timeout(_, Timer::Clock)) => "time passes".into(),
+            _ => step.sentence(),
         };
-        self.svg += &match action {
+        let colour = match step {
+            Step::Cluster(Timeout(_, Timer::Crash)) => ALARM,
+            Step::Cluster(_) => PLAIN,
+            Step::Client(..) => BRIGHT,
+        };
+
+        let mut pieces = Vec::new();
+        pieces.extend(lines_of(&format!("{number}. {sentence}"), colour));
+        for (index, item) in news.iter().enumerate() {
+            let colour = if item.contains(BREACH) { ALARM } else { NEWS };
+            let comma = if index + 1 < news.len() { "," } else { "" };
+            pieces.extend(lines_of(&format!("{item}{comma}"), colour));
+        }
+
+        let mut line = String::new();
+        let mut letters = 0;
+        for (text, colour) in pieces {
+            let mut gap = if letters == 0 { 0 } else { 6 };
+            if letters > 0 && letters + text.len() > TEXT_LETTERS {
+                self.note(&line, PLAIN);
+                self.advance(after, LINE);
+                line.clear();
+                letters = 0;
+                gap = 20;
+            }
+
+            line += &format!("<tspan fill='{colour}' dx='{gap}'>{text}</tspan>");
+            letters += text.len() + 1;
+        }
+        self.note(&line, PLAIN);
+    }
+
+    /// The arrow or the mark of a step, and its server's clock.
+    fn mark(&mut self, step: &Step, after: &State) {
+        let y = self.y - 4;
+        let server = match step {
+            Step::Cluster(action) => {
+                self.svg += &self.shape(action, y);
+                let (Timeout(server, _) | Deliver { dst: server, .. }) = action else { return };
+                *server
+            }
+            Step::Client(server, _) => {
+                let x = column_of(*server);
+                self.svg += &format!(
+                    "<path class='client' d='M{x} {y} m0 -7 l7 7 l-7 7 l-7 -7z' fill='{NEWS}'/>"
+                );
+                *server
+            }
+        };
+
+        if self.scenario.ticks > 0 {
+            self.clock(usize::from(server), after);
+        }
+    }
+
+    fn shape(&self, action: &Action, y: usize) -> String {
+        match action {
             Deliver { src, dst, msg } => format!(
-                "<line {} x2='{}' y2='{y}' class='svg-event-line' marker-end='url(#arrow)' \
-                 style='stroke: #e7ecef; stroke-width: 1.3'/>",
-                departure(src, dst, msg),
-                x(dst)
+                "<line x1='{}' y1='{}' x2='{}' y2='{y}' class='svg-event-line' \
+                 marker-end='url(#arrow)' style='stroke: {BRIGHT}; stroke-width: 1.3'/>",
+                column_of(*src),
+                self.departure(Envelope { src: *src, dst: *dst, msg }),
+                column_of(*dst)
             ),
             Drop(Envelope { src, dst, msg }) => format!(
-                "<line {} x2='{}' y2='{y}' stroke='#bbbbbb' stroke-dasharray='3'/>",
-                departure(src, dst, msg),
-                x(src).midpoint(x(dst))
+                "<line x1='{}' y1='{}' x2='{}' y2='{y}' stroke='#bbbbbb' stroke-dasharray='3'/>",
+                column_of(*src),
+                self.departure(Envelope { src: *src, dst: *dst, msg }),
+                column_of(*src).midpoint(column_of(*dst))
             ),
             Timeout(id, Timer::Crash) => format!(
                 "<path class='crash' d='M{} {y} m-7 -7 l14 14 m0 -14 l-14 14' stroke='{ALARM}' \
                  stroke-width='3'/>",
-                x(id)
+                column_of(*id)
             ),
-            Timeout(id, _) => format!("<circle cx='{}' cy='{y}' r='4' fill='#e7ecef'/>", x(id)),
+            Timeout(id, _) => {
+                format!("<circle cx='{}' cy='{y}' r='4' fill='{BRIGHT}'/>", column_of(*id))
+            }
             _ => String::new(),
-        };
+        }
+    }
+
+    /// The height at which this message left.
+    fn departure(&self, envelope: Envelope<&Msg>) -> usize {
+        let wanted = envelope.to_cloned_msg();
+        let latest = self.sent.iter().rfind(|(sent, _)| *sent == wanted);
+        latest.map_or(self.y, |(_, y)| *y) - 4
     }
 
     /// Goes down, and draws the leases and promises of this state on the way.
     fn advance(&mut self, state: &State, by: usize) {
         for (index, server) in servers_of(state).enumerate() {
-            let bars =
-                [("lease", lease(server), LEASE, 0), ("promise", promise(server), PROMISE, 12)];
-            for (class, _, colour, offset) in
-                bars.into_iter().filter(|(_, until, ..)| until.is_some())
-            {
-                let x = column(index) + offset - 9;
-                let y = self.y - 4;
-                self.svg += &format!(
-                    "<rect class='{class}' x='{x}' y='{y}' width='6' height='{by}' fill='{colour}' \
-                     shape-rendering='crispEdges'/>"
-                );
+            if lease(server).is_some() {
+                self.bar("lease", column(index) - 9, by, LEASE);
+            }
+            if promise(server).is_some() {
+                self.bar("promise", column(index) + 3, by, PROMISE);
             }
         }
         self.y += by;
+    }
+
+    fn bar(&mut self, class: &str, x: usize, height: usize, colour: &str) {
+        let y = self.y - 4;
+        self.svg += &format!(
+            "<rect class='{class}' x='{x}' y='{y}' width='6' height='{height}' fill='{colour}' \
+             shape-rendering='crispEdges'/>"
+        );
+    }
+
+    /// Each server's line, from its name down to the latest row.
+    fn timelines(&self) -> String {
+        let top = 2 * LINE - 4;
+        let bottom = self.y;
+        String::from_iter((0..self.columns).map(column).map(|x| {
+            format!("<line x1='{x}' y1='{top}' x2='{x}' y2='{bottom}' class='svg-actor-timeline'/>")
+        }))
+    }
+
+    fn quorum(&mut self, quorum: &Quorum) {
+        self.y += LINE + 6;
+        let y = self.y - 5;
+        for id in quorum.group.ids() {
+            let x = column(id.0 as usize);
+            self.svg += &format!("<circle class='quorum' cx='{x}' cy='{y}' r='8' fill='{ALARM}'/>");
+        }
+        self.note(&format!("The quorum {:?} {}", quorum.group, quorum.deed), ALARM);
+    }
+
+    fn last_clocks(&mut self, last: &State) {
+        self.y += LINE;
+        for (index, server) in servers_of(last).enumerate() {
+            self.label(index, &server.now.to_string());
+        }
+        let tick = self.scenario.tick;
+        self.note(&format!("The clocks, in blue on the way. They may differ by {tick}."), BRIGHT);
     }
 
     /// What this server's clock shows, in small print beside its line.
@@ -221,4 +299,26 @@ impl Drawing {
         let y = self.y;
         self.svg += &format!("<text x='{x}' y='{y}' fill='{colour}'>{text}</text>");
     }
+}
+
+/// The text in pieces that each fit on a line, each with this colour.
+fn lines_of(text: &str, colour: &'static str) -> Vec<(String, &'static str)> {
+    wrapped(text, "").lines().map(|line| (line.to_owned(), colour)).collect()
+}
+
+/// Whether the step gets a row only for its news. A message gets its row when it arrives.
+fn is_routine(step: &Step) -> bool {
+    let Step::Cluster(Timeout(_, timer)) = step else { return false };
+    matches!(
+        timer,
+        Timer::Clock | Timer::Sync | Timer::Send(_) | Timer::SendOne(_) | Timer::SendTwice(_)
+    )
+}
+
+fn column(index: usize) -> usize {
+    24 + COLUMN * index
+}
+
+fn column_of(id: Id) -> usize {
+    column(usize::from(id))
 }

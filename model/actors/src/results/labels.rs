@@ -1,14 +1,16 @@
-//! Short texts for the terminal and the Explorer.
+//! The words for actions, messages, servers and bugs, in the terminal and in the Explorer.
 
 use std::fmt::{Debug, Formatter, Result};
 
-use quorate_spec::{AppendOutcome, Body, Configuration, Instant, NodeId, RoleName};
+use quorate_spec::small::Set;
+use quorate_spec::{AppendOutcome, Body, Configuration, Durable, Instant, NodeId};
 use stateright::actor::{ActorModelAction, Envelope};
 
+use super::change::{extra_entries, memory};
 use super::text::count;
 use crate::actor::node_id;
 use crate::properties::has_lease;
-use crate::{Action, Bug, Group, Msg, Scenario, Server, Shared, State, Timer, servers_of};
+use crate::{Action, Bug, Group, Msg, Server, Shared, Timer};
 
 /// One step of a run, as a sentence.
 pub fn describe(action: &Action) -> String {
@@ -29,8 +31,13 @@ fn describe_timer(id: NodeId, timer: Timer) -> String {
         Timer::Clock => format!("{id:?}'s clock ticks"),
         Timer::Deadline => format!("{id:?} times out"),
         Timer::Send(peer) => format!("{id:?} sends to {peer:?}"),
-        Timer::ChangeMembers(voters, _) => {
+        Timer::ChangeMembers(voters, Group(0)) => {
             format!("{id:?} is asked to change the voters to {voters:?}")
+        }
+        Timer::ChangeMembers(voters, learners) => {
+            format!(
+                "{id:?} is asked to change the voters to {voters:?}, with learners {learners:?}"
+            )
         }
         Timer::Crash => format!("{id:?} crashes and restarts"),
         Timer::SendOne(peer) => format!("{id:?} sends at most one entry to {peer:?}"),
@@ -43,49 +50,6 @@ fn describe_timer(id: NodeId, timer: Timer) -> String {
         Timer::Snapshot => format!("{id:?} takes a snapshot"),
         Timer::GiveUp(peer) => format!("{id:?} gives up its snapshot for {peer:?}"),
     }
-}
-
-/// What a step has changed at its server, as far as the properties care. The first item names it.
-pub fn news(scenario: &Scenario, before: &State, after: &State) -> Vec<String> {
-    let mut changed = servers_of(before).zip(servers_of(after)).filter(|(old, new)| old != new);
-    let Some((old, new)) = changed.next() else { return Vec::new() };
-    let term = new.node.current_term();
-    let has_new_role =
-        (old.node.role().name(), old.node.current_term()) != (new.node.role().name(), term);
-    let mut news = Vec::new();
-    match new.node.role().name() {
-        RoleName::Leader if has_new_role => news.push(format!("leads {term:?}")),
-        RoleName::Candidate if has_new_role => news.push(format!("begins {term:?}")),
-        RoleName::PreCandidate if has_new_role => news.push("asks for pre-votes".into()),
-        RoleName::Follower if old.node.is_leader() => news.push("no longer leads".into()),
-        _ => {}
-    }
-    if old.quorums.members != new.quorums.members {
-        news.push(format!("now has the {}", voters(&new.quorums.members)));
-    }
-    if new.view.commit_index > old.view.commit_index {
-        news.push(format!("commits entry {}", new.view.commit_index));
-    }
-    match (lease(old), lease(new)) {
-        (was, Some(until)) if was != Some(until) => {
-            news.push(format!("has a lease {}", lasting(until)))
-        }
-        (Some(_), None) => news.push("has no lease any more".into()),
-        _ => {}
-    }
-    match (promise(old), promise(new)) {
-        (was, Some(until)) if was != Some(until) => {
-            let until = if until > scenario.end() { "to the end".into() } else { lasting(until) };
-            news.push(format!("promises not to vote {until}"));
-        }
-        (Some(_), None) if old.now == new.now => news.push("forgets its promise".into()),
-        (Some(_), None) => news.push(format!("ends its promise at {}", new.now)),
-        _ => {}
-    }
-    if let Some(first) = news.first_mut() {
-        *first = format!("{:?} {first}", new.node.id());
-    }
-    news
 }
 
 /// The end of the lease that the server holds.
@@ -104,13 +68,54 @@ pub(super) fn lasting(until: Instant) -> String {
 }
 
 pub(super) fn voters(members: &Configuration) -> String {
-    let new = Group::of(members.voters.iter().copied());
-    let old = Group::of(members.outgoing.iter().copied());
+    let new = group(&members.voters);
+    let old = group(&members.outgoing);
     if members.is_joint() {
-        format!("joint voters {old:?} and {new:?}")
+        format!("joint voters {old:?} (old) and {new:?} (new)")
     } else {
         format!("voters {new:?}")
     }
+}
+
+/// The voters, the learners, and the voters of a change that has yet to begin.
+pub(super) fn members(members: &Configuration) -> String {
+    let mut text = voters(members);
+    if !members.learners.is_empty() {
+        text += &format!(" with learners {:?}", group(&members.learners));
+    }
+    if let Some(target) = &members.target {
+        text += &format!(" until {:?} catch up", group(&target.voters));
+    }
+    text
+}
+
+fn group(ids: &Set<NodeId>) -> Group {
+    Group::of(ids.iter().copied())
+}
+
+/// The term, the vote, the snapshot and the entries that `state` has and `other` lacks.
+pub(super) fn surplus(state: &Durable, other: &Durable) -> Option<String> {
+    let mut parts = Vec::new();
+
+    let term = state.hard_state.current_term;
+    if term > other.hard_state.current_term {
+        parts.push(format!("term {term}"));
+    }
+    if let Some(candidate) = state.hard_state.voted_for
+        && state.hard_state != other.hard_state
+    {
+        parts.push(format!("its vote for {candidate:?}"));
+    }
+
+    if state.log.base().index > other.log.base().index {
+        parts.push(format!("the snapshot up to {:?}", state.log.base()));
+    }
+    let entries = extra_entries(&state.log, &other.log);
+    if !entries.is_empty() {
+        parts.push(format!("{entries:?}"));
+    }
+
+    if parts.is_empty() { None } else { Some(parts.join(" and ")) }
 }
 
 impl Debug for Group {
@@ -123,39 +128,75 @@ impl Debug for Msg {
     fn fmt(&self, f: &mut Formatter) -> Result {
         let message = match self {
             Msg::Raft { message, .. } => message,
-            Msg::Read(seen) => return write!(f, "a client that has seen entry {seen}"),
+            Msg::Read(seen) => {
+                return write!(f, "read r{seen}, of a client that has seen entry {seen}");
+            }
         };
+
         write!(f, "{:?} {:?}", message.body.kind(), message.term)?;
-        match &message.body {
-            Body::AppendEntries { prev, entries, .. } => {
-                write!(f, " {:?}", Vec::from_iter(entries.ids(prev.index)))?;
-            }
-            Body::AppendEntriesReply(AppendOutcome::Accepted { match_index }) => {
-                write!(f, " up to {match_index}")?;
-            }
-            _ => {}
+        write_content(f, &message.body)?;
+        if message.stamp.round > 0 {
+            write!(f, " in round {}", message.stamp.round)?;
         }
-        message.stamp.sent.map_or(Ok(()), |sent| write!(f, " of tick {sent}"))
+        if let Some(sent) = message.stamp.sent {
+            write!(f, " of tick {sent}")?;
+        }
+        Ok(())
+    }
+}
+
+fn write_content(f: &mut Formatter, body: &Body) -> Result {
+    match body {
+        Body::PreVote { .. } | Body::PreVoteReply { .. } if body.is_inquiry() => {
+            write!(f, " (only about its removal)")
+        }
+        Body::PreVote { last, .. } | Body::RequestVote { last, handover: false } => {
+            write!(f, " (last {last:?})")
+        }
+        Body::RequestVote { last, handover: true } => write!(f, " (last {last:?}, handover)"),
+        Body::AppendEntries { prev, entries, leader_commit } => {
+            let entries = Vec::from_iter(entries.ids(prev.index));
+            write!(f, " {entries:?} (prev {prev:?}, commit {leader_commit})")
+        }
+        Body::AppendEntriesReply(AppendOutcome::Accepted { match_index }) => {
+            write!(f, " up to {match_index}")
+        }
+        Body::AppendEntriesReply(AppendOutcome::Conflict { prev_index, hint }) => {
+            write!(f, " at {prev_index} (hint {hint:?})")
+        }
+        Body::InstallSnapshot { snapshot } => write!(f, " up to {:?}", snapshot.last),
+        Body::ReadIndex { token } => write!(f, " for read r{}", token.0),
+        Body::ReadIndexReply { token, index } => write!(f, " for read r{}: entry {index}", token.0),
+        Body::PreVoteReply { .. }
+        | Body::RequestVoteReply { .. }
+        | Body::AppendEntriesReply(AppendOutcome::Stale)
+        | Body::TimeoutNow => Ok(()),
     }
 }
 
 impl Debug for Shared {
     fn fmt(&self, f: &mut Formatter) -> Result {
-        let Server { node, now, past, quorums, writes, .. } = &**self;
+        let Server { node, now, past, quorums, writes, disk, .. } = &**self;
+
         let vote = node.voted_for().map_or("nobody".to_owned(), |id| format!("{id:?}"));
         write!(f, "{:?} {} {:?}, ", node.id(), node.role().name(), node.current_term())?;
         writeln!(f, "voted for {vote}, has led {:?}", past.led)?;
+
         let lease = lease(self).map_or("no lease".into(), |it| format!("lease {}", lasting(it)));
         let promise = promise(self).map(|until| format!("promise not to vote until {until}"));
         writeln!(f, "   clock {now}, {lease}, {}", promise.as_deref().unwrap_or("no promise"))?;
+
         write!(f, "   log {:?}", Vec::from_iter(node.log().ids()))?;
         if node.log().base().index.0 > 0 {
             write!(f, " after a snapshot of {:?}", node.log().base())?;
         }
-        if !writes.is_empty() {
-            write!(f, ", {} pending", count(writes.len() as u64, "write"))?;
+        write!(f, ", commit {}, {}", node.commit_index(), members(&quorums.members))?;
+
+        if let Some(missing) = surplus(&memory(self), disk) {
+            let pending = count(writes.len() as u64, "write");
+            write!(f, "\n   its disk lacks {missing}, with {pending} pending")?;
         }
-        write!(f, ", commit {}, {}", node.commit_index(), voters(&quorums.members))
+        Ok(())
     }
 }
 
@@ -163,7 +204,7 @@ impl Bug {
     /// What is wrong, in one sentence.
     pub fn about(self) -> &'static str {
         match self {
-            Bug::None => "The servers follow production's rules.",
+            Bug::None => "The servers run the code that is in spec now.",
             Bug::NoJointConsensus => {
                 "The leader goes from the old voters straight to the new ones."
             }

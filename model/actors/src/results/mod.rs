@@ -1,8 +1,12 @@
 //! Runs the searches and presents their results. The model does not depend on this folder.
 
 mod bounds;
+mod breaches;
+mod change;
 mod diagram;
 mod labels;
+mod news;
+pub mod page;
 mod report;
 mod search;
 mod shorten;
@@ -12,8 +16,9 @@ mod summary;
 mod text;
 
 pub use diagram::diagram;
-pub use labels::{describe, news};
+pub use labels::describe;
+pub use news::news;
 pub use report::{DEFAULT_SEED, Report, steps};
 pub use search::{Outcome, Run, Verdict, interrupt, search};
-pub use story::story;
+pub use story::{Steps, story};
 pub use text::{grouped, wrapped};

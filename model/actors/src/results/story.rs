@@ -1,18 +1,20 @@
-//! Says in one sentence who breaks a property at the end of a run, and how.
+//! Says who breaks a property at the end of a run, which steps led there, and which rule broke first.
 
-use quorate_spec::{Fatal, Kind, NodeId, Term};
-use stateright::actor::ActorModelAction::{Deliver, Timeout};
+use quorate_spec::{EntryId, Fatal, HardState, Kind, NodeId, Term};
+use stateright::actor::ActorModelAction::Timeout;
 
+use super::breaches::breach;
+use super::change::{Change, progress, progresses, server};
 use super::labels::{lasting, lease, promise, voters};
-use crate::actor::{actor_id, node_id};
+use crate::actor::actor_id;
 use crate::properties::{
-    conflicting_commits, disjoint_quorums, disrupted_leader, hearers, overtaken_lease, stale_lease,
-    two_leaders,
+    conflicting_commits, disjoint_quorums, disrupted_leader, hearers, losable_commit,
+    overtaken_lease, stale_lease, two_leaders, voters_after_blackout,
 };
-use crate::{Action, Group, Msg, Server, State, Timer, servers_of};
+use crate::{Action, Group, Server, State, Timer, servers_of};
 
-/// Each state of a run, with the action that follows it.
-pub(super) type Steps = [(State, Option<Action>)];
+/// Each state of a run, with the action that follows it. Step N leads to the state at position N.
+pub type Steps = [(State, Option<Action>)];
 
 /// A group of servers that decides for one of them.
 pub(super) struct Quorum {
@@ -20,34 +22,36 @@ pub(super) struct Quorum {
     /// Such as "elected n0 in t2".
     pub(super) deed: String,
     /// The configuration in which the group is a quorum.
-    pub(super) among: String,
+    among: String,
 }
 
-/// The sentence on this property or witness.
+/// The sentences on this property or witness.
 pub fn story(property: &str, run: &Steps) -> String {
     let told = match property {
         "ElectionSafety" => leaders(run),
-        "QuorumIntersection" => quorums(property, run).map(|[a, b]| {
-            format!(
-                "{:?} {} under {}, and {:?} {} under {}: these two quorums share no server",
-                a.group, a.deed, a.among, b.group, b.deed, b.among
-            )
-        }),
-        "LeaseExclusive" => overtaken_lease(end(run)).map(|(holder, rival)| overtaken(run, holder, rival)),
+        "QuorumIntersection" => split(run),
+        "LeaseExclusive" => overtaken(run),
         "NonDisruption" => disruption(run),
-        "NoStaleRead" => stale_read(run),
-        "StateMachineSafety" => conflicting_commits(end(run)).map(|[(a, first), (b, second)]| {
-            format!(
-                "{:?} has committed the entry {first:?}, and {:?} the different entry {second:?} at \
-                 the same index",
-                id(a),
-                id(b)
-            )
-        }),
-        "NoFatalError" => servers_of(end(run)).find_map(fatal_error),
+        "NoStaleRead" => stale_lease_read(run).or_else(|| stale_answer(run)),
+        "CommitSurvives" => losable(run),
+        "StateMachineSafety" => conflict(run),
+        "NoFatalError" => servers_of(end(run)).find_map(|server| fatal_error(run, server)),
         _ => None,
     };
-    told.unwrap_or_else(|| format!("The last state of this run decides {property}")) + "."
+    let told = told.unwrap_or_else(|| format!("The last state of this run decides {property}."));
+
+    match first_breach(run) {
+        Some(cause) => format!("{told} {cause}"),
+        None => told,
+    }
+}
+
+fn first_breach(run: &Steps) -> Option<String> {
+    (1..run.len()).find_map(|step| {
+        let change = change(run, step)?;
+        let breach = breach(&change)?;
+        Some(format!("A rule first breaks in step {step}: {:?} {breach}.", change.id()))
+    })
 }
 
 /// The two quorums that the violation of this property is about, if it is about two.
@@ -57,116 +61,181 @@ pub(super) fn quorums(property: &str, run: &Steps) -> Option<[Quorum; 2]> {
             let (a, b, term) = shared_term(run)?;
             Some([election(run, a, term)?.0, election(run, b, term)?.0])
         }
-        "QuorumIntersection" => {
-            let (a, b) = disjoint_quorums(end(run))?;
-            let left = a.quorums.split(&b.quorums)?;
-            let right = Group::ALL.without(left);
-            let elects = b.quorums.elects(right);
-            let decides =
-                |group| if elects { b.quorums.elects(group) } else { b.quorums.commits(group) };
-            let verb = if elects { "elect" } else { "commit for" };
-            let quorum = |group: Group, verb: &str, server: &Server| Quorum {
-                group,
-                deed: format!("could {verb} {:?}", id(server)),
-                among: format!("its {}", voters(&server.quorums.members)),
-            };
-            Some([quorum(left, "elect", a), quorum(smallest(right, decides), verb, b)])
-        }
+        "QuorumIntersection" => possible_quorums(end(run)),
         _ => None,
     }
 }
 
-fn smallest(group: Group, is_quorum: impl Fn(Group) -> bool) -> Group {
-    let ids = Vec::from_iter(group.ids());
-    ids.into_iter().rev().fold(group, |kept, id| {
+fn possible_quorums(state: &State) -> Option<[Quorum; 2]> {
+    let (a, b) = disjoint_quorums(state)?;
+    let left = a.quorums.split(&b.quorums)?;
+    let rest = Group::ALL.without(left);
+
+    let second = if b.quorums.elects(rest) {
+        possible_quorum(smallest(rest, &|group| b.quorums.elects(group)), "elect", b)
+    } else {
+        possible_quorum(smallest(rest, &|group| b.quorums.commits(group)), "commit for", b)
+    };
+    Some([possible_quorum(left, "elect", a), second])
+}
+
+fn possible_quorum(group: Group, verb: &str, server: &Server) -> Quorum {
+    Quorum { group, deed: format!("could {verb} {:?}", id(server)), among: among(server) }
+}
+
+fn smallest(group: Group, is_quorum: &dyn Fn(Group) -> bool) -> Group {
+    let mut kept = group;
+    for id in Vec::from_iter(group.ids()).into_iter().rev() {
         let fewer = kept.without(Group::of([id]));
-        if is_quorum(fewer) { fewer } else { kept }
-    })
+        if is_quorum(fewer) {
+            kept = fewer;
+        }
+    }
+    kept
+}
+
+fn split(run: &Steps) -> Option<String> {
+    let [first, second] = possible_quorums(end(run))?;
+    let mut text = format!(
+        "{:?} {} under {}, and {:?} {} under {}: these two quorums share no server.",
+        first.group, first.deed, first.among, second.group, second.deed, second.among
+    );
+
+    let (a, b) = disjoint_quorums(end(run))?;
+    for holder in [a, b] {
+        let members = &holder.quorums.members;
+        let step = since(run, &|state| server(state, id(holder)).quorums.members == *members);
+        if step > 0 {
+            text += &format!(" {:?} got its voters in step {step}.", id(holder));
+        }
+    }
+    Some(text)
 }
 
 fn shared_term(run: &Steps) -> Option<(NodeId, NodeId, Term)> {
     let (a, b) = two_leaders(end(run))?;
-    Some((id(a), id(b), *a.past.led.intersection(&b.past.led).next()?))
+    let term = a.past.led.intersection(&b.past.led).next()?;
+    Some((id(a), id(b), *term))
 }
 
-/// The servers whose votes the winner has counted, and one whose vote was of another term.
-fn election(run: &Steps, winner: NodeId, term: Term) -> Option<(Quorum, Option<NodeId>)> {
-    let won = run.iter().position(|(state, _)| server(state, winner).past.led.contains(&term))?;
-    let mut group = Group::of([winner]);
-    let mut outdated = None;
-    for (state, action) in &run[..won] {
-        if let Some(Deliver { src, dst, msg: Msg::Raft { message, .. } }) = action
-            && *dst == actor_id(winner)
-            && message.body.kind() == Kind::VoteGrant
-            && server(state, winner).node.current_term() == term
-        {
-            group = group.with(node_id(*src));
-            outdated = outdated.or((message.term != term).then_some(node_id(*src)));
-        }
-    }
-    let among = format!("its {}", voters(&server(&run[won].0, winner).quorums.members));
-    Some((Quorum { group, deed: format!("elected {winner:?} in {term:?}"), among }, outdated))
+/// The servers whose votes the winner has counted, and the step in which it won.
+fn election(run: &Steps, winner: NodeId, term: Term) -> Option<(Quorum, usize)> {
+    let step = first(run, &|state| server(state, winner).past.led.contains(&term))?;
+    let state = &run[step].0;
+
+    let group = match change(run, step) {
+        Some(change) => change.granters(Kind::VoteGrant),
+        // The winner leads from the start.
+        None => Group::of(servers_of(state).filter(|it| has_voted(it, winner, term)).map(id)),
+    };
+    let deed = format!("elected {winner:?} in {term:?}");
+    Some((Quorum { group, deed, among: among(server(state, winner)) }, step))
+}
+
+fn has_voted(voter: &Server, candidate: NodeId, term: Term) -> bool {
+    voter.node.hard_state() == HardState { current_term: term, voted_for: Some(candidate) }
 }
 
 fn leaders(run: &Steps) -> Option<String> {
     let (a, b, term) = shared_term(run)?;
-    let (first, outdated) = election(run, a, term)?;
-    let (second, also_outdated) = election(run, b, term)?;
-    let both = first.group.and(second.group).ids().next();
-    let cause = match (outdated.or(also_outdated), both) {
-        (Some(voter), _) => format!("{voter:?}'s vote was of an earlier term"),
-        (None, Some(voter)) if has_crashed(run, voter) => {
-            format!("{voter:?} crashed, and voted for both")
-        }
-        (None, Some(voter)) => format!("{voter:?} voted for both"),
-        (None, None) => "these two quorums share no server".into(),
+    let (first, first_win) = election(run, a, term)?;
+    let (second, second_win) = election(run, b, term)?;
+
+    let cause = match first.group.and(second.group).ids().next() {
+        Some(voter) => double_vote(run, voter, [a, b], term),
+        None => "these two quorums share no server".into(),
     };
     Some(format!(
-        "{a:?} and {b:?} both lead term {term}: {a:?} counted {:?} of {}, {b:?} counted {:?} of {}, \
-         and {cause}",
-        first.group, first.among, second.group, second.among
+        "{a:?} and {b:?} both lead term {term}: {a:?} counted {:?} of {} {}, {b:?} counted {:?} of \
+         {} {}, and {cause}.",
+        first.group,
+        first.among,
+        when(first_win),
+        second.group,
+        second.among,
+        when(second_win)
     ))
 }
 
-/// How the rival could lead during the holder's lease.
-fn overtaken(run: &Steps, holder: &Server, rival: &Server) -> String {
-    let term = rival.past.led.last().copied().unwrap_or_default();
-    let until = lease(holder).map_or(String::new(), lasting);
-    let held =
-        format!("{:?} holds a lease {until}, and its clock shows only {}", id(holder), holder.now);
-    let electors = election(run, id(rival), term).map_or(Group(0), |(quorum, _)| quorum.group);
-    let peers = holder.node.leadership().into_iter().flat_map(|it| it.peers.iter());
-    let promised = Group::of(peers.filter(|(_, it)| it.heard.sent.is_some()).map(|(id, _)| *id));
-    let cause = match electors.and(promised).ids().next() {
-        Some(voter) => {
-            let end = end_of_promise(run, voter);
-            format!("the lease rests on {voter:?}'s promise not to vote, which {end}")
+/// How both candidates came to count this voter.
+fn double_vote(run: &Steps, voter: NodeId, candidates: [NodeId; 2], term: Term) -> String {
+    let mut steps = Vec::new();
+    for candidate in candidates {
+        match first(run, &|state| has_voted(server(state, voter), candidate, term)) {
+            Some(step) => steps.push(step),
+            None => return format!("{voter:?} never voted for {candidate:?} in that term"),
         }
-        None => format!("the lease rests on no promise of its electors {electors:?}"),
+    }
+    steps.sort_unstable();
+
+    let votes = format!("voted for both, {} and {}", when(steps[0]), when(steps[1]));
+    if (steps[0]..steps[1]).any(|step| fires(run, step, voter, Timer::Crash)) {
+        format!("{voter:?} crashed, and {votes}")
+    } else {
+        format!("{voter:?} {votes}")
+    }
+}
+
+/// How a rival could lead during a lease.
+fn overtaken(run: &Steps) -> Option<String> {
+    let (holder, rival) = overtaken_lease(end(run))?;
+    let until = lease(holder)?;
+    let term = *rival.past.led.last()?;
+    let (electors, won) = election(run, id(rival), term)?;
+    let text = format!(
+        "{:?} holds a lease {}, and its clock shows only {}, but {:?} has led term {term} since \
+         step {won}",
+        id(holder),
+        lasting(until),
+        holder.now,
+        id(rival)
+    );
+
+    let heard = progresses(holder).filter(|(_, peer)| peer.heard.sent.is_some());
+    let promised = Group::of(heard.map(|(id, _)| *id));
+    let Some(voter) = electors.group.and(promised).ids().next() else {
+        let among = among(holder);
+        return Some(format!(
+            "{text}: the lease rests on {among}, and on no promise of the electors {:?}.",
+            electors.group
+        ));
     };
-    format!("{held}, but {:?} already leads term {term}: {cause}", id(rival))
+
+    // After its vote, the voter may have given the rival a new promise.
+    let voted =
+        first(run, &|state| has_voted(server(state, voter), id(rival), term)).unwrap_or(won);
+    let asked = progress(holder, voter)?.heard.sent?;
+    Some(format!(
+        "{text}: the lease rests on {voter:?}'s promise not to vote, which {}. The lease lasts {} \
+         ticks from the request of tick {asked}, which {voter:?} answered.",
+        end_of_promise(&run[..=voted], voter),
+        until.0.saturating_sub(asked.0)
+    ))
 }
 
 fn end_of_promise(run: &Steps, voter: NodeId) -> String {
-    let has_promise = |state: &State| promise(server(state, voter)).is_some();
-    let ended = run.windows(2).rfind(|two| has_promise(&two[0].0) && !has_promise(&two[1].0));
-    match ended {
-        Some([(_, Some(Timeout(_, Timer::Clock))), (after, _)]) => {
-            format!("ended when {voter:?}'s own clock showed {}", server(after, voter).now)
-        }
-        Some([(_, Some(Timeout(_, Timer::Crash))), _]) => format!("{voter:?} lost in a crash"),
-        Some(_) => format!("{voter:?} gave up early"),
-        None => format!("did not keep {voter:?} from voting"),
+    let step = since(run, &|state| promise(server(state, voter)).is_none());
+    if step == 0 || step == run.len() {
+        format!("did not keep {voter:?} from voting")
+    } else if fires(run, step, voter, Timer::Clock) {
+        let now = server(&run[step].0, voter).now;
+        format!("ended in step {step}, when {voter:?}'s own clock showed {now}")
+    } else if fires(run, step, voter, Timer::Crash) {
+        format!("{voter:?} lost in a crash in step {step}")
+    } else {
+        format!("{voter:?} gave up early in step {step}")
     }
 }
 
 fn disruption(run: &Steps) -> Option<String> {
     let (leader, led) = disrupted_leader(end(run))?;
-    let mut all = run.iter().flat_map(|(state, _)| servers_of(state));
-    let rival = all.find(|server| server.node.current_term() > led)?;
+    let begun = first(run, &|state| servers_of(state).any(|it| it.node.current_term() > led))?;
+    let rival = servers_of(&run[begun].0).find(|it| it.node.current_term() > led)?;
+    let deposed = since(run, &|state| server(state, id(leader)).past.deposed == Some(led));
+
     Some(format!(
-        "{:?} has begun term {} without the pre-votes of a quorum that hears no leader, and so deposed \
-         {:?}, although the quorum {:?} still stands by it",
+        "{:?} has begun term {} in step {begun} without the pre-votes of a quorum that hears no \
+         leader, and so deposed {:?} in step {deposed}, although the quorum {:?} still stands by it.",
         id(rival),
         rival.node.current_term(),
         id(leader),
@@ -174,49 +243,141 @@ fn disruption(run: &Steps) -> Option<String> {
     ))
 }
 
-fn stale_read(run: &Steps) -> Option<String> {
-    let Some((holder, other)) = stale_lease(end(run)) else {
-        let mut reads = servers_of(end(run)).filter_map(|s| Some((id(s), s.past.stale_read?)));
-        let (reader, (answer, seen)) = reads.next()?;
-        return Some(format!(
-            "{reader:?} answers a read from the entries up to {answer}, although the client has seen \
-             entry {seen} committed before it asked"
-        ));
-    };
-    let missed = other.past.committed.last()?;
-    let read = format!("misses the entry {missed:?}, which {:?} has committed", id(other));
-    Some(match overtaken_lease(end(run)) {
-        Some((holder, rival)) => {
-            format!("{}, so a read there {read}", overtaken(run, holder, rival))
+fn stale_lease_read(run: &Steps) -> Option<String> {
+    let (holder, other) = stale_lease(end(run))?;
+    let missed = *other.past.committed.last()?;
+    let read = format!(
+        "{:?} holds a lease with the commit index {}, so a read there misses the entry {missed:?}. {}",
+        id(holder),
+        holder.view.commit_index,
+        commit_of(run, missed)?
+    );
+
+    match overtaken(run) {
+        Some(cause) => Some(format!("{read} {cause}")),
+        None => Some(read),
+    }
+}
+
+fn stale_answer(run: &Steps) -> Option<String> {
+    let reader = servers_of(end(run)).find(|it| it.past.stale_read.is_some())?;
+    let (answer, seen) = reader.past.stale_read?;
+    let step =
+        since(run, &|state| server(state, id(reader)).past.stale_read == Some((answer, seen)));
+
+    let mut commits = servers_of(end(run)).flat_map(|it| &it.past.committed);
+    let missed = commits.find(|entry| entry.index == seen);
+    let commit = missed.and_then(|entry| commit_of(run, *entry)).unwrap_or_default();
+    let text = format!(
+        "{:?} answers a read in step {step} from the entries up to {answer}, although the client has \
+         seen entry {seen} committed before it asked. {commit}",
+        id(reader)
+    );
+    Some(text.trim_end().into())
+}
+
+fn losable(run: &Steps) -> Option<String> {
+    let state = end(run);
+    let (winner, entry) = losable_commit(state)?;
+    let lacking = Group::of(servers_of(state).filter(|it| !it.disk.log.covers(entry)).map(id));
+    let members = winner.disk.log.configuration();
+    let electors = voters_after_blackout(state, winner);
+    let electors = smallest(electors, &|group| members.is_quorum(|id| group.has(id)));
+
+    let mut text = format!("{} The disks of {lacking:?} lack that entry.", commit_of(run, entry)?);
+    for loser in lacking.ids() {
+        let step = since(run, &|state| !server(state, loser).disk.log.covers(entry));
+        if step > 0 {
+            text += &format!(" {loser:?} erased it in step {step}.");
         }
-        None => format!(
-            "{:?} holds a lease with the commit index {}, so a read there {read}",
-            id(holder),
-            holder.view.commit_index
-        ),
+    }
+    Some(format!(
+        "{text} If all crashed now, {electors:?} could elect {:?} under its {}, with a log that ends \
+         at {:?}.",
+        id(winner),
+        voters(members),
+        winner.disk.log.last()
+    ))
+}
+
+fn conflict(run: &Steps) -> Option<String> {
+    let [(_, first), (_, second)] = conflicting_commits(end(run))?;
+    Some(format!(
+        "Two different entries are committed at index {}. {} {}",
+        first.index,
+        commit_of(run, first)?,
+        commit_of(run, second)?
+    ))
+}
+
+fn fatal_error(run: &Steps, stopped: &Server) -> Option<String> {
+    let has_stopped = |it: &Server| it.past.fatal.is_some() || it.past.panicked;
+    let step = first(run, &|state| has_stopped(server(state, id(stopped))))?;
+    let text = format!("{:?} stops {}, because", id(stopped), when(step));
+
+    let Some(Fatal::CommittedConflict(index)) = stopped.past.fatal else {
+        return Some(format!("{text} the protocol's code panics."));
+    };
+    let mut text = format!("{text} its leader's log contradicts the committed entry {index}.");
+
+    let entry = stopped.past.committed.iter().find(|entry| entry.index == index);
+    if let Some(commit) = entry.and_then(|entry| commit_of(run, *entry)) {
+        text += &format!(" {commit}");
+    }
+    if let Some((leader, message)) = change(run, step).and_then(|change| change.received)
+        && let Some((electors, won)) = election(run, leader, message.term)
+    {
+        let Quorum { group, deed, among } = electors;
+        text += &format!(" {group:?} {deed} {}, under {among}.", when(won));
+    }
+    Some(text)
+}
+
+/// Who first committed this entry, when, and on whose word.
+fn commit_of(run: &Steps, entry: EntryId) -> Option<String> {
+    let has_committed = |it: &Server| it.past.committed.contains(&entry);
+    let step = first(run, &|state| servers_of(state).any(has_committed))?;
+    let committer = servers_of(&run[step].0).find(|it| has_committed(it))?;
+    let text = format!("{:?} committed {entry:?} {}", id(committer), when(step));
+
+    Some(match change(run, step) {
+        Some(change) if change.leads() => {
+            format!("{text}, on the word of {:?} of {}.", change.holders(entry), among(change.old))
+        }
+        Some(_) => format!("{text}, as a follower and before any leader."),
+        None => format!("{text}."),
     })
 }
 
-fn fatal_error(server: &Server) -> Option<String> {
-    let reason = match server.past.fatal {
-        Some(Fatal::CommittedConflict(index)) => {
-            format!("its leader's log contradicts the committed entry {index}")
-        }
-        None => server.past.panicked.then(|| "the protocol's code panics".into())?,
-    };
-    Some(format!("{:?} stops, because {reason}", id(server)))
+/// The first step after which the condition holds. 0 stands for the start.
+fn first(run: &Steps, holds: &dyn Fn(&State) -> bool) -> Option<usize> {
+    run.iter().position(|(state, _)| holds(state))
 }
 
-fn has_crashed(run: &Steps, id: NodeId) -> bool {
-    run.iter().any(|(_, action)| *action == Some(Timeout(actor_id(id), Timer::Crash)))
+/// The step since which the condition has held. One past the last step if it does not hold at the end.
+fn since(run: &Steps, holds: &dyn Fn(&State) -> bool) -> usize {
+    run.iter().rposition(|(state, _)| !holds(state)).map_or(0, |position| position + 1)
+}
+
+fn when(step: usize) -> String {
+    if step == 0 { "before step 1".into() } else { format!("in step {step}") }
+}
+
+fn change(run: &Steps, step: usize) -> Option<Change<'_>> {
+    Change::between(&run[step.checked_sub(1)?].0, &run[step].0)
+}
+
+/// Whether this step is the firing of this server's timer.
+fn fires(run: &Steps, step: usize, id: NodeId, timer: Timer) -> bool {
+    step > 0 && run[step - 1].1 == Some(Timeout(actor_id(id), timer))
+}
+
+fn among(server: &Server) -> String {
+    format!("its {}", voters(&server.quorums.members))
 }
 
 fn end(run: &Steps) -> &State {
     &run[run.len() - 1].0
-}
-
-fn server(state: &State, id: NodeId) -> &Server {
-    &state.actor_states[id.0 as usize]
 }
 
 fn id(server: &Server) -> NodeId {

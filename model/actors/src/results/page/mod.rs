@@ -1,0 +1,120 @@
+//! Serves a run, or a model from its start, in Stateright's own Explorer. Both programs use this page.
+
+mod browsing;
+mod picture;
+
+use std::io::{self, Read, Write, stdout};
+use std::net::{SocketAddr, TcpListener, TcpStream};
+use std::sync::Arc;
+use std::thread;
+use std::time::Duration;
+
+use stateright::actor::Id;
+use stateright::{Expectation, Model};
+
+use super::{Steps, describe};
+use crate::{Action, Bug, Scenario, State};
+use browsing::RaftActors;
+
+/// What the Explorer shows.
+pub struct Page {
+    /// The bounds of the model.
+    pub scenario: Scenario,
+    /// The planted bug.
+    pub bug: Bug,
+    /// The model's first state.
+    pub start: Arc<dyn Position>,
+    /// The run that the link opens: the property that it decides, and its steps.
+    pub run: Option<(&'static str, Vec<Step>)>,
+    /// Explains why a run breaks a property.
+    pub story: fn(&str, &Steps) -> String,
+}
+
+/// A state of a model. Behind this trait, Stateright's Explorer is compiled once for all models.
+pub trait Position: Send + Sync {
+    /// The servers, and the messages between them.
+    fn cluster(&self) -> State;
+    /// A hash of the whole state.
+    fn fingerprint(&self) -> u64;
+    /// The steps to try. [`Position::after`] may still refuse each.
+    fn steps(&self) -> Vec<Step>;
+    /// The next state, unless the step has no effect or leaves the scenario's bounds.
+    fn after(&self, step: &Step) -> Option<Arc<dyn Position>>;
+    /// The model's properties and witnesses.
+    fn properties(&self) -> Vec<(Expectation, &'static str)>;
+    /// Whether this property's condition is true here.
+    fn satisfies(&self, property: &str) -> bool;
+}
+
+/// One step of a model.
+#[derive(Clone, PartialEq, Debug)]
+pub enum Step {
+    /// A step of the servers or of their network.
+    Cluster(Action),
+    /// A step between a client and this server, as a sentence.
+    Client(Id, String),
+}
+
+impl Step {
+    /// The step as a sentence.
+    pub fn sentence(&self) -> String {
+        match self {
+            Step::Cluster(action) => describe(action),
+            Step::Client(_, sentence) => sentence.clone(),
+        }
+    }
+
+    /// The servers' action, unless this is a client's step.
+    pub fn action(&self) -> Option<Action> {
+        match self {
+            Step::Cluster(action) => Some(action.clone()),
+            Step::Client(..) => None,
+        }
+    }
+}
+
+/// Takes the address before the search, so that a wrong address fails at once.
+pub fn reserve(address: &str) -> Result<TcpListener, String> {
+    TcpListener::bind(address).map_err(|error| {
+        format!("Cannot listen on {address:?}: {error}. Choose another with --address HOST:PORT.")
+    })
+}
+
+impl Page {
+    /// Prints the introduction and the link, and serves until the process ends.
+    pub fn serve(self, introduction: &str, reserved: TcpListener) -> io::Result<()> {
+        let address = reserved.local_addr()?;
+        let has_run = self.run.is_some();
+        let model = RaftActors::new(self);
+        let link = format!("http://{address}/#/steps/{}", model.path_of_run());
+
+        drop(reserved);
+        let server = thread::spawn(move || drop(model.checker().serve(address)));
+        while !server.is_finished() && !is_ready(address, has_run).unwrap_or(false) {
+            thread::sleep(Duration::from_millis(20));
+        }
+
+        if !server.is_finished() {
+            writeln!(stdout(), "{introduction}\n{link}\nPress Ctrl-C to stop.")?;
+        }
+        server.join().map_err(|_| io::Error::other("Stateright's web server has failed."))
+    }
+}
+
+/// Whether the server answers. The Explorer lists a run only after its own search has followed it.
+fn is_ready(address: SocketAddr, has_run: bool) -> io::Result<bool> {
+    if has_run {
+        request(address, "POST /.runtocompletion")?;
+    }
+    let status = request(address, "GET /.status")?;
+    Ok(!has_run || status.contains(r#""done":true"#))
+}
+
+fn request(address: SocketAddr, line: &str) -> io::Result<String> {
+    let mut stream = TcpStream::connect(address)?;
+    write!(stream, "{line} HTTP/1.0\r\n\r\n")?;
+
+    let mut answer = String::new();
+    stream.read_to_string(&mut answer)?;
+    Ok(answer)
+}

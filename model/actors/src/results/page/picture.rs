@@ -1,0 +1,113 @@
+//! The HTML above a state: the planted bug, the verdict on this state, and the diagram.
+
+use stateright::Expectation;
+
+use super::browsing::{Choice, Place};
+use super::{Page, Position, Step};
+use crate::Bug;
+use crate::results::diagram::diagram_of_steps;
+
+/// Hides the parts of Stateright's page that would mislead. Its two lists of properties by state say
+/// "Safety holds" in every state off its own counterexample, broken or not. Its search replays the
+/// path to each state, and so takes many times as long as the terminal's.
+const HIDDEN: &str = "nav button, nav .heading-with-controls label, nav h3, \
+    nav h3 + ul + h3 + ul, label:has([data-bind*=isCompleteState])";
+
+/// Without a run, Stateright's counts and its list of properties describe no search.
+const HIDDEN_WITHOUT_RUN: &str =
+    "nav .heading-with-controls, nav .heading-with-controls + ul, nav h3 + ul";
+
+type Choices = [(Place, Option<Choice>)];
+
+pub(super) fn picture(page: &Page, path: &Choices) -> String {
+    let last = &*path[path.len() - 1].0.position;
+    let mut run = Vec::new();
+    let mut steps = Vec::new();
+    for (place, choice) in path {
+        if let Some(Choice::Take(step)) = choice {
+            run.push((place.position.cluster(), step.action()));
+            steps.push(step.clone());
+        }
+    }
+    run.push((last.cluster(), None));
+
+    let broken = broken_property(page, last);
+    let verdict = match broken {
+        Some(name) => {
+            format!("<b style='color: #ff8787'>{name} is broken.</b> {}", (page.story)(name, &run))
+        }
+        None if page.run.is_none() => invitation(page, &steps),
+        None => "No property is broken in this state.".into(),
+    };
+
+    let mut html = style(page, path);
+    html += &format!(
+        "<div id='story' style='font: 14px/1.35 sans-serif; margin: 4px 8px'><b>{}</b> {}<br>\
+         {verdict}</div>",
+        planted(page.bug),
+        page.bug.about()
+    );
+    html += &diagram_of_steps(&page.scenario, &run, &steps, broken);
+    if page.run.is_some() {
+        html += "<div style='font: 12px sans-serif; margin: 4px 8px'>Stateright's counts and its \
+                 property on the left cover only the run that the link opens.</div>";
+    }
+    html
+}
+
+/// A property that this state breaks, if possible the one of the served run.
+fn broken_property(page: &Page, position: &dyn Position) -> Option<&'static str> {
+    let mut broken = Vec::new();
+    for (expectation, name) in position.properties() {
+        if expectation == Expectation::Always && !position.satisfies(name) {
+            broken.push(name);
+        }
+    }
+
+    match page.run {
+        Some((served, _)) if broken.contains(&served) => Some(served),
+        _ => broken.first().copied(),
+    }
+}
+
+fn planted(bug: Bug) -> String {
+    match bug {
+        Bug::None => "No bug is planted on the command line.".into(),
+        bug => format!("Planted bug: {bug:?}."),
+    }
+}
+
+fn invitation(page: &Page, steps: &[Step]) -> String {
+    if !steps.is_empty() {
+        return "No property is broken in this state. The page checks only the states that you visit."
+            .into();
+    }
+    format!(
+        "Click an action on the left to take a step. The page checks only the states that you \
+         visit. To check more, run the command without <code>explore</code>.<br>\
+         The bounds of {}",
+        page.scenario
+    )
+}
+
+fn style(page: &Page, path: &Choices) -> String {
+    let mut hidden = HIDDEN.to_owned();
+    if page.run.is_none() {
+        hidden += &format!(", {HIDDEN_WITHOUT_RUN}");
+    }
+
+    // The list of actions gets the numbers of the story. Its first two rows are no steps.
+    let mut unnumbered = ".path-list li:nth-child(-n+2)".to_owned();
+    if let Some(index) = path.iter().position(|(_, choice)| *choice == Some(Choice::Unfold)) {
+        unnumbered += &format!(", .path-list li:nth-child({})", index + 3);
+    }
+
+    format!(
+        "<style>{hidden} {{ display: none }} \
+         .path-list {{ counter-reset: step }} \
+         .path-list li {{ counter-increment: step }} \
+         .path-list li::marker {{ content: counter(step) '. ' }} \
+         :is({unnumbered}) {{ counter-increment: none }} \
+         :is({unnumbered})::marker {{ content: '' }}</style>"
+    )
+}

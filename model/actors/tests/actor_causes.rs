@@ -1,0 +1,375 @@
+//! A printed run shows its cause, also if that is a disk, a learner or a read.
+
+use quorate_actors::results::{describe, diagram, news, story};
+use quorate_actors::{Action, RaftModel, Scenario, State, Timer, model_of};
+use quorate_spec::rules::{Pledge, Unwritten};
+use quorate_spec::{
+    Configuration, Duration, EntryId, HardState, Index, Instant, NodeId, Protocol, Refusal, Rules,
+    Sound, Target, Term, WriteId,
+};
+use stateright::Model;
+use stateright::actor::ActorModelAction::{Deliver, Drop, Timeout};
+
+/// Production's rules, apart from the one of this name.
+#[derive(Clone)]
+struct Broken(&'static str);
+
+/// Each rule's signature, and its broken result.
+macro_rules! break_rules {
+    ($($rule:ident($($name:ident: $type:ty),*) -> $result:ty = $broken:expr;)*) => {
+        impl Rules for Broken {$(
+            fn $rule(&self, $($name: $type),*) -> $result {
+                if self.0 == stringify!($rule) { $broken } else { Sound.$rule($($name),*) }
+            }
+        )*}
+    };
+}
+
+type Permit = Result<(), Refusal>;
+
+break_rules! {
+    log_is_up_to_date(candidate: EntryId, voter: EntryId) -> Permit = Ok(());
+    vote_is_free(vote: Option<NodeId>, candidate: NodeId) -> Permit = Ok(());
+    vote_while_pre_candidate(vote: Option<NodeId>) -> Option<NodeId> = None;
+    is_election_quorum(members: &Configuration, has: &dyn Fn(NodeId) -> bool) -> bool =
+        members.all_voters().any(has);
+    hard_state_to_write(before: HardState, after: HardState) -> Option<HardState> =
+        Sound.hard_state_to_write(before, after).map(|it| HardState { voted_for: None, ..it });
+    needs(pledge: Pledge, unwritten: Unwritten) -> WriteId = WriteId::NONE;
+    counts_vote(granted_in: Term, current: Term) -> Permit = Ok(());
+    claims_handover(told: bool) -> bool = true;
+    lease_survives(transferring: bool, handed_over: bool) -> Permit = Ok(());
+    promise_on_restart(now: Instant, timeout: Duration) -> Instant = now;
+    promise_permits_pre_vote(now: Instant, until: Instant) -> Permit = Ok(());
+    promise_permits_campaign(now: Instant, until: Instant) -> Permit = Ok(());
+    takes_entries_of(leader: Term, current: Term) -> Permit = Ok(());
+    conflicts(existing: Option<Term>, arriving: Term) -> bool = false;
+    follower_commit(commit: Index, leader: Index, checked: Index) -> Index = commit.max(checked);
+    acknowledged_at_once(checked: Index, durable: Index) -> Index = checked;
+    own_match(durable: Index, last: Index) -> Index = last;
+    match_after(before: Index, acknowledged: Index) -> Index = before.max(acknowledged.next());
+    may_commit(entry: Option<Term>, current: Term) -> Permit = Ok(());
+    has_committed_in_term(committed: Option<Term>, current: Term) -> Permit = Ok(());
+    follows_configuration(at: Index, commit: Index) -> Permit = Ok(());
+    enter_joint(present: &Configuration, target: &Target) -> Configuration =
+        without_demoted(Sound.enter_joint(present, target));
+    round_of_read(latest: u64, was_asked: bool) -> u64 = latest.max(1);
+    read_index(commit: Index, first_of_term: Index) -> Index = commit;
+    confirms_round(round: u64, reached: u64) -> bool = true;
+    lease_start(sent: Instant, now: Instant) -> Instant = now;
+    lease_end(start: Instant, lease: Duration) -> Instant = start.after(lease).after(Duration(1));
+    may_hold_lease(committed: Option<Term>, current: Term) -> Permit = Ok(());
+}
+
+fn without_demoted(joint: Configuration) -> Configuration {
+    let outgoing = joint.outgoing.difference(&joint.learners).copied().collect();
+    Configuration { outgoing, ..joint }
+}
+
+/// A run that a test chooses step by step.
+struct Run {
+    model: RaftModel,
+    steps: Vec<(State, Option<Action>)>,
+    /// Each step as the program prints it.
+    lines: Vec<String>,
+}
+
+impl Run {
+    fn start(scenario: &str, broken: &'static str) -> Run {
+        let scenario = Scenario::named(scenario).expect("the scenario exists");
+        let model = model_of(scenario, Protocol { rules: Broken(broken), params: scenario.params });
+        let first = model.init_states().remove(0);
+        Run { model, steps: vec![(first, None)], lines: Vec::new() }
+    }
+
+    /// Three servers with slow disks. n0 has won term 1 with n1's vote.
+    fn elected(broken: &'static str) -> Run {
+        let mut run = Run::start("race3", broken);
+        run.elect("n0", "n1");
+        run
+    }
+
+    fn actions(&self) -> Vec<Action> {
+        let mut actions = Vec::new();
+        self.model.actions(&self.steps[self.lines.len()].0, &mut actions);
+        actions
+    }
+
+    /// Takes the action, if it is possible.
+    fn try_action(&mut self, action: Action) -> bool {
+        let (before, following) = &mut self.steps[self.lines.len()];
+        let after = self.model.next_state(before, action.clone());
+        let Some(after) = after.filter(|it| Model::within_boundary(&self.model, it)) else {
+            return false;
+        };
+
+        let mut line = describe(&action);
+        for item in news(&self.model.cfg, before, &after) {
+            line += &format!(", and {item}");
+        }
+        *following = Some(action);
+        self.steps.push((after, None));
+        self.lines.push(line);
+        true
+    }
+
+    fn try_step(&mut self, beginning: &str) -> bool {
+        let mut actions = self.actions().into_iter();
+        actions.any(|action| describe(&action).starts_with(beginning) && self.try_action(action))
+    }
+
+    /// Takes the step whose sentence begins so, and returns its line.
+    fn take(&mut self, beginning: &str) -> String {
+        assert!(self.try_step(beginning), "{beginning} is impossible after {:#?}", self.lines);
+        self.lines[self.lines.len() - 1].clone()
+    }
+
+    fn sync(&mut self, server: &str) {
+        while self.try_step(&format!("{server}'s disk")) {}
+    }
+
+    /// A request arrives, and its answer leaves.
+    fn ask(&mut self, sender: &str, peer: &str) {
+        self.take(&format!("{sender} sends to {peer}"));
+        self.take(&format!("{peer} receives from {sender}"));
+        self.sync(peer);
+    }
+
+    fn exchange(&mut self, sender: &str, peer: &str) {
+        self.ask(sender, peer);
+        self.take(&format!("{sender} receives from {peer}"));
+        self.sync(sender);
+    }
+
+    fn elect(&mut self, candidate: &str, voter: &str) {
+        self.take(&format!("{candidate} campaigns"));
+        self.exchange(candidate, voter);
+        self.exchange(candidate, voter);
+    }
+
+    /// The number of the first step whose line has this text.
+    fn step_with(&self, text: &str) -> usize {
+        let index = self.lines.iter().position(|line| line.contains(text));
+        index.unwrap_or_else(|| panic!("no step says {text:?}: {:#?}", self.lines)) + 1
+    }
+
+    fn story(&self, property: &'static str) -> String {
+        let holds = Model::property(&self.model, property).condition;
+        assert!(!holds(&self.model, &self.steps[self.lines.len()].0), "{:#?}", self.lines);
+        story(property, &self.steps)
+    }
+
+    /// Starts again, and takes steps by seeded dice. Returns the first line with a broken rule.
+    fn wander(&mut self, seed: u64) -> Option<String> {
+        self.steps.truncate(1);
+        self.lines.clear();
+
+        let mut dice = seed;
+        for _ in 0..400 {
+            let actions = self.actions();
+            let total: usize = actions.iter().map(weight).sum();
+            dice = dice.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(seed * 2 + 1);
+
+            let mut left = (dice >> 33) as usize % total;
+            let action = actions.into_iter().find(|action| {
+                let is_drawn = left < weight(action);
+                left = left.saturating_sub(weight(action));
+                is_drawn
+            });
+            if self.try_action(action?) && self.lines.last()?.contains("BREAKS A RULE") {
+                return self.lines.last().cloned();
+            }
+        }
+        None
+    }
+}
+
+/// With equal weights, hardly any election would finish.
+fn weight(action: &Action) -> usize {
+    match action {
+        Deliver { .. } => 300,
+        Timeout(_, Timer::Sync | Timer::Send(_)) => 100,
+        Timeout(_, Timer::Clock | Timer::SendOne(_) | Timer::Write) => 40,
+        Drop(_) | Timeout(_, Timer::Campaign | Timer::Deadline) => 10,
+        _ => 3,
+    }
+}
+
+#[track_caller]
+fn assert_says(text: &str, parts: &[&str]) {
+    for part in parts {
+        assert!(text.contains(part), "{part:?} is not in: {text}");
+    }
+}
+
+#[test]
+fn an_acknowledgement_before_the_write_shows_and_so_does_what_the_crash_loses() {
+    let mut run = Run::elected("acknowledged_at_once");
+    run.exchange("n0", "n1");
+    run.take("n0 gets a command");
+    run.sync("n0");
+    run.take("n0 sends to n1");
+    let append = run.take("n1 receives from n0");
+    assert_says(&append, &["[2@t1] (prev 1@t1, commit 1)", "appends [2@t1]"]);
+
+    run.take("n0 sends to n1");
+    run.take("n1 receives from n0");
+    let early = run.step_with("acknowledges up to 2 while a write is pending");
+    let commit = run.take("n0 receives from n1");
+    assert_says(&commit, &["counts n1 up to 2", "commits entry 2@t1 on the word of {n0, n1}"]);
+
+    assert_says(
+        &run.story("CommitSurvives"),
+        &[
+            &format!("n0 committed 2@t1 in step {}, on the word of {{n0, n1}}", run.lines.len()),
+            "The disks of {n1, n2} lack that entry",
+            "{n1, n2} could elect n1",
+            &format!("in step {early}: n1 acknowledges entry 2 before its disk has it"),
+        ],
+    );
+    assert_says(&run.take("n1 crashes"), &["n1 loses [2@t1]"]);
+    assert_says(&diagram(&run.model.cfg, &run.steps, None), &["before its disk", "loses [2@t1]"]);
+}
+
+#[test]
+fn a_write_names_what_it_makes_durable_and_a_crash_the_vote_that_it_loses() {
+    let mut run = Run::start("race3", "");
+    run.take("n0 campaigns");
+    run.exchange("n0", "n1");
+    run.step_with("n0 makes term 1 and its vote for n0 durable");
+
+    run.take("n0 sends to n2");
+    assert_says(&run.take("n2 receives"), &["RequestVote t1 (last 0@t0)", "votes for n0 in t1"]);
+    assert_says(&run.take("n2 crashes"), &["n2 loses term 1 and its vote for n0"]);
+}
+
+#[test]
+fn a_stale_read_shows_its_round_and_its_answer() {
+    let mut run = Run::elected("round_of_read");
+    run.exchange("n0", "n1");
+    run.exchange("n0", "n2");
+    run.take("a client of n0 goes to read at n0");
+    assert_says(&run.take("n0 receives from n0"), &["puts read r1 into round 1, at entry 1"]);
+
+    // The answer to round 1 stays in flight, while the others elect n1 and commit.
+    run.ask("n0", "n2");
+    run.elect("n1", "n2");
+    run.exchange("n1", "n2");
+    run.take("a client of n1 goes to read at n0");
+    run.take("n0 receives from n1");
+    let joined = run.step_with("puts read r2 into round 1");
+
+    let answer = run.take("n0 receives from n2");
+    assert_says(&answer, &["in round 1", "answers read r2 from entry 1, after {n0, n2} confirmed"]);
+    assert_says(
+        &run.story("NoStaleRead"),
+        &[
+            "n1 committed 2@t2 in step",
+            &format!("in step {joined}: n0 puts a read into round 1, which has already left"),
+        ],
+    );
+}
+
+#[test]
+fn a_change_of_members_shows_the_learners_and_both_halves() {
+    let mut run = Run::elected("enter_joint");
+    run.exchange("n0", "n1");
+
+    let change = run.take("n0 is asked to change the voters to {n0}, with learners {n1, n2}");
+    assert_says(&change, &["joint voters {n0} (old) and {n0} (new) with learners {n1, n2}"]);
+
+    let step = run.lines.len();
+    let cause = format!("in step {step}: n0 goes from the voters {{n0, n1, n2}} to the joint");
+    assert_says(&run.story("QuorumIntersection"), &[&cause]);
+}
+
+#[test]
+fn two_commits_at_one_index_lead_back_to_the_vote_for_a_shorter_log() {
+    let mut run = Run::elected("log_is_up_to_date");
+    run.exchange("n0", "n1");
+    run.exchange("n0", "n1");
+    let first = run.step_with("commits entry 1@t1 on the word of {n0, n1}");
+
+    // The refusal tells n2 the term.
+    run.take("n2 campaigns");
+    run.exchange("n2", "n1");
+    run.elect("n2", "n1");
+    let vote = run.step_with("n1 votes for n2 in t2");
+    let cause = format!("in step {vote}: n1 votes for a log that ends at 0@t0");
+
+    run.ask("n2", "n1");
+    let fatal = run.story("NoFatalError");
+    assert_says(&fatal, &[&format!("n0 committed 1@t1 in step {first}"), "elected n2", &cause]);
+
+    // After a crash, n1 no longer knows of the commit.
+    run.take("n1 crashes");
+    run.exchange("n2", "n1");
+    run.exchange("n2", "n1");
+    run.step_with("truncates [1@t1], and appends [1@t2]");
+    assert_says(&run.story("StateMachineSafety"), &["n2 committed 1@t2 in step", &cause]);
+}
+
+#[test]
+fn a_refusal_shows_its_hint_and_a_snapshot_its_last_entry() {
+    let mut run = Run::elected("");
+    run.exchange("n0", "n1");
+    assert_says(&run.take("n0 takes a snapshot"), &["compacts its log up to 1@t1"]);
+
+    run.take("n0 sends to n2");
+    run.take("lost on its way to n2: InstallSnapshot t1 up to 1@t1");
+    run.exchange("n0", "n2");
+    run.step_with("AppendConflict t1 at 1 (hint 0@t0)");
+
+    run.take("n0 gives up its snapshot for n2");
+    run.exchange("n0", "n2");
+    run.step_with("installs the snapshot up to 1@t1");
+}
+
+#[test]
+fn prop_no_step_of_the_sound_rules_is_blamed() {
+    for scenario in ["walk3", "walk5", "race3", "race5", "lease", "remove", "twice", "five"] {
+        let mut run = Run::start(scenario, "");
+        for seed in 0..40 {
+            assert_eq!(run.wander(seed), None, "{scenario}, seed {seed}: {:#?}", run.lines);
+        }
+    }
+}
+
+#[test]
+fn prop_the_first_step_that_breaks_a_rule_names_it() {
+    let mut wrong = Vec::new();
+    for (rule, scenario, words) in [
+        ("log_is_up_to_date", "race3", "votes for a log that ends at"),
+        ("vote_is_free", "race3", "it votes for n"),
+        ("vote_while_pre_candidate", "race3", "forgets its vote"),
+        ("is_election_quorum", "race3", "no quorum of its voters"),
+        ("hard_state_to_write", "race3", "does not write its vote"),
+        ("needs", "race3", "before its disk has"),
+        ("counts_vote", "race3", "whose vote was of an earlier term"),
+        ("claims_handover", "race3", "claims a handover without"),
+        ("lease_survives", "walk3", "holds a lease after it has sent a TimeoutNow"),
+        ("promise_on_restart", "walk3", "does not promise to wait"),
+        ("promise_permits_pre_vote", "walk3", "grants a pre-vote while"),
+        ("promise_permits_campaign", "walk3", "campaigns while it hears a leader"),
+        ("takes_entries_of", "race3", "accepts a request of the past term"),
+        ("conflicts", "race3", "but does not take"),
+        ("follower_commit", "race3", "commits more than the leader"),
+        ("own_match", "race3", "commits when only"),
+        ("match_after", "race3", "without such an acknowledgement"),
+        ("may_commit", "race3", "an entry of an earlier term"),
+        ("has_committed_in_term", "race3", "before it has committed an entry of its term"),
+        ("follows_configuration", "race3", "before it has committed those of entry"),
+        ("read_index", "race3", "puts a read at entry"),
+        ("confirms_round", "race3", "before a quorum confirms"),
+        ("lease_start", "walk3", "a tick it has not answered"),
+        ("lease_end", "walk3", "after the last request that a quorum answered"),
+        ("may_hold_lease", "walk3", "takes a lease before"),
+    ] {
+        let mut run = Run::start(scenario, rule);
+        let line = (0..3000).find_map(|seed| run.wander(seed));
+        if !line.as_ref().is_some_and(|line| line.contains(words)) {
+            wrong.push((rule, line));
+        }
+    }
+    assert_eq!(wrong, []);
+}

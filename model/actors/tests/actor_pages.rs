@@ -1,0 +1,174 @@
+//! What both programs serve in Stateright's Explorer, and the phantom leader's printed run.
+
+use std::io::{BufRead, BufReader, Read, Write};
+use std::net::{TcpListener, TcpStream};
+use std::process::{Child, Command, Stdio};
+
+use serde_json::Value;
+
+const ACTORS: &str = env!("CARGO_BIN_EXE_quorate-actors");
+const PHANTOM: &str = env!("CARGO_BIN_EXE_phantom-leader");
+
+/// A program while it serves the page.
+struct Explorer {
+    program: Child,
+    said: String,
+    address: String,
+    /// The link's path: the number of each action.
+    path: String,
+}
+
+impl Explorer {
+    fn open(program: &str, arguments: &str) -> Explorer {
+        let mut command = Command::new(program);
+        command.args(["explore", "--address", "127.0.0.1:0"]).args(arguments.split_whitespace());
+        let mut program = command.stdout(Stdio::piped()).spawn().expect("the program starts");
+
+        let lines = BufReader::new(program.stdout.as_mut().expect("a pipe")).lines();
+        let lines = lines.map_while(Result::ok).take_while(|line| !line.starts_with("Press"));
+        let said = Vec::from_iter(lines).join(" ");
+
+        let link = said.split_once("http://").and_then(|(_, link)| link.split_once("/#/steps/"));
+        let (address, path) = link.unwrap_or_default();
+        Explorer { program, address: address.into(), path: path.into(), said }
+    }
+
+    fn get(&self, url: &str) -> String {
+        let mut stream = TcpStream::connect(&self.address).expect(&self.said);
+        write!(stream, "GET {url} HTTP/1.0\r\n\r\n").expect("the server reads");
+
+        let mut answer = String::new();
+        stream.read_to_string(&mut answer).expect("the server answers");
+        answer.split_once("\r\n\r\n").expect("a body").1.into()
+    }
+
+    /// The actions that the page offers at the end of this path.
+    fn offers(&self, path: &str) -> Vec<Value> {
+        serde_json::from_str(&self.get(&format!("/.states/{path}"))).expect("JSON")
+    }
+
+    /// The diagram and the text of the state at the end of this path.
+    fn shown(&self, path: &str) -> String {
+        let (before, last) = path.rsplit_once('/').unwrap_or(("", path));
+        let state = &self.offers(before)[last.parse::<usize>().expect("a number")];
+        format!(
+            "{}\n{}",
+            state["svg"].as_str().expect("HTML"),
+            state["state"].as_str().expect("a text")
+        )
+    }
+}
+
+impl Drop for Explorer {
+    fn drop(&mut self) {
+        let _ = self.program.kill().and_then(|()| self.program.wait());
+    }
+}
+
+#[track_caller]
+fn assert_says(text: &str, parts: &[&str]) {
+    for part in parts {
+        assert!(text.contains(part), "{part:?} is not in: {text}");
+    }
+}
+
+#[test]
+fn the_link_to_a_long_run_loads_little_and_every_action_stays_within_reach() {
+    let explorer = Explorer::open(ACTORS, "race5 NoJointConsensus StateMachineSafety");
+    let path = &explorer.path;
+    assert_says(&explorer.shown(path), &["StateMachineSafety is broken"]);
+
+    // The page asks for the actions of each state on the way.
+    let ends = path.match_indices('/').map(|(end, _)| end).chain([path.len()]);
+    let bytes: usize =
+        ends.map(|end| explorer.get(&format!("/.states/{}", &path[..end])).len()).sum();
+    assert!(bytes < 20_000_000, "{bytes} bytes");
+
+    assert_eq!(explorer.offers("0")[1]["action"], "show all possible actions");
+    let all = explorer.offers("0/1");
+    assert!(all.iter().any(|offer| offer["action"] == "n4 campaigns"), "{} actions", all.len());
+}
+
+#[test]
+fn the_first_page_shows_the_servers_and_claims_no_search() {
+    let explorer = Explorer::open(ACTORS, "elect");
+    let page = explorer.shown("0");
+    assert_says(&page, &["n0 Follower t0", "checks only the states that you visit"]);
+
+    for claim in ["sound", "production", "timers_set", "run to completion"] {
+        assert!(!page.contains(claim) && !explorer.said.contains(claim), "{claim}: {page}");
+    }
+}
+
+#[test]
+fn the_page_hides_the_search_button_and_the_lists_that_say_safety_holds_off_the_run() {
+    let explorer = Explorer::open(ACTORS, "elect VotesTwice ElectionSafety");
+    let page = explorer.shown(&explorer.path);
+    let hidden = page.split_once("{ display: none }").expect("a style").0;
+    assert_says(hidden, &["nav button", "nav h3 + ul + h3 + ul"]);
+
+    // The style fits only this layout of Stateright's page.
+    let layout = explorer.get("/");
+    assert_eq!(layout.matches("<button").count(), 1);
+    assert_eq!(layout.matches("<h3>").count(), 2);
+    assert_says(&layout, &["<h3>Current state</h3>\n            <ul"]);
+}
+
+#[test]
+fn the_phantom_leader_opens_in_the_explorer() {
+    let explorer = Explorer::open(PHANTOM, "LongLease");
+    assert_says(&explorer.get("/.status"), &[&format!(r#""Linearizable","{}""#, explorer.path)]);
+    assert_says(
+        &explorer.shown(&explorer.path),
+        &[
+            "Planted bug: LongLease",
+            "Linearizable is broken",
+            "holds a lease until",
+            "class='lease'",
+            "the client reads '-'",
+        ],
+    );
+}
+
+#[test]
+fn without_a_bug_the_client_and_its_servers_open_at_the_start() {
+    let explorer = Explorer::open(PHANTOM, "");
+    assert_eq!(explorer.path, "0");
+    assert!(explorer.offers("0").iter().any(|offer| offer["action"] == "n0's clock ticks"));
+}
+
+#[test]
+fn the_phantom_leaders_run_names_the_bug_and_the_end_of_the_lease() {
+    let output = Command::new(PHANTOM).arg("LongLease").output().expect("the program starts");
+    assert_eq!(output.status.code(), Some(1));
+
+    let text = String::from_utf8_lossy(&output.stdout);
+    assert_says(
+        &Vec::from_iter(text.split_whitespace()).join(" "),
+        &[
+            "planted bug LongLease",
+            "under its lease, which lasts until",
+            "promise not to vote, which ended in step",
+            "--bin phantom-leader -- explore LongLease",
+        ],
+    );
+}
+
+#[test]
+fn the_phantom_leader_names_wrong_arguments() {
+    let taken = TcpListener::bind("127.0.0.1:0").expect("a port is free");
+    let in_use =
+        format!("explore LongLease --address={}", taken.local_addr().expect("it is bound"));
+
+    for (arguments, reason) in [
+        ("LongLeash", "\"LongLeash\" is not a bug"),
+        ("LongLease NoPreVote", "at most one bug"),
+        ("LongLease --address 127.0.0.1:0", "needs `explore`"),
+        ("explore --address", "needs HOST:PORT"),
+        (&in_use, "Choose another with --address"),
+    ] {
+        let output = Command::new(PHANTOM).args(arguments.split(' ')).output().expect("it starts");
+        assert_eq!(output.status.code(), Some(2), "{arguments}");
+        assert_says(&String::from_utf8_lossy(&output.stderr), &[reason]);
+    }
+}
