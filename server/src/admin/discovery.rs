@@ -14,7 +14,7 @@ use tokio::time::{Instant, sleep, timeout, timeout_at};
 use super::nodes::AdminRequest;
 use super::report::NodeReport;
 use super::{Admin, PATIENCE, Refused};
-use crate::serve::seekers::SHARING;
+use crate::serve::seekers::{AskedAt, SHARING};
 use crate::serve::sentinel::{ClientAddress, Discovery, MemberCounts};
 
 /// The time between two looks at the members and their connections.
@@ -24,7 +24,7 @@ impl Admin {
     /// Runs until the node stops. A member's address changes only at its start, so each run is asked once.
     pub(crate) async fn discover_members(self: Arc<Admin>) {
         let mut known = BTreeMap::<NodeId, (Incarnation, String)>::new();
-        let (mut asked, mut questions, mut master) = (BTreeMap::new(), JoinSet::new(), None);
+        let (mut asked, mut questions) = (BTreeMap::new(), JoinSet::new());
         while let Ok(status) = self.node.status().await {
             while let Some(Ok((id, answer))) = questions.try_join_next() {
                 known.extend(asked.remove(&id).zip(answer).map(|it| (id, it)));
@@ -52,7 +52,7 @@ impl Admin {
             let unreachable = all.saturating_sub(members.values().filter(|it| it.is_up).count());
             self.proposals.discovery.counts.send_replace(MemberCounts { all, unreachable });
             self.proposals.discovery.members.send_replace(members);
-            self.proposals.announce_master(&mut master);
+            self.proposals.announce_masters();
             sleep(LOOK).await;
         }
     }
@@ -91,18 +91,32 @@ impl Admin {
 
     /// Returns the id if the member has to be told again.
     async fn tell_seekers(self: Arc<Admin>, id: NodeId) -> Option<NodeId> {
-        let seekers = Vec::from(self.proposals.discovery.seekers.addresses().clone());
-        let addresses = seekers.iter().map(|(address, _)| *address).collect();
         let tell = async {
-            match self.ask_other::<()>(id, &AdminRequest::SeekersByPort(seekers)).await {
-                Err(Refused(StatusCode::CONFLICT, _)) if self.node.view().leader == Some(id) => {
-                    self.ask_other(id, &AdminRequest::Seekers(addresses)).await
+            for request in self.forms_of_seekers(id) {
+                match self.ask_other::<()>(id, &request).await {
+                    // The member cannot read this form.
+                    Err(Refused(StatusCode::CONFLICT, _)) => {}
+                    answer => return answer,
                 }
-                Err(Refused(StatusCode::CONFLICT, _)) => Ok(()),
-                answer => answer,
             }
+            Ok(())
         };
         (!matches!(timeout(PATIENCE, tell).await, Ok(Ok(())))).then_some(id)
+    }
+
+    /// The list of Sentinel clients for this release, for release 6, and for a leader of release 5.
+    fn forms_of_seekers(&self, id: NodeId) -> Vec<AdminRequest> {
+        let seekers = Vec::from(self.proposals.discovery.seekers.addresses().clone());
+        let without_readers = seekers.iter().map(|&(it, at)| (it, at.min(AskedAt::SentinelPort)));
+
+        let mut forms = vec![
+            AdminRequest::SeekersByPort(seekers.clone()),
+            AdminRequest::SeekersByPort(without_readers.collect()),
+        ];
+        if self.node.view().leader == Some(id) {
+            forms.push(AdminRequest::Seekers(seekers.iter().map(|(it, _)| *it).collect()));
+        }
+        forms
     }
 
     async fn ask_address(self: Arc<Admin>, id: NodeId) -> (NodeId, Option<String>) {

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 
 use quorate::ReadLevel;
-use tokio::time::Instant;
+use tokio::time::{Instant, sleep};
 
 use super::access::ClientAccess;
 use super::batching::RequestBatch;
@@ -20,7 +20,7 @@ use super::planned_stop::{PlannedStop, StopStage};
 use super::proposals::{Proposals, aside};
 use super::seekers::LookTimer;
 use super::sentinel_port::SentinelPort;
-use super::socket::{ClientSocket, NO_MEMORY, TOO_MUCH};
+use super::socket::{ClientSocket, NO_MEMORY, PIPELINE_PAUSE, TOO_MUCH};
 use super::subscriptions::{SUBSCRIBING, Subscriptions};
 use super::transaction::{Transaction, WatchList};
 use crate::commands::table::CommandSpec;
@@ -72,8 +72,6 @@ pub(super) struct Connection {
     has_given_up: bool,
     /// The requests at hand have waited behind such a request, so they get their error at once.
     is_overdue: bool,
-    /// The node stops, and has no time left to execute requests.
-    is_out_of_time: bool,
     /// The connection ends once the requests at hand are answered: see `seekers.rs`.
     is_sent_away: bool,
     /// The node has caught up with the cluster since the requests at hand arrived, and since their last write.
@@ -88,7 +86,8 @@ pub(super) async fn serve(
     NewClient { id, address, proposals, sentinel, access, stop, is_admitted }: NewClient,
 ) -> io::Result<()> {
     let (for_replies, for_messages) = (Arc::clone(account), Arc::clone(account));
-    let inbox = Inbox::new(id, Arc::new(move |bytes| for_messages.hold(Holding::Messages, bytes)));
+    let inbox =
+        Inbox::new(id, address, Arc::new(move |bytes| for_messages.hold(Holding::Messages, bytes)));
     let subscribers = sentinel.as_ref().map_or(proposals.store.subscribers(), |it| &it.subscribers);
     let mut connection = Connection {
         id,
@@ -111,7 +110,6 @@ pub(super) async fn serve(
         written: PendingWrites::default(),
         has_given_up: false,
         is_overdue: false,
-        is_out_of_time: false,
         is_sent_away: false,
         has_caught_up: false,
     };
@@ -170,8 +168,11 @@ impl Connection {
             }
             let is_done = requests.is_empty() && socket.inbox != InboxState::InsideMessage;
             if !requests.is_empty() && !socket.is_congested() {
-                self.is_out_of_time = is_stopping && stop.is_out_of_time();
-                done += socket.exchange_during(pin!(self.answer(&requests[done..]))).await?;
+                done += if is_stopping && self.sentinel.is_none() && stop.is_out_of_time() {
+                    self.refuse_all(&requests[done..])
+                } else {
+                    socket.exchange_during(pin!(self.answer(&requests[done..]))).await?
+                };
                 account.hold(Holding::Replies, 0);
                 socket.send(std::mem::take(&mut self.replies.bytes))?;
                 if !socket.is_drained() || done < requests.len() {
@@ -185,15 +186,17 @@ impl Connection {
             } else if is_done && is_stopping && stop.has_reached(StopStage::Closing) {
                 self.close(CloseReason::Stop, STOPS);
             } else {
-                // A client that only listens has no writes to send again.
-                let has_answered =
-                    requests.is_empty() && (!socket.has_unsent() || self.only_listens());
-                busy.take_if(|_| is_stopping && has_answered);
+                if is_stopping && requests.is_empty() && !socket.has_unsent() {
+                    busy = None;
+                }
+                let delays_stop = is_stopping && busy.is_some();
                 tokio::select! {
                     exchanged = socket.exchange() => exchanged?,
                     () = self.subscriptions.inbox.changed(), if is_subscriber => {}
                     () = &mut draining, if !is_stopping => {}
                     () = &mut closing, if is_done && is_stopping => {}
+                    // A client that does not read its replies must not keep the others waiting.
+                    () = async { sleep(PIPELINE_PAUSE).await }, if delays_stop => busy = None,
                 }
                 if socket.inbox != InboxState::Empty {
                     self.proposals.message_turns.wait().await;
@@ -316,6 +319,18 @@ impl Connection {
         at
     }
 
+    /// Answers all requests with an error, because the stop has no time left. Returns the number of their bytes.
+    fn refuse_all(&mut self, requests: &[u8]) -> usize {
+        let error = Unanswered::Refused(STOPS).to_string();
+        let mut rest = requests;
+        while let Some((_, length)) = request::arguments(rest) {
+            self.replies.error(&error);
+            self.proposals.counters.unanswered.fetch_add(1, Relaxed);
+            rest = &rest[length..];
+        }
+        requests.len()
+    }
+
     /// Answers a command that needs no other node.
     pub(super) fn answer_alone(&mut self, command: &CommandSpec, arguments: &[&[u8]]) {
         match commands::parse(command, arguments) {
@@ -429,9 +444,6 @@ impl Connection {
         is_transaction: bool,
         is_local: bool,
     ) -> Result<Caller, Unanswered> {
-        if self.is_out_of_time {
-            return Err(Unanswered::Refused(STOPS));
-        }
         if self.must_leave() {
             return Err(Unanswered::Deserted);
         }

@@ -33,7 +33,7 @@ pub(crate) struct PlannedStop {
 }
 
 impl PlannedStop {
-    /// Waits until no connection for data executes requests any more, and each has sent its replies.
+    /// Waits until no connection for data executes requests any more, and each client has its replies or pauses.
     pub(super) async fn drain(&self) {
         self.advance(StopStage::Draining);
         // The clients of a connection that takes longer can see the stop as a crash.

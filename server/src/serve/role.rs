@@ -1,7 +1,8 @@
 //! Says whether a node is a master or a replica, in `ROLE`, `INFO` and `HELLO`.
 //!
-//! Every node takes writes, so a plain client must not look for another one. A Sentinel client checks the role of
-//! each node that it was given. So a machine that has asked for the master gets the roles that it was told.
+//! Every node takes writes, so a plain client must not look for another one. But a client that reads from replicas
+//! refuses a node that calls itself a master. So only a *reader*, a machine that has asked a port for Sentinel for
+//! the replicas, gets the roles of that port.
 
 use std::net::IpAddr;
 
@@ -20,9 +21,9 @@ enum ShownRole {
 impl Proposals {
     /// `ROLE`. The offsets are log indices.
     pub(super) fn answer_role(&self, client: IpAddr, replies: &mut RespReplies) {
-        let asked_at = self.discovery.seekers.asked_at(client);
+        let is_reader = self.is_reader(client);
         let applied = self.applied().cast_signed();
-        match self.role(asked_at) {
+        match self.role(is_reader) {
             ShownRole::Master(replicas) => {
                 replies.array(3);
                 replies.bulk("master");
@@ -37,7 +38,7 @@ impl Proposals {
             ShownRole::Replica(master) => {
                 let [host, port] = master.as_ref().map_or(["?", "0"], ClientAddress::host_and_port);
                 let is_connected = master.as_ref().is_some_and(|it| it.is_up);
-                let shows_offset = is_connected || asked_at != Some(AskedAt::SentinelPort);
+                let shows_offset = is_connected || !is_reader;
                 replies.array(5);
                 replies.bulk("slave");
                 replies.bulk(host);
@@ -50,41 +51,53 @@ impl Proposals {
 
     /// The role in `HELLO`.
     pub(super) fn role_name(&self, client: IpAddr) -> &'static str {
-        let is_master = match self.discovery.seekers.asked_at(client) {
-            None => self.is_plain_master(),
-            asked_at => {
-                matches!(self.role(asked_at), ShownRole::Master(_)) && self.is_plain_master()
-            }
-        };
-        if is_master { "master" } else { "replica" }
+        match self.role_in_info(client) {
+            ShownRole::Master(_) => "master",
+            ShownRole::Replica(_) => "replica",
+        }
     }
 
     /// The first lines of `INFO replication`.
     pub(super) fn role_lines(&self, client: IpAddr) -> Vec<String> {
-        let is_plain_master = self.is_plain_master();
-        let Some(asked_at) = self.discovery.seekers.asked_at(client) else {
-            return vec![if is_plain_master { "role:master" } else { "role:slave" }.to_owned()];
-        };
         let applied = self.applied();
-        let mut lines = match self.role(Some(asked_at)) {
-            ShownRole::Master(replicas) if is_plain_master => master_lines(&replicas),
-            ShownRole::Master(_) => replica_lines(None, applied),
+        let mut lines = match self.role_in_info(client) {
+            ShownRole::Master(replicas) => master_lines(&replicas),
             ShownRole::Replica(master) => replica_lines(master.as_ref(), applied),
         };
         lines.push("master_failover_state:no-failover".to_owned());
         lines.push(format!("master_repl_offset:{applied}"));
+
+        if self.discovery.seekers.asked_at(client).is_none() {
+            lines.truncate(1);
+        }
         lines
     }
 
-    /// StackExchange.Redis picks any master among the nodes that a Sentinel lists, so one that cannot serve is none.
-    fn is_plain_master(&self) -> bool {
-        self.discovery.port.is_none() || self.serves()
+    /// A node without a port for Sentinel is on no list of replicas, so it has no readers.
+    pub(super) fn is_reader(&self, client: IpAddr) -> bool {
+        self.discovery.port.is_some()
+            && self.discovery.seekers.asked_at(client) == Some(AskedAt::SentinelPortForReplicas)
     }
 
-    fn role(&self, asked_at: Option<AskedAt>) -> ShownRole {
+    /// The role in `INFO` and `HELLO`, which plain clients check too.
+    fn role_in_info(&self, client: IpAddr) -> ShownRole {
+        let is_reader = self.is_reader(client);
+        // StackExchange.Redis picks any master among the nodes that a Sentinel lists, so one that cannot serve is none.
+        let may_be_master = self.discovery.port.is_none() || self.serves();
+
+        match self.role(is_reader) {
+            replica @ ShownRole::Replica(_) if is_reader => replica,
+            _ if !may_be_master => ShownRole::Replica(None),
+            ShownRole::Replica(_) => ShownRole::Master(Vec::new()),
+            master => master,
+        }
+    }
+
+    /// The role in `ROLE`.
+    fn role(&self, is_reader: bool) -> ShownRole {
         let Some(port) = self.discovery.port.as_ref() else { return self.role_by_leader(false) };
-        if asked_at != Some(AskedAt::SentinelPort) {
-            // A Sentinel of release 5 may have named this node to the client.
+        if !is_reader {
+            // Either port may have named this node to the client.
             return self.role_by_leader(port.names_itself());
         }
         let Some(view) = port.view() else { return ShownRole::Replica(None) };

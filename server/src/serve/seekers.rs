@@ -30,12 +30,15 @@ const LOOK: Duration = Duration::from_millis(100);
 /// How long an answer to a new client waits until the other nodes know the client's address.
 pub(crate) const SHARING: Duration = Duration::from_millis(200);
 
-/// Where a client has asked for the master.
+/// Where a machine has asked a Sentinel. Nodes send these names to each other, and keep the highest.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, Debug)]
 pub(crate) enum AskedAt {
     /// Also if a node of release 5 was asked, which does not say where.
     DataPort,
+    /// Also if a node of release 6 was asked for the replicas, which does not say so.
     SentinelPort,
+    /// Such a machine is a *reader*: see `role.rs`.
+    SentinelPortForReplicas,
 }
 
 /// The machines with Sentinel clients.

@@ -1,9 +1,9 @@
 //! Answers the commands of Redis Sentinel at the port for data. The leader is the master, and every other member
-//! is both a replica and a sentinel.
+//! is both a replica and a sentinel. Only a reader (see `role.rs`) gets the master of the port for Sentinel instead.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
-use std::sync::Arc;
+use std::sync::{Arc, Mutex, PoisonError};
 
 use quorate::NodeId;
 use tokio::sync::watch;
@@ -22,6 +22,8 @@ pub(crate) struct Discovery {
     pub(crate) counts: watch::Sender<MemberCounts>,
     /// The latest leader that this node has reached.
     last_master: watch::Sender<Option<NodeId>>,
+    /// The masters that this node's subscribers know of.
+    announced: Mutex<NamedMasters>,
     pub(crate) seekers: Seekers,
     pub(crate) port: Option<Arc<SentinelPort>>,
 }
@@ -35,8 +37,21 @@ pub(crate) struct MemberCounts {
 
 impl Discovery {
     pub(super) fn new(service: String, port: Option<Arc<SentinelPort>>) -> Discovery {
-        let (members, counts, last_master, seekers) = Default::default();
-        Discovery { service, members, counts, last_master, seekers, port }
+        let (members, counts, last_master, announced, seekers) = Default::default();
+        Discovery { service, members, counts, last_master, announced, seekers, port }
+    }
+}
+
+/// The master that the port for data names to each machine.
+#[derive(Default)]
+struct NamedMasters {
+    leader: Option<ClientAddress>,
+    for_readers: BTreeMap<IpAddr, ClientAddress>,
+}
+
+impl NamedMasters {
+    fn for_machine(&self, machine: IpAddr) -> Option<&ClientAddress> {
+        self.for_readers.get(&machine).or(self.leader.as_ref())
     }
 }
 
@@ -69,29 +84,68 @@ impl ClientAddress {
 }
 
 impl Proposals {
-    /// Tells this node's subscribers, in the events of Sentinel, what has changed since the master was `last`.
-    pub(crate) fn announce_master(&self, last: &mut Option<ClientAddress>) {
-        let (Discovery { service, members, .. }, leader) =
-            (&self.discovery, self.node.view().leader);
-        let master = leader.and_then(|id| members.borrow().get(&id).cloned()).filter(|it| it.is_up);
-        if master.is_some() {
-            self.discovery.last_master.send_replace(leader);
-        }
-        let Some(old) = last else { return *last = master };
-        let new = master.unwrap_or_else(|| ClientAddress { is_up: false, ..old.clone() });
-        let (from, to) = (old.host_and_port().join(" "), new.host_and_port().join(" "));
-        let subscribers = self.store.subscribers();
-        if old.is_up && (!new.is_up || from != to) {
-            subscribers.deliver_local("+sdown", &format!("master {service} {from}"));
-        }
-        if from != to {
-            subscribers.deliver_local("+switch-master", &format!("{service} {from} {to}"));
-        }
-        // node-redis looks for the master after this event, but not after `+switch-master`.
-        if new.is_up && (!old.is_up || from != to) {
-            subscribers.deliver_local("-sdown", &format!("master {service} {to}"));
+    /// Tells each subscriber, in the events of Sentinel, how the master for its machine has changed.
+    pub(crate) fn announce_masters(&self) {
+        let mut old = self.discovery.announced.lock().unwrap_or_else(PoisonError::into_inner);
+        let lost_leader = old.leader.clone().map(|it| ClientAddress { is_up: false, ..it });
+        let new = NamedMasters {
+            leader: self.reach_leader().or(lost_leader),
+            for_readers: self.masters_for_readers(),
+        };
+
+        let readers: BTreeSet<_> = old.for_readers.keys().chain(new.for_readers.keys()).collect();
+        self.announce(old.leader.as_ref(), new.leader.as_ref(), &|it| !readers.contains(&it));
+        for &reader in readers {
+            self.announce(old.for_machine(reader), new.for_machine(reader), &|it| it == reader);
         }
         *old = new;
+    }
+
+    /// The leader's address, if this node has a connection to it. Remembers that leader for the next election.
+    fn reach_leader(&self) -> Option<ClientAddress> {
+        let leader = self.node.view().leader?;
+        let address = self.discovery.members.borrow().get(&leader).filter(|it| it.is_up)?.clone();
+        self.discovery.last_master.send_replace(Some(leader));
+        Some(address)
+    }
+
+    fn masters_for_readers(&self) -> BTreeMap<IpAddr, ClientAddress> {
+        let Some(view) = self.discovery.port.as_ref().and_then(|port| port.view()) else {
+            return BTreeMap::new();
+        };
+        let seekers = self.discovery.seekers.addresses();
+        let readers =
+            seekers.iter().filter(|(_, asked)| *asked == AskedAt::SentinelPortForReplicas);
+        readers.map(|(machine, _)| (*machine, view.address().clone())).collect()
+    }
+
+    /// Publishes a change of the master to the machines that it concerns.
+    fn announce(
+        &self,
+        old: Option<&ClientAddress>,
+        new: Option<&ClientAddress>,
+        concerns: &dyn Fn(IpAddr) -> bool,
+    ) {
+        let Some((old, new)) = old.zip(new).filter(|(old, new)| old != new) else { return };
+        let service = &self.discovery.service;
+        let from = old.host_and_port().join(" ");
+        let to = new.host_and_port().join(" ");
+        let subscribers = self.store.subscribers();
+
+        if old.is_up {
+            subscribers.deliver_local("+sdown", &format!("master {service} {from}"), concerns);
+        }
+        if from != to {
+            subscribers.deliver_local(
+                "+switch-master",
+                &format!("{service} {from} {to}"),
+                concerns,
+            );
+        }
+        // node-redis looks for the master after this event, but not after `+switch-master`.
+        if new.is_up {
+            subscribers.deliver_local("-sdown", &format!("master {service} {to}"), concerns);
+        }
     }
 
     /// `arguments` begin with the subcommand.
@@ -106,8 +160,8 @@ impl Proposals {
         if name.contains("MASTER") {
             seekers.note(client, AskedAt::DataPort);
         }
-        // The nodes show this machine the roles of the port for Sentinel, so both ports must name one master.
-        if seekers.asked_at(client) == Some(AskedAt::SentinelPort)
+        // The leader may call itself a replica to a reader, which would then refuse it as the master.
+        if self.is_reader(client)
             && name != "SENTINEL|SENTINELS"
             && let Some(port) = port
             && let Some(view) = port.view()

@@ -197,6 +197,18 @@ impl SentinelPort {
         Ok(())
     }
 
+    /// `arguments` begin with the subcommand. A request that gets no list of replicas makes no reader.
+    fn asked_at(&self, arguments: &[&[u8]]) -> AskedAt {
+        let [subcommand, service] = arguments else { return AskedAt::SentinelPort };
+        let lists_replicas = keyword(subcommand, &["REPLICAS", "SLAVES"]).is_some();
+        let is_known = *service == self.service.as_bytes();
+        if lists_replicas && is_known {
+            AskedAt::SentinelPortForReplicas
+        } else {
+            AskedAt::SentinelPort
+        }
+    }
+
     fn info(&self, view: &SentinelView, asked: &[&[u8]]) -> String {
         let server = [
             format!("redis_version:{REDIS_VERSION}"),
@@ -256,7 +268,7 @@ impl Connection {
         match keyword(words[0], &["SENTINEL", "INFO", "ROLE"]) {
             Some("SENTINEL") => {
                 let seekers = &self.proposals.discovery.seekers;
-                seekers.note(self.address, AskedAt::SentinelPort);
+                seekers.note(self.address, port.asked_at(&words[1..]));
                 seekers.await_sharing().await;
                 let view = port.view().unwrap_or(view);
                 let answered = port.answer(&view, &words[1..], &mut self.replies);

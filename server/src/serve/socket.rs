@@ -10,7 +10,8 @@ use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
-use tokio::time::timeout;
+use tokio::task::coop::unconstrained;
+use tokio::time::{Instant, timeout};
 
 use super::budget::{ClientAccount, Holding};
 use crate::resp::RespReplies;
@@ -28,8 +29,8 @@ const UNSENT_BYTES: usize = 4 << 20;
 const FAREWELL: Duration = Duration::from_secs(10);
 /// How long a closed connection discards what the client still sends.
 const LINGER: Duration = Duration::from_secs(1);
-/// At a stop, a pipeline has ended once its client pauses for so long after a whole request.
-const PIPELINE_PAUSE: Duration = Duration::from_millis(50);
+/// A stop does not wait for a client that pauses for so long.
+pub(super) const PIPELINE_PAUSE: Duration = Duration::from_millis(50);
 /// A stop waits for at most so much of a pipeline.
 const LAST_PIPELINE_TIME: Duration = Duration::from_secs(1);
 const LAST_PIPELINE_BYTES: usize = 4 << 20;
@@ -92,6 +93,22 @@ impl ByteQueue {
             self.bytes.drain(..std::mem::take(&mut self.start));
             self.bytes.shrink_to(READ_BYTES);
         }
+    }
+}
+
+/// Finds the end of the last whole request in an input that only grows.
+#[derive(Default)]
+struct RequestBoundary {
+    scanner: RequestScanner,
+    offset: usize,
+}
+
+impl RequestBoundary {
+    fn is_at_end_of(&mut self, input: &[u8]) -> bool {
+        while let Ok(Some(length)) = self.scanner.take(&input[self.offset..], &mut Vec::new()) {
+            self.offset += length;
+        }
+        self.offset == input.len()
     }
 }
 
@@ -191,19 +208,23 @@ impl ClientSocket {
     }
 
     async fn transfer(&mut self, wants_more: bool) -> io::Result<()> {
-        let room = match self.is_stranger() {
-            true => STRANGER_BYTES.saturating_sub(self.input.rest().len()),
-            false if wants_more => usize::MAX,
-            false => 0,
-        };
-        let reads = room > 0 && !self.has_left.load(Relaxed);
-        poll_fn(|context| match self.write(context)? | (reads && self.read(room, context)?) {
+        let room = self.room(wants_more);
+        poll_fn(|context| match self.write(context)? | self.read(room, context)? {
             true => Poll::Ready(io::Result::Ok(())),
             false => Poll::Pending,
         })
         .await?;
         self.count();
         Ok(())
+    }
+
+    /// How many bytes the next read may take.
+    fn room(&self, wants_more: bool) -> usize {
+        match self.is_stranger() {
+            true => STRANGER_BYTES.saturating_sub(self.input.rest().len()),
+            false if wants_more => usize::MAX,
+            false => 0,
+        }
     }
 
     /// Reads and writes until the work is done.
@@ -222,34 +243,51 @@ impl ClientSocket {
 
     /// Reads the rest of a pipeline. No reply is added meanwhile, so a client that waits for one begins no other.
     pub(super) async fn read_last_pipeline(&mut self) -> io::Result<()> {
-        let most = self.input.rest().len() + LAST_PIPELINE_BYTES;
-        let read = async {
-            while self.input.rest().len() < most && !self.has_overflowed {
-                match timeout(PIPELINE_PAUSE, self.transfer(true)).await {
-                    Ok(transferred) => transferred?,
-                    Err(_) if self.ends_inside_request() => self.transfer(true).await?,
-                    Err(_) => break,
-                }
-            }
-            io::Result::Ok(())
-        };
-        timeout(LAST_PIPELINE_TIME, read).await.unwrap_or(Ok(()))?;
-        // The password may be in front of more than a stranger may send. None of that runs, rather than a part.
-        if self.is_stranger() && self.input.rest().len() >= STRANGER_BYTES {
+        // A read that tokio refuses for fairness would look like a pause.
+        let has_ended = unconstrained(self.read_until_pause()).await?;
+
+        // The password may be in front of more than a stranger may send.
+        let is_whole = has_ended && self.room(true) > 0;
+        if !is_whole {
             self.discard();
         }
         Ok(())
     }
 
-    fn ends_inside_request(&self) -> bool {
-        let mut scanner = RequestScanner::default();
-        let mut rest = self.input.rest();
-        let mut request = Vec::new();
-        while let Ok(Some(length)) = scanner.take(rest, &mut request) {
-            rest = &rest[length..];
-            request.clear();
+    /// Returns false if the pipeline is too long or too slow.
+    ///
+    /// Pauses between whole requests add up, because a connection that many tasks share has only short ones.
+    async fn read_until_pause(&mut self) -> io::Result<bool> {
+        let most = self.input.rest().len() + LAST_PIPELINE_BYTES;
+        let mut boundary = RequestBoundary::default();
+        let mut waited = Duration::ZERO;
+        let mut pause_left = PIPELINE_PAUSE;
+
+        while self.input.rest().len() < most && waited < LAST_PIPELINE_TIME && !self.has_overflowed
+        {
+            if self.read(self.room(true), &mut Context::from_waker(Waker::noop()))? {
+                self.count();
+                continue;
+            }
+
+            let is_between_requests = boundary.is_at_end_of(self.input.rest());
+            let patience = if is_between_requests { pause_left } else { PIPELINE_PAUSE };
+            if patience.is_zero() {
+                return Ok(true);
+            }
+
+            let began = Instant::now();
+            let Ok(transferred) = timeout(patience, self.transfer(true)).await else {
+                return Ok(true);
+            };
+            transferred?;
+
+            waited += began.elapsed();
+            if is_between_requests {
+                pause_left = pause_left.saturating_sub(began.elapsed());
+            }
         }
-        !rest.is_empty() && !self.has_left.load(Relaxed)
+        Ok(false)
     }
 
     /// Takes no further requests. Those that were read stay.
@@ -280,6 +318,10 @@ impl ClientSocket {
 
     /// Reads at most `room` bytes. Returns whether something has happened.
     fn read(&mut self, room: usize, context: &mut Context<'_>) -> io::Result<bool> {
+        if room == 0 || self.has_left.load(Relaxed) {
+            return Ok(false);
+        }
+
         let before = self.input.bytes.len();
         if self.input.bytes.capacity() - before < room.min(READ_BYTES / 4) {
             self.input.bytes.reserve_exact(READ_BYTES.max(before / 4).min(room));
@@ -334,5 +376,75 @@ impl ClientSocket {
 impl Drop for ClientSocket {
     fn drop(&mut self) {
         self.account.close();
+    }
+}
+
+/// What a stop still reads of a connection. The clock is paused, so the machine's speed does not matter.
+#[cfg(test)]
+mod tests {
+    use tokio::time::sleep;
+
+    use super::*;
+    use crate::serve::budget::ClientBudget;
+
+    /// The client sends the pieces with a pause after each. Returns the number of requests that the stop takes.
+    async fn taken_at_stop(pieces: Vec<String>, pause_millis: u64) -> usize {
+        let (server, mut client) = tokio::io::duplex(64 << 10);
+        let account = Arc::new(ClientBudget::new(usize::MAX / 2)).open(1);
+        let mut socket = ClientSocket::new(Box::new(server), account, Arc::new(true.into()));
+        tokio::spawn(async move {
+            for piece in pieces {
+                client.write_all(piece.as_bytes()).await?;
+                sleep(Duration::from_millis(pause_millis)).await;
+            }
+            std::future::pending::<io::Result<()>>().await
+        });
+
+        socket.read_last_pipeline().await.expect("the stream is open");
+        let mut requests = Vec::new();
+        while !socket.is_drained() {
+            assert!(socket.take_requests(&mut requests).is_ok());
+        }
+        String::from_utf8_lossy(&requests).matches("INCR").count()
+    }
+
+    /// So many requests, in pieces that each end inside one of them.
+    fn split_requests(count: usize) -> Vec<String> {
+        let mut pieces = vec!["CR n\r\nIN".to_owned(); count + 1];
+        pieces[0] = "IN".to_owned();
+        pieces[count] = "CR n\r\n".to_owned();
+        pieces
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn short_pauses_between_requests_add_up() {
+        for pause in [1, 3, 10, 40] {
+            let taken = taken_at_stop(vec!["INCR n\r\n".to_owned(); 2_000], pause).await;
+            assert!((1..=1 + 50 / pause as usize).contains(&taken), "{taken} at {pause} ms");
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_pipeline_without_pauses_stays_whole() {
+        assert_eq!(taken_at_stop(vec!["INCR n\r\n".repeat(100_000)], 0).await, 100_000);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_pipeline_stays_whole_on_a_slow_link() {
+        assert_eq!(taken_at_stop(split_requests(40), 20).await, 40);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_long_pause_inside_a_request_ends_the_pipeline() {
+        let pieces = ["INCR n\r\nIN", "CR n\r\n"].map(str::to_owned);
+        assert_eq!(taken_at_stop(pieces.into(), 60).await, 1);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn nothing_runs_of_a_pipeline_that_is_too_slow_or_too_long() {
+        assert_eq!(taken_at_stop(split_requests(100), 20).await, 0);
+
+        let request = format!("INCR {}\r\n", "n".repeat(1_000));
+        assert_eq!(taken_at_stop(vec![request.repeat(5_000)], 0).await, 0);
     }
 }

@@ -4,6 +4,7 @@
 //! inbox is closed instead.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::net::IpAddr;
 use std::ops::Range;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering::Relaxed};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -146,16 +147,21 @@ impl Subscribers {
         self.next_number.fetch_add(1, Relaxed)
     }
 
-    /// Delivers an event of Sentinel at the port for data.
-    pub(crate) fn deliver_local(&self, channel: &str, payload: &str) {
+    /// Delivers an event of Sentinel at the port for data, to the machines that it concerns.
+    pub(crate) fn deliver_local(
+        &self,
+        channel: &str,
+        payload: &str,
+        concerns: &dyn Fn(IpAddr) -> bool,
+    ) {
         let message = ChannelMessage::new(channel.as_bytes(), payload.as_bytes());
-        self.deliver_burst(&[message], MessageSource::BesideTheLog, self.begin_round());
+        self.deliver_burst(&[message], MessageSource::BesideTheLog, self.begin_round(), concerns);
     }
 
     /// Delivers a message to subscribers that get none from the log.
     pub(crate) fn publish_local(&self, channel: &str, payload: &str) {
         let message = ChannelMessage::new(channel.as_bytes(), payload.as_bytes());
-        self.deliver_burst(&[message], MessageSource::Writes, self.begin_round());
+        self.deliver_burst(&[message], MessageSource::Writes, self.begin_round(), |_| true);
     }
 
     pub(super) fn deliver<'a>(
@@ -169,20 +175,26 @@ impl Subscribers {
             bytes += message.channel.len() + message.payload.len();
             burst.push(message);
             if burst.len() == BURST_MESSAGES || bytes >= BURST_BYTES || messages.peek().is_none() {
-                self.deliver_burst(&burst, source, round);
+                self.deliver_burst(&burst, source, round, |_| true);
                 burst.clear();
                 bytes = 0;
             }
         }
     }
 
-    fn deliver_burst(&self, messages: &[ChannelMessage<'_>], source: MessageSource, round: u64) {
+    fn deliver_burst(
+        &self,
+        messages: &[ChannelMessage<'_>],
+        source: MessageSource,
+        round: u64,
+        concerns: impl Fn(IpAddr) -> bool,
+    ) {
         let topics = lock(&self.topics);
         let (bytes, matched) = self.encode_matching(&topics, messages, source);
         let (mut lists, mut readers) = (Vec::with_capacity(matched.len()), BTreeMap::new());
         for ((kind, topic), (inboxes, places)) in matched {
             let length: usize = places.iter().map(Range::len).sum();
-            for (id, inbox) in inboxes {
+            for (id, inbox) in inboxes.iter().filter(|(_, inbox)| concerns(inbox.machine)) {
                 let (_, own, backlog) = readers.entry(id).or_insert((inbox, Vec::new(), 0));
                 own.push(lists.len());
                 *backlog += if source == MessageSource::Expiry { 0 } else { length };

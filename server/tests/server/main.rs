@@ -3,6 +3,7 @@
 
 mod access;
 mod client;
+mod client_kinds;
 mod cluster;
 mod connections;
 mod damage;

@@ -136,7 +136,7 @@ fn a_pipeline_that_outlasts_the_stop_gets_all_its_replies() {
         scope.spawn(|| replies.extend(std::iter::from_fn(|| client.try_reply().ok())));
         nodes.cluster.stop(master);
     });
-    assert_eq!(replies.len(), 2 * WRITES);
+    assert_eq!(replies.len(), 2 * WRITES, "{}", nodes.cluster.log(master));
     assert_eq!(replies[2 * WRITES - 2], "-TRYAGAIN nothing was changed: the node stops\r\n");
     let count = |begin: &str| replies.iter().filter(|it| it.starts_with(begin)).count();
     let stored = words(&Client::new(nodes.cluster.port(others(master)[0])).insist("GET n"));

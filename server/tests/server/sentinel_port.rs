@@ -1,10 +1,11 @@
 //! The port for Sentinel alone. Some tests send the requests of a library that CI cannot install.
 
 use std::net::Shutdown;
+use std::path::Path;
 use std::thread;
 
 use crate::client::{Client, request};
-use crate::cluster::{Cluster, eventually, free_port};
+use crate::cluster::{Cluster, QUORATE, eventually, free_port};
 use crate::links::Links;
 
 /// Three nodes of the cluster `shop`, with ports for Sentinel.
@@ -32,9 +33,14 @@ pub(crate) fn others(id: u64) -> [u64; 2] {
 impl Sentinels {
     /// An empty password is none.
     pub(crate) fn start(password: &'static str) -> Sentinels {
+        Sentinels::start_with(Path::new(QUORATE), password)
+    }
+
+    pub(crate) fn start_with(program: &Path, password: &'static str) -> Sentinels {
         let mut cluster = Cluster::plan_founding("shop", &[1, 2, 3]);
         let (ports, links) = ([(); 3].map(|()| free_port()), Links::between(&mut cluster));
         for (id, port) in (1..).zip(ports) {
+            cluster.use_program(id, program);
             cluster.add_arguments(id, &["--sentinel", &format!("127.0.0.1:{port}")]);
             if !password.is_empty() {
                 cluster.set_shell(id, &format!("export QUORATE_PASSWORD={password}"));

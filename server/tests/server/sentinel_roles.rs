@@ -1,11 +1,12 @@
-//! Each node has the role that a Sentinel has given it, but only for the machines that have asked.
+//! Each node has the role that a Sentinel has given it, but only for the machines that have asked for the replicas.
+//! The events at the port for data follow the master that each machine gets there.
 
 use crate::client::Client;
 use crate::cluster::{Cluster, eventually, free_port};
 use crate::sentinel_port::{Sentinels, others, words};
 
 /// The roles in `ROLE`, `INFO` and `HELLO`.
-fn roles(nodes: &Sentinels, machine: u8, id: u64) -> String {
+pub(crate) fn roles(nodes: &Sentinels, machine: u8, id: u64) -> String {
     let mut client = Client::from_machine(machine, nodes.cluster.port(id));
     let after = |reply: String, mark: &str| {
         words(&reply).split_once(mark).unwrap().1.split(' ').next().unwrap().to_owned()
@@ -14,13 +15,13 @@ fn roles(nodes: &Sentinels, machine: u8, id: u64) -> String {
     questions.map(|(question, mark)| after(client.call(question), mark)).join(" ")
 }
 
-fn await_roles(nodes: &Sentinels, machine: u8, id: u64, expected: &str) {
+pub(crate) fn await_roles(nodes: &Sentinels, machine: u8, id: u64, expected: &str) {
     let what = format!("node {id} says {expected} to machine {machine}");
     eventually(&what, || (roles(nodes, machine, id) == expected).then_some(()));
 }
 
 /// Returns the master, the leader and the third node.
-fn let_a_replica_lead(nodes: &Sentinels) -> [u64; 3] {
+pub(crate) fn let_a_replica_lead(nodes: &Sentinels) -> [u64; 3] {
     let master = nodes.master(&[1, 2, 3]);
     let [leader, third] = others(master);
     nodes.cluster.operate(1, &["transfer", &leader.to_string()]);
@@ -65,11 +66,75 @@ fn the_port_for_data_names_the_leader_and_the_roles_agree_also_after_a_restart()
         (named == nodes.place(leader)).then_some(())
     });
     await_roles(&nodes, 2, leader, "master master master");
-    await_roles(&nodes, 2, third, "slave slave replica");
+    await_roles(&nodes, 2, third, "slave master master");
+    await_roles(&nodes, 1, third, "slave slave replica");
     nodes.cluster.stop(third);
     nodes.cluster.start(third);
-    nodes.wait_until_whole();
-    await_roles(&nodes, 2, third, "slave slave replica");
+    nodes.cluster.wait_until_ready(third);
+    await_roles(&nodes, 2, third, "slave master master");
+    await_roles(&nodes, 1, third, "slave slave replica");
+}
+
+/// A Sentinel client at the port for data. It asks for the master once, and then follows the events.
+struct EventFollower {
+    machine: u8,
+    port: u16,
+    subscriber: Client,
+    master: String,
+}
+
+impl EventFollower {
+    fn start(nodes: &Sentinels, machine: u8, id: u64, master: u64) -> EventFollower {
+        let port = nodes.cluster.port(id);
+        let mut subscriber = Client::from_machine(machine, port);
+        subscriber.insist("SUBSCRIBE +switch-master");
+
+        let mut follower = EventFollower { machine, port, subscriber, master: nodes.place(master) };
+        follower.await_master(nodes, master);
+        follower
+    }
+
+    /// Waits until the events and a new question both give this master.
+    fn await_master(&mut self, nodes: &Sentinels, master: u64) {
+        eventually(&format!("machine {} follows node {master}", self.machine), || {
+            let mut asker = Client::from_machine(self.machine, self.port);
+            let named = words(&asker.call("SENTINEL GET-MASTER-ADDR-BY-NAME shop"));
+            self.read_events();
+            (named == nodes.place(master) && named == self.master).then_some(())
+        });
+    }
+
+    fn read_events(&mut self) {
+        self.subscriber.send("PING\r\n");
+        loop {
+            let event = words(&self.subscriber.reply());
+            let Some(places) = event.strip_prefix("message +switch-master shop ") else { return };
+            self.master = places.splitn(3, ' ').last().unwrap().to_owned();
+        }
+    }
+}
+
+#[test]
+fn the_events_at_the_port_for_data_follow_the_master_that_a_machine_is_told() {
+    let nodes = Sentinels::start("");
+    let [master, leader, third] = let_a_replica_lead(&nodes);
+    Client::from_machine(3, nodes.ports[0]).call("SENTINEL REPLICAS shop");
+    let mut reader = EventFollower::start(&nodes, 3, third, master);
+    let mut plain = EventFollower::start(&nodes, 2, third, leader);
+    let mut later_reader = EventFollower::start(&nodes, 4, third, leader);
+
+    Client::from_machine(2, nodes.ports[0]).call("SENTINEL GET-MASTER-ADDR-BY-NAME shop");
+    Client::from_machine(4, nodes.ports[0]).call("SENTINEL REPLICAS shop");
+    later_reader.await_master(&nodes, master);
+
+    nodes.cluster.operate(1, &["transfer", &third.to_string()]);
+    plain.await_master(&nodes, third);
+    reader.await_master(&nodes, master);
+
+    nodes.cluster.signal(master, "STOP");
+    reader.await_master(&nodes, nodes.master(&[leader, third]));
+    later_reader.await_master(&nodes, nodes.master(&[leader, third]));
+    plain.await_master(&nodes, nodes.cluster.leader(third));
 }
 
 #[test]

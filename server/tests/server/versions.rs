@@ -2,11 +2,17 @@
 //! it in `QUORATE_PREVIOUS`.
 
 use std::path::{Path, PathBuf};
+use std::process::Command;
 
 use crate::client::{Client, request};
+use crate::client_kinds::{
+    ask_all_but_the_replicas, check_plain_clients, check_reader, check_shared_connections,
+};
 use crate::cluster::{Cluster, QUORATE, eventually, has};
 use crate::every_command;
 use crate::load::Load;
+use crate::sentinel_port::Sentinels;
+use crate::sentinel_roles::roles;
 
 fn released() -> Option<PathBuf> {
     let program = std::env::var_os("QUORATE_PREVIOUS").map(PathBuf::from);
@@ -131,6 +137,57 @@ fn a_rolling_upgrade_under_load_loses_no_write() {
     cluster.start(4);
     cluster.wait_until_ready(4);
     Client::new(cluster.port(4)).check(&[("GET w0:0", "$1\r\n0")]);
+}
+
+#[test]
+fn a_rolling_upgrade_serves_each_kind_of_client() {
+    let Some(released) = released() else { return };
+    let help = Command::new(&released).args(["serve", "--help"]).output().unwrap().stdout;
+    if !String::from_utf8_lossy(&help).contains("--sentinel") {
+        println!("this release has no port for Sentinel");
+        return;
+    }
+    let mut nodes = Sentinels::start_with(&released, "");
+    let mut asked = ask_all_but_the_replicas(&nodes, 3, 10);
+
+    for id in 1..=3 {
+        replace(&mut nodes.cluster, id, Path::new(QUORATE));
+        nodes.wait_until_whole();
+        check_shared_connections(&mut nodes, |_| id);
+
+        let upgraded = Vec::from_iter(1..=id);
+        let first_machine = 30 * id as u8;
+        asked.extend(ask_all_but_the_replicas(&nodes, id, first_machine + 1));
+        upgraded.iter().for_each(|id| check_plain_clients(&nodes, *id, &asked));
+        check_reader(&nodes, first_machine, id, &upgraded);
+        if id == 1 {
+            an_old_node_hears_of_sentinel_clients(&nodes, 1, 2);
+        }
+    }
+}
+
+/// Machine 2 asks the new node. The old node must treat it as it treats a machine that has asked itself.
+fn an_old_node_hears_of_sentinel_clients(nodes: &Sentinels, new: u64, old: u64) {
+    // Release 5 listens only while it leads.
+    nodes.cluster.operate(new, &["transfer", &old.to_string()]);
+    Client::from_machine(2, nodes.ports[new as usize - 1]).call("SENTINEL REPLICAS shop");
+    // Machine 1 has asked each node for the replicas.
+    eventually("the old node shows both readers one role", || {
+        (roles(nodes, 2, old) == roles(nodes, 1, old)).then_some(())
+    });
+
+    eventually("the old node sends the machine away while it is cut off", || {
+        nodes.links.cut_off(old);
+        let mut client = Client::from_machine(2, nodes.cluster.port(old));
+        let is_sent_away = eventually("the old node refuses a read", || {
+            let reply = client.call("GET a");
+            reply.starts_with('-').then(|| reply.starts_with("-READONLY"))
+        });
+        nodes.links.cut_off(0);
+        nodes.cluster.wait_until_ready(old);
+        nodes.wait_until_whole();
+        is_sent_away.then_some(())
+    });
 }
 
 /// The old node is a learner, so the new one still answers if the old one stops.
