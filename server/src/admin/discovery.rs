@@ -20,36 +20,62 @@ use crate::serve::sentinel::{ClientAddress, Discovery, MemberCounts};
 /// The time between two looks at the members and their connections.
 const LOOK: Duration = Duration::from_millis(250);
 
+/// What this node knows of the other members' addresses for clients.
+#[derive(Default)]
+struct AddressSearch {
+    /// With the run of the member that gave the address.
+    known: BTreeMap<NodeId, (Incarnation, String)>,
+    /// The run of each member whose answer is awaited.
+    asked: BTreeMap<NodeId, Incarnation>,
+    questions: JoinSet<(NodeId, Option<String>)>,
+}
+
+impl AddressSearch {
+    fn take_answers(&mut self) {
+        while let Some(Ok((id, answer))) = self.questions.try_join_next() {
+            if let (Some(run), Some(address)) = (self.asked.remove(&id), answer) {
+                self.known.insert(id, (run, address));
+            }
+        }
+    }
+
+    /// Whether the member is connected, and has given its address in its present run. Asks it otherwise.
+    fn refresh(&mut self, admin: &Arc<Admin>, id: NodeId, link: Option<&LinkState>) -> bool {
+        let Some(&LinkState::Connected(run)) = link else { return false };
+
+        let is_current = self.known.get(&id).is_some_and(|(known, _)| *known == run);
+        if !is_current && !self.asked.contains_key(&id) {
+            self.asked.insert(id, run);
+            self.questions.spawn(Arc::clone(admin).ask_address(id));
+        }
+        is_current
+    }
+}
+
 impl Admin {
     /// Runs until the node stops. A member's address changes only at its start, so each run is asked once.
     pub(crate) async fn discover_members(self: Arc<Admin>) {
-        let mut known = BTreeMap::<NodeId, (Incarnation, String)>::new();
-        let (mut asked, mut questions) = (BTreeMap::new(), JoinSet::new());
+        let mut search = AddressSearch::default();
         while let Ok(status) = self.node.status().await {
-            while let Some(Ok((id, answer))) = questions.try_join_next() {
-                known.extend(asked.remove(&id).zip(answer).map(|it| (id, it)));
-            }
-            known.retain(|id, _| status.configuration.is_member(*id));
-            let (peers, old_copies) = (self.network.status().peers, self.node.old_copies());
+            search.take_answers();
+            search.known.retain(|id, _| status.configuration.is_member(*id));
+
+            let peers = self.network.status().peers;
+            let old_copies = self.node.old_copies();
             let own = ClientAddress { address: self.clients.clone(), is_up: true };
             let mut members = BTreeMap::from([(status.id, own)]);
             for id in status.configuration.members().filter(|id| *id != status.id) {
-                let run = peers.get(&id).and_then(|peer| match peer.link {
-                    LinkState::Connected(run) => Some(run),
-                    _ => None,
-                });
-                let is_current = known.get(&id).is_some_and(|(known, _)| Some(*known) == run);
-                if let Some(run) = run.filter(|_| !is_current && !asked.contains_key(&id)) {
-                    asked.insert(id, run);
-                    questions.spawn(Arc::clone(&self).ask_address(id));
-                }
+                let is_current = search.refresh(&self, id, peers.get(&id).map(|peer| &peer.link));
                 let is_up = is_current && !old_copies.contains(&id);
-                let address = known.get(&id).map(|(_, address)| address.clone());
-                members.extend(address.map(|address| (id, ClientAddress { address, is_up })));
+                if let Some((_, address)) = search.known.get(&id) {
+                    members.insert(id, ClientAddress { address: address.clone(), is_up });
+                }
             }
+
             let is_member = status.configuration.is_member(status.id) && !self.node.is_removed();
             let all = if is_member { status.configuration.members().count() } else { 0 };
             let unreachable = all.saturating_sub(members.values().filter(|it| it.is_up).count());
+
             self.proposals.discovery.counts.send_replace(MemberCounts { all, unreachable });
             self.proposals.discovery.members.send_replace(members);
             self.proposals.announce_masters();
@@ -63,16 +89,19 @@ impl Admin {
         let mut changes = seekers.changes.subscribe();
         let mut told = BTreeMap::new();
         let mut questions = JoinSet::new();
+
         loop {
             let _ = timeout(LOOK, changes.changed()).await;
             let count = *changes.borrow_and_update();
             if seekers.addresses().is_empty() {
                 continue;
             }
+
             let view = self.node.view();
             let mut peers = self.network.status().peers;
             peers.retain(|id, _| members.borrow().contains_key(id));
             told.retain(|id, _| peers.contains_key(id));
+
             for (id, peer) in peers {
                 let LinkState::Connected(run) = peer.link else { continue };
                 // A node of release 5 listens only while it leads.
@@ -81,6 +110,7 @@ impl Admin {
                     questions.spawn(Arc::clone(&self).tell_seekers(id));
                 }
             }
+
             let end = Instant::now() + SHARING;
             while let Ok(Some(Ok(untold))) = timeout_at(end, questions.join_next()).await {
                 told.retain(|id, _| Some(*id) != untold);
@@ -101,7 +131,11 @@ impl Admin {
             }
             Ok(())
         };
-        (!matches!(timeout(PATIENCE, tell).await, Ok(Ok(())))).then_some(id)
+
+        match timeout(PATIENCE, tell).await {
+            Ok(Ok(())) => None,
+            _ => Some(id),
+        }
     }
 
     /// The list of Sentinel clients for this release, for release 6, and for a leader of release 5.

@@ -71,6 +71,7 @@ impl MasterChoice {
             Some(Fitness::Declines) => nodes.keys().copied().find(serves),
             _ => Some(leader).filter(serves),
         };
+
         let has_master = self.naming.is_some_and(|it| serves(&it.node));
         let has_heard_all = nodes.values().all(|it| *it != Fitness::Unheard);
         !has_master && has_heard_all && successor == Some(self.me)

@@ -78,24 +78,33 @@ impl Admin {
         let choice = MasterChoice::new(self.node.id().0);
         let mut survey =
             SentinelSurvey { choice, nodes: BTreeMap::new(), questions: JoinSet::new(), patience };
+
         while let Ok(status) = self.node.status().await {
             let end = Instant::now() + ROUND;
             survey.ask(&self, status.configuration.members().collect());
             survey.collect(&self, end).await;
             survey.choose(&self).await;
-            let naming = survey.choice.naming();
-            let before = self.naming.0.send_replace(naming);
-            if let Some(Naming { epoch, node }) = naming.filter(|_| naming != before) {
-                info!(master = node, epoch, "the port for Sentinel names this master");
-            }
-            // While a majority answers, a long election is no reason to send clients away.
+
+            self.share_naming(survey.choice.naming());
             let voters = &status.configuration.voters;
             let quorum = voters.len() / 2 + 1;
-            let has_cluster = !self.proposals.discovery.seekers.is_lost()
-                || voters.iter().filter(|id| survey.hears(**id)).count() >= quorum;
+            let answering = voters.iter().filter(|id| survey.hears(**id)).count();
+
+            // While a majority answers, a long election is no reason to send clients away.
+            let has_cluster = answering >= quorum || !self.proposals.discovery.seekers.is_lost();
             let is_member = self.proposals.refuse_if_removed().is_ok();
-            port.show(survey.view(quorum).filter(|_| has_cluster && is_member));
+            port.show(if has_cluster && is_member { survey.view(quorum) } else { None });
+
             sleep_until(end).await;
+        }
+    }
+
+    fn share_naming(&self, naming: Option<Naming>) {
+        let before = self.naming.0.send_replace(naming);
+        if naming != before
+            && let Some(Naming { epoch, node }) = naming
+        {
+            info!(master = node, epoch, "the port for Sentinel names this master");
         }
     }
 
@@ -107,9 +116,12 @@ impl Admin {
         let discovery = &self.proposals.discovery;
         let port =
             discovery.port.as_ref().ok_or_else(|| Refused::conflict("no port for Sentinel"))?;
-        let (serves, seekers) = (self.proposals.serves(), discovery.seekers.addresses());
-        let known =
-            seekers.iter().rposition(|(it, _)| Some(*it) == last_seeker).map_or(0, |at| at + 1);
+        let serves = self.proposals.serves();
+
+        let seekers = discovery.seekers.addresses();
+        let last_known = seekers.iter().rposition(|(it, _)| Some(*it) == last_seeker);
+        let known = last_known.map_or(0, |at| at + 1);
+
         Ok(SentinelReport {
             clients: self.clients.clone(),
             sentinel: port.address.clone(),
@@ -130,6 +142,7 @@ impl SentinelSurvey {
         let removed = master.filter(|id| !ids.contains(id));
         ids.extend(removed);
         self.nodes.retain(|id, _| ids.contains(id));
+
         for id in ids {
             let node = self.nodes.entry(id).or_default();
             node.idle_rounds = node.idle_rounds.saturating_add(1);
@@ -138,8 +151,10 @@ impl SentinelSurvey {
             if node.is_asked || Some(id) == removed {
                 continue;
             }
+
             node.is_asked = true;
-            let (admin, request) = (Arc::clone(admin), AdminRequest::Sentinel(node.last_seeker));
+            let admin = Arc::clone(admin);
+            let request = AdminRequest::Sentinel(node.last_seeker);
             self.questions.spawn(async move {
                 let answer = timeout(PATIENCE, admin.ask(id, &request)).await;
                 (id, answer.unwrap_or_else(|late| Err(Refused::unavailable(late))))
@@ -168,6 +183,7 @@ impl SentinelSurvey {
         if next == self.choice {
             return;
         }
+
         // A leader that is cut off must not take over.
         if let Ok(Ok(_)) = timeout(PATIENCE, admin.node.read(ReadLevel::ReadIndex)).await {
             self.choice = next;
@@ -175,20 +191,22 @@ impl SentinelSurvey {
     }
 
     fn hears(&self, id: NodeId) -> bool {
-        self.nodes
-            .get(&id)
-            .filter(|it| it.report.as_ref().is_none_or(|it| !it.is_shut_out))
-            .is_some_and(|it| !it.is_unreachable && it.silent_rounds <= self.patience)
+        let Some(node) = self.nodes.get(&id) else { return false };
+        let is_shut_out = node.report.as_ref().is_some_and(|it| it.is_shut_out);
+        !is_shut_out && !node.is_unreachable && node.silent_rounds <= self.patience
     }
 
     /// `None` if there is no master, or if its address is unknown.
     fn view(&self, quorum: usize) -> Option<SentinelView> {
         let naming = self.choice.naming()?;
-        let (mut nodes, mut is_agreed) = (BTreeMap::new(), true);
+
+        let mut nodes = BTreeMap::new();
+        let mut is_agreed = true;
         for (id, node) in &self.nodes {
             let Some(report) = &node.report else { continue };
             let serves = node.fitness(self.patience) == Fitness::Serves;
             is_agreed &= !serves || report.naming == Some(naming);
+
             let data = ClientAddress { address: report.clients.clone(), is_up: serves };
             let sentinel =
                 ClientAddress { address: report.sentinel.clone(), is_up: self.hears(*id) };
@@ -203,15 +221,13 @@ impl SentinelSurvey {
                 },
             );
         }
-        let (master, epoch) = (NodeId(naming.node), naming.epoch);
-        nodes.contains_key(&master).then_some(SentinelView {
-            master,
-            epoch,
-            is_agreed,
-            quorum,
-            down_after: ROUND * self.patience,
-            nodes,
-        })
+
+        let master = NodeId(naming.node);
+        if !nodes.contains_key(&master) {
+            return None;
+        }
+        let down_after = ROUND * self.patience;
+        Some(SentinelView { master, epoch: naming.epoch, is_agreed, quorum, down_after, nodes })
     }
 }
 
@@ -219,13 +235,15 @@ impl WatchedSentinel {
     fn note(&mut self, answer: Result<SentinelReport, Refused>) {
         self.is_asked = false;
         self.is_unreachable = matches!(answer, Err(Refused(StatusCode::MISDIRECTED_REQUEST, _)));
+
         match answer {
             Ok(report) => {
                 if report.serves {
                     self.idle_rounds = 0;
                 }
                 self.last_seeker = report.seekers.last().copied().or(self.last_seeker);
-                (self.declines, self.silent_rounds) = (report.has_resigned, 0);
+                self.declines = report.has_resigned;
+                self.silent_rounds = 0;
                 self.report = Some(report);
             }
             // An older version answers like a node without the port.

@@ -64,11 +64,13 @@ impl ClientAccess {
 
     /// Clients that are connected stay. After an error, the old password and certificate stay too.
     pub(crate) fn reload(&self, files: &AccessFiles) -> Result<(), CommandError> {
-        let (mut read, old) = (files.read()?, self.now());
+        let mut read = files.read()?;
+        let old = self.now();
         if old.has_valid_certificate() && !read.has_valid_certificate() {
             warn!("the old certificate for clients stays, because it is still valid");
             read.tls = old.tls;
         }
+
         *self.0.write().unwrap_or_else(PoisonError::into_inner) = read;
         Ok(())
     }
@@ -115,20 +117,24 @@ impl ClientCredentials {
 
 impl AccessFiles {
     fn read(&self) -> Result<ClientCredentials, CommandError> {
-        let password = match &self.password_file {
-            Some(file) => {
-                let text = std::fs::read(file).map_err(|it| {
-                    format!("cannot read the password file {}: {it}", file.display())
-                })?;
-                Some(digests(&text, &file.display().to_string())?)
-            }
-            None => std::env::var_os(VARIABLE)
-                .map(|it| digests(&it.into_vec(), VARIABLE).map_err(WrongSetting))
-                .transpose()?,
+        let password = self.read_password()?;
+        let tls = match (&self.clients_certificate, &self.clients_key) {
+            (Some(chain), Some(key)) => Some(Arc::new(read_tls(chain, key)?)),
+            _ => None,
         };
-        let files = self.clients_certificate.as_deref().zip(self.clients_key.as_deref());
-        let tls = files.map(|(chain, key)| read_tls(chain, key)).transpose()?.map(Arc::new);
         Ok(ClientCredentials { password, tls })
+    }
+
+    fn read_password(&self) -> Result<Option<Arc<[blake3::Hash]>>, CommandError> {
+        if let Some(file) = &self.password_file {
+            let source = file.display().to_string();
+            let text = std::fs::read(file)
+                .map_err(|error| format!("cannot read the password file {source}: {error}"))?;
+            return Ok(Some(digests(&text, &source)?));
+        }
+
+        let Some(text) = std::env::var_os(VARIABLE) else { return Ok(None) };
+        Ok(Some(digests(&text.into_vec(), VARIABLE).map_err(WrongSetting)?))
     }
 }
 
@@ -136,9 +142,14 @@ impl AccessFiles {
 fn digests(text: &[u8], source: &str) -> Result<Arc<[blake3::Hash]>, String> {
     let text = text.strip_prefix("\u{feff}".as_bytes()).unwrap_or(text);
     let mut passwords: Vec<&[u8]> = text.split(|byte| b"\r\n".contains(byte)).collect();
+
     // Release 5 accepts a password that consists of spaces.
     let has_word = !text.trim_ascii().is_empty();
-    passwords.retain(|line| !if has_word { line.trim_ascii() } else { line }.is_empty());
+    passwords.retain(|line| !line.is_empty());
+    if has_word {
+        passwords.retain(|line| !line.trim_ascii().is_empty());
+    }
+
     let is_valid = |password: &&[u8]| password.len() <= LONGEST_PASSWORD && !password.contains(&0);
     if !(1..=MOST_PASSWORDS).contains(&passwords.len()) || !passwords.iter().all(is_valid) {
         return Err(format!(
@@ -152,7 +163,9 @@ fn digests(text: &[u8], source: &str) -> Result<Arc<[blake3::Hash]>, String> {
             "each of the two lines is a password: remove the old one once no client uses it"
         );
     }
-    let forms = |password: &[u8]| {
+
+    let mut digests = Vec::new();
+    for password in passwords {
         let trimmed = if has_word { password.trim_ascii() } else { password };
         if trimmed != password {
             warn!(
@@ -160,9 +173,9 @@ fn digests(text: &[u8], source: &str) -> Result<Arc<[blake3::Hash]>, String> {
                 "the password begins or ends with a space, so clients may give it with or without that"
             );
         }
-        [password, trimmed].map(blake3::hash)
-    };
-    Ok(passwords.into_iter().flat_map(forms).collect())
+        digests.extend([password, trimmed].map(blake3::hash));
+    }
+    Ok(digests.into())
 }
 
 /// A wrong date is no error: the cluster needs this node, and some clients verify no certificate.
@@ -172,13 +185,17 @@ fn read_tls(chain: &Path, key: &Path) -> Result<ClientTls, CommandError> {
     let certificates = certificates.ok().filter(|all| !all.is_empty());
     let certificates = certificates
         .ok_or(format!("{} holds no certificate in the PEM format", chain.display()))?;
-    let (own, expires) = (certificates[0].clone(), certificate::expiry(&certificates));
+
+    let own = certificates[0].clone();
+    let expires = certificate::expiry(&certificates);
     if let Some(why) = certificate::wrong_date(&own) {
         warn!("clients would refuse the --clients-certificate {}: {why}", chain.display());
     }
+
     let private = PrivateKeyDer::from_pem_slice(&read_pem(key)?).map_err(|_| {
         format!("{} holds no unencrypted private key in the PEM format", key.display())
     })?;
+
     #[allow(deprecated, reason = "docs/internals/dependencies.md says why TLS stays with ring")]
     let builder = ServerConfig::builder_with_provider(Arc::new(crypto::ring::default_provider()));
     let config = builder.with_safe_default_protocol_versions()?.with_no_client_auth();

@@ -29,9 +29,10 @@ pub(crate) fn are_logged(node: &Handle) -> bool {
 pub(crate) fn check_founders(site: &Site) -> Result<(), CommandError> {
     let Begin::Found(founders) = &site.begin else { return Ok(()) };
     let address = |id: &NodeId| site.peers.of(*id).map(|it| it.to_ascii_lowercase());
-    let pairs =
+
+    let mut pairs =
         founders.iter().flat_map(|one| founders.range(..one).map(move |other| (other, one)));
-    match pairs.into_iter().find(|(one, other)| address(one) == address(other)) {
+    match pairs.find(|(one, other)| address(one) == address(other)) {
         Some((one, other)) if !DiskStorage::is_at(&site.directory) => Err(WrongSetting(format!(
             "nodes {one} and {other} have the same address in --members: give each node its own"
         ))
@@ -47,9 +48,12 @@ pub(crate) fn remembered(data: &Path) -> Result<Vec<MemberAddress>, CommandError
         Err(error) if error.kind() == std::io::ErrorKind::NotFound => return Ok(Vec::new()),
         text => text.map_err(|error| format!("cannot read {}: {error}", file.display()))?,
     };
-    let member =
-        |line: &str| Ok(line.parse().map_err(|error| format!("{}: {error}", file.display()))?);
-    text.lines().map(member).collect()
+
+    let mut members = Vec::new();
+    for line in text.lines() {
+        members.push(line.parse().map_err(|error| format!("{}: {error}", file.display()))?);
+    }
+    Ok(members)
 }
 
 /// Gives the library these addresses, and then each one that the log names.
@@ -59,6 +63,7 @@ pub(crate) async fn import(
     network: Arc<TcpTransport>,
 ) {
     remembered.iter().for_each(|member| network.import_address(member.id, &member.address));
+
     let mut nodes = store.watch_nodes();
     loop {
         let logged = Arc::clone(&nodes.borrow_and_update());
@@ -74,6 +79,7 @@ pub(crate) async fn announce(proposals: Arc<Proposals>, own: String) {
     let id = proposals.node.id().0;
     let is_missing =
         || are_logged(&proposals.node) && proposals.store.nodes().get(&id) != Some(&own);
+
     while is_missing() {
         // A node that has just started does not know yet what the log says.
         if proposals.catch_up(&Caller::server()).await.is_ok() && is_missing() {
@@ -90,13 +96,14 @@ pub(crate) async fn announce(proposals: Arc<Proposals>, own: String) {
 /// have only that. A listener on all addresses of the machine gets the host of `fallback`.
 pub(crate) fn reachable(listening: SocketAddr, typed: &str, fallback: &str) -> String {
     let is_everywhere = listening.ip().is_unspecified();
-    match if is_everywhere { fallback } else { typed }.rsplit_once(':') {
-        Some((host, _))
-            if is_everywhere || typed.parse::<SocketAddr>().is_err() && !host.contains(':') =>
-        {
-            format!("{host}:{}", listening.port())
-        }
-        _ => listening.to_string(),
+    let source = if is_everywhere { fallback } else { typed };
+    let Some((host, _)) = source.rsplit_once(':') else { return listening.to_string() };
+
+    let is_name = typed.parse::<SocketAddr>().is_err() && !host.contains(':');
+    if is_everywhere || is_name {
+        format!("{host}:{}", listening.port())
+    } else {
+        listening.to_string()
     }
 }
 

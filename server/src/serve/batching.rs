@@ -20,16 +20,22 @@ impl Connection {
     /// The operations of the store with which the requests begin. If they begin with scripts, there are ends
     /// but no operations. The same holds if they keep changing between commands, scripts and transactions.
     pub(super) fn batch<'a>(&mut self, requests: &'a [u8]) -> RequestBatch<'a> {
-        let (mut batch, mut at) = (RequestBatch::default(), 0);
+        let mut batch = RequestBatch::default();
         if requests.is_empty() {
             return batch;
         }
-        let (data, level) = (self.proposals.store.now(), self.proposals.node.level());
+
+        let data = self.proposals.store.now();
+        let level = self.proposals.node.level();
         let mut cost = BatchCost::new(&data, self.database, level, self.written);
+        let mut at = 0;
+
         for request in commands::known(requests) {
-            let (is_local, has_operations) = (is_local(&request), !batch.operations.is_empty());
+            let is_local = is_local(&request);
+            let has_operations = !batch.operations.is_empty();
             let may_mix = request.command.name == "MULTI"
                 || !matches!(request.parsed, ParsedCommand::Connection);
+
             match request.parsed {
                 // The log has `SELECT` from level 2 on.
                 _ if is_local && (!has_operations || level < 2) => break,
@@ -54,10 +60,12 @@ impl Connection {
                 },
                 _ => break,
             }
+
             at += request.length;
             batch.ends.push((request.command, at));
             batch.has_local |= is_local;
         }
+
         if !batch.operations.is_empty() {
             self.written = cost.writes();
         }
@@ -80,6 +88,7 @@ impl Connection {
                 operations = left;
                 (reply, replies) = replies.split_at(reply_length(replies));
             }
+
             match is_local(&request) {
                 true => self.answer_alone(request.command, &request.words[1..]),
                 false => self.replies.bytes.extend_from_slice(reply),

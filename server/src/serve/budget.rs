@@ -7,6 +7,8 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use tokio::sync::Notify;
 
+use crate::store::waiting::ClientRoom;
+
 /// The most bytes that one client may hold.
 pub(super) const MOST_PER_CLIENT: usize = 256 << 20;
 
@@ -54,8 +56,12 @@ impl ClientBudget {
 
     /// The caller must [close](ClientAccount::close) the account.
     pub(super) fn open(self: &Arc<Self>, id: u64) -> Arc<ClientAccount> {
-        let (budget, held) = (Arc::clone(self), Mutex::new(Some([0; 4])));
-        let account = Arc::new(ClientAccount { id, budget, held, evicted: Notify::new() });
+        let account = Arc::new(ClientAccount {
+            id,
+            budget: Arc::clone(self),
+            held: Mutex::new(Some([0; 4])),
+            evicted: Notify::new(),
+        });
         lock(&self.accounts).insert(id, Arc::clone(&account));
         account
     }
@@ -81,20 +87,30 @@ impl ClientAccount {
             if bytes == before {
                 return true;
             }
+
             let total = held.iter().sum::<usize>() - before + bytes;
-            let fits = |used: usize| {
+            let update = |used: usize| {
                 let used = used - before + bytes;
-                (bytes <= before || used <= budget.most && total <= MOST_PER_CLIENT).then_some(used)
+                let fits = used <= budget.most && total <= MOST_PER_CLIENT;
+                if fits || bytes <= before { Some(used) } else { None }
             };
-            if budget.used.fetch_update(Relaxed, Relaxed, fits).is_ok() {
+            if budget.used.fetch_update(Relaxed, Relaxed, update).is_ok() {
                 held[purpose as usize] = bytes;
                 return true;
             }
+
+            // The search for the largest account locks this one too.
             drop(guard);
             if total > MOST_PER_CLIENT || !budget.evict_above(total) {
                 return false;
             }
         }
+    }
+
+    /// [`ClientAccount::hold`] for the store, which knows no accounts.
+    pub(super) fn room_for(self: &Arc<Self>, purpose: Holding) -> ClientRoom {
+        let account = Arc::clone(self);
+        Arc::new(move |bytes| account.hold(purpose, bytes))
     }
 
     /// Waits until another client has needed this one's memory.

@@ -13,52 +13,64 @@ pub(super) fn describe(
     words: &[&[u8]],
     replies: &mut RespReplies,
 ) -> Result<(), ErrorReply> {
-    let all = || COMMANDS.iter().filter(|command| !command.name.contains('|'));
-    let asked = || match words {
-        [] => Ok(all().map(Some).collect::<Vec<_>>()),
-        _ if words.len() > MOST_NAMES => {
-            Err(format!("ERR ask about at most {MOST_NAMES} commands"))
-        }
-        _ => Ok(words
-            .iter()
-            .map(|word| COMMANDS.iter().find(|it| it.name.as_bytes().eq_ignore_ascii_case(word)))
-            .collect()),
-    };
     match name {
-        "COMMAND|COUNT" => replies.integer(all().count() as i64),
+        "COMMAND|COUNT" => replies.integer(main_commands().count() as i64),
         "COMMAND|LIST" if !words.is_empty() => return Err(SYNTAX.to_owned()),
         "COMMAND|LIST" => {
             replies.array(COMMANDS.len());
             COMMANDS.iter().for_each(|command| replies.bulk(command.name.to_lowercase()));
         }
         "COMMAND|HELP" => lines(subcommands("COMMAND").map(CommandSpec::usage), replies),
-        "COMMAND|DOCS" => {
-            let known: Vec<_> = asked()?.into_iter().flatten().collect();
-            replies.map(known.len());
-            for command in known {
-                replies.bulk(command.name.to_lowercase());
-                replies.map(2);
-                let (usage, group) = (command.usage(), category(command));
-                ["summary", &usage, "group", group].iter().for_each(|text| replies.bulk(text));
-            }
+        "COMMAND|DOCS" => docs(words, replies)?,
+        "COMMAND|GETKEYS" => {
+            let (keys, _) = keys_of(words)?;
+            replies.array(keys.len());
+            keys.iter().for_each(|key| replies.bulk(key));
         }
-        "COMMAND|GETKEYS" | "COMMAND|GETKEYSANDFLAGS" => {
+        "COMMAND|GETKEYSANDFLAGS" => {
             let (keys, access) = keys_of(words)?;
             replies.array(keys.len());
             for key in keys {
-                if name == "COMMAND|GETKEYS" {
-                    replies.bulk(key);
-                } else {
-                    replies.array(2);
-                    replies.bulk(key);
-                    lines([if access == CommandAccess::Read { "RO" } else { "RW" }], replies);
-                }
+                replies.array(2);
+                replies.bulk(key);
+                lines([if access == CommandAccess::Read { "RO" } else { "RW" }], replies);
             }
         }
         _ => {
-            let asked = asked()?;
+            let asked = look_up(words)?;
             replies.array(asked.len());
             asked.into_iter().for_each(|command| info(command, replies));
+        }
+    }
+    Ok(())
+}
+
+fn main_commands() -> impl Iterator<Item = &'static CommandSpec> {
+    COMMANDS.iter().filter(|command| !command.name.contains('|'))
+}
+
+/// The command with each of these names, or all commands if there is no name.
+fn look_up(names: &[&[u8]]) -> Result<Vec<Option<&'static CommandSpec>>, ErrorReply> {
+    if names.is_empty() {
+        return Ok(main_commands().map(Some).collect());
+    }
+    if names.len() > MOST_NAMES {
+        return Err(format!("ERR ask about at most {MOST_NAMES} commands"));
+    }
+
+    let named = |name| COMMANDS.iter().find(|it| it.name.as_bytes().eq_ignore_ascii_case(name));
+    Ok(names.iter().copied().map(named).collect())
+}
+
+/// `COMMAND DOCS`.
+fn docs(names: &[&[u8]], replies: &mut RespReplies) -> Result<(), ErrorReply> {
+    let known: Vec<_> = look_up(names)?.into_iter().flatten().collect();
+    replies.map(known.len());
+    for command in known {
+        replies.bulk(command.name.to_lowercase());
+        replies.map(2);
+        for text in ["summary", &command.usage(), "group", category(command)] {
+            replies.bulk(text);
         }
     }
     Ok(())
@@ -70,17 +82,21 @@ fn info(command: Option<&CommandSpec>, replies: &mut RespReplies) {
     replies.array(10);
     replies.bulk(command.name.to_lowercase());
     replies.integer(command.arity as i64);
-    let access = match command.access {
-        CommandAccess::Read => Some(("readonly", "@read")),
-        CommandAccess::Write => Some(("write", "@write")),
-        CommandAccess::Other => None,
+
+    let (flag, access_category) = match command.access {
+        CommandAccess::Read => (Some("readonly"), Some("@read")),
+        CommandAccess::Write => (Some("write"), Some("@write")),
+        CommandAccess::Other => (None, None),
     };
-    let movable = command.name.starts_with("EVAL").then_some("movablekeys");
-    lines(access.map(|it| it.0).into_iter().chain(movable), replies);
+    let movable = if command.name.starts_with("EVAL") { Some("movablekeys") } else { None };
+    lines(flag.into_iter().chain(movable), replies);
     command.keys.iter().for_each(|position| replies.integer(*position as i64));
-    lines(access.map(|it| it.1), replies);
+    lines(access_category, replies);
+
+    // The command has no tips, and no specifications of keys.
     replies.array(0);
     replies.array(0);
+
     replies.array(subcommands(command.name).count());
     subcommands(command.name).for_each(|inner| info(Some(inner), replies));
 }
@@ -108,6 +124,7 @@ fn keys_of<'a>(words: &[&'a [u8]]) -> Result<(Vec<&'a [u8]>, CommandAccess), Err
     commands::named(words[0]).ok_or("ERR Invalid command specified")?;
     let command = commands::find(words)
         .map_err(|_| "ERR Invalid number of arguments specified for command")?;
+
     let keys = match (commands::parse(command, &words[1..]), command.keys) {
         (ParsedCommand::Script(script), _) => {
             script.inputs.unwrap_or_default().0.into_iter().map(|key| &key[..]).collect()

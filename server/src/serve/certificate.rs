@@ -49,7 +49,7 @@ pub(super) fn wrong_date(certificate: &CertificateDer<'_>) -> Option<String> {
     }
 }
 
-/// The verifier tells a date only when that date is violated.
+/// The verifier names the last valid date only in an error, so this asks it about the end of time.
 fn end(certificate: &CertificateDer<'_>) -> Option<u64> {
     match objection(certificate, UnixTime::since_unix_epoch(Duration::MAX))? {
         Error::CertExpired { not_after, .. } => Some(not_after.as_secs()),

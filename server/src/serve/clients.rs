@@ -39,6 +39,13 @@ pub(super) struct NewClient {
     pub(super) is_admitted: Arc<AtomicBool>,
 }
 
+/// A connection that was not admitted when the node last looked.
+struct Stranger {
+    task: AbortHandle,
+    address: IpAddr,
+    is_admitted: Arc<AtomicBool>,
+}
+
 /// Accepts clients until the server stops, then waits for their last replies.
 pub(crate) async fn accept(
     listener: TcpListener,
@@ -48,9 +55,11 @@ pub(crate) async fn accept(
     stop: Arc<PlannedStop>,
     most: usize,
 ) {
-    let (mut served, mut id) = (JoinSet::new(), 0);
+    let mut served = JoinSet::new();
+    let mut id = 0;
     // From the oldest on. Some have been admitted or have left since.
-    let mut strangers = VecDeque::<(AbortHandle, IpAddr, Arc<AtomicBool>)>::new();
+    let mut strangers = VecDeque::<Stranger>::new();
+
     loop {
         let (accepted, sentinel) = tokio::select! {
             biased;
@@ -61,35 +70,38 @@ pub(crate) async fn accept(
                 (accepted, proposals.discovery.port.clone())
             }
         };
-        let Ok((stream, from)) =
-            accepted.inspect_err(|error| warn!(%error, "cannot accept a client, trying again"))
-        else {
-            sleep(Duration::from_millis(100)).await;
-            continue;
+        let (stream, from) = match accepted {
+            Ok(accepted) => accepted,
+            Err(error) => {
+                warn!(%error, "cannot accept a client, trying again");
+                sleep(Duration::from_millis(100)).await;
+                continue;
+            }
         };
-        let (address, closed) = (from.ip().to_canonical(), &proposals.counters.closed);
+        let address = from.ip().to_canonical();
+
         if served.len() >= most || strangers.len() / 2 > most {
-            strangers
-                .retain(|(task, _, is_admitted)| !task.is_finished() && !is_admitted.load(Relaxed));
+            strangers.retain(|it| !it.task.is_finished() && !it.is_admitted.load(Relaxed));
         }
         if served.len() >= most {
+            let closed = &proposals.counters.closed;
             // Connections without the password must not keep out a client that has it.
-            let Some((oldest, stranger, _)) = strangers.pop_front() else {
+            let Some(oldest) = strangers.pop_front() else {
                 closed.note(address, CloseReason::TooManyClients, "the node has too many clients");
-                let refusal = b"-ERR max number of clients reached\r\n";
-                // The client may have gone.
-                let _ = stream.into_std().and_then(|mut stream| stream.write_all(refusal));
+                refuse(stream);
                 continue;
             };
+
             let why = "the node has too many clients, and this one has not given the password";
-            closed.note(stranger, CloseReason::TooManyClients, why);
-            oldest.abort();
+            closed.note(oldest.address, CloseReason::TooManyClients, why);
+            oldest.task.abort();
             served.join_next().await;
         }
+
         id += 1;
         proposals.counters.connections.fetch_add(1, Relaxed);
-        let is_admitted =
-            Arc::new(AtomicBool::new(!access.has_password() && access.tls().is_none()));
+        let is_open_port = !access.has_password() && access.tls().is_none();
+        let is_admitted = Arc::new(AtomicBool::new(is_open_port));
         let client = NewClient {
             id,
             address,
@@ -100,8 +112,10 @@ pub(crate) async fn accept(
             is_admitted: Arc::clone(&is_admitted),
         };
         // An error only means that the client has gone.
-        strangers.push_back((served.spawn(serve(stream, client)), address, is_admitted));
+        let task = served.spawn(serve(stream, client));
+        strangers.push_back(Stranger { task, address, is_admitted });
     }
+
     drop((listener, sentinel_listener));
     while served.join_next().await.is_some() {}
 }
@@ -110,33 +124,39 @@ async fn accept_at(listener: Option<&TcpListener>) -> Option<io::Result<(TcpStre
     Some(listener?.accept().await)
 }
 
+fn refuse(stream: TcpStream) {
+    let refusal = b"-ERR max number of clients reached\r\n";
+    // The client may have gone.
+    let _ = stream.into_std().and_then(|mut stream| stream.write_all(refusal));
+}
+
 async fn serve(stream: TcpStream, client: NewClient) -> io::Result<()> {
     stream.set_nodelay(true)?;
     SockRef::from(&stream).set_tcp_keepalive(&KEEPALIVE)?;
+
     let stream: Box<dyn ClientStream> = match client.access.tls() {
         None => Box::new(stream),
         Some(tls) => {
             let shaken = timeout(HANDSHAKE, Box::pin(tls.accept(stream))).await;
             let shaken = shaken.unwrap_or_else(|late| Err(late.into()));
-            Box::new(shaken.inspect_err(|error| {
-                client.proposals.counters.refused_handshakes.fetch_add(1, Relaxed);
-                let why = format!("the TLS handshake has failed: {error}");
-                match error.kind() {
-                    // The client has closed the connection, as a load balancer's check does.
-                    io::ErrorKind::UnexpectedEof | io::ErrorKind::ConnectionReset => {
-                        debug!("{why}")
-                    }
-                    _ => client.proposals.counters.closed.note(
-                        client.address,
-                        CloseReason::Handshake,
-                        &why,
-                    ),
-                }
-            })?)
+            Box::new(shaken.inspect_err(|error| note_failed_handshake(&client, error))?)
         }
     };
     client.is_admitted.store(!client.access.has_password(), Relaxed);
+
     let account = client.proposals.budget.open(client.id);
     let socket = ClientSocket::new(stream, Arc::clone(&account), Arc::clone(&client.is_admitted));
     connection::serve(socket, &account, client).await
+}
+
+fn note_failed_handshake(client: &NewClient, error: &io::Error) {
+    let counters = &client.proposals.counters;
+    counters.refused_handshakes.fetch_add(1, Relaxed);
+
+    let why = format!("the TLS handshake has failed: {error}");
+    match error.kind() {
+        // The client has closed the connection, as a load balancer's check does.
+        io::ErrorKind::UnexpectedEof | io::ErrorKind::ConnectionReset => debug!("{why}"),
+        _ => counters.closed.note(client.address, CloseReason::Handshake, &why),
+    }
 }

@@ -41,7 +41,9 @@ struct CloseTally {
 impl ClosedClients {
     pub(super) fn note(&self, client: IpAddr, reason: CloseReason, why: &str) {
         let Some(suppressed) = self.tallies()[reason as usize].add(Instant::now()) else { return };
-        let (is_planned, reason) = (reason == CloseReason::Stop, LABELS[reason as usize]);
+
+        let is_planned = reason == CloseReason::Stop;
+        let reason = LABELS[reason as usize];
         if is_planned {
             info!(%client, reason, suppressed, "closed the connection of a client: {why}");
         } else {
@@ -64,8 +66,10 @@ impl CloseTally {
     fn add(&mut self, now: Instant) -> Option<u64> {
         self.total += 1;
         if self.window_start.is_none_or(|start| now >= start + WINDOW) {
-            (self.window_start, self.lines) = (Some(now), 0);
+            self.window_start = Some(now);
+            self.lines = 0;
         }
+
         if self.lines == MOST_LINES {
             self.suppressed += 1;
             return None;

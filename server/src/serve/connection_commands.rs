@@ -45,17 +45,7 @@ impl Connection {
             }
             ("PING", []) => self.replies.simple("PONG"),
             ("PING" | "ECHO", [text]) => self.replies.bulk(text),
-            ("RESET", _) => {
-                self.subscriptions.clear();
-                self.take_messages();
-                if self.is_over {
-                    return true;
-                }
-                (self.transaction, self.watched, self.name, self.database) = Default::default();
-                self.is_admitted.store(!self.access.has_password(), Relaxed);
-                (self.level, self.replies.protocol) = (self.proposals.reads, RespVersion::Resp2);
-                self.replies.simple("RESET");
-            }
+            ("RESET", _) => self.reset(),
             ("CLIENT|ID", _) => self.replies.integer(self.id.cast_signed()),
             ("CLIENT|GETNAME", _) if self.name.is_empty() => self.replies.null(),
             ("CLIENT|GETNAME", _) => self.replies.bulk(&self.name),
@@ -65,6 +55,24 @@ impl Connection {
             _ => return false,
         }
         true
+    }
+
+    /// `RESET`: makes the connection like a new one.
+    fn reset(&mut self) {
+        self.subscriptions.clear();
+        self.take_messages();
+        if self.is_over {
+            return;
+        }
+
+        self.transaction = None;
+        self.watched = WatchList::default();
+        self.name = Vec::new();
+        self.database = 0;
+        self.is_admitted.store(!self.access.has_password(), Relaxed);
+        self.level = self.proposals.reads;
+        self.replies.protocol = RespVersion::Resp2;
+        self.replies.simple("RESET");
     }
 
     /// Executes a command whose reply is `OK`.
@@ -113,30 +121,47 @@ impl Connection {
                 return Err("ERR Protocol version is not an integer or out of range".to_owned());
             }
         };
-        let (mut options, mut user, mut name) =
-            (arguments.get(1..).unwrap_or_default(), None, None);
+
+        let mut options = arguments.get(1..).unwrap_or_default();
+        let mut credentials = None;
+        let mut name = None;
         while let [option, rest @ ..] = options {
             match (keyword(option, &["AUTH", "SETNAME"]), rest) {
-                (Some("AUTH"), [given, password, rest @ ..]) => {
-                    (user, options) = (Some((given, password)), rest)
+                (Some("AUTH"), [user, password, rest @ ..]) => {
+                    credentials = Some((user, password));
+                    options = rest;
                 }
                 (Some("SETNAME"), [given, rest @ ..]) => {
-                    (name, options) = (Some(plain("Client names", given)?), rest);
+                    name = Some(plain("Client names", given)?);
+                    options = rest;
                 }
                 _ => return Err(format!("ERR Syntax error in HELLO option '{}'", shown(option))),
             }
         }
-        user.map_or(Ok(()), |(user, password)| self.admit(user, password))?;
+
+        if let Some((user, password)) = credentials {
+            self.admit(user, password)?;
+        }
         if !self.is_admitted.load(Relaxed) {
             return Err("NOAUTH HELLO needs the password: send AUTH first, or HELLO 3 AUTH default <password>".to_owned());
         }
-        name.into_iter().for_each(|name| self.name = name.to_vec());
+
+        if let Some(name) = name {
+            self.name = name.to_vec();
+        }
         self.replies.protocol = protocol;
-        let proto = if protocol == RespVersion::Resp3 { 3 } else { 2 };
+        self.describe_server();
+        Ok(())
+    }
+
+    /// The reply to `HELLO`.
+    fn describe_server(&mut self) {
+        let proto = if self.replies.protocol == RespVersion::Resp3 { 3 } else { 2 };
         let kind: &[_] = match self.sentinel {
             Some(_) => &[("mode", "sentinel")],
             None => &[("mode", "standalone"), ("role", self.proposals.role_name(self.address))],
         };
+
         self.replies.map(5 + kind.len());
         for (name, text) in [("server", "redis"), ("version", REDIS_VERSION)] {
             self.replies.bulk(name);
@@ -152,7 +177,6 @@ impl Connection {
         }
         self.replies.bulk("modules");
         self.replies.array(0);
-        Ok(())
     }
 
     /// After a wrong password, the client stays what it was.
@@ -178,12 +202,10 @@ impl Connection {
             ("databases", "16"),
             ("notify-keyspace-events", &events),
         ];
-        let is = |name: &[u8], asked: &[u8]| match asked.strip_suffix(b"*") {
-            Some(start) => name.get(..start.len()).is_some_and(|it| it.eq_ignore_ascii_case(start)),
-            None => name.eq_ignore_ascii_case(asked),
-        };
-        let is_asked = |name: &str| names.iter().any(|asked| is(name.as_bytes(), asked));
+
+        let is_asked = |name: &str| names.iter().any(|asked| names_setting(asked, name.as_bytes()));
         let found: Vec<_> = settings.into_iter().filter(|(name, _)| is_asked(name)).collect();
+
         self.replies.map(found.len());
         for (name, value) in found {
             self.replies.bulk(name);
@@ -192,6 +214,14 @@ impl Connection {
     }
 }
 
+fn names_setting(asked: &[u8], name: &[u8]) -> bool {
+    match asked.strip_suffix(b"*") {
+        Some(start) => name.get(..start.len()).is_some_and(|it| it.eq_ignore_ascii_case(start)),
+        None => name.eq_ignore_ascii_case(asked),
+    }
+}
+
+/// Accepts a text of printable ASCII without spaces. `what` names it in the error.
 fn plain<'a>(what: &str, text: &'a [u8]) -> Result<&'a [u8], ErrorReply> {
     if text.len() > LONGEST_NAME {
         return Err(format!("ERR {what} cannot have more than {LONGEST_NAME} bytes."));

@@ -11,19 +11,14 @@ impl ServeOptions {
     /// One warning for each such setting. The process may use `allowed_memory` bytes.
     pub(crate) fn doubts(&self, allowed_memory: u64) -> Vec<String> {
         let mut doubts = Vec::new();
-        let members = || self.members.iter().flat_map(|list| &list.0).map(|it| &it.address);
-        let advertised = [
-            ("--advertise-clients", &self.advertise_clients),
-            ("--advertise-sentinel", &self.advertise_sentinel),
-        ];
-        let advertised = advertised.into_iter().filter_map(|(flag, it)| Some((flag, it.as_ref()?)));
-        for (flag, address) in advertised.chain(members().map(|it| ("--members", it))) {
+        for (flag, address) in self.addresses_for_others() {
             if ip(address).is_some_and(|it| it.is_unspecified()) || address.ends_with(":0") {
                 doubts.push(format!(
                     "{flag} has {address}, to which no other machine can connect: give the node's own host and port"
                 ));
             }
         }
+
         let named = self.advertise_clients.as_ref().unwrap_or(&self.clients);
         if is_local(named) && self.sentinel.as_ref().is_some_and(|it| !is_local(it)) {
             doubts.push(format!(
@@ -33,6 +28,7 @@ impl ServeOptions {
         if self.advertise_sentinel.is_some() && self.sentinel.is_none() {
             doubts.push("--advertise-sentinel has no effect without --sentinel".to_owned());
         }
+
         match self.max_memory {
             Some(bytes @ ..LEAST_MEMORY) => doubts.push(format!(
                 "--max-memory is only {bytes} bytes, so writes will soon get OOM: give a unit, such as 8GiB"
@@ -44,6 +40,14 @@ impl ServeOptions {
             _ => {}
         }
         doubts
+    }
+
+    /// Each address that the node gives to others, with its flag.
+    fn addresses_for_others(&self) -> impl Iterator<Item = (&'static str, &String)> {
+        let clients = self.advertise_clients.iter().map(|it| ("--advertise-clients", it));
+        let sentinel = self.advertise_sentinel.iter().map(|it| ("--advertise-sentinel", it));
+        let members = self.members.iter().flat_map(|list| &list.0);
+        clients.chain(sentinel).chain(members.map(|it| ("--members", &it.address)))
     }
 }
 

@@ -26,9 +26,13 @@ pub(super) async fn remove_expired(proposals: Arc<Proposals>) {
             true => (StoreOperation::SweepOlder { most: SLICE, millis: KEPT }, KEPT),
             false => (StoreOperation::Sweep(SLICE), 0),
         };
-        let (now, next) = (proposals.now().saturating_sub(kept), *next_sweep.borrow_and_update());
+
+        let now = proposals.now().saturating_sub(kept);
+        let next = *next_sweep.borrow_and_update();
         let leads = proposals.node.view().leader == Some(proposals.node.id());
-        match next.filter(|_| leads) {
+        let next = if leads { next } else { None };
+
+        match next {
             Some(end) if end < now => {
                 // After an error the loop tries again.
                 let _ = proposals.write(vec![sweep]).await;

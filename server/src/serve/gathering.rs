@@ -32,45 +32,55 @@ struct EndedGroup {
 }
 
 pub(super) async fn share_entries(proposals: Arc<Proposals>) {
-    gather(GroupArrivals(&proposals.writers), |members| {
-        let proposals = Arc::clone(&proposals);
-        async move {
-            let caller = Caller::group(members.iter().map(|member| &member.caller));
-            let batches: Vec<&[u8]> = members.iter().map(|member| &member.batch[..]).collect();
-            let rooms = members.iter().map(|member| Arc::clone(&member.caller.room)).collect();
-            let mut all =
-                proposals.log_group(&batches, rooms, None, &caller).await.map(Vec::into_iter);
-            for member in members {
-                let own = all.as_mut().map(|all| all.next().unwrap_or_default());
-                // The client may have gone.
-                let _ = member.answer.send(own.map_err(|error| error.clone()));
-            }
-        }
-    })
-    .await;
+    let arrivals = GroupArrivals(&proposals.writers);
+    gather(arrivals, |members| log_together(Arc::clone(&proposals), members)).await;
 }
 
 pub(super) async fn share_reads(proposals: Arc<Proposals>) {
-    gather(GroupArrivals(&proposals.readers), |members| {
-        let proposals = Arc::clone(&proposals);
-        async move {
-            let outcome =
-                proposals.catch_up(&Caller::group(members.iter().map(|it| &it.caller))).await;
-            members.into_iter().for_each(|member| drop(member.answer.send(outcome.clone())));
-        }
-    })
-    .await;
+    let arrivals = GroupArrivals(&proposals.readers);
+    gather(arrivals, |members| catch_up_together(Arc::clone(&proposals), members)).await;
 }
 
+async fn log_together(proposals: Arc<Proposals>, members: Vec<GroupMember<Vec<u8>>>) {
+    let caller = Caller::group(members.iter().map(|member| &member.caller));
+    let batches: Vec<&[u8]> = members.iter().map(|member| &member.batch[..]).collect();
+    let rooms = members.iter().map(|member| Arc::clone(&member.caller.room)).collect();
+    let mut outcome = proposals.log_group(&batches, rooms, None, &caller).await.map(Vec::into_iter);
+
+    for member in members {
+        let own = match &mut outcome {
+            Ok(replies) => Ok(replies.next().unwrap_or_default()),
+            Err(error) => Err(error.clone()),
+        };
+        // The client may have gone.
+        let _ = member.answer.send(own);
+    }
+}
+
+async fn catch_up_together(proposals: Arc<Proposals>, members: Vec<GroupMember<()>>) {
+    let caller = Caller::group(members.iter().map(|member| &member.caller));
+    let outcome = proposals.catch_up(&caller).await;
+
+    for member in members {
+        // The client may have gone.
+        let _ = member.answer.send(outcome.clone());
+    }
+}
+
+/// Forms groups of the clients that arrive, and runs `work` for each group in a task of its own.
 async fn gather<T, F: Future<Output = ()> + Send + 'static>(
     mut arrivals: GroupArrivals<'_, T>,
     work: impl Fn(Vec<GroupMember<T>>) -> F,
 ) {
     let last = EndedGroup { members: 0, began: Instant::now(), ended: Instant::now() };
     // A group holds this lock while it is on its way.
-    let (lane, mut running) = (Arc::new(Mutex::new(last)), JoinSet::new());
+    let lane = Arc::new(Mutex::new(last));
+    let mut running = JoinSet::new();
+
     loop {
         arrivals.reach(1).await;
+
+        // A group that is full, or has waited too long, leaves without the lock.
         let last = tokio::select! {
             biased;
             () = arrivals.reach(usize::MAX) => None,
@@ -78,20 +88,29 @@ async fn gather<T, F: Future<Output = ()> + Send + 'static>(
             () = sleep(LONGEST_WAIT) => None,
         };
         if let Some(last) = last.as_ref().filter(|last| last.members >= LARGE_GROUP) {
-            let until = last.ended + LONGEST_LINGER.min(last.ended - last.began);
-            if Instant::now() < until {
-                let count = arrivals.count_before(last.ended) + last.members;
-                let _ = timeout_at(until, arrivals.reach(count)).await;
-            }
+            linger(&mut arrivals, last).await;
         }
+
         let members = arrivals.take();
-        let (count, began, work) = (members.len(), Instant::now(), work(members));
+        let count = members.len();
+        let began = Instant::now();
+        let work = work(members);
         running.spawn(async move {
             work.await;
             if let Some(mut last) = last {
                 *last = EndedGroup { members: count, began, ended: Instant::now() };
             }
         });
+
         while running.try_join_next().is_some() {}
+    }
+}
+
+/// Waits briefly for the next requests of the clients that the last group has answered.
+async fn linger<T>(arrivals: &mut GroupArrivals<'_, T>, last: &EndedGroup) {
+    let until = last.ended + LONGEST_LINGER.min(last.ended - last.began);
+    if Instant::now() < until {
+        let expected = arrivals.count_before(last.ended) + last.members;
+        let _ = timeout_at(until, arrivals.reach(expected)).await;
     }
 }

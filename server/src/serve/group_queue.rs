@@ -57,10 +57,12 @@ impl<T> GroupQueue<T> {
         if waiting.is_closed {
             return;
         }
+
         waiting.bytes += member.weight();
         waiting.members.push_back(member);
         let is_enough = waiting.is_enough();
         drop(waiting);
+
         if is_enough {
             self.is_enough.notify_one();
         }
@@ -87,13 +89,14 @@ impl<T> GroupArrivals<'_, T> {
 
     /// The first members, as many as one group holds.
     pub(super) fn take(&mut self) -> Vec<GroupMember<T>> {
-        let (mut waiting, mut bytes) = (self.0.waiting(), 0);
-        let fits = |member: &&GroupMember<T>| {
-            let has_room = bytes < GROUP_BYTES;
-            bytes += if has_room { member.weight() } else { 0 };
-            has_room
-        };
-        let count = waiting.members.iter().take_while(fits).count();
+        let mut waiting = self.0.waiting();
+        let mut count = 0;
+        let mut bytes = 0;
+        while count < waiting.members.len() && bytes < GROUP_BYTES {
+            bytes += waiting.members[count].weight();
+            count += 1;
+        }
+
         waiting.bytes -= bytes;
         waiting.members.drain(..count).collect()
     }

@@ -13,13 +13,8 @@ use crate::commands::{REDIS_VERSION, keyword};
 impl Proposals {
     /// Facts about the server, in the sections that Redis has, as far as they apply.
     pub(super) fn info(&self, client: IpAddr, asked: &[&[u8]]) -> String {
-        let (vitals, data) = (self.node.vitals().now(), self.store.now());
-        let role = match vitals.role {
-            RoleName::Leader => "leader",
-            RoleName::Follower => "follower",
-            RoleName::PreCandidate | RoleName::Candidate => "candidate",
-        };
-        let leader = vitals.leader.map_or_else(String::new, |leader| leader.to_string());
+        let data = self.store.now();
+
         let mut server = vec![
             format!("redis_version:{REDIS_VERSION}"),
             format!("quorate_version:{}", env!("CARGO_PKG_VERSION")),
@@ -29,6 +24,7 @@ impl Proposals {
         if self.discovery.seekers.asked_at(client).is_some() {
             server.push(format!("run_id:{}", run_id(self.node.id())));
         }
+
         let memory = [
             format!("used_memory:{}", data.bytes()),
             format!("used_memory_rss:{}", memory::resident()),
@@ -36,24 +32,21 @@ impl Proposals {
             "maxmemory_policy:noeviction".to_owned(),
         ];
         let mut replication = self.role_lines(client);
-        replication.extend([
-            format!("node:{}", self.node.id()),
-            format!("raft_role:{role}"),
-            format!("raft_leader:{leader}"),
-            format!("raft_term:{}", vitals.term),
-            format!("raft_last_entry:{}", vitals.last),
-            format!("raft_committed:{}", vitals.commit),
-            format!("raft_applied:{}", vitals.applied),
-        ]);
+        replication.extend(self.raft_lines());
+
         let commands: u64 = self.counters.commands().map(|(_, count)| count).sum();
         let stats = [
             format!("total_connections_received:{}", self.counters.connections.load(Relaxed)),
             format!("total_commands_processed:{commands}"),
         ];
-        let used =
-            data.sizes().into_iter().enumerate().filter(|(at, (keys, _))| *at == 0 || *keys > 0);
-        let keyspace: Vec<_> =
-            used.map(|(at, (keys, ends))| format!("db{at}:keys={keys},expires={ends}")).collect();
+
+        let mut keyspace = Vec::new();
+        for (database, (keys, ends)) in data.sizes().into_iter().enumerate() {
+            if database == 0 || keys > 0 {
+                keyspace.push(format!("db{database}:keys={keys},expires={ends}"));
+            }
+        }
+
         let sections = [
             ("Server", &server[..]),
             ("Clients", &[format!("connected_clients:{}", self.budget.clients())]),
@@ -65,6 +58,26 @@ impl Proposals {
             ("Keyspace", &keyspace),
         ];
         chosen_sections(&sections, asked)
+    }
+
+    fn raft_lines(&self) -> [String; 7] {
+        let vitals = self.node.vitals().now();
+        let role = match vitals.role {
+            RoleName::Leader => "leader",
+            RoleName::Follower => "follower",
+            RoleName::PreCandidate | RoleName::Candidate => "candidate",
+        };
+        let leader = vitals.leader.map_or_else(String::new, |leader| leader.to_string());
+
+        [
+            format!("node:{}", self.node.id()),
+            format!("raft_role:{role}"),
+            format!("raft_leader:{leader}"),
+            format!("raft_term:{}", vitals.term),
+            format!("raft_last_entry:{}", vitals.last),
+            format!("raft_committed:{}", vitals.commit),
+            format!("raft_applied:{}", vitals.applied),
+        ]
     }
 
     /// `--max-memory` as Redis shows it: 0 stands for no limit.

@@ -26,12 +26,10 @@ pub(crate) fn allowed() -> u64 {
     let limits = [Resource::As, Resource::Data].map(|resource| getrlimit(resource).current);
     let groups = read_to_string("/proc/self/cgroup").unwrap_or_default();
     let group = of_groups(&groups, Path::new("/sys/fs/cgroup"));
-    limits
-        .into_iter()
-        .chain([figure("/proc/meminfo", "MemTotal:"), group])
-        .flatten()
-        .min()
-        .unwrap_or(u64::MAX)
+    let machine = figure("/proc/meminfo", "MemTotal:");
+
+    let known = limits.into_iter().chain([machine, group]).flatten();
+    known.min().unwrap_or(u64::MAX)
 }
 
 /// Under `ulimit -v`, starts the program again with few arenas. glibc reserves 64 MiB of addresses for the
@@ -61,25 +59,39 @@ fn figure(file: &str, name: &str) -> Option<u64> {
 
 /// The lowest limit of these control groups and their parents, in version 1 or 2.
 fn of_groups(groups: &str, root: &Path) -> Option<u64> {
-    let of_line = |line: &str| {
-        let (folder, name, group) = match line.split_once(':')?.1.split_once(":/")? {
-            ("", group) => ("", "memory.max", group),
-            ("memory", group) => ("memory", "memory.limit_in_bytes", group),
-            _ => return None,
-        };
-        let limit = |group| read_to_string(root.join(folder).join(group).join(name)).ok();
-        Path::new(group).ancestors().filter_map(|group| limit(group)?.trim().parse().ok()).min()
+    groups.lines().filter_map(|line| of_group(line, root)).min()
+}
+
+/// The same for one line of `/proc/self/cgroup`, which is `NUMBER:CONTROLLER:/GROUP`.
+fn of_group(line: &str, root: &Path) -> Option<u64> {
+    let (_, rest) = line.split_once(':')?;
+    let (controller, group) = rest.split_once(":/")?;
+    let file = match controller {
+        "" => "memory.max",
+        "memory" => "memory.limit_in_bytes",
+        _ => return None,
     };
-    groups.lines().filter_map(of_line).min()
+
+    let limit = |group| read_to_string(root.join(controller).join(group).join(file)).ok();
+    Path::new(group).ancestors().filter_map(|group| limit(group)?.trim().parse().ok()).min()
 }
 
 /// Reads a size such as `512MiB`, `1.5GB`, `512Mi` or `1000000`. The units of Redis's `maxmemory` mean what they
 /// mean there: `k`, `m` and `g` count in thousands, and `kb`, `mb` and `gb` in 1,024.
 pub(super) fn size(text: &str) -> Result<u64, String> {
     let lower = text.trim().to_ascii_lowercase();
-    let (number, unit) = lower
-        .split_at(lower.find(|it: char| !it.is_ascii_digit() && it != '.').unwrap_or(lower.len()));
-    let factor: Option<u64> = match unit.trim() {
+    let unit_start = lower.find(|it: char| !it.is_ascii_digit() && it != '.');
+    let (number, unit) = lower.split_at(unit_start.unwrap_or(lower.len()));
+
+    match bytes_per(unit.trim()).and_then(|factor| multiply(number, factor)) {
+        Some(0) => Ok(u64::MAX),
+        Some(bytes) => Ok(bytes),
+        None => Err(format!("`{text}` is no size: write for example 512MiB or 8GiB")),
+    }
+}
+
+fn bytes_per(unit: &str) -> Option<u64> {
+    match unit {
         "" | "b" => Some(1),
         "k" => Some(1_000),
         "m" => Some(1_000_000),
@@ -90,20 +102,20 @@ pub(super) fn size(text: &str) -> Result<u64, String> {
         "gb" | "gi" | "gib" => Some(GIB),
         "tb" | "ti" | "tib" => Some(GIB << 10),
         _ => None,
-    };
-    let (whole, fraction) = number.split_once('.').unwrap_or((number, ""));
-    let bytes = || {
-        let digits: u128 = format!("{whole}{fraction}").parse().ok()?;
-        let scale = 10_u128.checked_pow(fraction.len().try_into().ok()?)?;
-        // A fraction of a byte is a mistake, and must not become 0, which is no limit.
-        let factor = factor.filter(|factor| *factor > 1 || fraction.is_empty())?;
-        u64::try_from(digits.checked_mul(factor.into())?.div_ceil(scale)).ok()
-    };
-    match bytes() {
-        Some(0) => Ok(u64::MAX),
-        Some(bytes) => Ok(bytes),
-        None => Err(format!("`{text}` is no size: write for example 512MiB or 8GiB")),
     }
+}
+
+/// The product of a decimal number and a factor, rounded up.
+fn multiply(number: &str, factor: u64) -> Option<u64> {
+    let (whole, fraction) = number.split_once('.').unwrap_or((number, ""));
+    // A fraction of a byte is a mistake, and must not become 0, which is no limit.
+    if factor == 1 && !fraction.is_empty() {
+        return None;
+    }
+
+    let digits: u128 = format!("{whole}{fraction}").parse().ok()?;
+    let scale = 10_u128.checked_pow(fraction.len().try_into().ok()?)?;
+    u64::try_from(digits.checked_mul(factor.into())?.div_ceil(scale)).ok()
 }
 
 #[cfg(test)]

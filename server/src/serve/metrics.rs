@@ -20,10 +20,17 @@ impl Proposals {
         disk: Option<DiskUse>,
         certificate_expires: Option<u64>,
     ) -> String {
-        let (data, node) = (self.store.now(), self.node.id());
+        self.gauge_metrics(disk, certificate_expires)
+            + &self.counter_metrics()
+            + &self.node.metrics()
+    }
+
+    fn gauge_metrics(&self, disk: Option<DiskUse>, certificate_expires: Option<u64>) -> String {
+        let data = self.store.now();
         let difference = self.clock.difference() as f64 / 1_000.0;
         let subscribers = self.store.subscribers();
         let topics = subscribers.counts().iter().sum::<usize>() as f64;
+
         let mut gauges = vec![
             ("subscribed_topics", "The channels and patterns that have a subscriber", topics),
             (
@@ -44,35 +51,41 @@ impl Proposals {
                 self.budget.used() as f64,
             ),
         ];
+
         let MemberCounts { all, unreachable } = *self.discovery.counts.borrow();
         gauges.extend([
             ("message_bytes", "The memory of unread messages", subscribers.used_bytes() as f64),
             ("members", "The voters and learners, or 0 if this node is no member", all as f64),
             ("unreachable_members", "The members without a connection", unreachable as f64),
         ]);
+
         if let Some(DiskUse { used, free }) = disk {
             gauges.push(("directory_bytes", "The size of the data directory", used as f64));
             gauges.push(("directory_free_bytes", "The free space of its disk", free as f64));
         }
-        gauges.extend(certificate_expires.map(|time| {
+        if let Some(time) = certificate_expires {
             let help = "When the certificate for clients expires, as a Unix time";
-            ("clients_certificate_expiry_timestamp_seconds", help, time as f64)
-        }));
-        gauges.extend(self.authority.get().map(|time| {
+            gauges.push(("clients_certificate_expiry_timestamp_seconds", help, time as f64));
+        }
+        if let Some(time) = self.authority.get() {
             let help = "When the first certificate of the authority expires, as a Unix time";
-            ("authority_certificate_expiry_timestamp_seconds", help, time as f64)
-        }));
+            gauges.push(("authority_certificate_expiry_timestamp_seconds", help, time as f64));
+        }
+
+        let node = self.node.id();
         let mut text = String::new();
         for (name, help, value) in gauges {
-            text += &(head(name, "gauge", help)
-                + &format!("quorate_{name}{{node=\"{node}\"}} {value}\n"));
+            text += &head(name, "gauge", help);
+            text += &format!("quorate_{name}{{node=\"{node}\"}} {value}\n");
         }
-        text + &self.counter_metrics() + &self.node.metrics()
+        text
     }
 
     fn counter_metrics(&self) -> String {
-        let (node, counters, subscribers) =
-            (self.node.id(), &self.counters, self.store.subscribers());
+        let node = self.node.id();
+        let counters = &self.counters;
+        let subscribers = self.store.subscribers();
+
         let counts = [
             ("connections", "Connections of Redis clients", &counters.connections),
             ("wrong_passwords", "Wrong passwords of Redis clients", &counters.wrong_passwords),
@@ -100,16 +113,19 @@ impl Proposals {
         ];
         let counts = counts.map(|(name, help, count)| (name, help, count.load(Relaxed)));
         let dropped = ("dropped_log_lines", "Lines that stderr did not take", logging::dropped());
+
         let mut text = String::new();
         for (name, help, count) in counts.into_iter().chain([dropped]) {
-            text += &(head(name, "counter", help)
-                + &format!("quorate_{name}_total{{node=\"{node}\"}} {count}\n"));
+            text += &head(name, "counter", help);
+            text += &format!("quorate_{name}_total{{node=\"{node}\"}} {count}\n");
         }
+
         text += &head("commands", "counter", "Commands of Redis clients");
         for (name, count) in counters.commands() {
             text +=
                 &format!("quorate_commands_total{{node=\"{node}\",command=\"{name}\"}} {count}\n");
         }
+
         text += &head("closed_clients", "counter", "Clients whose connection the node has closed");
         for (reason, count) in counters.closed.totals() {
             text += &format!(

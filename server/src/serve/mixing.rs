@@ -13,6 +13,7 @@ const MIXED: usize = 3;
 const LONGEST_MIXED: usize = 16 << 10;
 const MIXED_BYTES: usize = 256 << 10;
 
+/// Requests in a row that could share a round without a job.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Stretch {
     Commands,
@@ -28,9 +29,15 @@ impl Connection {
         if self.proposals.node.level() < 3 {
             return None;
         }
+
         let takes_transactions = self.watched.is_empty() && self.level != ReadLevel::Stale;
-        let (mut ends, mut at, mut whole) = (Vec::new(), 0, 0);
-        let (mut changes, mut last, mut open) = (0, None, None);
+        let mut ends = Vec::new();
+        let mut at = 0;
+        let mut outside_transaction = 0;
+        let mut changes = 0;
+        let mut last = None;
+        let mut open = None;
+
         for request in commands::known(requests) {
             let stretch = match (request.parsed, request.command.name, open) {
                 _ if at >= MIXED_BYTES => break,
@@ -47,23 +54,28 @@ impl Connection {
                 }
                 _ => break,
             };
+
             at += request.length;
             ends.push((request.command, at));
             if open.is_none() {
-                changes += usize::from(last.replace(stretch).is_some_and(|last| last != stretch));
-                whole = ends.len();
+                changes += usize::from(last.is_some_and(|last| last != stretch));
+                last = Some(stretch);
+                outside_transaction = ends.len();
             }
         }
-        ends.truncate(whole);
-        (changes >= MIXED).then_some(ends)
+
+        // A transaction without its `EXEC` stays behind.
+        ends.truncate(outside_transaction);
+        if changes >= MIXED { Some(ends) } else { None }
     }
 }
 
 /// The replies to these requests if none of them gets an answer. A transaction has its error at `EXEC`.
 pub(super) fn failures(ends: &RequestEnds, error: &str) -> Vec<u8> {
-    let (mut replies, mut is_open) = (RespReplies::default(), false);
+    let mut replies = RespReplies::default();
+    let mut is_open = false;
     for (command, _) in ends {
-        is_open = command.name == "MULTI" || is_open && command.name != "EXEC";
+        is_open = command.name == "MULTI" || (is_open && command.name != "EXEC");
         match command.name {
             "MULTI" => replies.ok(),
             _ if is_open => replies.simple("QUEUED"),

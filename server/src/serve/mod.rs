@@ -13,6 +13,7 @@ mod connection;
 mod connection_commands;
 mod counters;
 mod doubts;
+mod execution;
 mod expiry;
 mod gathering;
 mod group_queue;
@@ -23,6 +24,7 @@ mod mixing;
 pub(crate) mod options;
 pub(crate) mod planned_stop;
 pub(crate) mod proposals;
+mod reading;
 mod role;
 mod scripts;
 pub(crate) mod seekers;
@@ -33,6 +35,7 @@ mod socket;
 mod subscriber_care;
 mod subscriptions;
 mod transaction;
+mod writing;
 
 use std::sync::Arc;
 
@@ -75,6 +78,7 @@ pub(crate) fn start(
     let NodeParts { node, service, sentinel, store, clock, authority, allowed_memory, max_memory } =
         parts;
     let (scripts, jobs) = mpsc::unbounded_channel();
+
     let proposals = Arc::new(Proposals {
         node,
         store,
@@ -94,6 +98,7 @@ pub(crate) fn start(
         script_time: Default::default(),
         message_turns: Default::default(),
     });
+
     tasks.spawn(expiry::remove_expired(Arc::clone(&proposals)));
     tasks.spawn(subscriber_care::close_if_cut_off(Arc::clone(&proposals)));
     tasks.spawn(subscriber_care::hasten_expiry(Arc::clone(&proposals)));

@@ -148,9 +148,7 @@ pub(crate) fn address(text: &str) -> Result<String, String> {
         let rest = rest.trim_end_matches('/');
         return Err(format!("an address has no `{scheme}://`: write {rest}"));
     }
-    let is_host = |host: &str| {
-        !host.is_empty() && !host.contains(|it: char| it.is_whitespace() || "/=,@".contains(it))
-    };
+
     let is_named = text
         .rsplit_once(':')
         .is_some_and(|(host, port)| is_host(host) && port.parse::<u16>().is_ok());
@@ -158,6 +156,10 @@ pub(crate) fn address(text: &str) -> Result<String, String> {
         true => Ok(text.to_owned()),
         false => Err(format!("`{text}` is not HOST:PORT, for example 10.0.0.1:7000")),
     }
+}
+
+fn is_host(text: &str) -> bool {
+    !text.is_empty() && !text.contains(|it: char| it.is_whitespace() || "/=,@".contains(it))
 }
 
 fn clients(text: &str) -> Result<NonZeroUsize, String> {
@@ -210,6 +212,7 @@ impl ServeOptions {
                 return Err(format!("node {id} is listed twice in --members"));
             }
         }
+
         match members.contains_key(&NodeId(self.id)) {
             true => Ok(members),
             false => Err(format!("node {0} is not in --members: add {0}=HOST:PORT", self.id)),
@@ -219,9 +222,13 @@ impl ServeOptions {
     /// The configuration of the node.
     pub(crate) fn builder(&self) -> Builder {
         let limits = Limits { sessions: SESSIONS, ..Limits::default() };
-        let node = Builder::new(NodeId(self.id)).recent_bytes(RECENT_BYTES);
-        let node = if self.verify { node.verify(&self.data) } else { node };
-        let node = self.scrub_period.into_iter().fold(node, Builder::scrub_period);
+        let mut node = Builder::new(NodeId(self.id)).recent_bytes(RECENT_BYTES);
+        if self.verify {
+            node = node.verify(&self.data);
+        }
+        if let Some(period) = self.scrub_period {
+            node = node.scrub_period(period);
+        }
         node.level(LEVEL).limits(limits).params(self.params())
     }
 
@@ -245,6 +252,7 @@ impl ServeOptions {
         let members = self.members()?;
         let listen = self.listen.clone().unwrap_or_else(|| members[&NodeId(self.id)].clone());
         let begin = if self.join { Begin::Join } else { Begin::found(members.keys().copied()) };
+
         Ok(Site {
             cluster: ClusterId::new(&self.cluster)?,
             directory: self.data.join("node"),
@@ -288,6 +296,7 @@ pub(super) fn read_pem(file: &Path) -> Result<Vec<u8>, String> {
     let bytes =
         std::fs::read(file).map_err(|error| format!("cannot read {}: {error}", file.display()))?;
     let ascii: Vec<u8> = bytes.iter().copied().filter(|byte| (1..128).contains(byte)).collect();
+
     let lines = ascii.split(|byte| b"\r\n".contains(byte)).map(<[u8]>::trim_ascii);
     Ok(lines.filter(|line| !line.is_empty()).flat_map(|line| [line, b"\n"].concat()).collect())
 }

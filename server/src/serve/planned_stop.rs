@@ -14,6 +14,8 @@ const PATIENCE: Duration = Duration::from_secs(3);
 /// After this time, requests get an error, so that even a slow pipeline has all its replies in time.
 const EXECUTION_TIME: Duration = Duration::from_millis(2_500);
 
+pub(super) const STOPS: &str = "the node stops";
+
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Default)]
 pub(super) enum StopStage {
     #[default]
@@ -30,6 +32,16 @@ pub(crate) struct PlannedStop {
     /// Has a receiver for each connection that may still execute a request.
     busy: watch::Sender<()>,
     began: OnceLock<Instant>,
+}
+
+/// The part that one connection has in a stop.
+pub(super) struct ConnectionStop<'a> {
+    stop: &'a PlannedStop,
+    /// From this stage on, the connection takes no new pipeline.
+    last_stage: StopStage,
+    has_begun: bool,
+    /// [`PlannedStop::drain`] waits until this is dropped.
+    busy: Option<watch::Receiver<()>>,
 }
 
 impl PlannedStop {
@@ -49,21 +61,62 @@ impl PlannedStop {
         self.stage.send_replace(stage);
     }
 
-    pub(super) fn is_out_of_time(&self) -> bool {
-        self.began.get().is_some_and(|began| began.elapsed() >= EXECUTION_TIME)
-    }
-
-    /// [`PlannedStop::drain`] waits until the result is dropped.
-    pub(super) fn enter(&self) -> watch::Receiver<()> {
-        self.busy.subscribe()
-    }
-
-    pub(super) fn has_reached(&self, stage: StopStage) -> bool {
+    fn has_reached(&self, stage: StopStage) -> bool {
         *self.stage.borrow() >= stage
     }
 
     pub(super) async fn reached(&self, stage: StopStage) {
         let mut stages = self.stage.subscribe();
         stages.wait_for(|now| *now >= stage).await.expect("`self` has the sender");
+    }
+}
+
+impl<'a> ConnectionStop<'a> {
+    /// A connection to the port for Sentinel serves until the end, so that its client hears of the next master.
+    pub(super) fn new(stop: &'a PlannedStop, is_for_data: bool) -> ConnectionStop<'a> {
+        let last_stage = if is_for_data { StopStage::Draining } else { StopStage::Closing };
+
+        // In the other order, a stop could begin in between and not wait for this connection.
+        let busy = if is_for_data { Some(stop.busy.subscribe()) } else { None };
+        let has_begun = stop.has_reached(last_stage);
+        ConnectionStop { stop, last_stage, has_begun, busy }
+    }
+
+    /// Waits until the stop needs something of this connection.
+    pub(super) fn next_stage(&self) -> impl Future<Output = ()> + use<'a> {
+        self.stop.reached(if self.has_begun { StopStage::Closing } else { self.last_stage })
+    }
+
+    /// Returns true once: when the connection has to read its last pipeline.
+    pub(super) fn begin_if_due(&mut self) -> bool {
+        let is_due = !self.has_begun && self.stop.has_reached(self.last_stage);
+        self.has_begun |= is_due;
+        is_due
+    }
+
+    pub(super) fn has_begun(&self) -> bool {
+        self.has_begun
+    }
+
+    pub(super) fn is_closing(&self) -> bool {
+        self.has_begun && self.stop.has_reached(StopStage::Closing)
+    }
+
+    /// Whether requests for data get an error instead of running.
+    pub(super) fn is_out_of_time(&self) -> bool {
+        let is_draining = self.has_begun && self.last_stage == StopStage::Draining;
+        is_draining && self.stop.began.get().is_some_and(|it| it.elapsed() >= EXECUTION_TIME)
+    }
+
+    /// Whether the stop waits for this connection.
+    pub(super) fn is_delayed(&self) -> bool {
+        self.has_begun && self.busy.is_some()
+    }
+
+    /// Lets a stop that has begun go on without this connection.
+    pub(super) fn release(&mut self) {
+        if self.has_begun {
+            self.busy = None;
+        }
     }
 }

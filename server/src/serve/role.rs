@@ -23,11 +23,13 @@ impl Proposals {
     pub(super) fn answer_role(&self, client: IpAddr, replies: &mut RespReplies) {
         let is_reader = self.is_reader(client);
         let applied = self.applied().cast_signed();
+
         match self.role(is_reader) {
             ShownRole::Master(replicas) => {
                 replies.array(3);
                 replies.bulk("master");
                 replies.integer(applied);
+
                 replies.array(replicas.len());
                 for (replica, offset) in replicas {
                     replies.array(3);
@@ -39,6 +41,7 @@ impl Proposals {
                 let [host, port] = master.as_ref().map_or(["?", "0"], ClientAddress::host_and_port);
                 let is_connected = master.as_ref().is_some_and(|it| it.is_up);
                 let shows_offset = is_connected || !is_reader;
+
                 replies.array(5);
                 replies.bulk("slave");
                 replies.bulk(host);
@@ -100,6 +103,7 @@ impl Proposals {
             // Either port may have named this node to the client.
             return self.role_by_leader(port.names_itself());
         }
+
         let Some(view) = port.view() else { return ShownRole::Replica(None) };
         match (view.master == self.node.id(), self.serves()) {
             (true, true) => {
@@ -117,11 +121,14 @@ impl Proposals {
         let members = self.discovery.members.borrow();
         let leader = self.node.view().leader;
         let me = self.node.id();
+
         if leader == Some(me) || is_named {
             let followers = members.iter().filter(|(id, it)| **id != me && it.is_up);
             return ShownRole::Master(followers.map(|(_, it)| (it.clone(), 0)).collect());
         }
-        ShownRole::Replica(leader.and_then(|id| members.get(&id)).filter(|it| it.is_up).cloned())
+
+        let master = leader.and_then(|id| members.get(&id)).filter(|it| it.is_up);
+        ShownRole::Replica(master.cloned())
     }
 
     fn applied(&self) -> u64 {

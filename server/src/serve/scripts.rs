@@ -82,7 +82,9 @@ impl Proposals {
         if level < LEVEL && level < job.level() {
             return Err(Unanswered::Refused(NOT_UPGRADED));
         }
-        let (state, (answer, answered)) = (Arc::new(AtomicU8::new(WAITING)), oneshot::channel());
+
+        let state = Arc::new(AtomicU8::new(WAITING));
+        let (answer, answered) = oneshot::channel();
         let queued = QueuedJob {
             job,
             caller: caller.clone(),
@@ -93,12 +95,16 @@ impl Proposals {
             is_deferred: false,
             places: None,
         };
-        let (began, ran) = (Instant::now(), self.script_time.total());
+
+        let began = Instant::now();
+        let ran = self.script_time.total();
         // If the node stops, the answer below fails.
         let _ = self.scripts.send(queued);
         if let Some(Ok(outcome)) = self.in_time(answered, caller).await {
             return outcome;
         }
+
+        // The client gives up. The error names what has most likely taken the time.
         let has_run = self.script_time.total().saturating_sub(ran) > began.elapsed() / 2;
         let is_reserved = self.store.now().is_reserved(None, self.now());
         Err(match state.swap(ABANDONED, SeqCst) {
@@ -116,8 +122,10 @@ pub(super) async fn run(
     proposals: Arc<Proposals>,
     mut arrivals: mpsc::UnboundedReceiver<QueuedJob>,
 ) {
-    let (mut queue, mut worker) = (VecDeque::new(), ScriptWorker::default());
+    let mut queue = VecDeque::new();
+    let mut worker = ScriptWorker::default();
     let mut planner = ForecastPlanner::default();
+
     loop {
         if queue.is_empty() {
             let Some(job) = arrivals.recv().await else { return };
@@ -125,25 +133,30 @@ pub(super) async fn run(
         }
         queue.extend(std::iter::from_fn(|| arrivals.try_recv().ok()));
         queue.retain(|job| job.state.load(SeqCst) == WAITING && !job.answer.is_closed());
+
         if !proposals.can_run_scripts().await {
             queue.retain(|job| !job.caller.has_gone());
             sleep(PAUSE).await;
             continue;
         }
+
         let reserved = proposals.set_reserved_aside(&mut queue);
         if queue.is_empty() && !reserved.is_empty() {
             sleep(PAUSE).await;
         }
+
         let began = Instant::now();
         let holder = proposals.reserve_for(&queue).await;
         let attempts = tokio::task::block_in_place(|| {
             proposals.script_time.count(|| proposals.attempt(&mut queue, &mut planner, &mut worker))
         });
         let members = attempts.len();
-        for job in proposals.settle(attempts, holder).await.into_iter().rev() {
-            queue.push_front(job);
-        }
+        let again = proposals.settle(attempts, holder).await;
+
+        // Jobs that have waited stay in front of those that came later.
+        again.into_iter().rev().for_each(|job| queue.push_front(job));
         reserved.into_iter().rev().for_each(|job| queue.push_front(job));
+
         if members >= LARGE_GROUP && queue.is_empty() {
             let patience = LONGEST_LINGER.min(began.elapsed());
             let _ = timeout(patience, gather(&mut arrivals, &mut queue, members)).await;
@@ -175,27 +188,35 @@ impl Proposals {
 
     /// Takes out the jobs that wait for a reservation of another node, so that they delay no other job.
     fn set_reserved_aside(&self, queue: &mut VecDeque<QueuedJob>) -> VecDeque<QueuedJob> {
-        let (data, now) = (self.store.now(), self.now());
+        let data = self.store.now();
+        let now = self.now();
         let waits = |job: &QueuedJob| {
             (job.is_deferred || job.lost >= BEFORE_RESERVATION)
                 && data.is_reserved(job.places.as_deref(), now)
         };
-        let reserved;
-        (reserved, *queue) = std::mem::take(queue).into_iter().partition(waits);
+
+        let (reserved, ready) = std::mem::take(queue).into_iter().partition(waits);
+        *queue = ready;
         reserved
     }
 
     /// Reserves the keys of the first jobs if they keep losing. Returns the holder.
     async fn reserve_for(&self, queue: &VecDeque<QueuedJob>) -> Option<u64> {
         let losers = || queue.iter().take_while(|job| job.lost > 0);
-        losers().find(|job| job.lost >= BEFORE_RESERVATION)?;
-        let places: Option<Vec<&[u64]>> = losers().map(|job| job.places.as_deref()).collect();
-        let (holder, places) = (self.store.waiting().unique(), places.map(|it| it.concat()));
-        let caller = Caller { kind: CallerKind::Scripts, ..Caller::server() };
+        if !losers().any(|job| job.lost >= BEFORE_RESERVATION) {
+            return None;
+        }
         self.counters.reservations.fetch_add(1, SeqCst);
+
+        let places: Option<Vec<&[u64]>> = losers().map(|job| job.places.as_deref()).collect();
+        let places = places.map(|it| it.concat());
+        let holder = self.store.waiting().unique();
         let operations = vec![StoreOperation::Reserve { holder, places }];
-        let (database, protocol) = (caller.database, caller.protocol);
+
+        let caller = Caller { kind: CallerKind::Scripts, ..Caller::server() };
+        let Caller { database, protocol, .. } = caller;
         let batch = CommandBatch { database, protocol, is_transaction: false, operations };
+
         // This does not wait for other reservations. Without its own, a job may still win.
         let batch = encode(&ClientBatch::Commands(batch));
         let _ = self.log_group(&[&batch], Vec::new(), None, &caller).await;
@@ -209,12 +230,17 @@ impl Proposals {
         planner: &mut ForecastPlanner,
         worker: &mut ScriptWorker,
     ) -> Vec<(QueuedJob, JobAttempt)> {
-        let (mut data, mut attempts) = (self.store.draft(), Vec::new());
-        let (level, asked) = (self.node.level(), Instant::now());
+        let mut data = self.store.draft();
+        let level = self.node.level();
+        let asked = Instant::now();
         data.advance(self.clock.guess());
+
         let jobs = queue.iter().take(MOST_JOBS).map(|queued| &queued.job);
         let mut all = planner.forecast(jobs, &data, level, worker).into_iter();
-        let (began, mut bytes) = (Instant::now(), 0);
+
+        let began = Instant::now();
+        let mut attempts = Vec::new();
+        let mut bytes = 0;
         while began.elapsed() < SLICE
             && bytes < SLICE_BYTES
             && let Some(forecasts) = all.next()
@@ -223,14 +249,9 @@ impl Proposals {
             // Forecasts hold for the time of the group, and all jobs have arrived by then.
             let shares_time = !forecasts.is_empty() || asked.elapsed() < SLICE;
             let time = if shares_time { data.time() } else { self.clock.guess() };
-            let is_late =
-                queued.expired >= BEFORE_LATE || level < 3 && queued.lost >= BEFORE_LATE_AT_LEVEL_2;
-            let attempt = queued.job.attempt(
-                &mut data,
-                AttemptTerms { time, level, is_late },
-                forecasts,
-                worker,
-            );
+            let terms = AttemptTerms { time, level, is_late: queued.is_late(level) };
+            let attempt = queued.job.attempt(&mut data, terms, forecasts, worker);
+
             attempt.missed.iter().for_each(|digest| planner.note_miss(digest));
             bytes += attempt.batch.as_ref().map_or(0, Vec::len) + attempt.replies.len() / 16;
             match attempt.batch {
@@ -251,46 +272,64 @@ impl Proposals {
         if attempts.is_empty() && holder.is_none() {
             return Vec::new();
         }
+
         let group = Caller::group(attempts.iter().map(|(job, _)| &job.caller));
         let caller =
             Caller { kind: CallerKind::Scripts, began: Instant::now(), level: self.reads, ..group };
+
         let batches: Vec<&[u8]> =
             attempts.iter().filter_map(|(_, it)| it.batch.as_deref()).collect();
         let bytes = batches.iter().map(|batch| batch.len()).sum();
         let all: Vec<_> = aside(bytes, || batches.iter().map(|batch| calls_of(batch)).collect());
-        let operations = || all.iter().flat_map(ClientBatch::operations);
-        let verdicts = if holder.is_none() && operations().all(StoreOperation::is_read) {
+
+        let only_reads = holder.is_none()
+            && all.iter().flat_map(ClientBatch::operations).all(StoreOperation::is_read);
+        let verdicts = if only_reads {
             // Nothing can be applied, so a client that gives up knows the outcome.
             for (job, _) in &attempts {
                 job.change(PROPOSED, WAITING);
             }
-            self.current(&operations().cloned().collect::<Vec<_>>(), &caller).await.map(|data| {
-                let verdict = |script: ScriptBatch<'_>| match self.node.level() {
-                    ..3 => data.after_calls(script.time, script.calls, u64::MAX),
-                    _ => data.after_script(script, u64::MAX, &mut None),
-                };
-                let verdicts = all
-                    .iter()
-                    .filter_map(ClientBatch::script)
-                    .map(|it| verdict(it).map_or_else(RespReplies::of_error, |_| b"+".into()));
-                tokio::task::block_in_place(|| verdicts.collect())
-            })
+            self.check_reads(&all, &caller).await
         } else {
             self.log_group(&batches, Vec::new(), holder, &caller).await
         };
+
         let places: Vec<_> =
             all.iter().map(|batch| places_of(batch.located(), self.node.level())).collect();
         drop(all);
+
         let mut again = Vec::new();
         for (at, ((mut job, attempt), places)) in attempts.into_iter().zip(places).enumerate() {
             job.places = places;
-            again.extend(self.judge(job, attempt, verdicts.as_ref().map(|all| &all[at][..])));
+            let verdict = verdicts.as_ref().map(|all| &all[at][..]);
+            again.extend(self.judge(job, attempt, verdict));
         }
+
         if matches!(verdicts, Err(Unanswered::Refused(_))) {
             again.retain(|job| !job.caller.has_gone());
             sleep(PAUSE).await;
         }
         again
+    }
+
+    /// The verdicts on scripts that only read. They need no log entry, only current data.
+    async fn check_reads(
+        &self,
+        batches: &[ClientBatch<'_>],
+        caller: &Caller,
+    ) -> Result<Vec<Vec<u8>>, Unanswered> {
+        let reads: Vec<_> = batches.iter().flat_map(ClientBatch::operations).cloned().collect();
+        let data = self.current(&reads, caller).await?;
+
+        let verdict = |script: ScriptBatch<'_>| {
+            let replayed = match self.node.level() {
+                ..3 => data.after_calls(script.time, script.calls, u64::MAX),
+                _ => data.after_script(script, u64::MAX, &mut None),
+            };
+            replayed.map_or_else(RespReplies::of_error, |_| b"+".into())
+        };
+        let verdicts = batches.iter().filter_map(ClientBatch::script).map(verdict);
+        Ok(tokio::task::block_in_place(|| verdicts.collect()))
     }
 
     /// Answers the job, or returns it for another attempt.
@@ -300,9 +339,6 @@ impl Proposals {
         attempt: JobAttempt,
         verdict: Result<&[u8], &Unanswered>,
     ) -> Option<QueuedJob> {
-        let is_lost = |verdict: &[u8]| {
-            [CONFLICT, DEFERRED].iter().any(|it| verdict[1..].starts_with(it.as_bytes()))
-        };
         match verdict {
             Ok([b'+', ..]) => job.finish(attempt),
             Ok([]) => drop(job.answer.send(Err(Unanswered::ReplyLost))),
@@ -316,7 +352,7 @@ impl Proposals {
                 self.counters.script_retries.fetch_add(1, SeqCst);
                 job.change(PROPOSED, WAITING);
                 job.lost += 1;
-                job.is_deferred = verdict[1..].starts_with(DEFERRED.as_bytes());
+                job.is_deferred = has_code(verdict, DEFERRED);
                 return Some(job);
             }
             Ok(_) if job.job.begins_with_multi() => drop(job.answer.send(Ok((Vec::new(), 0)))),
@@ -338,6 +374,11 @@ impl Proposals {
 }
 
 impl QueuedJob {
+    fn is_late(&self, level: u32) -> bool {
+        self.expired >= BEFORE_LATE || (level < 3 && self.lost >= BEFORE_LATE_AT_LEVEL_2)
+    }
+
+    /// Returns false if the job is in another state, because its client has given up.
     fn change(&self, from: u8, to: u8) -> bool {
         self.state.compare_exchange(from, to, SeqCst, SeqCst).is_ok()
     }
@@ -350,6 +391,15 @@ impl QueuedJob {
         // The client may have gone.
         let _ = self.answer.send(Ok((replies, answered)));
     }
+}
+
+/// Whether another write or a reservation has come between a script's run and its entry.
+fn is_lost(verdict: &[u8]) -> bool {
+    has_code(verdict, CONFLICT) || has_code(verdict, DEFERRED)
+}
+
+fn has_code(verdict: &[u8], code: &str) -> bool {
+    verdict[1..].starts_with(code.as_bytes())
 }
 
 fn calls_of(batch: &[u8]) -> ClientBatch<'_> {

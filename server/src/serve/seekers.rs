@@ -72,8 +72,11 @@ impl Seekers {
     pub(crate) fn add(&self, address: IpAddr, at: AskedAt) -> bool {
         let mut addresses = self.addresses();
         if let Some((_, known)) = addresses.iter_mut().find(|(known, _)| *known == address) {
-            return std::mem::replace(known, at.max(*known)) < at;
+            let is_news = at > *known;
+            *known = at.max(*known);
+            return is_news;
         }
+
         addresses.push_back((address, at));
         if addresses.len() > MOST_ADDRESSES {
             addresses.pop_front();
@@ -120,11 +123,14 @@ impl LookTimer {
 
 /// Notes whether the node has lost its cluster, until it stops.
 pub(super) async fn watch_cluster(proposals: Arc<Proposals>, election: Duration) {
-    let (mut view, is_lost) = (proposals.node.watch(), &proposals.discovery.seekers.is_lost);
+    let mut view = proposals.node.watch();
+    let is_lost = &proposals.discovery.seekers.is_lost;
+
     while view.wait_for(|view| view.leader.is_none()).await.is_ok() {
         if timeout(election, view.wait_for(|view| view.leader.is_some())).await.is_ok() {
             continue;
         }
+
         is_lost.store(true, Relaxed);
         // If the node has stopped, the loop ends.
         let _ = view.wait_for(|view| view.leader.is_some()).await;
@@ -161,14 +167,13 @@ impl Connection {
             while !self.must_leave() {
                 self.look.next().await;
                 // The client must have its answer before the Sentinels name another node.
-                if may_write
-                    && self.proposals.discovery.port.is_some()
-                    && self.proposals.node.is_removed()
-                {
+                let has_port = self.proposals.discovery.port.is_some();
+                if may_write && has_port && self.proposals.node.is_removed() {
                     break;
                 }
             }
         };
+
         tokio::select! {
             biased;
             answer = answer => answer,

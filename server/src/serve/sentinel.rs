@@ -37,8 +37,15 @@ pub(crate) struct MemberCounts {
 
 impl Discovery {
     pub(super) fn new(service: String, port: Option<Arc<SentinelPort>>) -> Discovery {
-        let (members, counts, last_master, announced, seekers) = Default::default();
-        Discovery { service, members, counts, last_master, announced, seekers, port }
+        Discovery {
+            service,
+            members: watch::Sender::default(),
+            counts: watch::Sender::default(),
+            last_master: watch::Sender::default(),
+            announced: Mutex::default(),
+            seekers: Seekers::default(),
+            port,
+        }
     }
 }
 
@@ -69,12 +76,23 @@ impl ClientAddress {
         [host.trim_matches(['[', ']']), port]
     }
 
+    /// The host and the port as the events of Sentinel have them.
+    pub(super) fn place(&self) -> String {
+        self.host_and_port().join(" ")
+    }
+
+    /// The reply to `GET-MASTER-ADDR-BY-NAME`.
+    pub(super) fn reply_place(&self, replies: &mut RespReplies) {
+        replies.array(2);
+        self.host_and_port().iter().for_each(|part| replies.bulk(part));
+    }
+
     pub(super) fn flags(&self, role: &str) -> String {
         if self.is_up { role.to_owned() } else { format!("s_down,{role},disconnected") }
     }
 
     /// Replies what Sentinel knows of a server with this role.
-    fn describe(&self, [name, role]: [&str; 2], more: &[[&str; 2]], replies: &mut RespReplies) {
+    fn describe(&self, name: &str, role: &str, more: &[[&str; 2]], replies: &mut RespReplies) {
         let [host, port] = self.host_and_port();
         let flags = self.flags(role);
         let fields = [["name", name], ["ip", host], ["port", port], ["flags", &flags]];
@@ -128,8 +146,8 @@ impl Proposals {
     ) {
         let Some((old, new)) = old.zip(new).filter(|(old, new)| old != new) else { return };
         let service = &self.discovery.service;
-        let from = old.host_and_port().join(" ");
-        let to = new.host_and_port().join(" ");
+        let from = old.place();
+        let to = new.place();
         let subscribers = self.store.subscribers();
 
         if old.is_up {
@@ -160,6 +178,7 @@ impl Proposals {
         if name.contains("MASTER") {
             seekers.note(client, AskedAt::DataPort);
         }
+
         // The leader may call itself a replica to a reader, which would then refuse it as the master.
         if self.is_reader(client)
             && name != "SENTINEL|SENTINELS"
@@ -168,44 +187,45 @@ impl Proposals {
         {
             return port.answer(&view, arguments, replies);
         }
-        let (service, members) = (&self.discovery.service, self.discovery.members.borrow().clone());
+        self.answer_by_leader(
+            name.trim_start_matches("SENTINEL|"),
+            arguments.get(1).copied(),
+            replies,
+        )
+    }
+
+    /// Answers a subcommand with the leader as the master. `asked` is the name that the client gives the master.
+    fn answer_by_leader(
+        &self,
+        subcommand: &str,
+        asked: Option<&[u8]>,
+        replies: &mut RespReplies,
+    ) -> Result<(), ErrorReply> {
+        let service = &self.discovery.service;
+        let is_known = asked.is_none_or(|asked| asked == service.as_bytes());
+
+        let members = self.discovery.members.borrow().clone();
         let leader = self.node.view().leader;
         let master = leader.and_then(|id| members.get(&id)).filter(|it| it.is_up);
-        let is_known = arguments.get(1).is_none_or(|asked| *asked == service.as_bytes());
         let others = members.len().saturating_sub(1).to_string();
         let counts = [["num-slaves", &*others], ["num-other-sentinels", &*others]];
-        let master = match name {
-            "SENTINEL|GET-MASTER-ADDR-BY-NAME" => master.or_else(|| self.interim_master(&members)),
-            _ => master,
-        };
-        match (name.trim_start_matches("SENTINEL|"), master.filter(|_| is_known)) {
-            ("GET-MASTER-ADDR-BY-NAME", None) => replies.null_array(),
-            ("GET-MASTER-ADDR-BY-NAME", Some(master)) => {
-                replies.array(2);
-                master.host_and_port().iter().for_each(|part| replies.bulk(part));
-            }
-            _ if !is_known => {
-                return Err(format!(
-                    "ERR No such master with that name: use the cluster's, {service}"
-                ));
-            }
-            ("MASTERS", master) => {
+
+        match subcommand {
+            "GET-MASTER-ADDR-BY-NAME" => match master.or_else(|| self.interim_master(&members)) {
+                Some(master) if is_known => master.reply_place(replies),
+                _ => replies.null_array(),
+            },
+            _ if !is_known => return Err(unknown_master(service)),
+            "MASTERS" => {
                 replies.array(master.iter().len());
-                master.iter().for_each(|it| it.describe([service, "master"], &counts, replies));
+                master.iter().for_each(|it| it.describe(service, "master", &counts, replies));
             }
-            ("MASTER", master) => {
+            "MASTER" => {
                 let master = master.ok_or("TRYAGAIN this node knows no leader: ask another one")?;
-                master.describe([service, "master"], &counts, replies);
+                master.describe(service, "master", &counts, replies);
             }
-            (list, _) => {
-                let (role, except) = match list {
-                    "SENTINELS" => ("sentinel", Some(self.node.id())),
-                    _ => ("slave", leader),
-                };
-                let listed = || members.iter().filter(|(id, _)| Some(**id) != except);
-                replies.array(listed().count());
-                listed().for_each(|(_, it)| it.describe([&it.address, role], &[], replies));
-            }
+            "SENTINELS" => list_members(&members, Some(self.node.id()), "sentinel", replies),
+            _ => list_members(&members, leader, "slave", replies),
         }
         Ok(())
     }
@@ -217,9 +237,11 @@ impl Proposals {
         members: &'a BTreeMap<NodeId, ClientAddress>,
     ) -> Option<&'a ClientAddress> {
         let last = self.discovery.last_master.borrow().filter(|id| members.contains_key(id));
-        let (last, counts) = (last.unwrap_or(self.node.id()), *self.discovery.counts.borrow());
+        let last = last.unwrap_or(self.node.id());
+
+        let counts = *self.discovery.counts.borrow();
         let may_elect = last != self.node.id() && 2 * counts.unreachable < counts.all;
-        members.get(&last).filter(|_| self.serves() || may_elect)
+        if may_elect || self.serves() { members.get(&last) } else { None }
     }
 
     /// Whether clients should use this node. An election of ordinary length does not change that.
@@ -227,4 +249,19 @@ impl Proposals {
         let has_data = self.refuse_if_removed().is_ok() && !self.node.has_lost_snapshot();
         has_data && !self.discovery.seekers.is_lost() && self.node.vitals().health().is_ok()
     }
+}
+
+fn list_members(
+    members: &BTreeMap<NodeId, ClientAddress>,
+    except: Option<NodeId>,
+    role: &str,
+    replies: &mut RespReplies,
+) {
+    let listed = members.iter().filter(|(id, _)| Some(**id) != except);
+    replies.array(listed.clone().count());
+    listed.for_each(|(_, it)| it.describe(&it.address, role, &[], replies));
+}
+
+pub(super) fn unknown_master(service: &str) -> ErrorReply {
+    format!("ERR No such master with that name: use the cluster's, {service}")
 }

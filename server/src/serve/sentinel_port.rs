@@ -11,7 +11,7 @@ use super::closings::CloseReason;
 use super::connection::Connection;
 use super::planned_stop::PlannedStop;
 use super::seekers::AskedAt;
-use super::sentinel::ClientAddress;
+use super::sentinel::{ClientAddress, unknown_master};
 use super::sentinel_view::{SentinelView, run_id};
 use crate::commands::{self, ErrorReply, REDIS_VERSION, keyword, shown, wrong_arguments};
 use crate::resp::RespReplies;
@@ -92,19 +92,23 @@ impl SentinelPort {
     /// At `+switch-master`, some clients close busy connections and send the requests again. So the node
     /// first answers the requests that it has read, and reads no later ones.
     pub(crate) async fn resign(&self, stop: &PlannedStop) {
-        let must_wait = |view: &Option<SentinelView>| {
-            view.as_ref().is_some_and(|view| {
-                let has_successor = view.others(self.me).any(|(_, node)| node.data.is_up);
-                has_successor && (view.master == self.me || !view.is_agreed)
-            })
-        };
-        if must_wait(&self.view.borrow()) {
+        if self.awaits_successor(self.view.borrow().as_ref()) {
             stop.drain().await;
             sleep(LAST_REPLIES).await;
         }
         self.has_resigned.send_replace(true);
+
         // Without a successor in time, the clients see the stop as a crash.
-        let _ = timeout(PATIENCE, self.view.subscribe().wait_for(|view| !must_wait(view))).await;
+        let mut views = self.view.subscribe();
+        let _ =
+            timeout(PATIENCE, views.wait_for(|view| !self.awaits_successor(view.as_ref()))).await;
+    }
+
+    /// Whether a Sentinel may still name this node, although another node could take over.
+    fn awaits_successor(&self, view: Option<&SentinelView>) -> bool {
+        let Some(view) = view else { return false };
+        let has_successor = view.others(self.me).any(|(_, node)| node.data.is_up);
+        has_successor && (view.master == self.me || !view.is_agreed)
     }
 
     /// Answers with this view from now on, and tells the subscribers what has changed.
@@ -117,41 +121,50 @@ impl SentinelPort {
     }
 
     fn announce(&self, old: &SentinelView, new: &SentinelView) {
-        let publish = |event: &str, text: String| self.subscribers.publish_local(event, &text);
-        let place = |address: &ClientAddress| address.host_and_port().join(" ");
-        let down = |is_up: bool| if is_up { "-sdown" } else { "+sdown" };
-        let (service, from, to) = (&self.service, place(old.address()), place(new.address()));
+        let service = &self.service;
+        let from = old.address().place();
+        let to = new.address().place();
         if from != to {
-            publish("+switch-master", format!("{service} {from} {to}"));
+            self.subscribers.publish_local("+switch-master", &format!("{service} {from} {to}"));
         }
         // node-redis looks for the master after this event, but not after `+switch-master`.
         if from != to || old.address().is_up != new.address().is_up {
-            publish(down(new.address().is_up), format!("master {service} {to}"));
+            self.subscribers
+                .publish_local(health_event(new.address()), &format!("master {service} {to}"));
         }
-        let publish_change =
-            |role: &str, name: &str, before: Option<&ClientAddress>, now: &ClientAddress| {
-                let text = format!("{role} {name} {} @ {service} {to}", place(now));
-                match before.filter(|before| before.address == now.address) {
-                    None => publish(&format!("+{role}"), text),
-                    Some(before) if before.is_up != now.is_up => publish(down(now.is_up), text),
-                    Some(_) => {}
-                }
-            };
+
         for (id, node) in new.others(self.me) {
-            publish_change(
-                "sentinel",
-                &run_id(*id),
-                old.nodes.get(id).map(|it| &it.sentinel),
-                &node.sentinel,
-            );
+            let before = old.nodes.get(id).map(|it| &it.sentinel);
+            self.announce_node("sentinel", &run_id(*id), before, &node.sentinel, &to);
         }
         for (id, node) in new.others(new.master) {
-            let before = old.nodes.get(id).filter(|_| *id != old.master);
-            publish_change("slave", &node.data.address, before.map(|it| &it.data), &node.data);
+            // The old master is new as a replica.
+            let before =
+                if *id == old.master { None } else { old.nodes.get(id).map(|it| &it.data) };
+            self.announce_node("slave", &node.data.address, before, &node.data, &to);
         }
         for (_, node) in old.nodes.iter().filter(|(id, _)| !new.nodes.contains_key(id)) {
             let removed = ClientAddress { is_up: false, ..node.data.clone() };
-            publish_change("slave", &removed.address, Some(&node.data), &removed);
+            self.announce_node("slave", &removed.address, Some(&node.data), &removed, &to);
+        }
+    }
+
+    /// Publishes an event if a replica or a Sentinel is new, has failed, or is back.
+    fn announce_node(
+        &self,
+        role: &str,
+        name: &str,
+        before: Option<&ClientAddress>,
+        now: &ClientAddress,
+        master: &str,
+    ) {
+        let text = format!("{role} {name} {} @ {} {master}", now.place(), self.service);
+        match before.filter(|before| before.address == now.address) {
+            None => self.subscribers.publish_local(&format!("+{role}"), &text),
+            Some(before) if before.is_up != now.is_up => {
+                self.subscribers.publish_local(health_event(now), &text);
+            }
+            Some(_) => {}
         }
     }
 
@@ -164,21 +177,20 @@ impl SentinelPort {
     ) -> Result<(), ErrorReply> {
         let (first, rest) = arguments.split_first().ok_or_else(|| wrong_arguments("SENTINEL"))?;
         let unknown = || format!("ERR unknown subcommand '{}'. Try SENTINEL HELP.", shown(first));
-        let (name, service) = (keyword(first, &SUBCOMMANDS).ok_or_else(unknown)?, &self.service);
-        if rest.len() != usize::from(!["MASTERS", "PRIMARIES", "MYID", "HELP"].contains(&name)) {
+        let name = keyword(first, &SUBCOMMANDS).ok_or_else(unknown)?;
+
+        let needs_service = !["MASTERS", "PRIMARIES", "MYID", "HELP"].contains(&name);
+        if rest.len() != usize::from(needs_service) {
             return Err(wrong_arguments(&format!("SENTINEL|{name}")));
         }
+
+        let service = &self.service;
         let is_known = rest.iter().all(|asked| *asked == service.as_bytes());
         match name {
             _ if !is_known && name.starts_with("GET-") => replies.null_array(),
-            _ if !is_known => {
-                return Err(format!(
-                    "ERR No such master with that name: use the cluster's, {service}"
-                ));
-            }
+            _ if !is_known => return Err(unknown_master(service)),
             "GET-MASTER-ADDR-BY-NAME" | "GET-PRIMARY-ADDR-BY-NAME" => {
-                replies.array(2);
-                view.address().host_and_port().iter().for_each(|part| replies.bulk(part));
+                view.address().reply_place(replies)
             }
             "MASTER" | "PRIMARY" => view.describe_master(service, replies),
             "MASTERS" | "PRIMARIES" => {
@@ -218,6 +230,7 @@ impl SentinelPort {
             format!("run_id:{}", run_id(self.me)),
             format!("tcp_port:{}", self.address.rsplit(':').next().unwrap_or_default()),
         ];
+
         let master = format!(
             "master0:name={},status={},address={},slaves={},sentinels={}",
             self.service,
@@ -226,6 +239,7 @@ impl SentinelPort {
             view.nodes.len() - 1,
             view.nodes.len()
         );
+
         // This Sentinel has no tilt mode, and runs no scripts.
         let sentinel = [
             "sentinel_masters:1",
@@ -240,6 +254,10 @@ impl SentinelPort {
         let sentinel = sentinel.map(str::to_owned);
         super::info::chosen_sections(&[("Server", &server), ("Sentinel", &sentinel)], asked)
     }
+}
+
+fn health_event(node: &ClientAddress) -> &'static str {
+    if node.is_up { "-sdown" } else { "+sdown" }
 }
 
 impl Connection {
@@ -259,17 +277,19 @@ impl Connection {
             self.close(CloseReason::NoCluster, NO_VIEW);
             return true;
         };
-        if !self.is_admitted()
-            || self.only_listens()
-            || keyword(words[0], &SHARED_COMMANDS).is_some()
-        {
+
+        let is_shared = keyword(words[0], &SHARED_COMMANDS).is_some();
+        if is_shared || !self.is_admitted() || self.only_listens() {
             return false;
         }
+
         match keyword(words[0], &["SENTINEL", "INFO", "ROLE"]) {
             Some("SENTINEL") => {
                 let seekers = &self.proposals.discovery.seekers;
                 seekers.note(self.address, port.asked_at(&words[1..]));
                 seekers.await_sharing().await;
+
+                // The view may have changed during that wait.
                 let view = port.view().unwrap_or(view);
                 let answered = port.answer(&view, &words[1..], &mut self.replies);
                 answered.unwrap_or_else(|error| self.replies.error(&error));
@@ -287,7 +307,10 @@ impl Connection {
                 view.address().address
             )),
         }
-        commands::find(words).into_iter().for_each(|it| self.proposals.counters.count(it));
+
+        if let Ok(command) = commands::find(words) {
+            self.proposals.counters.count(command);
+        }
         true
     }
 }

@@ -126,6 +126,7 @@ impl SentinelView {
             _ => (&node.data, node.idle),
         };
         let [host, port] = address.host_and_port();
+
         let mut fields = vec![
             ("name", name.to_owned()),
             ("ip", host.to_owned()),
@@ -138,6 +139,7 @@ impl SentinelView {
             ("last-ok-ping-reply", millis(unwell)),
             ("last-ping-reply", millis(node.silent)),
         ];
+
         if !address.is_up {
             fields.push(("s-down-time", millis(unwell.saturating_sub(self.down_after))));
         }

@@ -89,7 +89,10 @@ impl ByteQueue {
     /// Drops the first bytes, and frees memory once half of it is unused.
     fn advance(&mut self, count: usize) {
         self.start += count;
-        if self.start >= self.rest().len() && (self.rest().is_empty() || self.start >= READ_BYTES) {
+
+        let is_half_unused = self.start >= self.rest().len();
+        let is_worth_moving = self.rest().is_empty() || self.start >= READ_BYTES;
+        if is_half_unused && is_worth_moving {
             self.bytes.drain(..std::mem::take(&mut self.start));
             self.bytes.shrink_to(READ_BYTES);
         }
@@ -166,7 +169,9 @@ impl ClientSocket {
 
     /// Appends the next complete requests to `requests`. An error comes after the requests before it.
     pub(super) fn take_requests(&mut self, requests: &mut Vec<u8>) -> Result<(), Malformed> {
-        let (mut taken, most) = (0, if self.is_stranger() { 1 } else { BATCH_BYTES });
+        // A stranger's requests are taken one by one, because each may be the password.
+        let most = if self.is_stranger() { 1 } else { BATCH_BYTES };
+        let mut taken = 0;
         while taken < most && !self.needs_more {
             match self.scanner.take(&self.input.rest()[taken..], requests) {
                 Ok(Some(length)) => taken += length,
@@ -176,10 +181,11 @@ impl ClientSocket {
             }
         }
         self.input.advance(taken);
+
         if requests.is_empty() && self.is_stranger() && self.input.rest().len() >= STRANGER_BYTES {
             return Err(Malformed::Unauthenticated);
         }
-        self.count();
+        self.charge_buffers();
         Ok(())
     }
 
@@ -196,25 +202,27 @@ impl ClientSocket {
         }
         // The next exchange waits for the rest.
         self.write(&mut Context::from_waker(Waker::noop()))?;
-        self.count();
+        self.charge_buffers();
         Ok(())
     }
 
     /// Waits until the socket is ready, and reads or writes once. Safe to cancel.
     pub(super) async fn exchange(&mut self) -> io::Result<()> {
-        // Unless the client has to go on to be served, a full buffer slows it down.
+        // A full buffer slows the client down. But a congested client may read only after it has sent everything.
         let has_little = self.needs_more || self.input.rest().len() < 2 * BATCH_BYTES;
         self.transfer(has_little || self.is_congested()).await
     }
 
     async fn transfer(&mut self, wants_more: bool) -> io::Result<()> {
         let room = self.room(wants_more);
-        poll_fn(|context| match self.write(context)? | self.read(room, context)? {
-            true => Poll::Ready(io::Result::Ok(())),
-            false => Poll::Pending,
+        poll_fn(|context| {
+            let has_written = self.write(context)?;
+            let has_read = self.read(room, context)?;
+            if has_written || has_read { Poll::Ready(io::Result::Ok(())) } else { Poll::Pending }
         })
         .await?;
-        self.count();
+
+        self.charge_buffers();
         Ok(())
     }
 
@@ -266,7 +274,7 @@ impl ClientSocket {
         while self.input.rest().len() < most && waited < LAST_PIPELINE_TIME && !self.has_overflowed
         {
             if self.read(self.room(true), &mut Context::from_waker(Waker::noop()))? {
-                self.count();
+                self.charge_buffers();
                 continue;
             }
 
@@ -302,6 +310,7 @@ impl ClientSocket {
             timeout(FAREWELL, self.exchange()).await??;
         }
         timeout(FAREWELL, self.stream.shutdown()).await??;
+
         // To close a socket with unread bytes would discard the last replies.
         let linger =
             async { while !self.has_left.load(Relaxed) && self.exchange().await.is_ok() {} };
@@ -326,10 +335,12 @@ impl ClientSocket {
         if self.input.bytes.capacity() - before < room.min(READ_BYTES / 4) {
             self.input.bytes.reserve_exact(READ_BYTES.max(before / 4).min(room));
         }
+
         let mut stream = (&mut self.stream).take(room as u64);
         let Poll::Ready(read) = pin!(stream.read_buf(&mut self.input.bytes)).poll(context) else {
             return Ok(false);
         };
+
         match read {
             Ok(0) => self.has_left.store(true, Relaxed),
             Ok(_) if self.is_deaf => self.input.bytes.truncate(before),
@@ -352,24 +363,31 @@ impl ClientSocket {
         {
             self.output.advance(written);
             self.is_inside_reply = !self.output.rest().is_empty();
-            (self.is_unflushed, has_written) = (true, true);
+            self.is_unflushed = true;
+            has_written = true;
         }
+
         let has_flushed =
             self.is_unflushed && Pin::new(&mut self.stream).poll_flush(context)?.is_ready();
         self.is_unflushed &= !has_flushed;
         Ok(has_written || has_flushed)
     }
 
-    fn count(&mut self) {
-        if !self.account.hold(Holding::Buffers, self.input.bytes.len() + self.output.bytes.len()) {
+    /// Charges the buffers to the client's account. If that has no room, the requests are dropped.
+    fn charge_buffers(&mut self) {
+        let bytes = self.input.bytes.len() + self.output.bytes.len();
+        if !self.account.hold(Holding::Buffers, bytes) {
             self.has_overflowed = true;
             self.discard();
             self.account.hold(Holding::Buffers, self.output.bytes.len());
         }
     }
 
+    /// Drops the requests that wait, and all later ones.
     fn discard(&mut self) {
-        (self.input, self.needs_more, self.is_deaf) = (ByteQueue::default(), true, true);
+        self.input = ByteQueue::default();
+        self.needs_more = true;
+        self.is_deaf = true;
     }
 }
 

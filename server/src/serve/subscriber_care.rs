@@ -18,9 +18,11 @@ pub(super) async fn close_if_cut_off(proposals: Arc<Proposals>) {
     let subscribers = proposals.store.subscribers();
     loop {
         sleep(PROBE).await;
+
         // Longer than an election takes, which costs no message.
         let caller = Caller { patience: proposals.patience * 3 / 4, ..Caller::server() };
         let has_worked = proposals.store.watch_work();
+
         if !subscribers.is_empty()
             && let Err(Unanswered::Refused(why)) = proposals.catch_up(&caller).await
         {

@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use tokio::sync::Semaphore;
 
+use super::caller::Unanswered;
 use super::closings::CloseReason;
 use super::connection::{BATCH_REPLY_BYTES, Connection};
 use super::proposals::aside;
@@ -61,6 +62,25 @@ impl Subscriptions {
         self.topics.iter().map(BTreeSet::len).sum()
     }
 
+    /// Refuses topics that would exceed the limits of one connection.
+    fn check_limits(&self, kind: TopicKind, topics: &[Topic]) -> Result<(), ErrorReply> {
+        let known = &self.topics[kind as usize];
+        let new = topics.iter().filter(|topic| !known.contains(*topic));
+        let bytes: usize = new.map(|topic| topic.len() + OVERHEAD).sum();
+        if self.bytes + bytes > SUBSCRIBED_BYTES {
+            return Err(
+                "ERR this connection has too many subscriptions: the limit is 16 MiB".into()
+            );
+        }
+
+        if kind == TopicKind::Pattern && topics.iter().any(|it| it.len() > LONGEST_PATTERN) {
+            return Err(format!(
+                "ERR the pattern is too long: the limit is {LONGEST_PATTERN} bytes"
+            ));
+        }
+        Ok(())
+    }
+
     fn remove(&mut self, kind: TopicKind, topic: &[u8]) {
         if self.topics[kind as usize].remove(topic) {
             self.bytes -= topic.len() + OVERHEAD;
@@ -102,15 +122,19 @@ impl Connection {
             InboxState::Empty => 1,
             InboxState::BeforeMessage | InboxState::InsideMessage => 8,
         };
+
         for _ in 0..pieces {
             let before = self.inbox_state();
             if before == InboxState::Empty || socket.has_unsent() {
                 socket.inbox = before;
                 break;
             }
+
             self.subscriptions.inbox.take(&mut self.replies);
-            (socket.inbox, socket.has_had_messages) = (self.inbox_state(), true);
+            socket.inbox = self.inbox_state();
+            socket.has_had_messages = true;
             socket.send(std::mem::take(&mut self.replies.bytes))?;
+
             // Requests get their turn after a long message.
             if before == InboxState::InsideMessage && socket.inbox != before {
                 break;
@@ -141,10 +165,12 @@ impl Connection {
     /// Executes one of [`SUBSCRIBING`].
     pub(super) async fn change_subscriptions(&mut self, name: &str, topics: &[&[u8]]) {
         let kind = if name.starts_with('P') { TopicKind::Pattern } else { TopicKind::Channel };
-        let (topics, reply) = (topics.iter().map(|it| Topic::from(*it)), name.to_lowercase());
+        let topics = topics.iter().map(|it| Topic::from(*it)).collect();
+        let reply = name.to_lowercase();
+
         if name.ends_with("UNSUBSCRIBE") {
-            self.unsubscribe(&reply, kind, topics.collect());
-        } else if let Err(error) = self.subscribe(&reply, kind, topics.collect()).await {
+            self.unsubscribe(&reply, kind, topics);
+        } else if let Err(error) = self.subscribe(&reply, kind, topics).await {
             self.replies.error(&error);
         }
     }
@@ -155,31 +181,9 @@ impl Connection {
         kind: TopicKind,
         topics: Vec<Topic>,
     ) -> Result<(), ErrorReply> {
-        let known = &self.subscriptions.topics[kind as usize];
-        let new = topics.iter().filter(|topic| !known.contains(*topic));
-        let bytes: usize = new.map(|topic| topic.len() + OVERHEAD).sum();
-        if self.subscriptions.bytes + bytes > SUBSCRIBED_BYTES {
-            return Err(
-                "ERR this connection has too many subscriptions: the limit is 16 MiB".into()
-            );
-        }
-        if kind == TopicKind::Pattern && topics.iter().any(|it| it.len() > LONGEST_PATTERN) {
-            return Err(format!(
-                "ERR the pattern is too long: the limit is {LONGEST_PATTERN} bytes"
-            ));
-        }
-        // A node that lags, or replays its log, must not deliver what was published before this command.
-        // A read of all keys also lets those expire whose time is over.
-        let reads = [StoreOperation::Size];
-        let caught_up = match self.caller(false, false) {
-            _ if self.sentinel.is_some() => Ok(()),
-            Ok(caller) => {
-                self.unless_lost(self.proposals.current(&reads, &caller), false).await.map(drop)
-            }
-            Err(overdue) => Err(overdue),
-        };
-        self.has_caught_up = caught_up.is_ok();
-        if let Err(error) = self.heed(caught_up, 1) {
+        self.subscriptions.check_limits(kind, &topics)?;
+
+        if let Err(error) = self.catch_up_as_subscriber().await {
             // Libraries subscribe again on a new connection, but not after an error.
             self.close(
                 CloseReason::NoCluster,
@@ -187,6 +191,7 @@ impl Connection {
             );
             return self.proposals.refuse_if_removed().map_err(|_| error.to_string());
         }
+
         if self.proposals.is_reader(self.address) {
             // If the machine has only just become a reader, that event belongs before the subscription.
             self.proposals.announce_masters();
@@ -195,6 +200,7 @@ impl Connection {
         if self.is_over {
             return Ok(());
         }
+
         if !self.subscriptions.all.add(kind, &topics, &self.subscriptions.inbox) {
             return Err(format!(
                 "ERR this node has too many patterns: the limit is {MOST_PATTERNS}"
@@ -209,6 +215,22 @@ impl Connection {
         Ok(())
     }
 
+    /// A node that lags, or replays its log, must not deliver what was published before the subscription.
+    async fn catch_up_as_subscriber(&mut self) -> Result<(), Unanswered> {
+        // A read of all keys also lets those expire whose time is over.
+        let reads = [StoreOperation::Size];
+        let caught_up = match self.caller() {
+            _ if self.sentinel.is_some() => Ok(()),
+            Ok(caller) => {
+                self.unless_lost(self.proposals.current(&reads, &caller), false).await.map(drop)
+            }
+            Err(overdue) => Err(overdue),
+        };
+
+        self.has_caught_up = caught_up.is_ok();
+        self.note_outcome(caught_up, 1)
+    }
+
     fn unsubscribe(&mut self, reply: &str, kind: TopicKind, mut topics: Vec<Topic>) {
         if topics.is_empty() {
             topics.extend(self.subscriptions.topics[kind as usize].iter().cloned());
@@ -216,6 +238,7 @@ impl Connection {
         if topics.is_empty() {
             return self.confirm(reply, None);
         }
+
         for topic in topics {
             self.subscriptions.remove(kind, &topic);
             // No message may follow the confirmation.
@@ -239,7 +262,9 @@ impl Connection {
         name: &str,
         arguments: &[&[u8]],
     ) -> Result<(), ErrorReply> {
-        let (all, mut reply) = (&self.subscriptions.all, RespReplies::new(self.replies.protocol));
+        let all = &self.subscriptions.all;
+        let mut reply = RespReplies::new(self.replies.protocol);
+
         match (name, arguments) {
             ("PUBSUB|NUMPAT", _) => reply.integer(all.counts()[1] as i64),
             ("PUBSUB|NUMSUB", channels) => {
@@ -250,13 +275,16 @@ impl Connection {
                 }
             }
             (_, [] | [_]) => {
-                let (channels, pattern) = (all.channels(), arguments.first().copied());
+                let channels = all.channels();
+                let pattern = arguments.first().copied();
+
                 // Even one channel can take long to match.
-                let cost = pattern.map_or(OVERHEAD * channels.len(), |_| usize::MAX);
+                let cost = if pattern.is_some() { usize::MAX } else { OVERHEAD * channels.len() };
                 let found = aside(cost, || pattern::among(pattern, channels))?;
                 if !self.has_room(found.iter().map(|it| it.len()).sum()) {
                     return Err(REPLY_TOO_LONG.into());
                 }
+
                 reply.array(found.len());
                 found.iter().for_each(|channel| reply.bulk(channel));
             }
@@ -265,6 +293,7 @@ impl Connection {
                 return Err(format!("ERR {what}. Try PUBSUB HELP."));
             }
         }
+
         self.add_replies(reply.bytes);
         Ok(())
     }

@@ -3,6 +3,7 @@
 
 use serde_bytes::Bytes;
 
+use super::caller::Unanswered;
 use super::connection::Connection;
 use super::proposals::aside;
 use super::subscriptions::SUBSCRIBING;
@@ -80,13 +81,17 @@ impl Connection {
     /// Refuses a request that is no command, or has too few or too many arguments.
     pub(super) fn refuse(&mut self, name: &[u8], error: &str) {
         if name.eq_ignore_ascii_case(b"EXEC") {
-            (self.transaction, self.watched) = Default::default();
+            self.transaction = None;
+            self.watched = WatchList::default();
             let why = error.trim_start_matches("ERR ");
             return self
                 .replies
                 .error(&format!("EXECABORT Transaction discarded because of: {why}"));
         }
-        self.transaction.iter_mut().for_each(Transaction::spoil);
+
+        if let Some(transaction) = &mut self.transaction {
+            transaction.spoil();
+        }
         self.replies.error(error);
     }
 
@@ -97,22 +102,27 @@ impl Connection {
             self.watched.is_broken = true;
             return self.replies.error("ERR too many keys are watched: the limit is 1 MiB");
         }
+
         let reads = [StoreOperation::Exists(keys.iter().map(|key| Bytes::new(key)).collect())];
-        let data = match self.caller(false, false) {
+        let data = match self.caller() {
             Ok(caller) => self.unless_lost(self.proposals.versioned(&reads, &caller), false).await,
             Err(overdue) => Err(overdue),
         };
         self.has_caught_up = data.is_ok();
-        match self.heed(data, 1) {
+
+        match self.note_outcome(data, 1) {
             Ok(data) => {
-                let (database, since) = (self.database, data.generation());
-                let watch = |key: &&[u8]| OwnedWatch {
-                    database,
-                    key: key.to_vec(),
-                    since,
-                    existed: data.has(database, key),
-                };
-                self.watched.keys.extend(keys.iter().map(watch));
+                let database = self.database;
+                let since = data.generation();
+                for key in keys {
+                    let existed = data.has(database, key);
+                    self.watched.keys.push(OwnedWatch {
+                        database,
+                        key: key.to_vec(),
+                        since,
+                        existed,
+                    });
+                }
                 self.watched.bytes += bytes;
                 self.replies.ok();
             }
@@ -134,47 +144,60 @@ impl Connection {
         if watched.is_broken {
             return self.replies.null_array();
         }
+
         let mut plan = aside(transaction.bytes(), || self.plan(&transaction));
-        let (count, database) = (plan.count, plan.database);
+        let TransactionPlan { count, database, .. } = plan;
+
         // Without `SELECT`, a cluster of an older level can run the transaction.
         let keeps_select = plan.scripts > 0 || database.is_some();
         plan.operations.retain(|it| keeps_select || !matches!(it, StoreOperation::Select(_)));
-        let is_all = plan.operations.len() + plan.scripts == count;
-        let outcome = if plan.scripts > 0 {
+        let has_local = plan.operations.len() + plan.scripts != count;
+
+        let replies = match self.run_plan(plan, &transaction, watched).await {
+            Ok((replies, _)) => replies,
+            Err(error) => return self.replies.error(&error.to_string()),
+        };
+
+        // Otherwise the reply is an error, or null because a watched key has changed.
+        let has_run = matches!(replies[..], [b'*', b'0'..=b'9', ..]);
+        if has_run {
+            self.database = database.unwrap_or(self.database);
+        }
+        if !has_run || !has_local {
+            return self.add_replies(replies);
+        }
+
+        let elements = replies.splitn(2, |byte| *byte == b'\n').nth(1).unwrap_or_default();
+        self.replies.array(count);
+        aside(transaction.bytes(), || self.interleave(&transaction, keeps_select, elements));
+    }
+
+    /// Runs the part of a transaction that needs the cluster.
+    async fn run_plan(
+        &mut self,
+        plan: TransactionPlan<'_>,
+        transaction: &Transaction,
+        watched: WatchList,
+    ) -> Result<(Vec<u8>, usize), Unanswered> {
+        if plan.scripts > 0 {
             drop(plan);
-            let (requests, protocol) = (transaction.requests.clone(), self.replies.protocol);
             let job = ScriptJob {
-                requests,
+                requests: transaction.requests.clone(),
                 database: self.database,
-                protocol,
+                protocol: self.replies.protocol,
                 transaction: Some(watched.keys),
             };
-            self.submit_scripts(job, 1).await
-        } else if plan.operations.is_empty() && watched.keys.is_empty() {
-            Ok((b"*0\r\n".into(), 0))
-        } else {
-            if !watched.keys.is_empty() {
-                plan.operations.insert(0, unchanged(&watched.keys));
-            }
-            self.submit(plan.operations, true).await
-        };
-        match outcome {
-            Err(error) => self.replies.error(&error.to_string()),
-            Ok((replies, _)) if !matches!(replies[..], [b'*', b'0'..=b'9', ..]) => {
-                self.add_replies(replies)
-            }
-            Ok((replies, _)) => {
-                self.database = database.unwrap_or(self.database);
-                if is_all {
-                    return self.add_replies(replies);
-                }
-                let elements = replies.splitn(2, |byte| *byte == b'\n').nth(1).unwrap_or_default();
-                self.replies.array(count);
-                aside(transaction.bytes(), || {
-                    self.interleave(&transaction, keeps_select, elements)
-                });
-            }
+            return self.run_scripts(job, 1).await;
         }
+
+        let mut operations = plan.operations;
+        if !watched.keys.is_empty() {
+            operations.insert(0, unchanged(&watched.keys));
+        }
+        if operations.is_empty() {
+            return Ok((b"*0\r\n".into(), 0));
+        }
+        self.run_operations(operations, true).await
     }
 
     fn plan<'a>(&self, transaction: &'a Transaction) -> TransactionPlan<'a> {
@@ -211,6 +234,7 @@ impl Connection {
                 }
                 _ => self.answer_alone(command, &words[1..]),
             }
+
             let length = self.replies.bytes.len();
             let is_long = length - before > REPLY_TOO_LONG.len();
             if is_long && (length > LONGEST_REPLY || !self.has_room(length)) {

@@ -1,0 +1,296 @@
+//! The way of a write: its operations become a log entry, which the node proposes in a session.
+//!
+//! Each step calls the next: `log` chooses the entry's form, `log_batch` shares the entry with other clients,
+//! `log_group` encodes it, `log_entry` waits for its replies, and `propose` repeats it after a change of leader.
+
+use std::sync::{Arc, MutexGuard, PoisonError};
+
+use quorate::{ProposeError, Session};
+use tokio::time::{sleep, timeout};
+
+use super::caller::{Caller, CallerKind, NO_LEADER, NOT_UPGRADED, Unanswered};
+use super::gathering::SHARED_BYTES;
+use super::proposals::{LONGEST, PAUSE, Proposals, aside};
+use crate::resp::RespReplies;
+use crate::store::effects::DEFERRED;
+use crate::store::entry::{self, ClientBatch, CommandBatch, TimedBatch};
+use crate::store::kept_replies;
+use crate::store::operation::{Batch, StoreOperation};
+use crate::store::waiting::ClientRoom;
+use crate::time;
+
+impl Proposals {
+    /// Logs the operations as one batch, and returns their replies.
+    pub(crate) async fn log(
+        &self,
+        operations: Vec<StoreOperation<'_>>,
+        caller: &Caller,
+    ) -> Result<Vec<u8>, Unanswered> {
+        self.refuse_if_removed()?;
+
+        let level = self.level(caller).await?;
+        let for_database = if caller.database > 0 { 2 } else { 0 };
+        let needed = operations.iter().map(StoreOperation::level).fold(for_database, u32::max);
+        // At level 0, `log_untimed` translates or refuses the operations of level 1.
+        if needed > level.max(1) {
+            return Err(Unanswered::Refused(NOT_UPGRADED));
+        }
+
+        let expects_replies = !operations.is_empty();
+        let replies = match level {
+            0 => return Box::pin(self.log_untimed(operations, caller)).await,
+            1 => Box::pin(self.log_timed(operations, caller)).await?,
+            _ => self.log_batch(operations, caller).await?,
+        };
+
+        if expects_replies && replies.is_empty() {
+            return Err(Unanswered::ReplyLost);
+        }
+        Ok(replies)
+    }
+
+    /// Logs a batch of level 2, with the batches of other clients if it can. Waits for reservations.
+    async fn log_batch(
+        &self,
+        operations: Vec<StoreOperation<'_>>,
+        caller: &Caller,
+    ) -> Result<Vec<u8>, Unanswered> {
+        let bytes = operations.iter().map(StoreOperation::bytes).sum();
+        let Caller { database, protocol, is_transaction, .. } = *caller;
+        let batch =
+            ClientBatch::Commands(CommandBatch { database, protocol, is_transaction, operations });
+
+        let mut may_share = caller.kind == CallerKind::Client;
+        loop {
+            let encoded = aside(bytes, || entry::encode_about(bytes, &batch));
+            let replies = if may_share && encoded.len() <= SHARED_BYTES {
+                match self.writers.join(encoded, caller).await {
+                    // A group gives up at once. This client tries again by itself, with its own patience.
+                    Some(Err(Unanswered::Refused(_))) => {
+                        may_share = false;
+                        continue;
+                    }
+                    Some(outcome) => outcome?,
+                    None => return Err(Unanswered::Unknown(NO_LEADER)),
+                }
+            } else {
+                let rooms = vec![Arc::clone(&caller.room)];
+                Box::pin(self.log_group(&[&encoded], rooms, None, caller)).await?.remove(0)
+            };
+
+            let is_deferred =
+                replies.get(1..).is_some_and(|it| it.starts_with(DEFERRED.as_bytes()));
+            if !is_deferred {
+                return Ok(replies);
+            }
+            self.await_reservations(&batch, caller).await?;
+        }
+    }
+
+    /// Waits until no script has reserved the keys of this batch.
+    async fn await_reservations(
+        &self,
+        batch: &ClientBatch<'_>,
+        caller: &Caller,
+    ) -> Result<(), Unanswered> {
+        let mut changes = self.store.changes();
+        while caller.still_waits() {
+            // This node may not have applied the reservation yet, so it waits first.
+            let _ = timeout(PAUSE, changes.changed()).await;
+            if !self.store.now().defers(batch.located(), self.now()) {
+                return Ok(());
+            }
+        }
+        Err(Unanswered::Refused("scripts keep these keys busy"))
+    }
+
+    /// Logs batches of level 2 as one entry, and returns the replies to each. Lost replies are empty.
+    pub(super) async fn log_group(
+        &self,
+        batches: &[&[u8]],
+        rooms: Vec<ClientRoom>,
+        holder: Option<u64>,
+        caller: &Caller,
+    ) -> Result<Vec<Vec<u8>>, Unanswered> {
+        let bytes = batches.iter().map(|batch| batch.len()).sum();
+        let encode =
+            |ticket| aside(bytes, || entry::group(self.node.level(), ticket, holder, batches));
+        let replies_in = |response: &[u8]| {
+            let mut kept = kept_replies(response);
+            kept.resize(batches.len(), Vec::new());
+            kept
+        };
+        self.log_entry(encode, rooms, replies_in, caller).await
+    }
+
+    /// Logs the entry that `encode` makes for a ticket.
+    ///
+    /// The replies come on one of two ways. This node hands them to the ticket when it applies the entry. And the
+    /// response to the proposal has the short ones, which `replies_in` takes out.
+    async fn log_entry(
+        &self,
+        encode: impl FnOnce(u64) -> Vec<u8>,
+        rooms: Vec<ClientRoom>,
+        replies_in: impl FnOnce(&[u8]) -> Vec<Vec<u8>>,
+        caller: &Caller,
+    ) -> Result<Vec<Vec<u8>>, Unanswered> {
+        let mut ticket = self.store.waiting().enter(rooms);
+        let command = encode(ticket.number);
+        let kept = tokio::select! {
+            biased;
+            Ok(replies) = &mut ticket.replies => return Ok(replies),
+            response = self.propose(command, caller) => replies_in(&response?),
+        };
+
+        let is_whole = kept.iter().all(|replies| !replies.is_empty());
+        if is_whole && caller.kind != CallerKind::Scripts {
+            return Ok(kept);
+        }
+
+        // Only this node builds long replies. It does not if a snapshot covers the entry.
+        let later = Caller { patience: caller.patience, ..Caller::server() };
+        let caught_up = tokio::select! {
+            biased;
+            Ok(replies) = &mut ticket.replies => return Ok(replies),
+            caught_up = self.catch_up(&later) => caught_up,
+        };
+        match ticket.replies.try_recv() {
+            Ok(replies) => Ok(replies),
+            Err(_) if caught_up.is_err() && !caller.is_group() => Err(Unanswered::ReplyLost),
+            Err(_) => Ok(kept),
+        }
+    }
+
+    /// Returns the response of the state machine. It is empty if the replies were too long to be kept.
+    async fn propose(&self, command: Vec<u8>, caller: &Caller) -> Result<Vec<u8>, Unanswered> {
+        loop {
+            let session = self.session(caller).await?;
+
+            // All attempts have one number in the session, so the cluster applies at most one of them.
+            let numbered = session.number(&command);
+            let mut may_be_logged = false;
+            let outcome = loop {
+                if caller.has_gone() {
+                    break Err(ProposeError::Stopped);
+                }
+
+                let sent = self.in_time(numbered.send(&self.node), caller).await;
+                let outcome = sent.unwrap_or(Err(ProposeError::OutcomeUnknown));
+                may_be_logged |=
+                    matches!(outcome, Err(ProposeError::OutcomeUnknown | ProposeError::Unsettled));
+
+                match outcome {
+                    Err(error) if caller.is_group() && !may_be_logged => break Err(error),
+                    Err(error) if error.is_worth_retrying() && caller.still_waits() => {
+                        sleep(PAUSE).await
+                    }
+                    outcome => break outcome,
+                }
+            };
+            drop(numbered);
+
+            return match outcome {
+                Ok(applied) => Ok(applied.response),
+                // Nothing happened: this session has not been used for long.
+                Err(ProposeError::SessionExpired) if !may_be_logged => {
+                    session.forget();
+                    continue;
+                }
+                Err(ProposeError::AnswerNotKept) if self.node.level() > 0 => Ok(Vec::new()),
+                Err(ProposeError::AnswerNotKept) => Err(Unanswered::ReplyLost),
+                Err(_) if may_be_logged => Err(Unanswered::Unknown(NO_LEADER)),
+                Err(ProposeError::Overloaded) => {
+                    Err(Unanswered::Refused("the cluster is overloaded"))
+                }
+                Err(_) => Err(Unanswered::Refused(NO_LEADER)),
+            };
+        }
+    }
+
+    /// Logs an entry that a node of level 1 can read.
+    async fn log_timed(
+        &self,
+        operations: Vec<StoreOperation<'_>>,
+        caller: &Caller,
+    ) -> Result<Vec<u8>, Unanswered> {
+        let bytes = operations.iter().map(StoreOperation::bytes).sum();
+        let Caller { protocol, is_transaction, .. } = *caller;
+        let encode = |ticket| {
+            aside(bytes, move || {
+                TimedBatch { ticket, protocol, is_transaction, operations }.to_bytes()
+            })
+        };
+
+        let rooms = vec![Arc::clone(&caller.room)];
+        let replies =
+            self.log_entry(encode, rooms, |response| vec![response.to_vec()], caller).await?;
+        Ok(replies.concat())
+    }
+
+    /// Logs an entry that a node of level 0 can read.
+    async fn log_untimed(
+        &self,
+        operations: Vec<StoreOperation<'_>>,
+        caller: &Caller,
+    ) -> Result<Vec<u8>, Unanswered> {
+        let now = time::now();
+        let mut replies = RespReplies::new(caller.protocol);
+        if caller.is_transaction {
+            replies.array(operations.len());
+        }
+
+        let translated: Option<_> =
+            operations.into_iter().map(|it| it.at_level_zero(now)).collect();
+        let operations = translated.ok_or(Unanswered::Refused(NOT_UPGRADED))?;
+        let batch = Batch { protocol: caller.protocol, operations };
+        let command = postcard::to_allocvec(&batch).expect("an operation is plain data");
+
+        replies.bytes.extend(self.propose(command, caller).await?);
+        Ok(replies.bytes)
+    }
+
+    /// An idle session, or a new one.
+    pub(super) async fn session(&self, caller: &Caller) -> Result<LentSession<'_>, Unanswered> {
+        let idle = self.idle().pop();
+        if idle.is_some() {
+            return Ok(LentSession { proposals: self, session: idle });
+        }
+        if caller.kind == CallerKind::Group {
+            // Each member then opens one, if it still waits.
+            return Err(Unanswered::Refused(NO_LEADER));
+        }
+
+        let opening = self.node.open_session_until((caller.began + LONGEST).into_std());
+        match self.in_time(opening, caller).await {
+            Some(Ok(session)) => Ok(LentSession { proposals: self, session: Some(session) }),
+            // A session that nobody uses changes no data.
+            _ => Err(Unanswered::Refused(NO_LEADER)),
+        }
+    }
+
+    fn idle(&self) -> MutexGuard<'_, Vec<Session>> {
+        self.idle.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+/// A session that returns to the idle ones at the end of this value.
+pub(super) struct LentSession<'a> {
+    proposals: &'a Proposals,
+    session: Option<Session>,
+}
+
+impl LentSession<'_> {
+    fn number(&self, command: &[u8]) -> quorate::Numbered<'_> {
+        self.session.as_ref().expect("only `forget` takes the session").number(command)
+    }
+
+    fn forget(mut self) {
+        self.session = None;
+    }
+}
+
+impl Drop for LentSession<'_> {
+    fn drop(&mut self) {
+        self.proposals.idle().extend(self.session.take());
+    }
+}
