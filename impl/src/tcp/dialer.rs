@@ -70,8 +70,10 @@ impl Dialer {
     /// Tries these addresses, in this order.
     pub(crate) fn dial(self: &Arc<Self>, addresses: Vec<String>) -> Attempts {
         lock(&self.names).retain(|name, _| addresses.contains(name));
+
         let (report, outcomes) = mpsc::unbounded_channel();
-        let (dialer, mut tasks) = (Arc::clone(self), JoinSet::new());
+        let dialer = Arc::clone(self);
+        let mut tasks = JoinSet::new();
         tasks.spawn(staggered(addresses, move |address| {
             Arc::clone(&dialer).dial_one(address, report.clone())
         }));
@@ -92,20 +94,10 @@ impl Dialer {
                 return false;
             }
         };
+
         let patience = self.patience;
-        let connect = move |address| {
-            let (name, report) = (name.clone(), report.clone());
-            async move {
-                let outcome = match timeout(patience, TcpStream::connect(address)).await {
-                    Ok(connected) => connected.map_err(|error| error.to_string()),
-                    Err(_) => Err("no answer".to_owned()),
-                };
-                let is_connected = outcome.is_ok();
-                let _ = report.send((name, outcome));
-                is_connected
-            }
-        };
-        staggered(found, connect).await
+        staggered(found, move |address| connect(address, patience, name.clone(), report.clone()))
+            .await
     }
 
     /// The addresses of a name. While the look-up is slow or fails, the earlier ones serve.
@@ -113,15 +105,19 @@ impl Dialer {
         if let Ok(address) = name.parse() {
             return Ok(vec![address]);
         }
+
         let Name { mut found, earlier, .. } = self.begin_look_up(name);
         let patience = if earlier.is_some() { HEAD_START } else { self.patience };
         let found = timeout(patience, found.wait_for(Option::is_some)).await;
         let Some(found) = found.ok().and_then(|found| found.ok()?.clone()) else {
             return earlier.ok_or_else(|| "the look-up of the name is still running".to_owned());
         };
+
         if let Some(name) = lock(&self.names).get_mut(name) {
             name.is_used = true;
-            name.earlier = found.clone().ok().or(name.earlier.take());
+            if let Ok(addresses) = &found {
+                name.earlier = Some(addresses.clone());
+            }
         }
         found.or_else(|error| earlier.ok_or(error))
     }
@@ -130,10 +126,14 @@ impl Dialer {
     fn begin_look_up(&self, name: &str) -> Name {
         let mut names = lock(&self.names);
         let last = names.get(name).cloned();
-        if let Some(last) = last.clone().filter(|last| !last.is_used) {
-            return last;
+        if let Some(last) = &last
+            && !last.is_used
+        {
+            return last.clone();
         }
-        let ((report, found), look_up) = (watch::channel(None), (self.look_up)(name.to_owned()));
+
+        let (report, found) = watch::channel(None);
+        let look_up = (self.look_up)(name.to_owned());
         tokio::spawn(async move {
             report.send_replace(Some(match look_up.await {
                 Ok(found) if found.is_empty() => Err("the name has no address".to_owned()),
@@ -141,10 +141,27 @@ impl Dialer {
                 Err(error) => Err(error.to_string()),
             }));
         });
+
         let next = Name { found, is_used: false, earlier: last.and_then(|last| last.earlier) };
         names.insert(name.to_owned(), next.clone());
         next
     }
+}
+
+/// Connects to one address of a name, and reports the outcome. Returns whether there is a connection.
+async fn connect(
+    address: SocketAddr,
+    patience: Duration,
+    name: String,
+    report: mpsc::UnboundedSender<Dialed>,
+) -> bool {
+    let outcome = match timeout(patience, TcpStream::connect(address)).await {
+        Ok(connected) => connected.map_err(|error| error.to_string()),
+        Err(_) => Err("no answer".to_owned()),
+    };
+    let is_connected = outcome.is_ok();
+    let _ = report.send((name, outcome));
+    is_connected
 }
 
 /// Begins an attempt for each item, after the previous one has failed or has had its head start. A connection
@@ -153,9 +170,11 @@ async fn staggered<T, F>(items: Vec<T>, attempt: impl Fn(T) -> F) -> bool
 where
     F: Future<Output = bool> + Send + 'static,
 {
-    let (mut running, mut has_succeeded) = (JoinSet::new(), false);
+    let mut running = JoinSet::new();
+    let mut has_succeeded = false;
     for item in items {
         running.spawn(attempt(item));
+
         let failed = async {
             while let Some(Ok(true)) = running.join_next().await {
                 has_succeeded = true;

@@ -36,7 +36,9 @@ pub(crate) async fn open(
     // The other connections follow the one for packets.
     let is_first = purpose == Purpose::Messages;
     let addresses = if is_first { shared.book.addresses(peer.id) } else { vec![peer.address()] };
-    let (mut attempts, mut faults) = (peer.dialer.dial(addresses.clone()), Vec::new());
+
+    let mut attempts = peer.dialer.dial(addresses.clone());
+    let mut faults = Vec::new();
     while let Some((address, dialed)) = attempts.next().await {
         let greeted = match dialed {
             Ok(stream) => {
@@ -52,6 +54,7 @@ pub(crate) async fn open(
             let outcome = greeted.as_ref().map(|link| link.version >= FIRST_VERSION);
             shared.book.attempted(peer.id, &address, outcome.map_err(Fault::to_string));
         }
+
         match greeted {
             Ok(link) => {
                 peer.set_address(address);
@@ -60,11 +63,13 @@ pub(crate) async fn open(
             Err(fault) => faults.push((address, fault)),
         }
     }
-    let rank = |(address, fault): &(String, Fault)| {
+
+    let most_telling = faults.into_iter().min_by_key(|(address, fault)| {
+        let position = addresses.iter().position(|it| it == address);
         let is_unreachable = matches!(fault, Fault::Unreachable { .. });
-        (!is_from_the_peer(fault), addresses.iter().position(|it| it == address), is_unreachable)
-    };
-    let (address, fault) = faults.into_iter().min_by_key(rank).ok_or(Fault::Closed)?;
+        (!is_from_the_peer(fault), position, is_unreachable)
+    });
+    let (address, fault) = most_telling.ok_or(Fault::Closed)?;
     peer.set_address(address);
     Err(fault)
 }
@@ -83,6 +88,7 @@ fn note_ends(shared: &TransportState, peer: &Peer, stream: &TcpStream) {
     }
 }
 
+/// Runs the caller's side of the handshake.
 async fn greet(
     shared: &TransportState,
     stream: TcpStream,
@@ -97,20 +103,15 @@ async fn greet(
             Box::new(connected.map_err(Fault::of_io)?)
         }
     };
+
     let greeting = shared.greeting(to, purpose);
-    let written = greeting.write(&mut stream).await;
-    let answer = match (written, Greeting::read(&mut stream).await) {
-        (_, Ok(answer)) => answer,
-        // The other side may have closed the connection after it sent the reason.
-        (_, Err(said @ Fault::Tls(_))) | (Ok(()), Err(said)) | (Err(said), Err(_)) => {
-            return Err(said);
-        }
-    };
+    let answer = exchange(&greeting, &mut stream).await?;
     if answer.verdict == Some(Objection::OtherFounders)
         && founding::takes_offer(shared, &answer.sender, &mut stream).await?
     {
         return Err(Fault::TurnedAway(Objection::Founding));
     }
+
     let version = take_answer(shared, &greeting, &answer).await;
     if version == Err(Fault::Refused(Objection::Founding)) {
         founding::tell_begun(shared, &mut stream).await;
@@ -121,4 +122,16 @@ async fn greet(
         incarnation: answer.sender.incarnation,
         directory: answer.sender.directory,
     })
+}
+
+/// Sends the greeting, and reads the answer.
+async fn exchange(greeting: &Greeting, stream: &mut Stream) -> Result<Greeting, Fault> {
+    // The other side may have closed the connection after it sent the reason, so a failed write
+    // is followed by a read too.
+    let written = greeting.write(stream).await;
+    match Greeting::read(stream).await {
+        Ok(answer) => Ok(answer),
+        Err(reason @ Fault::Tls(_)) => Err(reason),
+        Err(fault) => written.and(Err(fault)),
+    }
 }

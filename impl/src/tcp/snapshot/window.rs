@@ -25,20 +25,20 @@ impl Window {
 
     /// An answer has come this long after its request.
     pub(super) fn answered(&mut self, after: Duration) {
-        (self.shortest, self.samples) = (self.shortest.min(after), self.samples + 1);
+        self.shortest = self.shortest.min(after);
+        self.samples += 1;
     }
 
     /// The round trip of a long link, or else zero.
     pub(super) fn round_trip(&self) -> Duration {
-        match self.samples >= SAMPLES && self.shortest >= FAR {
-            true => self.shortest,
-            false => Duration::ZERO,
-        }
+        let is_long = self.samples >= SAMPLES && self.shortest >= FAR;
+        if is_long { self.shortest } else { Duration::ZERO }
     }
 
     /// Twice what the rate allows in a round trip, because the receiver also needs time.
     pub(super) fn bytes(&self) -> u64 {
-        MOST.min((2.0 * self.rate as f64 * self.round_trip().as_secs_f64()) as u64)
+        let per_round_trip = self.rate as f64 * self.round_trip().as_secs_f64();
+        MOST.min((2.0 * per_round_trip) as u64)
     }
 }
 
