@@ -56,7 +56,7 @@ pub(crate) fn create<E: From<OpenError>>(
     let snapshots = SnapshotFiles::open(states, own.incarnation, EntryId::default(), space)?;
     let mut cutter = Cutter::new(&snapshots.chunks);
     let Some(FirstSnapshot { last, digest, .. }) = write(own, &mut cutter)? else {
-        return Ok(own.complete((&root, &log), configuration)?);
+        return Ok(own.complete(&root, &log, configuration)?);
     };
     let kept = cutter.finish().and_then(|bytes| keep(&snapshots, MachineState { last, bytes }));
     kept.map_err(OpenError::io("write the first state to", path))?;

@@ -51,7 +51,8 @@ impl DirectoryIdentity {
     /// Gives a new directory its log and its register, and then its identity.
     pub(crate) fn complete<D: DiskFolder>(
         &self,
-        (root, log): (&D, &D),
+        root: &D,
+        log: &D,
         configuration: Configuration,
     ) -> Result<(), OpenError> {
         let founders = configuration.members().collect();

@@ -162,7 +162,7 @@ impl DiskStorage {
         let log_folder = open_folder(&directory.log())?;
         let states_folder = open_folder(&directory.states())?;
         if is_new {
-            identity.complete((&directory.root(), &log_folder), configuration)?;
+            identity.complete(&directory.root(), &log_folder, configuration)?;
         }
 
         let texts = small_files::TextFiles::new(directory.root(), &identity);

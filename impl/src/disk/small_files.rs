@@ -89,7 +89,7 @@ impl<D: DiskFolder> TextFiles<D> {
 
         let files = self.clone();
         let save = move |name: &str, text: &str| Ok(files.save(name, text)?);
-        Register::open((own.node, own.incarnation), texts, Box::new(save))
+        Register::open(own.node, own.incarnation, texts, Box::new(save))
             .map_err(|name| OpenError::damaged(&root.path(name), "the content is invalid"))
     }
 

@@ -131,7 +131,8 @@ impl Register {
 
     /// The register of this node and directory, with these files. The error is the name of an invalid file.
     pub(crate) fn open(
-        (node, directory): (NodeId, u64),
+        node: NodeId,
+        directory: u64,
         texts: SavedTexts,
         save: SaveFile,
     ) -> Result<Register, &'static str> {

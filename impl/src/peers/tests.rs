@@ -330,7 +330,7 @@ fn a_peer_corrects_only_the_directory_of_a_future_member_that_has_never_served()
     let adopts = |founders: &[NodeId], members: &[NodeId], kept, names_it: bool| {
         let register = Register::fresh(ME, 1, founders.iter().copied().collect());
         let texts = SavedTexts { register, ..SavedTexts::default() };
-        let register = Register::open((ME, 1), texts, Box::new(|_, _| Ok(()))).expect("it is new");
+        let register = Register::open(ME, 1, texts, Box::new(|_, _| Ok(()))).expect("it is new");
         let book = AddressBook::open(ME, register, &Addresses::new([(ME, "a:1")]));
         book.set_members(members.iter().copied().collect());
         testify(&book, Testimony { run: run(1, 0, kept), ..Testimony::default() });

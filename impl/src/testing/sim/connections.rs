@@ -63,7 +63,7 @@ impl SimConnections {
         const DIRECTORY: u64 = 99;
         let register = Register::fresh(id, DIRECTORY, [].into());
         let texts = crate::peers::files::SavedTexts { register, ..Default::default() };
-        let register = Register::open((id, DIRECTORY), texts, Box::new(|_, _| Ok(())));
+        let register = Register::open(id, DIRECTORY, texts, Box::new(|_, _| Ok(())));
         let book = self.start(id, register.expect("the register is new"), listed);
         book.set_members([].into());
         book.admit(crate::peers::admission::AdmissionEvent::Started(

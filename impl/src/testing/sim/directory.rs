@@ -24,7 +24,7 @@ fn book(register: &Register) -> AddressBook {
 fn first_start(files: &Files, done: &mut usize) -> Option<()> {
     let (root, log) = (files.folder("root"), files.folder("log"));
     OWN.write_draft(&root).ok()?;
-    OWN.complete((&root, &log), Configuration::of([OWN.node, PEER])).ok()?;
+    OWN.complete(&root, &log, Configuration::of([OWN.node, PEER])).ok()?;
     *done += 1;
     let register = open_register(&root, &OWN).ok()?;
     register.meet(PEER, DirectoryId::new(5)).ok()?;

@@ -85,7 +85,7 @@ impl SimDisk {
         let identity = DirectoryIdentity { cluster: 1, node, incarnation: FORMAT.seed };
         identity
             .write_draft(&root)
-            .and_then(|()| identity.complete((&root, &log), configuration.clone()))
+            .and_then(|()| identity.complete(&root, &log, configuration.clone()))
             .expect("the disk is in order");
         let state = SimDiskState {
             durable: Arc::new(Durable::genesis(configuration)),
