@@ -195,11 +195,13 @@ impl DiskFile for File {
     fn read_at(&self, at: u64, into: &mut [u8]) -> io::Result<usize> {
         let mut read = 0;
         while read < into.len() {
-            let (rest, at) = (&mut into[read..], at + read as u64);
+            let rest = &mut into[read..];
+            let at = at + read as u64;
             #[cfg(unix)]
             let count = FileExt::read_at(self, rest, at);
             #[cfg(windows)]
             let count = FileExt::seek_read(self, rest, at);
+
             match count {
                 Ok(0) => break,
                 Ok(count) => read += count,
@@ -219,7 +221,8 @@ impl DiskFile for File {
     fn write_at(&self, mut at: u64, mut bytes: &[u8]) -> io::Result<()> {
         while !bytes.is_empty() {
             let count = self.seek_write(bytes, at)?;
-            (at, bytes) = (at + count as u64, &bytes[count..]);
+            at += count as u64;
+            bytes = &bytes[count..];
         }
         Ok(())
     }

@@ -26,18 +26,23 @@ static QUEUE: OnceLock<SyncSender<(File, Folder)>> = OnceLock::new();
 
 fn start_thread(most_open_files: Option<u64>) -> SyncSender<(File, Folder)> {
     let share = most_open_files.unwrap_or(u64::MAX) / PART_OF_OPEN_FILES;
-    let (queue, files) = sync_channel(share.min(MOST_WAITING) as usize);
-    let free = |(file, folder): (File, Folder)| {
-        let goes_on = || {
-            pause();
-            !folder.is_nearly_full()
-        };
-        // Closing the file frees the rest.
-        let _ = slowly(|| shrink(&file, goes_on));
+    let (queue, files) = sync_channel::<(File, Folder)>(share.min(MOST_WAITING) as usize);
+    let work = move || {
+        for (file, folder) in files {
+            free(file, &folder);
+        }
     };
-    let work = move || files.into_iter().for_each(free);
     let _ = thread::Builder::new().name("quorate-remove".to_owned()).spawn(work);
     queue
+}
+
+fn free(file: File, folder: &Folder) {
+    let goes_on = || {
+        pause();
+        !folder.is_nearly_full()
+    };
+    // Closing the file frees the rest.
+    let _ = slowly(|| shrink(&file, goes_on));
 }
 
 /// Frees the file in the background. Frees it at once if the queue is full or has no thread.

@@ -94,10 +94,12 @@ impl<D: DiskFolder> LogEnd<D> {
         let last = ends
             .last_key_value()
             .map(|(segment, offset)| RecordPlace { segment: *segment, offset: *offset });
+
         let space = Arc::new(Space::new(D::SEGMENT, disk.usage()));
         let bytes = ends.values().map(|end| u64::from(*end)).sum();
         space.log.store(bytes, Relaxed);
         space.logged.store(bytes, Relaxed);
+
         LogEnd {
             disk,
             places: Arc::new(places),
@@ -138,10 +140,13 @@ impl<D: DiskFolder> LogEnd<D> {
         if was_there(self.disk.open(&name(segment)).map(drop))? {
             return Ok(());
         }
+
         // The next start deletes a spare.
-        let (draft, end) = (format!("{SPARE_PREFIX}copy"), u64::from(end));
+        let draft = format!("{SPARE_PREFIX}copy");
+        let end = u64::from(end);
         let write = || {
-            let (copy, mut window) = (self.disk.create(&draft)?, Window::new(open));
+            let copy = self.disk.create(&draft)?;
+            let mut window = Window::new(open);
             for at in (0..end).step_by(READ_AHEAD) {
                 copy.write_at(at, window.get(at, READ_AHEAD.min((end - at) as usize))?)?;
             }
@@ -149,10 +154,12 @@ impl<D: DiskFolder> LogEnd<D> {
             self.disk.rename(&draft, &name(segment)).map(|()| Arc::new(copy))
         };
         let copy = write().inspect_err(|_| drop(self.disk.remove(&draft)))?;
+
         // The file without a name must never become a spare.
         self.places.add(segment, Arc::clone(&copy));
         if segment == self.place.segment {
-            (self.file, self.length) = (Some(copy), end);
+            self.file = Some(copy);
+            self.length = end;
         }
         self.disk.sync_names()
     }
@@ -175,33 +182,11 @@ impl<D: DiskFolder> LogEnd<D> {
         let is_new = place != self.place;
         let file = match &self.file {
             Some(file) if !is_new => Arc::clone(file),
-            _ => {
-                let name = name(place.segment);
-                let spare = self.spares.pop();
-                // A log that reuses its segments will soon have further spares.
-                let is_reused = spare.as_ref().is_some_and(|(spare, _)| spare != ZEROED);
-                self.small_groups = (!is_reused).then_some(0);
-                let file = Arc::new(match spare {
-                    Some((spare, file)) if was_there(self.disk.rename(&spare, &name))? => file,
-                    _ => self.disk.create(&name)?,
-                });
-                self.is_abandoned = false;
-                // A program may change its limit while it runs.
-                self.space.note_file_limit(self.disk.most_open_files());
-                self.places.add(place.segment, Arc::clone(&file));
-                self.length = file.length()?;
-                self.file = Some(Arc::clone(&file));
-                file
-            }
+            _ => self.begin_segment(place.segment)?,
         };
         let end = u64::from(place.offset) + group.len() as u64;
-        if !self.spares.is_empty()
-            && (self.space.is_tight() || end > self.length && self.disk.is_nearly_full())
-        {
-            for (spare, _) in self.spares.drain(..) {
-                was_there(self.disk.remove(&spare))?;
-            }
-        }
+        self.give_up_spares_if_short(end)?;
+
         file.write_at(u64::from(place.offset), group)?;
         if end > self.length {
             self.length = end;
@@ -211,24 +196,69 @@ impl<D: DiskFolder> LogEnd<D> {
                 self.length += u64::from(zeros);
             }
         }
+
         file.sync()?;
         if is_new {
             self.disk.sync_names()?;
         }
+
         let offset = u32::try_from(end).map_err(|_| io::ErrorKind::FileTooLarge)?;
         self.place = RecordPlace { offset, ..place };
         lock(&self.ends).insert(place.segment, offset);
-        if let Some(count) = &mut self.small_groups {
-            *count = if group.len() <= D::PAGE { *count + 1 } else { count.saturating_sub(1) };
+        self.count_group(group.len());
+        Ok(())
+    }
+
+    /// Makes a spare, or else a new file, the last segment. Its name is not durable yet.
+    fn begin_segment(&mut self, segment: u32) -> io::Result<Arc<D::File>> {
+        let name = name(segment);
+        let spare = self.spares.pop();
+        // A log that reuses its segments will soon have further spares.
+        let is_reused = spare.as_ref().is_some_and(|(spare, _)| spare != ZEROED);
+        self.small_groups = if is_reused { None } else { Some(0) };
+        let file = Arc::new(match spare {
+            Some((spare, file)) if was_there(self.disk.rename(&spare, &name))? => file,
+            _ => self.disk.create(&name)?,
+        });
+
+        // A program may change its limit while it runs.
+        self.space.note_file_limit(self.disk.most_open_files());
+
+        self.is_abandoned = false;
+        self.places.add(segment, Arc::clone(&file));
+        self.length = file.length()?;
+        self.file = Some(Arc::clone(&file));
+        Ok(file)
+    }
+
+    /// Removes the spares if the disk needs their room. The last segment is about to be written up to `end`.
+    fn give_up_spares_if_short(&mut self, end: u64) -> io::Result<()> {
+        if self.spares.is_empty() {
+            return Ok(());
         }
-        let bytes = group.len() as u64;
+
+        let grows = end > self.length;
+        if self.space.is_tight() || (grows && self.disk.is_nearly_full()) {
+            for (spare, _) in self.spares.drain(..) {
+                was_there(self.disk.remove(&spare))?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Counts a durable group of this length, and measures the disk now and then.
+    fn count_group(&mut self, length: usize) {
+        if let Some(count) = &mut self.small_groups {
+            *count = if length <= D::PAGE { *count + 1 } else { count.saturating_sub(1) };
+        }
+
+        let bytes = length as u64;
         self.space.log.fetch_add(bytes, Relaxed);
-        let (before, step) =
-            (self.space.logged.fetch_add(bytes, Relaxed), self.space.segment / CHECKS);
+        let before = self.space.logged.fetch_add(bytes, Relaxed);
+        let step = self.space.segment / CHECKS;
         if (before + bytes) / step > before / step {
             self.space.note(self.disk.usage());
         }
-        Ok(())
     }
 
     /// Lets a busy log go on in a file that does not grow. If that file fails, the log goes on in a growing one.
@@ -243,6 +273,7 @@ impl<D: DiskFolder> LogEnd<D> {
                 self.end_early()?;
             }
         }
+
         let is_needed = self.spares.is_empty() && self.zeroed.is_none();
         let room = self.space.usage().map_or(0, |it| it.free.saturating_sub(it.reserved));
         let has_room = room >= ROOM_FOR_ZEROS * self.space.segment && !self.space.is_tight();
@@ -257,6 +288,7 @@ impl<D: DiskFolder> LogEnd<D> {
         let Some((segment, unused)) = self.places.drop_obsolete() else { return Ok(false) };
         let end = lock(&self.ends).remove(&segment).unwrap_or(0);
         self.space.log.fetch_sub(end.into(), Relaxed);
+
         // A nearly full disk needs the room at once.
         let mut unused = unused.filter(|_| !self.space.is_tight() && !self.disk.is_nearly_full());
         if let Some(file) = unused.take_if(|_| self.spares.len() < MOST_SPARES) {
@@ -267,6 +299,7 @@ impl<D: DiskFolder> LogEnd<D> {
         } else {
             was_there(self.disk.remove(&name(segment)))?;
         }
+
         // Segments disappear in order, and before they are overwritten, also after a power loss.
         self.disk.sync_names()?;
         if let Some(removed) = unused {
@@ -313,9 +346,12 @@ impl<F: DiskFile> Window<F> {
                 // The system has zeroed memory, so a short file does not pay for a large buffer.
                 self.buffer = vec![0; length.max(self.ahead)];
             }
-            (self.begin, self.read) = (at, 0);
+            // If the read fails, the window is empty.
+            self.begin = at;
+            self.read = 0;
             self.read = self.file.read_at(at, &mut self.buffer)?;
         }
+
         let from = (at - self.begin) as usize;
         Ok(&self.buffer[from..(from + length).min(self.read)])
     }

@@ -63,10 +63,11 @@ pub(super) enum LogBound {
 impl LogLength {
     /// The limit that the log has reached, if any.
     pub(super) fn bound(self) -> Option<LogBound> {
-        if self.entries >= self.most_entries && (self.is_most_entries_set || self.backlog.is_none())
-        {
+        let limits_entries = self.is_most_entries_set || self.backlog.is_none();
+        if limits_entries && self.entries >= self.most_entries {
             return Some(LogBound::Entries);
         }
+
         match self.backlog {
             // A follower that is a third faster than the writes ends before the log is four times as long.
             Some(backlog) if self.knows_room && !self.is_most_bytes_set => {
@@ -97,6 +98,7 @@ impl<H: NodeHost> Driver<H> {
         if snapshots.is_empty() && self.snapshots.transfers() == 0 {
             return;
         }
+
         let node = &self.node;
         let base = node.log().base().index;
         let now = self.clock.now();
@@ -105,6 +107,7 @@ impl<H: NodeHost> Driver<H> {
         if snapshots.is_empty() {
             *backlog = 0;
         }
+
         // The log no longer continues an older snapshot.
         for (peer, last) in self.snapshots.under_way(node).filter(|(_, last)| *last >= base) {
             snapshots.insert(peer, last);
@@ -116,6 +119,7 @@ impl<H: NodeHost> Driver<H> {
     pub(super) fn warn_of_cut(&mut self, index: Index) {
         let room_bound = self.upkeep.room.as_ref().and_then(LogRoom::bound);
         let bound = self.log_length().bound().or(room_bound);
+
         let peers = self.node.leadership().map(|it| &it.peers);
         let matched = |peer| peers.and_then(|it| it.get(&peer)).map_or(index, |it| it.match_index);
         let is_spoiled = |peer: NodeId, last: Index| matched(peer).max(last) < index;
@@ -123,7 +127,10 @@ impl<H: NodeHost> Driver<H> {
         let spoiled = snapshots.iter().filter(|(peer, last)| is_spoiled(**peer, **last));
         let spoiled: Vec<NodeId> = spoiled.map(|(peer, _)| *peer).collect();
         snapshots.retain(|peer, _| !spoiled.contains(peer));
-        if let Some(bound) = bound.filter(|_| !spoiled.is_empty()) {
+
+        if !spoiled.is_empty()
+            && let Some(bound) = bound
+        {
             warn!(
                 followers = names(spoiled),
                 "the leader cuts its log during a catch-up, so the follower needs another snapshot: {}",
@@ -137,6 +144,7 @@ impl<H: NodeHost> Driver<H> {
         let CatchUps { snapshots, backlog } = &self.upkeep.catch_ups;
         let most_entries = self.limits.entries_kept_for_peers;
         let catches_up = !snapshots.is_empty() && Safeguard::KeepsLogForCatchUps.is_on();
+
         LogLength {
             entries: log.last().index.0 - log.base().index.0,
             bytes: self.logged_bytes,
@@ -145,7 +153,7 @@ impl<H: NodeHost> Driver<H> {
             is_most_entries_set: most_entries != self.host.default_entries_kept(),
             most_bytes: self.budget.kept_for_peers(),
             is_most_bytes_set: self.budget.is_set(),
-            backlog: catches_up.then_some(*backlog),
+            backlog: if catches_up { Some(*backlog) } else { None },
             knows_room: self.upkeep.room.as_ref().is_some_and(|room| room.left < u64::MAX),
         }
     }

@@ -65,10 +65,14 @@ impl LogRoom {
 
     /// Computes `left`, and returns whether a snapshot is due.
     fn measure(&mut self, compacted: Index, chunks: u64) -> bool {
-        let (space, queued) = (&self.space, self.space.queued.load(Relaxed));
+        let space = &self.space;
+        let queued = space.queued.load(Relaxed);
         let all = space.logged.load(Relaxed) + queued;
+
         if compacted > self.compacted.0 && self.due.is_none_or(|due| due <= compacted) {
-            (self.compacted, self.due, self.chunks_before) = ((compacted, all), None, chunks);
+            self.compacted = (compacted, all);
+            self.due = None;
+            self.chunks_before = chunks;
         }
         self.chunks_before = self.chunks_before.min(chunks);
         let logged = all.saturating_sub(self.compacted.1);
@@ -80,8 +84,9 @@ impl LogRoom {
             return needs_files;
         };
 
-        let snapshot =
-            (space.state.load(Relaxed) + logged).saturating_sub(chunks - self.chunks_before);
+        // The next snapshot needs no more room for the chunks that it has written already.
+        let written = chunks - self.chunks_before;
+        let snapshot = (space.state.load(Relaxed) + logged).saturating_sub(written);
         let least = (space.segment / LEAST_PART).saturating_sub(logged);
         self.left = usage.free.saturating_sub(queued + usage.reserved + snapshot).max(least);
         needs_files || (least == 0 && self.left < logged)
@@ -99,18 +104,27 @@ impl<H: NodeHost> Driver<H> {
         let Some(room) = &mut self.upkeep.room else { return };
         let state = if self.delivery.is_durable() { 0 } else { self.budget.state() };
         room.space.state.store(state, Relaxed);
-        let (compacted, commit) = (self.snapshots.compacted(), self.node.commit_index());
+
+        let compacted = self.snapshots.compacted();
+        let commit = self.node.commit_index();
         let is_due = room.measure(compacted, self.upkeep.chunks.bytes());
-        room.due = room.due.or((is_due && commit > compacted).then_some(commit));
+        if is_due && commit > compacted {
+            room.due.get_or_insert(commit);
+        }
+
         if room.space.is_tight() && room.space.has_garbage.swap(false, Relaxed) {
             self.free_chunks(ChunkStore::abandon_transfers);
         }
+        self.count_healed_chunks();
+        self.warn_of_small_disk();
+    }
+
+    fn count_healed_chunks(&self) {
         let healed = self.upkeep.chunks.take_healed();
         if healed > 0 {
             self.observer.metrics.stored.damages.inc_by(healed);
             self.observer.metrics.stored.repairs.inc_by(healed);
         }
-        self.warn_of_small_disk();
     }
 
     /// Counts a snapshot that the storage could not write, and gives its room back. The storage has tried that
@@ -133,6 +147,7 @@ impl<H: NodeHost> Driver<H> {
         let Some(room) = &mut self.upkeep.room else { return };
         let lacking = room.space.lacking(self.upkeep.chunks.bytes());
         self.observer.metrics.stored.disk_lacking_bytes.set(signed(lacking));
+
         if lacking > 0 && self.clock.now() >= room.next_warning {
             room.next_warning = self.clock.now().after(WARNING_PAUSE);
             warn!(
@@ -152,22 +167,22 @@ impl<H: NodeHost> Driver<H> {
     /// While the log waits, a request with entries counts as lost. One in each heartbeat interval becomes a
     /// heartbeat, which keeps the leader in office. An answer to each would make the leader repeat it at once.
     pub(super) fn within_room(&mut self, mut packet: Packet) -> Option<Packet> {
-        let room = self
-            .upkeep
-            .room
-            .as_mut()
-            .filter(|_| self.snapshots.holds_log() && !packet.records.is_empty());
-        let (Some(room), Body::AppendEntries { entries, .. }) =
-            (room, &mut packet.envelope.message.body)
-        else {
+        if !self.snapshots.holds_log() || packet.records.is_empty() {
+            return Some(packet);
+        }
+        let Some(room) = &mut self.upkeep.room else { return Some(packet) };
+        let Body::AppendEntries { entries, .. } = &mut packet.envelope.message.body else {
             return Some(packet);
         };
+
         let now = self.clock.now();
         if now < room.next_answer {
             return None;
         }
         room.next_answer = now.after(self.protocol.params.heartbeat_interval);
-        (*entries, packet.records) = (Entries::default(), Vec::new());
+
+        *entries = Entries::default();
+        packet.records = Vec::new();
         Some(packet)
     }
 }

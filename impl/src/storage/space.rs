@@ -74,14 +74,16 @@ impl Space {
 
     /// The last measurement.
     pub(crate) fn usage(&self) -> Option<DiskUsage> {
-        let (free, reserved) = (self.free.load(Relaxed), self.reserved.load(Relaxed));
-        (free != u64::MAX).then_some(DiskUsage { free, reserved })
+        let free = self.free.load(Relaxed);
+        let reserved = self.reserved.load(Relaxed);
+        if free == u64::MAX { None } else { Some(DiskUsage { free, reserved }) }
     }
 
     /// Whether the node must give back at once what it no longer needs: spare segments and obsolete chunks.
     pub(crate) fn is_tight(&self) -> bool {
-        let ample = |reserved: u64| 2 * (self.state.load(Relaxed) + reserved) + 8 * self.segment;
-        self.usage().is_some_and(|it| it.free < ample(it.reserved))
+        let Some(DiskUsage { free, reserved }) = self.usage() else { return false };
+        let ample = 2 * (self.state.load(Relaxed) + reserved) + 8 * self.segment;
+        free < ample
     }
 
     /// How much more space the node needs, if its chunks have this many bytes. It needs two snapshots, the
