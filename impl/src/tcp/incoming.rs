@@ -57,26 +57,32 @@ pub(crate) async fn serve(
         admitted = timeout(patience, admit(&shared, stream)) => admitted.unwrap_or(Err(Fault::Slow)),
     };
     drop(half_open);
+
     match admitted {
         Ok(visitor) => {
-            let (node, peer) = (shared.me.id, visitor.greeting.sender.id);
+            let node = shared.me.id;
+            let peer = visitor.greeting.sender.id;
             let span = info_span!("connection", direction = "in", %node, %peer, %from);
             serve_admitted(&shared, visitor, from).instrument(span).await;
         }
-        Err(fault) => {
-            // Every pair of nodes begins like this. Counting these refusals would hide the others.
-            let is_not_yet = matches!(&fault, Fault::TurnedAway(it) if it.is_not_yet());
-            // A node that repeats its attempts is only logged once.
-            let is_new = !is_not_yet && shared.visits.turned_away(from, fault.clone());
-            let may_log = is_new && fault.needs_attention();
-            if let Some(suppressed) = may_log.then(|| shared.log_limit.admit()).flatten() {
-                tracing::warn!(
-                    node = %shared.me.id, %from, %fault, suppressed, "refused a connection"
-                );
-            } else {
-                tracing::debug!(node = %shared.me.id, %from, %fault, "refused a connection");
-            }
-        }
+        Err(fault) => note_refusal(&shared, from, &fault),
+    }
+}
+
+/// Counts and logs a connection that has failed in its handshake.
+fn note_refusal(shared: &TransportState, from: SocketAddr, fault: &Fault) {
+    // Every pair of nodes begins like this. Counting these refusals would hide the others.
+    let is_not_yet = matches!(fault, Fault::TurnedAway(it) if it.is_not_yet());
+    // A node that repeats its attempts is only logged once.
+    let is_new = !is_not_yet && shared.visits.turned_away(from, fault.clone());
+
+    if is_new
+        && fault.needs_attention()
+        && let Some(suppressed) = shared.log_limit.admit()
+    {
+        tracing::warn!(node = %shared.me.id, %from, %fault, suppressed, "refused a connection");
+    } else {
+        tracing::debug!(node = %shared.me.id, %from, %fault, "refused a connection");
     }
 }
 
@@ -89,6 +95,7 @@ async fn admit(shared: &TransportState, stream: TcpStream) -> Result<Visitor, Fa
     if stream.peek(&mut first).await.map_err(Fault::of_io)? == 0 {
         return Err(Fault::Closed);
     }
+
     let encrypted = first == [TLS_HANDSHAKE];
     match (&shared.security, encrypted) {
         (Security::Open, false) => welcome(shared, Box::new(stream), |_| true).await,
@@ -121,7 +128,7 @@ async fn admit(shared: &TransportState, stream: TcpStream) -> Result<Visitor, Fa
     }
 }
 
-/// Reads the greeting and answers it.
+/// Reads the greeting and answers it. `is` says whether the connection's certificate proves an id.
 async fn welcome(
     shared: &TransportState,
     mut stream: Stream,
@@ -129,23 +136,28 @@ async fn welcome(
 ) -> Result<Visitor, Fault> {
     let greeting = Greeting::read(&mut stream).await?;
     let answer = shared.greeting(greeting.sender.id, greeting.purpose);
-    let proven = || is(greeting.sender.id).then_some(()).ok_or(Objection::Certificate);
-    let judged = greeting.judge(&shared.me).and_then(|version| proven().map(|()| version));
-    let met = match judged {
+
+    let met = match greeting.judge(&shared.me) {
+        Ok(_) if !is(greeting.sender.id) => Err(Objection::Certificate.into()),
         Ok(version) => meet(shared, &greeting.sender).await.map(|()| version),
         Err(objection) => Err(objection.into()),
     };
+
     match met {
         Ok(version) => {
             let id = greeting.sender.id;
             // Takes the seat first, because an earlier connection of the same node then frees its
             // place.
             let seat = shared.seats.take(id, greeting.purpose).await;
-            let is_known = shared.book.is_named(id);
-            let place = (!is_known).then(|| Arc::clone(&shared.strangers).try_acquire_owned());
-            let Ok(stranger) = place.transpose() else {
-                return refuse(stream, answer, Objection::Stranger).await;
-            };
+
+            let mut stranger = None;
+            if !shared.book.is_named(id) {
+                let Ok(place) = Arc::clone(&shared.strangers).try_acquire_owned() else {
+                    return refuse(stream, answer, Objection::Stranger).await;
+                };
+                stranger = Some(place);
+            }
+
             answer.write(&mut stream).await?;
             Ok(Visitor { stream, version, greeting, seat, stranger })
         }
@@ -154,7 +166,8 @@ async fn welcome(
             hear_begun(shared, &greeting.sender, &mut stream).await.and(Err(fault))
         }
         Err(VerificationFailure { objection, fault }) => {
-            let offer = shared.register.offer().filter(|_| objection == Objection::OtherFounders);
+            let offer =
+                if objection == Objection::OtherFounders { shared.register.offer() } else { None };
             send_objection(stream, answer, objection, &offer.unwrap_or_default()).await?;
             Err(fault)
         }
@@ -201,8 +214,11 @@ async fn close_gracefully(mut stream: impl Duplex) {
 
 async fn serve_admitted(shared: &TransportState, visitor: Visitor, from: SocketAddr) {
     let Visitor { stream, version, greeting, seat, stranger: _stranger } = visitor;
-    let (id, purpose) = (greeting.sender.id, greeting.purpose);
-    let (limit, patience) = (shared.limits.max_frame, Some(shared.limits.silence));
+    let id = greeting.sender.id;
+    let purpose = greeting.purpose;
+    let limit = shared.limits.max_frame;
+    let patience = Some(shared.limits.silence);
+
     let heard = async {
         match purpose {
             Purpose::Messages => {
@@ -234,6 +250,7 @@ async fn serve_admitted(shared: &TransportState, visitor: Visitor, from: SocketA
         fault = disowned(shared, id, greeting.sender.directory) => fault,
         fault = heard => fault,
     };
+
     log_end(shared, &greeting, from, &ended);
     count_end(shared, &greeting, &ended);
     if purpose == Purpose::Messages && ended != Fault::Replaced {
@@ -284,9 +301,12 @@ fn restart_outage_clock(shared: &TransportState, id: NodeId) {
     }
 }
 
-/// Stores which process of the node has connected.
+/// Stores and logs which process of the node has connected.
 fn announce(shared: &TransportState, greeting: &Greeting, from: SocketAddr) {
-    let (me, peer, incarnation) = (shared.me.id, greeting.sender.id, greeting.sender.incarnation);
+    let me = shared.me.id;
+    let peer = greeting.sender.id;
+    let incarnation = greeting.sender.incarnation;
+
     let restarted = shared.visits.began(greeting, from);
     if restarted {
         shared.failures.forget(shared.channel_from(peer, Purpose::Messages));
@@ -366,10 +386,13 @@ async fn pass_to_inbox(shared: &TransportState, body: &[u8], from: NodeId) -> Re
     // If nobody reads the inbox, the node has stopped.
     let room = shared.inbox.room(codec::weight(body)).await.map_err(|_| Fault::Closed)?;
     let packet = codec::decode_body(body)?;
-    let (claimed, to) = (packet.envelope.from, packet.envelope.to);
+
+    let claimed = packet.envelope.from;
+    let to = packet.envelope.to;
     if (claimed, to) != (from, shared.me.id) {
         return Err(Fault::Impersonation { from, claimed, to });
     }
+
     shared.visits.came(from);
     shared.inbox.put(packet, room).await.map_err(|_| Fault::Closed)
 }

@@ -33,8 +33,10 @@ impl LogLimit {
     pub(crate) fn admit(&self) -> Option<u64> {
         let mut window = lock(&self.0);
         if window.since.elapsed() >= WINDOW {
-            (window.since, window.lines) = (Instant::now(), 0);
+            window.since = Instant::now();
+            window.lines = 0;
         }
+
         if window.lines == LINES {
             window.suppressed += 1;
             return None;

@@ -105,7 +105,8 @@ impl Peer {
     }
 
     pub(crate) fn status(&self) -> PeerStatus {
-        let (packets, letters) = (self.packets.counts(), self.letters.counts());
+        let packets = self.packets.counts();
+        let letters = self.letters.counts();
         let unsendable = self.unsendable.load(Ordering::Relaxed);
         PeerStatus {
             address: self.address(),
@@ -350,11 +351,15 @@ async fn send_queued<T: Weighed>(
     let heard = AtomicU64::new(0);
     let answers = count_pongs(FrameReader::new(reader, link.version, 0, None), &heard);
     tokio::pin!(answers);
+
     let _open = queue.open();
     let mut ping = interval(limits.ping_interval);
     ping.set_missed_tick_behavior(MissedTickBehavior::Delay);
-    let (mut before, mut asked) = (None, Instant::now());
-    let (mut buffer, mut book) = (Vec::new(), shared.book.watch());
+    let mut pongs_at_last_ping = None;
+    let mut last_ping = Instant::now();
+    let mut buffer = Vec::new();
+    let mut book = shared.book.watch();
+
     loop {
         let mut items = Vec::new();
         tokio::select! {
@@ -362,20 +367,24 @@ async fn send_queued<T: Weighed>(
             taken = queue.take(limits.batch_bytes) => items = taken,
             _ = book.changed(), if introducer.is_some() => {}
             _ = ping.tick() => {
-                let now = heard.load(Ordering::Relaxed);
-                if before != Some(now) {
-                    (before, asked) = (Some(now), Instant::now());
+                // The next ping waits until a pong has come since the last one.
+                let pongs = Some(heard.load(Ordering::Relaxed));
+                if pongs != pongs_at_last_ping {
+                    pongs_at_last_ping = pongs;
+                    last_ping = Instant::now();
                     buffer = frame::bare(link.version, FrameKind::Ping);
-                } else if asked.elapsed() > limits.silence {
+                } else if last_ping.elapsed() > limits.silence {
                     return Fault::Silent;
                 }
             }
         }
+
         if let Some(introducer) = &mut introducer {
             introducer.put(shared, link.version, &mut buffer);
         }
         let count = encode_all(shared, peer, link.version, &items, encode, &mut buffer);
         drop(items);
+
         let written = tokio::select! {
             fault = &mut answers => Err(fault),
             written = write_to(&mut writer, &buffer, limits.silence, &heard) => written,
@@ -384,6 +393,7 @@ async fn send_queued<T: Weighed>(
             return fault;
         }
         peer.sent.fetch_add(count, Ordering::Relaxed);
+
         buffer.clear();
         if buffer.capacity() > KEPT {
             buffer.shrink_to(KEPT);
@@ -472,6 +482,7 @@ async fn write_to(
                 _ => writer.write(bytes).await.map(Some),
             }
         };
+
         match timeout(patience, write).await {
             Ok(Ok(None)) => return Ok(()),
             Ok(Ok(Some(0))) => return Err(Fault::Closed),

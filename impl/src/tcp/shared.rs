@@ -67,11 +67,8 @@ pub(crate) struct TransportState {
 impl TransportState {
     /// This node's side of a handshake. Its fingerprint changes if it borrows its first state.
     pub(crate) fn greeting(&self, to: NodeId, purpose: Purpose) -> Greeting {
-        Greeting::new(
-            &Identity { founders: self.register.founders(), ..self.me.clone() },
-            to,
-            purpose,
-        )
+        let me = Identity { founders: self.register.founders(), ..self.me.clone() };
+        Greeting::new(&me, to, purpose)
     }
 
     pub(crate) fn channel_to(&self, receiver: NodeId, purpose: Purpose) -> Channel {
@@ -120,6 +117,7 @@ impl Visits {
         let snapshot_bytes = lock(&self.early_bytes).remove(&id).unwrap_or(0);
         let new = Heard { incarnation, from, packets: 0, snapshot_bytes, ended: None };
         let heard = heard.entry(id).or_insert(new);
+
         let last = heard.incarnation;
         *heard = Heard { incarnation, from, ended: None, ..heard.clone() };
         last != incarnation
@@ -156,10 +154,11 @@ impl Visits {
     pub(crate) fn turned_away(&self, from: SocketAddr, fault: Fault) -> bool {
         self.turned_away.fetch_add(1, Ordering::Relaxed);
         let mut last = lock(&self.last_turned_away);
-        let name = |(from, fault): &(SocketAddr, Fault)| (from.ip(), fault.clone());
-        let is_new = last.as_ref().map(name) != Some((from.ip(), fault.clone()));
+        let is_repeat = last.as_ref().is_some_and(|(last_from, last_fault)| {
+            last_from.ip() == from.ip() && *last_fault == fault
+        });
         *last = Some((from, fault));
-        is_new
+        !is_repeat
     }
 
     pub(crate) fn heard(&self) -> BTreeMap<NodeId, Heard> {

@@ -134,6 +134,7 @@ impl TcpTransport {
         if let Security::Tls(tls) = security {
             tls.claim(cluster, id)?;
         }
+
         let failed = |error| TransportError::Listen { address: listen.to_owned(), error };
         let listener = TcpListener::bind(listen).await.map_err(failed)?;
         let listening = listener.local_addr().map_err(failed)?;
@@ -149,25 +150,22 @@ impl TcpTransport {
     ) -> Result<(TcpTransport, Arrivals), TransportError> {
         let TcpOptions { cluster, id, listen: _, addresses, security, limits, register, chunks } =
             options;
-        let (incarnation, directory) = (Incarnation::draw()?, register.own());
+        let incarnation = Incarnation::draw()?;
+        let directory = register.own();
         let me = Identity { cluster, id, incarnation, directory, founders: register.founders() };
-        match &security {
-            Security::Open => tracing::warn!(
-                node = %id, cluster = %me.cluster, %listening,
-                "OPEN: connections are neither encrypted nor authenticated. Anyone who can reach this \
-                 address can read and change everything: use TLS unless nobody else is on this network"
-            ),
-            Security::Tls(_) => {
-                tracing::info!(node = %id, cluster = %me.cluster, %listening, "listening with TLS");
-            }
-        }
+        log_start(&me, listening, &security);
+
         chunks.set_patience(limits.snapshot_patience);
-        let (inbox, packets) = inbox(limits.inbox, limits.inbox_bytes);
-        let (letters_in, letters) =
-            crate::transport::inbox::inbox(limits.inbox, limits.inbox_bytes);
-        let own = (!listening.ip().is_unspecified()).then(|| listening.to_string());
+        let (packets_in, packets) = inbox(limits.inbox, limits.inbox_bytes);
+        let (letters_in, letters) = inbox(limits.inbox, limits.inbox_bytes);
+
+        // A node that listens on all addresses learns from its first connection which one to announce.
+        let own = if listening.ip().is_unspecified() { None } else { Some(listening.to_string()) };
         let book = AddressBook::open_at(id, register.clone(), &addresses, own);
-        members.into_iter().for_each(|members| book.set_members(members));
+        if let Some(members) = members {
+            book.set_members(members);
+        }
+
         let shared = Arc::new(TransportState {
             me,
             listening,
@@ -177,7 +175,7 @@ impl TcpTransport {
             addresses,
             register,
             noting: Arc::new(Semaphore::new(1)),
-            inbox,
+            inbox: packets_in,
             letters: letters_in,
             frame_budget: FrameBudget::new(limits.inbox_bytes),
             seats: Seats::default(),
@@ -190,6 +188,7 @@ impl TcpTransport {
             strangers: Arc::new(Semaphore::new(limits.connections)),
             log_limit: LogLimit::default(),
         });
+
         let mut tasks = PeerTasks::default();
         tasks.follow(&shared);
         let state = Arc::clone(&shared);
@@ -228,7 +227,9 @@ impl TcpTransport {
     #[must_use]
     pub fn status(&self) -> TransportStatus {
         let (turned_away, last_turned_away) = self.shared.visits.refusals();
-        let (peers, inbox) = (self.shared.peers(), self.shared.inbox.level());
+        let peers = self.shared.peers();
+        let inbox = self.shared.inbox.level();
+
         TransportStatus {
             identity: self.shared.me.clone(),
             listening: self.shared.listening,
@@ -346,6 +347,19 @@ impl fmt::Debug for TcpTransport {
     }
 }
 
+fn log_start(me: &Identity, listening: SocketAddr, security: &Security) {
+    match security {
+        Security::Open => tracing::warn!(
+            node = %me.id, cluster = %me.cluster, %listening,
+            "OPEN: connections are neither encrypted nor authenticated. Anyone who can reach this \
+             address can read and change everything: use TLS unless nobody else is on this network"
+        ),
+        Security::Tls(_) => {
+            tracing::info!(node = %me.id, cluster = %me.cluster, %listening, "listening with TLS");
+        }
+    }
+}
+
 /// Accepts connections, and follows changes of the addresses. All other tasks of the transport
 /// belong to this one and end with it.
 async fn run(shared: &Arc<TransportState>, listener: &TcpListener, tasks: &mut PeerTasks) {
@@ -353,9 +367,11 @@ async fn run(shared: &Arc<TransportState>, listener: &TcpListener, tasks: &mut P
     let half_open = Arc::new(HalfOpen::new(limits.handshakes));
     let mut visitors = JoinSet::new();
     let mut chores = std::pin::pin!(chores(shared));
-    let (mut addresses, mut book) = (shared.addresses.watch(), shared.book.watch());
-    let often = limits.snapshot_patience.max(Duration::from_secs(1)) / 2;
-    let mut looks = tokio::time::interval(often);
+    let mut addresses = shared.addresses.watch();
+    let mut book = shared.book.watch();
+    let sweep_interval = limits.snapshot_patience.max(Duration::from_secs(1)) / 2;
+    let mut sweeps = tokio::time::interval(sweep_interval);
+
     loop {
         // The addresses may have changed since the transport was started.
         tasks.follow(shared);
@@ -375,7 +391,7 @@ async fn run(shared: &Arc<TransportState>, listener: &TcpListener, tasks: &mut P
                 }
             },
             Some(_) = visitors.join_next() => {}
-            _ = looks.tick() => {
+            _ = sweeps.tick() => {
                 let chunks = shared.chunks.clone();
                 // The disk may be slow.
                 drop(tokio::task::spawn_blocking(move || chunks.sweep()));
@@ -421,21 +437,24 @@ impl PeerTasks {
         if !shared.book.has_changed_with_list(&mut self.changes) {
             return;
         }
-        let (wanted, mut slots) = (shared.book.wanted(), BTreeMap::new());
+
+        let wanted = shared.book.wanted();
+        let mut snapshots = BTreeMap::new();
         let mut peers = shared.peers();
         self.tasks.retain(|id, PeerTask { peer, addresses, .. }| {
             let now = wanted.get(id).map(Vec::as_slice).unwrap_or_default();
             let has_news = now.iter().any(|address| !addresses.contains(address));
             let stays = now.contains(&peer.address()) && (peer.is_connected() || !has_news);
-            if !stays {
-                slots.extend(peers.remove(id).map(|peer| (*id, Arc::clone(&peer.snapshot))));
+            if !stays && let Some(ended) = peers.remove(id) {
+                snapshots.insert(*id, Arc::clone(&ended.snapshot));
             }
             *addresses = now.to_vec();
             stays
         });
+
         for (id, addresses) in wanted {
             self.tasks.entry(id).or_insert_with(|| {
-                let snapshot = slots.remove(&id).unwrap_or_default();
+                let snapshot = snapshots.remove(&id).unwrap_or_default();
                 let peer = Arc::new(Peer::new(id, addresses[0].clone(), snapshot, shared));
                 peers.insert(id, Arc::clone(&peer));
                 let task = tokio::spawn(peer::run(Arc::clone(shared), Arc::clone(&peer)));

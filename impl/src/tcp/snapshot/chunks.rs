@@ -11,7 +11,7 @@ use std::time::Duration;
 use tokio::time::{Instant, sleep_until};
 use tracing::warn;
 
-use super::send::TransferConnection;
+use super::send::{Attempts, TransferConnection};
 use super::window::Window;
 use super::{ATTEMPTS, NAMED_AT_ONCE};
 use crate::runtime::background::TransferPauses;
@@ -32,13 +32,18 @@ pub(super) struct ChunkSender<'a> {
     pub(super) pace: RateLimiter,
     pub(super) pauses: TransferPauses,
     pub(super) window: Window,
-    /// The most bytes that the peer has had in any attempt.
-    pub(super) furthest: &'a mut u64,
-    /// Set once a chunk has arrived damaged, for all later connections.
-    pub(super) is_careful: &'a mut bool,
+    pub(super) attempts: &'a mut Attempts,
 }
 
 type Chunks<'a> = &'a [Arc<SnapshotChunk>];
+
+/// A chunk that was sent, and whose answer has not come yet.
+struct UnderWay {
+    length: u64,
+    left: Instant,
+    /// The answer if the chunk arrives intact.
+    expected: u64,
+}
 
 impl ChunkSender<'_> {
     /// Returns false if another snapshot has replaced this one.
@@ -49,16 +54,19 @@ impl ChunkSender<'_> {
             if self.peer.snapshot.latest(self.state).is_none() {
                 return Ok(false);
             }
+
             let asked = match named.take() {
                 Some(asked) => asked,
                 None => self.name(chunks).await?,
             };
             let missing = self.wire.missing(chunks.len()).await?;
             self.window.answered(asked.elapsed());
+
             let there = chunks.iter().enumerate().filter(|(bit, _)| missing & (1 << bit) == 0);
             let bytes = there.map(|(_, chunk)| chunk.name.length as usize).sum();
-            self.peer.snapshot.has(bytes, self.furthest);
-            if !self.send_missing(chunks, missing, (batches.peek().copied(), &mut named)).await? {
+            self.peer.snapshot.has(bytes, &mut self.attempts.furthest);
+
+            if !self.send_missing(chunks, missing, batches.peek().copied(), &mut named).await? {
                 return Ok(false);
             }
         }
@@ -77,49 +85,64 @@ impl ChunkSender<'_> {
         &mut self,
         chunks: Chunks<'_>,
         mut unsent: u64,
-        (next, named): (Option<Chunks<'_>>, &mut Option<Instant>),
+        next: Option<Chunks<'_>>,
+        named: &mut Option<Instant>,
     ) -> Result<bool, Fault> {
         let first = |bits: u64| chunks.get(bits.trailing_zeros() as usize);
-        // For each chunk under way: its length, when it left, and the answer if it arrives intact.
-        let mut under_way: VecDeque<(u64, Instant, u64)> = VecDeque::new();
-        let (mut ahead, mut damaged) = (None, 0);
+        let mut under_way = VecDeque::new();
+        let mut read_ahead = None;
+        let mut damaged = 0;
+
         while let Some(chunk) = first(unsent) {
-            let bytes = match ahead.take().filter(|(name, _)| *name == chunk.name) {
+            let bytes = match read_ahead.take().filter(|(name, _)| *name == chunk.name) {
                 Some((_, bytes)) => bytes,
                 None => read(self.shared, &self.pauses, chunk).await?,
             };
-            let reading = first(unsent & (unsent - 1))
-                .map(|next| (next.name, read(self.shared, &self.pauses, next)));
+
+            // Clears the lowest bit, which is this chunk's. The following chunk is read while this one is sent.
+            unsent &= unsent - 1;
+            let reading = first(unsent).map(|it| (it.name, read(self.shared, &self.pauses, it)));
             if !self.send(&bytes).await? {
                 return Ok(false);
             }
-            unsent &= unsent - 1;
-            under_way.push_back((bytes.len() as u64, Instant::now(), unsent));
+            let length = bytes.len() as u64;
+            under_way.push_back(UnderWay { length, left: Instant::now(), expected: unsent });
             drop(bytes);
             if let Some((name, reading)) = reading {
-                ahead = Some((name, reading.await?));
+                read_ahead = Some((name, reading.await?));
             }
-            if let Some(next) = next.filter(|_| unsent == 0 && self.window.bytes() > 0) {
+
+            if unsent == 0
+                && self.window.bytes() > 0
+                && let Some(next) = next
+            {
                 *named = Some(self.name(next).await?);
             }
-            while unsent == 0 || under_way.iter().map(|it| it.0).sum::<u64>() > self.window.bytes()
-            {
-                let Some((_, left, expected)) = under_way.pop_front() else { break };
+
+            while unsent == 0 || self.exceeds_window(&under_way) {
+                let Some(oldest) = under_way.pop_front() else { break };
                 let missing = self.wire.missing(chunks.len()).await?;
-                self.window.answered(left.elapsed());
-                if missing != expected {
-                    (*self.is_careful, self.window, damaged) = (true, Window::new(0), damaged + 1);
-                    if !under_way.is_empty()
-                        || named.is_some()
-                        || damaged >= ATTEMPTS * chunks.len()
-                    {
-                        return Err(SnapshotFault::Checksum.into());
-                    }
-                    unsent = missing;
+                self.window.answered(oldest.left.elapsed());
+                if missing == oldest.expected {
+                    continue;
                 }
+
+                self.attempts.is_careful = true;
+                self.window = Window::new(0);
+                damaged += 1;
+                // The receiver expects the damaged chunk next, so nothing else may be on its way.
+                let has_sent_more = !under_way.is_empty() || named.is_some();
+                if has_sent_more || damaged >= ATTEMPTS * chunks.len() {
+                    return Err(SnapshotFault::Checksum.into());
+                }
+                unsent = missing;
             }
         }
         Ok(true)
+    }
+
+    fn exceeds_window(&self, under_way: &VecDeque<UnderWay>) -> bool {
+        under_way.iter().map(|it| it.length).sum::<u64>() > self.window.bytes()
     }
 
     /// Sends one chunk in parts. Returns false if another snapshot has replaced this one.
@@ -133,7 +156,8 @@ impl ChunkSender<'_> {
                 Ok(())
             };
             self.wire.write(FrameKind::Part, put).await?;
-            self.peer.snapshot.has(part.len(), self.furthest);
+            self.peer.snapshot.has(part.len(), &mut self.attempts.furthest);
+
             self.pace.round_trip = self.window.round_trip();
             sleep_until(self.pace.after(part.len(), Instant::now())).await;
         }
@@ -147,10 +171,13 @@ fn read(
     pauses: &TransferPauses,
     chunk: &Arc<SnapshotChunk>,
 ) -> impl Future<Output = Result<Vec<u8>, Fault>> + use<> {
-    let (node, pauses, chunk) = (shared.me.id, pauses.clone(), Arc::clone(chunk));
+    let node = shared.me.id;
+    let pauses = pauses.clone();
+    let chunk = Arc::clone(chunk);
     let read = tokio::task::spawn_blocking(move || {
         pauses.slowly(chunk.name.length as usize, || chunk.read().map(Cow::into_owned))
     });
+
     async move {
         // Fails only if the runtime is shutting down.
         read.await.map_err(|_| Fault::Closed)?.map_err(|error| {

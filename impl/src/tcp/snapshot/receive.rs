@@ -57,7 +57,7 @@ impl TransferPermits {
             let permit = Arc::clone(permits).try_acquire_owned();
             permit.map(Arc::new).map_err(|_| SnapshotFault::Busy)
         };
-        let _of_strangers = (!is_known).then(|| take(&self.of_strangers)).transpose()?;
+        let _of_strangers = if is_known { None } else { Some(take(&self.of_strangers)?) };
         Ok(TransferPermit { _any: take(&self.all)?, _of_strangers })
     }
 }
@@ -101,9 +101,11 @@ async fn transfer(
     if offer.length > limit {
         return Err(SnapshotFault::TooLarge { bytes: offer.length, limit }.into());
     }
-    let (index, bytes) = (offer.last.index.0, offer.length);
-    let (me, direction) = (shared.me.id, "in");
-    let span = info_span!("transfer", direction, node = %me, peer = %from, index, bytes);
+
+    let span = info_span!(
+        "transfer", direction = "in", node = %shared.me.id, peer = %from,
+        index = offer.last.index.0, bytes = offer.length
+    );
     take(shared, frames, from, offer).instrument(span).await
 }
 
@@ -118,6 +120,7 @@ async fn take(
     let permit = shared.transfers.take(is_known)?;
     let shown = shared.receiving.begin(from, Moved { bytes: 0, of: offer.length });
     info!("receiving a snapshot");
+
     let pauses = TransferPauses::new(shared.limits.snapshot_rate);
     let mut arriving =
         IncomingSnapshot { shared, frames, from, is_known, permit, shown, pauses, stored: 0 };
@@ -128,21 +131,18 @@ async fn take(
         store.sweep();
     };
     arriving.in_background(make_room).await.map_err(ended)?;
-    let (mut chunks, mut length) = (Vec::new(), 0);
+
+    let mut chunks = Vec::new();
+    let mut length = 0;
     let envelope = loop {
         match arriving.frames.next().await? {
             (FrameKind::Names, body) => {
                 let names = codec::take::<Vec<ChunkName>>(body)?.0;
                 length += names.iter().map(|name| u64::from(name.length)).sum::<u64>();
-                // A list of many tiny chunks would fill the memory. All chunks but the last have at
-                // least half the mean length.
-                let mean = shared.chunks.mean();
-                let most = length / (mean as u64 / 2) + 1;
-                let is_honest = (1..=NAMED_AT_ONCE).contains(&names.len())
-                    && names.iter().all(|name| (1..=2 * mean as u32).contains(&name.length))
-                    && (chunks.len() + names.len()) as u64 <= most
-                    && length <= offer.length;
-                if !is_honest {
+                let count = chunks.len() + names.len();
+                if length > offer.length
+                    || !are_plausible(&names, count, length, shared.chunks.mean())
+                {
                     return Err(SnapshotFault::WrongLength.into());
                 }
                 chunks.extend(arriving.chunks(&names, offer.last).await?);
@@ -154,13 +154,25 @@ async fn take(
         }
     };
     check(shared, &envelope, from, offer)?;
+
     let packet = Packet { envelope, records: Vec::new(), state: Some(StateBytes::of(chunks)) };
     // Fails only if the node has stopped.
     shared.inbox.send(packet).await.map_err(|_| Fault::Closed)?;
     arriving.in_background(ChunkStore::delivered).await.map_err(ended)?;
+
     info!("received the whole snapshot");
     shared.failures.forget(shared.channel_from(from, Purpose::Snapshot));
     answer(shared, arriving.frames, FrameKind::Done, |_| Ok(())).await
+}
+
+/// Whether these names fit the way that snapshots are cut. `count` and `length` cover all chunks so far, with these.
+fn are_plausible(names: &[ChunkName], count: usize, length: u64, mean: usize) -> bool {
+    // A list of many tiny chunks would fill the memory. All chunks but the last have at
+    // least half the mean length.
+    let most = length / (mean as u64 / 2) + 1;
+    (1..=NAMED_AT_ONCE).contains(&names.len())
+        && names.iter().all(|name| (1..=2 * mean as u32).contains(&name.length))
+        && count as u64 <= most
 }
 
 /// A snapshot that is being received.
@@ -183,7 +195,8 @@ impl IncomingSnapshot<'_> {
         names: &[ChunkName],
         last: EntryId,
     ) -> Result<Vec<Arc<SnapshotChunk>>, Fault> {
-        let (wanted, is_known) = (names.to_vec(), self.is_known);
+        let wanted = names.to_vec();
+        let is_known = self.is_known;
         let look = move |store: &ChunkStore| {
             let found: Vec<_> = wanted.into_iter().map(|name| store.reusable(name, last)).collect();
             if is_known {
@@ -195,6 +208,7 @@ impl IncomingSnapshot<'_> {
         for chunk in found.iter().flatten() {
             self.shown.came(chunk.name.length as usize);
         }
+
         let mut damaged = 0;
         while damaged < ATTEMPTS {
             let missing = missing(&found);
@@ -220,13 +234,26 @@ impl IncomingSnapshot<'_> {
             if part.is_empty() || part.len() > name.length as usize - bytes.len() {
                 return Err(SnapshotFault::WrongLength.into());
             }
+
             bytes.extend_from_slice(part);
             let is_known = self.shared.book.is_named(self.from);
             self.shared.visits.snapshot_came(self.from, part.len(), is_known);
             self.shown.came(part.len());
         }
-        let (is_known, before, pauses) = (self.is_known, self.stored, self.pauses.clone());
+        self.store(name, bytes).await
+    }
+
+    /// Stores a chunk. None if its bytes do not have this name.
+    async fn store(
+        &mut self,
+        name: ChunkName,
+        bytes: Vec<u8>,
+    ) -> Result<Option<Arc<SnapshotChunk>>, Fault> {
+        let is_known = self.is_known;
+        let pauses = self.pauses.clone();
+        let before = self.stored;
         self.stored += u64::from(name.length);
+
         let stored = self.in_background(move |store| {
             let (chunk, _) = pauses.slowly(bytes.len(), || store.put(&bytes, before))?;
             if chunk.name != name {
@@ -263,7 +290,8 @@ impl IncomingSnapshot<'_> {
         &self,
         work: impl FnOnce(&ChunkStore) -> T + Send + 'static,
     ) -> JoinHandle<T> {
-        let (store, permit) = (self.shared.chunks.clone(), self.permit.clone());
+        let store = self.shared.chunks.clone();
+        let permit = self.permit.clone();
         tokio::task::spawn_blocking(move || {
             let done = work(&store);
             drop(permit);
@@ -323,10 +351,12 @@ fn check(
     from: NodeId,
     offer: Offer,
 ) -> Result<(), Fault> {
-    let (claimed, to) = (envelope.from, envelope.to);
+    let claimed = envelope.from;
+    let to = envelope.to;
     if (claimed, to) != (from, shared.me.id) {
         return Err(Fault::Impersonation { from, claimed, to });
     }
+
     match &envelope.message.body {
         Body::InstallSnapshot { snapshot } if snapshot.last == offer.last => Ok(()),
         _ => Err(SnapshotFault::OtherSnapshot.into()),

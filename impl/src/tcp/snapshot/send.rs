@@ -56,16 +56,15 @@ impl OutgoingSnapshot {
     /// again. A snapshot may be large, and the node may no longer be the leader. Returns whether it
     /// was dropped.
     fn give_up(&self, state: &StateBytes, patience: Duration) -> bool {
-        let over = self.wanted.send_if_modified(|wanted| {
+        let is_dropped = self.wanted.send_if_modified(|wanted| {
             let touched = *lock(&self.touched);
-            let over = touched.is_none_or(|at| at.elapsed() >= patience);
-            let is_it = |packet: &Arc<Packet>| is_of(packet, state);
-            wanted.take_if(|packet| over && is_it(packet)).is_some()
+            let is_stalled = touched.is_none_or(|at| at.elapsed() >= patience);
+            wanted.take_if(|packet| is_stalled && is_of(packet, state)).is_some()
         });
-        if over {
-            self.note(|transfer| *transfer = None);
+        if is_dropped {
+            self.show(None);
         }
-        over
+        is_dropped
     }
 
     /// The number of snapshot bytes that were sent, or that the peer already had.
@@ -82,12 +81,11 @@ impl OutgoingSnapshot {
     /// what goes beyond the earlier attempts is progress.
     pub(super) fn has(&self, bytes: usize, furthest: &mut u64) {
         let mut has = 0;
-        self.note(|transfer| {
-            if let Some(transfer) = transfer {
-                transfer.bytes += bytes as u64;
-                has = transfer.bytes;
-            }
+        self.update(|transfer| {
+            transfer.bytes += bytes as u64;
+            has = transfer.bytes;
         });
+
         if has > *furthest {
             self.moved.fetch_add(has - *furthest, Ordering::Relaxed);
             self.touch();
@@ -95,8 +93,15 @@ impl OutgoingSnapshot {
         }
     }
 
-    fn note(&self, note: impl FnOnce(&mut Option<SnapshotTransfer>)) {
-        note(&mut lock(&self.transfer));
+    fn show(&self, transfer: Option<SnapshotTransfer>) {
+        *lock(&self.transfer) = transfer;
+    }
+
+    /// Changes the current transfer, if there is one.
+    fn update(&self, change: impl FnOnce(&mut SnapshotTransfer)) {
+        if let Some(transfer) = &mut *lock(&self.transfer) {
+            change(transfer);
+        }
     }
 
     /// The latest packet with exactly this snapshot. `None` if another snapshot has replaced it.
@@ -115,7 +120,7 @@ impl OutgoingSnapshot {
             }
             same
         });
-        self.note(|transfer| *transfer = None);
+        self.show(None);
     }
 }
 
@@ -145,15 +150,24 @@ pub(crate) async fn send(shared: &TransportState, peer: &Peer) {
             peer.snapshot.wanted.send_replace(None);
             continue;
         };
-        let offer = Offer { last, length: state.len() };
-        let of = offer.length;
-        peer.snapshot
-            .note(|it| *it = Some(SnapshotTransfer { last, bytes: 0, of, interrupted: None }));
-        let (index, bytes) = (last.index.0, of);
-        let (me, direction) = (shared.me.id, "out");
-        let span = info_span!("transfer", direction, node = %me, peer = %peer.id, index, bytes);
-        deliver(shared, peer, offer, &state).instrument(span).await;
+
+        let bytes = state.len();
+        peer.snapshot.show(Some(SnapshotTransfer { last, bytes: 0, of: bytes, interrupted: None }));
+        let span = info_span!(
+            "transfer", direction = "out", node = %shared.me.id, peer = %peer.id,
+            index = last.index.0, bytes
+        );
+        deliver(shared, peer, Offer { last, length: bytes }, &state).instrument(span).await;
     }
+}
+
+/// What the attempts to send one snapshot pass on to each other.
+#[derive(Default)]
+pub(super) struct Attempts {
+    /// The most bytes that the peer has had in any attempt.
+    pub(super) furthest: u64,
+    /// Set once a chunk has arrived damaged, for all later connections.
+    pub(super) is_careful: bool,
 }
 
 /// Retries until the snapshot has arrived, another one has replaced it, or nothing of it was sent
@@ -162,52 +176,54 @@ async fn deliver(shared: &TransportState, peer: &Peer, offer: Offer, state: &Sta
     let limits = &shared.limits;
     let seed = !shared.me.incarnation.0 ^ peer.id.0;
     let mut backoff = Backoff::new(limits.first_backoff, limits.longest_backoff, seed);
-    let channel = shared.channel_to(peer.id, Purpose::Snapshot);
-    let (mut furthest, mut is_careful) = (0, false);
+    let mut attempts = Attempts::default();
+
     while peer.snapshot.latest(state).is_some() {
-        let before = furthest;
-        let mut patience = limits.snapshot_patience;
-        match attempt(shared, peer, offer, state, (&mut furthest, &mut is_careful)).await {
-            Ok(sent) => {
-                if let Some(sent) = sent {
-                    info!("the peer has received the snapshot");
-                    peer.snapshot.arrived(&sent);
-                    shared.failures.forget(channel);
-                }
-                return;
-            }
-            Err(fault) => {
-                let (me, to) = (shared.me.id, peer.id);
-                tracing::debug!(node = %me, peer = %to, %fault, "a snapshot transfer was interrupted");
-                // A peer that is down has a warning of its own.
-                if peer.is_connected() && !shared.book.is_outsider(to) {
-                    shared.failures.count(channel, TroubleKind::SnapshotFails, &fault);
-                }
-                if furthest > before {
-                    backoff.reset();
-                }
-                match &fault {
-                    // Another attempt would fail as well.
-                    Fault::Unreadable(_) => {
-                        state.damage().report();
-                        patience = Duration::ZERO;
-                    }
-                    Fault::Snapshot(_) => {}
-                    // The peer looks for its chunks again, which may take long.
-                    _ => furthest = 0,
-                }
-                peer.snapshot.note(|transfer| {
-                    if let Some(transfer) = transfer {
-                        transfer.interrupted = Some(fault);
-                    }
-                });
-            }
+        let before = attempts.furthest;
+        let fault = match attempt(shared, peer, offer, state, &mut attempts).await {
+            Ok(Some(sent)) => return note_arrival(shared, peer, &sent),
+            Ok(None) => return,
+            Err(fault) => fault,
+        };
+        note_failure(shared, peer, &fault);
+        if attempts.furthest > before {
+            backoff.reset();
         }
+
+        let mut patience = limits.snapshot_patience;
+        match &fault {
+            // Another attempt would fail as well.
+            Fault::Unreadable(_) => {
+                state.damage().report();
+                patience = Duration::ZERO;
+            }
+            Fault::Snapshot(_) => {}
+            // The peer looks for its chunks again, which may take long.
+            _ => attempts.furthest = 0,
+        }
+        peer.snapshot.update(|transfer| transfer.interrupted = Some(fault));
+
         if peer.snapshot.give_up(state, patience) {
             tracing::debug!(node = %shared.me.id, peer = %peer.id, "gave up a snapshot transfer that made no progress");
             return;
         }
         tokio::time::sleep(backoff.wait()).await;
+    }
+}
+
+fn note_arrival(shared: &TransportState, peer: &Peer, sent: &Packet) {
+    info!("the peer has received the snapshot");
+    peer.snapshot.arrived(sent);
+    shared.failures.forget(shared.channel_to(peer.id, Purpose::Snapshot));
+}
+
+fn note_failure(shared: &TransportState, peer: &Peer, fault: &Fault) {
+    tracing::debug!(node = %shared.me.id, peer = %peer.id, %fault, "a snapshot transfer was interrupted");
+
+    // A peer that is down has a warning of its own.
+    if peer.is_connected() && !shared.book.is_outsider(peer.id) {
+        let channel = shared.channel_to(peer.id, Purpose::Snapshot);
+        shared.failures.count(channel, TroubleKind::SnapshotFails, fault);
     }
 }
 
@@ -218,7 +234,7 @@ async fn attempt(
     peer: &Peer,
     offer: Offer,
     state: &StateBytes,
-    progress: (&mut u64, &mut bool),
+    attempts: &mut Attempts,
 ) -> Result<Option<Arc<Packet>>, Fault> {
     let began = Instant::now();
     let packet_link = peer.watch_link();
@@ -226,7 +242,7 @@ async fn attempt(
     tokio::select! {
         biased;
         () = other_process(packet_link, link.incarnation) => Err(Fault::Closed),
-        sent = send_over(shared, peer, link, began.elapsed(), offer, state, progress) => sent,
+        sent = send_over(shared, peer, link, began.elapsed(), offer, state, attempts) => sent,
     }
 }
 
@@ -247,7 +263,7 @@ async fn send_over(
     handshake: Duration,
     offer: Offer,
     state: &StateBytes,
-    (furthest, is_careful): (&mut u64, &mut bool),
+    attempts: &mut Attempts,
 ) -> Result<Option<Arc<Packet>>, Fault> {
     let limits = &shared.limits;
     let version = link.version;
@@ -257,20 +273,17 @@ async fn send_over(
 
     info!("sending a snapshot");
     wire.write(FrameKind::Offer, |body| codec::put(&offer, body)).await?;
-    peer.snapshot.note(|transfer| {
-        if let Some(transfer) = transfer {
-            transfer.bytes = 0;
-        }
-    });
+    peer.snapshot.update(|transfer| transfer.bytes = 0);
+
     let pace = RateLimiter::new(limits.snapshot_rate, Instant::now());
     let pauses = TransferPauses::new(limits.snapshot_rate);
-    let mut window = Window::new(if *is_careful { 0 } else { limits.snapshot_rate });
+    let mut window = Window::new(if attempts.is_careful { 0 } else { limits.snapshot_rate });
     window.answered(handshake);
-    let mut sender =
-        ChunkSender { shared, peer, state, wire, pace, pauses, window, furthest, is_careful };
+    let mut sender = ChunkSender { shared, peer, state, wire, pace, pauses, window, attempts };
     if !sender.send_all().await? {
         return Ok(None);
     }
+
     let mut wire = sender.wire;
     let Some(packet) = peer.snapshot.latest(state) else { return Ok(None) };
     wire.write(FrameKind::Finish, |body| codec::put(&packet.envelope, body)).await?;
@@ -307,7 +320,7 @@ impl TransferConnection {
     pub(super) async fn missing(&mut self, count: usize) -> Result<u64, Fault> {
         let missing = self.answer(FrameKind::Missing).await?;
         let is_honest = missing.checked_shr(count as u32).unwrap_or(0) == 0;
-        is_honest.then_some(missing).ok_or(WireError::Implausible.into())
+        if is_honest { Ok(missing) } else { Err(WireError::Implausible.into()) }
     }
 
     /// Waits for an answer of this kind. Returns the number in the answer, or 0 if it has none.
