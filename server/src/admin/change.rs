@@ -1,6 +1,5 @@
 //! Changes of the members and of the leader.
 
-use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -11,7 +10,7 @@ use tokio::time::{sleep, timeout};
 
 use super::nodes::AdminRequest;
 use super::report::{Leader, MembersRequest, Membership, NodeReport, Readmission, TransferRequest};
-use super::{Admin, PATIENCE, Refused};
+use super::{Admin, PATIENCE, Refused, numbers};
 use crate::serve::{addresses, options};
 use crate::store::operation::StoreOperation;
 
@@ -32,15 +31,17 @@ impl Admin {
         if !request.even_if_writes_stop {
             self.check_succession(request).await?;
         }
+
         if addresses::are_logged(&self.node) && !request.add.is_empty() {
-            let set = |(id, address)| StoreOperation::SetNode { id, address: Some(address) };
-            let added = request.add.iter().map(|(id, address)| (*id, address.trim())).map(set);
+            let added = request.add.iter().map(|(id, address)| StoreOperation::SetNode {
+                id: *id,
+                address: Some(address.trim()),
+            });
             self.proposals.write(added.collect()).await.map_err(Refused::unavailable)?;
         }
+
         let after = self.node.change(&change).await?;
-        let [voters, learners] =
-            [after.voters, after.learners].map(|ids| ids.iter().map(|id| id.0).collect());
-        Ok(Membership { voters, learners })
+        Ok(Membership { voters: numbers(&after.voters), learners: numbers(&after.learners) })
     }
 
     /// Refuses a new member whose program would stop at the cluster's level. An older program that does not
@@ -54,6 +55,7 @@ impl Admin {
                 }
             }
         };
+
         match timeout(PATIENCE, report).await {
             Ok(report) if report.known_level < self.node.level() => {
                 Err(Refused::conflict(format!(
@@ -74,13 +76,17 @@ impl Admin {
         if leader != Some(self.node.id()) {
             return Err(not_leader());
         }
+
         // An attempt would hold all writes back for an election timeout.
-        if let Some(to) = to.filter(|to| self.node.old_copies().contains(&NodeId(*to))) {
+        if let Some(to) = to
+            && self.node.old_copies().contains(&NodeId(*to))
+        {
             return Err(Refused::conflict(format!(
                 "node {to} cannot lead, because it runs on an old copy of its directory: look at \
                  `quorate status`"
             )));
         }
+
         if to.map(NodeId) != leader {
             self.node.transfer(to.map(NodeId)).await.map_err(Refused::conflict)?;
         }
@@ -90,16 +96,24 @@ impl Admin {
 
 impl MembersRequest {
     fn to_change(&self) -> Result<MemberChange, String> {
-        let ids = |ids: &BTreeSet<u64>| ids.clone().into_iter().map(NodeId);
-        let change = ids(&self.remove).fold(MemberChange::new(), MemberChange::remove);
-        let change = ids(&self.promote).fold(change, MemberChange::promote);
-        let change = if self.even_if_writes_stop { change.even_if_writes_stop() } else { change };
+        let mut change = MemberChange::new();
+        for id in &self.remove {
+            change = change.remove(NodeId(*id));
+        }
+        for id in &self.promote {
+            change = change.promote(NodeId(*id));
+        }
+
         let add =
             if self.as_learners { MemberChange::add_learner } else { MemberChange::add_voter };
-        let mut added = self.add.iter();
-        added.try_fold(change, |change, (id, address)| {
-            Ok(add(change, NodeId(*id), options::address(address)?))
-        })
+        for (id, address) in &self.add {
+            change = add(change, NodeId(*id), options::address(address)?);
+        }
+
+        if self.even_if_writes_stop {
+            change = change.even_if_writes_stop();
+        }
+        Ok(change)
     }
 }
 
@@ -136,6 +150,7 @@ pub(super) async fn readmit(
         let wrong = format!("this is node {own}. Give the admin address of node {id} with --admin");
         return Err(Refused::conflict(wrong));
     }
+
     admin.node.readmit().await.map_err(Refused::unavailable)?;
     Ok(Json(Readmission { id }))
 }

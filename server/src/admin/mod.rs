@@ -13,6 +13,7 @@ pub(crate) mod report;
 mod sentinels;
 pub(crate) mod stream;
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
@@ -23,7 +24,7 @@ use axum::http::{StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use axum::routing::{get, post};
 use axum::{Json, Router, middleware};
-use quorate::tcp::{ClusterId, LinkState, Security, TcpTransport};
+use quorate::tcp::{ClusterId, LinkState, Security, TcpTransport, TransportStatus};
 use quorate::{Handle, NodeId, RoleName};
 use tokio::sync::Semaphore;
 use tokio::task::spawn_blocking;
@@ -119,12 +120,9 @@ async fn health(State(admin): State<Arc<Admin>>) -> Result<&'static str, Refused
 
 async fn metrics(State(admin): State<Arc<Admin>>) -> impl IntoResponse {
     let format = "application/openmetrics-text; version=1.0.0; charset=utf-8";
-    (
-        [(header::CONTENT_TYPE, format)],
-        admin
-            .proposals
-            .metrics(data::disk_use(&admin.directory).await, admin.access.certificate_expires()),
-    )
+    let disk_use = data::disk_use(&admin.directory).await;
+    let metrics = admin.proposals.metrics(disk_use, admin.access.certificate_expires());
+    ([(header::CONTENT_TYPE, format)], metrics)
 }
 
 impl Admin {
@@ -133,23 +131,17 @@ impl Admin {
         let status = self.node.status().await.map_err(Refused::unavailable)?;
         let followers = self.node.followers().await.map_err(Refused::unavailable)?;
         let network = self.network.status();
-        let numbers = |ids: &mut dyn Iterator<Item = NodeId>| ids.map(|id| id.0).collect();
-        let down = network.peers.iter().filter_map(|(id, peer)| match &peer.link {
-            LinkState::Connected(_) => None,
-            LinkState::Connecting => Some((id.0, "connecting".to_owned())),
-            LinkState::Down(fault) => Some((id.0, fault.to_string())),
-        });
-        let is_lost = |id: &NodeId| *id != status.id && self.node.address(*id).is_none();
-        let lost = status.configuration.members().filter(is_lost);
-        let down = down
-            .chain(lost.map(|id| (id.0, "its address is unknown: add it to --members".to_owned())));
+        let unreachable = self.unreachable(&network, status.configuration.members());
+
         let members = status.configuration.destination();
         let is_joint = status.configuration.is_joint();
         let is_changing = is_joint || status.configuration.target.is_some();
         let old_voters =
             if is_joint { &status.configuration.outgoing } else { &status.configuration.voters };
+
         let directory = self.directory.clone();
         let disk_bytes = spawn_blocking(move || data::bytes_in(&directory)).await.unwrap_or(0);
+
         Ok(NodeReport {
             id: status.id.0,
             cluster: self.cluster.to_string(),
@@ -165,24 +157,52 @@ impl Admin {
             snapshot: status.base.index.0,
             disk_bytes,
             keys: self.proposals.store.now().len() as u64,
-            voters: numbers(&mut members.voters.iter().copied()),
-            learners: numbers(&mut members.learners.iter().copied()),
+            voters: numbers(&members.voters),
+            learners: numbers(&members.learners),
             is_changing,
-            old_voters: numbers(&mut old_voters.iter().copied().filter(|_| is_changing)),
+            old_voters: if is_changing { numbers(old_voters) } else { BTreeSet::new() },
             is_joint,
-            missing_founders: numbers(&mut network.missing_founders.iter().copied()),
-            unreachable: down.collect(),
+            missing_founders: numbers(&network.missing_founders),
+            unreachable,
             troubles: self.network.troubles().iter().map(Into::into).collect(),
             level: self.node.level(),
             known_level: LEVEL,
             is_removed: self.node.is_removed(),
-            old_copies: numbers(&mut self.node.old_copies().into_iter()),
+            old_copies: numbers(&self.node.old_copies()),
             diverged_leader: self.node.diverged_leader().map(|id| id.0),
             has_lost_snapshot: self.node.has_lost_snapshot(),
             commit_obstacle: self.node.commit_obstacle().map(|it| it.to_string()),
             followers: followers.iter().map(|it| (it.id.0, it.into())).collect(),
         })
     }
+
+    /// Why this node has no connection to a peer or a member, for each one that it misses.
+    fn unreachable(
+        &self,
+        network: &TransportStatus,
+        members: impl Iterator<Item = NodeId>,
+    ) -> BTreeMap<u64, String> {
+        let mut reasons = BTreeMap::new();
+        for (id, peer) in &network.peers {
+            let reason = match &peer.link {
+                LinkState::Connected(_) => continue,
+                LinkState::Connecting => "connecting".to_owned(),
+                LinkState::Down(fault) => fault.to_string(),
+            };
+            reasons.insert(id.0, reason);
+        }
+
+        for id in members {
+            if id != self.node.id() && self.node.address(id).is_none() {
+                reasons.insert(id.0, "its address is unknown: add it to --members".to_owned());
+            }
+        }
+        reasons
+    }
+}
+
+fn numbers<'a>(ids: impl IntoIterator<Item = &'a NodeId>) -> BTreeSet<u64> {
+    ids.into_iter().map(|id| id.0).collect()
 }
 
 fn role(role: RoleName) -> &'static str {

@@ -127,21 +127,23 @@ impl Admin {
         {
             return Ok(());
         }
+
         let status = self.node.status().await.map_err(Refused::unavailable)?;
+        let is_member = status.configuration.is_member(from);
         if matches!(errand, AdminRequest::SeekersByPort(_)) {
-            let is_member = status.configuration.is_member(from);
-            return is_member.then_some(()).ok_or_else(|| Refused::unavailable("no member"));
+            return if is_member { Ok(()) } else { Err(Refused::unavailable("no member")) };
         }
+
         if status.leader != Some(status.id) {
             // Only the leader surely knows the members.
             return Err(not_leader());
         }
-        match status.configuration.is_member(from) {
-            true => Ok(()),
-            false => Err(Refused::conflict(format!(
+        if !is_member {
+            return Err(Refused::conflict(format!(
                 "node {from} is no member, so it cannot pass on this request: ask a member"
-            ))),
+            )));
         }
+        Ok(())
     }
 
     async fn run(&self, errand: &AdminRequest) -> Vec<u8> {
@@ -220,6 +222,7 @@ impl Admin {
         if self.proposals.is_old_copy() {
             return self.node.view().leader.ok_or_else(|| Refused::unavailable(OLD_COPY));
         }
+
         let mut view = self.node.watch();
         let led = timeout_at(end, view.wait_for(|view| view.leader.is_some())).await;
         let none = || Refused::unavailable("this node knows no leader: look at `quorate status`");
@@ -234,10 +237,11 @@ async fn ask_through<T: DeserializeOwned>(
     errand: &AdminRequest,
 ) -> Result<T, Refused> {
     let question = serde_json::to_vec(errand).map_err(Refused::conflict)?;
-    read(&own.ask(node, question).await.map_err(|error| match error {
-        AskError::Unreachable(_) => Refused::not_begun(error),
-        _ => Refused::unavailable(error),
-    })?)
+    match own.ask(node, question).await {
+        Ok(answer) => read(&answer),
+        Err(error @ AskError::Unreachable(_)) => Err(Refused::not_begun(error)),
+        Err(error) => Err(Refused::unavailable(error)),
+    }
 }
 
 fn read<T: DeserializeOwned>(answer: &[u8]) -> Result<T, Refused> {
