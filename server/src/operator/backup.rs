@@ -54,6 +54,7 @@ impl Backup {
         let Backup { file, keep_existing, target } = self;
         let client = AdminClient::new(&target)?;
         let mut draft = begin(&file, keep_existing)?;
+
         let receive = async {
             let mut body = client.send(Method::GET, "/backup", Body::empty()).await?.into_body();
             let stalled = |_| "the node sends no more of the backup: try again";
@@ -65,6 +66,7 @@ impl Backup {
             Ok(())
         };
         client.supervise("Saving the backup", receive).await?;
+
         let bytes = finish(draft, &file)?;
         show(&target, &Saved { file: &file, bytes }, || {
             format!("Saved {bytes} bytes to {}.", file.display())
@@ -78,6 +80,7 @@ impl Restore {
         let unreadable = |error| format!("{}: {error}", file.display());
         let mut backup = File::open(&file).map_err(unreadable)?;
         check(&mut backup).map_err(unreadable)?;
+
         let client = AdminClient::new(&target)?;
         let moved = Arc::clone(&client.moved);
         let send = move |out: &mut dyn Write| loop {
@@ -86,6 +89,7 @@ impl Restore {
                 bytes => moved.fetch_add(bytes, Relaxed),
             };
         };
+
         let path = if overwrite { "/restore?overwrite" } else { "/restore" };
         let restore = async { client.post(path, stream::body(send)).await };
         let restored: Restored = client.supervise("Restoring", restore).await?;
@@ -97,10 +101,12 @@ impl Restore {
 pub(super) fn begin(file: &Path, keep_existing: bool) -> Result<DraftFile, CommandError> {
     let mut draft = DraftFile::new(file).map_err(|error| unwritable(file, &error))?;
     draft.may_replace = !keep_existing;
-    if file.metadata().is_ok_and(|existing| keep_existing || existing.len() > 0) {
-        if keep_existing {
-            return Err(format!("{} exists: choose another name", file.display()).into());
-        }
+
+    let Ok(existing) = file.metadata() else { return Ok(draft) };
+    if keep_existing {
+        return Err(format!("{} exists: choose another name", file.display()).into());
+    }
+    if existing.len() > 0 {
         tracing::warn!(file = %file.display(), "the backup replaces this file: --keep-existing prevents that");
     }
     Ok(draft)

@@ -76,6 +76,7 @@ impl AdminClient {
             }
             None => (None, target.admin.as_str()),
         };
+
         Ok(AdminClient {
             security: target.tls.security()?,
             cluster,
@@ -94,43 +95,59 @@ impl AdminClient {
         doing: &str,
         work: impl Future<Output = Result<T, CommandError>>,
     ) -> Result<T, CommandError> {
-        let (address, began) = (&self.address, Instant::now());
-        let silent = || format!("the node at {address} does not answer");
-        let report =
-            timeout(SIGN_OF_LIFE.min(self.timeout), self.get::<NodeReport>("/status")).await;
-        let own = report
-            .map_err(|_| silent() + ". Nothing was done: ask another one with --admin")??
-            .cluster;
-        if self.is_named && own != self.cluster.as_str() {
-            let wrong = format!(
-                "the node at {address} belongs to the cluster {own:?}, not {:?}",
-                self.cluster.as_str()
-            );
-            return Err(format!("{wrong}. Nothing was done: check --admin and --cluster").into());
-        }
+        let began = Instant::now();
+        self.check_node().await?;
+
         let mut progress = ProgressLine::default();
-        let watch = async {
-            loop {
-                sleep(LOOK).await;
-                let moved = Some(self.moved.load(Relaxed)).filter(|bytes| *bytes > 0);
-                let moved = moved.map_or_else(String::new, |bytes| format!(", {}", size(bytes)));
-                progress.show(&format!("{doing}: {} s{moved}", began.elapsed().as_secs()));
-                // Any answer will do. A node that has ended has closed the connection of the work.
-                if timeout(SIGN_OF_LIFE, self.send(Method::GET, "/health", Body::empty()))
-                    .await
-                    .is_err()
-                {
-                    return silent();
-                }
-            }
-        };
         let why = tokio::select! {
             biased;
             done = pin!(work) => return done,
-            why = watch => why,
+            () = self.watch_node(doing, began, &mut progress) => self.silence(),
             () = sleep(self.timeout) => format!("gave up after the {} s of --timeout", self.timeout.as_secs()),
         };
         Err(format!("{why}. A change may still happen: look at `quorate status`").into())
+    }
+
+    /// Fails unless the node answers, and belongs to the named cluster.
+    async fn check_node(&self) -> Result<(), CommandError> {
+        let patience = SIGN_OF_LIFE.min(self.timeout);
+        let Ok(report) = timeout(patience, self.get::<NodeReport>("/status")).await else {
+            return Err(
+                (self.silence() + ". Nothing was done: ask another one with --admin").into()
+            );
+        };
+
+        let own = report?.cluster;
+        let named = self.cluster.as_str();
+        if self.is_named && own != named {
+            let address = &self.address;
+            let wrong =
+                format!("the node at {address} belongs to the cluster {own:?}, not {named:?}");
+            return Err(format!("{wrong}. Nothing was done: check --admin and --cluster").into());
+        }
+        Ok(())
+    }
+
+    /// Shows the progress until the node stops answering.
+    async fn watch_node(&self, doing: &str, began: Instant, progress: &mut ProgressLine) {
+        loop {
+            sleep(LOOK).await;
+            let moved = match self.moved.load(Relaxed) {
+                0 => String::new(),
+                bytes => format!(", {}", size(bytes)),
+            };
+            progress.show(&format!("{doing}: {} s{moved}", began.elapsed().as_secs()));
+
+            // Even an error will do. If the node has ended, the work fails by itself.
+            let health = self.send(Method::GET, "/health", Body::empty());
+            if timeout(SIGN_OF_LIFE, health).await.is_err() {
+                return;
+            }
+        }
+    }
+
+    fn silence(&self) -> String {
+        format!("the node at {} does not answer", self.address)
     }
 
     pub(super) async fn get<T: DeserializeOwned>(&self, path: &str) -> Result<T, CommandError> {
@@ -152,16 +169,7 @@ impl AdminClient {
         path: &str,
         body: Body,
     ) -> Result<Response<Incoming>, CommandError> {
-        let address = &self.address;
-        let unreachable = |why: String| {
-            format!(
-                "cannot reach the node at {address}: {why}. Start it, or ask another one with --admin"
-            )
-        };
-        let connected = timeout(CONNECT, TcpStream::connect(address)).await;
-        let stream = connected
-            .map_err(|_| unreachable("it does not answer".to_owned()))?
-            .map_err(|error| unreachable(error.to_string()))?;
+        let stream = self.connect().await?;
         let request = Request::builder()
             .method(method)
             .uri(path)
@@ -169,32 +177,53 @@ impl AdminClient {
             .header(header::HOST, "localhost")
             .header(header::CONTENT_TYPE, "application/json")
             .body(body)?;
-        let failed = |error: CommandError, advice: &str| format!("{address}: {error}. {advice}");
-        let answer = match (&self.security, self.id) {
-            (Security::Open, _) => exchange(stream, request).await.map_err(|error| {
-                failed(error, "Is this the node's --admin address, and does it need certificates?")
-            })?,
-            (Security::Tls(tls), Some(id)) => {
-                let stream =
-                    tls.connect_operator(stream, &self.cluster, id).await.map_err(|error| {
-                        failed(error.into(), "Check --cluster, and the node's number in --admin")
-                    })?;
-                exchange(stream, request).await.map_err(|error| {
-                    let name = operator_name(&self.cluster);
-                    failed(error, &format!("Does your certificate have the name {name}?"))
-                })?
-            }
-            (Security::Tls(_), None) => {
-                let error = format!("say which node this is, for example --admin 1={address}");
-                return Err(error.into());
-            }
-        };
+        let answer = self.exchange_securely(stream, request).await?;
+
         let status = answer.status();
         if status.is_success() {
             return Ok(answer);
         }
-        let problem = json(answer).await.map(|Problem { error }| error);
-        Err(problem.unwrap_or_else(|_| format!("{address} answers {status}")).into())
+        match json(answer).await {
+            Ok(Problem { error }) => Err(error.into()),
+            Err(_) => Err(format!("{} answers {status}", self.address).into()),
+        }
+    }
+
+    async fn connect(&self) -> Result<TcpStream, String> {
+        let address = &self.address;
+        let why = match timeout(CONNECT, TcpStream::connect(address)).await {
+            Ok(Ok(stream)) => return Ok(stream),
+            Ok(Err(error)) => error.to_string(),
+            Err(_) => "it does not answer".to_owned(),
+        };
+        Err(format!(
+            "cannot reach the node at {address}: {why}. Start it, or ask another one with --admin"
+        ))
+    }
+
+    /// Sends the request, over TLS if the operator has certificates. An error says what to check.
+    async fn exchange_securely(
+        &self,
+        stream: TcpStream,
+        request: Request<Body>,
+    ) -> Result<Response<Incoming>, String> {
+        let address = &self.address;
+        let Security::Tls(tls) = &self.security else {
+            let advice = "Is this the node's --admin address, and does it need certificates?";
+            let answer = exchange(stream, request).await;
+            return answer.map_err(|error| format!("{address}: {error}. {advice}"));
+        };
+        let Some(id) = self.id else {
+            return Err(format!("say which node this is, for example --admin 1={address}"));
+        };
+
+        let stream = tls.connect_operator(stream, &self.cluster, id).await.map_err(|error| {
+            format!("{address}: {error}. Check --cluster, and the node's number in --admin")
+        })?;
+        exchange(stream, request).await.map_err(|error| {
+            let name = operator_name(&self.cluster);
+            format!("{address}: {error}. Does your certificate have the name {name}?")
+        })
     }
 }
 
@@ -209,11 +238,8 @@ const ERASE: &str = "\r\x1b[K";
 impl ProgressLine {
     fn show(&mut self, text: &str) {
         self.is_on_terminal = std::io::stderr().is_terminal();
-        logging::say(&if self.is_on_terminal {
-            format!("{ERASE}{text}")
-        } else {
-            format!("{text}\n")
-        });
+        let line = if self.is_on_terminal { format!("{ERASE}{text}") } else { format!("{text}\n") };
+        logging::say(&line);
     }
 }
 

@@ -25,6 +25,7 @@ impl Forget {
     pub(crate) fn run(self) -> Result<(), CommandError> {
         let Forget { node, data, json } = self;
         let forgotten = quorate::disk::forget(data.join("node"), NodeId(node))?;
+
         print(&match (json, forgotten) {
             (true, _) => serde_json::json!({ "forgotten": forgotten }).to_string(),
             (false, true) => format!("Forgot node {node}."),

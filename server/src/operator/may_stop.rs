@@ -29,21 +29,23 @@ struct StopVerdict {
 impl MayStop {
     pub(crate) async fn run(self) -> Result<(), CommandError> {
         let client = AdminClient::new(&self.target)?;
-        let ask =
-            async { Ok((client.get::<NodeReport>("/status").await?, client.get("/nodes").await?)) };
-        let (own, rows): (_, BTreeMap<u64, MemberReport>) =
-            client.supervise("Asking the nodes", ask).await?;
+        let ask = async {
+            let own: NodeReport = client.get("/status").await?;
+            let rows: BTreeMap<u64, MemberReport> = client.get("/nodes").await?;
+            Ok((own, rows))
+        };
+        let (own, rows) = client.supervise("Asking the nodes", ask).await?;
+
         let id = self.node.unwrap_or(own.id);
         if !rows.contains_key(&id) {
             return Err(format!("node {id} is no member: look at `quorate status`").into());
         }
-        let answered = rows.into_values().filter_map(|row| match row {
-            MemberReport::Node(report) => Some(*report),
-            MemberReport::Unreachable(_) => None,
-        });
-        let remaining = majority_without(id, &answered.collect::<Vec<_>>()).map_err(|why| {
+
+        let answered = Vec::from_iter(rows.values().filter_map(MemberReport::node).cloned());
+        let remaining = majority_without(id, &answered).map_err(|why| {
             format!("node {id} must stay: {why}. Look at `quorate status`, and try again")
         })?;
+
         show(&self.target, &StopVerdict { id, remaining }, || {
             format!("Node {id} may stop: the others can serve without it.")
         })
@@ -60,23 +62,28 @@ fn majority_without(leaving: u64, nodes: &[NodeReport]) -> Result<Vec<u64>, Stri
     if leader.is_changing {
         return Err("a change of the members is in progress".to_owned());
     }
+
     let staying = Vec::from_iter(nodes.iter().filter(|it| it.id != leaving));
-    let (mut fit, mut problems) = (Vec::<&NodeReport>::new(), String::new());
+    let mut fit = Vec::new();
+    let mut problems = String::new();
     for id in leader.voters.iter().filter(|id| **id != leaving) {
-        let node = nodes.iter().find(|it| it.id == *id);
-        match node
-            .map_or(Some("does not answer".to_owned()), |it| problem(it, leader, &staying, &fit))
-        {
+        let Some(node) = nodes.iter().find(|it| it.id == *id) else {
+            problems.push_str(&format!(". Node {id} does not answer"));
+            continue;
+        };
+        match problem(node, leader, &staying, &fit) {
             Some(problem) => problems.push_str(&format!(". Node {id} {problem}")),
-            None => fit.extend(node),
+            None => fit.push(node),
         }
     }
+
     if fit.len() <= leader.voters.len() / 2 {
         return Err(format!("the others would not be a majority{problems}"));
     }
     Ok(fit.iter().map(|it| it.id).collect())
 }
 
+/// Why this voter cannot join the `fit` ones in a majority.
 fn problem(
     node: &NodeReport,
     leader: &NodeReport,
@@ -84,26 +91,28 @@ fn problem(
     fit: &[&NodeReport],
 ) -> Option<String> {
     // A follower that takes the node for an old copy would elect no leader with it.
-    let has_lost_data = node.has_lost_snapshot
-        || staying.iter().chain([&leader]).any(|it| it.old_copies.contains(&node.id));
+    let is_old_copy = staying.iter().chain([&leader]).any(|it| it.old_copies.contains(&node.id));
+    if node.has_lost_snapshot || is_old_copy {
+        return Some("has lost data".to_owned());
+    }
+
+    if node.leader != Some(leader.id) || node.diverged_leader.is_some() {
+        return Some("does not follow the leader".to_owned());
+    }
+
     let needs_snapshot =
         leader.followers.get(&node.id).is_some_and(|it| it.replication == "snapshot");
-    let is_apart = |other: &&&NodeReport| {
-        other.unreachable.contains_key(&node.id) || node.unreachable.contains_key(&other.id)
-    };
-    if has_lost_data {
-        Some("has lost data".to_owned())
-    } else if node.leader != Some(leader.id) || node.diverged_leader.is_some() {
-        Some("does not follow the leader".to_owned())
-    } else if needs_snapshot
-        || leader.committed.saturating_sub(node.applied.min(node.durable)) > MOST_LAG
-    {
-        Some("is still catching up".to_owned())
-    } else {
-        fit.iter()
-            .find(is_apart)
-            .map(|other| format!("and node {} do not reach each other", other.id))
+    let lag = leader.committed.saturating_sub(node.applied.min(node.durable));
+    if needs_snapshot || lag > MOST_LAG {
+        return Some("is still catching up".to_owned());
     }
+
+    let other = fit.iter().find(|other| are_apart(node, other))?;
+    Some(format!("and node {} do not reach each other", other.id))
+}
+
+fn are_apart(one: &NodeReport, other: &NodeReport) -> bool {
+    one.unreachable.contains_key(&other.id) || other.unreachable.contains_key(&one.id)
 }
 
 #[cfg(test)]

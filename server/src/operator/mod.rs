@@ -7,9 +7,10 @@ mod may_stop;
 mod readmit;
 mod recover;
 mod status;
+mod survey;
 mod troubles;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io::Write;
 
 use clap::{Args, Subcommand};
@@ -80,59 +81,63 @@ enum MembersChange {
 
 impl MembersCommand {
     pub(crate) async fn run(self) -> Result<(), CommandError> {
-        let added = |nodes: Vec<MemberAddress>| -> BTreeMap<u64, String> {
-            nodes.into_iter().map(|node| (node.id.0, node.address)).collect()
-        };
-        let (change, target) = match self.change {
-            MembersChange::Add { nodes, learner, target } => {
-                let add = added(items(nodes)?);
-                (MembersRequest { add, as_learners: learner, ..MembersRequest::default() }, target)
-            }
-            MembersChange::Remove { nodes, target } => (
-                MembersRequest {
-                    remove: items(nodes)?.into_iter().collect(),
-                    ..MembersRequest::default()
-                },
-                target,
-            ),
-            MembersChange::Replace { old, new, target } => {
-                let (add, remove) = (added(vec![new]), [old].into());
-                (MembersRequest { add, remove, ..MembersRequest::default() }, target)
-            }
-            MembersChange::Promote { nodes, target } => (
-                MembersRequest {
-                    promote: items(nodes)?.into_iter().collect(),
-                    ..MembersRequest::default()
-                },
-                target,
-            ),
-        };
-        let change = MembersRequest { even_if_writes_stop: self.even_if_writes_stop, ..change };
+        let insists = self.even_if_writes_stop;
+        let (mut request, target) = self.change.into_request()?;
+        request.even_if_writes_stop = insists;
+
         let client = AdminClient::new(&target)?;
-        let change = client.post("/members", serde_json::to_vec(&change)?);
+        let body = serde_json::to_vec(&request)?;
         let change = async {
             tokio::select! {
-                members = change => members,
+                members = client.post("/members", body) => members,
                 never = troubles::keep_telling(&client) => never,
             }
         };
-        let members = client.supervise("Changing the members", change).await;
-        let members: Membership =
-            members.map_err(|it| name_the_flag(it, self.even_if_writes_stop))?;
-        show(&target, &members, || {
-            let list = |ids: &std::collections::BTreeSet<u64>| {
-                ids.iter().map(u64::to_string).collect::<Vec<_>>().join(", ")
-            };
-            match members.learners.is_empty() {
-                true => format!("The voters are now {}.", list(&members.voters)),
-                false => format!(
-                    "The voters are now {}, and the learners {}.",
-                    list(&members.voters),
-                    list(&members.learners)
-                ),
-            }
-        })
+        let outcome = client.supervise("Changing the members", change).await;
+        let members: Membership = outcome.map_err(|error| name_the_flag(error, insists))?;
+
+        show(&target, &members, || describe(&members))
     }
+}
+
+impl MembersChange {
+    fn into_request(self) -> Result<(MembersRequest, AdminTarget), CommandError> {
+        let mut request = MembersRequest::default();
+        let target = match self {
+            MembersChange::Add { nodes, learner, target } => {
+                request.add = addresses_by_id(items(nodes)?);
+                request.as_learners = learner;
+                target
+            }
+            MembersChange::Remove { nodes, target } => {
+                request.remove = BTreeSet::from_iter(items(nodes)?);
+                target
+            }
+            MembersChange::Replace { old, new, target } => {
+                request.add = addresses_by_id(vec![new]);
+                request.remove = [old].into();
+                target
+            }
+            MembersChange::Promote { nodes, target } => {
+                request.promote = BTreeSet::from_iter(items(nodes)?);
+                target
+            }
+        };
+        Ok((request, target))
+    }
+}
+
+fn addresses_by_id(nodes: Vec<MemberAddress>) -> BTreeMap<u64, String> {
+    nodes.into_iter().map(|node| (node.id.0, node.address)).collect()
+}
+
+fn describe(members: &Membership) -> String {
+    let voters = joined(&members.voters, ", ");
+    if members.learners.is_empty() {
+        return format!("The voters are now {voters}.");
+    }
+    let learners = joined(&members.learners, ", ");
+    format!("The voters are now {voters}, and the learners {learners}.")
 }
 
 /// The node's error names a field of the request. This command has a flag instead. Release 5 rejects that field.
@@ -162,6 +167,7 @@ impl TransferCommand {
         let transfer = serde_json::to_vec(&TransferRequest { to: self.to })?;
         let now: Leader =
             client.supervise("Handing over", client.post("/transfer", transfer)).await?;
+
         show(&self.target, &now, || match now.leader {
             Some(leader) => format!("Node {leader} leads now."),
             None => "The leader has changed.".to_owned(),
@@ -208,6 +214,10 @@ pub(crate) fn print(line: &str) -> Result<(), CommandError> {
         std::io::ErrorKind::BrokenPipe => ClosedOutput.into(),
         _ => format!("cannot print: {error}").into(),
     })
+}
+
+fn joined<'a>(ids: impl IntoIterator<Item = &'a u64>, separator: &str) -> String {
+    Vec::from_iter(ids.into_iter().map(u64::to_string)).join(separator)
 }
 
 /// The nodes of all arguments.

@@ -30,9 +30,11 @@ impl Readmit {
             )
             .into());
         }
+
         let client = AdminClient::new(&target)?;
         let request = client.post("/readmit", serde_json::to_vec(&Readmission { id })?);
         let done: Readmission = client.supervise("Readmitting", request).await?;
+
         show(&target, &done, || {
             format!(
                 "Node {id} is readmitted. Let it catch up before you restart it. A peer that runs release 4 \

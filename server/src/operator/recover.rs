@@ -72,18 +72,16 @@ impl Recover {
     pub(crate) async fn run(self) -> Result<(), CommandError> {
         let Recover { file, id, data, cluster, intact_part, keep_existing, yes, json } = self;
         if !yes {
-            logging::say(&format!("{WARNING}\nType yes to go on: "));
-            let mut answer = String::new();
-            io::stdin().lock().read_line(&mut answer)?;
-            if answer.trim() != "yes" {
-                return Err("nothing was done".into());
-            }
+            confirm()?;
         }
-        let (store, sessions) = (Store::default(), SESSIONS);
-        let (directory, cluster) = (data.join("node"), ClusterId::new(cluster)?);
-        let salvage = Salvage { directory, cluster, id: NodeId(id), sessions };
+
+        let store = Store::default();
+        let directory = data.join("node");
+        let cluster = ClusterId::new(cluster)?;
+        let salvage = Salvage { directory, cluster, id: NodeId(id), sessions: SESSIONS };
         let mut draft = begin(&file, keep_existing)?;
         let Salvaged { last, damage, is_old_copy, .. } = salvage.read_intact(store.clone()).await?;
+
         match damage {
             Some(damage) if intact_part => logging::say(&format!("{damage}\n")),
             Some(damage) => {
@@ -94,24 +92,34 @@ impl Recover {
         if is_old_copy {
             logging::say(OLD_COPY);
         }
+
         let found = store.now();
         found.write_backup(&mut draft.file).map_err(|error| unwritable(&file, &error))?;
         finish(draft, &file)?;
+
         let result = RecoveryResult {
             keys: found.len() as u64,
             term: last.term.0,
             index: last.index.0,
             is_old_copy,
         };
-        print(&match json {
-            true => serde_json::to_string(&result)?,
-            false => format!(
-                "Saved {} to {}. The last entry is {} of term {}.",
-                count(result.keys),
-                file.display(),
-                result.index,
-                result.term
-            ),
-        })
+        if json {
+            return print(&serde_json::to_string(&result)?);
+        }
+        print(&format!(
+            "Saved {} to {}. The last entry is {} of term {}.",
+            count(result.keys),
+            file.display(),
+            result.index,
+            result.term
+        ))
     }
+}
+
+/// States the risks, and fails unless the operator types yes.
+fn confirm() -> Result<(), CommandError> {
+    logging::say(&format!("{WARNING}\nType yes to go on: "));
+    let mut answer = String::new();
+    io::stdin().lock().read_line(&mut answer)?;
+    if answer.trim() == "yes" { Ok(()) } else { Err("nothing was done".into()) }
 }
