@@ -88,7 +88,7 @@ fn offered(program: &Path, questions: &[&str]) -> Facts {
 }
 
 fn released(extension: &str) -> Vec<(String, String)> {
-    let releases = ["d4223df", "9e12f47", "410e320", "a3a62227", "9a7c06b1"];
+    let releases = ["d4223df", "9e12f47", "410e320", "a3a62227", "9a7c06b1", "677f00a5"];
     let files = releases.into_iter().flat_map(|it| std::fs::read_dir(fixture(it)).unwrap());
     let paths =
         files.map(|entry| entry.unwrap().path()).filter(|it| it.extension().unwrap() == extension);
@@ -102,7 +102,7 @@ fn breaks_its_claim(name: &str, text: &str) {
 
 #[test]
 fn the_scenarios_of_each_release_still_break_their_claims() {
-    assert_eq!(released("scenario").len(), 9);
+    assert_eq!(released("scenario").len(), 11);
     released("scenario").iter().for_each(|(name, text)| breaks_its_claim(name, text));
     let all = read("9e12f47/counterexamples.txt");
     assert_eq!(all.split("\n\n").inspect(|text| breaks_its_claim("9e12f47", text)).count(), 103);
@@ -148,7 +148,7 @@ fn opened(name: &str) -> (usize, Value) {
 
 #[test]
 fn the_saved_runs_of_each_release_open_with_all_their_steps() {
-    for release in ["410e320", "a3a62227", "9a7c06b1"] {
+    for release in ["410e320", "a3a62227", "9a7c06b1", "677f00a5"] {
         for (file, broken) in [("invariant", "no second term"), ("rules", "ElectionSafety")] {
             let name = format!("{release}/{file}.json");
             let saved: Value = read(&name).parse().unwrap();
@@ -167,6 +167,9 @@ fn the_exports_of_each_release_open_with_all_their_steps() {
         ("9a7c06b1/export", "ElectionSafety"),
         ("9a7c06b1/actors", "ElectionSafety"),
         ("9a7c06b1/one-server", "VoteStable"),
+        ("677f00a5/export", "ElectionSafety"),
+        ("677f00a5/actors", "ElectionSafety"),
+        ("677f00a5/one-server", "VoteStable"),
     ] {
         let export: Value = read(&format!("{run}.json")).parse().unwrap();
         let steps = export["path"].as_array().unwrap().len() - 1;
