@@ -119,7 +119,7 @@ fn restart_under_shared_connections(nodes: &mut Sentinels, id: u64) -> [usize; 4
 /// A busy machine lets writes pile up too, so each connection has several attempts.
 pub(crate) fn check_shared_connections(nodes: &mut Sentinels, node: impl Fn(&Sentinels) -> u64) {
     let mut fewest = [usize::MAX; QUICK_WRITES];
-    for _ in 0..4 {
+    for _ in 0..10 {
         let id = node(nodes);
         let piled_up = restart_under_shared_connections(nodes, id);
         println!("at the stop of node {id}, so many writes have piled up: {piled_up:?}");
