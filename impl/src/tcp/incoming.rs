@@ -414,6 +414,7 @@ async fn with_pongs(
             }
         }
     };
+
     tokio::select! {
         biased;
         Err(fault) = receive => fault,

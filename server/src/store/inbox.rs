@@ -46,8 +46,10 @@ struct UnreadMessages {
     /// The sums over the shares.
     backlog: usize,
     memory: usize,
-    /// The last round, and what it has added to the backlog. A round is one call of the state machine.
-    round: (u64, usize),
+    /// The last round that added a share. A round is one call of the state machine.
+    round: u64,
+    /// What that round has added to the backlog.
+    round_backlog: usize,
 }
 
 /// One subscriber's part of a burst.
@@ -92,10 +94,16 @@ impl Inbox {
     /// Adds the next piece to the replies: short messages, or a part of a long one.
     pub(crate) fn take(&self, replies: &mut RespReplies) {
         let Ok(unread) = &mut *self.lock() else { return };
-        let end = replies.bytes.len() + if unread.offset > 0 { 1 } else { PIECE_BYTES };
+
+        // Inside a message, one write is the whole piece.
+        let wanted = if unread.offset > 0 { 1 } else { PIECE_BYTES };
+        let end = replies.bytes.len() + wanted;
         while replies.bytes.len() < end && unread.write_next(replies).is_some() {}
+
+        // Gives back the room of the shares that are done.
         (self.room)(unread.memory);
         unread.shares.shrink_to(16.max(2 * unread.shares.len()));
+
         if !unread.shares.is_empty() {
             self.changed.notify_one();
         }
@@ -118,12 +126,15 @@ impl Inbox {
         if !(self.room)(unread.memory + memory) {
             return Err("the memory for clients is used up");
         }
-        let counted = if unread.round.0 == round { unread.round.1 } else { 0 };
+
+        let counted = if unread.round == round { unread.round_backlog } else { 0 };
         let backlog = (bytes + memory).min(ROUND_BYTES - counted);
         let mut cursors = BinaryHeap::with_capacity(topics.len());
         cursors.extend(topics.iter().filter_map(|topic| cursor(burst, *topic, 0)));
+
         unread.shares.push_back(BurstShare { burst: Arc::clone(burst), cursors, backlog, memory });
-        unread.round = (round, counted + backlog);
+        unread.round = round;
+        unread.round_backlog = counted + backlog;
         unread.backlog += backlog;
         unread.memory += memory;
         self.changed.notify_one();
@@ -141,6 +152,7 @@ impl Inbox {
         if unread.is_err() {
             return false;
         }
+
         *unread = Err(why);
         (self.room)(0);
         self.changed.notify_one();
@@ -158,17 +170,19 @@ impl UnreadMessages {
         let share = self.shares.front_mut()?;
         let Reverse(next) = *share.cursors.peek()?;
         let topic = &share.burst.topics[next.topic];
+
         if self.offset == 0 {
-            replies.push(3 + usize::from(topic.pattern.is_some()));
-            replies.bulk(if topic.pattern.is_some() { "pmessage" } else { "message" });
-            topic.pattern.iter().for_each(|pattern| replies.bulk(pattern));
+            begin_message(topic.pattern.as_deref(), replies);
         }
-        let rest = &share.burst.bytes[next.start + self.offset..topic.places[next.position].end];
+
+        let end = topic.places[next.position].end;
+        let rest = &share.burst.bytes[next.start + self.offset..end];
         replies.bytes.extend_from_slice(&rest[..rest.len().min(PIECE_BYTES)]);
         if rest.len() > PIECE_BYTES {
             self.offset += PIECE_BYTES;
             return Some(());
         }
+
         self.offset = 0;
         share.cursors.pop();
         share.cursors.extend(cursor(&share.burst, next.topic, next.position + 1));
@@ -178,6 +192,21 @@ impl UnreadMessages {
             self.shares.pop_front();
         }
         Some(())
+    }
+}
+
+/// Writes the part of a message that comes before its channel.
+fn begin_message(pattern: Option<&[u8]>, replies: &mut RespReplies) {
+    match pattern {
+        Some(pattern) => {
+            replies.push(4);
+            replies.bulk("pmessage");
+            replies.bulk(pattern);
+        }
+        None => {
+            replies.push(3);
+            replies.bulk("message");
+        }
     }
 }
 

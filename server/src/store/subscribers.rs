@@ -69,6 +69,15 @@ struct Topics {
 /// The subscribers of each topic, and the places of its messages. Channels come before patterns.
 type MatchedTopics<'a> = BTreeMap<(TopicKind, &'a Topic), (&'a Inboxes, Vec<Range<usize>>)>;
 
+/// A subscriber that gets messages of a burst.
+struct Recipient<'a> {
+    inbox: &'a Arc<Inbox>,
+    /// The positions of its topics in the burst.
+    topics: Vec<usize>,
+    /// The bytes that count against its backlog.
+    backlog: usize,
+}
+
 impl Subscribers {
     /// Unread messages may take `most_bytes`.
     pub(crate) fn new(events: KeyspaceEvents, most_bytes: usize) -> Subscribers {
@@ -102,11 +111,13 @@ impl Subscribers {
     /// Subscribes to all topics, or to none if the node might then have too many patterns.
     pub(crate) fn add(&self, kind: TopicKind, new: &[Topic], inbox: &Arc<Inbox>) -> bool {
         let Topics { channels, patterns } = &mut *lock(&self.topics);
-        let unknown =
-            || BTreeSet::from_iter(new.iter().filter(|it| !patterns.contains_key(*it))).len();
-        if kind == TopicKind::Pattern && patterns.len() + unknown() > MOST_PATTERNS {
-            return false;
+        if kind == TopicKind::Pattern {
+            let unknown = BTreeSet::from_iter(new.iter().filter(|it| !patterns.contains_key(*it)));
+            if patterns.len() + unknown.len() > MOST_PATTERNS {
+                return false;
+            }
         }
+
         for topic in new.iter().cloned() {
             let inboxes = match kind {
                 TopicKind::Channel => channels.entry(topic).or_default(),
@@ -119,27 +130,29 @@ impl Subscribers {
 
     pub(crate) fn remove(&self, kind: TopicKind, topic: &[u8], inbox: &Inbox) {
         let Topics { channels, patterns } = &mut *lock(&self.topics);
-        let was_last = |inboxes: &mut Inboxes| {
-            inboxes.remove(&inbox.id);
-            inboxes.is_empty()
+        let inboxes = match kind {
+            TopicKind::Channel => channels.get_mut(topic),
+            TopicKind::Pattern => patterns.get_mut(topic),
         };
-        match kind {
-            TopicKind::Channel if channels.get_mut(topic).is_some_and(was_last) => {
-                channels.remove(topic);
-            }
-            TopicKind::Pattern if patterns.get_mut(topic).is_some_and(was_last) => {
-                patterns.remove(topic);
-            }
-            TopicKind::Channel | TopicKind::Pattern => {}
+        let Some(inboxes) = inboxes else { return };
+
+        inboxes.remove(&inbox.id);
+        if inboxes.is_empty() {
+            match kind {
+                TopicKind::Channel => channels.remove(topic),
+                TopicKind::Pattern => patterns.remove(topic),
+            };
         }
     }
 
     /// How many subscriptions get a message on this channel.
     pub(super) fn receivers(&self, channel: &[u8]) -> usize {
         let topics = lock(&self.topics);
+        let by_channel = topics.channels.get(channel).map_or(0, Inboxes::len);
         let matching =
             topics.patterns.iter().filter(|(it, _)| topics.covers(it, channel) == Some(true));
-        matching.map(|(_, it)| it).chain(topics.channels.get(channel)).map(Inboxes::len).sum()
+        let by_patterns: usize = matching.map(|(_, inboxes)| inboxes.len()).sum();
+        by_channel + by_patterns
     }
 
     /// The number for messages that come at once.
@@ -170,11 +183,16 @@ impl Subscribers {
         source: MessageSource,
         round: u64,
     ) {
-        let (mut messages, mut burst, mut bytes) = (messages.peekable(), Vec::new(), 0);
+        let mut messages = messages.peekable();
+        let mut burst = Vec::new();
+        let mut bytes = 0;
+
         while let Some(message) = messages.next() {
             bytes += message.channel.len() + message.payload.len();
             burst.push(message);
-            if burst.len() == BURST_MESSAGES || bytes >= BURST_BYTES || messages.peek().is_none() {
+
+            let is_full = burst.len() == BURST_MESSAGES || bytes >= BURST_BYTES;
+            if is_full || messages.peek().is_none() {
                 self.deliver_burst(&burst, source, round, |_| true);
                 burst.clear();
                 bytes = 0;
@@ -191,25 +209,50 @@ impl Subscribers {
     ) {
         let topics = lock(&self.topics);
         let (bytes, matched) = self.encode_matching(&topics, messages, source);
-        let (mut lists, mut readers) = (Vec::with_capacity(matched.len()), BTreeMap::new());
+        self.share_burst(bytes, matched, source, round, concerns);
+        self.close_furthest_behind(&topics);
+    }
+
+    /// Makes a burst, and gives each subscriber its share. Afterwards, only the inboxes keep it in memory.
+    fn share_burst(
+        &self,
+        bytes: Vec<u8>,
+        matched: MatchedTopics<'_>,
+        source: MessageSource,
+        round: u64,
+        concerns: impl Fn(IpAddr) -> bool,
+    ) {
+        let mut lists = Vec::with_capacity(matched.len());
+        let mut recipients: BTreeMap<u64, Recipient<'_>> = BTreeMap::new();
         for ((kind, topic), (inboxes, places)) in matched {
             let length: usize = places.iter().map(Range::len).sum();
             for (id, inbox) in inboxes.iter().filter(|(_, inbox)| concerns(inbox.machine)) {
-                let (_, own, backlog) = readers.entry(id).or_insert((inbox, Vec::new(), 0));
-                own.push(lists.len());
-                *backlog += if source == MessageSource::Expiry { 0 } else { length };
+                let new = Recipient { inbox, topics: Vec::new(), backlog: 0 };
+                let recipient = recipients.entry(*id).or_insert(new);
+                recipient.topics.push(lists.len());
+                if source != MessageSource::Expiry {
+                    recipient.backlog += length;
+                }
             }
-            let pattern = (kind == TopicKind::Pattern).then(|| Arc::clone(topic));
+
+            let pattern = match kind {
+                TopicKind::Pattern => Some(Arc::clone(topic)),
+                TopicKind::Channel => None,
+            };
             lists.push(TopicMessages { pattern, places: places.into() });
         }
-        let burst =
-            Burst::new(self.next_number.fetch_add(1, Relaxed), bytes, lists, &self.used_bytes);
-        for (inbox, own, backlog) in readers.into_values() {
-            if let Err(why) = inbox.push(&burst, &own, round, backlog) {
+
+        let number = self.next_number.fetch_add(1, Relaxed);
+        let burst = Burst::new(number, bytes, lists, &self.used_bytes);
+        for Recipient { inbox, topics, backlog } in recipients.into_values() {
+            if let Err(why) = inbox.push(&burst, &topics, round, backlog) {
                 self.close([inbox], why);
             }
         }
-        drop(burst);
+    }
+
+    /// Closes the inboxes that hold the oldest burst, until the unread messages fit into their memory.
+    fn close_furthest_behind(&self, topics: &Topics) {
         while self.used_bytes() > self.most_bytes
             && let Some(oldest) = topics.inboxes().filter_map(|it| it.oldest_burst()).min()
         {
@@ -225,11 +268,14 @@ impl Subscribers {
         messages: &[ChannelMessage<'_>],
         source: MessageSource,
     ) -> (Vec<u8>, MatchedTopics<'a>) {
-        let (mut encoded, mut matched) = (RespReplies::default(), MatchedTopics::new());
+        let mut encoded = RespReplies::default();
+        let mut matched = MatchedTopics::new();
         let may_match = |it: &Topic| source != MessageSource::BesideTheLog || !it.starts_with(b"*");
+
         for ChannelMessage { channel, payload } in messages {
             let start = encoded.bytes.len();
             let mut add = |kind, topic: &'a Topic, inboxes: &'a Inboxes| {
+                // A message is encoded for its first topic, and the others share those bytes.
                 if encoded.bytes.len() == start {
                     encoded.bulk(channel);
                     encoded.bulk(payload);
@@ -237,6 +283,7 @@ impl Subscribers {
                 let (_, places) = matched.entry((kind, topic)).or_insert((inboxes, Vec::new()));
                 places.push(start..encoded.bytes.len());
             };
+
             if let Some((topic, inboxes)) = topics.channels.get_key_value(&channel[..]) {
                 add(TopicKind::Channel, topic, inboxes);
             }
@@ -250,6 +297,7 @@ impl Subscribers {
                 }
             }
         }
+
         (encoded.bytes, matched)
     }
 
