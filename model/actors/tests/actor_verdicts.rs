@@ -86,6 +86,14 @@ fn a_violation_of_another_property_than_the_wanted_one_has_a_command_for_its_run
 }
 
 #[test]
+fn a_violation_on_the_way_to_a_witness_fails_the_check() {
+    let Answer { code, text, .. } = run("walk3 NoPreVote LogsConflict");
+    assert_eq!(code, 1);
+    assert!(text.contains("which reaches LogsConflict"), "{text}");
+    assert!(text.contains("To see a run that violates NonDisruption"), "{text}");
+}
+
+#[test]
 fn flags_change_the_bounds() {
     let states = |arguments: &str| {
         let (code, report) = json(arguments);
@@ -162,6 +170,7 @@ fn a_search_that_meets_the_time_limit_never_passes() {
 fn a_bound_that_makes_no_sense_is_an_error() {
     for (arguments, reason) in [
         ("elect --terms 0", "--terms needs a whole number from 1"),
+        ("elect --terms 11", "name a walk"),
         ("elect --terms", "--terms needs a whole number from 1"),
         ("elect --in-flight 0", "--in-flight needs a whole number from 1"),
         ("elect --crashes -1", "or `any`"),

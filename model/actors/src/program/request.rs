@@ -132,9 +132,14 @@ impl Request {
             return Err("--address needs `explore`, and --json works only without it.");
         }
 
-        let has_walk = self.scenarios().iter().any(Scenario::is_sampled);
-        if self.bounds.steps.is_some() && !has_walk {
+        let scenarios = self.scenarios();
+        if self.bounds.steps.is_some() && !scenarios.iter().any(Scenario::is_sampled) {
             return Err("--steps is for random walks, such as walk3. A search visits every state.");
+        }
+
+        // Stateright keeps a whole run for each open state, so deep searches use up the memory in seconds.
+        if scenarios.iter().any(|it| !it.is_sampled() && it.max_term > Term(10)) {
+            return Err("A search takes at most 10 terms. For more, name a walk, such as race3.");
         }
         Ok(())
     }

@@ -23,12 +23,7 @@ impl Display for Scenario {
 
 /// The state before the first step of a run.
 pub(super) fn start_of(scenario: &Scenario) -> String {
-    let Scenario { voters, learners, .. } = scenario;
-    let mut members = format!("the voters {voters:?}");
-    if *learners != Group::default() {
-        members += &format!(" and the learners {learners:?}");
-    }
-
+    let members = members(scenario.voters, scenario.learners);
     if scenario.led {
         format!("n0 leads {members} in t1, and all have committed the entry 1@t1")
     } else {
@@ -78,16 +73,24 @@ pub(super) fn limits_of_behaviour(scenario: &Scenario) -> Vec<String> {
 }
 
 fn first_sentence(scenario: &Scenario) -> String {
-    let Scenario { name, servers, voters, new_voters, .. } = scenario;
+    let Scenario { name, servers, voters, learners, new_voters, new_learners, .. } = *scenario;
     let leader = if scenario.led { "n0" } else { "Nobody" };
-    let start = format!("{name}: {leader} leads the voters {voters:?}");
+    let start = format!("{name}: {leader} leads {}", members(voters, learners));
 
     if scenario.is_sampled() {
         format!("{start}, which may change to any of {servers:?}.")
     } else if voters != new_voters {
-        format!("{start}, which may change to {new_voters:?}.")
+        format!("{start}, which may change to {}.", members(new_voters, new_learners))
     } else {
         format!("{start}.")
+    }
+}
+
+fn members(voters: Group, learners: Group) -> String {
+    if learners == Group::default() {
+        format!("the voters {voters:?}")
+    } else {
+        format!("the voters {voters:?} and the learners {learners:?}")
     }
 }
 
@@ -107,15 +110,18 @@ fn crashes(scenario: &Scenario) -> String {
     }
 }
 
-fn campaigns(scenario: &Scenario) -> Option<String> {
-    let most = if scenario.candidates < 3 {
-        count(scenario.candidates as u64, "campaign")
-    } else if scenario.pre_candidates < 3 {
-        count(scenario.pre_candidates as u64, "pre-vote")
-    } else {
-        return None;
-    };
-    Some(format!("At most {most} at a time."))
+fn campaigns(scenario: &Scenario) -> Vec<String> {
+    let Scenario { candidates, pre_candidates, .. } = *scenario;
+    let servers = scenario.servers.ids().count();
+
+    let mut limits = Vec::new();
+    if candidates < servers {
+        limits.push(format!("At most {} at a time.", count(candidates as u64, "campaign")));
+    }
+    if pre_candidates < candidates.min(servers) {
+        limits.push(format!("At most {} at a time.", count(pre_candidates as u64, "pre-vote")));
+    }
+    limits
 }
 
 fn clocks(scenario: &Scenario) -> String {

@@ -85,10 +85,11 @@ impl Report<'_> {
                 let command = self.command_to_explore(scenario, run.property);
                 paragraphs.push(format!("To see it in a browser:\n{command}"));
             }
-            None => {
-                paragraphs.extend(summary(self.outcomes));
-                paragraphs.extend(self.violation_without_a_run());
-            }
+            None => paragraphs.extend(summary(self.outcomes)),
+        }
+
+        if !self.run().is_some_and(|(_, run)| run.is_counterexample()) {
+            paragraphs.extend(self.violation_without_a_run());
         }
         paragraphs.join("\n\n")
     }
@@ -146,7 +147,7 @@ impl Report<'_> {
         !self.outcomes.is_empty() && self.outcomes.iter().all(|it| it.says(name, verdict))
     }
 
-    /// A search for one property goes on when another property fails.
+    /// A search for one property or witness goes on when another property fails.
     fn violation_without_a_run(&self) -> Option<String> {
         self.outcomes.iter().find_map(|outcome| {
             let (name, _) = outcome.verdicts.iter().find(|(_, it)| *it == Verdict::Violated)?;

@@ -63,6 +63,13 @@ pub struct Run {
     pub story: String,
 }
 
+impl Run {
+    /// Otherwise the run is the example of a witness.
+    pub fn is_counterexample(&self) -> bool {
+        STAKES.iter().any(|(property, _)| *property == self.property)
+    }
+}
+
 impl Outcome {
     /// Whether the search has visited every state, or the walks have taken all their steps.
     pub fn is_complete(&self) -> bool {
@@ -84,7 +91,7 @@ pub fn interrupt() {
     INTERRUPTED.store(true, Ordering::Relaxed);
 }
 
-pub(super) fn is_interrupted() -> bool {
+fn is_interrupted() -> bool {
     INTERRUPTED.load(Ordering::Relaxed)
 }
 
@@ -201,8 +208,9 @@ fn judge(
         STAKES.iter().any(|(property, witness)| *property == name && found.contains(witness))
     };
 
-    // Beside a run, only its own violations are named. The reader could not see the others.
-    let states_of_run = run.as_ref().map(|run| run.path.clone().into_states());
+    // Beside a counterexample, only its own violations are named. The reader could not see the others.
+    let counterexample = run.as_ref().filter(|run| run.is_counterexample());
+    let states_of_run = counterexample.map(|run| run.path.clone().into_states());
     let is_decided = |it: &Property<RaftModel>| match &states_of_run {
         Some(states) if is_safety(it) => states.iter().any(|state| decides(it, model, state)),
         _ => found.contains(it.name),

@@ -8,10 +8,10 @@ use std::iter::successors;
 
 use stateright::Model;
 
-use super::search::is_interrupted;
 use crate::{Action, RaftModel, State, symmetry};
 
-/// Within wide bounds, the goal may lie behind more states than the memory holds.
+/// Within wide bounds, the goal may lie behind more states than the memory holds. A time limit
+/// does not end this search, because the same violation must always give the same run.
 const MOST_STATES: usize = 1_000_000;
 
 /// An action, and the position of the step before it.
@@ -33,7 +33,7 @@ pub(super) fn shortest(model: &RaftModel, is_goal: &dyn Fn(&State) -> bool) -> O
         if is_goal(&state) {
             return Some(actions_up_to(&steps, last_step));
         }
-        if seen.len() > MOST_STATES || is_interrupted() {
+        if seen.len() > MOST_STATES {
             return None;
         }
 

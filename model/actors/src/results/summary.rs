@@ -77,7 +77,13 @@ fn bounds_of_searches(searches: &[&Outcome]) -> String {
 
     let is_limited = |it: &&Outcome| !limits_of_behaviour(&it.scenario).is_empty();
     let limited = Vec::from_iter(searches.iter().copied().filter(is_limited));
+    let clocked = Vec::from_iter(searches.iter().copied().filter(|it| it.scenario.ticks > 0));
+
     let mut rest = "They have no snapshots or slow disks. ".to_owned();
+    if !clocked.is_empty() {
+        rest +=
+            &format!("The clocks of {} stop early, which can limit the terms. ", names(&clocked));
+    }
     if !limited.is_empty() {
         rest += &format!("Not every step may happen in {}. ", names(&limited));
     }
