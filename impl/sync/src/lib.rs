@@ -5,6 +5,7 @@
 //! * [`group::run`]: the loop of the writer thread. It decides what counts as durable, and when.
 //! * [`RecordPlaces`]: where each durable entry is on the disk.
 //! * `SharedFiles`: the chunks of snapshots, which are removed while others are written.
+//! * `ValueLock`: the lock of a typed value. Only the crate `quorate` may use it, and any release may change it.
 //!
 //! Production runs these types on the standard library's locks and atomics. The tests in `tests/loom`
 //! compile the same files with loom's. They try the interleavings of the threads, and every value
@@ -23,11 +24,15 @@ mod published;
 mod queue;
 mod saved;
 mod shared_files;
+mod value_lock;
 
 pub use group::{GroupWriter, Next, run, step};
 pub use places::{LogChange, RecordPlace, RecordPlaces};
 pub use promises::{KeepsPromises, Promises};
 pub use published::{Published, SharedNumber};
 pub use queue::{QueueState, Receiver, Sender, queue};
+// A release promises what rustdoc sees, even if it is hidden.
+#[cfg(not(doc))]
+pub use value_lock::ValueLock;
 #[doc(hidden)]
 pub use {counted::CountedValue, deprecated::*, saved::SavedValue, shared_files::SharedFiles};

@@ -2,7 +2,9 @@
 
 use std::sync::PoisonError;
 
-pub(crate) use crate::backend::{AtomicU64, Condvar, Mutex, MutexGuard, is_over};
+pub(crate) use crate::backend::{
+    AtomicU64, Condvar, Mutex, MutexGuard, RwLock, is_over, wait_while,
+};
 
 /// Locks the mutex. No thread panics while it holds one of these locks, so none is ever poisoned.
 pub(crate) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {

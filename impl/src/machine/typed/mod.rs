@@ -7,7 +7,6 @@ mod losses;
 mod parts;
 #[cfg(test)]
 mod tests;
-mod value_lock;
 
 use std::any::{Any, type_name};
 use std::fmt;
@@ -16,6 +15,7 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
+use quorate_sync::ValueLock;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use tracing::warn;
@@ -24,7 +24,6 @@ use self::cbor::DecodeProgress;
 use self::encoding::LoggedCommand;
 use self::parts::TypedFlags;
 pub(crate) use self::parts::TypedParts;
-use self::value_lock::ValueLock;
 use crate::machine::{Command, Response, StateMachine};
 
 /// A value of which every node has a copy. Write to it and read it through a [`Replica`](crate::Replica).

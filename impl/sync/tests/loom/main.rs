@@ -25,6 +25,8 @@ mod queue;
 mod saved;
 #[path = "../../src/shared_files.rs"]
 mod shared_files;
+#[path = "../../src/value_lock.rs"]
+mod value_lock;
 
 mod backend;
 mod explore;
@@ -35,6 +37,7 @@ mod models {
     mod published;
     mod queue;
     mod shared_files;
+    mod value_lock;
 }
 
 use group::*;
