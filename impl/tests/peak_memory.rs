@@ -161,6 +161,31 @@ struct Account {
     is_open: bool,
 }
 
+/// The next version of [`Tables`], whose accounts have a further field.
+#[derive(Clone, Default, Serialize, Deserialize)]
+struct GrownTables {
+    texts: BTreeMap<u32, String>,
+    list: Vec<GrownAccount>,
+    map: HashMap<Uuid, GrownAccount>,
+}
+
+/// Takes as much memory as an [`Account`].
+#[derive(Clone, Serialize, Deserialize)]
+struct GrownAccount {
+    balance: u32,
+    credit_limit: u32,
+    is_open: bool,
+    #[serde(default)]
+    is_frozen: bool,
+}
+
+impl State for GrownTables {
+    type Command = ();
+    type Answer = ();
+
+    fn apply(&mut self, (): ()) {}
+}
+
 impl State for Tables {
     type Command = (String, u32);
     type Answer = ();
@@ -198,6 +223,15 @@ fn a_typed_value_needs_the_memory_that_the_manual_says() {
             "{table}: KiB of the value, its snapshot, and the peaks of writing and restoring: {kib:?}"
         );
         assert!(writing.max(restoring) <= 3 * value + 2 * snapshot.len(), "{table}: {kib:?}");
+
+        // The first machine stands for the value that the restore replaces.
+        let mut grown = TypedMachine::<GrownTables>::default();
+        PEAK.reset_peak_usage();
+        grown.restore(&mut &snapshot[..]).expect("the new field has a default");
+        let upgrading = PEAK.peak_usage() - before;
+        snapshot.clear();
+        grown.snapshot()(&mut snapshot).expect("the value can be stored");
+        assert!(upgrading <= 3 * value + 2 * snapshot.len(), "{table}: {} KiB", upgrading >> 10);
     }
 }
 

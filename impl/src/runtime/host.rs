@@ -1,6 +1,7 @@
 //! What a node gets from the process in which it runs. A simulation replaces it, so that a seed
 //! repeats a run, and observes or falsifies the node's steps there.
 
+use std::cell::Cell;
 use std::hash::{BuildHasher, Hasher, RandomState};
 use std::io;
 use std::panic::resume_unwind;
@@ -12,6 +13,14 @@ use tracing::{Span, dispatcher};
 
 use crate::runtime::background::slowly;
 use crate::runtime::limits::Limits;
+
+/// Enough to decode a wide struct that is nested 256 deep, without optimisation. A thread takes memory only for the
+/// part that it uses.
+const STACK_BYTES: usize = 64 << 20;
+
+thread_local! {
+    static HAS_LARGE_STACK: Cell<bool> = const { Cell::new(false) };
+}
 
 /// The threads, the random numbers and the protocol of a node. Production uses the defaults.
 pub(crate) trait NodeHost: Clone + Send + Sync + 'static {
@@ -72,14 +81,39 @@ impl NodeHost for Process {}
 fn start_thread(work: impl FnOnce() + Send + 'static) -> io::Result<()> {
     // Log lines of the thread belong to this node.
     let node = Span::current();
-    thread::Builder::new().spawn(move || node.in_scope(work)).map(drop)
+    let work = move || {
+        HAS_LARGE_STACK.set(true);
+        node.in_scope(work);
+    };
+    with_large_stack().spawn(work).map(drop)
 }
 
 /// Does the work on another thread, and waits for it. tokio lets that thread block, unlike those that run tasks.
+/// The thread has a large stack.
 pub(crate) fn off_runtime<T: Send>(work: impl FnOnce() -> T + Send) -> T {
-    let (span, subscriber) = (Span::current(), dispatcher::get_default(Clone::clone));
-    let work = || dispatcher::with_default(&subscriber, || span.in_scope(work));
-    thread::scope(|scope| scope.spawn(work).join()).unwrap_or_else(|panic| resume_unwind(panic))
+    let span = Span::current();
+    let subscriber = dispatcher::get_default(Clone::clone);
+    let work = || {
+        HAS_LARGE_STACK.set(true);
+        dispatcher::with_default(&subscriber, || span.in_scope(work))
+    };
+
+    let outcome = thread::scope(|scope| {
+        let started = with_large_stack().spawn_scoped(scope, work);
+        started.expect("the system has a further thread").join()
+    });
+    outcome.unwrap_or_else(|panic| resume_unwind(panic))
+}
+
+/// Whether this module has started the present thread.
+pub(crate) fn has_large_stack() -> bool {
+    HAS_LARGE_STACK.get()
+}
+
+fn with_large_stack() -> thread::Builder {
+    // An explicit size would override this variable of the standard library.
+    let wanted = std::env::var("RUST_MIN_STACK").ok().and_then(|bytes| bytes.parse().ok());
+    thread::Builder::new().stack_size(STACK_BYTES.max(wanted.unwrap_or(0)))
 }
 
 #[cfg(test)]

@@ -7,6 +7,8 @@
 
 use quorate_spec::{EntryId, Index, Term};
 
+#[cfg(fuzzing)]
+pub use super::typed_laws::typed_value;
 use crate::machine::level::ClusterLevel;
 use crate::machine::sessions::envelope::{self, LoggedRequest};
 use crate::machine::sessions::table::SessionTable;

@@ -75,6 +75,8 @@ mod planted;
 #[cfg(any(test, feature = "testing"))]
 #[cfg_attr(not(test), allow(dead_code, reason = "this crate's tests use the rest"))]
 mod sim;
+#[cfg(any(test, fuzzing))]
+mod typed_laws;
 #[cfg(any(test, feature = "testing"))]
 mod upgrade;
 

@@ -29,8 +29,11 @@ const CLOCK_TICK: Duration = Duration::from_secs(1);
 /// from the other's. At the end the level rises, and the new version gets all new commands.
 ///
 /// The check sees only what your samples reach. So give it every kind of command, each optional field both set and
-/// unset, and several items for each collection. It sets no [stamp](State::apply_stamp). It waits one second, to find an
-/// `apply` that reads a clock. For the first version of a program, pass the same type twice.
+/// unset, and several items for each collection. It waits one second, to find an `apply` that reads a clock. For the
+/// first version of a program, pass the same type twice.
+///
+/// The check sets no stamp, so it misses a change of [`State::apply_stamp`]. It also ignores the order of a map's
+/// entries, even in a map that keeps an order of its own, such as an `IndexMap`.
 ///
 /// ```
 /// use serde::{Deserialize, Serialize};

@@ -14,8 +14,8 @@ use crate::rig::{Hosts, Outcome, builder, site, warnings};
 
 /// Each command replaces the value.
 #[derive(Clone, Serialize, Deserialize)]
-struct Latest<T, const LEVEL: u32 = 0> {
-    value: Option<T>,
+pub(crate) struct Latest<T, const LEVEL: u32 = 0> {
+    pub(crate) value: Option<T>,
 }
 
 impl<T, const LEVEL: u32> Default for Latest<T, LEVEL> {
@@ -111,7 +111,7 @@ impl From<Converted> for Untagged {
 }
 
 /// The bytes that release 5 writes.
-fn stored(mark: &[u8], value: &impl Serialize) -> Vec<u8> {
+pub(crate) fn stored(mark: &[u8], value: &impl Serialize) -> Vec<u8> {
     let mut bytes = mark.to_vec();
     ciborium::into_writer(value, &mut bytes).expect("a vector accepts all bytes");
     bytes

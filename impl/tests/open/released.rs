@@ -56,7 +56,23 @@ fn item(shelf: u64) -> Item {
     }
 }
 
-async fn open(folder: &Path, begin: Begin) -> (Replica<Shelves>, TcpNode) {
+/// Its keys need the readable form, in the state and in the command.
+#[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize)]
+struct Stock(BTreeMap<char, u32>);
+
+impl State for Stock {
+    type Command = Stock;
+    type Answer = Stock;
+
+    fn apply(&mut self, more: Stock) -> Stock {
+        for (letter, count) in more.0 {
+            *self.0.entry(letter).or_default() += count;
+        }
+        self.clone()
+    }
+}
+
+async fn open<S: State>(folder: &Path, begin: Begin) -> (Replica<S>, TcpNode) {
     let site = Site { begin, ..site(&folder.join("1")) };
     let (shelves, node) = Replica::open(builder(1), site).await.expect("the node opens");
     (shelves.with_timeout(PATIENCE), node)
@@ -67,34 +83,65 @@ fn tar(folder: &Path, arguments: &[&str]) {
     assert!(status.expect("tar is installed").success());
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn the_typed_snapshot_and_commands_of_release_5_open_whole() {
+fn unpack(release: &str) -> tempfile::TempDir {
     let folder = tempfile::tempdir().expect("a temporary directory can be created");
-    let sample = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/samples/typed-9a7c06b1.tar.gz");
-    tar(folder.path(), &["--no-same-owner", "-xzf", sample]);
-    let (shelves, _node) = open(folder.path(), Begin::Resume).await;
-    let items = [1, 2, 300, 301].map(|shelf| (shelf, item(shelf))).into();
-    let found = shelves.read(Shelves::clone).await.expect("the node leads");
-    assert_eq!(found, Shelves { items, changes: 7 });
-    assert_eq!(shelves.write(Change::Take(2)).await.expect("the node leads"), Some(item(2)));
+    let sample = format!("{}/tests/samples/typed-{release}.tar.gz", env!("CARGO_MANIFEST_DIR"));
+    tar(folder.path(), &["--no-same-owner", "-xzf", &sample]);
+    folder
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_typed_snapshot_and_commands_of_each_release_open_whole() {
+    for release in ["9a7c06b1", "677f00a5"] {
+        let folder = unpack(release);
+        let (shelves, _node) = open(folder.path(), Begin::Resume).await;
+        let items = [1, 2, 300, 301].map(|shelf| (shelf, item(shelf))).into();
+        let found = shelves.read(Shelves::clone).await.expect("the node leads");
+        assert_eq!(found, Shelves { items, changes: 7 });
+        assert_eq!(shelves.write(Change::Take(2)).await.expect("the node leads"), Some(item(2)));
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_readable_snapshot_and_commands_of_release_6_open_whole() {
+    let folder = unpack("677f00a5");
+    let (stock, _node) = open::<Stock>(&folder.path().join("readable"), Begin::Resume).await;
+    let found = stock.write(Stock([('c', 1)].into())).await.expect("the node leads");
+    assert_eq!(found, Stock([('a', 3), ('c', 1), ('ö', 300)].into()));
+}
+
+/// Writes commands before a snapshot, and after it.
+async fn fill<S: State>(folder: &Path, before: Vec<S::Command>, after: Vec<S::Command>) -> TcpNode {
+    let (replica, node) = open::<S>(folder, Begin::found([NodeId(1)])).await;
+    for command in before {
+        replica.write(command).await.expect("the node leads");
+    }
+
+    let covered = node.handle().snapshot().await.expect("the disk works");
+    let status = async || node.handle().status().await.ok().filter(|it| it.base.index >= covered);
+    eventually_async("the log is compacted", status).await;
+
+    for command in after {
+        replica.write(command).await.expect("the node leads");
+    }
+    node
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "writes the sample of a new release: see tests/samples/README.md"]
 async fn write_sample() {
     let folder = tempfile::tempdir().expect("a temporary directory can be created");
-    let (shelves, node) = open(folder.path(), Begin::found([NodeId(1)])).await;
     let put = |shelf| Change::Put { shelf, item: item(shelf) };
-    for change in [put(1), put(2), put(3)] {
-        shelves.write(change).await.expect("the node leads");
-    }
-    let covered = node.handle().snapshot().await.expect("the disk works");
-    let status = async || node.handle().status().await.ok().filter(|it| it.base.index >= covered);
-    eventually_async("the log is compacted", status).await;
-    for change in [put(300), put(301), Change::Take(3), Change::Count] {
-        shelves.write(change).await.expect("the node leads");
-    }
-    // The node still runs, as at a crash.
+    let after = vec![put(300), put(301), Change::Take(3), Change::Count];
+    let _shelves = fill::<Shelves>(folder.path(), vec![put(1), put(2), put(3)], after).await;
+
+    let readable = folder.path().join("readable");
+    std::fs::create_dir(&readable).expect("the disk works");
+    let add = |letter, count| Stock([(letter, count)].into());
+    let _stock =
+        fill::<Stock>(&readable, vec![add('a', 1)], vec![add('a', 2), add('ö', 300)]).await;
+
+    // The nodes still run, as at a crash.
     let sample = std::env::var("QUORATE_SAMPLE").expect("QUORATE_SAMPLE names the archive");
-    tar(folder.path(), &["-czf", &sample, "1"]);
+    tar(folder.path(), &["-czf", &sample, "1", "readable"]);
 }

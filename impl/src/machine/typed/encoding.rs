@@ -8,29 +8,27 @@
 //!            QTE1                why the answer cannot be stored, as text
 //! snapshot   QTYPED 1  QRTYPED1  `State::LEVEL` of the writer, 4 bytes      CBOR
 //! ```
-//!
-//! serde does not promise that a value decodes again. So each encoder tries that, before any node relies on it.
-//! It takes the compact form if the value comes back unchanged, because release 5 knows no other.
 
 use std::any::{TypeId, type_name};
 use std::sync::Once;
 
+use serde::Deserialize;
 use serde::de::value::UnitDeserializer;
-use serde::{Deserialize, Serialize};
 use tracing::warn;
 
 use super::State;
-use super::cbor::items::remove_lengths;
-use super::cbor::{CborForm, DecodeProgress, Decoded, LARGE};
-use super::fingerprint::{ByteSum, Fingerprint};
-use super::losses::hidden_losses;
+use super::cbor::{CborForm, DecodeProgress, Decoded};
+use super::losses::{false_loss_of_release_6, hidden_losses};
+use super::round_trip::{Encoded, encode};
+use super::stack::can_decode_here;
 use crate::machine::pending::LONGEST_STAMP;
+use crate::runtime::host::off_runtime;
 
 /// The beginning of a value in each form.
 #[derive(Clone, Copy)]
 pub(crate) struct FormMarks<'a> {
-    compact: &'a [u8],
-    readable: &'a [u8],
+    pub(super) compact: &'a [u8],
+    pub(super) readable: &'a [u8],
 }
 
 pub(crate) const COMMAND: FormMarks<'_> = FormMarks { compact: b"QTC1", readable: b"QRC1" };
@@ -68,7 +66,26 @@ pub(crate) fn encode_command<S: State>(command: S::Command) -> Result<Vec<u8>, S
         (command, []) => Ok(command),
         _ => Err(TRAILING_BYTES.to_owned()),
     };
-    encode(COMMAND, command, decode).for_message()
+    let encoded = encode(COMMAND, command, decode)?;
+
+    if let Encoded::Reordered(bytes) = &encoded {
+        check_for_release_6::<S>(&bytes[COMMAND.compact.len()..])?;
+    }
+    for_message(encoded)
+}
+
+/// Release 6 refuses nearly all commands whose texts change their order. Any member may run it, and must not stop now.
+fn check_for_release_6<S: State>(cbor: &[u8]) -> Result<(), String> {
+    if !can_decode_here(cbor) {
+        return off_runtime(|| check_for_release_6::<S>(cbor));
+    }
+    let Some(loss) = false_loss_of_release_6::<S::Command>(cbor) else { return Ok(()) };
+    Err(format!(
+        "`{}`: a text in it changes its order, and release 6 of Quorate could then take {} for lost, and \
+         stop. Write the text from a `BTreeSet` or a `BTreeMap`",
+        type_name::<S::Command>(),
+        loss.part
+    ))
 }
 
 /// Also returns the stamp. Refuses to lose any part of the command, because other nodes may act on that part.
@@ -89,6 +106,10 @@ pub(super) fn read_command<S: State>(
     bytes: &[u8],
 ) -> Result<LoggedCommand<'_, S::Command>, String> {
     let (form, stored) = COMMAND.strip(bytes)?;
+    if !can_decode_here(stored) {
+        return off_runtime(|| read_command::<S>(bytes));
+    }
+
     let progress = DecodeProgress::default();
     let decoded = form.read(stored, &progress)?;
     if let Some(field) = decoded.unknown_fields.first() {
@@ -110,7 +131,7 @@ pub(super) fn read_command<S: State>(
 
 /// A writer on release 5 reports a readable answer as lost, as if its own node had failed to encode it.
 pub(super) fn encode_answer<S: State>(answer: S::Answer) -> Vec<u8> {
-    let encoded = encode(ANSWER, answer, decode_answer::<S>).for_message();
+    let encoded = encode(ANSWER, answer, decode_answer::<S>).and_then(for_message);
     encoded.unwrap_or_else(|why| [NO_ANSWER, why.as_bytes()].concat())
 }
 
@@ -127,7 +148,11 @@ pub(crate) fn decode_answer<S: State>(bytes: &[u8]) -> Result<S::Answer, String>
     if let Some(why) = bytes.strip_prefix(NO_ANSWER) {
         return Err(String::from_utf8_lossy(why).into_owned());
     }
+
     let (form, stored) = ANSWER.strip(bytes)?;
+    if !can_decode_here(stored) {
+        return off_runtime(|| decode_answer::<S>(bytes));
+    }
     Ok(whole(form.read_untracked(stored, &DecodeProgress::default())?, stored)?.value)
 }
 
@@ -146,15 +171,19 @@ pub(super) fn encode_snapshot<S: State>(state: S, for_release_5: bool) -> Result
             None => Ok(decoded.value),
         }
     };
-    let Encoded { exact, tolerated, .. } = encode(FormMarks { compact, readable }, state, decode);
-    let why = match exact {
-        Ok(bytes) if for_release_5 && SNAPSHOT.is_readable(&bytes) => {
-            format!("`{}`: {NOT_FOR_RELEASE_5}", type_name::<S>())
+    let encoded = encode(FormMarks { compact, readable }, state, decode);
+
+    let unstorable = |why| format!("the state cannot be stored: {why}");
+    let (why, tolerated) = match encoded.map_err(unstorable)? {
+        Encoded::Compact(bytes) | Encoded::Reordered(bytes) => return Ok(bytes),
+        Encoded::Readable { bytes, .. } if !for_release_5 => return Ok(bytes),
+        Encoded::Readable { tolerated, .. } => {
+            (format!("`{}`: {NOT_FOR_RELEASE_5}", type_name::<S>()), tolerated)
         }
-        Ok(bytes) => return Ok(bytes),
-        Err(why) => why,
+        Encoded::Changed { bytes, why, .. } => (why, Some(bytes)),
     };
-    let bytes = tolerated.ok_or_else(|| format!("the state cannot be stored: {why}"))?;
+
+    let Some(bytes) = tolerated else { return Err(unstorable(why)) };
     warn!(why, "a node that restores this snapshot gets another value");
     Ok(bytes)
 }
@@ -172,6 +201,11 @@ pub(super) fn restore_state<S: State>(
 ) -> Result<S, String> {
     let state = type_name::<S>();
     let stored = StoredState::of(bytes).map_err(|why| format!("{OTHER_TYPE}: {why}"))?;
+    if !can_decode_here(stored.bytes) {
+        // Only a node's own threads report progress, and they never get here.
+        return off_runtime(|| restore_state(bytes, &DecodeProgress::default()));
+    }
+
     let decoded = stored.read::<S>(progress).map_err(|why| {
         format!(
             "{OTHER_TYPE}: the bytes are no `{state}`: {why}. Start the version that wrote them, or let \
@@ -228,113 +262,16 @@ fn whole<T>(decoded: Decoded<T>, stored: &[u8]) -> Result<Decoded<T>, String> {
     if decoded.length == stored.len() { Ok(decoded) } else { Err(TRAILING_BYTES.to_owned()) }
 }
 
-struct Encoded {
-    /// Bytes that give the value back, or why there are none.
-    exact: Result<Vec<u8>, String>,
-    /// Compact bytes that give another value, which release 5 does not notice.
-    tolerated: Option<Vec<u8>>,
-    /// These bytes lose no `Some`, and release 5 never compared values of this type.
-    is_harmless: bool,
-}
-
-impl Encoded {
-    /// All nodes decode the same command, so it may differ from the writer's as long as no part is missing.
-    fn for_message(self) -> Result<Vec<u8>, String> {
-        static WARNING: Once = Once::new();
-        self.exact.or_else(|why| match self.tolerated.filter(|_| self.is_harmless) {
-            Some(bytes) => {
-                WARNING.call_once(|| warn!(why, "a command or an answer changes on its way"));
-                Ok(bytes)
-            }
-            None => Err(why),
-        })
-    }
-}
-
-/// Encodes the value after its mark, and makes sure that `decode` gets it back.
-fn encode<T: Serialize>(
-    marks: FormMarks<'_>,
-    value: T,
-    decode: impl Fn(&[u8]) -> Result<T, String>,
-) -> Encoded {
-    let progress = DecodeProgress::default();
-    let summarize = |value: &T| ValueSummary {
-        fingerprint: Fingerprint::of(value, &progress).unwrap_or_default(),
-        sum: ByteSum::of(value),
-    };
-    let original = summarize(&value);
-    let length = original.fingerprint.length;
-    let buffer = |mark: &[u8]| {
-        let mut bytes = Vec::with_capacity(length + length / 64 + 32);
-        bytes.extend_from_slice(mark);
-        bytes
-    };
-    let write = |form: CborForm, mark: &[u8], value: &T| {
-        let mut bytes = buffer(mark);
-        form.write(value, &mut bytes, &progress).map(|()| bytes)
-    };
-    let check = |bytes: &[u8]| match decode(bytes) {
-        Ok(again) => Ok(summarize(&again)),
-        Err(why) => Err(format!("it does not decode again: {why}")),
-    };
-    let compact = write(CborForm::Compact, marks.compact, &value).ok();
-    // A large value is freed before the check decodes a copy. Its readable form then follows from the compact
-    // one, unless the two differ in more than their lengths.
-    let is_large = length > LARGE && compact.is_some();
-    let readable = (is_large && original.fingerprint.has_two_forms)
-        .then(|| write(CborForm::Readable, marks.readable, &value));
-    let value = (!is_large).then_some(value);
-    let again = compact.as_deref().and_then(|bytes| check(bytes).ok());
-    let compact = compact.unwrap_or_default();
-    if again.is_some_and(|again| again.matches(original)) {
-        return Encoded { exact: Ok(compact), tolerated: None, is_harmless: false };
-    }
-    let readable = match (readable, value) {
-        (Some(readable), _) => readable,
-        (None, Some(value)) => write(CborForm::Readable, marks.readable, &value),
-        (None, None) => {
-            let mut bytes = buffer(marks.readable);
-            remove_lengths(&compact[marks.compact.len()..], &mut bytes);
+/// All nodes decode the same command, so it may differ from the writer's as long as no part is missing.
+fn for_message(encoded: Encoded) -> Result<Vec<u8>, String> {
+    static WARNING: Once = Once::new();
+    match encoded {
+        Encoded::Compact(bytes) | Encoded::Reordered(bytes) => Ok(bytes),
+        Encoded::Readable { bytes, .. } => Ok(bytes),
+        Encoded::Changed { bytes, why, is_harmless: true } => {
+            WARNING.call_once(|| warn!(why, "a command or an answer changes on its way"));
             Ok(bytes)
         }
-    };
-    let again = again.filter(|again| again.sum == original.sum);
-    let tolerated = again.and(Some(compact));
-    let is_harmless = again.is_some_and(|it| it.sum.is_none() && !it.lacks_some_of(original));
-    let exact = readable.and_then(|bytes| match check(&bytes)? {
-        again if again.matches(original) => Ok(bytes),
-        again => Err(again.change_from(original)),
-    });
-    let exact = exact.map_err(|why| format!("`{}`: {why}", type_name::<T>()));
-    Encoded { exact, tolerated, is_harmless }
-}
-
-#[derive(Clone, Copy)]
-struct ValueSummary {
-    fingerprint: Fingerprint,
-    sum: Option<ByteSum>,
-}
-
-impl ValueSummary {
-    fn matches(self, other: ValueSummary) -> bool {
-        self.fingerprint.unordered == other.fingerprint.unordered && self.sum == other.sum
-    }
-
-    fn lacks_some_of(self, original: ValueSummary) -> bool {
-        self.fingerprint.empty_somes < original.fingerprint.empty_somes
-    }
-
-    fn change_from(self, original: ValueSummary) -> String {
-        match original.fingerprint.empty_some_type.filter(|_| self.lacks_some_of(original)) {
-            Some(content) => format!(
-                "it decodes as another value, because a `Some` of `Option<{content}>` becomes `None`. \
-                 Use an enum instead"
-            ),
-            None => {
-                "it decodes as another value. Look for an untagged enum whose variants look alike, \
-                     or a field that is written and not read"
-                    .to_owned()
-            }
-        }
+        Encoded::Changed { why, .. } => Err(why),
     }
 }

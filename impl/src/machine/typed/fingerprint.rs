@@ -2,13 +2,14 @@
 
 use std::cell::Cell;
 use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::sync::LazyLock;
 
 use postcard::ser_flavors::Flavor;
 use serde::Serialize;
 
-use super::cbor::DecodeProgress;
-use super::cbor::items::{LIST, MAP, NULL, mix, scalar_digest};
+use super::cbor::items::{LIST, MAP, NULL, TEXT, mix, scalar_digest};
 use super::cbor::writer::{Collection, TokenSink, emit};
+use super::cbor::{DEEPEST, DecodeProgress};
 
 /// What a value serializes in the readable form. `Some(None)` differs from `None`. The order of a map never counts.
 #[derive(Clone, Copy, PartialEq, Eq, Default, Debug)]
@@ -20,13 +21,15 @@ pub(crate) struct Fingerprint {
     pub(crate) ordered: u64,
     /// Whether the value has such a type.
     pub(super) has_hash_order: bool,
+    /// A sum over all keys and scalars, in which a text that is no key counts only by its length.
+    pub(super) outline: u64,
     /// How often a `Some` has a content that is stored like `None`, and the type of the first.
     pub(super) empty_somes: usize,
     pub(super) empty_some_type: Option<&'static str>,
     /// Whether a part of the value, such as an IP address, looks different in the compact form.
     pub(super) has_two_forms: bool,
     /// The bytes of the readable form.
-    pub(super) length: usize,
+    length: usize,
 }
 
 impl Fingerprint {
@@ -34,18 +37,26 @@ impl Fingerprint {
         value: &T,
         progress: &DecodeProgress<'_>,
     ) -> Result<Fingerprint, String> {
-        let mut hasher = TokenHasher {
-            found: Fingerprint::default(),
-            open: Vec::new(),
-            somes: 0,
-            some_type: "",
-            has_two_forms: Cell::new(false),
-            progress,
-        };
-        // Release 5 never asks for the readable form, so a type need not implement it.
-        let emitted = catch_unwind(AssertUnwindSafe(|| emit(value, &mut hasher)));
-        emitted.map_err(|_| "it has no readable form")??;
-        Ok(Fingerprint { has_two_forms: hasher.has_two_forms.get(), ..hasher.found })
+        TokenHasher::new(progress).hash(value, DEEPEST)
+    }
+
+    /// Fails for a value that has more than so many `levels`.
+    pub(super) fn within<T: Serialize>(value: &T, levels: usize) -> Result<Fingerprint, String> {
+        TokenHasher::new(&DecodeProgress::default()).hash(value, levels)
+    }
+
+    /// Like `unordered`, but also ignores the order of the bytes in a text, because a text can hold a hash set.
+    pub(super) fn without_any_order<T: Serialize>(
+        value: &T,
+        progress: &DecodeProgress<'_>,
+    ) -> Option<u64> {
+        let hasher = TokenHasher { ignores_order_in_texts: true, ..TokenHasher::new(progress) };
+        hasher.hash(value, DEEPEST).ok().map(|found| found.unordered)
+    }
+
+    /// Has room for the value and its mark. Growing would need the memory three times.
+    pub(super) fn buffer(self) -> Vec<u8> {
+        Vec::with_capacity(self.length + self.length / 64 + 32)
     }
 }
 
@@ -56,6 +67,7 @@ struct TokenHasher<'a, 'b> {
     somes: u64,
     some_type: &'static str,
     has_two_forms: Cell<bool>,
+    ignores_order_in_texts: bool,
     progress: &'a DecodeProgress<'b>,
 }
 
@@ -73,7 +85,26 @@ struct OpenCollection {
     key: Option<Hashes>,
 }
 
-impl TokenHasher<'_, '_> {
+impl<'a, 'b> TokenHasher<'a, 'b> {
+    fn new(progress: &'a DecodeProgress<'b>) -> Self {
+        TokenHasher {
+            found: Fingerprint::default(),
+            open: Vec::new(),
+            somes: 0,
+            some_type: "",
+            has_two_forms: Cell::new(false),
+            ignores_order_in_texts: false,
+            progress,
+        }
+    }
+
+    fn hash<T: Serialize>(mut self, value: &T, levels: usize) -> Result<Fingerprint, String> {
+        // Release 5 never asks for the readable form, so a type need not implement it.
+        let emitted = catch_unwind(AssertUnwindSafe(|| emit(value, &mut self, levels)));
+        emitted.map_err(|_| "it has no readable form")??;
+        Ok(Fingerprint { has_two_forms: self.has_two_forms.get(), ..self.found })
+    }
+
     /// Adds a complete item to the collection that contains it.
     fn add(&mut self, item: Hashes) {
         let Some(outer) = self.open.last_mut() else {
@@ -98,13 +129,23 @@ impl TokenHasher<'_, '_> {
 impl TokenSink for TokenHasher<'_, '_> {
     fn scalar(&mut self, head: &[u8], body: &[u8]) {
         self.progress.step();
+
+        let is_text = head[0] >> 5 == TEXT;
+        let mut hash = if is_text && self.ignores_order_in_texts {
+            unordered_digest(body)
+        } else {
+            scalar_digest(head, body)
+        };
         let somes = std::mem::take(&mut self.somes);
-        let mut hash = scalar_digest(head, body);
         if somes > 0 && head == [NULL] {
             hash = mix(somes, hash);
             self.found.empty_somes += 1;
             self.found.empty_some_type.get_or_insert(self.some_type);
         }
+
+        let is_key = self.open.last().is_some_and(|outer| outer.is_map && outer.key.is_none());
+        let outline = if is_text && !is_key { body.len() as u64 } else { hash };
+        self.found.outline = self.found.outline.wrapping_add(outline);
         self.found.length += head.len() + body.len();
         self.add(Hashes { unordered: hash, ordered: hash });
     }
@@ -141,6 +182,19 @@ impl TokenSink for TokenHasher<'_, '_> {
         self.somes += 1;
         self.some_type = content_type;
     }
+}
+
+/// Is the same for each order of the bytes.
+fn unordered_digest(text: &[u8]) -> u64 {
+    static DIGESTS: LazyLock<[u64; 256]> =
+        LazyLock::new(|| std::array::from_fn(|byte| mix(0, byte as u64)));
+    let digests = &*DIGESTS;
+
+    let mut sum = 0_u64;
+    for byte in text {
+        sum = sum.wrapping_add(digests[usize::from(*byte)]);
+    }
+    sum
 }
 
 /// Release 5 compares values only by this sum of a compact format. The sum tells some types of numbers apart

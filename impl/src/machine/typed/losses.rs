@@ -2,33 +2,33 @@
 //!
 //! serde does not say what it drops under `tag`, `untagged`, `flatten` or `other`, or when it rounds a number. So the
 //! value is encoded again, and each stored part that does not come back is a *suspect*. It may also have been
-//! renamed, converted or left out as a default. To tell, the bytes are decoded once more with another content in
-//! that part. If the value stays the same, the type has not read that part.
+//! renamed, converted or left out as a default. To tell, a *probe* decodes the bytes once more, with another content
+//! in that part. If the value stays the same, the type has not read that part.
 
 use std::collections::{HashMap, HashSet};
 use std::ops::Range;
 
-use ciborium::Value;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use super::cbor::items::{CLOSE, CborItem, OPEN_LIST};
-use super::cbor::{
-    CborForm, DecodeProgress, Decoded, LARGE, MOST_NAMES, begins_with_compact, last_step,
-};
-use super::fingerprint::Fingerprint;
+use super::cbor::items::{CLOSE, CborItem, OPEN_LIST, mix};
+use super::cbor::{CborForm, DecodeProgress, Decoded, MOST_NAMES, begins_with_compact, last_step};
+use super::difference::{Difference, Part, PartKind, PathStep, for_each_part};
+use super::fingerprint::{ByteSum, Fingerprint};
 
 /// `[[true], {"?": 1}, "?"]`, which only a type for any value accepts.
 const ODD_VALUE: &[u8] = b"\x9f\x9f\xf5\xff\xbf\x61?\x01\xff\x61?\xff";
 /// A text that names no variant.
 const ODD_TEXT: &[u8] = b"\x63\x01?\x02";
-/// Two numbers that fit every type of integer.
-const ODD_NUMBERS: [&[u8]; 2] = [b"\x18\x71", b"\x18\x72"];
+/// 111 and 112, which fit every type of integer. No other number has the digits of the first in another order.
+const ODD_NUMBERS: [&[u8]; 2] = [b"\x18\x6f", b"\x18\x70"];
 
-/// Each suspect costs one decoding. A large value gets the fewest tries.
-const BYTES_OF_ALL_TRIES: usize = 16 << 20;
-const FEWEST_TRIES: usize = 16;
-const MOST_SUSPECTS: usize = 1_024;
+/// Each probe decodes all bytes. So only the first suspects get one, and then a few at each place.
+const BYTES_OF_FIRST_PROBES: usize = 16 << 20;
+const FEWEST_FIRST_PROBES: usize = 16;
+const MOST_FIRST_PROBES: usize = 1_024;
+const SUSPECTS_PER_PLACE: usize = 4;
+const MOST_PLACES: usize = 1_024;
 
 /// A stored part that the value lacks.
 pub(super) struct Loss {
@@ -45,243 +45,233 @@ pub(super) fn hidden_losses<T: Serialize + DeserializeOwned>(
     decoded: &Decoded<T>,
     progress: &DecodeProgress<'_>,
 ) -> Vec<Loss> {
-    let hash = |value: &T| Fingerprint::of(value, progress).map(|it| it.unordered);
-    // Most large values need no second copy of their bytes.
-    if decoded.length > LARGE
-        && CborItem::first(stored, progress).is_some_and(|it| hash(&decoded.value) == Ok(it.digest))
-    {
-        return Vec::new();
-    }
     if form == CborForm::Compact && begins_with_compact(stored, &decoded.value, progress) {
         return Vec::new();
     }
-    let mut again = Vec::with_capacity(decoded.length + decoded.length / 16);
+
+    // Most values need no second copy of their bytes.
+    let item = CborItem::first(stored, progress).filter(|item| item.bytes.len() == decoded.length);
+    let fingerprint = Fingerprint::of(&decoded.value, progress).unwrap_or_default();
+    if item.is_some_and(|item| item.digest == fingerprint.unordered) {
+        return Vec::new();
+    }
+
+    let mut again = fingerprint.buffer();
     // A type may read a variant that it never writes.
     if form.write(&decoded.value, &mut again, progress).is_err() || stored.starts_with(&again) {
         return Vec::new();
     }
-    let Some(suspects) = suspects(stored, decoded.length, again, progress) else {
+
+    // ciborium leaves the rest of a tuple unread, and the content of a unit variant.
+    let Some(stored) = item else {
         let part = "some parts, because the stored value has more parts than its type, or fewer";
         return vec![Loss { part: part.to_owned(), is_null: false }];
     };
-    if suspects.is_empty() {
+
+    let changed = CborItem::first(&again, progress).filter(|again| again.digest != stored.digest);
+    let Some(difference) = changed.and_then(|it| Difference::between(stored, it, progress)) else {
         return Vec::new();
-    }
-    let expected = hash(&decoded.value);
-    let is_same =
-        |bytes: &[u8]| form.read(bytes, progress).is_ok_and(|it| hash(&it.value) == expected);
-    try_suspects(suspects, &stored[..decoded.length], &decoded.unknown_fields, &is_same)
+    };
+    // Each probe needs the memory.
+    drop(again);
+
+    let suspects = find_suspects(stored, &difference, progress, &|part| difference.lacks(part));
+    probe(suspects, form, stored.bytes, decoded, progress)
 }
 
-fn try_suspects(
-    suspects: Vec<Suspect>,
+/// A part of the compact bytes that release 6 could take for lost, once a text among them has another order.
+///
+/// That release pairs the elements of a list by their position. So in a hash set, it may suspect any part, and it
+/// stops at one that the type does not read, such as the variant with `other` itself.
+pub(super) fn false_loss_of_release_6<T: Serialize + DeserializeOwned>(
     stored: &[u8],
-    unknown_fields: &[String],
-    is_same: &dyn Fn(&[u8]) -> bool,
-) -> Vec<Loss> {
-    let is_known = |field: &String| unknown_fields.iter().any(|it| last_step(it) == field);
-    let mut lost: Vec<Suspect> = Vec::new();
-    let mut tries = (BYTES_OF_ALL_TRIES / stored.len().max(1)).max(FEWEST_TRIES);
-    for suspect in suspects {
-        let Range { start, end } = suspect.range;
-        let is_named = suspect.field.as_ref().is_some_and(is_known);
-        if is_named || lost.iter().any(|outer| outer.range.contains(&start)) {
-            continue;
-        }
-        if is_same(&[&stored[..start], &suspect.other_content, &stored[end..]].concat()) {
-            lost.push(suspect);
-        }
-        tries -= 1;
-        if tries == 0 || lost.len() == MOST_NAMES {
-            break;
-        }
-    }
-    lost.into_iter().map(|suspect| suspect.loss).collect()
+) -> Option<Loss> {
+    let progress = &DecodeProgress::default();
+    let decoded = CborForm::Compact.read::<T>(stored, progress).ok()?;
+    let item = CborItem::first(stored, progress)?;
+
+    let is_suspect = |part: &Part<'_, '_>| part.scope.is_among_elements;
+    let suspects = find_suspects(item, &Difference::default(), progress, &is_suspect);
+    probe(suspects, CborForm::Compact, stored, &decoded, progress).pop()
 }
 
 struct Suspect {
     range: Range<usize>,
-    other_content: Vec<u8>,
+    other_contents: Vec<Vec<u8>>,
     /// The name, if the part is a whole field.
     field: Option<String>,
     loss: Loss,
 }
 
-/// Whole fields come first. `None` if the decoder has not read exactly one item: ciborium leaves the rest of a tuple,
-/// and the content of a unit variant.
-fn suspects(
-    stored: &[u8],
-    read: usize,
-    again: Vec<u8>,
+/// Whole fields come first.
+fn find_suspects(
+    stored: CborItem<'_>,
+    difference: &Difference,
     progress: &DecodeProgress<'_>,
-) -> Option<Vec<Suspect>> {
-    let stored = CborItem::first(stored, progress).filter(|item| item.bytes.len() == read)?;
-    let again = CborItem::first(&again, progress);
-    let mut search = SuspectSearch {
-        path: Vec::new(),
-        seen: HashSet::new(),
-        fields: Vec::new(),
-        others: Vec::new(),
-        progress,
+    is_suspect: &dyn Fn(&Part<'_, '_>) -> bool,
+) -> Vec<Suspect> {
+    let affordable = BYTES_OF_FIRST_PROBES / stored.bytes.len();
+    let first_suspects = affordable.clamp(FEWEST_FIRST_PROBES, MOST_FIRST_PROBES);
+    let mut fields = SuspectList::default();
+    let mut others = SuspectList::default();
+
+    for_each_part(stored, progress, &mut |part| {
+        if !is_suspect(&part) {
+            return;
+        }
+
+        let mut place = part.scope.place;
+        let (list, variety) = match part.kind {
+            PartKind::Key { shape, .. } => {
+                (&mut fields, mix(part.mark(), shape ^ u64::from(part.item.is_null())))
+            }
+            PartKind::Scalar if !part.item.is_null() => (&mut others, part.mark()),
+            PartKind::Length { is_whole: true, .. } => {
+                // The few lists with a repeated element must not wait behind all others of their length.
+                place = mix(place, repeated_element(part.item, progress).is_some().into());
+                (&mut others, mix(part.mark(), part.item.digest))
+            }
+            _ => return,
+        };
+        // One probe serves for equal parts. But if some of them have come back, any other may be the lost one.
+        let variety = if difference.keeps_some(&part) { part.item.offset as u64 } else { variety };
+
+        if list.admit(variety, place, first_suspects) {
+            list.suspects.push(Suspect::of(&part, &difference.new_floats, progress));
+        }
+    });
+    fields.suspects.into_iter().chain(others.suspects).collect()
+}
+
+#[derive(Default)]
+struct SuspectList {
+    suspects: Vec<Suspect>,
+    varieties: HashSet<u64>,
+    counts_by_place: HashMap<u64, usize>,
+}
+
+impl SuspectList {
+    /// Whether a further suspect gets a probe. Counts the suspect if so.
+    fn admit(&mut self, variety: u64, place: u64, first_suspects: usize) -> bool {
+        let has_room = match self.counts_by_place.get(&place) {
+            Some(count) => *count < SUSPECTS_PER_PLACE || self.suspects.len() < first_suspects,
+            None => self.counts_by_place.len() < MOST_PLACES,
+        };
+        if !has_room || !self.varieties.insert(variety) {
+            return false;
+        }
+        *self.counts_by_place.entry(place).or_default() += 1;
+        true
+    }
+}
+
+impl Suspect {
+    fn of(part: &Part<'_, '_>, new_floats: &[f64], progress: &DecodeProgress<'_>) -> Suspect {
+        let item = part.item;
+        let range = item.offset..item.offset + item.bytes.len();
+        let path = path_text(part.path);
+
+        let (what, other_contents) = match part.kind {
+            PartKind::Key { key, .. } => {
+                let loss = Loss { part: format!("the field `{path}`"), is_null: item.is_null() };
+                let other_contents = vec![ODD_VALUE.to_vec()];
+                return Suspect { range, other_contents, field: Some(key.to_step()), loss };
+            }
+            PartKind::Scalar => (format!("the value {item}"), other_scalars(item, new_floats)),
+            PartKind::Length { .. } => {
+                ("an element of the list".to_owned(), vec![shortened(item, progress)])
+            }
+        };
+        let part = if path.is_empty() { what } else { format!("{what} in `{path}`") };
+        Suspect { range, other_contents, field: None, loss: Loss { part, is_null: false } }
+    }
+}
+
+fn path_text(path: &[PathStep<'_>]) -> String {
+    let steps = path.iter().map(|step| match step {
+        PathStep::Key(key) => key.to_step(),
+        PathStep::Position(position) => position.to_string(),
+    });
+    Vec::from_iter(steps).join(".")
+}
+
+/// The contents that a type takes for this scalar, if the type has not read all of it.
+fn other_scalars(scalar: CborItem<'_>, new_floats: &[f64]) -> Vec<Vec<u8>> {
+    let mut contents = vec![odd_scalar(scalar).to_vec()];
+    let integer = scalar.to_integer();
+    let Some(number) = integer.map(|it| it as f64).or(scalar.to_float()) else { return contents };
+
+    // A type that rounds the number also rounds the nearest new float on that side to the same value.
+    let above = new_floats.partition_point(|float| *float < number);
+    for float in new_floats.iter().take(above + 1).skip(above.saturating_sub(1)) {
+        if *float == number && integer.is_none_or(|integer| integer == *float as i128) {
+            return Vec::new();
+        }
+        contents.push([&[0xfb][..], &float.to_be_bytes()].concat());
+    }
+    contents
+}
+
+fn odd_scalar(scalar: CborItem<'_>) -> &'static [u8] {
+    if scalar.to_integer().is_some() {
+        ODD_NUMBERS[usize::from(scalar.bytes == ODD_NUMBERS[0])]
+    } else if scalar.is_text() {
+        ODD_TEXT
+    } else {
+        ODD_VALUE
+    }
+}
+
+/// The list without one element. A set drops a repeated element, and any other type drops the last one.
+fn shortened(list: CborItem<'_>, progress: &DecodeProgress<'_>) -> Vec<u8> {
+    let dropped = repeated_element(list, progress).or_else(|| list.elements(progress).last());
+    let dropped = dropped.map(|element| element.offset);
+
+    let mut shorter = vec![OPEN_LIST];
+    for element in list.elements(progress).filter(|it| Some(it.offset) != dropped) {
+        shorter.extend_from_slice(element.bytes);
+    }
+    shorter.push(CLOSE);
+    shorter
+}
+
+fn repeated_element<'a>(list: CborItem<'a>, progress: &DecodeProgress<'_>) -> Option<CborItem<'a>> {
+    let mut earlier = HashSet::new();
+    list.elements(progress).find(|element| !earlier.insert(element.digest))
+}
+
+/// Returns the suspects that the type has not read.
+fn probe<T: Serialize + DeserializeOwned>(
+    suspects: Vec<Suspect>,
+    form: CborForm,
+    stored: &[u8],
+    decoded: &Decoded<T>,
+    progress: &DecodeProgress<'_>,
+) -> Vec<Loss> {
+    // A type need not have a readable form.
+    let hash = |value: &T| {
+        Fingerprint::without_any_order(value, progress).ok_or_else(|| ByteSum::of(value))
     };
-    search.compare(stored, again);
-    search.fields.append(&mut search.others);
-    Some(search.fields)
-}
+    let expected = hash(&decoded.value);
+    let is_unknown =
+        |field: &String| decoded.unknown_fields.iter().any(|it| last_step(it) == field);
 
-enum PathStep<'a> {
-    Key(CborItem<'a>),
-    Position(usize),
-}
-
-struct SuspectSearch<'a, 'p, 'q> {
-    path: Vec<PathStep<'a>>,
-    /// The items of a collection repeat their suspects, and one try serves for all.
-    seen: HashSet<[u64; 3]>,
-    fields: Vec<Suspect>,
-    others: Vec<Suspect>,
-    progress: &'p DecodeProgress<'q>,
-}
-
-impl<'a> SuspectSearch<'a, '_, '_> {
-    /// `again` is the item that the value has in the place of `stored`. A wrong match costs only a try.
-    fn compare(&mut self, stored: CborItem<'a>, again: Option<CborItem<'a>>) {
-        match again {
-            Some(again) if again.digest == stored.digest => {}
-            _ if stored.is_map() => self.compare_maps(stored, again),
-            _ if stored.is_list() => self.compare_lists(stored, again),
-            Some(again) if !stored.is_null() => self.compare_scalars(stored, again),
-            _ => {}
-        }
-    }
-
-    fn compare_maps(&mut self, stored: CborItem<'a>, again: Option<CborItem<'a>>) {
-        let progress = self.progress;
-        let entries = || again.into_iter().flat_map(|again| again.entries(progress));
-        let mut unmatched: HashMap<u64, CborItem<'a>> =
-            entries().map(|(key, value)| (key.digest, value)).collect();
-        let mut missing = Vec::new();
-        // Tells a struct from others that have a field of the same name.
-        let mut shape = 0_u64;
-        for (key, value) in stored.entries(progress) {
-            shape = shape.wrapping_add(key.digest);
-            match unmatched.remove(&key.digest) {
-                Some(kept) => self.descend(PathStep::Key(key), value, Some(kept)),
-                None if missing.len() < MOST_SUSPECTS => missing.push((key, value)),
-                None => {}
-            }
-        }
-        let mut renamed = entries().filter(|(key, _)| unmatched.contains_key(&key.digest));
-        for (key, value) in missing {
-            let (new_key, new_value) = renamed.next().unzip();
-            self.suspect_field(key, value, shape);
-            if key.is_map() || key.is_list() {
-                self.descend(PathStep::Key(key), key, new_key);
-            }
-            self.descend(PathStep::Key(key), value, new_value);
-        }
-    }
-
-    fn compare_lists(&mut self, stored: CborItem<'a>, again: Option<CborItem<'a>>) {
-        let progress = self.progress;
-        let mut kept = again.into_iter().flat_map(|again| again.elements(progress));
-        let mut is_shorter = false;
-        for (position, element) in stored.elements(progress).enumerate() {
-            let kept = kept.next();
-            is_shorter |= kept.is_none();
-            self.descend(PathStep::Position(position), element, kept);
-        }
-        if is_shorter && again.is_some() && self.is_new_suspect(0) {
-            // A set drops a repeated element. Any other type drops the last one.
-            let mut earlier = HashSet::new();
-            let repeated = stored.elements(progress).find(|it| !earlier.insert(it.digest));
-            let dropped = repeated.or_else(|| stored.elements(progress).last());
-            let mut shorter = vec![OPEN_LIST];
-            for element in stored.elements(progress) {
-                if dropped.is_none_or(|dropped| dropped.offset != element.offset) {
-                    shorter.extend_from_slice(element.bytes);
-                }
-            }
-            shorter.push(CLOSE);
-            self.suspect_value(stored, shorter, "an element of the list".to_owned());
-        }
-    }
-
-    fn compare_scalars(&mut self, stored: CborItem<'a>, again: CborItem<'a>) {
-        let is_rounded = again.is_float() && (stored.is_float() || stored.is_integer());
-        let other_content = if is_rounded {
-            if is_same_number(stored, again) {
-                return;
-            }
-            again.bytes
-        } else if stored.is_integer() {
-            ODD_NUMBERS[usize::from(stored.bytes == ODD_NUMBERS[0])]
-        } else if stored.is_text() {
-            ODD_TEXT
-        } else {
-            ODD_VALUE
+    let mut lost: Vec<Suspect> = Vec::new();
+    for suspect in suspects {
+        let Range { start, end } = suspect.range;
+        let is_named = suspect.field.as_ref().is_some_and(is_unknown)
+            || lost.iter().any(|outer| outer.range.contains(&start));
+        let changes_nothing = |content: &Vec<u8>| {
+            let bytes = [&stored[..start], content, &stored[end..]].concat();
+            form.read(&bytes, progress).is_ok_and(|it| hash(&it.value) == expected)
         };
-        // Of two variants, one may have an alias, and the other be unknown.
-        if self.is_new_suspect(stored.digest) {
-            self.suspect_value(stored, other_content.to_vec(), format!("the value {stored}"));
-        }
-    }
 
-    fn descend(&mut self, step: PathStep<'a>, stored: CborItem<'a>, again: Option<CborItem<'a>>) {
-        self.path.push(step);
-        self.compare(stored, again);
-        self.path.pop();
-    }
-
-    fn suspect_field(&mut self, key: CborItem<'a>, value: CborItem<'a>, shape: u64) {
-        let is_null = value.is_null();
-        if self.fields.len() < MOST_SUSPECTS
-            && self.seen.insert([is_null.into(), key.digest, shape])
+        if !is_named
+            && lost.len() < MOST_NAMES
+            && suspect.other_contents.iter().any(changes_nothing)
         {
-            let path = [self.steps(), vec![key.to_step()]].concat().join(".");
-            self.fields.push(Suspect {
-                range: value.offset..value.offset + value.bytes.len(),
-                other_content: ODD_VALUE.to_vec(),
-                field: Some(key.to_step()),
-                loss: Loss { part: format!("the field `{path}`"), is_null },
-            });
+            lost.push(suspect);
         }
     }
-
-    /// Whether the present field has no suspect with this content yet.
-    fn is_new_suspect(&mut self, content: u64) -> bool {
-        let field = self.path.iter().rev().find_map(|step| match step {
-            PathStep::Key(key) => Some(key.digest),
-            PathStep::Position(_) => None,
-        });
-        self.others.len() < MOST_SUSPECTS && self.seen.insert([2, field.unwrap_or(0), content])
-    }
-
-    fn suspect_value(&mut self, stored: CborItem<'a>, other_content: Vec<u8>, what: String) {
-        let part = match self.steps().join(".") {
-            path if path.is_empty() => what,
-            path => format!("{what} in `{path}`"),
-        };
-        let range = stored.offset..stored.offset + stored.bytes.len();
-        let loss = Loss { part, is_null: false };
-        self.others.push(Suspect { range, other_content, field: None, loss });
-    }
-
-    fn steps(&self) -> Vec<String> {
-        let text = |step: &PathStep<'_>| match step {
-            PathStep::Key(key) => key.to_step(),
-            PathStep::Position(position) => position.to_string(),
-        };
-        self.path.iter().map(text).collect()
-    }
-}
-
-/// Whether a float has exactly the value of a stored integer.
-fn is_same_number(stored: CborItem<'_>, float: CborItem<'_>) -> bool {
-    match (stored.to_value(), float.to_value()) {
-        (Some(Value::Integer(whole)), Some(Value::Float(float))) => {
-            float.fract() == 0.0 && float as i128 == i128::from(whole)
-        }
-        _ => false,
-    }
+    lost.into_iter().map(|suspect| suspect.loss).collect()
 }

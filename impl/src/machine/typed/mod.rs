@@ -1,10 +1,13 @@
 //! Makes a state machine of an ordinary Rust value.
 
 pub(crate) mod cbor;
+mod difference;
 pub(crate) mod encoding;
 pub(crate) mod fingerprint;
 mod losses;
 mod parts;
+mod round_trip;
+mod stack;
 #[cfg(test)]
 mod tests;
 

@@ -10,6 +10,7 @@ use super::cbor::DecodeProgress;
 use super::fingerprint::Fingerprint;
 use super::{SharedValue, State, encoding};
 use crate::machine::level::ClusterLevel;
+use crate::runtime::host::off_runtime;
 
 /// Writes a captured state.
 pub(crate) type SnapshotWriter = Box<dyn FnOnce(&mut dyn Write) -> io::Result<()> + Send>;
@@ -65,7 +66,8 @@ impl TypedParts {
 
     /// A hash of the value that ignores the order of its hash maps and hash sets. `None` if it has neither.
     pub(crate) fn hash_map_digest(&self) -> Option<u64> {
-        self.value.fingerprint().filter(|it| it.has_hash_order).map(|it| it.ordered)
+        // The caller's thread may lack the stack for a deep value.
+        off_runtime(|| self.value.fingerprint()).filter(|it| it.has_hash_order).map(|it| it.ordered)
     }
 }
 

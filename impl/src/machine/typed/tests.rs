@@ -254,7 +254,7 @@ fn a_large_value_gets_the_same_readable_bytes_as_a_small_one() -> Result<(), Str
         assert!(round_trip(value.clone())? == value);
         Ok(())
     }
-    let keys = BTreeMap::from([('a', "a".repeat(cbor::LARGE))]);
+    let keys = BTreeMap::from([('a', "a".repeat(1 << 20))]);
     let flat = Flat { rest: [("empty".to_owned(), Vec::new())].into() };
     check((keys.clone(), vec![flat], vec![u128::MAX]))?;
     check((keys, IpAddr::from([1, 2, 3, 4])))
@@ -262,7 +262,7 @@ fn a_large_value_gets_the_same_readable_bytes_as_a_small_one() -> Result<(), Str
 
 #[test]
 fn a_large_command_loses_no_field_either() -> Result<(), String> {
-    let job = BTreeMap::from([('k', New::Add { job: "a".repeat(cbor::LARGE), rank: 1 })]);
+    let job = BTreeMap::from([('k', New::Add { job: "a".repeat(1 << 20), rank: 1 })]);
     let bytes = encode_command::<Latest<_>>(job)?;
     assert!(
         decode_command::<Latest<BTreeMap<char, Old>>>(&bytes)

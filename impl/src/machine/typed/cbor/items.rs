@@ -11,7 +11,7 @@ use super::DecodeProgress;
 pub(super) const UNSIGNED: u8 = 0;
 pub(super) const NEGATIVE: u8 = 1;
 pub(super) const BYTES: u8 = 2;
-pub(super) const TEXT: u8 = 3;
+pub(crate) const TEXT: u8 = 3;
 pub(crate) const LIST: u8 = 4;
 pub(crate) const MAP: u8 = 5;
 pub(super) const TAG: u8 = 6;
@@ -132,7 +132,8 @@ impl<'a> CborItem<'a> {
         CborItem::scan(bytes, 0, DEEPEST, progress)
     }
 
-    fn scan(
+    /// `None` also if the item has more than `depth` levels.
+    pub(crate) fn scan(
         bytes: &'a [u8],
         offset: usize,
         depth: usize,
@@ -181,12 +182,19 @@ impl<'a> CborItem<'a> {
         self.head.major == TEXT
     }
 
-    pub(crate) fn is_integer(self) -> bool {
-        self.head.major == UNSIGNED || self.head.major == NEGATIVE
+    pub(crate) fn to_integer(self) -> Option<i128> {
+        match self.head.major {
+            UNSIGNED => self.head.argument.map(i128::from),
+            NEGATIVE => self.head.argument.map(|argument| !i128::from(argument)),
+            _ => None,
+        }
     }
 
-    pub(crate) fn is_float(self) -> bool {
-        matches!(self.bytes, [0xf9..=0xfb, ..])
+    pub(crate) fn to_float(self) -> Option<f64> {
+        match self.bytes {
+            [0xf9..=0xfb, ..] => self.to_value()?.as_float(),
+            _ => None,
+        }
     }
 
     pub(crate) fn is_null(self) -> bool {
@@ -216,7 +224,7 @@ impl<'a> CborItem<'a> {
         })
     }
 
-    pub(crate) fn to_value(self) -> Option<Value> {
+    fn to_value(self) -> Option<Value> {
         ciborium::from_reader(self.bytes).ok()
     }
 

@@ -15,10 +15,10 @@ use ciborium::de::Error;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Deserializer, Serialize};
 
-const TOO_DEEP: &str = "the value is nested more than 256 deep";
+/// The levels of lists and maps that a value can have. ciborium's decoder has the same limit.
+pub(super) const DEEPEST: usize = 256;
+pub(super) const TOO_DEEP: &str = "the value is nested more than 256 deep";
 const TOO_SHORT: &str = "the bytes end too early";
-/// From so many bytes on, saving a copy of a value is worth some time.
-pub(super) const LARGE: usize = 1 << 20;
 /// An error or a warning names at most so many fields.
 pub(super) const MOST_NAMES: usize = 32;
 
@@ -49,7 +49,7 @@ impl CborForm {
     ) -> Result<(), String> {
         let mut out = Reporting { inner: out, progress };
         match self {
-            CborForm::Readable => writer::emit(value, &mut out),
+            CborForm::Readable => writer::emit(value, &mut out, DEEPEST),
             CborForm::Compact => ciborium::into_writer(value, out).map_err(|error| match error {
                 ciborium::ser::Error::Value(why) => why,
                 ciborium::ser::Error::Io(error) => error.to_string(),

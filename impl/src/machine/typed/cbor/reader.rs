@@ -15,9 +15,8 @@ use super::items::{
     BYTES, CLOSE, CborItem, FALSE, ItemHead, NEGATIVE, NULL, OPEN_LIST, OPEN_MAP, TEXT, TRUE,
     UNSIGNED,
 };
-use super::{DecodeProgress, TOO_DEEP, TOO_SHORT};
+use super::{DEEPEST, DecodeProgress, TOO_DEEP, TOO_SHORT};
 
-const DEEPEST: usize = 256;
 /// `serde_json::value::RawValue` writes a struct of this name, and reads it as a newtype.
 const RAW_JSON: &str = "$serde_json::private::RawValue";
 

@@ -6,6 +6,7 @@ use std::fmt::Display;
 use serde::ser::{self, Serialize, Serializer};
 use thiserror::Error;
 
+use super::TOO_DEEP;
 use super::items::{BYTES, FALSE, NEGATIVE, NULL, TEXT, TRUE, UNSIGNED};
 
 /// Takes the tokens of a value, to store them or to hash them.
@@ -30,11 +31,13 @@ pub(in super::super) struct Collection {
 const LIST: Collection = Collection { is_map: false, type_name: "" };
 const MAP: Collection = Collection { is_map: true, type_name: "" };
 
+/// Stops at a value that has more than so many `levels`.
 pub(in super::super) fn emit<T: Serialize>(
     value: &T,
     sink: &mut dyn TokenSink,
+    levels: usize,
 ) -> Result<(), String> {
-    value.serialize(TokenWriter { sink, open: 0 }).map_err(|WriteError(why)| why)
+    value.serialize(TokenWriter { sink, open: 0, levels, somes: 0 }).map_err(|WriteError(why)| why)
 }
 
 #[derive(Debug, Error)]
@@ -47,6 +50,10 @@ impl ser::Error for WriteError {
     }
 }
 
+fn too_deep() -> WriteError {
+    WriteError(TOO_DEEP.to_owned())
+}
+
 type Written = Result<(), WriteError>;
 
 /// Writes one value.
@@ -54,6 +61,10 @@ struct TokenWriter<'a> {
     sink: &'a mut dyn TokenSink,
     /// The collections that end with this value.
     open: u8,
+    /// How many further collections can be nested.
+    levels: usize,
+    /// How many `Some` enclose the value directly. They begin no level, but they recurse too.
+    somes: u8,
 }
 
 impl TokenWriter<'_> {
@@ -85,19 +96,24 @@ impl TokenWriter<'_> {
         self.scalar(&bytes[..bytes.len() - unused], &[])
     }
 
-    fn begin(self, collection: Collection) -> Self {
+    fn begin(self, collection: Collection) -> Result<Self, WriteError> {
+        let levels = self.levels.checked_sub(1).ok_or_else(too_deep)?;
         self.sink.open(collection);
-        TokenWriter { open: self.open + 1, ..self }
+        Ok(TokenWriter { open: self.open + 1, levels, ..self })
     }
 
     /// A variant with content is a map with one key.
     fn variant(self, name: &str) -> Result<Self, WriteError> {
-        let mut map = self.begin(MAP);
+        // In the compact form, ciborium turns its own variants into tags.
+        if name.starts_with("@@") {
+            self.sink.asked_for_form();
+        }
+        let mut map = self.begin(MAP)?;
         map.part(name).map(|()| map)
     }
 
     fn part<T: Serialize + ?Sized>(&mut self, value: &T) -> Written {
-        value.serialize(TokenWriter { sink: self.sink, open: 0 })
+        value.serialize(TokenWriter { sink: self.sink, open: 0, levels: self.levels, somes: 0 })
     }
 
     fn finish(self) -> Written {
@@ -184,8 +200,9 @@ impl Serializer for TokenWriter<'_> {
     }
 
     fn serialize_some<T: Serialize + ?Sized>(self, content: &T) -> Written {
+        let somes = self.somes.checked_add(1).ok_or_else(too_deep)?;
         self.sink.some(type_name::<T>());
-        content.serialize(self)
+        content.serialize(TokenWriter { somes, ..self })
     }
 
     fn serialize_unit(self) -> Written {
@@ -217,15 +234,15 @@ impl Serializer for TokenWriter<'_> {
     }
 
     fn serialize_seq(self, _: Option<usize>) -> Result<Self, WriteError> {
-        Ok(self.begin(LIST))
+        self.begin(LIST)
     }
 
     fn serialize_tuple(self, _: usize) -> Result<Self, WriteError> {
-        Ok(self.begin(LIST))
+        self.begin(LIST)
     }
 
     fn serialize_tuple_struct(self, _: &str, _: usize) -> Result<Self, WriteError> {
-        Ok(self.begin(LIST))
+        self.begin(LIST)
     }
 
     fn serialize_tuple_variant(
@@ -235,15 +252,15 @@ impl Serializer for TokenWriter<'_> {
         variant: &str,
         _: usize,
     ) -> Result<Self, WriteError> {
-        Ok(self.variant(variant)?.begin(LIST))
+        self.variant(variant)?.begin(LIST)
     }
 
     fn serialize_map(self, _: Option<usize>) -> Result<Self, WriteError> {
-        Ok(self.begin(MAP))
+        self.begin(MAP)
     }
 
     fn serialize_struct(self, _: &str, _: usize) -> Result<Self, WriteError> {
-        Ok(self.begin(MAP))
+        self.begin(MAP)
     }
 
     fn serialize_struct_variant(
@@ -253,11 +270,11 @@ impl Serializer for TokenWriter<'_> {
         variant: &str,
         _: usize,
     ) -> Result<Self, WriteError> {
-        Ok(self.variant(variant)?.begin(MAP))
+        self.variant(variant)?.begin(MAP)
     }
 
     fn collect_seq<I: IntoIterator<Item: Serialize>>(self, elements: I) -> Written {
-        let mut list = self.begin(Collection { type_name: type_name::<I>(), ..LIST });
+        let mut list = self.begin(Collection { type_name: type_name::<I>(), ..LIST })?;
         elements.into_iter().try_for_each(|element| list.part(&element))?;
         list.finish()
     }
@@ -266,7 +283,7 @@ impl Serializer for TokenWriter<'_> {
         self,
         entries: I,
     ) -> Written {
-        let mut map = self.begin(Collection { type_name: type_name::<I>(), ..MAP });
+        let mut map = self.begin(Collection { type_name: type_name::<I>(), ..MAP })?;
         for (key, value) in entries {
             map.part(&key)?;
             map.part(&value)?;

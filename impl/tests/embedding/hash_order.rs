@@ -1,0 +1,224 @@
+//! Neither the order of a hash set nor the size of a command decides whether a node takes the command.
+
+use std::collections::{BTreeMap, HashMap, HashSet};
+
+use quorate::{Command, EntryId, Replica, ReplicaError, StateMachine, TypedMachine};
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+
+use crate::rig::{Hosts, Outcome};
+use crate::type_changes::{Latest, stored};
+
+/// Each decoding has another hash order.
+const NODES: usize = 40;
+
+/// A set that is stored as one text.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[serde(from = "String", into = "String")]
+struct Tags(HashSet<String>);
+
+impl From<String> for Tags {
+    fn from(text: String) -> Tags {
+        Tags(text.split(',').map(str::to_owned).collect())
+    }
+}
+
+impl From<Tags> for String {
+    fn from(tags: Tags) -> String {
+        Vec::from_iter(tags.0).join(",")
+    }
+}
+
+impl std::hash::Hash for Tags {
+    fn hash<H: std::hash::Hasher>(&self, hasher: &mut H) {
+        self.0.len().hash(hasher);
+    }
+}
+
+fn tags(count: u8) -> Tags {
+    Tags((0..count).map(|it| format!("tag {it}")).collect())
+}
+
+/// A map that is stored as JSON inside a text.
+#[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]
+#[serde(try_from = "String", into = "String")]
+struct NestedJson(HashMap<u8, u8>);
+
+impl TryFrom<String> for NestedJson {
+    type Error = serde_json::Error;
+
+    fn try_from(text: String) -> serde_json::Result<NestedJson> {
+        serde_json::from_str(&text).map(NestedJson)
+    }
+}
+
+impl From<NestedJson> for String {
+    fn from(map: NestedJson) -> String {
+        serde_json::to_string(&map.0).expect("numbers are valid keys")
+    }
+}
+
+#[derive(Clone, PartialEq, Eq, Hash, Debug, Serialize, Deserialize)]
+#[serde(from = "String")]
+struct Lowercase(String);
+
+impl From<String> for Lowercase {
+    fn from(text: String) -> Lowercase {
+        Lowercase(text.to_lowercase())
+    }
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, Hash, Debug, Serialize, Deserialize)]
+enum Kind {
+    Wash,
+    Dry,
+    #[serde(other)]
+    Unknown,
+}
+
+#[derive(Clone, PartialEq, Eq, Hash, Debug, Serialize, Deserialize)]
+struct Job {
+    name: Lowercase,
+    #[serde(alias = "sort")]
+    kind: Kind,
+    #[serde(default)]
+    rank: u8,
+}
+
+#[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]
+#[serde(tag = "type")]
+enum Step {
+    Say { what: String },
+    Do { what: Kind },
+    Rest,
+}
+
+#[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]
+enum Change {
+    Tag {
+        tags: Tags,
+        kind: Kind,
+    },
+    Json(NestedJson),
+    Tagged(HashSet<(Tags, Kind)>),
+    Jobs(HashSet<Job>),
+    Kinds(HashMap<Lowercase, Kind>),
+    Steps(Vec<Step>),
+    Padded(String, Vec<Job>),
+    Flat {
+        tags: Tags,
+        jobs: HashSet<Job>,
+        #[serde(flatten)]
+        rest: BTreeMap<String, u8>,
+    },
+}
+
+fn stops<T>(nodes: usize, command: &Value) -> usize
+where
+    T: Clone + Serialize + DeserializeOwned + Send + Sync + 'static,
+{
+    let bytes = stored(b"QTC1", command);
+    let command = Command { id: EntryId::ZERO, bytes: &bytes };
+    let stops = |_: &usize| TypedMachine::<Latest<T>>::default().apply_or_stop(&[command]).is_err();
+    (0..nodes).filter(stops).count()
+}
+
+fn flat() -> Change {
+    let job = |name: &str, kind| Job { name: Lowercase(name.to_owned()), kind, rank: 0 };
+    let jobs = [job("A", Kind::Wash), job("B", Kind::Dry), job("C", Kind::Unknown)];
+    Change::Flat { tags: tags(1), jobs: jobs.into(), rest: BTreeMap::new() }
+}
+
+/// The third member is silent, so only the form of release 5 can be written.
+#[tokio::test]
+async fn a_hash_order_inside_a_text_refuses_no_write() -> Outcome {
+    let hosts = Hosts::new();
+    let [(_first, node), _second] = [0, 1].map(|id| hosts.start::<Latest<Change>>(id));
+    for _ in 0..20 {
+        let changes = [
+            Change::Tag { tags: tags(4), kind: Kind::Unknown },
+            Change::Json(NestedJson((0..4).map(|key| (key, key)).collect())),
+            Change::Tagged([(tags(2), Kind::Wash), (tags(3), Kind::Dry)].into()),
+            Change::Flat { tags: tags(2), jobs: HashSet::new(), rest: BTreeMap::new() },
+        ];
+        for change in changes {
+            node.write(change.clone()).await?;
+            assert_eq!(node.read(|it| it.value.clone()).await?, Some(change));
+        }
+    }
+    node.handle().snapshot().await?;
+    Ok(())
+}
+
+/// Release 6 would pair the elements by its own order, and take `Unknown` for a lost variant.
+#[tokio::test(start_paused = true)]
+async fn a_command_that_could_stop_release_6_is_refused() {
+    let node = Replica::<Latest<Change>>::in_memory(1).remove(0);
+    let change = Change::Tagged([(tags(20), Kind::Unknown), (tags(2), Kind::Dry)].into());
+    let refused = node.write(change).await;
+    let names_both = |why: &str| why.contains("release 6") && why.contains("Unknown");
+    assert!(
+        matches!(&refused, Err(ReplicaError::BadCommand(why)) if names_both(why)),
+        "{refused:?}"
+    );
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_accepted_write_stops_no_node_of_the_same_version() -> Outcome {
+    let nodes = Replica::<Latest<Change>>::in_memory(3);
+    for _ in 0..NODES {
+        nodes[0].write(flat()).await?;
+    }
+    for node in &nodes {
+        assert!(node.read(|it| it.value.is_some()).await?);
+    }
+    Ok(())
+}
+
+fn jobs(field: &str, kinds: &[&str]) -> Value {
+    let job = |(number, kind)| json!({"name": format!("job {number}"), field: kind});
+    kinds.iter().enumerate().map(job).collect()
+}
+
+#[test]
+fn no_hash_order_stops_a_node_that_loses_nothing() {
+    let kinds = ["Wash", "Unknown", "Dry", "Dry"];
+    let commands = [
+        json!({"Jobs": jobs("kind", &kinds)}),
+        json!({"Jobs": jobs("sort", &kinds)}),
+        json!({"Kinds": {"A": "Wash", "B": "Unknown", "C": "Dry"}}),
+        json!({"Tagged": [["a,b", "Unknown"], ["a,b,c", "Dry"]]}),
+    ];
+    assert_eq!(commands.map(|it| stops::<Change>(NODES, &it)), [0; 4]);
+}
+
+#[test]
+fn no_hash_order_and_no_equal_value_hides_a_loss() {
+    let kinds = ["Wash", "Unknown", "Fold", "Dry"];
+    let say = json!({"type": "Say", "what": "Fold"});
+    let commands = [
+        json!({"Jobs": jobs("kind", &kinds)}),
+        json!({"Jobs": jobs("sort", &kinds)}),
+        json!({"Kinds": {"A": "Unknown", "B": "Fold"}}),
+        json!({"Tag": {"tags": "a,b,c,d", "kind": "Fold"}}),
+        json!({"Flat": {"tags": "a,b,c,d", "jobs": jobs("kind", &kinds)}}),
+        json!({"Steps": [say, {"type": "Do", "what": "Fold"}]}),
+        json!({"Steps": [say, {"type": "Rest", "what": "Fold"}]}),
+    ];
+    assert_eq!(commands.map(|it| stops::<Change>(NODES, &it)), [NODES; 7]);
+}
+
+#[test]
+fn the_size_of_a_command_hides_no_loss() {
+    let command = |padding, count, last| {
+        let kind = |number| if number == count { last } else { "Wash" };
+        let job = |number| json!({"name": format!("Job {number}"), "kind": kind(number)});
+        json!({"Padded": ["a".repeat(padding), Vec::from_iter((1..=count).map(job))]})
+    };
+    for (padding, count) in [(0, 40), (2 << 20, 40), (1 << 20, 1_100)] {
+        let verdicts =
+            ["Unknown", "Fold"].map(|it| stops::<Change>(1, &command(padding, count, it)));
+        assert_eq!(verdicts, [0, 1], "{padding} bytes and {count} jobs");
+    }
+}
