@@ -45,7 +45,13 @@ pub(crate) trait NodeHost: Clone + Send + Sync + 'static {
         mut queue: mpsc::Receiver<T>,
         mut work: impl FnMut(T) -> bool + Send + 'static,
     ) {
-        let started = start_thread(move || while queue.blocking_recv().is_some_and(&mut work) {});
+        let started = start_thread(move || {
+            while let Some(item) = queue.blocking_recv() {
+                if !work(item) {
+                    break;
+                }
+            }
+        });
         started.expect("the system has a thread for the state machine");
     }
 

@@ -47,9 +47,13 @@ const TRAILING_BYTES: &str = "further bytes follow the value";
 impl FormMarks<'_> {
     /// The form of the bytes, and what follows the mark.
     pub(crate) fn strip(self, bytes: &[u8]) -> Result<(CborForm, &[u8]), String> {
-        let compact = bytes.strip_prefix(self.compact).map(|rest| (CborForm::Compact, rest));
-        let readable = || bytes.strip_prefix(self.readable).map(|rest| (CborForm::Readable, rest));
-        compact.or_else(readable).ok_or_else(|| OTHER_FORMAT.to_owned())
+        if let Some(rest) = bytes.strip_prefix(self.compact) {
+            Ok((CborForm::Compact, rest))
+        } else if let Some(rest) = bytes.strip_prefix(self.readable) {
+            Ok((CborForm::Readable, rest))
+        } else {
+            Err(OTHER_FORMAT.to_owned())
+        }
     }
 
     pub(crate) fn is_readable(self, bytes: &[u8]) -> bool {
@@ -62,16 +66,19 @@ pub(crate) fn encode_command<S: State>(command: S::Command) -> Result<Vec<u8>, S
     if level > S::LEVEL {
         return Err(format!("its level is {level}, but `State::LEVEL` is only {}", S::LEVEL));
     }
-    let decode = |bytes: &[u8]| match decode_command::<S>(bytes)? {
-        (command, []) => Ok(command),
-        _ => Err(TRAILING_BYTES.to_owned()),
-    };
-    let encoded = encode(COMMAND, command, decode)?;
 
+    let encoded = encode(COMMAND, command, decode_unstamped::<S>)?;
     if let Encoded::Reordered(bytes) = &encoded {
         check_for_release_6::<S>(&bytes[COMMAND.compact.len()..])?;
     }
     for_message(encoded)
+}
+
+fn decode_unstamped<S: State>(bytes: &[u8]) -> Result<S::Command, String> {
+    match decode_command::<S>(bytes)? {
+        (command, []) => Ok(command),
+        _ => Err(TRAILING_BYTES.to_owned()),
+    }
 }
 
 /// Release 6 refuses nearly all commands whose texts change their order. Any member may run it, and must not stop now.
@@ -79,6 +86,7 @@ fn check_for_release_6<S: State>(cbor: &[u8]) -> Result<(), String> {
     if !can_decode_here(cbor) {
         return off_runtime(|| check_for_release_6::<S>(cbor));
     }
+
     let Some(loss) = false_loss_of_release_6::<S::Command>(cbor) else { return Ok(()) };
     Err(format!(
         "`{}`: a text in it changes its order, and release 6 of Quorate could then take {} for lost, and \
@@ -115,15 +123,18 @@ pub(super) fn read_command<S: State>(
     if let Some(field) = decoded.unknown_fields.first() {
         return Err(format!("unknown field `{field}`"));
     }
+
     let stamp = &stored[decoded.length..];
     if stamp.len() > LONGEST_STAMP {
         return Err(TRAILING_BYTES.to_owned());
     }
-    // A field without a value harms nobody, so release 5 was right to accept it.
-    let loss = hidden_losses(form, stored, &decoded, &progress)
-        .into_iter()
-        .find(|loss| form == CborForm::Readable || !loss.is_null);
-    match loss.map(|loss| format!("the type would lose {}", loss.part)) {
+
+    let mut losses = hidden_losses(form, stored, &decoded, &progress);
+    if form == CborForm::Compact {
+        // A field without a value harms nobody, so release 5 was right to accept it.
+        losses.retain(|loss| !loss.is_null);
+    }
+    match losses.first().map(|loss| format!("the type would lose {}", loss.part)) {
         Some(why) if form == CborForm::Readable => Err(why),
         loss => Ok(LoggedCommand { command: decoded.value, stamp, loss }),
     }
@@ -153,7 +164,9 @@ pub(crate) fn decode_answer<S: State>(bytes: &[u8]) -> Result<S::Answer, String>
     if !can_decode_here(stored) {
         return off_runtime(|| decode_answer::<S>(bytes));
     }
-    Ok(whole(form.read_untracked(stored, &DecodeProgress::default())?, stored)?.value)
+
+    let decoded = form.read_untracked(stored, &DecodeProgress::default())?;
+    Ok(whole(decoded, stored)?.value)
 }
 
 /// For an export or a new cluster, which no node of release 5 has to read.
@@ -164,14 +177,7 @@ pub(crate) fn encode_state<S: State>(state: S) -> Result<Vec<u8>, String> {
 pub(super) fn encode_snapshot<S: State>(state: S, for_release_5: bool) -> Result<Vec<u8>, String> {
     let compact = &[SNAPSHOT.compact, &S::LEVEL.to_le_bytes()].concat();
     let readable = &[SNAPSHOT.readable, &S::LEVEL.to_le_bytes()].concat();
-    let decode = |bytes: &[u8]| {
-        let decoded = StoredState::of(bytes)?.read::<S>(&DecodeProgress::default())?;
-        match decoded.unknown_fields.first() {
-            Some(field) => Err(format!("unknown field `{field}`")),
-            None => Ok(decoded.value),
-        }
-    };
-    let encoded = encode(FormMarks { compact, readable }, state, decode);
+    let encoded = encode(FormMarks { compact, readable }, state, decode_own_state::<S>);
 
     let unstorable = |why| format!("the state cannot be stored: {why}");
     let (why, tolerated) = match encoded.map_err(unstorable)? {
@@ -186,6 +192,15 @@ pub(super) fn encode_snapshot<S: State>(state: S, for_release_5: bool) -> Result
     let Some(bytes) = tolerated else { return Err(unstorable(why)) };
     warn!(why, "a node that restores this snapshot gets another value");
     Ok(bytes)
+}
+
+/// Decodes a snapshot that this program has just written.
+fn decode_own_state<S: State>(bytes: &[u8]) -> Result<S, String> {
+    let decoded = StoredState::of(bytes)?.read::<S>(&DecodeProgress::default())?;
+    match decoded.unknown_fields.first() {
+        Some(field) => Err(format!("unknown field `{field}`")),
+        None => Ok(decoded.value),
+    }
 }
 
 #[cfg(any(test, feature = "testing"))]
@@ -212,12 +227,14 @@ pub(super) fn restore_state<S: State>(
              the type read its earlier form too"
         )
     })?;
+
     let hidden = hidden_losses(stored.form, stored.bytes, &decoded, progress);
     let fields = decoded.unknown_fields.iter().map(|field| format!("the field `{field}`"));
     let lost = Vec::from_iter(fields.chain(hidden.into_iter().map(|loss| loss.part))).join(", ");
     if lost.is_empty() {
         return Ok(decoded.value);
     }
+
     // Release 5 starts in spite of a loss that serde hides, and so must its programs.
     let is_hidden = stored.form == CborForm::Compact && decoded.unknown_fields.is_empty();
     if stored.level == S::LEVEL && !is_hidden {
@@ -227,6 +244,7 @@ pub(super) fn restore_state<S: State>(
              that drops a field's data on purpose"
         ));
     }
+
     warn!(
         state,
         lost,
@@ -258,6 +276,7 @@ impl StoredState<'_> {
     }
 }
 
+/// Refuses a value that has not used all stored bytes.
 fn whole<T>(decoded: Decoded<T>, stored: &[u8]) -> Result<Decoded<T>, String> {
     if decoded.length == stored.len() { Ok(decoded) } else { Err(TRAILING_BYTES.to_owned()) }
 }

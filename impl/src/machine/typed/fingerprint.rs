@@ -116,12 +116,14 @@ impl<'a, 'b> TokenHasher<'a, 'b> {
             outer.key = Some(item);
             return;
         }
+
         let key = outer.key.take().unwrap_or_default();
         let unordered = mix(key.unordered, item.unordered);
         outer.hashes.unordered = outer.hashes.unordered.wrapping_add(unordered);
-        outer.hashes.ordered = match outer.has_order {
-            true => mix(outer.hashes.ordered, item.ordered),
-            false => outer.hashes.ordered.wrapping_add(mix(key.ordered, item.ordered)),
+        outer.hashes.ordered = if outer.has_order {
+            mix(outer.hashes.ordered, item.ordered)
+        } else {
+            outer.hashes.ordered.wrapping_add(mix(key.ordered, item.ordered))
         };
     }
 }
@@ -154,16 +156,13 @@ impl TokenSink for TokenHasher<'_, '_> {
         // The elements of a `Vec<HashSet<_>>` have an order.
         let outermost = type_name.split('<').next().unwrap_or_default();
         let is_hashed = outermost.contains("Hash") || outermost.contains("::hash");
+
         self.found.has_hash_order |= is_hashed;
         self.found.length += 2;
         self.somes = 0;
-        let hashes = Hashes::default();
-        self.open.push(OpenCollection {
-            hashes,
-            is_map,
-            has_order: !is_map && !is_hashed,
-            key: None,
-        });
+
+        let has_order = !is_map && !is_hashed;
+        self.open.push(OpenCollection { hashes: Hashes::default(), is_map, has_order, key: None });
     }
 
     fn close(&mut self) {
@@ -224,9 +223,10 @@ impl Flavor for ByteSum {
     fn try_extend(&mut self, bytes: &[u8]) -> postcard::Result<()> {
         self.length += bytes.len();
         // Narrow sums take fewer instructions. 256 bytes cannot overflow one.
-        let sum =
-            |chunk: &[u8]| chunk.iter().fold(0_u16, |sum, byte| sum.wrapping_add(u16::from(*byte)));
-        self.sum += bytes.chunks(256).map(|chunk| u64::from(sum(chunk))).sum::<u64>();
+        for chunk in bytes.chunks(256) {
+            let sum = chunk.iter().fold(0_u16, |sum, byte| sum.wrapping_add(u16::from(*byte)));
+            self.sum += u64::from(sum);
+        }
         Ok(())
     }
 

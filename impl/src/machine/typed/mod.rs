@@ -100,7 +100,10 @@ impl<S: State> TypedMachine<S> {
 
     /// `None` after a panic of `apply`.
     pub(crate) async fn read<T>(&self, query: impl FnOnce(&S) -> T) -> Option<T> {
-        self.0.value.read(|value| (!value.is_torn).then(|| query(&value.state))).await
+        self.0
+            .value
+            .read(|value| if value.is_torn { None } else { Some(query(&value.state)) })
+            .await
     }
 
     pub(crate) fn blocking_read<T>(&self, query: impl FnOnce(&S) -> T) -> T {
@@ -110,29 +113,16 @@ impl<S: State> TypedMachine<S> {
 
 impl<S: State> LockedValue<S> {
     fn apply(&mut self, entry: &Command<'_>, beside_release_5: bool) -> Result<Response, String> {
-        let index = entry.id.index;
         // Its writer could read the command, so a node that skipped a part would differ from the others.
-        let stop = |why| {
-            format!(
-                "this program cannot decode entry {index} as a `{}`: {why}. Start a version that knows \
-                 the command, and the node continues with this entry",
-                type_name::<S::Command>()
-            )
-        };
-        let LoggedCommand { command, stamp, loss } =
-            encoding::read_command::<S>(entry.bytes).map_err(stop)?;
+        let LoggedCommand { command, stamp, loss } = encoding::read_command::<S>(entry.bytes)
+            .map_err(|why| decode_reason::<S>(entry, &why))?;
         match loss {
-            Some(why) if !beside_release_5 => return Err(stop(why)),
             // Release 5 may have applied the entry in this way, on this node or on its peers.
-            Some(why) if self.reported_loss.as_ref() != Some(&why) => {
-                warn!(
-                    index = index.0,
-                    why, "the node applies only a part of a command, as release 5 does"
-                );
-                self.reported_loss = Some(why);
-            }
-            _ => {}
+            Some(why) if beside_release_5 => self.report_loss(entry, why),
+            Some(why) => return Err(decode_reason::<S>(entry, &why)),
+            None => {}
         }
+
         self.is_torn = true;
         self.is_used = true;
         if !stamp.is_empty() {
@@ -140,10 +130,19 @@ impl<S: State> LockedValue<S> {
         }
         let answer = self.state.apply(command);
         self.is_torn = false;
+
         if encoding::has_empty_answer::<S>() && !beside_release_5 {
             return Ok(Response::new());
         }
         Ok(encoding::encode_answer::<S>(answer))
+    }
+
+    fn report_loss(&mut self, entry: &Command<'_>, why: String) {
+        if self.reported_loss.as_ref() != Some(&why) {
+            let index = entry.id.index.0;
+            warn!(index, why, "the node applies only a part of a command, as release 5 does");
+            self.reported_loss = Some(why);
+        }
     }
 }
 
@@ -159,7 +158,8 @@ impl<S: State> StateMachine for TypedMachine<S> {
             for entry in commands {
                 let applied =
                     catch_unwind(AssertUnwindSafe(|| value.apply(entry, beside_release_5)));
-                responses.push(applied.unwrap_or_else(|panic| Err(panic_reason(entry, &*panic)))?);
+                let outcome = applied.map_err(|panic| panic_reason(entry, &*panic))?;
+                responses.push(outcome?);
             }
             Ok(responses)
         })
@@ -173,10 +173,13 @@ impl<S: State> StateMachine for TypedMachine<S> {
     fn restore(&mut self, snapshot: &mut dyn Read) -> io::Result<()> {
         let mut bytes = Vec::new();
         snapshot.read_to_end(&mut bytes)?;
+        // Reading may have reserved twice the length, and decoding needs that memory.
         bytes.shrink_to_fit();
+
         let state = encoding::restore_state(&bytes, &DecodeProgress::of(snapshot));
         let state = state.map_err(io::Error::other)?;
         let restored = LockedValue { state, is_torn: false, is_used: true, reported_loss: None };
+
         // Readers need not wait while the old value is freed.
         drop(self.0.value.write(|value| std::mem::replace(value, restored)));
         self.0.flags.snapshot_has_failed.store(false, Ordering::Release);
@@ -187,6 +190,15 @@ impl<S: State> StateMachine for TypedMachine<S> {
         let is_used = self.0.value.try_read(|value| value.is_used).unwrap_or(true);
         Some(TypedParts { level: S::LEVEL, value: self.0.clone(), is_used })
     }
+}
+
+fn decode_reason<S: State>(entry: &Command<'_>, why: &str) -> String {
+    format!(
+        "this program cannot decode entry {} as a `{}`: {why}. Start a version that knows \
+         the command, and the node continues with this entry",
+        entry.id.index,
+        type_name::<S::Command>()
+    )
 }
 
 fn panic_reason(entry: &Command<'_>, panic: &(dyn Any + Send)) -> String {

@@ -15,7 +15,7 @@ use crate::runtime::host::off_runtime;
 /// Writes a captured state.
 pub(crate) type SnapshotWriter = Box<dyn FnOnce(&mut dyn Write) -> io::Result<()> + Send>;
 
-/// What a node knows of its typed machine.
+/// The level and the shared value of a typed machine.
 #[derive(Clone)]
 pub struct TypedParts {
     pub(crate) level: u32,
@@ -67,7 +67,8 @@ impl TypedParts {
     /// A hash of the value that ignores the order of its hash maps and hash sets. `None` if it has neither.
     pub(crate) fn hash_map_digest(&self) -> Option<u64> {
         // The caller's thread may lack the stack for a deep value.
-        off_runtime(|| self.value.fingerprint()).filter(|it| it.has_hash_order).map(|it| it.ordered)
+        let fingerprint = off_runtime(|| self.value.fingerprint())?;
+        if fingerprint.has_hash_order { Some(fingerprint.ordered) } else { None }
     }
 }
 
@@ -86,10 +87,13 @@ impl<S: State> AnyValue for SharedValue<S> {
         let state = self.value.blocking_read(|value| value.state.clone());
         let is_limited = self.flags.beside_release_5.load(Ordering::Acquire);
         self.flags.snapshot_was_limited.store(false, Ordering::Release);
+
         Box::new(move |out| {
             let bytes = encoding::encode_snapshot(state, is_limited);
-            self.flags.snapshot_has_failed.store(bytes.is_err(), Ordering::Release);
-            self.flags.snapshot_was_limited.store(is_limited && bytes.is_err(), Ordering::Release);
+            let has_failed = bytes.is_err();
+            self.flags.snapshot_has_failed.store(has_failed, Ordering::Release);
+            self.flags.snapshot_was_limited.store(is_limited && has_failed, Ordering::Release);
+
             out.write_all(&bytes.map_err(io::Error::other)?)
         })
     }

@@ -40,11 +40,14 @@ impl ItemHead {
     pub(super) fn read(bytes: &[u8]) -> Option<ItemHead> {
         let (first, rest) = bytes.split_first()?;
         let major = first >> 5;
+
+        // The lower five bits are a small argument, or say how many bytes of a larger one follow (RFC 8949, §3).
         let (argument, following) = match first & 31 {
             small @ 0..24 => (Some(u64::from(small)), 0),
             wide @ 24..28 => {
                 let digits = rest.get(..1 << (wide - 24))?;
-                (Some(digits.iter().fold(0, |sum, it| sum << 8 | u64::from(*it))), digits.len())
+                let argument = digits.iter().fold(0, |sum, it| sum << 8 | u64::from(*it));
+                (Some(argument), digits.len())
             }
             31 if major == LIST || major == MAP => (None, 0),
             _ => return None,
@@ -54,8 +57,10 @@ impl ItemHead {
 
     /// The bytes of the string that follows this head. Zero for any other item.
     pub(super) fn string_length(self) -> usize {
-        let length = self.argument.filter(|_| self.major == BYTES || self.major == TEXT);
-        length.map_or(0, |length| usize::try_from(length).unwrap_or(usize::MAX))
+        match (self.major, self.argument) {
+            (BYTES | TEXT, Some(length)) => usize::try_from(length).unwrap_or(usize::MAX),
+            _ => 0,
+        }
     }
 }
 
@@ -83,6 +88,8 @@ pub(crate) fn remove_lengths(mut bytes: &[u8], out: &mut Vec<u8>) {
         let length = head.map_or(1, |head| head.length.saturating_add(head.string_length()));
         let (token, rest) = bytes.split_at(length.min(bytes.len()));
         bytes = rest;
+
+        // A tag and the item after it count as one part.
         if *first == CLOSE {
             open.pop();
         } else if let Some(Some(lacking)) = open.last_mut()
@@ -90,6 +97,7 @@ pub(crate) fn remove_lengths(mut bytes: &[u8], out: &mut Vec<u8>) {
         {
             *lacking -= 1;
         }
+
         match head {
             Some(ItemHead { major: LIST, argument, .. }) => {
                 out.push(OPEN_LIST);
@@ -101,6 +109,8 @@ pub(crate) fn remove_lengths(mut bytes: &[u8], out: &mut Vec<u8>) {
             }
             _ => out.extend_from_slice(token),
         }
+
+        // The last part of a collection may also complete those around it.
         while open.pop_if(|lacking| *lacking == Some(0)).is_some() {
             out.push(CLOSE);
         }
@@ -151,13 +161,15 @@ impl<'a> CborItem<'a> {
                 return Some(CborItem { bytes, offset, digest, head });
             }
         };
+
         let mut end = head.length;
         let mut seen = 0;
         let mut sum = 0_u64;
         let mut key = 0;
         while count.map_or(bytes.get(end) != Some(&CLOSE), |count| seen < count) {
             let part = CborItem::scan(&bytes[end..], 0, depth.checked_sub(1)?, progress)?;
-            if head.major == MAP && seen % 2 == 0 {
+            let is_key = head.major == MAP && seen % 2 == 0;
+            if is_key {
                 key = part.digest;
             } else {
                 sum = sum.wrapping_add(mix(key, part.digest));
@@ -165,6 +177,8 @@ impl<'a> CborItem<'a> {
             end += part.bytes.len();
             seen += 1;
         }
+
+        // A collection without a length also has its closing byte.
         let bytes = &bytes[..end + usize::from(count.is_none())];
         let digest = mix(head.major.into(), sum);
         Some(CborItem { bytes, offset, digest, head })
@@ -230,9 +244,10 @@ impl<'a> CborItem<'a> {
 
     /// A key as one step of a path.
     pub(crate) fn to_step(self) -> String {
-        match self.is_text() {
-            true => format!("{:.60}", String::from_utf8_lossy(&self.bytes[self.head.length..])),
-            false => format!("{:.60}", self.to_string()),
+        if self.is_text() {
+            format!("{:.60}", String::from_utf8_lossy(&self.bytes[self.head.length..]))
+        } else {
+            format!("{:.60}", self.to_string())
         }
     }
 }
@@ -245,7 +260,6 @@ impl fmt::Display for CborItem<'_> {
 }
 
 fn like_json(value: &Value) -> String {
-    let field = |(key, value): &(Value, Value)| format!("{}: {}", like_json(key), like_json(value));
     match value {
         Value::Text(text) => format!("{text:?}"),
         Value::Integer(number) => i128::from(*number).to_string(),
@@ -256,7 +270,10 @@ fn like_json(value: &Value) -> String {
             format!("[{}]", Vec::from_iter(items.iter().map(like_json)).join(", "))
         }
         Value::Map(fields) => {
-            format!("{{{}}}", Vec::from_iter(fields.iter().map(field)).join(", "))
+            let fields = fields
+                .iter()
+                .map(|(key, value)| format!("{}: {}", like_json(key), like_json(value)));
+            format!("{{{}}}", Vec::from_iter(fields).join(", "))
         }
         other => format!("{other:?}"),
     }

@@ -66,6 +66,7 @@ impl CborForm {
         if self == CborForm::Readable {
             return self.read_untracked(bytes, progress);
         }
+
         // serde_ignored refuses most keys that are no strings. So does release 5, which must decode this form.
         let (Tracked { value, unknown_fields }, length) = read_compact(bytes, progress)?;
         Ok(Decoded { value, length, unknown_fields })
@@ -117,10 +118,14 @@ fn read_compact<T: DeserializeOwned>(
 ) -> Result<(T, usize), String> {
     // Some types, such as URLs, need their whole text in this buffer. ciborium adds up to 3 bytes.
     let mut short = [0; 512];
-    let scratch = match bytes.len() + 4 <= short.len() {
-        true => &mut short[..],
-        false => &mut vec![0; items::longest_string(bytes, progress) + 4][..],
+    let mut long;
+    let scratch = if bytes.len() + 4 <= short.len() {
+        &mut short[..]
+    } else {
+        long = vec![0; items::longest_string(bytes, progress) + 4];
+        &mut long[..]
     };
+
     let mut rest = Reporting { inner: bytes, progress };
     match ciborium::de::from_reader_with_buffer(&mut rest, scratch) {
         Ok(value) => Ok((value, bytes.len() - rest.inner.len())),
@@ -131,6 +136,7 @@ fn read_compact<T: DeserializeOwned>(
     }
 }
 
+/// A value, and the stored fields that its type has skipped.
 struct Tracked<T> {
     value: T,
     unknown_fields: Vec<String>,

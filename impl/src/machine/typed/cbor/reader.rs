@@ -44,8 +44,11 @@ struct ReadError {
 impl ReadError {
     fn within(self, name: &'static str) -> ReadError {
         let is_of_serde = name.starts_with("serde::") || name.starts_with("serde_core::");
-        let name = Some(name).filter(|name| !is_of_serde && !name.contains("::__"));
-        ReadError { within: self.within.or(name), ..self }
+        let is_generated = name.contains("::__");
+        if self.within.is_some() || is_of_serde || is_generated {
+            return self;
+        }
+        ReadError { within: Some(name), ..self }
     }
 }
 
@@ -82,6 +85,7 @@ impl<'de> ValueReader<'de, '_, '_> {
     fn token(&mut self) -> Read<Token<'de>> {
         self.progress.step();
         let head = ItemHead::read(self.rest).ok_or_else(|| ReadError::custom(TOO_SHORT))?;
+
         let token = match (self.rest[0], head.major, head.argument) {
             (NULL, ..) => Token::Null,
             (FALSE, ..) => Token::Bool(false),
@@ -101,6 +105,7 @@ impl<'de> ValueReader<'de, '_, '_> {
                 let text = str::from_utf8(self.string(head)?);
                 return text.map(Token::Text).map_err(ReadError::custom);
             }
+            // The two tags of long integers, and the three widths of floats (RFC 8949, §3.4.3 and §3.3).
             (0xc2, ..) => return self.number().map(Token::LongUnsigned),
             (0xc3, ..) => return self.number().map(Token::LongNegative),
             (0xf9..=0xfb, ..) => return self.number().map(Token::Float),
@@ -108,6 +113,7 @@ impl<'de> ValueReader<'de, '_, '_> {
                 return Err(ReadError::custom(format!("no value begins with {other:#x}")));
             }
         };
+
         self.depth += usize::from(matches!(token, Token::List | Token::Map));
         self.rest = &self.rest[head.length..];
         Ok(token)
@@ -128,22 +134,17 @@ impl<'de> ValueReader<'de, '_, '_> {
         self.rest.first() == Some(&byte)
     }
 
-    fn is_at_bytes(&self) -> bool {
-        self.rest.first().is_some_and(|first| first >> 5 == BYTES)
-    }
-
     /// Ends a collection. A type must not leave a part of it unread.
     fn close(&mut self) -> Read<()> {
-        let why = match self.rest.split_first() {
+        match self.rest.split_first() {
             Some((&CLOSE, rest)) => {
                 self.rest = rest;
                 self.depth -= 1;
-                return Ok(());
+                Ok(())
             }
-            Some(_) => "the stored value has more parts than its type",
-            None => TOO_SHORT,
-        };
-        Err(ReadError::custom(why))
+            Some(_) => Err(ReadError::custom("the stored value has more parts than its type")),
+            None => Err(ReadError::custom(TOO_SHORT)),
+        }
     }
 
     fn part<S: DeserializeSeed<'de>>(&mut self, seed: S) -> Read<S::Value> {
@@ -184,9 +185,9 @@ impl<'de> Deserializer<'de> for &mut ValueReader<'de, '_, '_> {
     }
 
     fn deserialize_bytes<V: Visitor<'de>>(self, visitor: V) -> Read<V::Value> {
-        match ItemHead::read(self.rest).filter(|_| self.is_at_bytes()) {
-            Some(head) => visitor.visit_borrowed_bytes(self.string(head)?),
-            None => self.deserialize_any(visitor),
+        match ItemHead::read(self.rest) {
+            Some(head) if head.major == BYTES => visitor.visit_borrowed_bytes(self.string(head)?),
+            _ => self.deserialize_any(visitor),
         }
     }
 
@@ -226,7 +227,8 @@ impl<'de> Deserializer<'de> for &mut ValueReader<'de, '_, '_> {
 
     fn deserialize_ignored_any<V: Visitor<'de>>(self, visitor: V) -> Read<V::Value> {
         let item = CborItem::first(self.rest, self.progress);
-        self.rest = &self.rest[item.ok_or_else(|| ReadError::custom(TOO_SHORT))?.bytes.len()..];
+        let item = item.ok_or_else(|| ReadError::custom(TOO_SHORT))?;
+        self.rest = &self.rest[item.bytes.len()..];
         visitor.visit_unit()
     }
 }

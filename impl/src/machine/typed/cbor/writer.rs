@@ -76,6 +76,8 @@ impl TokenWriter<'_> {
             0x1_0000..0x1_0000_0000 => (26, 4),
             _ => (27, 8),
         };
+
+        // The first byte goes right before the digits that are needed.
         let mut head = [0; 9];
         head[1..].copy_from_slice(&argument.to_be_bytes());
         head[8 - following] = major << 5 | first;
@@ -108,8 +110,10 @@ impl TokenWriter<'_> {
         if name.starts_with("@@") {
             self.sink.asked_for_form();
         }
+
         let mut map = self.begin(MAP)?;
-        map.part(name).map(|()| map)
+        map.part(name)?;
+        Ok(map)
     }
 
     fn part<T: Serialize + ?Sized>(&mut self, value: &T) -> Written {
@@ -117,7 +121,9 @@ impl TokenWriter<'_> {
     }
 
     fn finish(self) -> Written {
-        (0..self.open).for_each(|_| self.sink.close());
+        for _ in 0..self.open {
+            self.sink.close();
+        }
         Ok(())
     }
 }
