@@ -18,7 +18,7 @@ use tracing::warn;
 
 use super::State;
 use super::cbor::{CborForm, DecodeProgress, Decoded};
-use super::losses::{false_loss_of_release_6, hidden_losses};
+use super::losses::{Loss, false_loss_of_release_6, hidden_losses};
 use super::round_trip::{Encoded, encode};
 use super::stack::can_decode_here;
 use crate::machine::pending::LONGEST_STAMP;
@@ -67,11 +67,31 @@ pub(crate) fn encode_command<S: State>(command: S::Command) -> Result<Vec<u8>, S
         return Err(format!("its level is {level}, but `State::LEVEL` is only {}", S::LEVEL));
     }
 
+    // No level says that release 6 is gone, so any member may run it.
     let encoded = encode(COMMAND, command, decode_unstamped::<S>)?;
-    if let Encoded::Reordered(bytes) = &encoded {
-        check_for_release_6::<S>(&bytes[COMMAND.compact.len()..])?;
+    let danger = match &encoded {
+        Encoded::Reordered(bytes) | Encoded::Changed { bytes, is_harmless: true, .. } => {
+            false_loss_of_release_6::<S::Command>(&bytes[COMMAND.compact.len()..])
+        }
+        _ => None,
+    };
+    let Some(Loss { part, .. }) = danger else { return for_message(encoded) };
+
+    if matches!(encoded, Encoded::Reordered(_)) {
+        return Err(format!(
+            "`{}`: a text in it changes its order, and release 6 of Quorate could then take {part} for \
+             lost, and stop. Write the text from a `BTreeSet` or a `BTreeMap`",
+            type_name::<S::Command>()
+        ));
     }
-    for_message(encoded)
+
+    // Release 6 accepts this command, so it cannot be refused. But that release suspects nothing in the command as it
+    // decodes, if that one stays the same.
+    let bytes = for_message(encoded)?;
+    match encode(COMMAND, decode_unstamped::<S>(&bytes)?, decode_unstamped::<S>) {
+        Ok(Encoded::Compact(stable)) => Ok(stable),
+        _ => Ok(bytes),
+    }
 }
 
 fn decode_unstamped<S: State>(bytes: &[u8]) -> Result<S::Command, String> {
@@ -79,21 +99,6 @@ fn decode_unstamped<S: State>(bytes: &[u8]) -> Result<S::Command, String> {
         (command, []) => Ok(command),
         _ => Err(TRAILING_BYTES.to_owned()),
     }
-}
-
-/// Release 6 refuses nearly all commands whose texts change their order. Any member may run it, and must not stop now.
-fn check_for_release_6<S: State>(cbor: &[u8]) -> Result<(), String> {
-    if !can_decode_here(cbor) {
-        return off_runtime(|| check_for_release_6::<S>(cbor));
-    }
-
-    let Some(loss) = false_loss_of_release_6::<S::Command>(cbor) else { return Ok(()) };
-    Err(format!(
-        "`{}`: a text in it changes its order, and release 6 of Quorate could then take {} for lost, and \
-         stop. Write the text from a `BTreeSet` or a `BTreeMap`",
-        type_name::<S::Command>(),
-        loss.part
-    ))
 }
 
 /// Also returns the stamp. Refuses to lose any part of the command, because other nodes may act on that part.

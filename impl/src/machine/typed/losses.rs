@@ -15,6 +15,8 @@ use super::cbor::items::{CLOSE, CborItem, OPEN_LIST, mix};
 use super::cbor::{CborForm, DecodeProgress, Decoded, MOST_NAMES, begins_with_compact, last_step};
 use super::difference::{Difference, Part, PartKind, PathStep, for_each_part};
 use super::fingerprint::{ByteSum, Fingerprint};
+use super::stack::can_decode_here;
+use crate::runtime::host::off_runtime;
 
 /// `[[true], {"?": 1}, "?"]`, which only a type for any value accepts.
 const ODD_VALUE: &[u8] = b"\x9f\x9f\xf5\xff\xbf\x61?\x01\xff\x61?\xff";
@@ -79,13 +81,17 @@ pub(super) fn hidden_losses<T: Serialize + DeserializeOwned>(
     probe(suspects, form, stored.bytes, decoded, progress)
 }
 
-/// A part of the compact bytes that release 6 could take for lost, once a text among them has another order.
+/// A part of the compact bytes that release 6 could take for lost, if the value does not come back unchanged.
 ///
 /// That release pairs the elements of a list by their position. So in a hash set, it may suspect any part, and it
 /// stops at one that the type does not read, such as the variant with `other` itself.
 pub(super) fn false_loss_of_release_6<T: Serialize + DeserializeOwned>(
     stored: &[u8],
 ) -> Option<Loss> {
+    if !can_decode_here(stored) {
+        return off_runtime(|| false_loss_of_release_6::<T>(stored));
+    }
+
     let progress = &DecodeProgress::default();
     let decoded = CborForm::Compact.read::<T>(stored, progress).ok()?;
     let item = CborItem::first(stored, progress)?;

@@ -47,6 +47,16 @@ enum New {
     },
 }
 
+#[derive(Clone, PartialEq, Eq, Hash, Debug, Serialize, Deserialize)]
+#[serde(from = "String")]
+struct Lowercase(String);
+
+impl From<String> for Lowercase {
+    fn from(text: String) -> Lowercase {
+        Lowercase(text.to_lowercase())
+    }
+}
+
 fn apply<S: State>(machine: &mut TypedMachine<S>, bytes: &[u8]) -> Result<Response, String> {
     Ok(machine.apply_or_stop(&[Command { id: EntryId::ZERO, bytes }])?.remove(0))
 }
@@ -182,14 +192,6 @@ fn a_readable_snapshot_may_lose_a_field_only_if_its_writer_has_another_level() -
 #[test]
 fn a_flattened_value_that_release_5_accepted_is_refused_only_as_a_command_that_loses_data() {
     #[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]
-    #[serde(from = "String")]
-    struct Lowercase(String);
-    impl From<String> for Lowercase {
-        fn from(text: String) -> Lowercase {
-            Lowercase(text.to_lowercase())
-        }
-    }
-    #[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]
     struct Flat {
         name: Lowercase,
         limit: Option<Option<u8>>,
@@ -200,6 +202,29 @@ fn a_flattened_value_that_release_5_accepted_is_refused_only_as_a_command_that_l
     assert_eq!(round_trip(flat("A", None)), Ok(flat("a", None)));
     assert!(round_trip(flat("a", Some(None))).is_err_and(|why| why.contains("becomes `None`")));
     assert!(encode_state::<Latest<_>>(Latest(vec![flat("a", Some(None))])).is_ok());
+}
+
+/// Release 6 stops at `Unknown` in a hash set, unless the whole command comes back unchanged.
+#[test]
+fn a_changing_command_is_logged_as_it_decodes_only_if_release_6_could_stop() -> Result<(), String> {
+    #[derive(Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
+    enum Kind {
+        Known,
+        #[serde(other)]
+        Unknown,
+    }
+    #[derive(Clone, Serialize, Deserialize)]
+    struct Flat {
+        #[serde(flatten)]
+        jobs: BTreeMap<String, HashSet<(Lowercase, Kind)>>,
+    }
+    for (kind, logged) in [(Kind::Known, b"NAME"), (Kind::Unknown, b"name")] {
+        let jobs = [(Lowercase("NAME".into()), kind), (Lowercase("b".into()), Kind::Known)];
+        let command = Flat { jobs: [("jobs".to_owned(), jobs.into())].into() };
+        let bytes = encode_command::<Latest<Flat>>(command)?;
+        assert!(bytes.windows(4).any(|text| text == logged));
+    }
+    Ok(())
 }
 
 #[test]
