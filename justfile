@@ -97,6 +97,7 @@ fuzz:
     cargo +nightly fuzz run recovery -- -max_total_time=60 -len_control=0 -max_len=60
     cargo +nightly fuzz run requests -- -max_total_time=60
     cargo +nightly fuzz run backup -- -max_total_time=60
+    cargo +nightly fuzz run typed -- -max_total_time=60
 
 # Undefined behaviour in what reads bytes and in what threads share (nightly, with miri): some minutes
 [group('more tests')]
