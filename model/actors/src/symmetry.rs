@@ -1,4 +1,4 @@
-//! A reduction: states that differ only in the names of like servers count as one.
+//! A reduction: states that differ only in the names of servers count as one.
 //!
 //! Stateright only hashes a state's representative, and goes on from the state itself. So each run
 //! is a real one. The reduction trusts that no rule prefers a server for its name. Walks do not use it.

@@ -45,6 +45,6 @@ committed entry that they remember of that node. A *twin* is a second process wi
 | whether a command is a repetition; forwarding to the leader; when the pieces of a long command are dropped | `machine/sessions`, `transport/forward`, `client/abandoned.rs` |
 | whether a log ends in a torn write or is damaged; whether a durable store fits its log | `disk`, `machine/durable.rs` |
 
-The key-value server's clock, its validation of scripts and `quorate may-stop` are only tested too. Two further choices have small exhaustive searches of their own:
+The key-value server's clock, its validation of scripts, its check before it removes the leader, and `quorate may-stop` are only tested too. Two further choices have small exhaustive searches of their own:
 the [first state](impl/src/peers/first_state/model.rs) of founders with durable state machines, and the [node that Sentinel names](server/src/admin/master_choice.rs).
 ";

@@ -8,7 +8,7 @@ const WIDTH: usize = 80;
 const SEARCHES: &str = "Unless a scenario says otherwise, every server may campaign and send, any \
 message may be lost or delayed, and there are no commands. A node accepts all these settings. The \
 searches have no snapshots or slow disks. Their only reads are those that a leader answers under its \
-lease. States that differ only in the names of like servers count once.";
+lease. States that differ only in the names of servers count once.";
 
 const LEGEND: &str = "\
 holds: true in every state, and a witness shows that it was at stake.
