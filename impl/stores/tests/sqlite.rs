@@ -106,6 +106,11 @@ fn the_founders_and_the_export_of_release_5_open_with_each_row_once() {
     opens_with_each_row_once("9a7c06b1");
 }
 
+#[test]
+fn the_founders_and_the_export_of_release_6_open_with_each_row_once() {
+    opens_with_each_row_once("677f00a5");
+}
+
 /// `impl/tests/samples/README.md` describes the sample.
 fn opens_with_each_row_once(release: &str) {
     let folder = tempfile::tempdir().expect("a temporary directory can be created");
@@ -118,6 +123,26 @@ fn opens_with_each_row_once(release: &str) {
 
     let begin = format!("from={}", folder.path().join("export").display());
     assert_eq!(Process::begin(&folder.path().join("new"), &begin, 0, &[0]).list(), listed(2));
+}
+
+#[test]
+#[ignore = "writes the sample of a new release: see impl/tests/samples/README.md"]
+fn write_sample() {
+    let folder = tempfile::tempdir().expect("a temporary directory can be created");
+    let (_block, ports) = free_ports();
+    let mut nodes = [0, 1, 2].map(|id| Process::start(folder.path(), id, &ports[..3]));
+    for number in 1..=4 {
+        assert_eq!(nodes[0].ask(&format!("add {number}")), format!("note {number}"));
+        if number == 2 {
+            let answer =
+                nodes[0].ask(&format!("export {}", folder.path().join("export").display()));
+            assert!(answer.starts_with("exported"), "{answer}");
+        }
+    }
+    drop(nodes);
+
+    let sample = std::env::var("QUORATE_SAMPLE").expect("QUORATE_SAMPLE names the archive");
+    crate::durable::tar(folder.path(), &["-czf", &sample, "0", "1", "2", "export"]);
 }
 
 #[test]
