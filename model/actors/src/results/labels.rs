@@ -40,7 +40,7 @@ fn describe_timer(id: NodeId, timer: Timer) -> String {
             )
         }
         Timer::Crash => format!("{id:?} crashes and restarts"),
-        Timer::SendOne(peer) => format!("{id:?} sends at most one entry to {peer:?}"),
+        Timer::SendOne(peer) => format!("{id:?} sends to {peer:?}, with room for one entry"),
         Timer::SendTwice(peer) => format!("{id:?} sends two copies to {peer:?}"),
         Timer::Sync => format!("{id:?}'s disk finishes a write"),
         Timer::Write => format!("{id:?} gets a command"),

@@ -180,7 +180,8 @@ fn reads(change: &Change, news: &mut Vec<String>) {
         && new.past.stale_read != old.past.stale_read
         && news.len() == known
     {
-        news.push(format!("answers read r{seen} from entry {answer}"));
+        let haste = if new.node.is_leader() { " at once, without a new round" } else { "" };
+        news.push(format!("answers read r{seen} from entry {answer}{haste}"));
     }
 }
 
