@@ -215,7 +215,9 @@ fn overtaken(run: &Steps) -> Option<String> {
 
 fn end_of_promise(run: &Steps, voter: NodeId) -> String {
     let step = since(run, &|state| promise(server(state, voter)).is_none());
-    if step == 0 || step == run.len() {
+    if step == 0 {
+        format!("{voter:?} never gave")
+    } else if step == run.len() {
         format!("{voter:?} set aside for its vote, as only a handover allows")
     } else if fires(run, step, voter, Timer::Clock) {
         let now = server(&run[step].0, voter).now;
