@@ -59,7 +59,7 @@ impl From<NestedJson> for String {
     }
 }
 
-#[derive(Clone, PartialEq, Eq, Hash, Debug, Serialize, Deserialize)]
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Serialize, Deserialize)]
 #[serde(from = "String")]
 struct Lowercase(String);
 
@@ -100,6 +100,8 @@ enum Change {
         tags: Tags,
         kind: Kind,
     },
+    Tuple(Tags, Kind),
+    Listed(Tags, Vec<Kind>, HashMap<u8, u8>),
     Json(NestedJson),
     Tagged(HashSet<(Tags, Kind)>),
     Jobs(HashSet<Job>),
@@ -124,10 +126,10 @@ where
     (0..nodes).filter(stops).count()
 }
 
-fn flat() -> Change {
+fn flat(tags: Tags) -> Change {
     let job = |name: &str, kind| Job { name: Lowercase(name.to_owned()), kind, rank: 0 };
     let jobs = [job("A", Kind::Wash), job("B", Kind::Dry), job("C", Kind::Unknown)];
-    Change::Flat { tags: tags(1), jobs: jobs.into(), rest: BTreeMap::new() }
+    Change::Flat { tags, jobs: jobs.into(), rest: BTreeMap::new() }
 }
 
 /// The third member is silent, so only the form of release 5 can be written.
@@ -138,6 +140,8 @@ async fn a_hash_order_inside_a_text_refuses_no_write() -> Outcome {
     for _ in 0..20 {
         let changes = [
             Change::Tag { tags: tags(4), kind: Kind::Unknown },
+            Change::Tuple(tags(4), Kind::Unknown),
+            Change::Listed(tags(4), vec![Kind::Unknown, Kind::Dry], [(1, 1), (2, 2)].into()),
             Change::Json(NestedJson((0..4).map(|key| (key, key)).collect())),
             Change::Tagged([(tags(2), Kind::Wash), (tags(3), Kind::Dry)].into()),
             Change::Flat { tags: tags(2), jobs: HashSet::new(), rest: BTreeMap::new() },
@@ -155,20 +159,71 @@ async fn a_hash_order_inside_a_text_refuses_no_write() -> Outcome {
 #[tokio::test(start_paused = true)]
 async fn a_command_that_could_stop_release_6_is_refused() {
     let node = Replica::<Latest<Change>>::in_memory(1).remove(0);
-    let change = Change::Tagged([(tags(20), Kind::Unknown), (tags(2), Kind::Dry)].into());
-    let refused = node.write(change).await;
+    let tagged = Change::Tagged([(tags(20), Kind::Unknown), (tags(2), Kind::Dry)].into());
     let names_both = |why: &str| why.contains("release 6") && why.contains("Unknown");
-    assert!(
-        matches!(&refused, Err(ReplicaError::BadCommand(why)) if names_both(why)),
-        "{refused:?}"
-    );
+    for change in [tagged, flat(tags(20))] {
+        let refused = node.write(change).await;
+        assert!(
+            matches!(&refused, Err(ReplicaError::BadCommand(why)) if names_both(why)),
+            "{refused:?}"
+        );
+    }
+}
+
+/// Release 6 pairs changed keys by their position. It would compare `Unknown` with `Wash`, and stop.
+#[tokio::test]
+async fn a_command_whose_keys_change_is_logged_as_it_decodes() -> Outcome {
+    #[derive(Clone, Serialize, Deserialize)]
+    struct Sorted {
+        tags: Tags,
+        kinds: BTreeMap<Lowercase, Kind>,
+        #[serde(flatten)]
+        rest: BTreeMap<String, u8>,
+    }
+    let hosts = Hosts::new();
+    let (_first, writer) = hosts.start::<Latest<Sorted>>(0);
+    let (_second, reader) = hosts.start::<Latest<Value>>(1);
+
+    for count in [1, 20] {
+        let kinds = [("B", Kind::Unknown), ("aX", Kind::Wash)];
+        let kinds = kinds.map(|(key, kind)| (Lowercase(key.to_owned()), kind)).into();
+        writer.write(Sorted { tags: tags(count), kinds, rest: BTreeMap::new() }).await?;
+
+        let logged = reader.read(|it| it.value.clone()).await?.unwrap_or_default();
+        assert_eq!(logged["kinds"], json!({"ax": "Wash", "b": "Unknown"}), "{count} tags");
+    }
+    Ok(())
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_command_that_changes_at_each_decoding_changes_only_once() -> Outcome {
+    #[derive(Clone, Serialize, Deserialize)]
+    #[serde(from = "u8")]
+    struct Hops(u8);
+    impl From<u8> for Hops {
+        fn from(hops: u8) -> Hops {
+            Hops(hops + 1)
+        }
+    }
+    #[derive(Clone, Serialize, Deserialize)]
+    struct Routed {
+        hops: Hops,
+        #[serde(flatten)]
+        kinds: BTreeMap<String, Vec<Kind>>,
+    }
+    let node = Replica::<Latest<Routed>>::in_memory(1).remove(0);
+
+    let kinds = [("kinds".to_owned(), vec![Kind::Unknown, Kind::Dry])].into();
+    node.write(Routed { hops: Hops(0), kinds }).await?;
+    assert_eq!(node.read(|it| it.value.as_ref().map(|it| it.hops.0)).await?, Some(1));
+    Ok(())
 }
 
 #[tokio::test(start_paused = true)]
 async fn an_accepted_write_stops_no_node_of_the_same_version() -> Outcome {
     let nodes = Replica::<Latest<Change>>::in_memory(3);
     for _ in 0..NODES {
-        nodes[0].write(flat()).await?;
+        nodes[0].write(flat(tags(1))).await?;
     }
     for node in &nodes {
         assert!(node.read(|it| it.value.is_some()).await?);
@@ -221,4 +276,80 @@ fn the_size_of_a_command_hides_no_loss() {
             ["Unknown", "Fold"].map(|it| stops::<Change>(1, &command(padding, count, it)));
         assert_eq!(verdicts, [0, 1], "{padding} bytes and {count} jobs");
     }
+}
+
+/// Each step of the next version has a further field.
+#[derive(Clone, Serialize, Deserialize)]
+struct RankedStep {
+    #[serde(flatten)]
+    step: Step,
+    #[serde(default)]
+    rank: u8,
+}
+
+#[test]
+fn equal_parts_that_come_back_hide_no_loss() {
+    let say = json!({"type": "Say", "what": "Fold"});
+    let endings = [
+        (json!({"type": "Rest"}), 0),
+        (json!({"type": "Rest", "what": "x"}), 1),
+        (json!({"type": "Rest", "what": "Fold"}), 1),
+        (json!({"type": "Do", "what": "Fold"}), 1),
+    ];
+    for (padding, count) in [(0, 20), (1 << 20, 20), (0, 1_100)] {
+        for (last, expected) in &endings {
+            let steps = [vec![&say; count], vec![last]].concat();
+            let command = json!(["a".repeat(padding), steps]);
+            let verdicts = [
+                stops::<(String, Vec<Step>)>(1, &command),
+                stops::<(String, Vec<RankedStep>)>(1, &command),
+            ];
+            assert_eq!(verdicts, [*expected; 2], "{padding} bytes, {count} steps and {last}");
+        }
+    }
+}
+
+#[test]
+fn texts_in_another_order_hide_no_loss() {
+    let command = |last| {
+        let kind = |number| if number == 32 { last } else { "Wash" };
+        let entry = |number| json!([format!("a{number},b{number}"), kind(number)]);
+        json!(["a".repeat(1 << 20), Vec::from_iter((1..=32).map(entry))])
+    };
+    let stops_at = |last| stops::<(String, Vec<(Tags, Kind)>)>(12, &command(last));
+    assert_eq!(["Unknown", "Fold"].map(stops_at), [0, 12]);
+}
+
+#[test]
+fn a_default_in_another_variant_hides_no_lost_field() {
+    /// The earlier version had `retries` in `Say`.
+    #[derive(Clone, Serialize, Deserialize)]
+    #[serde(tag = "type")]
+    enum Moved {
+        Say {},
+        Do {
+            #[serde(default)]
+            retries: u8,
+        },
+    }
+    let say = json!({"type": "Say", "retries": 0});
+    let act = json!({"type": "Do"});
+    let commands = [json!([say, act]), json!([act, act, say]), json!([{"type": "Say"}, act])];
+    assert_eq!(commands.map(|it| stops::<Vec<Moved>>(1, &it)), [1, 1, 0]);
+}
+
+#[test]
+fn a_field_that_is_only_written_is_no_loss_beside_a_new_field() {
+    #[derive(Clone, Serialize, Deserialize)]
+    #[serde(tag = "type")]
+    enum Grown {
+        Say {
+            #[serde(skip_deserializing)]
+            format: u8,
+            #[serde(default)]
+            rank: u8,
+        },
+    }
+    let say = json!({"type": "Say", "format": 0});
+    assert_eq!(stops::<Vec<Grown>>(1, &json!([say, say])), 0);
 }

@@ -18,6 +18,7 @@ use tracing::warn;
 
 use super::State;
 use super::cbor::{CborForm, DecodeProgress, Decoded};
+use super::fingerprint::unordered_digest;
 use super::losses::{Loss, false_loss_of_release_6, hidden_losses};
 use super::round_trip::{Encoded, encode};
 use super::stack::can_decode_here;
@@ -68,29 +69,40 @@ pub(crate) fn encode_command<S: State>(command: S::Command) -> Result<Vec<u8>, S
     }
 
     // No level says that release 6 is gone, so any member may run it.
-    let encoded = encode(COMMAND, command, decode_unstamped::<S>)?;
-    let danger = match &encoded {
-        Encoded::Reordered(bytes) | Encoded::Changed { bytes, is_harmless: true, .. } => {
-            false_loss_of_release_6::<S::Command>(&bytes[COMMAND.compact.len()..])
-        }
-        _ => None,
-    };
-    let Some(Loss { part, .. }) = danger else { return for_message(encoded) };
-
-    if matches!(encoded, Encoded::Reordered(_)) {
-        return Err(format!(
-            "`{}`: a text in it changes its order, and release 6 of Quorate could then take {part} for \
-             lost, and stop. Write the text from a `BTreeSet` or a `BTreeMap`",
-            type_name::<S::Command>()
-        ));
+    match encode(COMMAND, command, decode_unstamped::<S>)? {
+        Encoded::Reordered(bytes) => check_for_release_6::<S>(bytes),
+        changed @ Encoded::Changed { .. } => log_as_decoded::<S>(for_message(changed)?),
+        unchanged => for_message(unchanged),
     }
+}
 
-    // Release 6 accepts this command, so it cannot be refused. But that release suspects nothing in the command as it
-    // decodes, if that one stays the same.
-    let bytes = for_message(encoded)?;
-    match encode(COMMAND, decode_unstamped::<S>(&bytes)?, decode_unstamped::<S>) {
-        Ok(Encoded::Compact(stable)) => Ok(stable),
-        _ => Ok(bytes),
+/// Release 6 can take a change for a loss, but it suspects nothing in a command that comes back unchanged.
+fn log_as_decoded<S: State>(bytes: Vec<u8>) -> Result<Vec<u8>, String> {
+    let once = match encode_again::<S>(&bytes) {
+        Ok(Encoded::Compact(stable)) => return Ok(stable),
+        Ok(Encoded::Changed { bytes, is_harmless: true, .. }) => bytes,
+        _ => return check_for_release_6::<S>(bytes),
+    };
+
+    // If each decoding changes more than an order, the new bytes would give the nodes another value.
+    let twice = encode_again::<S>(&once).and_then(for_message);
+    let is_settled = twice.is_ok_and(|twice| unordered_digest(&twice) == unordered_digest(&once));
+    check_for_release_6::<S>(if is_settled { once } else { bytes })
+}
+
+fn encode_again<S: State>(bytes: &[u8]) -> Result<Encoded, String> {
+    encode(COMMAND, decode_unstamped::<S>(bytes)?, decode_unstamped::<S>)
+}
+
+/// Takes a compact command that does not come back unchanged, and refuses it if release 6 could stop at it.
+fn check_for_release_6<S: State>(bytes: Vec<u8>) -> Result<Vec<u8>, String> {
+    match false_loss_of_release_6::<S::Command>(&bytes[COMMAND.compact.len()..]) {
+        None => Ok(bytes),
+        Some(Loss { part, .. }) => Err(format!(
+            "`{}`: it changes at each decoding, and release 6 of Quorate could then take {part} for lost, \
+             and stop. Use a `BTreeSet` in place of each hash set",
+            type_name::<S::Command>()
+        )),
     }
 }
 

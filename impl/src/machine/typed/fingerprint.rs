@@ -21,6 +21,8 @@ pub(crate) struct Fingerprint {
     pub(crate) ordered: u64,
     /// Whether the value has such a type.
     pub(super) has_hash_order: bool,
+    /// Whether such a type is stored as a list.
+    pub(super) has_hash_set: bool,
     /// A sum over all keys and scalars, in which a text that is no key counts only by its length.
     pub(super) outline: u64,
     /// How often a `Some` has a content that is stored like `None`, and the type of the first.
@@ -158,6 +160,7 @@ impl TokenSink for TokenHasher<'_, '_> {
         let is_hashed = outermost.contains("Hash") || outermost.contains("::hash");
 
         self.found.has_hash_order |= is_hashed;
+        self.found.has_hash_set |= is_hashed && !is_map;
         self.found.length += 2;
         self.somes = 0;
 
@@ -184,7 +187,7 @@ impl TokenSink for TokenHasher<'_, '_> {
 }
 
 /// Is the same for each order of the bytes.
-fn unordered_digest(text: &[u8]) -> u64 {
+pub(super) fn unordered_digest(text: &[u8]) -> u64 {
     static DIGESTS: LazyLock<[u64; 256]> =
         LazyLock::new(|| std::array::from_fn(|byte| mix(0, byte as u64)));
     let digests = &*DIGESTS;
@@ -193,7 +196,7 @@ fn unordered_digest(text: &[u8]) -> u64 {
     for byte in text {
         sum = sum.wrapping_add(digests[usize::from(*byte)]);
     }
-    sum
+    mix(TEXT.into(), sum)
 }
 
 /// Release 5 compares values only by this sum of a compact format. The sum tells some types of numbers apart

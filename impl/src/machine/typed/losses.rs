@@ -13,7 +13,7 @@ use serde::de::DeserializeOwned;
 
 use super::cbor::items::{CLOSE, CborItem, OPEN_LIST, mix};
 use super::cbor::{CborForm, DecodeProgress, Decoded, MOST_NAMES, begins_with_compact, last_step};
-use super::difference::{Difference, Part, PartKind, PathStep, for_each_part};
+use super::difference::{Difference, Part, PartKind, PathStep};
 use super::fingerprint::{ByteSum, Fingerprint};
 use super::stack::can_decode_here;
 use crate::runtime::host::off_runtime;
@@ -94,8 +94,11 @@ pub(super) fn false_loss_of_release_6<T: Serialize + DeserializeOwned>(
 
     let progress = &DecodeProgress::default();
     let decoded = CborForm::Compact.read::<T>(stored, progress).ok()?;
-    let item = CborItem::first(stored, progress)?;
+    if !Fingerprint::of(&decoded.value, progress).ok()?.has_hash_set {
+        return None;
+    }
 
+    let item = CborItem::first(stored, progress)?;
     let is_suspect = |part: &Part<'_, '_>| part.scope.is_among_elements;
     let suspects = find_suspects(item, &Difference::default(), progress, &is_suspect);
     probe(suspects, CborForm::Compact, stored, &decoded, progress).pop()
@@ -121,26 +124,23 @@ fn find_suspects(
     let mut fields = SuspectList::default();
     let mut others = SuspectList::default();
 
-    for_each_part(stored, progress, &mut |part| {
+    difference.for_each_part(stored, progress, &mut |part| {
         if !is_suspect(&part) {
             return;
         }
 
         let mut place = part.scope.place;
         let (list, variety) = match part.kind {
-            PartKind::Key { shape, .. } => {
-                (&mut fields, mix(part.mark(), shape ^ u64::from(part.item.is_null())))
-            }
-            PartKind::Scalar if !part.item.is_null() => (&mut others, part.mark()),
+            PartKind::Key { shape, .. } => (&mut fields, shape ^ u64::from(part.item.is_null())),
+            PartKind::Scalar if !part.item.is_null() => (&mut others, part.item.digest),
             PartKind::Length { is_whole: true, .. } => {
                 // The few lists with a repeated element must not wait behind all others of their length.
                 place = mix(place, repeated_element(part.item, progress).is_some().into());
-                (&mut others, mix(part.mark(), part.item.digest))
+                (&mut others, part.item.digest)
             }
             _ => return,
         };
-        // One probe serves for equal parts. But if some of them have come back, any other may be the lost one.
-        let variety = if difference.keeps_some(&part) { part.item.offset as u64 } else { variety };
+        let variety = mix(variety, difference.probe_group(&part));
 
         if list.admit(variety, place, first_suspects) {
             list.suspects.push(Suspect::of(&part, &difference.new_floats, progress));

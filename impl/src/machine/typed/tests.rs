@@ -206,7 +206,7 @@ fn a_flattened_value_that_release_5_accepted_is_refused_only_as_a_command_that_l
 
 /// Release 6 stops at `Unknown` in a hash set, unless the whole command comes back unchanged.
 #[test]
-fn a_changing_command_is_logged_as_it_decodes_only_if_release_6_could_stop() -> Result<(), String> {
+fn a_changing_command_is_logged_as_it_decodes() -> Result<(), String> {
     #[derive(Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
     enum Kind {
         Known,
@@ -218,11 +218,11 @@ fn a_changing_command_is_logged_as_it_decodes_only_if_release_6_could_stop() -> 
         #[serde(flatten)]
         jobs: BTreeMap<String, HashSet<(Lowercase, Kind)>>,
     }
-    for (kind, logged) in [(Kind::Known, b"NAME"), (Kind::Unknown, b"name")] {
+    for kind in [Kind::Known, Kind::Unknown] {
         let jobs = [(Lowercase("NAME".into()), kind), (Lowercase("b".into()), Kind::Known)];
         let command = Flat { jobs: [("jobs".to_owned(), jobs.into())].into() };
         let bytes = encode_command::<Latest<Flat>>(command)?;
-        assert!(bytes.windows(4).any(|text| text == logged));
+        assert!(bytes.windows(4).any(|text| text == b"name"));
     }
     Ok(())
 }

@@ -196,6 +196,11 @@ impl<'a> CborItem<'a> {
         self.head.major == TEXT
     }
 
+    /// The bytes of a text.
+    pub(crate) fn to_text(self) -> Option<&'a [u8]> {
+        if self.is_text() { Some(&self.bytes[self.head.length..]) } else { None }
+    }
+
     pub(crate) fn to_integer(self) -> Option<i128> {
         match self.head.major {
             UNSIGNED => self.head.argument.map(i128::from),
@@ -244,8 +249,8 @@ impl<'a> CborItem<'a> {
 
     /// A key as one step of a path.
     pub(crate) fn to_step(self) -> String {
-        if self.is_text() {
-            format!("{:.60}", String::from_utf8_lossy(&self.bytes[self.head.length..]))
+        if let Some(text) = self.to_text() {
+            format!("{:.60}", String::from_utf8_lossy(text))
         } else {
             format!("{:.60}", self.to_string())
         }
