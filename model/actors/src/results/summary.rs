@@ -52,17 +52,19 @@ fn answer(property: &str, all: &[Outcome], searches: &[&Outcome], walks: &[&Outc
     wrapped(&line, &" ".repeat(name.len()))
 }
 
-/// Names these searches. If that needs too much room, it names the other ones.
+/// Names these searches. If that needs too much room, it names the other ones, or drops the spaces.
 fn places(chosen: &[&Outcome], all: &[&Outcome], room: usize) -> String {
     let is_chosen = |it: &&Outcome| chosen.iter().any(|chosen| std::ptr::eq(*chosen, *it));
     let others = Vec::from_iter(all.iter().copied().filter(|it| !is_chosen(it)));
 
-    if names(chosen).len() <= room || others.len() >= chosen.len() {
+    if names(chosen).len() <= room {
         names(chosen)
     } else if others.is_empty() {
         "all searches".to_owned()
-    } else {
+    } else if others.len() < chosen.len() {
         format!("all but {}", names(&others))
+    } else {
+        names(chosen).replace(", ", ",")
     }
 }
 
