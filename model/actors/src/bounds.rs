@@ -46,8 +46,7 @@ pub struct Scenario {
     pub duplicates: bool,
     /// How many steps random walks take, if no search could visit every state.
     pub steps: usize,
-    // The rest limits behaviour, and not numbers. Of the default scenarios, only those with five
-    // servers do that.
+    // The rest limits behaviour, and not numbers. Of the default scenarios, only `replace` does that.
     /// The servers that may campaign.
     pub rivals: Group,
     /// The last term whose leader may send entries and heartbeats.

@@ -36,6 +36,7 @@ pub enum Bug {
 pub const BUGS: &[(Bug, &str, &[&str])] = &[
     (Bug::NoJointConsensus, "five", &["ElectionSafety", "QuorumIntersection"]),
     (Bug::NoJointConsensus, "remove", &["LeaseExclusive", "StateMachineSafety", "NoFatalError"]),
+    (Bug::NoJointConsensus, "replace", &["ElectionSafety", "QuorumIntersection"]),
     (Bug::NoPreVote, "lease", &["NonDisruption"]),
     (Bug::LongLease, "lease", &["LeaseExclusive", "NoStaleRead"]),
     (Bug::ForgetsPromise, "lease", &["LeaseExclusive", "NonDisruption"]),

@@ -9,14 +9,15 @@ pub(crate) const START: Instant = Instant(10);
 const THREE: Group = Group::first(3);
 
 /// What the program and the tests search by default.
-pub const SCENARIOS: [Scenario; 11] =
-    [ELECT, OVERTAKE, BLACKOUT, COMMAND, LEASE, THIRD, LEAVE, REMOVE, TWICE, FIVE, REPLACE];
+pub const SCENARIOS: [Scenario; 10] =
+    [ELECT, OVERTAKE, BLACKOUT, COMMAND, LEASE, THIRD, LEAVE, REMOVE, TWICE, REPLACE];
 
 /// What they sample by default.
 pub const WALKS: [Scenario; 4] = [WALK3, WALK5, RACE3, RACE5];
 
 /// These run only by name, in seconds.
-pub const SMALL: [Scenario; 3] = [
+pub const SMALL: [Scenario; 4] = [
+    FIVE,
     Scenario { name: "votes", ..ELECT },
     RESTART,
     // A vote can arrive a term late.
@@ -81,6 +82,7 @@ const ELECT: Scenario = Scenario {
 const OVERTAKE: Scenario = Scenario {
     name: "overtake",
     witnesses: &["RivalInLeadersTerm"],
+    candidates: 2,
     crashes: Some(0),
     in_flight: 2,
     ..ELECT
@@ -100,6 +102,7 @@ const BLACKOUT: Scenario = Scenario {
 const COMMAND: Scenario = Scenario {
     name: "command",
     witnesses: &["CommandCommitted", "RivalLacksCommit", "LogsConflict"],
+    candidates: 1,
     crashes: Some(0),
     commands: Some(1),
     ..BLACKOUT

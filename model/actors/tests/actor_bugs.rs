@@ -155,13 +155,14 @@ fn a_node_accepts_the_settings_of_every_scenario() {
 #[test]
 fn every_property_is_put_to_the_test() {
     let properties = model(SCENARIOS[0], Bug::None).properties;
-    let broken = Vec::from_iter(BUGS.iter().flat_map(|(_, _, broken)| *broken));
+    let rows = BUGS.iter().filter(|(_, name, _)| SCENARIOS.iter().any(|it| it.name == *name));
+    let broken = Vec::from_iter(rows.flat_map(|(_, _, broken)| *broken));
     let needed = Vec::from_iter(SCENARIOS.iter().flat_map(|scenario| scenario.witnesses));
 
     for property in &properties {
         let name = &property.name;
         if property.expectation == Expectation::Always {
-            assert!(broken.contains(&name), "no bug breaks {name}: add it to a row of BUGS");
+            assert!(broken.contains(&name), "add {name} to a row of BUGS with a default scenario");
             assert!(STAKES.iter().any(|it| it.0 == *name), "{name} has no witness in STAKES");
         } else {
             assert!(needed.contains(&name), "no default scenario has {name} among its witnesses");

@@ -57,12 +57,7 @@ mod is_safe_in_every_state {
     }
 
     #[test]
-    fn five_three_voters_become_five_by_joint_consensus() {
-        check("five");
-    }
-
-    #[test]
-    fn replace_two_learners_replace_two_voters() {
+    fn replace_two_learners_replace_two_voters_by_joint_consensus() {
         check("replace");
     }
 }

@@ -6,7 +6,7 @@ use super::bounds::{changed_bounds, start_of};
 use super::summary::summary;
 use super::text::{grouped, wrapped};
 use super::{Outcome, Run, Verdict, describe, news};
-use crate::{BUGS, Bug, STAKES, Scenario};
+use crate::{BUGS, Bug, SCENARIOS, STAKES, Scenario};
 
 /// The seed of the walks, unless the user chooses another.
 pub const DEFAULT_SEED: u64 = 1;
@@ -126,8 +126,7 @@ impl Report<'_> {
 
         let is_vacuous = |(name, _): &(&str, &str)| self.all_say(name, Verdict::Vacuous);
         if let Some(name) = self.wanted_with(Verdict::Vacuous) {
-            let row = BUGS.iter().find(|(_, _, broken)| broken.contains(&name));
-            let (_, scenario, _) = row.expect("a test demands a bug for each property");
+            let scenario = scenario_that_tests(name);
             let caveat =
                 format!("But {name} was never at stake here. The scenario {scenario} tests it:");
             format!("{passed}\n{}\n{PROGRAM} {scenario} {name}", wrapped(&caveat, ""))
@@ -173,6 +172,14 @@ impl Report<'_> {
         words.push(property.to_owned());
         words.join(" ")
     }
+}
+
+/// A default scenario in which a planted bug breaks this property.
+fn scenario_that_tests(property: &str) -> &'static str {
+    let rows = BUGS.iter().filter(|(_, _, broken)| broken.contains(&property));
+    let mut names = rows.map(|(_, name, _)| *name);
+    let name = names.find(|name| SCENARIOS.iter().any(|it| it.name == *name));
+    name.expect("a test demands such a bug for each property")
 }
 
 /// Three paragraphs: the steps, the servers after the last step, and the cause.

@@ -52,19 +52,17 @@ fn answer(property: &str, all: &[Outcome], searches: &[&Outcome], walks: &[&Outc
     wrapped(&line, &" ".repeat(name.len()))
 }
 
-/// Names these searches. If that needs too much room, it names the other ones, or drops the spaces.
+/// Names these searches. If that needs too much room, it names the other ones.
 fn places(chosen: &[&Outcome], all: &[&Outcome], room: usize) -> String {
     let is_chosen = |it: &&Outcome| chosen.iter().any(|chosen| std::ptr::eq(*chosen, *it));
     let others = Vec::from_iter(all.iter().copied().filter(|it| !is_chosen(it)));
 
-    if names(chosen).len() <= room {
+    if names(chosen).len() <= room || others.len() >= chosen.len() {
         names(chosen)
     } else if others.is_empty() {
         "all searches".to_owned()
-    } else if others.len() < chosen.len() {
-        format!("all but {}", names(&others))
     } else {
-        names(chosen).replace(", ", ",")
+        format!("all but {}", names(&others))
     }
 }
 
