@@ -102,7 +102,7 @@ fn flags_change_the_bounds() {
     };
     assert!(states("elect --crashes 0") < states("elect --crashes=1"));
     assert!(states("leave --terms 1 --crashes 0") < states("leave --crashes 0"));
-    assert!(states("elect --crashes 0") == states("overtake --in-flight 1"));
+    assert!(states("overtake --in-flight 1") < states("overtake --in-flight 2"));
 
     let (_, report) = json("race3 --steps 3,000 --terms 2");
     let steps = report["walks"][0]["steps"].as_u64().expect("a number");
