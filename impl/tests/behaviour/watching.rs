@@ -144,6 +144,8 @@ async fn a_short_delay_is_not_counted_as_a_pause() {
     let timeout = params().election_timeout;
     for _ in 0..5 {
         solo.clock.advance(Duration(timeout.0 / 2));
+        // The node reads its clock after an answer. Without a second one, it could see two delays as one.
+        solo.handle().status().await.expect("the node runs");
         assert_eq!(solo.handle().status().await.expect("the node runs").pauses, 0);
     }
 }
