@@ -94,6 +94,17 @@ enum Step {
     Rest,
 }
 
+/// A hash set that the encoder sees as a `Vec`.
+#[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]
+#[serde(into = "Vec<(Tags, Kind)>")]
+struct HiddenSet(HashSet<(Tags, Kind)>);
+
+impl From<HiddenSet> for Vec<(Tags, Kind)> {
+    fn from(set: HiddenSet) -> Self {
+        Vec::from_iter(set.0)
+    }
+}
+
 #[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]
 enum Change {
     Tag {
@@ -104,6 +115,8 @@ enum Change {
     Listed(Tags, Vec<Kind>, HashMap<u8, u8>),
     Json(NestedJson),
     Tagged(HashSet<(Tags, Kind)>),
+    Hidden(HiddenSet),
+    Beside(Tags, HashSet<Kind>, Vec<Kind>),
     Jobs(HashSet<Job>),
     Kinds(HashMap<Lowercase, Kind>),
     Steps(Vec<Step>),
@@ -137,6 +150,7 @@ fn flat(tags: Tags) -> Change {
 async fn a_hash_order_inside_a_text_refuses_no_write() -> Outcome {
     let hosts = Hosts::new();
     let [(_first, node), _second] = [0, 1].map(|id| hosts.start::<Latest<Change>>(id));
+    let kinds = [Kind::Unknown, Kind::Dry];
     for _ in 0..20 {
         let changes = [
             Change::Tag { tags: tags(4), kind: Kind::Unknown },
@@ -144,6 +158,8 @@ async fn a_hash_order_inside_a_text_refuses_no_write() -> Outcome {
             Change::Listed(tags(4), vec![Kind::Unknown, Kind::Dry], [(1, 1), (2, 2)].into()),
             Change::Json(NestedJson((0..4).map(|key| (key, key)).collect())),
             Change::Tagged([(tags(2), Kind::Wash), (tags(3), Kind::Dry)].into()),
+            Change::Hidden(HiddenSet([(tags(2), Kind::Wash), (tags(3), Kind::Dry)].into())),
+            Change::Beside(tags(4), kinds.into(), kinds.into()),
             Change::Flat { tags: tags(2), jobs: HashSet::new(), rest: BTreeMap::new() },
         ];
         for change in changes {
@@ -159,15 +175,40 @@ async fn a_hash_order_inside_a_text_refuses_no_write() -> Outcome {
 #[tokio::test(start_paused = true)]
 async fn a_command_that_could_stop_release_6_is_refused() {
     let node = Replica::<Latest<Change>>::in_memory(1).remove(0);
-    let tagged = Change::Tagged([(tags(20), Kind::Unknown), (tags(2), Kind::Dry)].into());
+    let set = HashSet::from([(tags(20), Kind::Unknown), (tags(2), Kind::Dry)]);
     let names_both = |why: &str| why.contains("release 6") && why.contains("Unknown");
-    for change in [tagged, flat(tags(20))] {
+    for change in [Change::Tagged(set.clone()), Change::Hidden(HiddenSet(set)), flat(tags(20))] {
         let refused = node.write(change).await;
         assert!(
             matches!(&refused, Err(ReplicaError::BadCommand(why)) if names_both(why)),
             "{refused:?}"
         );
     }
+}
+
+/// Release 6 pairs changed keys by their position, and here each decoding changes them again.
+#[tokio::test(start_paused = true)]
+async fn a_command_whose_keys_never_settle_is_refused_if_it_could_stop_release_6() -> Outcome {
+    #[derive(Clone, Serialize, Deserialize)]
+    struct Keyed {
+        kinds: HashMap<Tags, Kind>,
+        #[serde(flatten)]
+        rest: BTreeMap<String, u8>,
+    }
+    let keyed = |kind| {
+        let kinds = [(tags(20), kind), (tags(21), Kind::Dry)].into();
+        Keyed { kinds, rest: BTreeMap::new() }
+    };
+    let node = Replica::<Latest<Keyed>>::in_memory(1).remove(0);
+
+    node.write(keyed(Kind::Wash)).await?;
+
+    let refused = node.write(keyed(Kind::Unknown)).await;
+    assert!(
+        matches!(&refused, Err(ReplicaError::BadCommand(why)) if why.contains("release 6")),
+        "{refused:?}"
+    );
+    Ok(())
 }
 
 /// Release 6 pairs changed keys by their position. It would compare `Unknown` with `Wash`, and stop.

@@ -46,8 +46,6 @@ pub(super) struct Scope {
     context: u64,
     /// All elements of a list have the same place.
     pub(super) place: u64,
-    /// Whether a list with several elements encloses the part.
-    pub(super) is_among_elements: bool,
 }
 
 pub(super) struct Part<'a, 'p> {
@@ -153,15 +151,14 @@ impl<'a> PartWalk<'a, '_, '_> {
             scope.context = scope.context.wrapping_add(self.context_of_value(scope.field, element));
         }
 
-        let mut inner = Scope { lists: scope.lists + 1, ..scope };
+        let inner = Scope { lists: scope.lists + 1, ..scope };
         let mut elements = (0..).zip(list.elements(self.progress)).peekable();
         while let Some((position, element)) = elements.next() {
-            let is_whole = elements.peek().is_none();
-            inner.is_among_elements |= !is_whole;
-
             self.path.push(PathStep::Position(position));
             self.walk(element, inner);
             self.path.pop();
+
+            let is_whole = elements.peek().is_none();
             self.report(PartKind::Length { elements: position + 1, is_whole }, list, scope);
         }
     }

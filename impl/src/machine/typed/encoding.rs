@@ -16,12 +16,12 @@ use serde::Deserialize;
 use serde::de::value::UnitDeserializer;
 use tracing::warn;
 
-use super::State;
 use super::cbor::{CborForm, DecodeProgress, Decoded};
 use super::fingerprint::unordered_digest;
-use super::losses::{Loss, false_loss_of_release_6, hidden_losses};
+use super::losses::{Loss, hidden_losses};
 use super::round_trip::{Encoded, encode};
 use super::stack::can_decode_here;
+use super::{State, release_6};
 use crate::machine::pending::LONGEST_STAMP;
 use crate::runtime::host::off_runtime;
 
@@ -96,11 +96,11 @@ fn encode_again<S: State>(bytes: &[u8]) -> Result<Encoded, String> {
 
 /// Takes a compact command that does not come back unchanged, and refuses it if release 6 could stop at it.
 fn check_for_release_6<S: State>(bytes: Vec<u8>) -> Result<Vec<u8>, String> {
-    match false_loss_of_release_6::<S::Command>(&bytes[COMMAND.compact.len()..]) {
+    match release_6::false_loss::<S::Command>(&bytes[COMMAND.compact.len()..]) {
         None => Ok(bytes),
         Some(Loss { part, .. }) => Err(format!(
             "`{}`: it changes at each decoding, and release 6 of Quorate could then take {part} for lost, \
-             and stop. Use a `BTreeSet` in place of each hash set",
+             and stop. Use a `BTreeSet` or a `BTreeMap` in place of each hash set or hash map",
             type_name::<S::Command>()
         )),
     }

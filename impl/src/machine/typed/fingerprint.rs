@@ -21,8 +21,6 @@ pub(crate) struct Fingerprint {
     pub(crate) ordered: u64,
     /// Whether the value has such a type.
     pub(super) has_hash_order: bool,
-    /// Whether such a type is stored as a list.
-    pub(super) has_hash_set: bool,
     /// A sum over all keys and scalars, in which a text that is no key counts only by its length.
     pub(super) outline: u64,
     /// How often a `Some` has a content that is stored like `None`, and the type of the first.
@@ -160,7 +158,6 @@ impl TokenSink for TokenHasher<'_, '_> {
         let is_hashed = outermost.contains("Hash") || outermost.contains("::hash");
 
         self.found.has_hash_order |= is_hashed;
-        self.found.has_hash_set |= is_hashed && !is_map;
         self.found.length += 2;
         self.somes = 0;
 

@@ -15,8 +15,6 @@ use super::cbor::items::{CLOSE, CborItem, OPEN_LIST, mix};
 use super::cbor::{CborForm, DecodeProgress, Decoded, MOST_NAMES, begins_with_compact, last_step};
 use super::difference::{Difference, Part, PartKind, PathStep};
 use super::fingerprint::{ByteSum, Fingerprint};
-use super::stack::can_decode_here;
-use crate::runtime::host::off_runtime;
 
 /// `[[true], {"?": 1}, "?"]`, which only a type for any value accepts.
 const ODD_VALUE: &[u8] = b"\x9f\x9f\xf5\xff\xbf\x61?\x01\xff\x61?\xff";
@@ -81,30 +79,7 @@ pub(super) fn hidden_losses<T: Serialize + DeserializeOwned>(
     probe(suspects, form, stored.bytes, decoded, progress)
 }
 
-/// A part of the compact bytes that release 6 could take for lost, if the value does not come back unchanged.
-///
-/// That release pairs the elements of a list by their position. So in a hash set, it may suspect any part, and it
-/// stops at one that the type does not read, such as the variant with `other` itself.
-pub(super) fn false_loss_of_release_6<T: Serialize + DeserializeOwned>(
-    stored: &[u8],
-) -> Option<Loss> {
-    if !can_decode_here(stored) {
-        return off_runtime(|| false_loss_of_release_6::<T>(stored));
-    }
-
-    let progress = &DecodeProgress::default();
-    let decoded = CborForm::Compact.read::<T>(stored, progress).ok()?;
-    if !Fingerprint::of(&decoded.value, progress).ok()?.has_hash_set {
-        return None;
-    }
-
-    let item = CborItem::first(stored, progress)?;
-    let is_suspect = |part: &Part<'_, '_>| part.scope.is_among_elements;
-    let suspects = find_suspects(item, &Difference::default(), progress, &is_suspect);
-    probe(suspects, CborForm::Compact, stored, &decoded, progress).pop()
-}
-
-struct Suspect {
+pub(super) struct Suspect {
     range: Range<usize>,
     other_contents: Vec<Vec<u8>>,
     /// The name, if the part is a whole field.
@@ -113,7 +88,7 @@ struct Suspect {
 }
 
 /// Whole fields come first.
-fn find_suspects(
+pub(super) fn find_suspects(
     stored: CborItem<'_>,
     difference: &Difference,
     progress: &DecodeProgress<'_>,
@@ -247,7 +222,7 @@ fn repeated_element<'a>(list: CborItem<'a>, progress: &DecodeProgress<'_>) -> Op
 }
 
 /// Returns the suspects that the type has not read.
-fn probe<T: Serialize + DeserializeOwned>(
+pub(super) fn probe<T: Serialize + DeserializeOwned>(
     suspects: Vec<Suspect>,
     form: CborForm,
     stored: &[u8],
