@@ -72,7 +72,7 @@ pub(super) fn create_from<D: DiskFolder>(
 
 fn write_first_group<D: DiskFolder>(disk: &D, format: Format, durable: Durable) -> io::Result<()> {
     let places = RecordPlaces::new(Index(1), VecDeque::new(), BTreeMap::new());
-    let mut end = LogEnd::new(disk.clone(), places, (None, 0), BTreeMap::new());
+    let mut end = LogEnd::new(disk.clone(), places, None, 0, BTreeMap::new());
 
     let mut log = GroupEncoder { format, durable, group: 1, bytes: Vec::new(), page: D::PAGE };
     log.complete(end.next());

@@ -91,7 +91,7 @@ pub(super) fn recover<D: DiskFolder>(
     let (durable, first, entries) =
         replay.finish().map_err(|what| OpenError::damaged(&disk.path(""), what))?;
     let places = RecordPlaces::new(first, entries, files);
-    let end = LogEnd::new(disk.clone(), places, (file, length), ends);
+    let end = LogEnd::new(disk.clone(), places, file, length, ends);
     Ok(Recovered { durable, group, end, recent })
 }
 

@@ -54,7 +54,8 @@ impl Remains {
     /// Reads the directory. Damage is an error unless the caller accepts it.
     pub(crate) fn read(
         path: &Path,
-        (cluster, node): (u64, NodeId),
+        cluster: u64,
+        node: NodeId,
         accepts_damage: bool,
     ) -> Result<Remains, OpenError> {
         let (directory, mut damage) = match Directory::read_only(path, cluster, node) {

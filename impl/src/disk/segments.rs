@@ -84,11 +84,12 @@ pub(super) struct LogEnd<D: DiskFolder> {
 }
 
 impl<D: DiskFolder> LogEnd<D> {
-    /// The end of a log whose segments end at these offsets. `file` is the last of them, with its length.
+    /// The end of a log whose segments end at these offsets. `file` is the last of them, and has this `length`.
     pub(super) fn new(
         disk: D,
         places: RecordPlaces<D::File>,
-        (file, length): (Option<Arc<D::File>>, u64),
+        file: Option<Arc<D::File>>,
+        length: u64,
         ends: BTreeMap<u32, u32>,
     ) -> LogEnd<D> {
         let last = ends

@@ -24,7 +24,7 @@ use crate::machine::sessions::pieces::UnfinishedCommands;
 use crate::machine::typed::TypedParts;
 use crate::storage::record::Payload;
 use crate::telemetry::vitals::VitalsWatch;
-use crate::transport::forward::Forwarder;
+use crate::transport::forward::{Forwarder, OwnNode};
 use crate::transport::{Inbox, Transport};
 
 /// The clients' ends of the channels to the driver and the state machine.
@@ -121,18 +121,16 @@ impl ClientEnds {
         transport: &Arc<dyn Transport>,
         letters: Inbox<(NodeId, Payload)>,
     ) -> Forwarder {
-        let view = driver.view.subscribe();
-        let members = Arc::clone(&driver.removal.members);
-        let outcomes = Arc::clone(&applier.outcomes);
-        let forwarder = Forwarder::start(
-            Arc::clone(transport),
-            letters,
-            self.proposer.clone(),
-            (view, members, outcomes),
-            &driver.limits,
-            driver.host.unique(),
-            self.shown.known,
-        );
+        let node = OwnNode {
+            proposer: self.proposer.clone(),
+            view: driver.view.subscribe(),
+            members: Arc::clone(&driver.removal.members),
+            outcomes: Arc::clone(&applier.outcomes),
+            known: self.shown.known,
+        };
+        let first = driver.host.unique();
+        let forwarder =
+            Forwarder::start(Arc::clone(transport), letters, node, &driver.limits, first);
 
         let queue = self.control.downgrade();
         forwarder.pass_added_to(move |envelope| offer_added(&queue, envelope));

@@ -121,7 +121,7 @@ impl Salvage {
             return Err(SalvageError::NothingThere(directory));
         }
 
-        let mut remains = Remains::read(&directory, (cluster.number(), id), accepts_damage)?;
+        let mut remains = Remains::read(&directory, cluster.number(), id, accepts_damage)?;
         let snapshot = remains.snapshot.take();
         let damage = remains.damage.take();
         let log = &remains.log;

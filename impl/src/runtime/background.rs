@@ -87,7 +87,7 @@ pub(crate) fn is_slow() -> bool {
 pub(crate) fn pause() {
     let Some((since, factor)) = WORK_STARTED.get() else { return };
 
-    let since = after_pause((since, factor), Instant::now(), |time| {
+    let since = after_pause(since, factor, Instant::now(), |time| {
         thread::sleep(time);
         Instant::now()
     });
@@ -96,7 +96,8 @@ pub(crate) fn pause() {
 
 /// Sleeps if a pause is due. Returns the moment from which the next work counts.
 fn after_pause(
-    (since, factor): (Instant, f64),
+    since: Instant,
+    factor: f64,
     now: Instant,
     sleep: impl FnOnce(Duration) -> Instant,
 ) -> Instant {
@@ -124,7 +125,7 @@ mod tests {
         let (mut since, mut now, mut pauses) = (start, start, 0);
         for _ in 0..10_000 {
             now += Duration::from_micros(100);
-            since = after_pause((since, factor), now, |pause| {
+            since = after_pause(since, factor, now, |pause| {
                 (now, pauses) = (now + pause + late, pauses + 1);
                 now
             });

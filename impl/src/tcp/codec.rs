@@ -68,7 +68,7 @@ const WHOLE_SNAPSHOT: u8 = 1;
 /// [`WireError::TooLong`] if the body is longer than `limit`, or the head longer than [`MAX_HEAD`].
 /// [`WireError::Malformed`] if the snapshot cannot be read. The buffer is then unchanged.
 pub fn encode(packet: &Packet, limit: usize, buffer: &mut Vec<u8>) -> Result<(), WireError> {
-    frame::append(buffer, (VERSION, FrameKind::Packet), limit, |buffer| {
+    frame::append(buffer, VERSION, FrameKind::Packet, limit, |buffer| {
         put_packet(packet, buffer)?;
 
         let Some(state) = &packet.state else { return Ok(()) };
@@ -88,7 +88,7 @@ pub(crate) fn encode_in(
     limit: usize,
     buffer: &mut Vec<u8>,
 ) -> Result<(), WireError> {
-    frame::append(buffer, (version, FrameKind::Packet), limit, |buffer| put_packet(packet, buffer))
+    frame::append(buffer, version, FrameKind::Packet, limit, |buffer| put_packet(packet, buffer))
 }
 
 /// Decodes one whole frame. The packet takes the memory of its commands, and some dozens of bytes

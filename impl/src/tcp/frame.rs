@@ -72,7 +72,8 @@ impl FrameKind {
 /// if the body is longer than `limit`, the buffer stays unchanged.
 pub(crate) fn append(
     buffer: &mut Vec<u8>,
-    (version, kind): (u8, FrameKind),
+    version: u8,
+    kind: FrameKind,
     limit: usize,
     body: impl FnOnce(&mut Vec<u8>) -> Result<(), WireError>,
 ) -> Result<(), WireError> {
@@ -103,7 +104,7 @@ pub(super) fn length_within(length: usize, limit: usize) -> Result<u32, WireErro
 pub(crate) fn bare(version: u8, kind: FrameKind) -> Vec<u8> {
     let mut buffer = Vec::with_capacity(HEADER);
     // Cannot fail, because an empty body is never too long.
-    let _ = append(&mut buffer, (version, kind), 0, |_| Ok(()));
+    let _ = append(&mut buffer, version, kind, 0, |_| Ok(()));
     buffer
 }
 
@@ -331,7 +332,7 @@ mod tests {
             buffer.extend_from_slice(body);
             Ok(())
         };
-        append(&mut buffer, (1, kind), 100, put).expect("the body is short");
+        append(&mut buffer, 1, kind, 100, put).expect("the body is short");
         buffer
     }
 
@@ -360,7 +361,7 @@ mod tests {
             buffer.resize(buffer.len() + length, 7);
             Ok(())
         };
-        append(&mut bytes, (1, FrameKind::Part), length, put).expect("the body is short");
+        append(&mut bytes, 1, FrameKind::Part, length, put).expect("the body is short");
         bytes.extend_from_slice(&bare(1, FrameKind::Ping).repeat(tail / HEADER + 1)[..tail]);
         bytes
     }
@@ -481,7 +482,7 @@ mod tests {
             buffer.extend_from_slice(&[0; 101]);
             Ok(())
         };
-        let refused = append(&mut buffer, (1, FrameKind::Part), 100, put);
+        let refused = append(&mut buffer, 1, FrameKind::Part, 100, put);
         assert_eq!(refused, Err(WireError::TooLong { length: 101, limit: 100 }));
         assert_eq!(buffer, b"before");
     }

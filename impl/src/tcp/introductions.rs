@@ -36,8 +36,8 @@ impl Introducer {
             return;
         }
 
-        let kind = (version, FrameKind::Introduction);
-        let put = frame::append(buffer, kind, shared.limits.max_frame, |body| {
+        let kind = FrameKind::Introduction;
+        let put = frame::append(buffer, version, kind, shared.limits.max_frame, |body| {
             body.extend(introduction.to_bytes());
             Ok(())
         });

@@ -439,7 +439,7 @@ fn put_letter(
     if !is_readable_in(version, letter) {
         return Ok(());
     }
-    frame::append(buffer, (version, FrameKind::Letter), limit, |body| {
+    frame::append(buffer, version, FrameKind::Letter, limit, |body| {
         body.extend_from_slice(letter);
         Ok(())
     })

@@ -147,7 +147,7 @@ impl Samples {
         T: Serialize + DeserializeOwned + PartialEq + Debug,
     {
         let mut bytes = Vec::new();
-        frame::append(&mut bytes, (VERSION, kind), LIMIT, |body| codec::put(value, body))
+        frame::append(&mut bytes, VERSION, kind, LIMIT, |body| codec::put(value, body))
             .expect("the frame is short");
         let (found, body) = frame::only(&bytes, VERSION, LIMIT).expect("the frame is valid");
         assert_eq!((found, &codec::take::<T>(body).expect("the body is valid").0), (kind, value));

@@ -370,6 +370,6 @@ async fn answer(
     body: impl FnOnce(&mut Vec<u8>) -> Result<(), WireError>,
 ) -> Result<(), Fault> {
     let mut buffer = Vec::new();
-    frame::append(&mut buffer, (frames.version(), kind), usize::MAX, body)?;
+    frame::append(&mut buffer, frames.version(), kind, usize::MAX, body)?;
     write(frames.stream(), &buffer, shared.limits.silence).await
 }

@@ -312,7 +312,7 @@ impl TransferConnection {
         body: impl FnOnce(&mut Vec<u8>) -> Result<(), WireError>,
     ) -> Result<(), Fault> {
         let mut buffer = Vec::new();
-        frame::append(&mut buffer, (self.version, kind), usize::MAX, body)?;
+        frame::append(&mut buffer, self.version, kind, usize::MAX, body)?;
         write(&mut self.writer, &buffer, self.patience).await
     }
 

@@ -151,21 +151,30 @@ fn send_and_watch(transport: &dyn Transport, to: NodeId, letter: &Letter) -> Opt
     if transport.send_letter(to, letter.to_bytes()) { Some(broken) } else { None }
 }
 
+/// What a forwarder uses of the node on which it runs.
+pub(crate) struct OwnNode {
+    pub(crate) proposer: Proposer,
+    /// Shows who leads.
+    pub(crate) view: watch::Receiver<ReadView>,
+    pub(crate) members: Arc<Members>,
+    pub(crate) outcomes: Arc<RecentOutcomes>,
+    pub(crate) known: ClusterLevel,
+}
+
 impl Forwarder {
     /// Starts the task that receives letters. It proposes the commands of other nodes on this node,
-    /// and hands out the answers. The task ends with the node. `view` shows who leads.
+    /// and hands out the answers. The task ends with the node.
     ///
     /// Tickets start at `first`, which differs in each life of the node. So an answer to an earlier
     /// life never matches a new command.
     pub(crate) fn start(
         transport: Arc<dyn Transport>,
         mut letters: Inbox<(NodeId, Payload)>,
-        proposer: Proposer,
-        (view, members, outcomes): (watch::Receiver<ReadView>, Arc<Members>, Arc<RecentOutcomes>),
+        node: OwnNode,
         limits: &Limits,
         first: u64,
-        known: ClusterLevel,
     ) -> Forwarder {
+        let OwnNode { proposer, view, members, outcomes, known } = node;
         let shared = ForwardedProposals {
             next: AtomicU64::new(first),
             room: Semaphore::new(limits.forwarded_proposals),

@@ -68,15 +68,9 @@ fn desk() -> Desk {
     let members = Arc::new(Members::default());
     members.set([LEADER, LIAR].into());
     let (view_in, view) = watch::channel(view(1, Some(LEADER)));
-    let forwarder = Forwarder::start(
-        transport,
-        inbox,
-        proposer,
-        (view, members, Arc::default()),
-        &limits,
-        7,
-        ClusterLevel::default(),
-    );
+    let known = ClusterLevel::default();
+    let node = OwnNode { proposer, view, members, outcomes: Arc::default(), known };
+    let forwarder = Forwarder::start(transport, inbox, node, &limits, 7);
     Desk { forwarder, posted, letters, view: view_in, proposals, connection }
 }
 
