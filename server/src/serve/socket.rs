@@ -262,9 +262,10 @@ impl ClientSocket {
         Ok(())
     }
 
-    /// Returns false if the pipeline is too long or too slow.
+    /// Returns false if the pipeline is too long or too slow, or if its client has given up.
     ///
     /// Pauses between whole requests add up, because a connection that many tasks share has only short ones.
+    /// A gap inside a request is no pause. The network causes it, for example by losing a packet.
     async fn read_until_pause(&mut self) -> io::Result<bool> {
         let most = self.input.rest().len() + LAST_PIPELINE_BYTES;
         let mut boundary = RequestBoundary::default();
@@ -278,8 +279,13 @@ impl ClientSocket {
                 continue;
             }
 
+            // A client that has timed out meanwhile sends its requests again, to the next master.
+            if self.has_left.load(Relaxed) {
+                return Ok(waited <= PIPELINE_PAUSE);
+            }
+
             let is_between_requests = boundary.is_at_end_of(self.input.rest());
-            let patience = if is_between_requests { pause_left } else { PIPELINE_PAUSE };
+            let patience = if is_between_requests { pause_left } else { LAST_PIPELINE_TIME };
             if patience.is_zero() {
                 return Ok(true);
             }
@@ -407,6 +413,15 @@ mod tests {
 
     /// The client sends the pieces with a pause after each. Returns the number of requests that the stop takes.
     async fn taken_at_stop(pieces: Vec<String>, pause_millis: u64) -> usize {
+        taken_until_close(pieces, pause_millis, Duration::from_secs(60)).await
+    }
+
+    /// The same for a client that then waits for its replies with this `patience`, and closes.
+    async fn taken_until_close(
+        pieces: Vec<String>,
+        pause_millis: u64,
+        patience: Duration,
+    ) -> usize {
         let (server, mut client) = tokio::io::duplex(64 << 10);
         let account = Arc::new(ClientBudget::new(usize::MAX / 2)).open(1);
         let mut socket = ClientSocket::new(Box::new(server), account, Arc::new(true.into()));
@@ -415,7 +430,8 @@ mod tests {
                 client.write_all(piece.as_bytes()).await?;
                 sleep(Duration::from_millis(pause_millis)).await;
             }
-            std::future::pending::<io::Result<()>>().await
+            sleep(patience).await;
+            io::Result::Ok(())
         });
 
         socket.read_last_pipeline().await.expect("the stream is open");
@@ -453,9 +469,26 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_long_pause_inside_a_request_ends_the_pipeline() {
+    async fn a_lost_packet_does_not_cut_a_pipeline() {
+        assert_eq!(taken_at_stop(split_requests(3), 250).await, 3);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_second_of_silence_inside_a_request_ends_the_pipeline() {
         let pieces = ["INCR n\r\nIN", "CR n\r\n"].map(str::to_owned);
-        assert_eq!(taken_at_stop(pieces.into(), 60).await, 1);
+        assert_eq!(taken_at_stop(pieces.into(), 1_100).await, 1);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn nothing_runs_for_a_client_that_has_timed_out_while_the_stop_waited() {
+        let pieces = vec!["INCR n\r\nIN".to_owned()];
+        assert_eq!(taken_until_close(pieces, 0, Duration::from_millis(500)).await, 0);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_pipeline_runs_if_its_client_closes_right_behind_it() {
+        let pieces = vec!["INCR n\r\n".repeat(100_000)];
+        assert_eq!(taken_until_close(pieces, 0, Duration::ZERO).await, 100_000);
     }
 
     #[tokio::test(start_paused = true)]
