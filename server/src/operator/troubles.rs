@@ -19,6 +19,8 @@ pub(super) fn lines(nodes: &[&NodeReport]) -> BTreeMap<BrokenLink, String> {
     let leader = NodeReport::leader_among(nodes);
     let mut lines = BTreeMap::new();
     for node in nodes {
+        // The broken link may also hold back the leader's report.
+        let leader_id = leader.map(|it| it.id).or(node.leader);
         // A node that lags may still take a removed node for a member.
         let members = leader.unwrap_or(node).members();
         let matters = |id: u64| members.contains(&id) && runs(id, nodes) && !is_old_copy(id, nodes);
@@ -29,7 +31,10 @@ pub(super) fn lines(nodes: &[&NodeReport]) -> BTreeMap<BrokenLink, String> {
             }
             let link = (trouble.from, trouble.to, trouble.kind);
             if knows_best(node, trouble) || !lines.contains_key(&link) {
-                lines.insert(link, format!("{}. {}", trouble.text, next_command(trouble, leader)));
+                lines.insert(
+                    link,
+                    format!("{}. {}", trouble.text, next_command(trouble, leader_id)),
+                );
             }
         }
     }
@@ -78,9 +83,9 @@ fn knows_best(node: &NodeReport, trouble: &TroubleReport) -> bool {
     }
 }
 
-fn next_command(trouble: &TroubleReport, leader: Option<&NodeReport>) -> String {
+fn next_command(trouble: &TroubleReport, leader: Option<u64>) -> String {
     let TroubleReport { from, to, kind, .. } = *trouble;
-    let leading_end = leader.map(|it| it.id).filter(|id| [from, to].contains(id));
+    let leading_end = leader.filter(|id| [from, to].contains(id));
     match (kind, leading_end) {
         (TroubleName::SnapshotFails, _) => {
             format!("To do without node {to}: quorate members remove {to}")
@@ -141,6 +146,14 @@ mod tests {
         assert_eq!(shown(&nodes).len(), 1);
         report(&mut nodes[0], (1, 3, TroubleName::NoConnection));
         assert_eq!(shown(&nodes), [""; 0]);
+    }
+
+    #[test]
+    fn a_follower_names_the_cure_without_the_leaders_report() {
+        let mut follower = healthy().remove(1);
+        follower.leader = Some(1);
+        report(&mut follower, (2, 1, TroubleName::Stalls));
+        assert!(shown(&[follower])[0].ends_with("run `quorate transfer` at node 1"));
     }
 
     #[test]

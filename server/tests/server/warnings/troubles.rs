@@ -102,10 +102,10 @@ fn a_path_to_the_leader_that_drops_large_packets_is_named_with_its_cure() {
     for id in [1, 2] {
         let line = status_line(&cluster, id, STALLS);
         assert!(line.contains("MTU"), "{line}");
+        status_line(&cluster, id, "run `quorate transfer` at node 1");
         let warning = eventually("a warning", || lines_with(&cluster.log(id), STALLS).pop());
         assert!(["WARN", "MTU", "transfer"].iter().all(|it| warning.contains(it)), "{warning}");
     }
-    status_line(&cluster, 1, "run `quorate transfer` at node 1");
 
     cluster.operate(1, &["transfer", "3"]);
     writers.await_successes(10);
