@@ -90,6 +90,11 @@ impl Failures {
         lock(&self.streaks).remove(&channel);
     }
 
+    /// Ends the channel's streak if its fault needs an operator, who may just have acted.
+    pub(crate) fn forget_if_curable(&self, channel: Channel) {
+        lock(&self.streaks).retain(|it, streak| *it != channel || !streak.fault.needs_attention());
+    }
+
     /// Whether the channel's streak has this fault already, so that logging the fault would add nothing.
     pub(crate) fn is_repeat(&self, channel: Channel, fault: &Fault) -> bool {
         let mut streaks = lock(&self.streaks);
@@ -188,6 +193,20 @@ mod tests {
         assert_eq!(failures.troubles().len(), 1);
         failures.forget(channel(Purpose::Snapshot));
         assert!(failures.troubles().is_empty());
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_restart_may_cure_a_full_disk_but_no_crash() {
+        for (fault, troubles) in [(SnapshotFault::NotStored.into(), 0), (Fault::Closed, 1)] {
+            let failures = Failures::new(NodeId(1), SECOND);
+            for _ in 0..REPEATS {
+                advance(SECOND).await;
+                failures.count(channel(Purpose::Snapshot), TroubleKind::SnapshotFails, &fault);
+            }
+
+            failures.forget_if_curable(channel(Purpose::Snapshot));
+            assert_eq!(failures.troubles().len(), troubles, "{fault}");
+        }
     }
 
     #[tokio::test(start_paused = true)]

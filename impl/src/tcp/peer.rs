@@ -203,7 +203,9 @@ async fn send_packets(shared: &TransportState, peer: &Peer) {
                 // A restart explains why the last connection has ended, and may have cured a full disk.
                 if last_process.replace(link.incarnation) != Some(link.incarnation) {
                     shared.failures.forget(channel);
-                    shared.failures.forget(shared.channel_to(peer.id, Purpose::Snapshot));
+                    shared
+                        .failures
+                        .forget_if_curable(shared.channel_to(peer.id, Purpose::Snapshot));
                 }
                 let fault = use_connection(shared, peer, link).await;
                 count_failure(shared, channel, kind_of_end(shared, since, &fault), &fault);

@@ -180,12 +180,14 @@ async fn deliver(shared: &TransportState, peer: &Peer, offer: Offer, state: &Sta
 
     while peer.snapshot.latest(state).is_some() {
         let before = attempts.furthest;
+        // Afterwards, a peer that the transfer has killed would look like one that was down all along.
+        let was_connected = peer.is_connected();
         let fault = match attempt(shared, peer, offer, state, &mut attempts).await {
             Ok(Some(sent)) => return note_arrival(shared, peer, &sent),
             Ok(None) => return,
             Err(fault) => fault,
         };
-        note_failure(shared, peer, &fault);
+        note_failure(shared, peer, &fault, was_connected);
         if attempts.furthest > before {
             backoff.reset();
         }
@@ -217,11 +219,11 @@ fn note_arrival(shared: &TransportState, peer: &Peer, sent: &Packet) {
     shared.failures.forget(shared.channel_to(peer.id, Purpose::Snapshot));
 }
 
-fn note_failure(shared: &TransportState, peer: &Peer, fault: &Fault) {
+fn note_failure(shared: &TransportState, peer: &Peer, fault: &Fault, was_connected: bool) {
     tracing::debug!(node = %shared.me.id, peer = %peer.id, %fault, "a snapshot transfer was interrupted");
 
     // A peer that is down has a warning of its own.
-    if peer.is_connected() && !shared.book.is_outsider(peer.id) {
+    if was_connected && !shared.book.is_outsider(peer.id) {
         let channel = shared.channel_to(peer.id, Purpose::Snapshot);
         shared.failures.count(channel, TroubleKind::SnapshotFails, fault);
     }

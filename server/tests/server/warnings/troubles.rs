@@ -172,18 +172,39 @@ fn the_leader_may_be_replaced_by_a_node_that_links_the_others() {
     assert_eq!(Client::new(cluster.port(4)).insist("SET key 1"), "+OK\r\n");
 }
 
-#[test]
-fn a_transfer_that_keeps_failing_is_named_while_the_new_node_is_added() {
-    const FAILS: &str = "the transfer of a snapshot from node 1 to node 2 has kept failing";
-    let mut cluster = Cluster::found("no-room", &[1]);
+const FAILS: &str = "the transfer of a snapshot from node 1 to node 2 has kept failing";
+
+/// One node with a snapshot, whose chunks do not fit into files under `ulimit -f 200`.
+fn with_large_snapshot(name: &str) -> Cluster {
+    let cluster = Cluster::found(name, &[1]);
     let mut random = Random(1);
     let value = Vec::from_iter((0..1 << 17).flat_map(|_| random.draw().to_le_bytes()));
     let mut client = Client::new(cluster.port(1));
     client.send(request([&b"SET"[..], b"key", &value]));
     assert_eq!(client.reply(), "+OK\r\n");
     cluster.operate(1, &["snapshot"]);
+    cluster
+}
 
-    // No chunk of the snapshot fits into a file of this size.
+#[test]
+fn a_transfer_that_kills_its_receiver_each_time_is_named() {
+    let mut cluster = with_large_snapshot("crashes");
+    let new = cluster.plan(2);
+    // A file that grows too large ends the process with a signal.
+    cluster.set_shell(2, "ulimit -c 0 -f 200");
+    cluster.start(2);
+    let _add = Process(cluster.command(1, &["members", "add", &new]).spawn().unwrap());
+
+    eventually("the leader warns", || {
+        assert!(!cluster.ends(2));
+        cluster.start(2);
+        lines_with(&cluster.log(1), FAILS).pop()
+    });
+}
+
+#[test]
+fn a_transfer_that_keeps_failing_is_named_while_the_new_node_is_added() {
+    let mut cluster = with_large_snapshot("no-room");
     let new = cluster.plan(2);
     cluster.set_shell(2, "trap '' XFSZ; ulimit -f 200");
     cluster.start(2);
