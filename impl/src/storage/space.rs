@@ -3,7 +3,8 @@
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
 
 /// Each segment of the log stays open. The segments may take this part of the process's limit of open files.
-const PART_OF_OPEN_FILES: u64 = 4;
+/// The server gives half of that limit to its clients, and almost a quarter to other purposes.
+const PART_OF_OPEN_FILES: u64 = 8;
 
 /// How full a disk is, in bytes.
 #[derive(Clone, Copy, Debug)]
