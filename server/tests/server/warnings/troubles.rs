@@ -1,6 +1,7 @@
 //! Links and transfers that fail while the cluster looks healthy, and what the nodes say about them.
 
 use std::fs::File;
+use std::process::Stdio;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::sync::{Arc, Mutex};
 use std::thread::{sleep, spawn};
@@ -174,7 +175,7 @@ fn the_leader_may_be_replaced_by_a_node_that_links_the_others() {
 
 const FAILS: &str = "the transfer of a snapshot from node 1 to node 2 has kept failing";
 
-/// One node with a snapshot, whose chunks do not fit into files under `ulimit -f 200`.
+/// One node with a snapshot, which has a chunk of more than 600 KiB.
 fn with_large_snapshot(name: &str) -> Cluster {
     let cluster = Cluster::found(name, &[1]);
     let mut random = Random(1);
@@ -190,10 +191,11 @@ fn with_large_snapshot(name: &str) -> Cluster {
 fn a_transfer_that_kills_its_receiver_each_time_is_named() {
     let mut cluster = with_large_snapshot("crashes");
     let new = cluster.plan(2);
-    // A file that grows too large ends the process with a signal.
-    cluster.set_shell(2, "ulimit -c 0 -f 200");
+    // The log fits. A larger file ends the process with a signal.
+    cluster.set_shell(2, "ulimit -c 0 -f 600");
     cluster.start(2);
-    let _add = Process(cluster.command(1, &["members", "add", &new]).spawn().unwrap());
+    let mut add = cluster.command(1, &["members", "add", &new]);
+    let _add = Process(add.stderr(Stdio::null()).spawn().unwrap());
 
     eventually("the leader warns", || {
         assert!(!cluster.ends(2));
