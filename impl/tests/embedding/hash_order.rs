@@ -177,7 +177,7 @@ async fn a_command_that_could_stop_release_6_is_refused() {
     let node = Replica::<Latest<Change>>::in_memory(1).remove(0);
     let set = HashSet::from([(tags(20), Kind::Unknown), (tags(2), Kind::Dry)]);
     let names_both = |why: &str| why.contains("release 6") && why.contains("Unknown");
-    for change in [Change::Tagged(set.clone()), Change::Hidden(HiddenSet(set)), flat(tags(20))] {
+    for change in [Change::Tagged(set.clone()), Change::Hidden(HiddenSet(set))] {
         let refused = node.write(change).await;
         assert!(
             matches!(&refused, Err(ReplicaError::BadCommand(why)) if names_both(why)),
@@ -265,6 +265,7 @@ async fn an_accepted_write_stops_no_node_of_the_same_version() -> Outcome {
     let nodes = Replica::<Latest<Change>>::in_memory(3);
     for _ in 0..NODES {
         nodes[0].write(flat(tags(1))).await?;
+        nodes[0].write(flat(tags(20))).await?;
     }
     for node in &nodes {
         assert!(node.read(|it| it.value.is_some()).await?);
