@@ -138,8 +138,9 @@ impl Streak {
         self.count = self.count.saturating_add(1);
         self.last = Instant::now();
 
-        // A refusal's reason is lost if the connection closes first. So a mere `Closed` replaces no reason.
-        let hides_reason = *fault == Fault::Closed && self.fault.needs_attention();
+        // A refusal's reason is lost if the connection closes first. So its mere end replaces no reason.
+        let is_mere_end = matches!(fault, Fault::Closed | Fault::Broken(_));
+        let hides_reason = is_mere_end && self.fault.needs_attention();
         if !hides_reason {
             self.kind = kind;
             self.fault = fault.clone();

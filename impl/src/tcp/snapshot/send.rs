@@ -168,6 +168,8 @@ pub(super) struct Attempts {
     pub(super) furthest: u64,
     /// Set once a chunk has arrived damaged, for all later connections.
     pub(super) is_careful: bool,
+    /// Whether the latest attempt has reached the peer.
+    has_connected: bool,
 }
 
 /// Retries until the snapshot has arrived, another one has replaced it, or nothing of it was sent
@@ -180,14 +182,13 @@ async fn deliver(shared: &TransportState, peer: &Peer, offer: Offer, state: &Sta
 
     while peer.snapshot.latest(state).is_some() {
         let before = attempts.furthest;
-        // Afterwards, a peer that the transfer has killed would look like one that was down all along.
-        let was_connected = peer.is_connected();
+        attempts.has_connected = false;
         let fault = match attempt(shared, peer, offer, state, &mut attempts).await {
             Ok(Some(sent)) => return note_arrival(shared, peer, &sent),
             Ok(None) => return,
             Err(fault) => fault,
         };
-        note_failure(shared, peer, &fault, was_connected);
+        note_failure(shared, peer, &fault, attempts.has_connected);
         if attempts.furthest > before {
             backoff.reset();
         }
@@ -219,11 +220,12 @@ fn note_arrival(shared: &TransportState, peer: &Peer, sent: &Packet) {
     shared.failures.forget(shared.channel_to(peer.id, Purpose::Snapshot));
 }
 
-fn note_failure(shared: &TransportState, peer: &Peer, fault: &Fault, was_connected: bool) {
+fn note_failure(shared: &TransportState, peer: &Peer, fault: &Fault, has_connected: bool) {
     tracing::debug!(node = %shared.me.id, peer = %peer.id, %fault, "a snapshot transfer was interrupted");
 
-    // A peer that is down has a warning of its own.
-    if was_connected && !shared.book.is_outsider(peer.id) {
+    // A peer that is down has a warning of its own. But this attempt may have brought it down.
+    let was_up = has_connected || peer.is_connected();
+    if was_up && !shared.book.is_outsider(peer.id) {
         let channel = shared.channel_to(peer.id, Purpose::Snapshot);
         shared.failures.count(channel, TroubleKind::SnapshotFails, fault);
     }
@@ -241,6 +243,8 @@ async fn attempt(
     let began = Instant::now();
     let packet_link = peer.watch_link();
     let link = link::open(shared, peer, Purpose::Snapshot).await?;
+    attempts.has_connected = true;
+
     tokio::select! {
         biased;
         () = other_process(packet_link, link.incarnation) => Err(Fault::Closed),
