@@ -120,6 +120,7 @@ impl AnyInput {
             }
             AnyInput::Added(_) => None,
         };
+
         Cow::Owned(received.unwrap_or(Input::Persisted(WriteId::NONE)))
     }
 }
@@ -178,6 +179,7 @@ impl AddedBody {
 
 impl AddedEnvelope {
     pub(crate) fn as_base(&self) -> Envelope {
+        // A message about a snapshot becomes a refused vote, which carries nothing but its term.
         let body = self.body.as_pre_vote().unwrap_or(Body::RequestVoteReply { granted: false });
         Envelope { from: self.from, to: self.to, message: Message::new(self.term, body) }
     }

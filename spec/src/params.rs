@@ -93,6 +93,7 @@ impl Params {
         if self.election_jitter.0 == 0 {
             return Err(ParamsError::ZeroJitter);
         }
+
         if self.max_in_flight == 0 {
             return Err(ParamsError::NoWindow);
         }
@@ -102,6 +103,7 @@ impl Params {
         if self.catch_up_lag == 0 {
             return Err(ParamsError::NoCatchUpLag);
         }
+
         if !(self.pre_vote && self.stickiness && self.check_quorum) {
             return Err(ParamsError::NaiveElection);
         }
@@ -117,6 +119,7 @@ impl Params {
         if duration > longest {
             return Err(ParamsError::LeaseTooLong { lease, election_timeout, longest });
         }
+
         let heartbeat_interval = self.heartbeat_interval;
         if duration <= heartbeat_interval {
             return Err(ParamsError::LeaseTooShort { lease, heartbeat_interval, longest });
@@ -161,6 +164,7 @@ impl Lease {
         const MILLION: u128 = 1_000_000;
         let promised = election_timeout.0.saturating_sub(granularity.0) as u128;
         let drift = drift_ppm as u128;
+
         // The result is at most the election timeout, so it fits into 64 bits.
         let held = promised * MILLION.saturating_sub(drift) / (MILLION + drift);
         let duration = Duration((held as u64).saturating_sub(granularity.0));

@@ -118,6 +118,7 @@ impl<T: Ord> Set<T> {
         let (mut a, mut b) = (self.iter().peekable(), other.iter().peekable());
         iter::from_fn(move || {
             let next = [a.peek(), b.peek()].into_iter().flatten().min().copied()?;
+            // An item of both sets advances both.
             a.next_if_eq(&next);
             b.next_if_eq(&next);
             Some(next)

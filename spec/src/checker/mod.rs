@@ -22,6 +22,7 @@ impl Node {
     pub fn rebase(&mut self, params: &Params, now: Instant, to: Instant) {
         let deadline = |at: Instant| Instant(to.0.saturating_add(at.0.saturating_sub(now.0)));
         let recent = |at: Instant, span| (!now.is_past(at, span)).then(|| shift(at, now, to));
+
         self.election_deadline = deadline(self.election_deadline);
         self.promised_until = deadline(self.promised_until);
         for write in &mut self.unwritten {
@@ -31,6 +32,7 @@ impl Node {
             let still = |(to, at)| Some((to, recent(at, params.heartbeat_interval)?));
             forward.asked = forward.asked.and_then(still);
         }
+
         match &mut self.role {
             Role::Follower { .. } => {}
             Role::PreCandidate(campaign) | Role::Candidate(campaign) => {
@@ -41,16 +43,19 @@ impl Node {
                     .collect();
             }
             Role::Leader(leadership) => {
+                // A leader ignores its election timer, so all leaders get the same one.
                 self.election_deadline = to;
                 if let Some(transfer) = &mut leadership.transfer {
                     transfer.deadline = deadline(transfer.deadline);
                 }
+
                 for peer in leadership.peers.values_mut() {
                     // A probe that has left differs from a new one, however long ago it left.
                     let probes = peer.pace == Pace::Probe && params.max_in_flight > 0;
                     let due = Instant(to.0.saturating_sub(params.heartbeat_interval.0));
                     let left = |at| recent(at, params.heartbeat_interval).or(probes.then_some(due));
                     peer.sent_at = peer.sent_at.and_then(left);
+
                     peer.last_contact =
                         peer.last_contact.and_then(|at| recent(at, params.election_timeout));
                     // No lease outlasts an election timeout.
@@ -83,6 +88,7 @@ impl Node {
         let next = leadership.round.saturating_add(1);
         let first = leadership.reads.iter().map(|read| read.round).min().unwrap_or(next);
         let by = first.saturating_sub(2);
+
         leadership.round -= by;
         leadership.reads.iter_mut().for_each(|read| read.round -= by);
         for peer in leadership.peers.values_mut() {
@@ -109,6 +115,7 @@ impl Node {
     pub fn raise_counters(&mut self, writes: u64, rounds: u64) {
         self.last_write.0 += writes;
         self.unwritten.iter_mut().for_each(|write| write.id.0 += writes);
+
         let Role::Leader(leadership) = &mut self.role else { return };
         let raise = |round: &mut u64| *round += if *round > 0 { rounds } else { 0 };
         raise(&mut leadership.round);

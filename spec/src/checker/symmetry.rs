@@ -177,6 +177,7 @@ impl Rename for History {
     fn rename(&mut self, to: &dyn Fn(NodeId) -> NodeId) {
         self.leaders.values_mut().for_each(|leaders| leaders.rename(to));
         self.configurations.values_mut().for_each(|configuration| configuration.rename(to));
+
         let reads = core::mem::take(&mut self.reads);
         self.reads = reads.into_iter().map(|((id, token), at)| ((to(id), token), at)).collect();
     }

@@ -34,6 +34,7 @@ impl Node {
         let end = |at: Instant| if at <= now.after(by) { now } else { at };
         self.promised_until = end(self.promised_until);
         self.election_deadline = end(self.election_deadline);
+
         if let Role::Leader(leadership) = &mut self.role {
             if let Some(transfer) = &mut leadership.transfer {
                 transfer.deadline = end(transfer.deadline);
@@ -51,6 +52,7 @@ impl Node {
         let never = last.after(Duration(1));
         self.promised_until = self.promised_until.min(never);
         self.election_deadline = self.election_deadline.min(never);
+
         if let Role::Leader(leadership) = &mut self.role {
             let recent = Instant(never.0.saturating_sub(params.election_timeout.0));
             for peer in leadership.peers.values_mut() {

@@ -174,6 +174,7 @@ impl fmt::Display for StepFinding {
         if self.claims.is_empty() {
             f.write_str(" no claim")?;
         }
+
         self.added.map_or(Ok(()), |claim| write!(f, ", {claim}"))?;
         self.guard.map_or(Ok(()), |guard| write!(f, " (guard `{guard}`)"))
     }

@@ -85,16 +85,21 @@ impl TakenStep<'_> {
     #[must_use]
     pub fn judge(&self, params: &Params) -> StepFinding {
         let TakenStep { now, before, input, after, effects, .. } = *self;
+        // The news of a commit is a step of its own in the proof. The older claims judge what the
+        // server does after it.
         let (learned, input) = (self.learned(), input.base());
         let before = learned.as_ref().unwrap_or(before);
+
         let mut claims = broken_by_step_at(params, now, before, &input, after);
         let guard = refines_at(params, now, before, &input, after, effects).err();
         claims.require(Claim::Refines, guard.is_none());
+
         let mut added = None;
         for claim in AddedClaim::ALL.iter().filter(|claim| !claim.holds(self)) {
             claims.require(claim.part_of(), false);
             added = added.or(Some(*claim));
         }
+
         StepFinding { claims, guard, added }
     }
 

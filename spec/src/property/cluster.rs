@@ -23,6 +23,8 @@ pub fn quorum_intersection<'a>(rules: &impl Rules, nodes: impl Fn() -> NodeIter<
             electable.push(configuration);
         }
     }
+
+    // Each configuration is also compared with itself.
     electable.iter().enumerate().all(|(i, a)| {
         electable.iter().skip(i).all(|b| quorums_intersect(rules, a, b))
             && electable.iter().all(|b| election_and_commit_quorums_intersect(rules, a, b))
@@ -70,6 +72,9 @@ fn has_split(
     let mut servers: Vec<NodeId> = a.all_voters().chain(b.all_voters()).collect();
     servers.sort_unstable();
     servers.dedup();
+
+    // Two quorums are disjoint exactly if some subset and its complement are both quorums. Each bit
+    // stands for one server.
     (0u32..1 << servers.len()).any(|subset| {
         let inside = |id: NodeId| {
             servers.iter().position(|s| *s == id).is_some_and(|i| subset & (1 << i) != 0)
@@ -93,6 +98,7 @@ pub fn log_matching(a: &Log, b: &Log) -> bool {
     let both = a.base().index.max(b.base().index);
     let common = a.known(both, Index::LIMIT).filter(|id| b.contains(*id)).last();
     let Some(common) = common else { return true };
+
     let shared = |log: &'_ Log| -> Vec<(Index, Configuration)> {
         let all = log.configurations().filter(|(at, _)| *at > both && *at <= common.index);
         all.cloned().collect()
@@ -109,6 +115,7 @@ pub fn snapshot_committed(history: &History, first: &Configuration, log: &Log) -
     let committed = history.committed.get(&last.index).is_some_and(|(term, _)| *term == last.term);
     let mut before = history.configurations.range(..=last.index);
     let in_force = before.next_back().map_or(first, |(_, configuration)| configuration);
+
     last == EntryId::ZERO || (committed && *configuration == *in_force)
 }
 
@@ -121,6 +128,7 @@ pub fn match_index_sound(leader: &Node, follower: &Node, disk: &Durable) -> bool
     if follower.current_term() > leader.current_term() {
         return true;
     }
+
     let mut believed = leader.log().known(Index::ZERO, peer.match_index);
     disk.log.last().index >= peer.match_index && believed.all(|id| disk.log.covers(id))
 }
@@ -162,6 +170,7 @@ fn held_by_quorums<'a>(
             configurations.push(configuration);
         }
     }
+
     history.committed.iter().all(|(index, (term, _))| {
         let id = EntryId { term: *term, index: *index };
         let holders: Vec<NodeId> = nodes().filter(|node| has(node, id)).map(Node::id).collect();

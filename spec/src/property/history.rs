@@ -89,26 +89,31 @@ pub fn answered(server: NodeId, effects: &Effects) -> impl Iterator<Item = Event
 pub fn events(before: &Node, after: &Node) -> Vec<Event> {
     let mut events = Vec::new();
     let term = after.current_term();
+
     if after.is_leader() {
         if !before.is_leader() || before.current_term() != term {
             events.push(Event::Elected { term, leader: after.id(), log: before.log().clone() });
         }
+
         let (was, is) = (before.log().last(), after.log().last());
         if is.index > was.index {
             let first = EntryId { term, index: was.index.next() };
             events.push(Event::Created { first, last: is.index });
         }
     }
+
     let (was, is) = (before.commit_index(), after.commit_index());
     if is > was {
         // If the entries came with a snapshot, only the last one and its configuration are known.
         // The first server that committed the others has already reported them.
         let entries = after.log().known(was.next(), is).collect();
         events.push(Event::Committed { entries, term });
+
         let fresh = after.log().configurations().filter(|(at, _)| *at > was && *at <= is);
         let configured = |(index, configuration)| Event::Configured { index, configuration };
         events.extend(fresh.cloned().map(configured));
     }
+
     events
 }
 
@@ -145,6 +150,8 @@ impl History {
             }
             Event::Committed { entries, term } => {
                 for id in entries {
+                    // The first report of an index stays, and every later report must agree with
+                    // it.
                     let first = self.committed.entry(id.index).or_insert((id.term, *term));
                     broken.require(Claim::StateMachineSafety, first.0 == id.term);
                 }

@@ -27,6 +27,7 @@ fn stretches(a: &Log, b: &Log, first: Index, last: Index) -> impl Iterator<Item 
         let base = log.base().index;
         if at < base { Some(base.previous()) } else { log.end_of_run_at(at) }
     };
+
     let next = move |at: &Index| {
         let end = [end(a, *at), end(b, *at)].into_iter().flatten().min()?;
         end.max(*at).0.checked_add(1).map(Index)

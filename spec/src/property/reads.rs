@@ -38,6 +38,7 @@ pub fn published_in_time(before: ReadView, after: ReadView, effects: &Effects) -
 pub fn confirmation_sound(before: &Node, input: &Input, after: &Node) -> bool {
     let Some(is) = after.leadership() else { return true };
     let was = before.leadership().filter(|_| before.current_term() == after.current_term());
+
     is.peers.iter().all(|(id, peer)| {
         let known = was.and_then(|was| was.peers.get(id)).map_or(Stamp::NONE, |peer| peer.heard);
         let Stamp { round, sent } = borne(input, after, *id).unwrap_or(Stamp::NONE);

@@ -24,6 +24,7 @@ pub fn broken_by_release(
     broken.require(Claim::MessageTermPersisted, message_term_persisted(envelope, reported));
     broken.require(Claim::AckDurability, ack_durability(envelope, sender, reported));
     broken.require(Claim::Refines, is_true(envelope, sender, reported).is_ok());
+
     if let Some(vote) = vote_in(envelope) {
         broken.require(Claim::VoteDurability, vote_durability(vote, reported));
         broken.require(Claim::VoteOncePerTerm, vote_once_per_term(vote, last_vote));
@@ -74,6 +75,7 @@ pub fn ack_durability(envelope: &Envelope, sender: &Node, reported: &Durable) ->
     else {
         return true;
     };
+
     let (disk, memory) = (&reported.log, sender.log());
     let same = match (disk.term_at(match_index), memory.term_at(match_index)) {
         (Some(on_disk), Some(here)) => on_disk == here,

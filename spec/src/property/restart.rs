@@ -16,7 +16,9 @@ pub fn restart_recovers(
     after: &Node,
 ) -> bool {
     let log = after.log();
+    // The commit index may be ahead of this server's disk, and a crash may lose the difference.
     let kept = before.commit_index().min(before.durable_index());
+
     restart_is_follower(after)
         && after.hard_state() == recovered.hard_state
         && after.current_term() >= reported.hard_state.current_term

@@ -34,22 +34,27 @@ pub fn broken_by_step(params: &Params, before: &Node, input: &Input, after: &Nod
     broken.require(Claim::PreVoteSilent, pre_vote_silent(before, input, after));
     broken.require(Claim::LeaderIsVoter, leader_is_voter(before, after));
     broken.require(Claim::PromiseKept, promise_kept(before, after));
+
     broken.require(Claim::LeaderAppendOnly, leader_append_only(before, after));
     broken.require(Claim::CommittedPrefixStable, committed_prefix_stable(before, after));
     broken.require(Claim::CommitBound, commit_bound(after));
     broken.require(Claim::CommitMonotonic, commit_monotonic(before, after));
     broken.require(Claim::CommitRule, commit_rule(before, after));
     broken.require(Claim::MatchIndexMonotonic, match_index_monotonic(before, after));
+
     broken.require(Claim::CheckQuorumSoundness, check_quorum_sound(params, before, input, after));
     broken.require(Claim::ConfirmationSound, confirmation_sound(before, input, after));
     broken.require(Claim::TruncateOnlyOnConflict, truncate_only_on_conflict(before, after));
+
     broken.require(Claim::JointQuorum, joint_quorum(before, input, after));
     broken.require(Claim::OneConfigInFlight, one_config_in_flight(before, after));
     broken.require(Claim::ConfigFollowsLog, config_follows_log(before, input, after));
+
     let covered = snapshot_monotonic(before.log(), after);
     let ignored = late_snapshot_is_ignored(before, input, after);
     broken.require(Claim::SnapshotMonotonic, covered && ignored);
     broken.require(Claim::LogContiguous, log_contiguous(after));
+
     broken
 }
 
@@ -89,6 +94,7 @@ pub fn broken_by_restart(
 ) -> ClaimSet {
     let mut broken = ClaimSet::NONE;
     let written = recovered.hard_state.current_term.max(reported.hard_state.current_term);
+
     broken.require(Claim::TermMonotonic, after.current_term() >= written);
     broken.require(Claim::RestartIsFollower, restart_is_follower(after));
     broken.require(Claim::SnapshotMonotonic, snapshot_monotonic(&reported.log, after));
@@ -122,8 +128,11 @@ pub fn vote_sound(before: &Node, input: &Input, after: &Node) -> bool {
     let Some(candidate) = after.voted_for().filter(|id| is_new && *id != after.id()) else {
         return true;
     };
+
+    // The server has a new vote for another server. Only a RequestVote justifies that.
     let Input::Receive(envelope) = input else { return false };
     let Body::RequestVote { last, .. } = envelope.message.body else { return false };
+
     let (theirs, ours) = (last, before.log().last());
     let up_to_date =
         theirs.term > ours.term || (theirs.term == ours.term && theirs.index >= ours.index);
@@ -150,6 +159,7 @@ pub fn state_transitions(before: &Node, after: &Node) -> bool {
     if follows || (from == to && same_term && same_round) {
         return true;
     }
+
     let term_fits = match to {
         RoleName::Follower => after.current_term() >= before.current_term(),
         RoleName::PreCandidate | RoleName::Leader => same_term,
@@ -216,6 +226,7 @@ pub fn match_index_monotonic(before: &Node, after: &Node) -> bool {
     if before.current_term() != after.current_term() {
         return true;
     }
+
     let matched = |id| is.peers.get(id).map(|peer| peer.match_index);
     was.peers.iter().all(|(id, peer)| matched(id).is_none_or(|now| now >= peer.match_index))
 }
@@ -230,6 +241,7 @@ pub fn check_quorum_sound(params: &Params, before: &Node, input: &Input, after: 
         let counts = |id| params.check_quorum && voted(before, input, id);
         return contacts.all(|(id, contact)| contact.is_some() == counts(id));
     };
+
     contacts.all(|(id, contact)| {
         let known = was.peers.get(&id).and_then(|peer| peer.last_contact);
         contact.is_none() || contact == known || answers(input, after, id)
@@ -257,6 +269,7 @@ pub fn leader_is_heard(
     after: &Node,
 ) -> bool {
     let Some(leadership) = after.leadership().or(before.leadership()) else { return true };
+
     let lately = |at: Instant| now.0.saturating_sub(at.0) < params.election_timeout.0;
     let heard = |id: &NodeId| {
         let contact = leadership.peers.get(id).and_then(|peer| peer.last_contact);
@@ -265,9 +278,12 @@ pub fn leader_is_heard(
     let majority = |half: &Set<NodeId>| {
         half.is_empty() || 2 * half.iter().filter(|id| heard(id)).count() > half.len()
     };
+
     let configuration = before.log().configuration();
     let hears = majority(&configuration.voters) && majority(&configuration.outgoing);
     let writes = before.disk_due_by().is_none_or(|due_by| due_by > now);
+
+    // A leader that stays must hear a quorum. A leader that steps down must have a reason.
     let looks = params.check_quorum && *input == Input::Tick;
     !looks || if after.is_leader() { hears } else { !(hears && writes) }
 }
@@ -297,6 +313,7 @@ pub(super) fn voted(candidate: &Node, input: &Input, from: NodeId) -> bool {
         | Input::TransferLeadership(_)
         | Input::Read(_) => false,
     };
+
     campaign.granted.contains(&from) || arrives
 }
 
@@ -340,17 +357,22 @@ pub fn pre_vote_sound(params: &Params, before: &Node, input: &Input, after: &Nod
     if !params.pre_vote {
         return true;
     }
+
     let round_before = pre_vote_round(before);
     let counted = |from: NodeId| match round_before {
         Some(campaign) => campaign.granted.contains(&from) || grants(before, campaign, input, from),
         None => false,
     };
+
+    // Within a round, each grant needs a reply. A new round has no grants.
     if let Some(campaign) = pre_vote_round(after) {
         if round_before.is_none_or(|before| before.round != campaign.round) {
             return campaign.granted.is_empty();
         }
         return campaign.granted.iter().all(|from| counted(*from));
     }
+
+    // A new candidate needs a quorum of grants, or a TimeoutNow.
     let told = matches!(input, Input::Receive(Envelope { message, .. })
         if message.body == Body::TimeoutNow && message.term == before.current_term());
     let raised =
@@ -380,6 +402,7 @@ fn grants(before: &Node, campaign: &Campaign, input: &Input, from: NodeId) -> bo
     let Body::PreVoteReply { asked_in, round, granted } = envelope.message.body else {
         return false;
     };
+
     let this_round = asked_in == before.current_term() && round == campaign.round;
     envelope.from == from && granted && this_round
 }

@@ -29,15 +29,18 @@ pub(super) fn refines(
     let received = if let Input::Receive(envelope) = input { Some(envelope) } else { None };
     require("promise_on_term_change", promise_kept(before, after))?;
     votes(!params.stickiness || now >= before.promised_until(), before, received, after)?;
+
     let same_term = before.current_term() == after.current_term();
     let forgets = has_told(before) && same_term && after.is_leader() && !has_told(after);
     require("lease_survives", !forgets)?;
+
     for sent in &effects.send {
         let kind = sent.message.body.kind();
         if matches!(kind, Kind::AppendAccepted | Kind::AppendConflict) {
             require("confirms", received.is_some_and(|request| answers(sent, request)))?;
             require("promise_on_contact", promises(params, now, after))?;
         }
+
         // A leader that is removed hands over in the step in which it steps down.
         let steps_down = before.is_leader() && same_term && !after.is_leader();
         if !(kind == Kind::TimeoutNow && steps_down) {
@@ -61,10 +64,13 @@ fn votes(
         require("promise_permits_vote", vote.is_none() || is_free || for_heir)?;
         return require("claims_handover", is_heir(before) || !is_heir(after));
     }
+
+    // The server has voted for itself, so it has begun a campaign.
     let order = received.filter(|_| body == Some(&Body::TimeoutNow));
     if let Some(order) = order {
         return require("obeys_timeout_now", order.message.term.next() == after.current_term());
     }
+
     require("claims_handover", !is_heir(after))?;
     require("promise_permits_campaign", is_free)
 }
@@ -101,10 +107,12 @@ pub fn may_request(now: Instant, sender: &Node, request: &Outgoing) -> Result<()
     if !body.kind().is_request() {
         return Ok(());
     }
+
     require("lease_start", sent <= Some(now))?;
     polls::may_ask(sender, request)?;
     let peer = sender.leadership().and_then(|leadership| leadership.peers.get(&request.to));
     require("round_of_read", round <= peer.map_or(0, |peer| peer.asked))?;
+
     let is_current = request.message.term == sender.current_term();
     require("lease_survives", *body != Body::TimeoutNow || (is_current && has_told(sender)))?;
     let claims = matches!(body, Body::RequestVote { handover: true, .. });
@@ -120,9 +128,11 @@ pub fn may_serve(params: &Params, node: &Node, view: ReadView) -> Result<(), Bro
     let Some(until) = view.lease_until else { return Ok(()) };
     let leadership = node.leadership().filter(|_| view.term == node.current_term());
     let (lease, leadership) = params.lease.zip(leadership).ok_or("lease_until")?;
+
     require("lease_survives", !leadership.handed_over)?;
     let is_own = node.log().term_at(view.commit_index) == Some(view.term);
     require("read_index", is_own && view.commit_index == node.commit_index())?;
+
     let quorum_heard = |counts: &dyn Fn(Instant) -> bool| {
         let heard = |id: NodeId| leadership.peers.get(&id).and_then(|peer| peer.heard.sent);
         let has = |id: NodeId| id == node.id() || heard(id).is_some_and(counts);
@@ -138,6 +148,7 @@ pub fn may_serve(params: &Params, node: &Node, view: ReadView) -> Result<(), Bro
 pub fn keeps_margin(params: &Params) -> bool {
     const MILLION: u128 = 1_000_000;
     let Some(Lease { duration, drift_ppm, granularity }) = params.lease else { return true };
+
     let (drift, tick) = (u128::from(drift_ppm), u128::from(granularity.0));
     let promise = if params.stickiness { u128::from(params.election_timeout.0) } else { 0 };
     let held = (u128::from(duration.0) + tick) * (MILLION + drift);

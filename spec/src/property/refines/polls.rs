@@ -22,6 +22,7 @@ pub(super) fn refines(
     if !params.pre_vote {
         return Ok(());
     }
+
     let received = if let Input::Receive(envelope) = input { Some(envelope) } else { None };
     let body = received.map(|envelope| &envelope.message.body);
     if matches!(body, Some(Body::PreVote { .. })) {
@@ -29,12 +30,14 @@ pub(super) fn refines(
         require("adopts_term", before.current_term() == after.current_term())?;
         require("promise_on_pre_vote", before.promised_until() == after.promised_until())?;
     }
+
     for sent in &effects.send {
         if matches!(sent.message.body, Body::PreVoteReply { granted: true, .. }) {
             require("counts_pre_vote", received.is_some_and(|request| answers(sent, request)))?;
             may_grant(params, now, before)?;
         }
     }
+
     let has_backed = |id: NodeId| has_backed(before, received, id);
     if let Some(round) = round_of(after) {
         let goes_on = round_of(before).is_some_and(|it| it.round == round.round)
@@ -45,11 +48,13 @@ pub(super) fn refines(
         let counts = || goes_on && round.granted.iter().all(|id| has_backed(*id));
         return require("counts_pre_vote", begins || counts());
     }
+
     let campaigns =
         after.current_term() != before.current_term() && after.voted_for() == Some(after.id());
     if !campaigns || body == Some(&Body::TimeoutNow) {
         return Ok(());
     }
+
     // The server grants its own pre-vote when it counts. A single voter polls in the same step.
     may_grant(params, now, before)?;
     let backs = |id: NodeId| id == before.id() || has_backed(id);

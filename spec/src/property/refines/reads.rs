@@ -27,10 +27,13 @@ pub(super) fn refines(
             require("round_of_read", !had.is_some_and(asked))?;
         }
     }
+
     for (token, asker, index) in answers(effects) {
+        // A follower only passes on its leader's answer, which was checked at the leader.
         if told(input) == Some((token, index)) && asker.is_none() {
             continue;
         }
+
         require("leader", after.is_leader())?;
         let waited = had.and_then(|had| {
             let this = |read: &&PendingRead| (read.token, read.forwarded_by) == (token, asker);
@@ -42,6 +45,7 @@ pub(super) fn refines(
         };
         require("read_index", expected)?;
         require("may_answer_read", index <= after.commit_index())?;
+
         // A read that came with this step is confirmed by nobody else yet.
         let round = waited.map_or(u64::MAX, |read| read.round);
         let peers = after.leadership().map(|leadership| &leadership.peers);
@@ -54,6 +58,7 @@ pub(super) fn refines(
         let quorum = has_both_majorities(after.log().configuration(), confirmed);
         require("confirms_round", quorum)?;
     }
+
     Ok(())
 }
 
