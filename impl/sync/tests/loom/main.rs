@@ -1,9 +1,9 @@
 //! Tests that try every interleaving of the threads, and every value that the memory model lets
 //! them see. This program compiles the crate's own source files, and replaces only `backend`.
 //!
-//! Each test requires a minimum number of executions. A type that loom does not know would give
-//! only one, and prove nothing. For each constant of `Promises`, one test breaks it and expects loom to
-//! find the bug.
+//! A test with threads requires a minimum number of executions. A type that loom does not know
+//! would give only one, and prove nothing. For each constant of `Promises`, one test breaks it and
+//! expects loom to find the bug.
 
 #![allow(dead_code, unreachable_pub, reason = "the crate's files offer more than the models use")]
 
@@ -34,10 +34,12 @@ mod mistakes;
 mod models {
     mod group;
     mod peers;
+    mod places;
     mod published;
     mod queue;
     mod shared_files;
     mod value_lock;
+    mod writer_steps;
 }
 
 use group::*;

@@ -86,3 +86,32 @@ fn the_drivers_copy_of_the_address_book_is_as_new_as_each_packet() {
     holds("address book", None, 4, a_verdict_before_a_packet::<KeepsPromises>);
     finds("counts first", "overtaken", None, a_verdict_before_a_packet::<CountsFirst>);
 }
+
+#[test]
+fn each_change_of_the_address_book_outdates_a_copy_once() {
+    holds("two changes", None, 1, || {
+        let book = CountedValue::<u64>::new(0);
+        let mut seen = 0;
+
+        for address in [1, 2] {
+            *book.change() = address;
+            assert!(book.has_changed(&mut seen));
+            assert!(!book.has_changed(&mut seen));
+        }
+    });
+}
+
+#[test]
+fn the_register_shows_its_old_value_during_a_save_and_after_a_failed_one() {
+    holds("slow save", None, 1, || {
+        let register = SavedValue::<u64, ()>::new(0, ());
+
+        // A read that waited for the disk would be a deadlock here.
+        let during_save = register.update(|_| 1, |(), _, _| Ok::<_, ()>(*register.get()));
+        assert_eq!(during_save, Ok(0));
+
+        let failed = register.update(|_| 2, |(), _, _| Err::<(), ()>(()));
+        assert_eq!(failed, Err(()));
+        assert_eq!(*register.get(), 1);
+    });
+}

@@ -204,6 +204,7 @@ fn what_is_applied<N: SharedNumber + Send + Sync + 'static>() {
         published.applied(Index(index));
     }
     reader.join().expect("the reader does not panic");
+    assert_eq!(published.last_applied(), Index(5));
 }
 
 #[test]
@@ -215,4 +216,17 @@ fn an_applied_index_never_runs_ahead_of_the_state_machine() {
 fn relaxed_ordering_of_the_applied_index_is_caught() {
     finds("relaxed applied", "but the state machine shows", None, what_is_applied::<RelaxedPut>);
     finds("relaxed look at it", "but the state machine shows", None, what_is_applied::<RelaxedGet>);
+}
+
+#[test]
+fn the_time_left_of_a_lease_comes_from_one_view() {
+    holds("lease left", None, 2, || {
+        let published = Arc::new(<Published>::new(leased(3, Some(10)), Index(0)));
+        let shared = Arc::clone(&published);
+        let reader = thread::spawn(move || shared.lease_left(Instant(4)));
+        published.publish(leased(3, None));
+
+        let left = reader.join().expect("the reader does not panic");
+        assert!(matches!(left.0, 0 | 6), "{left} is left of neither lease");
+    });
 }

@@ -1,6 +1,7 @@
 //! The queue to the writer thread: it loses no item, and no thread sleeps for ever.
 
 use std::collections::VecDeque;
+use std::sync::Arc;
 
 use crate::{KeepsPromises, Promises, QueueState, Receiver, Sender, queue};
 use loom::thread;
@@ -107,5 +108,35 @@ fn an_item_for_a_dropped_receiver_is_not_leaked() {
         thread.join().expect("the thread does not panic");
         // The item comes back to the sender, or the queue drops it. Either way it is gone.
         assert_eq!(everything(&inner_receiver).1, QueueState::Abandoned);
+    });
+}
+
+#[test]
+fn a_dropped_receiver_frees_an_item_that_holds_a_sender_of_its_queue() {
+    struct Job(Arc<Sender<Job>>);
+
+    holds("own sender", None, 1, || {
+        let (sender, receiver) = queue::<Job, KeepsPromises>();
+        let inner = Arc::new(sender.clone());
+        let watched = Arc::downgrade(&inner);
+        assert!(sender.send(Job(inner)).is_ok(), "the receiver is there");
+
+        drop(receiver);
+        assert_eq!(watched.strong_count(), 0, "the item is leaked");
+    });
+}
+
+#[test]
+fn a_sender_may_be_cloned_while_another_one_leaves() {
+    holds("clone", None, 2, || {
+        let (sender, receiver) = queue::<u64, KeepsPromises>();
+        let other = sender.clone();
+        let thread = thread::spawn(move || drop(other));
+        drop(sender.clone());
+        thread.join().expect("the thread does not panic");
+        assert_eq!(receiver.take(&mut VecDeque::new()), QueueState::Open);
+
+        drop(sender);
+        assert_eq!(receiver.take(&mut VecDeque::new()), QueueState::Abandoned);
     });
 }

@@ -101,3 +101,36 @@ fn each_way_to_remove_a_used_chunk_is_caught() {
     finds("a late handle", "is gone", None, two_snapshots::<RegistersLate>);
     finds("two handles", "is gone", None, two_snapshots::<ReplacesHandles>);
 }
+
+#[test]
+fn a_file_is_removed_once_and_is_new_exactly_after_that() {
+    fn sweep(folder: &Folder<KeepsPromises>) {
+        let remove = |()| {
+            let had_file = std::mem::take(&mut *lock(&folder.has_file));
+            assert!(had_file, "a file is removed twice");
+        };
+
+        // A pause under the lock would be a deadlock here.
+        folder.files.sweep(|| drop(folder.files.get(())), remove);
+    }
+
+    holds("two sweeps", None, 10, || {
+        let folder = Folder::new();
+        let other = folder.spawn(sweep);
+        sweep(&folder);
+        other.join().expect("the thread does not panic");
+    });
+
+    holds("new name", None, 4, || {
+        let folder = Folder::new();
+        let other = folder.spawn(sweep);
+        let chunk = folder.files.put((), |is_new| {
+            let had_file = std::mem::replace(&mut *lock(&folder.has_file), true);
+            assert_eq!(is_new, !had_file);
+            Ok(())
+        });
+
+        other.join().expect("the thread does not panic");
+        assert!(chunk.is_ok(), "the folder is open");
+    });
+}
