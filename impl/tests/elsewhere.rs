@@ -11,3 +11,9 @@ fn the_tests_with_sqlite_and_redb() {
 fn the_tests_of_the_testing_kit_the_tutorial_and_failing_disks() {
     quorate_test_support::cargo::test("quorate-system-tests");
 }
+
+#[test]
+#[ignore = "in a package of their own: cargo test -p quorate-unit-tests"]
+fn the_simulations_of_whole_nodes() {
+    quorate_test_support::cargo::test("quorate-unit-tests");
+}

@@ -73,7 +73,7 @@ mod no_state;
 #[cfg(test)]
 mod planted;
 #[cfg(any(test, feature = "testing"))]
-#[cfg_attr(not(test), allow(dead_code, reason = "this crate's tests use the rest"))]
+#[cfg_attr(not(feature = "optimised"), allow(dead_code, reason = "its own tests use the rest"))]
 mod sim;
 #[cfg(any(test, fuzzing))]
 mod typed_laws;

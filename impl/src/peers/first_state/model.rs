@@ -186,6 +186,7 @@ fn founders_agree_on_the_greatest_state_in_any_order_and_after_any_restart() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "optimised"), ignore = "slow: cargo test -p quorate-unit-tests")]
 fn each_mutant_of_the_choice_breaks_its_claim() {
     let keeps_its_own_data: Step = |notes, own, event| {
         notes.step(own, event).step(own, FoundingEvent::Choice(ChoiceEvent::Restored))

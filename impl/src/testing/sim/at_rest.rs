@@ -170,14 +170,12 @@ pub(super) fn fails_without(safeguard: Safeguard, run: fn(u64) -> Journal, why: 
 }
 
 #[test]
-#[cfg_attr(not(feature = "optimised"), ignore = "slow: cargo test -p quorate-unit-tests")]
 fn later_snapshots_replace_chunks_that_have_rotted() {
     holds(chunks_rot_under_load, 4, &[("snapshots taken", 100)]);
     fails_without(Safeguard::ChecksReusedChunks, chunks_rot_under_load, "is not durable");
 }
 
 #[test]
-#[cfg_attr(not(feature = "optimised"), ignore = "slow: cargo test -p quorate-unit-tests")]
 fn idle_nodes_repair_their_files() {
     holds(files_rot_while_idle, 8, &[("files harmed", 30)]);
     fails_without(Safeguard::Repairs, files_rot_while_idle, "was not recovered");
@@ -185,7 +183,6 @@ fn idle_nodes_repair_their_files() {
 }
 
 #[test]
-#[cfg_attr(not(feature = "optimised"), ignore = "slow: cargo test -p quorate-unit-tests")]
 fn nodes_start_without_their_snapshots_and_get_new_ones() {
     holds(snapshots_are_lost, 8, &[("snapshots lost", 25), ("copies of snapshots", 15)]);
     fails_without(Safeguard::FetchesLostSnapshot, snapshots_are_lost, "does not start");
@@ -197,7 +194,6 @@ fn nodes_start_without_their_snapshots_and_get_new_ones() {
 }
 
 #[test]
-#[cfg_attr(not(feature = "optimised"), ignore = "slow: cargo test -p quorate-unit-tests")]
 fn small_disks_keep_serving() {
     holds(disks_are_small, 4, &[("snapshots taken", 30), ("writes acknowledged", 2_400)]);
     fails_without(Safeguard::HoldsLog, disks_are_small, "stopped for a full disk");

@@ -106,7 +106,6 @@ async fn write_patiently(world: Arc<SimWorld>, id: NodeId, number: u64, absence:
 }
 
 #[test]
-#[cfg_attr(not(feature = "optimised"), ignore = "slow: cargo test -p quorate-unit-tests")]
 fn clients_that_wait_at_a_bad_moment_hear_nothing_false() {
     holds(delayed, 4, &[(BROKEN, 20), (LATE, 4), (COVERED, 4)]);
 }

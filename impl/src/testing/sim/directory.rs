@@ -59,7 +59,6 @@ fn kept(files: &Files) -> Result<usize, Box<dyn std::error::Error>> {
 }
 
 #[test]
-#[cfg_attr(not(feature = "optimised"), ignore = "slow: cargo test -p quorate-unit-tests")]
 fn a_power_loss_keeps_the_identity_the_register_and_the_addresses() {
     for seed in 0..20 {
         let mut done = 0;

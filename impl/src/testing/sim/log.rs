@@ -184,7 +184,6 @@ fn script() -> Vec<ScriptAction> {
 }
 
 #[test]
-#[cfg_attr(not(feature = "optimised"), ignore = "slow: cargo test -p quorate-unit-tests")]
 fn a_crash_at_any_disk_operation_loses_no_durable_write() {
     let script = script();
     let mut all = 0;
@@ -224,7 +223,6 @@ fn random_run(seed: u64, broken: Option<DiskPromise>) -> Result<u64, String> {
 }
 
 #[test]
-#[cfg_attr(not(feature = "optimised"), ignore = "slow: cargo test -p quorate-unit-tests")]
 fn random_crashes_and_disk_faults_lose_no_durable_write() {
     let mut recoveries = 0;
     for seed in 0..1000 {
@@ -235,7 +233,6 @@ fn random_crashes_and_disk_faults_lose_no_durable_write() {
 }
 
 #[test]
-#[cfg_attr(not(feature = "optimised"), ignore = "slow: cargo test -p quorate-unit-tests")]
 fn a_disk_that_breaks_a_promise_is_caught() {
     for promise in DiskPromise::ALL {
         let wrong = (0..200).find_map(|seed| Some((seed, random_run(seed, Some(promise)).err()?)));
@@ -245,7 +242,6 @@ fn a_disk_that_breaks_a_promise_is_caught() {
 }
 
 #[test]
-#[cfg_attr(not(feature = "optimised"), ignore = "slow: cargo test -p quorate-unit-tests")]
 fn a_snapshot_leaves_the_last_part_of_the_disk_to_the_log() {
     let mut run = LogRun::new(1, None).expect("the disk is in order");
     run.files.set_fault(Some(DiskFault::Reserved));
@@ -261,7 +257,6 @@ fn a_snapshot_leaves_the_last_part_of_the_disk_to_the_log() {
 }
 
 #[test]
-#[cfg_attr(not(feature = "optimised"), ignore = "slow: cargo test -p quorate-unit-tests")]
 fn a_write_that_needs_an_abandoned_snapshot_fails() {
     for is_write_first in [false, true] {
         let mut run = LogRun::new(1, None).expect("the disk is in order");
@@ -283,7 +278,6 @@ fn a_write_that_needs_an_abandoned_snapshot_fails() {
 }
 
 #[test]
-#[cfg_attr(not(feature = "optimised"), ignore = "slow: cargo test -p quorate-unit-tests")]
 fn the_log_can_begin_with_an_abandoned_snapshot_that_was_written_again() {
     let mut run = LogRun::new(1, None).expect("the disk is in order");
     run.files.set_fault(Some(DiskFault::NoRoomFor("list")));
@@ -304,7 +298,6 @@ fn the_log_can_begin_with_an_abandoned_snapshot_that_was_written_again() {
 }
 
 #[test]
-#[cfg_attr(not(feature = "optimised"), ignore = "slow: cargo test -p quorate-unit-tests")]
 fn spare_segments_are_reused_until_a_restart_or_a_nearly_full_disk() {
     let spares_after = |run: &mut LogRun, actions: &[ScriptAction]| {
         for action in actions {
@@ -336,7 +329,6 @@ fn is_damaged(storage: &LogStorage<SimFolder>) -> bool {
 /// Rot is refused, or changes nothing. Only the last group can look like a torn one: after a power
 /// loss, the mark may be too old to tell.
 #[test]
-#[cfg_attr(not(feature = "optimised"), ignore = "slow: cargo test -p quorate-unit-tests")]
 fn a_rotten_log_is_refused_or_recovers_unchanged() {
     let (mut refused, script) = (0, script());
     for seed in 0..300 {

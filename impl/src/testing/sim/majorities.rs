@@ -307,7 +307,6 @@ impl Operator<'_> {
 }
 
 #[test]
-#[cfg_attr(not(feature = "optimised"), ignore = "slow: cargo test -p quorate-unit-tests")]
 fn a_connected_majority_commits_and_no_healthy_node_is_refused() {
     let run = |seed| operated(seed, 3 + 2 * (seed & 1), seed & 2 > 0, seed & 4 > 0);
     let least = [
@@ -334,7 +333,6 @@ pub(super) fn needs(safeguard: Safeguard, run: fn(u64) -> Journal, why: &str) {
 }
 
 #[test]
-#[cfg_attr(not(feature = "optimised"), ignore = "slow: cargo test -p quorate-unit-tests")]
 fn a_snapshot_that_overtook_the_introduction_would_accuse_a_healthy_node() {
     needs(
         Safeguard::IntroducesBeforeSnapshots,
@@ -344,7 +342,6 @@ fn a_snapshot_that_overtook_the_introduction_would_accuse_a_healthy_node() {
 }
 
 #[test]
-#[cfg_attr(not(feature = "optimised"), ignore = "slow: cargo test -p quorate-unit-tests")]
 fn a_new_member_that_trusted_its_first_meeting_would_accept_an_emptied_node() {
     needs(
         Safeguard::AdoptsDirectories,
@@ -354,20 +351,17 @@ fn a_new_member_that_trusted_its_first_meeting_would_accept_an_emptied_node() {
 }
 
 #[test]
-#[cfg_attr(not(feature = "optimised"), ignore = "slow: cargo test -p quorate-unit-tests")]
 fn a_durable_leader_whose_snapshot_needed_a_commit_would_be_stuck() {
     needs(Safeguard::RepeatsSnapshots, |seed| operated(seed, 3, true, true), "is stuck");
     needs(Safeguard::TellsKnownCommit, |seed| operated(seed, 3, true, true), "is stuck");
 }
 
 #[test]
-#[cfg_attr(not(feature = "optimised"), ignore = "slow: cargo test -p quorate-unit-tests")]
 fn a_repaired_leader_whose_snapshot_needed_a_commit_would_be_stuck() {
     needs(Safeguard::TellsKnownCommit, |seed| operated(seed, 5, false, true), "is stuck");
 }
 
 #[test]
-#[cfg_attr(not(feature = "optimised"), ignore = "slow: cargo test -p quorate-unit-tests")]
 fn a_change_that_asked_nobody_would_stop_a_majority() {
     let run = |seed| operated(seed, 3, false, false);
     needs(Safeguard::ChecksNewQuorum, run, "has stopped the majority");

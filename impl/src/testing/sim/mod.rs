@@ -25,7 +25,7 @@
 //! * In the runs of `settings.rs`, nodes with leases restart with other timeouts, and crash during their starts.
 //!
 //! The seed decides everything, so a failing run can be repeated. The failing test prints the
-//! command.
+//! command. Only `cargo test -p quorate-unit-tests` builds these tests, because they need optimisation.
 //!
 //! A crash can hit in the middle of a step. After it, nothing that the node does reaches its disk,
 //! the network or a client, and its task ends at its next poll.
@@ -34,46 +34,46 @@
 //! What other threads see there is checked by `tests/behaviour/promises.rs` and by loom. Suspended processes
 //! are not simulated either.
 
-#[cfg(test)]
+#[cfg(all(test, feature = "optimised"))]
 mod at_rest;
 mod boundary;
 mod claims;
 mod clients;
 mod clock;
 mod connections;
-#[cfg(test)]
+#[cfg(all(test, feature = "optimised"))]
 mod delays;
 mod dice;
-#[cfg(test)]
+#[cfg(all(test, feature = "optimised"))]
 mod directory;
 mod disk;
 mod faults;
 mod files;
 mod journal;
 pub(crate) mod kit;
-#[cfg(test)]
+#[cfg(all(test, feature = "optimised"))]
 mod log;
 mod machine;
-#[cfg(test)]
+#[cfg(all(test, feature = "optimised"))]
 mod majorities;
 mod narration;
 mod network;
 mod nodes;
-#[cfg(test)]
+#[cfg(all(test, feature = "optimised"))]
 mod old_copies;
 mod operations;
 mod plan;
-#[cfg(test)]
+#[cfg(all(test, feature = "optimised"))]
 mod preferred;
 mod scenes;
 mod server;
-#[cfg(test)]
+#[cfg(all(test, feature = "optimised"))]
 mod settings;
-#[cfg(test)]
+#[cfg(all(test, feature = "optimised"))]
 mod snapshots;
-#[cfg(test)]
+#[cfg(all(test, feature = "optimised"))]
 mod stores;
-#[cfg(test)]
+#[cfg(all(test, feature = "optimised"))]
 mod tests;
 mod workload;
 mod world;

@@ -81,7 +81,6 @@ fn an_old_copy_returns(seed: u64) -> Journal {
 }
 
 #[test]
-#[cfg_attr(not(feature = "optimised"), ignore = "slow: cargo test -p quorate-unit-tests")]
 fn an_old_copy_makes_no_majority_and_its_present_disk_is_welcome() {
     holds(an_old_copy_returns, 6, &[("writes that only one node keeps", 12)]);
     fails_without(Safeguard::RefusesOldCopies, an_old_copy_returns, "LeaderCompleteness");

@@ -30,7 +30,6 @@ async fn after(world: &SimWorld, timeouts: u32) -> (Option<NodeId>, Term) {
 }
 
 #[test]
-#[cfg_attr(not(feature = "optimised"), ignore = "slow: cargo test -p quorate-unit-tests")]
 fn the_best_member_leads_once_it_has_stayed_healthy() {
     play(
         |_| vec![BEST, SECOND],
@@ -60,7 +59,6 @@ fn the_best_member_leads_once_it_has_stayed_healthy() {
 }
 
 #[test]
-#[cfg_attr(not(feature = "optimised"), ignore = "slow: cargo test -p quorate-unit-tests")]
 fn each_return_to_the_preferred_member_takes_longer() {
     play(
         |_| vec![BEST],
@@ -82,7 +80,6 @@ fn each_return_to_the_preferred_member_takes_longer() {
 }
 
 #[test]
-#[cfg_attr(not(feature = "optimised"), ignore = "slow: cargo test -p quorate-unit-tests")]
 fn members_that_prefer_each_other_do_not_take_turns() {
     play(
         |id| vec![if id == BEST { SECOND } else { BEST }],

@@ -131,7 +131,6 @@ async fn count_leases(world: Arc<SimWorld>) {
 }
 
 #[test]
-#[cfg_attr(not(feature = "optimised"), ignore = "slow: cargo test -p quorate-unit-tests")]
 fn leases_stay_safe_while_timeouts_and_members_change() {
     let least = [
         ("crashes before the settings are saved", 2),
@@ -147,7 +146,6 @@ fn leases_stay_safe_while_timeouts_and_members_change() {
 }
 
 #[test]
-#[cfg_attr(not(feature = "optimised"), ignore = "slow: cargo test -p quorate-unit-tests")]
 fn a_lease_would_outlast_a_shorter_promise() {
     needs(Safeguard::ComparesPromises, restarted, "Lease");
     needs(Safeguard::OutwaitsPromise, restarted, "PromiseKept");

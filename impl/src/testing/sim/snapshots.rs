@@ -221,7 +221,6 @@ async fn carry(
 }
 
 #[tokio::test]
-#[cfg_attr(not(feature = "optimised"), ignore = "slow: cargo test -p quorate-unit-tests")]
 async fn a_link_that_is_cut_at_any_byte_repeats_at_most_one_chunk() {
     let (storage, _writers) = open(&new_disk(0)).expect("the disk is in order");
     let mut pair = TransportPair::start(storage.chunks()).await;
@@ -241,7 +240,6 @@ async fn a_link_that_is_cut_at_any_byte_repeats_at_most_one_chunk() {
 }
 
 #[tokio::test]
-#[cfg_attr(not(feature = "optimised"), ignore = "slow: cargo test -p quorate-unit-tests")]
 async fn a_power_loss_at_any_disk_operation_repeats_at_most_one_chunk() {
     let sent = snapshot(&ChunkStore::default(), 9, 8);
     let transfer = async |files: &Files| {
@@ -275,7 +273,6 @@ async fn a_power_loss_at_any_disk_operation_repeats_at_most_one_chunk() {
 }
 
 #[tokio::test]
-#[cfg_attr(not(feature = "optimised"), ignore = "slow: cargo test -p quorate-unit-tests")]
 async fn a_chunk_that_arrives_damaged_is_requested_again() {
     let mut pair = TransportPair::start(ChunkStore::in_memory(CHUNK as usize)).await;
     lock(&pair.faults).damages = 1;
@@ -286,7 +283,6 @@ async fn a_chunk_that_arrives_damaged_is_requested_again() {
 }
 
 #[tokio::test]
-#[cfg_attr(not(feature = "optimised"), ignore = "slow: cargo test -p quorate-unit-tests")]
 async fn a_receiver_without_room_declines_a_snapshot_until_it_has_room() {
     let (files, sent) = (new_disk(0), snapshot(&ChunkStore::default(), 9, 1));
     let (storage, _writers) = open(&files).expect("the disk is in order");
@@ -320,7 +316,6 @@ impl ChunkFiles for OneFile {
 }
 
 #[tokio::test]
-#[cfg_attr(not(feature = "optimised"), ignore = "slow: cargo test -p quorate-unit-tests")]
 async fn both_sides_of_a_transfer_leave_time_for_commits() {
     let files = [(); 2].map(|()| Arc::new(OneFile::default()));
     let [from, to] = files.clone().map(|file| ChunkStore::on(file, CHUNK as usize, Vec::new()));
@@ -329,7 +324,6 @@ async fn both_sides_of_a_transfer_leave_time_for_commits() {
 }
 
 #[tokio::test]
-#[cfg_attr(not(feature = "optimised"), ignore = "slow: cargo test -p quorate-unit-tests")]
 #[expect(clippy::await_holding_lock, reason = "the lock lets the receiver's disk hang")]
 async fn a_chunk_is_sent_only_after_the_previous_one_is_stored() {
     let file = Arc::new(OneFile::default());
@@ -407,7 +401,6 @@ impl<S: Storage> Storage for Overtaking<S> {
 }
 
 #[tokio::test]
-#[cfg_attr(not(feature = "optimised"), ignore = "slow: cargo test -p quorate-unit-tests")]
 async fn a_full_disk_stops_the_snapshot_and_not_the_node() {
     // The disk is full at the first chunk, after some chunks, and after all chunks.
     for fault in [DiskFault::NoRoomFor("chunk"), DiskFault::Reserved, DiskFault::NoRoomFor("list")]

@@ -62,7 +62,6 @@ fn repeats(plan: impl Fn(u64) -> Plan) -> bool {
 }
 
 #[test]
-#[cfg_attr(not(feature = "optimised"), ignore = "slow: cargo test -p quorate-unit-tests")]
 fn random_runs_keep_every_claim() {
     if repeats(Plan::random) {
         return;
@@ -129,7 +128,6 @@ fn operated(seed: u64) -> Plan {
 }
 
 #[test]
-#[cfg_attr(not(feature = "optimised"), ignore = "slow: cargo test -p quorate-unit-tests")]
 fn operated_clusters_heal() {
     if repeats(operated) {
         return;
@@ -153,7 +151,6 @@ fn operated_clusters_heal() {
 }
 
 #[test]
-#[cfg_attr(not(feature = "optimised"), ignore = "slow: cargo test -p quorate-unit-tests")]
 fn members_catch_up_under_steady_writes_although_snapshots_are_slow() {
     let slowly = |seed| run(Plan { transfer_time: E * 10, ..operated(seed) });
     let least = [("snapshots installed", 10), ("changes of the members", 2)];
@@ -162,7 +159,6 @@ fn members_catch_up_under_steady_writes_although_snapshots_are_slow() {
 }
 
 #[test]
-#[cfg_attr(not(feature = "optimised"), ignore = "slow: cargo test -p quorate-unit-tests")]
 fn the_same_seed_repeats_the_run_exactly() {
     for plan in [Plan::random(3), Plan::random(8), operated(1)] {
         let plan = Plan { lines: usize::MAX, ..plan };
@@ -175,7 +171,6 @@ fn the_same_seed_repeats_the_run_exactly() {
 }
 
 #[test]
-#[cfg_attr(not(feature = "optimised"), ignore = "slow: cargo test -p quorate-unit-tests")]
 fn random_runs_catch_every_broken_promise_of_the_driver() {
     for promise in Promise::ALL {
         let tries = 12;
@@ -189,7 +184,6 @@ fn random_runs_catch_every_broken_promise_of_the_driver() {
 
 /// The nodes' internal states are not checked here, so only visible damage counts.
 #[test]
-#[cfg_attr(not(feature = "optimised"), ignore = "slow: cargo test -p quorate-unit-tests")]
 fn clients_can_observe_the_damage_of_broken_driver_promises() {
     for promise in Promise::ALL {
         if promise == Promise::KeepsStateBeforeCompaction {
@@ -211,7 +205,6 @@ fn clients_can_observe_the_damage_of_broken_driver_promises() {
 }
 
 #[test]
-#[cfg_attr(not(feature = "optimised"), ignore = "slow: cargo test -p quorate-unit-tests")]
 fn lease_reads_are_stale_only_if_clocks_drift_beyond_the_bound() {
     let cut_off = |seed, drift| Plan { drift, faults: FaultScenario::CutOff, ..Plan::random(seed) };
     for seed in 0..6 {
@@ -229,7 +222,6 @@ fn lease_reads_are_stale_only_if_clocks_drift_beyond_the_bound() {
 }
 
 #[test]
-#[cfg_attr(not(feature = "optimised"), ignore = "slow: cargo test -p quorate-unit-tests")]
 fn a_crash_at_any_point_of_a_run_breaks_no_claim() {
     let script = |seed| Plan { faults: FaultScenario::None, servers: 3, ..Plan::random(seed) };
     if repeats(script) {
@@ -279,7 +271,6 @@ impl CrashingDisk for Laws {
 }
 
 #[tokio::test(start_paused = true)]
-#[cfg_attr(not(feature = "optimised"), ignore = "slow: cargo test -p quorate-unit-tests")]
 async fn the_simulated_disk_passes_the_storage_conformance_suite() {
     for seed in 0..20 {
         let disk = || {

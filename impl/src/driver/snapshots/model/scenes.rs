@@ -220,16 +220,19 @@ fn a_node_repairs_its_files_makes_room_and_answers_operators() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "optimised"), ignore = "slow: cargo test -p quorate-unit-tests")]
 fn a_leader_serves_the_follower_that_it_needs() {
     all_hold(lagging_follower(), 0);
 }
 
 #[test]
+#[cfg_attr(not(feature = "optimised"), ignore = "slow: cargo test -p quorate-unit-tests")]
 fn a_lost_snapshot_is_replaced() {
     all_hold(lost_snapshot(), 0);
 }
 
 #[test]
+#[cfg_attr(not(feature = "optimised"), ignore = "slow: cargo test -p quorate-unit-tests")]
 fn a_leader_with_a_quorum_keeps_its_log_or_hands_over() {
     all_hold(three_of_three(), 0);
 }

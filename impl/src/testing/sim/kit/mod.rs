@@ -4,7 +4,7 @@ mod client;
 mod file;
 mod history;
 mod machine;
-#[cfg(test)]
+#[cfg(all(test, feature = "optimised"))]
 mod tests;
 mod threaded;
 pub(crate) mod typed;

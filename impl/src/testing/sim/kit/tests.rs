@@ -112,7 +112,6 @@ fn simulation(flaw: Flaw) -> Simulation<Counter> {
 }
 
 #[test]
-#[cfg_attr(not(feature = "optimised"), ignore = "slow: cargo test -p quorate-unit-tests")]
 fn a_durable_machine_loses_no_command_and_repeats_none() {
     let mut installed = 0;
     for seed in 0..8 {
@@ -125,7 +124,6 @@ fn a_durable_machine_loses_no_command_and_repeats_none() {
 
 /// A packet changes no disk, so a crash at its boundaries adds nothing for the machine.
 #[test]
-#[cfg_attr(not(feature = "optimised"), ignore = "slow: cargo test -p quorate-unit-tests")]
 fn a_durable_machine_survives_a_crash_at_each_operation_of_its_store_and_its_log() {
     let run = |crash_kind, crash_at| {
         let script = Plan { faults: FaultScenario::None, servers: 3, ..Plan::random(0) };
@@ -149,7 +147,6 @@ fn a_durable_machine_survives_a_crash_at_each_operation_of_its_store_and_its_log
 }
 
 #[test]
-#[cfg_attr(not(feature = "optimised"), ignore = "slow: cargo test -p quorate-unit-tests")]
 fn a_store_that_is_behind_or_ahead_of_its_checkpoint_is_noticed() {
     for (flaw, sign) in
         [(Flaw::SyncsNothing, "its `commit` does not sync"), (Flaw::RunsAhead, "answers")]

@@ -1,8 +1,8 @@
-//! The axioms and the machine in a small world of real logs and real majorities.
-
-#![allow(missing_docs)]
+//! The proof's axioms hold in a small world of real logs and real majorities, and the proof needs each axiom and guard.
 
 use quorate_proof::Disruption;
+use quorate_proof::certificates::{CERTIFICATES, check, read};
+use quorate_proof::obligations::obligations;
 use quorate_proof::phantom::{self, LEASE_RULES};
 use quorate_proof::runs::{AbstractMachine, RunTime, Xorshift, refute};
 use quorate_proof::theory::{PAGE, Theory};
@@ -64,4 +64,35 @@ fn without_the_promise_or_a_rule_of_pre_vote_a_term_ends_although_a_quorum_hears
         assert!(Disruption::find(&theory.without(rule)).is_some(), "no run needs {rule}");
     }
     assert!(Disruption::find(&theory).is_none());
+}
+
+/// A line that the proof does not need would be a needless assumption.
+#[test]
+fn the_proof_needs_every_line_of_the_axioms() {
+    let (mut inside, mut lines) = (false, 0);
+    for (number, line) in PAGE.lines().enumerate() {
+        if !line.starts_with(' ') {
+            inside = line.starts_with("axiom ");
+        } else if inside && !line.trim().starts_with("--") {
+            // The rest of a formula goes with its first line.
+            let is_more = |line: &&str| line.starts_with("   ");
+            if is_more(&line) {
+                continue;
+            }
+            let more = PAGE.lines().skip(number + 1).take_while(is_more).count();
+            let kept =
+                PAGE.lines().enumerate().filter(|(i, _)| !(number..=number + more).contains(i));
+            let page = kept.map(|(_, line)| line).collect::<Vec<_>>().join("\n");
+            assert!(!is_proof(&page), "the proof does not need {line}");
+            lines += 1;
+        }
+    }
+    assert!(lines > 10);
+}
+
+/// Whether the committed certificates prove every obligation of this page.
+fn is_proof(page: &str) -> bool {
+    let theory = Theory::read(page).expect("the page is well formed");
+    let known = read(CERTIFICATES);
+    obligations(&theory).iter().all(|it| check(&theory, it, &known[&it.name]).is_ok())
 }
