@@ -70,6 +70,30 @@ async fn the_deepest_value_is_written_restored_salvaged_and_founded_from() -> Ou
     Ok(())
 }
 
+/// The limit holds for a whole process, so the test runs itself again in another one.
+#[cfg(target_os = "linux")]
+#[tokio::test]
+async fn a_node_runs_in_a_process_without_room_for_a_large_stack() -> Outcome {
+    const NAME: &str = "depth::a_node_runs_in_a_process_without_room_for_a_large_stack";
+    if std::env::var_os("HAS_LITTLE_MEMORY").is_none() {
+        let mut shell = std::process::Command::new("sh");
+        shell.args(["-c", "ulimit -d 65536; exec \"$@\"", "sh"]).env("HAS_LITTLE_MEMORY", "1");
+        let output = shell.arg(std::env::current_exe()?).args(["--exact", NAME]).output()?;
+        assert!(String::from_utf8_lossy(&output.stdout).contains("ok. 1 passed"), "{output:?}");
+        return Ok(());
+    }
+
+    let folder = tempfile::tempdir()?;
+    let (replica, node) = Replica::<Wide>::open(builder(1), site(folder.path())).await?;
+    let replica = replica.with_timeout(PATIENCE);
+
+    // Beyond 16 levels, the writer also starts a thread.
+    assert_eq!(replica.write(Wide::nested(20)).await?.levels(), 20);
+    replica.handle().snapshot().await?;
+    node.shutdown().await;
+    Ok(())
+}
+
 #[tokio::test(start_paused = true)]
 async fn the_encoder_stops_at_the_limit() -> Outcome {
     /// Has no end, as a value with a cycle.

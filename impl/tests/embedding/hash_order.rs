@@ -1,8 +1,9 @@
 //! Neither the order of a hash set nor the size of a command decides whether a node takes the command.
 
+use std::cell::Cell;
 use std::collections::{BTreeMap, HashMap, HashSet};
 
-use quorate::{Command, EntryId, Replica, ReplicaError, StateMachine, TypedMachine};
+use quorate::{Command, EntryId, Replica, StateMachine, TypedMachine};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
@@ -13,6 +14,10 @@ use crate::type_changes::{Latest, stored};
 /// Each decoding has another hash order.
 const NODES: usize = 40;
 
+thread_local! {
+    static DECODED_TAGS: Cell<usize> = const { Cell::new(0) };
+}
+
 /// A set that is stored as one text.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(from = "String", into = "String")]
@@ -20,6 +25,7 @@ struct Tags(HashSet<String>);
 
 impl From<String> for Tags {
     fn from(text: String) -> Tags {
+        DECODED_TAGS.set(DECODED_TAGS.get() + 1);
         Tags(text.split(',').map(str::to_owned).collect())
     }
 }
@@ -171,43 +177,31 @@ async fn a_hash_order_inside_a_text_refuses_no_write() -> Outcome {
     Ok(())
 }
 
-/// Release 6 would pair the elements by its own order, and take `Unknown` for a lost variant.
 #[tokio::test(start_paused = true)]
-async fn a_command_that_could_stop_release_6_is_refused() {
-    let node = Replica::<Latest<Change>>::in_memory(1).remove(0);
+async fn a_hash_set_holds_such_texts_beside_a_variant_with_other() -> Outcome {
+    let nodes = Replica::<Latest<Change>>::in_memory(3);
     let set = HashSet::from([(tags(20), Kind::Unknown), (tags(2), Kind::Dry)]);
-    let names_both = |why: &str| why.contains("release 6") && why.contains("Unknown");
+
     for change in [Change::Tagged(set.clone()), Change::Hidden(HiddenSet(set))] {
-        let refused = node.write(change).await;
-        assert!(
-            matches!(&refused, Err(ReplicaError::BadCommand(why)) if names_both(why)),
-            "{refused:?}"
-        );
+        nodes[0].write(change.clone()).await?;
+        for node in &nodes {
+            assert_eq!(node.read(|it| it.value.clone()).await?.as_ref(), Some(&change));
+        }
     }
+    Ok(())
 }
 
-/// Release 6 pairs changed keys by their position, and here each decoding changes them again.
-#[tokio::test(start_paused = true)]
-async fn a_command_whose_keys_never_settle_is_refused_if_it_could_stop_release_6() -> Outcome {
-    #[derive(Clone, Serialize, Deserialize)]
-    struct Keyed {
-        kinds: HashMap<Tags, Kind>,
-        #[serde(flatten)]
-        rest: BTreeMap<String, u8>,
-    }
-    let keyed = |kind| {
-        let kinds = [(tags(20), kind), (tags(21), Kind::Dry)].into();
-        Keyed { kinds, rest: BTreeMap::new() }
-    };
-    let node = Replica::<Latest<Keyed>>::in_memory(1).remove(0);
+#[tokio::test]
+async fn a_writer_decodes_a_long_command_with_such_texts_once() -> Outcome {
+    // These nodes apply commands on other threads, so only the writer's decodings count.
+    let hosts = Hosts::new();
+    let [(_first, node), _second] = [0, 1].map(|id| hosts.start::<Latest<Change>>(id));
+    let set = HashSet::from_iter((1..=70).map(|count| (tags(count), Kind::Wash)));
+    let texts = set.len();
 
-    node.write(keyed(Kind::Wash)).await?;
-
-    let refused = node.write(keyed(Kind::Unknown)).await;
-    assert!(
-        matches!(&refused, Err(ReplicaError::BadCommand(why)) if why.contains("release 6")),
-        "{refused:?}"
-    );
+    DECODED_TAGS.set(0);
+    node.write(Change::Tagged(set)).await?;
+    assert_eq!(DECODED_TAGS.get(), texts);
     Ok(())
 }
 
@@ -288,6 +282,18 @@ fn no_hash_order_stops_a_node_that_loses_nothing() {
         json!({"Tagged": [["a,b", "Unknown"], ["a,b,c", "Dry"]]}),
     ];
     assert_eq!(commands.map(|it| stops::<Change>(NODES, &it)), [0; 4]);
+}
+
+/// The advice of `docs/operate/older-releases.md`. With only `alias = "Unknown"`, a node stops at the first command.
+#[test]
+fn a_renamed_variant_that_keeps_its_stored_name_reads_both_names() {
+    #[derive(Clone, Serialize, Deserialize)]
+    enum Status {
+        #[serde(rename = "Unknown", alias = "Silent")]
+        Silent,
+    }
+    let commands = [json!(["Unknown", "Unknown"]), json!(["Silent", "Unknown"])];
+    assert_eq!(commands.map(|it| stops::<(Status, Kind)>(1, &it)), [0, 0]);
 }
 
 #[test]

@@ -10,8 +10,9 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
-use quorate::{ReplicaError, State, StateMachine, TypedMachine};
-use serde::{Deserialize, Deserializer, Serialize};
+use quorate::{ReadLevel, ReplicaError, State, StateMachine, TypedMachine};
+use serde::ser::SerializeStruct;
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use serde_json::value::RawValue;
 use serde_json::{Value, json};
 use uuid::Uuid;
@@ -38,6 +39,7 @@ enum Sample {
     Host(Host),
     Named(Named),
     Borrowed(#[serde(deserialize_with = "borrowed")] String),
+    Miscounted(#[serde(serialize_with = "miscounted")] Value),
     Twice(Option<Option<u8>>),
     IdKeys(HashMap<Uuid, u8>),
     IpKeys(HashMap<IpAddr, u8>),
@@ -80,6 +82,16 @@ struct Named {
 
 fn borrowed<'de, D: Deserializer<'de>>(from: D) -> Result<String, D::Error> {
     <&str>::deserialize(from).map(str::to_owned)
+}
+
+/// Writes three fields, and announces as many as the first one says. JSON ignores that number.
+fn miscounted<S: Serializer>(value: &Value, to: S) -> Result<S::Ok, S::Error> {
+    let announced = value["announced"].as_u64().expect("the sample has this number");
+    let mut fields = to.serialize_struct("Miscounted", announced as usize)?;
+    for name in ["announced", "second", "third"] {
+        fields.serialize_field(name, &value[name])?;
+    }
+    fields.end()
 }
 
 /// A sample under each of serde's representations.
@@ -213,5 +225,28 @@ async fn a_value_comes_back_unchanged_or_is_refused_with_its_type() -> Outcome {
     let refused = node.write(Wrapped::External(Sample::Twice(Some(None)))).await;
     let why = refused.expect_err("it would become `None`").to_string();
     assert!(why.contains("Option<core::option::Option<u8>>"), "{why}");
+    Ok(())
+}
+
+#[tokio::test]
+async fn a_struct_that_miscounts_its_fields_is_written_stored_and_exported() -> Outcome {
+    for announced in [2, 4] {
+        let mut machine = TypedMachine::<Echo>::default();
+        let node = replica::<Echo>(&alone(builder(1), &Arc::default(), machine.clone()).await);
+        let fields = json!({"announced": announced, "second": 2, "third": 3});
+        let values = wrapped(Sample::Miscounted(fields));
+        for value in &values {
+            assert_eq!(node.write(value.clone()).await?, *value);
+        }
+
+        let folder = tempfile::tempdir()?;
+        node.handle().export(ReadLevel::Stale, folder.path().join("export")).await?;
+
+        let mut snapshot = Vec::new();
+        machine.snapshot()(&mut snapshot)?;
+        node.write(Wrapped::External(Sample::Unit)).await?;
+        machine.restore(&mut &snapshot[..])?;
+        assert_eq!(node.read(|echo| echo.0.clone()).await?, values);
+    }
     Ok(())
 }

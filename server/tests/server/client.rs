@@ -34,10 +34,12 @@ impl Client {
 
     /// A client on another machine, whose address is 127.0.0.`machine`.
     pub(crate) fn from_machine(machine: u8, port: u16) -> Client {
+        Client::from_address([127, 0, 0, machine], port)
+    }
+
+    pub(crate) fn from_address(address: [u8; 4], port: u16) -> Client {
         let socket = Socket::new(Domain::IPV4, Type::STREAM, None).expect("the system has sockets");
-        socket
-            .bind(&SocketAddr::from(([127, 0, 0, machine], 0)).into())
-            .expect("loopback has this address");
+        socket.bind(&SocketAddr::from((address, 0)).into()).expect("loopback has this address");
         socket.connect(&SocketAddr::from(([127, 0, 0, 1], port)).into()).expect("the node listens");
         Client::over(socket.into()).expect("the socket is open")
     }

@@ -54,6 +54,19 @@ fn fill(client: &mut Client, prefix: &str) -> (usize, String) {
 }
 
 #[test]
+fn a_node_without_room_for_large_stacks_takes_a_snapshot_and_restarts() {
+    let mut cluster = capped("small", &[1], 128);
+    cluster.start_all();
+    assert_eq!(Client::new(cluster.port(1)).insist("SET a 1"), "+OK\r\n");
+    cluster.operate(1, &["snapshot"]);
+
+    cluster.stop(1);
+    cluster.start(1);
+    cluster.wait_until_ready(1);
+    assert_eq!(Client::new(cluster.port(1)).insist("GET a"), "$1\r\n1\r\n");
+}
+
+#[test]
 fn a_full_node_refuses_writes_and_still_deletes() {
     // This cap also counts addresses that are only reserved.
     let mut cluster = Cluster::plan_founding("full", &[1]);

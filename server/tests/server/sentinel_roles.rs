@@ -75,6 +75,27 @@ fn the_port_for_data_names_the_leader_and_the_roles_agree_also_after_a_restart()
     await_roles(&nodes, 1, third, "slave slave replica");
 }
 
+/// These 1,700 addresses do not fit into one request between nodes.
+#[test]
+fn the_nodes_share_a_long_list_of_readers() {
+    let nodes = Sentinels::start("");
+    let master = nodes.master(&[1, 2, 3]);
+    let port = nodes.ports[master as usize - 1];
+
+    // Each answer waits for the other nodes, so a hundred machines ask at once.
+    for network in 100..117 {
+        let connect = |machine| Client::from_address([127, 100, network, machine], port);
+        let mut readers = Vec::from_iter((100..200).map(connect));
+        readers.iter_mut().for_each(|reader| reader.send("SENTINEL REPLICAS shop\r\n"));
+        readers.iter_mut().for_each(|reader| assert!(reader.reply().starts_with("*2\r\n")));
+    }
+
+    Client::from_machine(2, port).call("SENTINEL REPLICAS shop");
+    for id in others(master) {
+        await_roles(&nodes, 2, id, "slave slave replica");
+    }
+}
+
 /// A Sentinel client at the port for data. It asks for the master once, and then follows the events.
 struct EventFollower {
     machine: u8,
