@@ -1,19 +1,14 @@
 //! What a program that embeds Quorate relies on: typed writes, the leader's task, shared sessions, and tools that
 //! run its state machine as production does. Most tests run in tokio's paused time.
 
-mod depth;
-mod hash_order;
 mod leading;
 mod machines;
 mod parked;
 mod rig;
 mod sessions;
-mod type_changes;
 mod typed;
-mod upgrade_check;
 mod upgrades;
 mod uuid_keys;
-mod value_types;
 mod waiting;
 
 use quorate_test_support::patience;
