@@ -25,7 +25,7 @@ use stateright::Model;
 use crate::common::WATCH;
 
 #[test]
-#[ignore = "half an hour: cargo test -p quorate-model --test model everything -- --ignored"]
+#[ignore = "hours: .ci/long comparisons"]
 fn every_result_matches_the_recorded_claims() {
     let checked = both_searches(slices::regular());
     assert_eq!(not_covered(&checked), []);
@@ -92,7 +92,7 @@ fn both_searches_agree_in_two_cases_that_the_first_check_lacks() {
 
 /// Every mutant violates the claim that it names, and its trace can be replayed in Stateright.
 #[test]
-#[ignore = "minutes: cargo test -p quorate-model --test model everything -- --ignored"]
+#[ignore = "minutes: .ci/long comparisons"]
 fn both_searches_catch_every_mutant() {
     let replay = |mutation: &Mutation| replayed(*mutation, &kill(*mutation));
     in_parallel(WATCH.threads, Mutation::ALL, replay, |()| {});

@@ -1,4 +1,4 @@
-//! Tests that try every interleaving of the threads, and every value that the memory model lets
+//! Tests that try the interleavings of the threads, and the values that the memory model lets
 //! them see. This program compiles the crate's own source files, and replaces only `backend`.
 //!
 //! A test with threads requires a minimum number of executions. A type that loom does not know

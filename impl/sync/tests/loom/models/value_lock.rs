@@ -98,8 +98,8 @@ fn each_reader_of_a_value_is_woken_and_ends_the_writers_pause() {
 
 #[test]
 fn an_unpolled_or_dropped_read_of_a_value_stops_nobody() {
-    holds("unpolled reader", Some(3), 100, || an_unpolled_reader(false));
-    holds("dropped reader", Some(3), 50, || an_unpolled_reader(true));
+    holds("unpolled reader", None, 100, || an_unpolled_reader(false));
+    holds("dropped reader", None, 50, || an_unpolled_reader(true));
 }
 
 #[test]
