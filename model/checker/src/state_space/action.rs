@@ -29,7 +29,7 @@ impl Fates {
     /// The only fates in an asynchronous network, where every message stays under way.
     pub const ON_THEIR_WAY: Fates = Fates(0);
 
-    /// Every message is lost.
+    /// Every message is lost: the bits are `0101…01`.
     pub(crate) const ALL_LOST: Fates = Fates(u128::MAX / 3);
 
     /// Every message is parked.
@@ -51,7 +51,7 @@ impl Fates {
         }
     }
 
-    /// The same fates, with this one for a message that would have arrived.
+    /// The same fates, but the message at this position has `fate`. It must have `Arrives` so far.
     pub(crate) fn and(self, position: usize, fate: Fate) -> Fates {
         assert!(position < Fates::POSITIONS, "a step sends more than 64 different messages");
         Fates(self.0 | (fate as u128) << (2 * position))
@@ -187,8 +187,8 @@ impl Action {
         self
     }
 
-    /// How many of the acting server's messages are lost in every combination, whatever they would do.
-    /// A timeout sends only a learner's inquiries, which would multiply the actions and change nothing.
+    /// How many of the acting server's messages get an action for their loss, even if their arrival
+    /// changes nothing. A timeout sends only a learner's inquiries, which would multiply the actions.
     pub(crate) fn combined_losses(self, sent: usize) -> usize {
         if matches!(self, Action::Timeout(..)) { 0 } else { sent }
     }

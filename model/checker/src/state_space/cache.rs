@@ -23,17 +23,17 @@ pub(crate) struct OperationCache {
     /// Steps of the explored graph.
     explored: MemoTable<ServerModel<Guards>, OperationKey, Interned<Reaction>>,
     /// Hypothetical steps.
-    imagined: MemoTable<ServerModel<Guards>, OperationKey, Interned<Reaction>>,
+    hypothetical: MemoTable<ServerModel<Guards>, OperationKey, Interned<Reaction>>,
     /// Most hypothetical steps receive a message, which needs only half of the key.
-    imagined_arrivals: MemoTable<ServerModel<Guards>, ArrivalKey, Interned<Reaction>>,
+    hypothetical_arrivals: MemoTable<ServerModel<Guards>, ArrivalKey, Interned<Reaction>>,
 }
 
 impl OperationCache {
     pub(crate) fn new(memory: &Arc<CacheMemory>) -> Self {
         OperationCache {
             explored: MemoTable::new(memory, explore),
-            imagined: MemoTable::new(memory, compute),
-            imagined_arrivals: MemoTable::new(memory, |machine, (server, message)| {
+            hypothetical: MemoTable::new(memory, compute),
+            hypothetical_arrivals: MemoTable::new(memory, |machine, (server, message)| {
                 compute(machine, (server.0, Operation::Receive(message.0), Pacing::SYNC))
             }),
         }
@@ -42,13 +42,14 @@ impl OperationCache {
 
 fn compute(
     machine: &ServerModel<Guards>,
-    (server, operation, delivery): OperationKey,
+    (server, operation, pacing): OperationKey,
 ) -> Interned<Reaction> {
-    Interned::new(machine.perform(&server, operation, delivery))
+    Interned::new(machine.perform(&server, operation, pacing))
 }
 
 fn explore(machine: &ServerModel<Guards>, key: OperationKey) -> Interned<Reaction> {
-    Interned::new(explored(machine, &key.0, key.1, key.2))
+    let (server, operation, pacing) = key;
+    Interned::new(explored(machine, &server, operation, pacing))
 }
 
 /// Computes a step of the explored graph, and records whether the sound rules would take another one.
@@ -56,24 +57,26 @@ pub(crate) fn explored(
     machine: &ServerModel<Guards>,
     server: &Server,
     operation: Operation,
-    delivery: Pacing,
+    pacing: Pacing,
 ) -> Reaction {
     let Protocol { rules, params } = &machine.protocol;
-    let reaction = machine.perform(server, operation, delivery);
+    let reaction = machine.perform(server, operation, pacing);
+
     if !machine.coverage.has_difference()
         && let Some(rules) = rules.repaired()
     {
         let protocol = Protocol { rules, params: *params };
         let sound = ServerModel { protocol, coverage: Coverage::default(), ..*machine };
+
         // A rule about leases changes what a server answers, and not the server.
         let reads = |it: &ServerModel<Guards>| {
             it.protocol.read_view(&reaction.server.node).lease_read(PRESENT).ok()
         };
-        if sound.perform(server, operation, delivery) != reaction || reads(&sound) != reads(machine)
-        {
+        if sound.perform(server, operation, pacing) != reaction || reads(&sound) != reads(machine) {
             machine.coverage.saw_difference();
         }
     }
+
     reaction
 }
 
@@ -93,29 +96,30 @@ impl SliceModel {
         &self,
         server: Interned<Server>,
         operation: Operation,
-        delivery: Pacing,
+        pacing: Pacing,
     ) -> Interned<Reaction> {
-        let key = (server, operation, delivery);
-        match &self.memory {
-            Some(memory) => memory.explored.of(&self.machine, key),
+        let key = (server, operation, pacing);
+        match &self.operations {
+            Some(cache) => cache.explored.of(&self.machine, key),
             None => explore(&self.machine, key),
         }
     }
 
     /// What the operation does to the server in a hypothetical step, which does not count for
     /// coverage.
-    pub(crate) fn imagine(
+    pub(crate) fn dry_run(
         &self,
         server: Interned<Server>,
         operation: Operation,
-        delivery: Pacing,
+        pacing: Pacing,
     ) -> Interned<Reaction> {
-        let key = (server, operation, delivery);
-        match (&self.memory, operation) {
-            (Some(memory), Operation::Receive(message)) if delivery == Pacing::SYNC => {
-                memory.imagined_arrivals.of(&self.silent, (ByAddress(server), ByAddress(message)))
+        let key = (server, operation, pacing);
+        match (&self.operations, operation) {
+            (Some(cache), Operation::Receive(message)) if pacing == Pacing::SYNC => {
+                let key = (ByAddress(server), ByAddress(message));
+                cache.hypothetical_arrivals.of(&self.silent, key)
             }
-            (Some(memory), _) => memory.imagined.of(&self.silent, key),
+            (Some(cache), _) => cache.hypothetical.of(&self.silent, key),
             (None, _) => compute(&self.silent, key),
         }
     }

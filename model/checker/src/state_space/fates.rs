@@ -1,8 +1,18 @@
 //! Lists what the network can do to the messages of one step.
 //!
-//! Each message of the acting server arrives at once, is lost, or is parked. A message that arrives may
-//! cause answers, and each answer arrives or is lost too. Its loss is an action only if its arrival would
-//! change something. An answer is delayed by parking its cause, whose delivery is a step of its own.
+//! Each message of the acting server has one of three *fates*: it arrives at once, is lost, or is parked
+//! (delayed). A message that arrives may cause answers, and each answer arrives or is lost too. An answer
+//! is delayed by parking its cause, whose delivery is a step of its own.
+//!
+//! Two kinds of combinations are left out. Neither loses a state:
+//!
+//! - The loss of an answer whose arrival only sends further messages. Losing those has the same result.
+//!   `an_answer_to_a_reply_can_be_lost_without_late_messages` tests that other answers can be lost. No
+//!   test compares with a model that loses every answer.
+//! - In a step with many messages, choices that lead to the same state with the same messages left.
+//!   `a_step_with_many_messages_has_every_outcome_of_their_fates` compares with all combinations.
+//!
+//! Both tests are in `model/tests/losses.rs`.
 
 use std::collections::HashSet;
 
@@ -16,7 +26,7 @@ use crate::state_space::model::SliceModel;
 use crate::state_space::slice::NetworkModel;
 use crate::state_space::state::State;
 
-/// A step of which some messages have met their fates.
+/// A step in which only some messages have been delivered, lost or parked so far.
 #[derive(Clone)]
 struct PartialStep {
     state: State,
@@ -33,12 +43,21 @@ struct PartialStep {
 struct Choices<'a> {
     action: Action,
     /// The first position whose message may still be lost.
-    losable: usize,
+    losable_from: usize,
     /// The first position whose message may not be parked any more.
-    parkable: usize,
+    parkable_below: usize,
     /// The partial steps so far, if equal ones are merged.
     seen: Option<HashSet<(State, Vec<Interned<Envelope>>)>>,
     actions: &'a mut Vec<Action>,
+}
+
+impl Choices<'_> {
+    /// Records the partial step. Returns whether other choices have led to an equal one before.
+    fn is_repeated(&mut self, step: &PartialStep) -> bool {
+        let Some(seen) = &mut self.seen else { return false };
+        let waiting = step.waiting.iter().map(|(envelope, _)| *envelope).collect();
+        !seen.insert((step.state.clone(), waiting))
+    }
 }
 
 impl SliceModel {
@@ -47,30 +66,52 @@ impl SliceModel {
         &self,
         state: &State,
         action: Action,
-        (id, operation): (NodeId, Operation),
+        id: NodeId,
+        operation: Operation,
         actions: &mut Vec<Action>,
     ) {
-        let NetworkModel::Pull { parked } = self.slice.network else { return actions.push(action) };
+        let NetworkModel::Pull { parked } = self.slice.network else {
+            actions.push(action);
+            return;
+        };
+
         let outcome = self.act(state, id, operation);
-        let (sent, delivered) = (outcome.sent.len(), matches!(action, Action::Deliver(..)));
-        let room = parked + usize::from(delivered) - state.net.len().min(parked);
+        let sent = outcome.sent.len();
         let is_few = sent <= Fates::MOST_COMBINED;
-        if sent == 0 || is_few && !self.slice.delivers_at_once() {
+        // A delivered message frees its place in the network.
+        let freed = usize::from(matches!(action, Action::Deliver(..)));
+        let room = parked.saturating_sub(state.net.len()) + freed;
+
+        // If no message arrives in this step, there are no answers to follow.
+        if sent == 0 || (is_few && !self.slice.delivers_at_once()) {
             let all = self.possible_fates(&outcome.sent, room);
-            return actions.extend(all.map(|fates| action.with(fates)));
+            actions.extend(all.map(|fates| action.with(fates)));
+            return;
         }
-        let (state, waiting, fates) = (state.clone(), SmallVec::new(), Fates::ON_THEIR_WAY);
-        let mut step = PartialStep { state, waiting, sent: 0, fates, room };
-        self.extend(&mut step, outcome);
+
+        let mut step = PartialStep {
+            state: state.clone(),
+            waiting: SmallVec::new(),
+            sent: 0,
+            fates: Fates::ON_THEIR_WAY,
+            room,
+        };
+        self.add_reaction(&mut step, outcome);
+
+        // Too many combinations to list: choose for one message at a time, and merge equal results.
         if !is_few {
             let seen = Some(HashSet::new());
-            return self
-                .choose(step, &mut Choices { action, losable: 0, parkable: sent, seen, actions });
+            let mut choices =
+                Choices { action, losable_from: 0, parkable_below: sent, seen, actions };
+            self.choose(step, &mut choices);
+            return;
         }
-        let losable = action.combined_losses(sent);
-        let mut choices = Choices { action, losable, parkable: 0, seen: None, actions };
+
+        // List the combinations for the server's own messages, and choose for the answers in each.
+        let losable_from = action.combined_losses(sent);
+        let mut choices = Choices { action, losable_from, parkable_below: 0, seen: None, actions };
         for fates in self.possible_fates(&outcome.sent, room) {
-            if !fates.loses_from(losable) {
+            if !fates.loses_from(losable_from) {
                 self.choose(PartialStep { fates, ..step.clone() }, &mut choices);
             }
         }
@@ -94,50 +135,59 @@ impl SliceModel {
         })
     }
 
-    /// Adds an action for each way in which the step can end.
+    /// Adds an action for each way in which the step can end. For each message, recursive calls follow
+    /// the other fates, and the loop goes on with the last one.
     fn choose(&self, mut step: PartialStep, choices: &mut Choices<'_>) {
         let at_once = self.slice.delivers_at_once();
-        loop {
-            let key = || (step.state.clone(), step.waiting.iter().map(|(it, _)| *it).collect());
-            if choices.seen.as_mut().is_some_and(|seen| !seen.insert(key())) {
-                return;
-            }
+        while !choices.is_repeated(&step) {
             let Some((envelope, at)) = step.waiting.pop() else {
-                return choices.actions.push(choices.action.with(step.fates));
+                choices.actions.push(choices.action.with(step.fates));
+                return;
             };
-            if at < choices.parkable && (step.room > 0 || !at_once) && self.may_be_late(envelope) {
-                let (fates, room) = (step.fates.and(at, Fate::Parked), step.room.saturating_sub(1));
+
+            let has_room = step.room > 0 || !at_once;
+            if at < choices.parkable_below && has_room && self.may_be_late(envelope) {
+                let fates = step.fates.and(at, Fate::Parked);
+                let room = step.room.saturating_sub(1);
                 let mut parked = PartialStep { fates, room, ..step.clone() };
                 parked.state.add(envelope);
                 self.choose(parked, choices);
             }
+
+            // Between actors, a message that is not parked is lost.
             if !at_once {
                 step.fates = step.fates.and(at, Fate::Lost);
             }
+
             let Envelope { from, to, .. } = *envelope;
             if step.fates.of(at) != Fate::Arrives || !step.state.budget.is_open(from, to) {
                 continue;
             }
+
             let outcome = self.act(&step.state, to, Operation::Receive(envelope));
             let is_silent = outcome.events.is_empty() && outcome.broken.is_empty();
-            if at < choices.losable || is_silent && outcome.server == step.state.server(to) {
-                self.extend(&mut step, outcome);
+            let only_sends = is_silent && outcome.server == step.state.server(to);
+            if at < choices.losable_from || only_sends {
+                self.add_reaction(&mut step, outcome);
                 continue;
             }
+
+            // The arrival changes something, so the loss is another action.
             let mut arrived = step.clone();
-            self.extend(&mut arrived, outcome);
+            self.add_reaction(&mut arrived, outcome);
             self.choose(arrived, choices);
             step.fates = step.fates.and(at, Fate::Lost);
         }
     }
 
-    /// Adds a server's reaction to the step. Its messages meet their fates next.
-    fn extend(&self, step: &mut PartialStep, outcome: Interned<Reaction>) {
+    /// Adds a server's reaction to the step. The reaction's messages come next.
+    fn add_reaction(&self, step: &mut PartialStep, outcome: Interned<Reaction>) {
         let id = outcome.server.node.id();
-        self.take(&mut step.state, id, outcome);
+        self.store_reaction(&mut step.state, id, outcome);
         if !outcome.moved.is_nothing() {
             self.move_times(&mut step.state, id, outcome.moved);
         }
+
         let positions = step.sent..step.sent + outcome.sent.len();
         step.sent = positions.end;
         step.waiting.extend(outcome.sent.iter().copied().zip(positions).rev());

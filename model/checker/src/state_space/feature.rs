@@ -117,6 +117,7 @@ impl Feature {
             servers.clone().any(|(was, is)| test(&was.node, &is.node))
         };
         let grows = |was: &Node, is: &Node| is.log().last().index > was.log().last().index;
+
         match self {
             Feature::Window => any(&|_, is| {
                 let full = |pace: &Pace| matches!(pace, Pace::Replicate(sent) if sent.len() > 1);

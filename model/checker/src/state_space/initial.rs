@@ -12,23 +12,31 @@ use crate::state_space::state::State;
 
 const LEADER: NodeId = NodeId(0);
 
+/// Enough rounds for a pre-vote (if switched on), a vote, the first entry, and its commit.
+const ROUNDS_TO_COMMIT: usize = 6;
+
+/// Enough rounds for a pre-vote (if switched on), a vote, and then the first entries and heartbeats.
+const ROUNDS_TO_BE_HEARD: usize = 5;
+
+/// The turns that the new voters take, in all, to complete a change. `unmet_premise` checks the result.
+const TURNS_OF_CHANGE: usize = 12;
+
 impl SliceModel {
     /// Elects server 0 in term 1. Every member then has the leader's first entry and knows that it
     /// is committed. All of this happens at one instant, before the explored graph begins.
     pub(crate) fn elect(&self, mut state: State) -> State {
-        // Enough rounds for a pre-vote (if switched on), a vote, the first entry, and its commit.
-        self.campaign(&mut state, 6);
+        self.campaign(&mut state, ROUNDS_TO_COMMIT);
         state
     }
 
     /// Elects server 0 in term 1, and lets the other servers hear from it. This happens before the
     /// explored graph begins.
     pub(crate) fn establish(&self, mut state: State, premise: Established) -> State {
-        // Pre-votes (if switched on), votes, then the first entries and heartbeats.
-        self.campaign(&mut state, 5);
+        self.campaign(&mut state, ROUNDS_TO_BE_HEARD);
+
         if let Some(members) = premise.members {
             self.apply(&mut state, LEADER, Operation::ChangeMembers(members));
-            let voters = members.voters.iter().map(|id| NodeId(*id)).cycle().take(12);
+            let voters = members.voters.iter().map(|id| NodeId(*id)).cycle().take(TURNS_OF_CHANGE);
             for to in voters.filter(|to| *to != LEADER) {
                 self.exchange(&mut state, to);
             }
@@ -51,8 +59,8 @@ impl SliceModel {
         id: NodeId,
         operation: Operation,
     ) -> Option<Interned<Envelope>> {
-        let outcome = self.imagine(state.server(id), operation, Pacing::SYNC);
-        self.take(state, id, outcome);
+        let outcome = self.dry_run(state.server(id), operation, Pacing::SYNC);
+        self.store_reaction(state, id, outcome);
         outcome.sent.first().copied()
     }
 
@@ -72,39 +80,46 @@ impl SliceModel {
         if !self.slice.led && self.slice.established.is_none() {
             return None;
         }
+
         let state = self.plain_initial();
         if !leader_undisturbed(&state.server(LEADER).node, Term(1)) {
             return Some("without a leader of term 1".to_owned());
         }
+
         let committed = |server: &Interned<Server>| server.node.commit_index() == Index(1);
         let mut members = state.servers.iter().take(self.slice.servers - self.slice.joiners);
         if self.slice.led && !members.all(committed) {
             return Some("before all members have committed the leader's first entry".to_owned());
         }
-        self.unmet(&state, self.slice.established?)
+
+        self.unmet_by_established_leader(&state, self.slice.established?)
     }
 
-    fn unmet(&self, state: &State, premise: Established) -> Option<String> {
+    fn unmet_by_established_leader(&self, state: &State, premise: Established) -> Option<String> {
         if premise.flaky.contains(&LEADER.0) {
             return Some("with a leader that times out itself".to_owned());
         }
+
         let leader = &state.server(LEADER).node;
         let (at, configuration) = leader.log().latest_configuration();
         let done = !configuration.is_joint() && at <= leader.commit_index();
         if premise.members.is_some_and(|to| !done || configuration.destination() != to.target()) {
             return Some(format!("with the members {configuration:?}"));
         }
+
         // A mutant may make no promises.
         let contact =
             self.silent.protocol.rules.promise_on_contact(Instant(0), PRESENT, Duration(E));
         let promises = self.slice.election.stickiness && contact > PRESENT;
-        configuration.voters.iter().filter(|voter| **voter != LEADER).find_map(|voter| {
+        for voter in configuration.voters.iter().filter(|voter| **voter != LEADER) {
             let node = &state.server(*voter).node;
             if node.leader() != Some(LEADER) || node.current_term() != Term(1) {
                 return Some(format!("before n{voter} follows the leader"));
             }
-            let free = promises && node.promised_until() <= PRESENT;
-            free.then(|| format!("before n{voter} has promised the leader its vote"))
-        })
+            if promises && node.promised_until() <= PRESENT {
+                return Some(format!("before n{voter} has promised the leader its vote"));
+            }
+        }
+        None
     }
 }

@@ -16,7 +16,7 @@ use crate::state_space::state::State;
 /// What happens in a step that the next state does not show.
 #[derive(Default)]
 pub(crate) struct Aftermath {
-    /// The answers to messages that were lost.
+    /// The answers that the network lost. The acting server's own messages are not among them.
     pub(crate) lost: Vec<Interned<Envelope>>,
     /// The answers to reads.
     pub(crate) reads: Vec<Event>,
@@ -35,7 +35,7 @@ impl SliceModel {
         fates: Fates,
     ) -> Aftermath {
         let mut after = Aftermath::default();
-        self.put_from(state, (id, outcome), fates, (&mut 0, &mut after));
+        self.put_from(state, id, outcome, fates, &mut 0, &mut after);
         after
     }
 
@@ -43,30 +43,31 @@ impl SliceModel {
     fn put_from(
         &self,
         state: &mut State,
-        (id, outcome): (NodeId, Interned<Reaction>),
+        id: NodeId,
+        outcome: Interned<Reaction>,
         fates: Fates,
-        (sent, after): (&mut usize, &mut Aftermath),
+        sent: &mut usize,
+        after: &mut Aftermath,
     ) {
-        self.take(state, id, outcome);
-        let is_answer = |event: &&Event| matches!(event, Event::ReadAnswered { .. });
-        after.reads.extend(outcome.events.iter().filter(is_answer).cloned());
-        after.reasons.extend_from_slice(&outcome.reasons);
-        if let Some(recorded) = &self.recorded {
-            let mut recorded = recorded.lock().expect("no thread panics here");
-            recorded.extend(outcome.events.iter().cloned());
-        }
+        self.store_reaction(state, id, outcome);
+        self.note_reaction(&outcome, after);
         if !outcome.moved.is_nothing() {
             self.move_times(state, id, outcome.moved);
         }
+
         let first = *sent;
         *sent += outcome.sent.len();
         for (envelope, position) in outcome.sent.iter().copied().zip(first..) {
-            let (Envelope { from, to, .. }, network) = (&*envelope, self.slice.network);
-            match if network == NetworkModel::Async { Fate::Parked } else { fates.of(position) } {
+            let Envelope { from, to, .. } = *envelope;
+            let fate = match self.slice.network {
+                NetworkModel::Async => Fate::Parked,
+                NetworkModel::Pull { .. } => fates.of(position),
+            };
+            match fate {
                 Fate::Parked => state.add(envelope),
-                Fate::Arrives if state.budget.is_open(*from, *to) => {
-                    let answer = self.act(state, *to, Operation::Receive(envelope));
-                    self.put_from(state, (*to, answer), fates, (sent, after));
+                Fate::Arrives if state.budget.is_open(from, to) => {
+                    let answer = self.act(state, to, Operation::Receive(envelope));
+                    self.put_from(state, to, answer, fates, sent, after);
                 }
                 Fate::Lost if first > 0 => after.lost.push(envelope),
                 Fate::Arrives | Fate::Lost => {}
@@ -74,13 +75,31 @@ impl SliceModel {
         }
     }
 
+    /// Keeps the parts of a reaction that the next state does not show.
+    fn note_reaction(&self, outcome: &Reaction, after: &mut Aftermath) {
+        let reads = outcome.events.iter().filter(|it| matches!(it, Event::ReadAnswered { .. }));
+        after.reads.extend(reads.cloned());
+        after.reasons.extend_from_slice(&outcome.reasons);
+
+        if let Some(recorded) = &self.recorded {
+            let mut recorded = recorded.lock().expect("no thread panics here");
+            recorded.extend(outcome.events.iter().cloned());
+        }
+    }
+
     /// Stores the outcome of an operation of this server, and records its events in the history.
-    pub(crate) fn take(&self, state: &mut State, id: NodeId, outcome: Interned<Reaction>) {
+    pub(crate) fn store_reaction(
+        &self,
+        state: &mut State,
+        id: NodeId,
+        outcome: Interned<Reaction>,
+    ) {
         state.servers[id.0 as usize] = outcome.server;
         state.broken = state.broken.union(outcome.broken);
         if !outcome.events.is_empty() {
             let (history, broken) = SliceModel::observed(state.history, &outcome.events);
-            (state.history, state.broken) = (history, state.broken.union(broken));
+            state.history = history;
+            state.broken = state.broken.union(broken);
         }
     }
 
@@ -90,8 +109,10 @@ impl SliceModel {
         events: &[Event],
     ) -> (Interned<History>, ClaimSet) {
         let mut history = (*history).clone();
-        let broken = events.iter().map(|event| history.observe(event));
-        let broken = broken.fold(ClaimSet::NONE, ClaimSet::union);
+        let mut broken = ClaimSet::NONE;
+        for event in events {
+            broken = broken.union(history.observe(event));
+        }
         (Interned::new(history), broken)
     }
 
@@ -100,6 +121,7 @@ impl SliceModel {
     pub(crate) fn move_times(&self, state: &mut State, id: NodeId, by: TimeShift) {
         state.net.iter_mut().for_each(|envelope| *envelope = self.moved(*envelope, id, by));
         state.sort_net();
+
         for server in &mut state.servers {
             if server.node.id() != id && server.gate.held().next().is_some() {
                 *server = self.with_peer_clock(*server, id, by);
@@ -115,10 +137,12 @@ impl SliceModel {
         id: NodeId,
         by: TimeShift,
     ) -> Interned<Envelope> {
-        let request = envelope.message.body.kind().is_request();
-        if id != if request { envelope.from } else { envelope.to } {
+        let is_request = envelope.message.body.kind().is_request();
+        let clock_owner = if is_request { envelope.from } else { envelope.to };
+        if id != clock_owner {
             return envelope;
         }
+
         let mut moved = (*envelope).clone();
         by.apply(self.machine.timed(), &mut moved.message);
         Interned::new(moved)

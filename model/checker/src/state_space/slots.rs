@@ -111,15 +111,19 @@ impl<K: Eq + Hash, V, H: BuildHasher + Default> Slots<K, V, H> {
     pub(crate) fn get_or_insert(
         &mut self,
         hash: u64,
-        (key, value): (K, V),
-        (most, memory): (usize, &CacheMemory),
+        key: K,
+        value: V,
+        most: usize,
+        memory: &CacheMemory,
     ) -> &mut V {
         if self.added >= self.slots.len() / 2 {
             self.fit(most, memory);
         }
+
         let at = self.slot_for(hash, &key);
         if self.slots[at].as_ref().is_none_or(|(other, _)| *other != key) {
-            (self.slots[at], self.added) = (None, self.added + 1);
+            self.slots[at] = None;
+            self.added += 1;
         }
         &mut self.slots[at].get_or_insert((key, value)).1
     }
@@ -135,22 +139,28 @@ impl<K: Eq + Hash, V, H: BuildHasher + Default> Slots<K, V, H> {
         free.unwrap_or_else(|| self.place(hash, self.added % WAYS))
     }
 
+    /// Doubles the table if there is memory for that, or halves it if the caches exceed their limit.
     #[cold]
     fn fit(&mut self, most: usize, memory: &CacheMemory) {
-        let (len, bytes) = (self.slots.len(), size_of_val(self.slots.as_slice()));
-        let wanted = if bytes <= SMALL / 2 || 2 * bytes <= most && memory.has_room_for(bytes) {
+        let len = self.slots.len();
+        let bytes = size_of_val(self.slots.as_slice());
+        let grows = bytes <= SMALL / 2 || (2 * bytes <= most && memory.has_room_for(bytes));
+        let wanted = if grows {
             (2 * len).max(WAYS)
         } else if bytes > SMALL && !memory.has_room_for(0) {
             len / 2
         } else {
             len
         };
+
         if wanted <= len {
+            // Reconsider the size after insertions into another sixteenth of the slots.
             self.added = wanted / 2 - wanted / 16 - 1;
         }
         if wanted == len {
             return;
         }
+
         let old = std::mem::take(&mut self.slots);
         self.slots.resize_with(wanted, || None);
         memory.take(size_of_val(self.slots.as_slice()));

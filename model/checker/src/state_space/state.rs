@@ -125,19 +125,21 @@ impl State {
 
 impl Hash for State {
     fn hash<H: Hasher>(&self, state: &mut H) {
-        // Hash the number of servers and messages too. Otherwise, different lists with the same
-        // concatenation would collide.
         for server in &self.servers {
             server.hash(state);
         }
+
         let Budget { crashes, commands, snapshots, changes, wipes, reads, transfers, cut } =
             self.budget;
         let left = [snapshots, changes, wipes, crashes, commands, reads, transfers, 0];
         state.write_u64(u64::from_le_bytes(left));
+
+        // Without the lengths, different lists with the same concatenation would collide.
         state.write_u64((self.servers.len() as u64) << 32 | self.net.len() as u64);
         for envelope in &self.net {
             envelope.hash(state);
         }
+
         self.history.hash(state);
         state.write_u64(cut);
         self.clocks.hash(state);

@@ -76,30 +76,42 @@ impl<K: Clone + Eq + Hash, V: Clone> Shard<K, V> {
     /// Adds the entry, unless the shard is nearly full: a probe must find a free slot. Returns the
     /// number of earlier entries.
     fn insert(&self, hash: u64, mut entry: (K, V)) -> usize {
-        let (count, mut at) = (self.writes.count.fetch_add(1, Relaxed), self.home(hash));
+        let count = self.writes.count.fetch_add(1, Relaxed);
+        let mut at = self.home(hash);
         while count < self.slots.len() * 7 / 8
             && let Err(refused) = self.slots[at].set(entry)
         {
-            (entry, at) = (refused, (at + 1) % self.slots.len());
+            entry = refused;
+            at = (at + 1) % self.slots.len();
         }
         count
     }
 
     /// The slots of the shard that should replace this one now, if any.
     fn next_len(&self, count: usize, share: Share) -> Option<usize> {
-        let (len, bytes) = (self.slots.len(), size_of_val(&*self.slots));
+        let len = self.slots.len();
+        let bytes = size_of_val(&*self.slots);
         let is_small = bytes <= SMALL / 2 || len < 2 * FEWEST;
+
+        // Look at the limit of memory each time another sixteenth of the slots has filled.
         if !is_small && (count + 1).is_multiple_of(len / 16) && !self.memory.has_room_for(0) {
             return Some(len / 2);
         }
+
+        if count < len * 3 / 4 {
+            return None;
+        }
+
+        // A full shard grows by half, or starts again empty.
         let most = self.memory.limit() / share.0 / SHARDS;
-        let grows = is_small || bytes / 2 * 3 <= most && self.memory.has_room_for(bytes / 2);
-        (count >= len * 3 / 4).then_some(if grows { len / 2 * 3 } else { len })
+        let grows = is_small || (bytes / 2 * 3 <= most && self.memory.has_room_for(bytes / 2));
+        Some(if grows { len / 2 * 3 } else { len })
     }
 
     fn replacement(&self, len: usize) -> Shard<K, V> {
         // Another thread keeps this shard until it misses a key. Counting it would make other tables shrink.
         self.memory.give_back(size_of_val(&*self.slots));
+
         let next = Shard::new(len, &self.memory);
         if len > self.slots.len() {
             for entry in self.slots.iter().filter_map(OnceLock::get) {
@@ -138,6 +150,7 @@ impl<K: Clone + Eq + Hash, V: Clone> SharedTable<K, V> {
 
     #[inline(always)]
     fn shard_of(hash: u64) -> usize {
+        // `Shard::home` uses the low bits.
         (hash >> 48) as usize % SHARDS
     }
 
@@ -163,6 +176,7 @@ impl<K: Clone + Eq + Hash, V: Clone> SharedTable<K, V> {
         if !self.shards[at].writes.is_replaced.load(Relaxed) {
             return None;
         }
+
         self.shards[at] = self.latest[at].lock().expect("no thread panics here").clone();
         self.shards[at].get(hash, key).cloned()
     }
@@ -171,7 +185,9 @@ impl<K: Clone + Eq + Hash, V: Clone> SharedTable<K, V> {
     pub(crate) fn insert(&mut self, hash: u64, entry: (K, V)) {
         let at = Self::shard_of(hash);
         let shard = &mut self.shards[at];
-        let Some(len) = shard.next_len(shard.insert(hash, entry), self.share) else { return };
+        let count = shard.insert(hash, entry);
+        let Some(len) = shard.next_len(count, self.share) else { return };
+
         let Ok(mut latest) = self.latest[at].try_lock() else { return };
         if Arc::ptr_eq(&latest, shard) {
             *latest = Arc::new(shard.replacement(len));
@@ -217,10 +233,12 @@ impl<K: Clone + Eq + Hash + Send + Sync, V: Clone + Send + Sync> Cache<K, V> {
     /// The key's value. `compute` may use this cache too.
     #[inline]
     pub fn get_or(&self, key: K, compute: impl FnOnce(&K) -> V) -> V {
-        let (view, hash) = (self.view(), hash_of(&key));
+        let view = self.view();
+        let hash = hash_of(&key);
         if let Some(known) = view.borrow_mut().get(hash, &key) {
             return known;
         }
+
         let value = compute(&key);
         view.borrow_mut().insert(hash, (key, value.clone()));
         value

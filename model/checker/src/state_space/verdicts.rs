@@ -1,7 +1,8 @@
 //! Checks the claims about whole states, as opposed to single steps.
 //!
 //! These claims depend on servers, history and links, but not on messages under way. Many states
-//! therefore share a verdict, which is cached.
+//! therefore share a verdict, which is cached. A key that omitted something could hide a violation:
+//! `cached_verdicts_equal_fresh_ones` in `model/tests/tables.rs` guards the keys.
 
 use std::cell::Cell;
 use std::sync::Arc;
@@ -62,6 +63,7 @@ struct Summary {
     logs: Fingerprint,
     /// A hash of the term and the log on disk. A leader adds its log and its match indexes.
     matches: Fingerprint,
+    /// The claims whose duties the server neglects.
     neglected: ClaimSet,
     has_lease: bool,
 }
@@ -83,22 +85,27 @@ impl Verdicts {
         .union(ClaimSet::of(&[Claim::NonDisruption, Claim::LeaderCompleteness]));
 
     pub(crate) fn new(memory: &Arc<CacheMemory>) -> Verdicts {
-        let owner = OWNERS.fetch_add(1, Ordering::Relaxed);
-        let is_sound = Cache::new(Share::one_in(10), memory);
-        let [failing, of_logs, of_matches] = [(); _].map(|()| Cache::new(Share::ANY, memory));
-        let summaries = MemoTable::new(memory, summary);
-        Verdicts { owner, is_sound, failing, of_logs, of_matches, summaries }
+        Verdicts {
+            owner: OWNERS.fetch_add(1, Ordering::Relaxed),
+            is_sound: Cache::new(Share::one_in(10), memory),
+            failing: Cache::new(Share::ANY, memory),
+            of_logs: Cache::new(Share::ANY, memory),
+            of_matches: Cache::new(Share::ANY, memory),
+            summaries: MemoTable::new(memory, summary),
+        }
     }
 
     /// The claims of the model's slice that are false in this state.
     pub(crate) fn of(&self, model: &SliceModel, state: &State) -> ClaimSet {
         note_witness_in_messages(model, || state);
+
         let rest = state.history.fingerprint() + cut_fingerprint(state.budget.cut);
         let key = state.servers.iter().fold(rest, |sum, server| sum + server.fingerprint());
-        let last = LAST.get();
-        if (last.0, last.1) == (self.owner, key) {
-            return last.2;
+        let (last_owner, last_key, last_verdict) = LAST.get();
+        if last_owner == self.owner && last_key == key {
+            return last_verdict;
         }
+
         let verdict = self.by_key(model, key, || state.clone());
         LAST.set((self.owner, key, verdict));
         verdict
@@ -129,14 +136,20 @@ pub(super) fn cut_fingerprint(cut: u64) -> Fingerprint {
 
 /// Finds what the verdicts need to know about a server, and records its witnesses.
 fn summary(model: &SliceModel, ByAddress(server): ByAddress<Server>) -> Summary {
-    let shown =
-        model.coverage().missing_witnesses().filter(|it| occurs_at(*it, &model.slice, &server));
-    shown.for_each(|witness| model.coverage().saw_witness(witness));
-    let (node, on_disk) = (&server.node, &server.disk.reported.log);
+    for witness in model.coverage().missing_witnesses() {
+        if occurs_at(witness, &model.slice, &server) {
+            model.coverage().saw_witness(witness);
+        }
+    }
+
+    let node = &server.node;
+    let on_disk = &server.disk.reported.log;
     let believed = node.leadership().map(|it| {
         (node.log(), Vec::from_iter(it.peers.iter().map(|(id, peer)| (*id, peer.match_index))))
     });
-    let leads = Some(node.current_term()).filter(|term| node.is_leader() && *term > Term(1));
+    let is_later_leader = node.is_leader() && node.current_term() > Term(1);
+    let leads = if is_later_leader { Some(node.current_term()) } else { None };
+
     Summary {
         logs: Fingerprint::of(
             "logs",
@@ -148,33 +161,43 @@ fn summary(model: &SliceModel, ByAddress(server): ByAddress<Server>) -> Summary 
     }
 }
 
+/// Judges a state whose verdict is not cached, and records its witnesses. Returns the false claims.
 fn decide(model: &SliceModel, state: &State) -> ClaimSet {
     let Verdicts { summaries, of_logs, of_matches, .. } = &model.verdicts;
-    let (mut logs, mut matches) = (state.history.fingerprint(), Fingerprint::default());
-    let (mut broken, mut has_lease) = (ClaimSet::NONE, false);
-    for it in state.servers.iter().map(|server| summaries.of(model, ByAddress(*server))) {
-        (logs, matches) = (logs + it.logs, matches + it.matches);
-        (broken, has_lease) = (broken.union(it.neglected), has_lease | it.has_lease);
+    let mut logs = state.history.fingerprint();
+    let mut matches = Fingerprint::default();
+    let mut broken = ClaimSet::NONE;
+    let mut has_lease = false;
+    for server in &state.servers {
+        let summary = summaries.of(model, ByAddress(*server));
+        logs = logs + summary.logs;
+        matches = matches + summary.matches;
+        broken = broken.union(summary.neglected);
+        has_lease |= summary.has_lease;
     }
+
+    // These slots load while the witnesses and the progress are checked.
     of_logs.prefetch(&logs);
     of_matches.prefetch(&matches);
-    let shown = model.coverage().missing_witnesses().filter(|it| occurs_in(*it, model, state));
-    shown.for_each(|witness| model.coverage().saw_witness(witness));
+
+    for witness in model.coverage().missing_witnesses() {
+        if occurs_in(witness, model, state) {
+            model.coverage().saw_witness(witness);
+        }
+    }
     if !model.slice.claims.intersection(Benign::CLAIMS).is_empty() {
         broken = broken.union(model.progress(state));
     }
-    let failing = |claims: ClaimSet| {
-        let (cluster, mut broken) = (model.cluster(state), ClaimSet::NONE);
-        for claim in model.slice.claims.intersection(claims).iter() {
-            broken.require(claim, cluster.holds(claim));
-        }
-        broken
-    };
-    broken = broken.union(of_logs.get_or(logs, |_| failing(ABOUT_LOGS).union(incomplete(state))));
-    broken = broken.union(of_matches.get_or(matches, |_| failing(ABOUT_MATCHES)));
+
+    let about_logs = of_logs.get_or(logs, |_| {
+        false_among(ABOUT_LOGS, model, state).union(judge_leader_completeness(state))
+    });
+    let about_matches = of_matches.get_or(matches, |_| false_among(ABOUT_MATCHES, model, state));
+    broken = broken.union(about_logs).union(about_matches);
     if has_lease || !state.history.reads.is_empty() {
-        broken = broken.union(failing(ABOUT_READS));
+        broken = broken.union(false_among(ABOUT_READS, model, state));
     }
+
     if model.slice.claims.contains(Claim::NonDisruption) {
         let undisturbed = leader_undisturbed(&state.servers[0].node, Term(1));
         broken.require(Claim::NonDisruption, undisturbed);
@@ -182,8 +205,19 @@ fn decide(model: &SliceModel, state: &State) -> ClaimSet {
     broken
 }
 
-/// The election has been judged. But an earlier leader can commit after it.
-fn incomplete(state: &State) -> ClaimSet {
+/// Those of these claims that the slice checks, and that are false in this state.
+fn false_among(claims: ClaimSet, model: &SliceModel, state: &State) -> ClaimSet {
+    let cluster = model.cluster(state);
+    let mut broken = ClaimSet::NONE;
+    for claim in model.slice.claims.intersection(claims).iter() {
+        broken.require(claim, cluster.holds(claim));
+    }
+    broken
+}
+
+/// LeaderCompleteness, if a leader lacks a committed entry. Judging each election is not enough, because
+/// an earlier leader can commit after it.
+fn judge_leader_completeness(state: &State) -> ClaimSet {
     let mut broken = ClaimSet::NONE;
     for node in state.servers.iter().map(|server| &server.node) {
         let term = node.current_term();
@@ -200,9 +234,12 @@ impl SliceModel {
     /// The duties that this server neglects. Only slices with a node's settings have duties.
     #[must_use]
     pub fn breaches(&self, server: &Server) -> Vec<Breach> {
+        if self.slice.node.is_none() {
+            return Vec::new();
+        }
+
         let ServerModel { protocol, limit, .. } = &self.silent;
-        let neglected = |_| duties::at_rest(protocol, *limit, &server.node, self.ids());
-        self.slice.node.map_or_else(Vec::new, neglected)
+        duties::at_rest(protocol, *limit, &server.node, self.ids())
     }
 
     /// The servers that would answer lease reads in this state, each with its read index. This uses

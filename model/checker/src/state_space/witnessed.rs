@@ -2,22 +2,21 @@
 
 use std::borrow::Borrow;
 
-use quorate_spec::durable::LogWrite;
 use quorate_spec::role::{Leadership, Pace};
-use quorate_spec::{EntryId, Envelope, Node, NodeId, Role, RoleName};
+use quorate_spec::{Envelope, Node, NodeId, Role, RoleName};
 use quorate_testbed::rules::witness::Witness;
 use quorate_testbed::server::{PRESENT, Server};
 
 use super::model::SliceModel;
 use super::slice::Slice;
 use super::state::State;
-use crate::server::intern::Interned;
 
 /// Whether the servers and the history show the witness. This may not read the messages, because states that
 /// differ only in those are asked once.
 pub(super) fn occurs_in(witness: Witness, model: &SliceModel, state: &State) -> bool {
     let nodes = || state.servers.iter().map(|server| &server.node);
     let of = |role| nodes().filter(move |node| node.role().name() == role);
+
     match witness {
         Witness::TwoLeaders => of(RoleName::Leader).count() > 1,
         Witness::RivalCandidates => of(RoleName::Candidate).any(|a| {
@@ -25,11 +24,7 @@ pub(super) fn occurs_in(witness: Witness, model: &SliceModel, state: &State) -> 
         }),
         Witness::LeaderCommits => of(RoleName::Leader)
             .any(|node| node.log().term_at(node.commit_index()) == Some(node.current_term())),
-        Witness::LogsDiverge => nodes().any(|a| {
-            a.log().ids().any(|id| {
-                nodes().any(|b| b.log().term_at(id.index).is_some_and(|term| term != id.term))
-            })
-        }),
+        Witness::LogsDiverge => nodes().any(|a| nodes().any(|b| logs_diverge(a, b))),
         Witness::LeaderLostVoters => of(RoleName::Leader).any(|leader| {
             let gone = |id: NodeId| state.server(id).node.current_term() > leader.current_term();
             leader.log().configuration().is_quorum(gone)
@@ -38,17 +33,9 @@ pub(super) fn occurs_in(witness: Witness, model: &SliceModel, state: &State) -> 
             let mut terms = state.history.committed.values().map(|(term, _)| *term);
             terms.next().is_some_and(|first| terms.any(|term| term != first))
         }
-        Witness::OldEntryOnMajority => of(RoleName::Leader).any(|leader| {
-            let old = |id: &EntryId| {
-                id.term < leader.current_term()
-                    && !state.history.committed.contains_key(&id.index)
-                    && leader
-                        .log()
-                        .configuration()
-                        .is_quorum(|voter| state.server(voter).node.log().contains(*id))
-            };
-            leader.log().ids().any(|id| old(&id))
-        }),
+        Witness::OldEntryOnMajority => {
+            of(RoleName::Leader).any(|leader| has_old_entry_on_majority(leader, state))
+        }
         Witness::ReadBesideLaterLeader if model.slice.reads > 0 => {
             of(RoleName::Leader).any(|leader| {
                 let waits = leader.leadership().is_some_and(|it| !it.reads.is_empty());
@@ -59,7 +46,7 @@ pub(super) fn occurs_in(witness: Witness, model: &SliceModel, state: &State) -> 
         Witness::LeaseBesideEarlierLeader
         | Witness::LeaseOver
         | Witness::ExpiredLeaseBesideLaterLeader => {
-            model.slice.lease.is_some() && is_of_lease(witness, model, state)
+            model.slice.lease.is_some() && occurs_in_leases(witness, model, state)
         }
         Witness::JointCommitted
         | Witness::JointInherited
@@ -67,7 +54,8 @@ pub(super) fn occurs_in(witness: Witness, model: &SliceModel, state: &State) -> 
         | Witness::LeaderOutside
         | Witness::VotersReplaced
         | Witness::JointInSnapshot => {
-            !model.slice.changes.is_empty() && nodes().any(|node| is_at(witness, node, state))
+            !model.slice.changes.is_empty()
+                && nodes().any(|node| occurs_in_log(witness, node, state))
         }
         Witness::PromiseAgainstPreCandidate if model.slice.election.pre_vote => {
             of(RoleName::PreCandidate).next().is_some()
@@ -86,6 +74,21 @@ pub(super) fn occurs_in(witness: Witness, model: &SliceModel, state: &State) -> 
     }
 }
 
+/// Whether the two logs have different entries at some index.
+fn logs_diverge(a: &Node, b: &Node) -> bool {
+    a.log().ids().any(|id| b.log().term_at(id.index).is_some_and(|term| term != id.term))
+}
+
+/// Whether a quorum stores an uncommitted entry that the leader has from an earlier term.
+fn has_old_entry_on_majority(leader: &Node, state: &State) -> bool {
+    let log = leader.log();
+    log.ids().any(|id| {
+        id.term < leader.current_term()
+            && !state.history.committed.contains_key(&id.index)
+            && log.configuration().is_quorum(|voter| state.server(voter).node.log().contains(id))
+    })
+}
+
 /// Records the one witness that reads the messages under way.
 pub(super) fn note_witness_in_messages<S: Borrow<State>>(
     model: &SliceModel,
@@ -94,25 +97,28 @@ pub(super) fn note_witness_in_messages<S: Borrow<State>>(
     if model.slice.reads == 0 || model.coverage().has_witness(Witness::ReadsOfTwoRounds) {
         return;
     }
+
     let state = state();
     let state: &State = state.borrow();
-    let is_late = |envelope: &Interned<Envelope>| {
-        let (leader, round) = (&state.server(envelope.to).node, envelope.message.stamp.round);
-        let Role::Leader(Leadership { reads, .. }) = leader.role() else { return false };
-        let rounds = || reads.iter().map(|read| read.round);
-        envelope.message.term == leader.current_term()
-            && rounds().any(|it| it == round)
-            && rounds().any(|it| it > round)
-    };
-    if state.net.iter().any(is_late) {
+    if state.net.iter().any(|it| is_of_earlier_read_round(it, &state.server(it.to).node)) {
         model.coverage().saw_witness(Witness::ReadsOfTwoRounds);
     }
+}
+
+/// Whether one read of the receiver waits for the message's round, and another one for a later round.
+fn is_of_earlier_read_round(envelope: &Envelope, receiver: &Node) -> bool {
+    let Role::Leader(Leadership { reads, .. }) = receiver.role() else { return false };
+    let round = envelope.message.stamp.round;
+    envelope.message.term == receiver.current_term()
+        && reads.iter().any(|read| read.round == round)
+        && reads.iter().any(|read| read.round > round)
 }
 
 /// Whether this server of a state shows the witness by itself.
 pub(super) fn occurs_at(witness: Witness, slice: &Slice, server: &Server) -> bool {
     let leadership = server.node.leadership();
     let peers = || leadership.into_iter().flat_map(|it| it.peers.values());
+
     match witness {
         Witness::HeldBack => server.gate.held().next().is_some(),
         Witness::TwoInFlight => {
@@ -125,15 +131,7 @@ pub(super) fn occurs_at(witness: Witness, slice: &Slice, server: &Server) -> boo
         Witness::RequestTooSmall => peers().any(|peer| {
             server.node.log().last().index.0.saturating_sub(peer.match_index.0) > slice.entries
         }),
-        Witness::OverwrittenTwice => {
-            let mut last = server.disk.reported.log.last().index;
-            let logs = server.disk.pending.iter().filter_map(|write| write.log.as_ref());
-            let overwrites = |write: &&LogWrite| {
-                let before = std::mem::replace(&mut last, write.entries.last_index(write.keep));
-                write.keep < before
-            };
-            logs.filter(overwrites).count() > 1
-        }
+        Witness::OverwrittenTwice => pending_overwrites(server) > 1,
         Witness::LeaderUnheardForAWhile => {
             peers().filter_map(|peer| peer.last_contact).max().is_some_and(|at| at < PRESENT)
         }
@@ -144,8 +142,19 @@ pub(super) fn occurs_at(witness: Witness, slice: &Slice, server: &Server) -> boo
     }
 }
 
+/// How many of the server's pending writes remove entries from the end of its log.
+fn pending_overwrites(server: &Server) -> usize {
+    let mut last = server.disk.reported.log.last().index;
+    let mut overwrites = 0;
+    for write in server.disk.pending.iter().filter_map(|write| write.log.as_ref()) {
+        overwrites += usize::from(write.keep < last);
+        last = write.entries.last_index(write.keep);
+    }
+    overwrites
+}
+
 /// Whether the published read views show the witness, if it is about a lease.
-fn is_of_lease(witness: Witness, model: &SliceModel, state: &State) -> bool {
+fn occurs_in_leases(witness: Witness, model: &SliceModel, state: &State) -> bool {
     let leaders = || state.servers.iter().map(|it| &it.node).filter(|it| it.is_leader());
     leaders().any(|leader| {
         let view = model.silent.protocol.read_view(leader);
@@ -161,10 +170,11 @@ fn is_of_lease(witness: Witness, model: &SliceModel, state: &State) -> bool {
 }
 
 /// Whether this server's log shows the witness, if it is about a membership change.
-fn is_at(witness: Witness, node: &Node, state: &State) -> bool {
+fn occurs_in_log(witness: Witness, node: &Node, state: &State) -> bool {
     let log = node.log();
     let (at, latest) = log.latest_configuration();
     let mut joint = log.configurations().filter(|(_, configuration)| configuration.is_joint());
+
     match witness {
         Witness::JointCommitted => joint.any(|(at, _)| *at <= node.commit_index()),
         Witness::JointInherited => {

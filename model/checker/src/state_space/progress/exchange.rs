@@ -1,7 +1,7 @@
 //! Tabulates what two servers do in one exchange of a benign run.
 
+use quorate_spec::Kind;
 use quorate_spec::property::history::Event;
-use quorate_spec::{Envelope, Kind};
 use quorate_testbed::server::Server;
 
 use super::pacing;
@@ -9,48 +9,69 @@ use crate::server::Operation;
 use crate::server::intern::{ByAddress, Interned};
 use crate::state_space::model::SliceModel;
 
-/// Two servers that exchange messages: the sender of the request, its receiver, whether the links to
-/// the receiver and back are open, whether their disks are stalled, and the kind of message that is lost.
-pub(super) type ServerPair =
-    (ByAddress<Server>, ByAddress<Server>, [bool; 2], [bool; 2], Option<Kind>);
+/// Everything on which the exchange of one request and its replies depends.
+#[derive(Clone, PartialEq, Eq, Hash)]
+pub(super) struct ServerPair {
+    pub(super) sender: ByAddress<Server>,
+    pub(super) receiver: ByAddress<Server>,
+    pub(super) request_passes: bool,
+    pub(super) reply_passes: bool,
+    pub(super) sender_is_stalled: bool,
+    pub(super) receiver_is_stalled: bool,
+    /// The kind of request that every link loses.
+    pub(super) loses: Option<Kind>,
+}
 
-/// Both servers after an exchange, and whether the receiver then heard the sender as its leader.
-pub(super) type ExchangeResult = (Interned<Server>, Interned<Server>, bool);
+/// Both servers after an exchange.
+#[derive(Clone, Copy)]
+pub(super) struct ExchangeResult {
+    pub(super) sender: Interned<Server>,
+    pub(super) receiver: Interned<Server>,
+    /// Whether the receiver heard the sender as its leader.
+    pub(super) heard: bool,
+}
 
-/// What a request from the first server to the second one does to both. `None` if it concerns a third
-/// server, or a read.
-pub(super) fn exchange_between(
-    model: &SliceModel,
-    (ByAddress(from), ByAddress(to), open, stalls, loses): ServerPair,
-) -> Option<ExchangeResult> {
-    let (id, node) = (to.node.id(), &from.node);
-    let act = |server: Interned<Server>, operation| {
-        model.imagine(server, operation, pacing(stalls[usize::from(server.node.id() == id)]))
+/// What a request does to both servers. `None` if the exchange does more than change them: it sends
+/// further messages, or answers a read.
+pub(super) fn exchange_between(model: &SliceModel, pair: ServerPair) -> Option<ExchangeResult> {
+    let ServerPair { sender: ByAddress(sender), receiver: ByAddress(receiver), .. } = pair;
+    let from = sender.node.id();
+    let sender_pacing = pacing(pair.sender_is_stalled);
+    let receiver_pacing = pacing(pair.receiver_is_stalled);
+
+    let sending = model.dry_run(sender, Operation::Transmit(receiver.node.id()), sender_pacing);
+    let mut sender = sending.server;
+    let arriving = sending
+        .sent
+        .first()
+        .filter(|request| pair.request_passes && pair.loses != Some(request.message.body.kind()));
+    let Some(request) = arriving else {
+        return Some(ExchangeResult { sender, receiver, heard: false });
     };
-    let sent = act(from, Operation::Transmit(id));
-    let arrives =
-        |request: &&Interned<Envelope>| open[0] && loses != Some(request.message.body.kind());
-    let Some(request) = sent.sent.first().filter(arrives) else {
-        return Some((sent.server, to, false));
-    };
-    let answer = act(to, Operation::Receive(*request));
+
+    let answer = model.dry_run(receiver, Operation::Receive(*request), receiver_pacing);
     let kind = request.message.body.kind();
-    let append = matches!(kind, Kind::AppendEntries | Kind::InstallSnapshot);
-    let heard = append && answer.server.node.leader() == Some(node.id());
-    let (mut sender, mut events) = (sent.server, answer.events.clone());
+    let is_append = matches!(kind, Kind::AppendEntries | Kind::InstallSnapshot);
+    let heard = is_append && answer.server.node.leader() == Some(from);
+    if answers_read(&answer.events) {
+        return None;
+    }
+
     for reply in &answer.sent {
-        if reply.to != node.id() {
+        if reply.to != from {
             return None;
         }
-        if open[1] {
-            let last = act(sender, Operation::Receive(*reply));
-            if !last.sent.is_empty() {
+        if pair.reply_passes {
+            let reaction = model.dry_run(sender, Operation::Receive(*reply), sender_pacing);
+            if !reaction.sent.is_empty() || answers_read(&reaction.events) {
                 return None;
             }
-            sender = last.server;
-            events.extend(last.events.iter().cloned());
+            sender = reaction.server;
         }
     }
-    let reads = |event: &Event| matches!(event, Event::ReadAnswered { .. });
-    (!events.iter().any(reads)).then_some((sender, answer.server, heard))
+    Some(ExchangeResult { sender, receiver: answer.server, heard })
+}
+
+fn answers_read(events: &[Event]) -> bool {
+    events.iter().any(|event| matches!(event, Event::ReadAnswered { .. }))
 }

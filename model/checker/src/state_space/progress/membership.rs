@@ -8,11 +8,11 @@ use crate::server::Operation;
 impl BenignRun<'_> {
     /// Whether no membership change is under way. The leader's latest configuration must be
     /// committed and simple, include the leader as a voter, and have no target.
-    pub(super) fn has_changed(&self, leader: NodeId) -> bool {
+    pub(super) fn has_completed_change(&self, leader: NodeId) -> bool {
         let node = self.node(leader);
         let (at, latest) = node.log().latest_configuration();
-        let rests = !latest.is_joint() && latest.target.is_none();
-        rests && at <= node.commit_index() && latest.voters.contains(&leader)
+        let is_simple = !latest.is_joint() && latest.target.is_none();
+        is_simple && at <= node.commit_index() && latest.voters.contains(&leader)
     }
 
     /// Whether each removed server that the leader reaches learns of its removal, at the latest after its
@@ -21,6 +21,7 @@ impl BenignRun<'_> {
         if !self.model.slice.election.pre_vote {
             return true;
         }
+
         self.exchange();
         self.ids().all(|id| {
             let node = self.node(leader);
@@ -34,10 +35,12 @@ impl BenignRun<'_> {
     /// Whether the server commits its removal. If its log lacks earlier entries, it must at least get the
     /// dismissal, from which a node learns of its removal too.
     fn learns_of_removal(&mut self, leader: NodeId, id: NodeId) -> bool {
-        let (log, removed) = (self.node(leader).log(), self.node(id));
+        let log = self.node(leader).log();
+        let removed = self.node(id);
         let (at, _) = log.latest_configuration();
         let knows =
             |node: &Node| node.commit_index() >= at || !is_in(node, Configuration::is_member);
+
         let before = log.term_at(at.previous());
         let can_append = before.is_some() && removed.log().term_at(at.previous()) == before;
         let known = removed.log().configuration();
@@ -47,12 +50,14 @@ impl BenignRun<'_> {
         if knows(removed) || !(can_append || can_be_told) {
             return true;
         }
+
         self.dismissed[id.0 as usize] = false;
         self.act(id, Operation::Lapse);
         let reaction = self.act(id, Operation::Timeout);
         self.deliver(reaction);
-        self.ask_in_full(id, leader);
+        self.ask_uncached(id, leader);
         self.exchange();
+
         if can_append { knows(self.node(id)) } else { self.dismissed[id.0 as usize] }
     }
 }

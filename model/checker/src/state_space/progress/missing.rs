@@ -1,5 +1,6 @@
 //! Says what a benign run lacks when it makes no progress, and which claims that breaks.
 
+use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
 use quorate_spec::property::membership::may_lead;
@@ -7,7 +8,7 @@ use quorate_spec::property::{Claim, ClaimSet};
 use quorate_spec::{Index, Node, NodeId, Rules, Token};
 use quorate_testbed::server::narrate::{configuration, names};
 
-use super::first_rounds::{begin, broken_in_turn};
+use super::first_rounds::{begin, broken_in_order};
 use super::{Benign, BenignRun};
 use crate::state_space::model::SliceModel;
 use crate::state_space::state::State;
@@ -19,13 +20,14 @@ impl SliceModel {
     /// progress, and such a run breaks it.
     #[must_use]
     pub fn missing(&self, state: &State, claim: Claim) -> Vec<String> {
-        if !Benign::CLAIMS.contains(claim) || !broken_in_turn(self, state, 0).contains(claim) {
+        if !Benign::CLAIMS.contains(claim) || !broken_in_order(self, state, 0).contains(claim) {
             return Vec::new();
         }
+
         let mut run = begin(self, state, 0);
         let start = run.clone();
-        let lack = match run.until(BenignRun::commits, |_, _| true) {
-            Some(leader) => run.lack_beside(start, leader, claim, &state.history.reads),
+        let lack = match run.until_commit() {
+            Some(leader) => run.lack_despite_commits(start, leader, claim, &state.history.reads),
             None => run.lack_of_leader(),
         };
         vec![format!("If no further fault happens, {lack}.")]
@@ -35,7 +37,7 @@ impl SliceModel {
 impl BenignRun<'_> {
     /// The claims that fail if no leader commits in the run that begins here. A claim about something under
     /// way fails only if there is such a thing.
-    pub(super) fn waits_for_leader(&self, is_read_waiting: bool) -> ClaimSet {
+    pub(super) fn broken_without_leader(&self, is_read_waiting: bool) -> ClaimSet {
         let any = |test: fn(&Node) -> bool| self.servers.iter().any(|it| test(&it.node));
         let changes = any(|node| {
             let (at, latest) = node.log().latest_configuration();
@@ -43,6 +45,7 @@ impl BenignRun<'_> {
             latest.is_joint() || latest.target.is_some() || at > node.commit_index() || must_leave
         });
         let transfers = any(|node| node.leadership().is_some_and(|it| it.transfer.is_some()));
+
         let idle = [
             (Claim::ReadProgress, !is_read_waiting),
             (Claim::ReconfigCompletes, !changes),
@@ -55,58 +58,83 @@ impl BenignRun<'_> {
 
     /// Why no leader commits at the end of this run.
     fn lack_of_leader(&self) -> String {
-        let rules = &self.model.silent.protocol.rules;
-        let members = |id: NodeId| self.node(id).log().configuration();
-        let reaches = |id: NodeId, other: NodeId| id == other || self.is_reached(id, other);
-        let has_quorum = |id: NodeId| {
-            let has = |other| reaches(id, other);
-            rules.is_election_quorum(members(id), &has) && rules.is_commit_quorum(members(id), &has)
-        };
-        let reach = |id: NodeId| {
-            let others = members(id).all_voters().filter(|other| self.is_reached(id, *other));
-            let others = Some(names(others, " and ")).filter(|it| !it.is_empty());
-            let others = others.map_or("no other voter".to_owned(), |it| format!("only {it}"));
-            let of = configuration(members(id));
-            format!("n{id} reaches {others} in both directions, which is no quorum of {of}")
-        };
-        let candidates = || self.ids().filter(|id| may_lead(self.node(*id)));
         // A leader that nobody hears does not keep a quorum from electing another one.
+        let candidate = self.possible_leaders().find(|id| self.reaches_quorum(*id));
         let matters = |id: NodeId| {
-            has_quorum(id)
-                || !candidates().any(has_quorum)
+            self.reaches_quorum(id)
+                || candidate.is_none()
                 || self.ids().any(|to| to != id && self.links.is_open(id, to))
         };
-        let leader = self.ids().filter(|id| self.node(*id).is_leader() && matters(*id));
-        let leader = leader.max_by_key(|id| (has_quorum(*id), self.node(*id).current_term()));
-        match (leader, candidates().find(|id| has_quorum(*id))) {
-            (Some(id), _) if !has_quorum(id) => {
-                format!("nothing is committed: the leader {}", reach(id))
+        let leaders = self.ids().filter(|id| self.node(*id).is_leader() && matters(*id));
+        let leader =
+            leaders.max_by_key(|id| (self.reaches_quorum(*id), self.node(*id).current_term()));
+
+        match (leader, candidate) {
+            (Some(id), _) if !self.reaches_quorum(id) => {
+                format!("nothing is committed: the leader {}", self.lack_of_quorum(id))
             }
             (Some(id), _) => self.lack_of_commit(id),
-            (None, Some(id)) => {
-                let last = |id: NodeId| self.node(id).log().last();
-                let could_win = |id: &NodeId| {
-                    let votes = |other| reaches(*id, other) && last(other) <= last(*id);
-                    has_quorum(*id) && rules.is_election_quorum(members(*id), &votes)
-                };
-                let ahead =
-                    self.ids().filter(|it| self.is_reached(id, *it) && last(*it) > last(id));
-                match candidates().find(could_win) {
-                    Some(id) => format!(
-                        "nobody leads in the end, although n{id} reaches a quorum that could vote for it"
-                    ),
-                    None => format!(
-                        "nobody becomes leader: n{id} reaches a quorum, but the log of {} is more up to date",
-                        names(ahead, " and ")
-                    ),
-                }
-            }
+            (None, Some(id)) => self.lack_of_votes(id),
             (None, None) => {
-                let best = candidates().min_by_key(|id| usize::MAX - self.reached(*id).len());
-                let example = best.map_or("No server is a voter".to_owned(), reach);
+                let best =
+                    self.possible_leaders().min_by_key(|id| Reverse(self.reached(*id).len()));
+                let example = match best {
+                    Some(id) => self.lack_of_quorum(id),
+                    None => "No server is a voter".to_owned(),
+                };
                 format!("no leader has a quorum: {example}")
             }
         }
+    }
+
+    fn possible_leaders(&self) -> impl Iterator<Item = NodeId> {
+        self.ids().filter(|id| may_lead(self.node(*id)))
+    }
+
+    /// Whether this server and those that it reaches can both elect and commit.
+    fn reaches_quorum(&self, id: NodeId) -> bool {
+        let rules = &self.model.silent.protocol.rules;
+        let members = self.node(id).log().configuration();
+        let reaches = |other| id == other || self.is_reached(id, other);
+        rules.is_election_quorum(members, &reaches) && rules.is_commit_quorum(members, &reaches)
+    }
+
+    /// Which voters this server reaches, if they are no quorum.
+    fn lack_of_quorum(&self, id: NodeId) -> String {
+        let members = self.node(id).log().configuration();
+        let reached = members.all_voters().filter(|other| self.is_reached(id, *other));
+        let reached = names(reached, " and ");
+
+        let others = if reached.is_empty() {
+            "no other voter".to_owned()
+        } else {
+            format!("only {reached}")
+        };
+        let of = configuration(members);
+        format!("n{id} reaches {others} in both directions, which is no quorum of {of}")
+    }
+
+    /// Why nobody leads, although this server reaches a quorum.
+    fn lack_of_votes(&self, id: NodeId) -> String {
+        let rules = &self.model.silent.protocol.rules;
+        let last = |id: NodeId| self.node(id).log().last();
+        let could_win = |id: NodeId| {
+            let members = self.node(id).log().configuration();
+            let votes =
+                |other| (id == other || self.is_reached(id, other)) && last(other) <= last(id);
+            self.reaches_quorum(id) && rules.is_election_quorum(members, &votes)
+        };
+        if let Some(id) = self.possible_leaders().find(|id| could_win(*id)) {
+            return format!(
+                "nobody leads in the end, although n{id} reaches a quorum that could vote for it"
+            );
+        }
+
+        let ahead = self.ids().filter(|it| self.is_reached(id, *it) && last(*it) > last(id));
+        format!(
+            "nobody becomes leader: n{id} reaches a quorum, but the log of {} is more up to date",
+            names(ahead, " and ")
+        )
     }
 
     /// Why this leader commits nothing, although it reaches a quorum.
@@ -126,22 +154,33 @@ impl BenignRun<'_> {
     fn lack_of_change(&self, leader: NodeId) -> String {
         let members = self.node(leader).log().configuration();
         let mut coming = members.target.iter().flat_map(|it| it.voters.iter());
-        match coming
-            .find(|id| !members.is_voter(**id) && **id != leader && !self.is_reached(leader, **id))
-        {
+        let unreached = coming
+            .find(|id| !members.is_voter(**id) && **id != leader && !self.is_reached(leader, **id));
+
+        match unreached {
             Some(id) => format!("the change waits for the new voter n{id}, which it cannot reach"),
             None => format!("the change never ends: its members stay {}", configuration(members)),
         }
     }
 
     /// What this claim lacks, although the leader commits.
-    fn lack_beside(&mut self, start: Self, leader: NodeId, claim: Claim, reads: &Reads) -> String {
+    fn lack_despite_commits(
+        &mut self,
+        start: Self,
+        leader: NodeId,
+        claim: Claim,
+        reads: &Reads,
+    ) -> String {
         self.exchange();
-        let (node, reached) = (self.node(leader), self.reached(leader));
+
+        let node = self.node(leader);
+        let reached = self.reached(leader);
         let find = |lags: &dyn Fn(NodeId) -> bool| reached.iter().copied().find(|id| lags(*id));
         let matched =
             |id| node.leadership().and_then(|it| it.peers.get(&id)).map(|it| it.match_index);
-        let (last, commit) = (node.log().last().index, node.commit_index());
+        let last = node.log().last().index;
+        let commit = node.commit_index();
+
         let lack = match claim {
             Claim::ElectionProgress => find(&|id| self.node(id).leader() != Some(leader))
                 .map(|id| format!("n{id} never follows it")),
@@ -155,13 +194,16 @@ impl BenignRun<'_> {
                 .keys()
                 .find(|read| !self.answered.contains(read))
                 .map(|(id, token)| format!("n{id} never answers read {token}")),
-            Claim::ReconfigCompletes => Some(match self.until(Self::commits, Self::has_changed) {
-                Some(_) => "a removed server never learns of its removal".to_owned(),
-                None => self.lack_of_change(leader),
-            }),
+            Claim::ReconfigCompletes => {
+                Some(match self.until(Self::commits, Self::has_completed_change) {
+                    Some(_) => "a removed server never learns of its removal".to_owned(),
+                    None => self.lack_of_change(leader),
+                })
+            }
             Claim::TransferProgress => self.transfer_fault(leader).map(|it| it.to_string()),
             _ => None,
         };
+
         match lack {
             Some(lack) => format!("n{leader} leads and commits, but {lack}"),
             None => format!("n{leader} leads and commits. But {}", start.lack_in_stall(claim)),
@@ -179,6 +221,7 @@ impl BenignRun<'_> {
                 "the rest of the claim fails: `quorate-model claims {claim}` lists its parts"
             );
         };
+
         let lack = match claim {
             Claim::ReadProgress => "the leader answers no read",
             Claim::TransferProgress => "nobody commits after a transfer to it",

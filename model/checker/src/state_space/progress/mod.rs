@@ -7,8 +7,9 @@
 //! are changing, the run continues until the change is complete (ReconfigCompletes).
 //!
 //! At the start of the run, all messages under way are lost and all writes become durable. Further runs
-//! stall the disk of one follower (`stalled_disk`). Servers that hear a leader do not time out; the others time out one after the other. A claim is false
-//! only if it fails in every order of the servers, so the verdict does not depend on their names.
+//! stall the disk of one follower (`stalled_disk`). Servers that hear a leader do not time out; the others
+//! time out one after the other. A claim is false only if it fails in every order of the servers, so the
+//! verdict does not depend on their names (`model/tests/progress.rs`).
 //!
 //! The verdict depends only on the servers and the links, so it is cached by them (`verdicts`). The
 //! run is hypothetical and does not count for coverage.
@@ -26,7 +27,7 @@ use std::sync::Arc;
 use quorate_spec::property::cluster::log_matching;
 use quorate_spec::property::history::Event;
 use quorate_spec::property::{Claim, ClaimSet};
-use quorate_spec::role::{Pace, Progress};
+use quorate_spec::role::Pace;
 use quorate_spec::{Index, Kind, Log, Node, NodeId, Role, Token};
 use quorate_testbed::server::{PRESENT, Server};
 
@@ -36,7 +37,7 @@ use crate::server::permutations;
 use crate::server::{Operation, Pacing, Reaction};
 use crate::state_space::model::SliceModel;
 use crate::state_space::progress::exchange::{ExchangeResult, ServerPair, exchange_between};
-use crate::state_space::progress::first_rounds::{broken_in_turn, settled};
+use crate::state_space::progress::first_rounds::{broken_in_order, server_at_start};
 use crate::state_space::slots::CacheMemory;
 use crate::state_space::state::{Budget, MAX_SERVERS, Servers, State};
 use crate::state_space::table::{Cache, MemoTable, Share};
@@ -44,15 +45,18 @@ use crate::state_space::table::{Cache, MemoTable, Share};
 /// The maximum number of message rounds after each timeout: enough for an election or a repair.
 const ROUNDS: usize = 12;
 
+/// How often each server gets its turn to time out before a run gives up.
+const TURNS: usize = 3;
+
 /// A scheduler that runs a cluster without faults.
 pub struct Benign {
     /// Every order in which the servers can take turns.
     orders: Vec<Vec<NodeId>>,
     /// The rest of a run after a round. A fingerprint is a much smaller key than the servers.
-    after: Cache<Fingerprint, ClaimSet>,
+    rest_of_run: Cache<Fingerprint, ClaimSet>,
     /// The claims that fail with a stalled disk, by the same key.
     stalled: Cache<Fingerprint, ClaimSet>,
-    settled: MemoTable<SliceModel, (ByAddress<Server>, u8), Interned<Server>>,
+    servers_at_start: MemoTable<SliceModel, (ByAddress<Server>, u8), Interned<Server>>,
     exchanges: MemoTable<SliceModel, ServerPair, Option<ExchangeResult>>,
 }
 
@@ -76,9 +80,11 @@ impl Benign {
         let order = |names: Vec<usize>| names.into_iter().map(|name| NodeId(name as u64)).collect();
         Benign {
             orders: permutations(&names).into_iter().map(order).collect(),
-            after: Cache::new(Share::ANY, memory),
+            rest_of_run: Cache::new(Share::ANY, memory),
             stalled: Cache::new(Share::ANY, memory),
-            settled: MemoTable::new(memory, settled),
+            servers_at_start: MemoTable::new(memory, |model, (ByAddress(server), peers)| {
+                server_at_start(model, server, peers)
+            }),
             exchanges: MemoTable::new(memory, exchange_between),
         }
     }
@@ -90,7 +96,7 @@ impl SliceModel {
     pub fn progress(&self, state: &State) -> ClaimSet {
         let mut broken = Benign::CLAIMS;
         for order in 0..self.benign.orders.len() {
-            broken = broken.intersection(broken_in_turn(self, state, order));
+            broken = broken.intersection(broken_in_order(self, state, order));
             if broken.is_empty() {
                 break;
             }
@@ -101,19 +107,30 @@ impl SliceModel {
 
 /// The claims that fail in the run that begins here, with these waiting reads.
 fn broken_from(start: &BenignRun<'_>, reads: &BTreeMap<(NodeId, Token), Index>) -> ClaimSet {
-    let (model, begin) = (start.model, || start.clone());
-    let mut run = begin();
+    let model = start.model;
+    let mut run = start.clone();
+
+    // Without waiting reads, `first_rounds` has taken the first exchange already.
     if !reads.is_empty() {
         run.exchange();
     }
     let exchanged = run.servers.clone();
-    let leader = run.until(BenignRun::commits, |_, _| true);
-    let waits = reads.keys().any(|read| !run.answered.contains(read));
-    let mut broken = leader.map_or_else(|| start.waits_for_leader(waits), |it| run.takes_along(it));
+
+    let leader = run.until_commit();
+    let mut broken = match leader {
+        Some(leader) => run.broken_by_lagging_members(leader),
+        None => {
+            let is_read_waiting = reads.keys().any(|read| !run.answered.contains(read));
+            start.broken_without_leader(is_read_waiting)
+        }
+    };
+
+    // ElectionProgress needs no commit, so it gets a run of its own if this one fails.
     let elects = leader.is_some_and(|leader| run.is_followed(leader))
-        || begin().until(BenignRun::leads, |_, _| true).is_some();
+        || start.clone().until(BenignRun::leads, |_, _| true).is_some();
     broken = broken.without(Claim::ElectionProgress);
     broken.require(Claim::ElectionProgress, elects);
+
     let Some(leader) = leader else { return broken };
     if model.slice.claims.contains(Claim::ReadProgress) {
         broken.require(Claim::ReadProgress, run.answers_reads(leader, reads));
@@ -122,19 +139,22 @@ fn broken_from(start: &BenignRun<'_>, reads: &BTreeMap<(NodeId, Token), Index>) 
         broken.require(Claim::TransferProgress, run.transfer_fault(leader).is_none());
     }
     if model.slice.claims.contains(Claim::ReconfigCompletes) {
-        let changed = run.until(BenignRun::commits, BenignRun::has_changed);
+        let changed = run.until(BenignRun::commits, BenignRun::has_completed_change);
         let completes = changed.is_some_and(|leader| run.dismisses(leader));
         broken.require(Claim::ReconfigCompletes, completes);
     }
+
     broken.union(stalled_disk::broken(model, exchanged, start.links.cut, start.order))
 }
 
+/// A cluster in the middle of a run without faults.
 #[derive(Clone)]
 struct BenignRun<'a> {
     model: &'a SliceModel,
     /// The number of the order in which the servers take turns.
     order: usize,
     servers: Servers,
+    /// Only its cut links are used.
     links: Budget,
     /// Which servers heard the leader of their term in the last exchange.
     heard: [bool; MAX_SERVERS],
@@ -163,18 +183,21 @@ impl<'a> BenignRun<'a> {
         }
     }
 
+    /// Performs the operation at a server, and records the answered reads. Delivers no message.
     fn act(&mut self, id: NodeId, operation: Operation) -> Interned<Reaction> {
         let at = id.0 as usize;
         let before = self.servers[at];
-        let outcome = self.model.imagine(before, operation, pacing(self.stalled == Some(id)));
+        let outcome = self.model.dry_run(before, operation, pacing(self.stalled == Some(id)));
         self.servers[at] = outcome.server;
-        let steps_down = || before.node.is_leader() && !outcome.server.node.is_leader();
-        self.answered.extend(outcome.events.iter().filter_map(|event| match event {
-            Event::ReadAnswered { server, token, index } if index.is_some() || steps_down() => {
-                Some((*server, *token))
+
+        for event in &outcome.events {
+            if let Event::ReadAnswered { server, token, index } = event {
+                let steps_down = before.node.is_leader() && !outcome.server.node.is_leader();
+                if index.is_some() || steps_down {
+                    self.answered.push((*server, *token));
+                }
             }
-            _ => None,
-        }));
+        }
         outcome
     }
 
@@ -187,6 +210,11 @@ impl<'a> BenignRun<'a> {
         self.model.benign.orders[self.order].iter().copied()
     }
 
+    /// Runs until a leader commits a new command, and returns that leader.
+    fn until_commit(&mut self) -> Option<NodeId> {
+        self.until(BenignRun::commits, |_, _| true)
+    }
+
     /// Runs until `leader` returns a leader for which `holds` is true, and returns that leader.
     fn until(
         &mut self,
@@ -194,14 +222,16 @@ impl<'a> BenignRun<'a> {
         holds: impl Fn(&Self, NodeId) -> bool,
     ) -> Option<NodeId> {
         let order = &self.model.benign.orders[self.order];
-        for next in order.iter().cycle().take(3 * order.len()) {
+        for next in order.iter().cycle().take(TURNS * order.len()) {
             if let Some(leader) = leader(self).filter(|leader| holds(self, *leader)) {
                 return Some(leader);
             }
+
             self.let_time_pass();
             if let Some(leader) = leader(self).filter(|leader| holds(self, *leader)) {
                 return Some(leader);
             }
+
             self.time_out(*next);
         }
         leader(self).filter(|leader| holds(self, *leader))
@@ -209,7 +239,7 @@ impl<'a> BenignRun<'a> {
 
     /// Makes the server's writes durable, and tells it that its snapshots are lost, like all messages.
     /// `arrived` has a bit for each peer that has the snapshot: a report about that peer would be false.
-    fn settle(&mut self, id: NodeId, arrived: u8) {
+    fn finish_pending_io(&mut self, id: NodeId, arrived: u8) {
         let at = id.0 as usize;
         self.act(id, Operation::Report(self.servers[at].disk.pending.len() as u8));
         for peer in self.ids().filter(|peer| arrived >> peer.0 & 1 == 0) {
@@ -222,7 +252,11 @@ impl<'a> BenignRun<'a> {
     /// Every server sends all due requests, and every reply arrives, until nothing changes.
     fn exchange(&mut self) {
         self.heard.fill(false);
-        (0..ROUNDS).all(|_| self.round());
+        for _ in 0..ROUNDS {
+            if !self.round() {
+                break;
+            }
+        }
     }
 
     /// Every server sends one request to every other one. Returns whether a server has changed.
@@ -236,28 +270,35 @@ impl<'a> BenignRun<'a> {
 
     /// One server sends its request to another one, and gets the reply.
     fn ask(&mut self, from: NodeId, to: NodeId) {
-        let (i, j) = (from.0 as usize, to.0 as usize);
-        let node = &self.servers[i].node;
+        let sender = self.servers[from.0 as usize];
+        let node = &sender.node;
         let has_no_request =
             matches!(node.role(), Role::Follower { .. }) && node.forwards().is_empty();
         if has_no_request || self.has_full_queue(to) {
             return;
         }
-        let open = [self.links.is_open(from, to), self.links.is_open(to, from)];
-        let stalls = [from, to].map(|id| self.stalled == Some(id));
-        let pair =
-            (ByAddress(self.servers[i]), ByAddress(self.servers[j]), open, stalls, self.loses);
+
+        let pair = ServerPair {
+            sender: ByAddress(sender),
+            receiver: ByAddress(self.servers[to.0 as usize]),
+            request_passes: self.links.is_open(from, to),
+            reply_passes: self.links.is_open(to, from),
+            sender_is_stalled: self.stalled == Some(from),
+            receiver_is_stalled: self.stalled == Some(to),
+            loses: self.loses,
+        };
         match self.model.benign.exchanges.of(self.model, pair) {
-            Some((sender, receiver, heard)) => {
-                (self.servers[i], self.servers[j]) = (sender, receiver);
-                self.heard[j] |= heard;
+            Some(ExchangeResult { sender, receiver, heard }) => {
+                self.servers[from.0 as usize] = sender;
+                self.servers[to.0 as usize] = receiver;
+                self.heard[to.0 as usize] |= heard;
             }
-            None => self.ask_in_full(from, to),
+            None => self.ask_uncached(from, to),
         }
     }
 
-    /// Also delivers replies to third servers, and records answered reads.
-    fn ask_in_full(&mut self, from: NodeId, to: NodeId) {
+    /// Like `ask`, but also delivers replies to third servers, and records answered reads.
+    fn ask_uncached(&mut self, from: NodeId, to: NodeId) {
         let sent = self.act(from, Operation::Transmit(to));
         let Some(request) = sent.sent.first().copied() else { return };
         if !self.links.is_open(from, to) {
@@ -267,6 +308,7 @@ impl<'a> BenignRun<'a> {
         if self.loses == Some(kind) {
             return;
         }
+
         let append = matches!(kind, Kind::AppendEntries | Kind::InstallSnapshot);
         let answer = self.act(to, Operation::Receive(request));
         if append && self.node(to).leader() == Some(from) {
@@ -296,7 +338,7 @@ impl<'a> BenignRun<'a> {
     }
 
     /// Makes every leader step down that hears no quorum.
-    fn look_at_leaders(&mut self) {
+    fn check_quorums(&mut self) {
         for leader in self.ids() {
             if self.node(leader).is_leader() {
                 self.act(leader, Operation::Tick);
@@ -318,7 +360,8 @@ impl<'a> BenignRun<'a> {
     /// client now. An earlier commit alone does not prove progress.
     fn commits(&mut self) -> Option<NodeId> {
         self.exchange();
-        self.look_at_leaders();
+        self.check_quorums();
+
         let mut proposed = Vec::new();
         for id in self.ids() {
             let node = self.node(id);
@@ -335,6 +378,7 @@ impl<'a> BenignRun<'a> {
         if proposed.is_empty() {
             return None;
         }
+
         self.exchange();
         proposed.retain(|(id, entry)| self.node(*id).commit_index() >= entry.index);
         proposed.into_iter().map(|(id, _)| id).find(|id| self.node(*id).is_leader())
@@ -356,6 +400,7 @@ impl<'a> BenignRun<'a> {
         if waiting.is_empty() {
             return true;
         }
+
         self.exchange();
         let reached = self.reached(leader);
         let answered = |read: &(NodeId, Token)| self.answered.contains(read);
@@ -366,7 +411,7 @@ impl<'a> BenignRun<'a> {
     /// The leader that every member it reaches follows, if it and these members are a quorum.
     fn leads(&mut self) -> Option<NodeId> {
         self.exchange();
-        self.look_at_leaders();
+        self.check_quorums();
         self.ids().find(|id| {
             let configuration = self.node(*id).log().configuration();
             let follows = |other| other == *id || self.is_reached(*id, other);
@@ -394,25 +439,25 @@ impl<'a> BenignRun<'a> {
 
     /// The claims that fail although the leader commits. Every member that it reaches must have the
     /// leader's log and commit index, and the leader must know it.
-    fn takes_along(&mut self, leader: NodeId) -> ClaimSet {
+    fn broken_by_lagging_members(&mut self, leader: NodeId) -> ClaimSet {
         self.exchange();
+
         let node = self.node(leader);
-        let others = self.reached(leader);
-        let other = |id: &NodeId| self.node(*id);
-        let peer = |id: &NodeId| node.leadership()?.peers.get(id);
-        let matched = |id: &NodeId| {
-            peer(id).is_some_and(|peer| peer.match_index == node.log().last().index)
-                && same_log(other(id).log(), node.log())
-        };
-        let arrived = |peer: &Progress| {
-            peer.match_index >= node.log().base().index && !matches!(peer.pace, Pace::Snapshot(_))
-        };
-        let beyond_snapshot = |id: &NodeId| peer(id).is_some_and(arrived);
+        let log = node.log();
         let mut broken = ClaimSet::NONE;
-        broken.require(Claim::SnapshotProgress, others.iter().all(beyond_snapshot));
-        let committed = others.iter().all(|id| other(id).commit_index() == node.commit_index());
-        broken.require(Claim::CommitProgress, committed);
-        broken.require(Claim::ReplicationProgress, others.iter().all(matched));
+        for id in self.reached(leader) {
+            let member = self.node(id);
+            let peer = node.leadership().and_then(|it| it.peers.get(&id));
+
+            let is_beyond_snapshot = peer.is_some_and(|peer| {
+                peer.match_index >= log.base().index && !matches!(peer.pace, Pace::Snapshot(_))
+            });
+            let is_matched = peer.is_some_and(|peer| peer.match_index == log.last().index);
+
+            broken.require(Claim::SnapshotProgress, is_beyond_snapshot);
+            broken.require(Claim::CommitProgress, member.commit_index() == node.commit_index());
+            broken.require(Claim::ReplicationProgress, is_matched && same_log(member.log(), log));
+        }
         broken
     }
 }

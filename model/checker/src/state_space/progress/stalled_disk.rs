@@ -8,7 +8,7 @@ use quorate_spec::property::{Claim, ClaimSet};
 use quorate_spec::{Configuration, NodeId, Role, Rules, Token};
 
 use super::BenignRun;
-use super::first_rounds::fingerprint;
+use super::first_rounds::RunPosition;
 use crate::server::Operation;
 use crate::state_space::model::SliceModel;
 use crate::state_space::state::Servers;
@@ -29,9 +29,10 @@ pub(super) fn broken(model: &SliceModel, servers: Servers, cut: u64, order: usiz
     if cut != 0 || model.slice.claims.intersection(CLAIMS).is_empty() {
         return ClaimSet::NONE;
     }
-    let key = (servers, cut, order, 0);
-    model.benign.stalled.get_or(fingerprint(&key), |_| {
-        let start = BenignRun::new(model, key.0, cut, order);
+
+    let position = RunPosition { servers, cut, order, rounds_left: 0 };
+    model.benign.stalled.get_or(position.fingerprint(), |_| {
+        let start = BenignRun::new(model, position.servers, cut, order);
         let followers = start.ids().filter(|id| start.can_spare(*id));
         followers.fold(ClaimSet::NONE, |broken, id| broken.union(start.broken_by_stall(id)))
     })
@@ -45,26 +46,36 @@ impl BenignRun<'_> {
     /// Whether the others are a quorum of all members that may yet decide, and this server cannot lead
     /// without another write. A candidate has written its vote already.
     pub(super) fn can_spare(&self, id: NodeId) -> bool {
-        let (rules, others) = (&self.model.silent.protocol.rules, |other| other != id);
-        let decide = |members: &Configuration| {
+        if !matches!(self.node(id).role(), Role::Follower { .. } | Role::PreCandidate(_)) {
+            return false;
+        }
+
+        let rules = &self.model.silent.protocol.rules;
+        let others = |other| other != id;
+        let others_decide = |members: &Configuration| {
             members.voters.is_empty()
                 || rules.is_election_quorum(members, &others)
                     && rules.is_commit_quorum(members, &others)
         };
-        matches!(self.node(id).role(), Role::Follower { .. } | Role::PreCandidate(_))
-            && self.servers.iter().all(|server| {
-                let (log, commit) = (server.node.log(), server.node.commit_index());
-                let mut known =
-                    log.superseded_configuration(commit).into_iter().chain([log.configuration()]);
-                known.all(|it| decide(it) && it.target.iter().all(|to| decide(&it.enter_joint(to))))
+
+        self.servers.iter().all(|server| {
+            let log = server.node.log();
+            let superseded = log.superseded_configuration(server.node.commit_index());
+            let mut known = superseded.into_iter().chain([log.configuration()]);
+            known.all(|it| {
+                others_decide(it) && it.target.iter().all(|to| others_decide(&it.enter_joint(to)))
             })
+        })
     }
 
+    /// The claims that fail if the disk of this follower stalls now.
     pub(super) fn broken_by_stall(&self, id: NodeId) -> ClaimSet {
-        let (slice, mut run) = (&self.model.slice, BenignRun { stalled: Some(id), ..self.clone() });
-        let Some(leader) = run.until(BenignRun::commits, |_, _| true) else {
+        let slice = &self.model.slice;
+        let mut run = BenignRun { stalled: Some(id), ..self.clone() };
+        let Some(leader) = run.until_commit() else {
             return ClaimSet::of(&[Claim::CommitProgress]);
         };
+
         let mut broken = ClaimSet::NONE;
         if slice.claims.contains(Claim::TransferProgress) {
             // The successor lacks an entry in `run`. In the other run, its disk stalls after the last one.
@@ -72,6 +83,7 @@ impl BenignRun<'_> {
             let ends = [run.clone(), level].into_iter().all(|run| run.commits_after_transfer(id));
             broken.require(Claim::TransferProgress, ends);
         }
+
         broken.require(Claim::CommitProgress, run.keeps_committing(leader));
         if slice.claims.contains(Claim::ReadProgress) {
             run.act(leader, Operation::Read(READ));
@@ -97,6 +109,6 @@ impl BenignRun<'_> {
     fn commits_after_transfer(mut self, to: NodeId) -> bool {
         let Some(leader) = self.ids().find(|id| self.node(*id).is_leader()) else { return true };
         self.act(leader, Operation::Transfer(to));
-        self.until(BenignRun::commits, |_, _| true).is_some()
+        self.until_commit().is_some()
     }
 }

@@ -38,14 +38,15 @@ impl fmt::Display for TransferFault {
 impl BenignRun<'_> {
     /// The first fault of a transfer under way, or of a new one to a voter that this leader reaches.
     pub(super) fn transfer_fault(&self, leader: NodeId) -> Option<TransferFault> {
+        if let Some(fault) = self.ids().find_map(|id| self.endless_transfer(id)) {
+            return Some(fault);
+        }
+
         let voters = &self.node(leader).log().configuration().voters;
         let mut targets = self.reached(leader).into_iter().filter(|id| voters.contains(id));
-        self.ids().find_map(|id| self.endless_transfer(id)).or_else(|| {
-            targets.find_map(|to| {
-                self.clone()
-                    .hand_over(leader, to)
-                    .or_else(|| self.clone().lose_timeout_now(leader, to))
-            })
+        targets.find_map(|to| {
+            let fault = self.clone().hand_over(leader, to);
+            fault.or_else(|| self.clone().lose_timeout_now(leader, to))
         })
     }
 
@@ -53,6 +54,7 @@ impl BenignRun<'_> {
     fn endless_transfer(&self, from: NodeId) -> Option<TransferFault> {
         let target = |run: &Self| Some(run.node(from).leadership()?.transfer?.to);
         target(self)?;
+
         let mut run = self.clone();
         run.act(from, Operation::Lapse);
         run.act(from, Operation::Tick);
@@ -65,6 +67,7 @@ impl BenignRun<'_> {
         let can_win = self.can_win(leader, to);
         let waiting = self.node(leader).log().configuration().target.as_ref();
         let will_leave = waiting.is_some_and(|members| !members.voters.contains(&to));
+
         self.act(leader, Operation::Propose);
         self.act(leader, Operation::Transfer(to));
         let before = self.node(leader).log().last();
@@ -72,22 +75,28 @@ impl BenignRun<'_> {
         if self.node(leader).log().last() != before {
             return Some(TransferFault::AcceptsCommand { to });
         }
+
         self.exchange();
         if self.node(to).is_leader() {
             return None;
         }
+
         // The target may reach a new voter that the old leader waited for, and complete its own removal.
         let has_left = will_leave && !self.node(to).log().configuration().is_voter(to);
         if can_win && !has_left {
             return Some(TransferFault::NotElected { to });
         }
-        let commits = self.until(BenignRun::commits, |_, _| true);
-        commits.is_none().then_some(TransferFault::StopsCommits { to })
+
+        match self.until_commit() {
+            Some(_) => None,
+            None => Some(TransferFault::StopsCommits { to }),
+        }
     }
 
     /// Whether the target reaches a quorum, and hears no later term that a cut link hides from the leader.
     fn can_win(&self, leader: NodeId, to: NodeId) -> bool {
-        let (rules, node) = (&self.model.silent.protocol.rules, self.node(leader));
+        let rules = &self.model.silent.protocol.rules;
+        let node = self.node(leader);
         let deposes = |id: NodeId| {
             self.node(id).current_term() > node.current_term()
                 && !self.is_reached(leader, id)
@@ -95,6 +104,7 @@ impl BenignRun<'_> {
                 && (self.links.is_open(to, id)
                     || !matches!(self.node(id).role(), Role::Follower { .. }))
         };
+
         let votes = |id: NodeId| id == to || self.is_reached(to, id);
         rules.is_election_quorum(node.log().configuration(), &votes) && !self.ids().any(deposes)
     }
@@ -103,10 +113,15 @@ impl BenignRun<'_> {
     fn lose_timeout_now(mut self, leader: NodeId, to: NodeId) -> Option<TransferFault> {
         self.act(leader, Operation::Transfer(to));
         self.loses = Some(Kind::TimeoutNow);
+
         // This is the leader's clock: the other servers hear it before their promises end.
         self.act(leader, Operation::Lapse);
         self.exchange();
-        self.look_at_leaders();
-        (!self.node(leader).is_leader()).then_some(TransferFault::CostsLeadership { to })
+        self.check_quorums();
+        if self.node(leader).is_leader() {
+            None
+        } else {
+            Some(TransferFault::CostsLeadership { to })
+        }
     }
 }

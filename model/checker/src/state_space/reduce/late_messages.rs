@@ -1,29 +1,34 @@
 //! Removes information from a leader's late messages, and from their replies, that the receiver no
-//! longer needs. This merges states of timed slices. `delivery` tests that nothing is lost by it, and
-//! `model/tests/clocks.rs` compares the verdicts with and without it.
+//! longer needs. This merges states of timed slices.
+//!
+//! **Why no violation is lost.** The message stays under way, and lacks only what its receiver knows or
+//! ignores. As for `dead_messages`, `delivery` first tries both forms on samples of the receiver's future.
+//!
+//! **Tests.** `the_reductions_of_the_actor_model_are_exact` in `model/tests/actors.rs` reaches the same
+//! servers and verdicts with and without this reduction, for two servers and three mutants. No test
+//! compares it for every mutant. The comparison in `model/tests/clocks.rs` has no late messages.
 
-use quorate_spec::role::Leadership;
 use quorate_spec::{AppendOutcome, Body, EntryId, Envelope, Index, Kind, Node, NodeId};
 use quorate_testbed::server::Server;
 
 use crate::server::intern::Interned;
-use crate::state_space::reduce::dead_messages::stays_settled;
+use crate::state_space::reduce::dead_messages::is_append_of_durable_term;
 use crate::state_space::reduce::watched::Watched;
 
 /// The message without information that its receiver already has.
-pub(crate) fn still_told(
+pub(crate) fn shortened(
     envelope: Interned<Envelope>,
     sender: &Watched,
     receiver: &Server,
 ) -> Interned<Envelope> {
     match envelope.message.body {
         Body::AppendEntries { .. } | Body::InstallSnapshot { .. } => {
-            let told = unstamped(envelope, &sender.node, envelope.to);
-            sated(told, &sender.node, receiver)
+            let short = without_old_stamp(envelope, &sender.node, envelope.to);
+            without_known_entries(short, &sender.node, receiver)
         }
         Body::AppendEntriesReply(_) => {
-            let told = unstamped(envelope, &receiver.node, envelope.from);
-            known(told, &receiver.node)
+            let short = without_old_stamp(envelope, &receiver.node, envelope.from);
+            without_known_index(short, &receiver.node)
         }
         Body::PreVote { .. }
         | Body::PreVoteReply { .. }
@@ -38,44 +43,61 @@ pub(crate) fn still_told(
 /// Removes the leader's timestamp from a request or its reply, if that timestamp can no longer
 /// extend the leader's lease. Either the peer has answered a later request, or this kind of reply
 /// never confirms a lease.
-fn unstamped(envelope: Interned<Envelope>, leader: &Node, peer: NodeId) -> Interned<Envelope> {
+fn without_old_stamp(
+    envelope: Interned<Envelope>,
+    leader: &Node,
+    peer: NodeId,
+) -> Interned<Envelope> {
     let Some(sent) = envelope.message.stamp.sent else { return envelope };
-    let kind = envelope.message.body.kind();
-    let heard = |it: &Leadership| it.peers.get(&peer).is_some_and(|it| it.heard.sent >= Some(sent));
-    let of_term = envelope.message.term == leader.current_term();
-    // A server that has stopped leading a term never leads it again.
-    let known = leader.leadership().filter(|_| of_term).is_none_or(heard);
-    if known || kind == Kind::AppendStale {
-        let mut told = (*envelope).clone();
-        told.message.stamp.sent = None;
-        return Interned::new(told);
+    let is_useless = match leader.leadership() {
+        Some(leadership) if envelope.message.term == leader.current_term() => {
+            leadership.peers.get(&peer).is_some_and(|it| it.heard.sent >= Some(sent))
+        }
+        // A server that has stopped leading a term never leads it again.
+        _ => true,
+    };
+    if !is_useless && envelope.message.body.kind() != Kind::AppendStale {
+        return envelope;
     }
-    envelope
+
+    let mut short = (*envelope).clone();
+    short.message.stamp.sent = None;
+    Interned::new(short)
 }
 
 /// Shortens an AppendEntries whose entries the receiver already has. The receiver only learns that
 /// the leader is alive, and what is committed. A heartbeat after the last of the entries tells the
 /// same. If the leader knows that the receiver has the entries, the heartbeat follows the last
 /// committed one.
-fn sated(envelope: Interned<Envelope>, leader: &Node, receiver: &Server) -> Interned<Envelope> {
+fn without_known_entries(
+    envelope: Interned<Envelope>,
+    leader: &Node,
+    receiver: &Server,
+) -> Interned<Envelope> {
     let Body::AppendEntries { prev, entries, leader_commit } = &envelope.message.body else {
         return envelope;
     };
-    let (term, log) = (envelope.message.term, receiver.node.log());
-    if !stays_settled(&envelope, receiver) {
+    if !is_append_of_durable_term(&envelope, receiver) {
         return envelope;
     }
+
+    let log = receiver.node.log();
     let has = |id: EntryId| id == EntryId::ZERO || log.contains(id);
     if !has(*prev) || !entries.ids(prev.index).all(has) {
         return envelope;
     }
+
     let validated = entries.last_index(prev.index);
     let commits = validated.min(*leader_commit);
-    let knows = leader.leadership().filter(|_| leader.current_term() == term).is_none_or(|it| {
-        let peer = it.peers.get(&receiver.node.id());
-        peer.is_some_and(|peer| peer.match_index >= validated)
-    });
-    let last = if knows { commits } else { validated };
+    let needs_acknowledgement = match leader.leadership() {
+        Some(leadership) if leader.current_term() == envelope.message.term => {
+            let peer = leadership.peers.get(&receiver.node.id());
+            peer.is_none_or(|peer| peer.match_index < validated)
+        }
+        _ => false,
+    };
+    let last = if needs_acknowledgement { validated } else { commits };
+
     let Some(term_of) = log.term_at(last) else { return envelope };
     let body = Body::AppendEntries {
         prev: EntryId { term: term_of, index: last },
@@ -85,26 +107,29 @@ fn sated(envelope: Interned<Envelope>, leader: &Node, receiver: &Server) -> Inte
     if body == envelope.message.body {
         return envelope;
     }
-    let mut told = (*envelope).clone();
-    told.message.body = body;
-    Interned::new(told)
+
+    let mut short = (*envelope).clone();
+    short.message.body = body;
+    Interned::new(short)
 }
 
 /// Clears the index of a successful reply that tells the leader nothing new about the follower's
 /// log.
-fn known(envelope: Interned<Envelope>, leader: &Node) -> Interned<Envelope> {
+fn without_known_index(envelope: Interned<Envelope>, leader: &Node) -> Interned<Envelope> {
     let Body::AppendEntriesReply(AppendOutcome::Accepted { match_index }) = envelope.message.body
     else {
         return envelope;
     };
+
     let peer = leader.leadership().and_then(|it| it.peers.get(&envelope.from));
     let of_term = envelope.message.term == leader.current_term();
-    let Some(peer) = peer.filter(|_| of_term && match_index > Index::ZERO) else { return envelope };
-    if match_index > peer.match_index {
+    let is_known = of_term && peer.is_some_and(|peer| match_index <= peer.match_index);
+    if !is_known || match_index == Index::ZERO {
         return envelope;
     }
-    let mut told = (*envelope).clone();
+
+    let mut short = (*envelope).clone();
     let outcome = AppendOutcome::Accepted { match_index: Index::ZERO };
-    told.message.body = Body::AppendEntriesReply(outcome);
-    Interned::new(told)
+    short.message.body = Body::AppendEntriesReply(outcome);
+    Interned::new(short)
 }

@@ -2,11 +2,19 @@
 //!
 //! Each state gets canonical names. Servers are sorted by a signature that renaming does not
 //! change. If two signatures are equal, the smallest of the remaining orders is chosen. Any choice
-//! among equivalent states is sound; a better choice merges more states. Only servers that a slice
-//! treats alike are renamed. This is sound because the claims treat these servers alike too.
+//! among equivalent states is sound; a better choice merges more states.
 //!
 //! A signature must tell the other servers apart. One that treats them all alike merges fewer states, and
 //! its traces cannot be translated back to the original names.
+//!
+//! **Why no violation is lost.** Only servers that the slice treats alike are renamed (`Slice::alike`).
+//! The protocol and the claims treat all names alike. So a renamed state has the same runs under other
+//! names, and they break the same claims. A bug that singles out one name can be missed.
+//!
+//! **Tests.** `prop_a_step_commutes_with_renaming_the_servers` in `spec/tests/commuting_laws.rs` tests
+//! that premise for the protocol, and `model/tests/progress.rs` for the claims about progress.
+//! `the_reductions_change_no_verdict` in `model/tests/reductions.rs` compares the verdicts with and
+//! without canonical names, for every mutant (`.ci/long reductions`).
 
 use std::sync::Arc;
 
@@ -30,12 +38,12 @@ type Rank = smallvec::SmallVec<[u64; 16]>;
 
 /// All new names in one number, with three bits for each server.
 #[derive(Clone, Copy, PartialEq, Eq, Hash)]
-pub(crate) struct Code(pub(crate) u32);
+pub(crate) struct Renaming(pub(crate) u32);
 
-impl Code {
-    pub(crate) fn of(names: &[u8]) -> Code {
+impl Renaming {
+    pub(crate) fn of(names: &[u8]) -> Renaming {
         let names = names.iter().enumerate();
-        Code(names.fold(0, |code, (old, new)| code | u32::from(*new) << (3 * old)))
+        Renaming(names.fold(0, |renaming, (old, new)| renaming | u32::from(*new) << (3 * old)))
     }
 
     pub(crate) fn new_name(self, old: NodeId) -> NodeId {
@@ -50,13 +58,14 @@ impl Code {
 
 /// The possible renamings of a slice, with a cache of their results.
 pub(crate) struct Canonical {
+    /// The groups of interchangeable servers.
     pub(crate) classes: Vec<Vec<usize>>,
     /// Whether to sort the messages held at a gate. In an asynchronous network, a server adds its
     /// requests in the order of the receivers' names.
-    sorts: bool,
-    servers: MemoTable<(), (Interned<Server>, Code), Interned<Server>>,
-    envelopes: MemoTable<(), (Interned<Envelope>, Code), Interned<Envelope>>,
-    histories: MemoTable<(), (Interned<History>, Code), Interned<History>>,
+    sorts_gates: bool,
+    servers: MemoTable<(), (Interned<Server>, Renaming), Interned<Server>>,
+    envelopes: MemoTable<(), (Interned<Envelope>, Renaming), Interned<Envelope>>,
+    histories: MemoTable<(), (Interned<History>, Renaming), Interned<History>>,
 }
 
 impl Canonical {
@@ -65,7 +74,7 @@ impl Canonical {
     pub(crate) fn new(slice: &Slice, memory: &Arc<CacheMemory>) -> Canonical {
         Canonical {
             classes: slice.alike(),
-            sorts: slice.network == NetworkModel::Async,
+            sorts_gates: slice.network == NetworkModel::Async,
             servers: MemoTable::new(memory, renamed),
             envelopes: MemoTable::new(memory, renamed),
             histories: MemoTable::new(memory, renamed),
@@ -75,28 +84,27 @@ impl Canonical {
     /// The state under its canonical names.
     #[must_use]
     pub(crate) fn of(&self, mut state: State) -> State {
-        if self.sorts {
+        if self.sorts_gates {
             state.servers.iter_mut().for_each(|server| *server = in_order(*server));
         }
+
         let keys = keys(&state);
-        let mut names: Names = (0..state.servers.len() as u8).collect();
-        // Sort every class, even after one with equal keys: `|` does not stop early.
-        let sort = |ties, class: &Vec<usize>| sort_by_key(class, &keys, &mut names) | ties;
-        let ties = self.classes.iter().fold(false, sort);
-        if !ties || self.ties_are_symmetric(&state, &keys) {
+        let mut names = identity(&state);
+        let mut has_ties = false;
+        for class in &self.classes {
+            has_ties |= sort_by_key(class, &keys, &mut names);
+        }
+        if !has_ties || self.ties_are_symmetric(&state, &keys) {
             return if is_identity(&names) { state } else { self.renamed(&state, &names) };
         }
-        let mut orders: Vec<Names> = vec![(0..state.servers.len() as u8).collect()];
+
+        // The keys do not decide, so compare the states of all orders that they allow.
+        let mut orders = vec![identity(&state)];
         for class in &self.classes {
             orders = sorted_within(class, &keys, orders);
         }
         let renamed = orders.iter().map(|names| self.renamed(&state, names));
-        let least = renamed.min_by_key(|state| {
-            let servers = state.servers.iter().map(|server| server.content());
-            let net = state.net.iter().map(|envelope| envelope.content());
-            let rest = [state.history.content(), content_hash(&state.clocks)];
-            servers.chain(net).chain(rest).collect::<Rank>()
-        });
+        let least = renamed.min_by_key(rank);
         least.unwrap_or(state)
     }
 
@@ -106,7 +114,7 @@ impl Canonical {
             class.iter().enumerate().all(|(at, a)| {
                 let tied = class[at + 1..].iter().find(|b| keys[**b] == keys[*a]);
                 tied.is_none_or(|b| {
-                    let mut names: Names = (0..state.servers.len() as u8).collect();
+                    let mut names = identity(state);
                     names.swap(*a, *b);
                     self.renamed(state, &names) == *state
                 })
@@ -118,17 +126,20 @@ impl Canonical {
         if is_identity(names) {
             return state.clone();
         }
-        let code = Code::of(names);
+
+        let renaming = Renaming::of(names);
         let mut servers: Servers = state.servers.clone();
         for (old, server) in state.servers.iter().enumerate() {
-            let server = self.servers.of(&(), (*server, code));
-            let server = if self.sorts { in_order(server) } else { server };
+            let server = self.servers.of(&(), (*server, renaming));
+            let server = if self.sorts_gates { in_order(server) } else { server };
             servers[usize::from(names[old])] = server;
         }
-        let rename = |envelope: &Interned<Envelope>| self.envelopes.of(&(), (*envelope, code));
+
+        let rename = |envelope: &Interned<Envelope>| self.envelopes.of(&(), (*envelope, renaming));
         let mut net: Net = state.net.iter().map(rename).collect();
         net.sort_unstable();
-        let history = self.histories.of(&(), (state.history, code));
+
+        let history = self.histories.of(&(), (state.history, renaming));
         let clocks = state.clocks.renamed(names);
         State { servers, net, history, clocks, ..state.clone() }
     }
@@ -136,11 +147,24 @@ impl Canonical {
 
 fn renamed<T: Internable + Rename + Clone>(
     (): &(),
-    (value, code): (Interned<T>, Code),
+    (value, renaming): (Interned<T>, Renaming),
 ) -> Interned<T> {
     let mut copy = (*value).clone();
-    copy.rename(&|id| code.new_name(id));
+    copy.rename(&|id| renaming.new_name(id));
     Interned::new(copy)
+}
+
+/// Orders states by the hashes of their contents.
+fn rank(state: &State) -> Rank {
+    let servers = state.servers.iter().map(|server| server.content());
+    let net = state.net.iter().map(|envelope| envelope.content());
+    let rest = [state.history.content(), content_hash(&state.clocks)];
+    servers.chain(net).chain(rest).collect()
+}
+
+/// The names that rename no server.
+fn identity(state: &State) -> Names {
+    (0..state.servers.len() as u8).collect()
 }
 
 fn is_identity(names: &Names) -> bool {
@@ -175,6 +199,7 @@ pub(crate) fn add_clocks_to_keys(keys: &mut [u64], clocks: Leeway) {
     if !clocks.are_counted() {
         return;
     }
+
     let signatures = Keys::from_slice(keys);
     for (id, key) in keys.iter_mut().enumerate() {
         for (other, signature) in signatures.iter().enumerate().filter(|(other, _)| *other != id) {
@@ -184,7 +209,7 @@ pub(crate) fn add_clocks_to_keys(keys: &mut [u64], clocks: Leeway) {
     }
 }
 
-/// What a message adds to the keys of its sender and its receiver.
+/// What a message adds to the keys of its sender and its receiver. The rotations tell the two apart.
 pub(crate) fn keys_of_message(envelope: Interned<Envelope>) -> [u64; 2] {
     [7, 23].map(|by| envelope.signature().rotate_left(by))
 }
@@ -193,6 +218,7 @@ pub(crate) fn keys_of_message(envelope: Interned<Envelope>) -> [u64; 2] {
 fn sorted_within(class: &[usize], keys: &[u64], orders: Vec<Names>) -> Vec<Names> {
     let mut members: Vec<usize> = class.to_vec();
     members.sort_by_key(|member| keys[*member]);
+
     let mut ranked: Vec<Vec<usize>> = vec![Vec::new()];
     for group in members.chunk_by(|a, b| keys[*a] == keys[*b]) {
         let mut longer = Vec::new();
@@ -203,6 +229,7 @@ fn sorted_within(class: &[usize], keys: &[u64], orders: Vec<Names>) -> Vec<Names
         }
         ranked = longer;
     }
+
     let mut result = Vec::new();
     for names in &orders {
         for order in &ranked {

@@ -6,7 +6,7 @@
 
 use super::numbering::Id;
 use super::parts::{NumberedState, Parts};
-use crate::state_space::reduce::dead_messages::{Left, Remains, fate};
+use crate::state_space::reduce::dead_messages::{KeptMessage, MessageReduction};
 use crate::state_space::reduce::watched::Watched;
 use crate::state_space::slots::{Slots, hash_of};
 
@@ -16,12 +16,15 @@ const ROW: usize = 20;
 /// The size of each of a thread's tables.
 const BYTES: usize = 4 << 20;
 
-/// A row's answers. From `OTHER` on, they are positions in `others`.
+// The answers in a row.
 const UNKNOWN: u8 = 0;
 const DEAD: u8 = 1;
 const STAYS: u8 = 2;
+/// The message stays unless another request on its link stays.
 const STAYS_IF_ALONE: u8 = 3;
+/// The answer depends on the sender, so `by_both` has it.
 const ASK_SENDER: u8 = 4;
+/// From here on, an answer is a position in `others`.
 const OTHER: u8 = 5;
 
 #[derive(Clone, Copy, PartialEq, Eq, Hash)]
@@ -40,15 +43,15 @@ type Rows = Slots<MessageKey, [u8; ROW]>;
 pub(super) struct LiveMessages {
     by_receiver: Rows,
     by_both: Rows,
-    /// For each message, the few fates in which it changes, or depends on other messages.
-    others: Vec<Vec<NumberedFate>>,
+    /// For each message, the few reductions that change it, or that depend on other messages.
+    others: Vec<Vec<NumberedReduction>>,
     /// The messages of the present state, each with its answer.
     answers: Vec<(Id, u8)>,
 }
 
-/// A [`Remains`] whose messages are numbers. Each has one of the three plain answers.
+/// A [`MessageReduction`] whose messages are numbers. Each has one of the three plain answers.
 #[derive(Clone, PartialEq)]
-struct NumberedFate {
+struct NumberedReduction {
     idle_beside: Option<Vec<Id>>,
     idle: (Id, u8),
     otherwise: (Id, u8),
@@ -68,28 +71,34 @@ impl LiveMessages {
     }
 
     /// Does what `SliceModel::without_the_dead` does.
-    pub(super) fn drop_the_dead(&mut self, parts: &mut Parts, state: &mut NumberedState) {
+    pub(super) fn drop_dead_messages(&mut self, parts: &mut Parts, state: &mut NumberedState) {
         if !parts.model.slice.reduced || state.net.is_empty() {
             return;
         }
+
         // All look-ups come first, so that the processor waits for their memory only once.
         let mut answers = std::mem::take(&mut self.answers);
         answers.clear();
         answers.extend(state.net.iter().map(|id| (*id, self.look_up(parts, state, *id))));
+
         let mut covered_links = 0;
-        for left in &mut answers {
-            if !(DEAD..=STAYS_IF_ALONE).contains(&left.1) {
-                *left = self.resolve(parts, state, left.0, left.1);
+        for (message, answer) in &mut answers {
+            if !(DEAD..=STAYS_IF_ALONE).contains(answer) {
+                (*message, *answer) = self.resolve(parts, state, *message, *answer);
             }
-            let (message, answer) = *left;
-            covered_links |= parts.messages[message].link * u64::from(answer == STAYS);
+            covered_links |= parts.messages[*message].link * u64::from(*answer == STAYS);
         }
-        let (net, mut kept, mut has_changed) = (state.net.as_mut_slice(), 0, false);
+
+        // Move the staying messages to the front. `|` and `&` avoid branches.
+        let net = state.net.as_mut_slice();
+        let mut kept = 0;
+        let mut has_changed = false;
         for (at, (message, answer)) in answers.iter().copied().enumerate() {
             let is_alone = parts.messages[message].link & covered_links == 0;
             let mut stays = (answer == STAYS) | ((answer == STAYS_IF_ALONE) & is_alone);
             has_changed |= stays & (message != net[at]);
             if has_changed {
+                // Two messages can have the same shortened form.
                 stays &= net[..kept].iter().all(|other| *other != message);
             }
             net[kept] = message;
@@ -109,9 +118,10 @@ impl LiveMessages {
         if !parts.model.slice.reduced {
             return state.net.contains(&message);
         }
-        let (left, answer) =
-            self.resolve(parts, state, message, self.look_up(parts, state, message));
-        answer == DEAD || state.net.contains(&left)
+
+        let answer = self.look_up(parts, state, message);
+        let (kept, answer) = self.resolve(parts, state, message, answer);
+        answer == DEAD || state.net.contains(&kept)
     }
 
     #[inline(always)]
@@ -135,10 +145,15 @@ impl LiveMessages {
         if answer == UNKNOWN {
             answer = self.learn(parts, state, message);
         }
+
         let Some(position) = answer.checked_sub(OTHER) else { return (message, answer) };
-        let fate = &self.others[message as usize][usize::from(position)];
+        let reduction = &self.others[message as usize][usize::from(position)];
         let is_idle = |replies: &Vec<Id>| replies.iter().all(|it| state.net.contains(it));
-        if fate.idle_beside.as_ref().is_some_and(is_idle) { fate.idle } else { fate.otherwise }
+        if reduction.idle_beside.as_ref().is_some_and(is_idle) {
+            reduction.idle
+        } else {
+            reduction.otherwise
+        }
     }
 
     /// Computes the answer, and stores it.
@@ -146,39 +161,40 @@ impl LiveMessages {
     fn learn(&mut self, parts: &mut Parts, state: &NumberedState, message: Id) -> u8 {
         let (key, column) = place(parts, state, message);
         let both = key.with_sender(state);
-        let [from, to] =
-            [both.sender, key.receiver].map(|id| Watched::from(*parts.servers.value(id)));
-        let remains =
-            fate(parts.model, (*parts.messages.value(message), &from, &to, key.crashes_left));
-        let answer = self.numbered(parts, message, remains);
+        let sender = Watched::from(*parts.servers.value(both.sender));
+        let receiver = Watched::from(*parts.servers.value(key.receiver));
+        let envelope = *parts.messages.value(message);
+        let reduction = parts.model.reduce_message(envelope, &sender, &receiver, key.crashes_left);
+        let answer = self.encode(parts, message, reduction);
+
         let store = |rows: &mut Rows, key, answer| {
-            let room = (BYTES, &*parts.model.cache_memory);
-            rows.get_or_insert(hash_of(&key), (key, [UNKNOWN; ROW]), room)[column] = answer;
+            let memory = &parts.model.cache_memory;
+            rows.get_or_insert(hash_of(&key), key, [UNKNOWN; ROW], BYTES, memory)[column] = answer;
         };
-        if from.was_read() {
+        if sender.was_read() {
             store(&mut self.by_both, both, answer);
+            store(&mut self.by_receiver, key, ASK_SENDER);
+        } else {
+            store(&mut self.by_receiver, key, answer);
         }
-        store(&mut self.by_receiver, key, if from.was_read() { ASK_SENDER } else { answer });
         answer
     }
 
-    fn numbered(&mut self, parts: &mut Parts, message: Id, remains: Remains) -> u8 {
-        let (Remains { idle_beside, idle, otherwise }, whole) =
-            (remains, *parts.messages.value(message));
-        let [idle, otherwise] = [idle, otherwise].map(|left: Option<Left>| {
-            let Some(Left { envelope, replaceable, .. }) = left else { return (message, DEAD) };
-            let left = if envelope == whole { message } else { parts.message(envelope) };
-            (left, if replaceable { STAYS_IF_ALONE } else { STAYS })
-        });
+    /// The answer that stands for this reduction of the message.
+    fn encode(&mut self, parts: &mut Parts, message: Id, reduction: MessageReduction) -> u8 {
+        let MessageReduction { idle_beside, idle, otherwise } = reduction;
+        let idle = plain_answer(parts, message, idle);
+        let otherwise = plain_answer(parts, message, otherwise);
         if idle_beside.is_none() && otherwise.0 == message {
             return otherwise.1;
         }
+
         let idle_beside = idle_beside.map(|all| all.iter().map(|it| parts.message(*it)).collect());
-        let fate = NumberedFate { idle_beside, idle, otherwise };
+        let reduction = NumberedReduction { idle_beside, idle, otherwise };
         self.others.resize_with(self.others.len().max(message as usize + 1), Vec::new);
         let known = &mut self.others[message as usize];
-        let position = known.iter().position(|it| *it == fate).unwrap_or_else(|| {
-            known.push(fate);
+        let position = known.iter().position(|it| *it == reduction).unwrap_or_else(|| {
+            known.push(reduction);
             known.len() - 1
         });
         u8::try_from(position + usize::from(OTHER)).expect("a message has few fates")
@@ -189,6 +205,14 @@ impl MessageKey {
     fn with_sender(self, state: &NumberedState) -> MessageKey {
         MessageKey { sender: state.servers[self.sender as usize], ..self }
     }
+}
+
+/// The number of what is kept of the message, with `DEAD`, `STAYS` or `STAYS_IF_ALONE`.
+fn plain_answer(parts: &mut Parts, message: Id, kept: Option<KeptMessage>) -> (Id, u8) {
+    let Some(KeptMessage { envelope, replaceable, .. }) = kept else { return (message, DEAD) };
+    let is_whole = envelope == *parts.messages.value(message);
+    let number = if is_whole { message } else { parts.message(envelope) };
+    (number, if replaceable { STAYS_IF_ALONE } else { STAYS })
 }
 
 #[inline(always)]

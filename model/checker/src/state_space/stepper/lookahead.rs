@@ -18,19 +18,24 @@ impl Stepper<'_> {
                 self.steps.own.prefetch(&(*id, state.budget));
             }
         }
+
         if let Some(state) = upcoming.get(2) {
             self.each_request_key(state, |key| self.steps.requests.prefetch(key));
             for message in &state.net {
                 self.steps.arrivals.prefetch(&self.arrival_key(state, *message));
             }
         }
+
         if let Some(state) = upcoming.get(1) {
             let own = |id: &_| self.steps.own.peek(&(*id, state.budget));
             state.servers[..servers].iter().filter_map(own).for_each(prefetch_list);
             self.each_request_key(state, |key| {
-                self.steps.requests.peek(key).map_or((), prefetch_list)
+                if let Some(requests) = self.steps.requests.peek(key) {
+                    prefetch_list(requests);
+                }
             });
         }
+
         if let Some(state) = upcoming.first() {
             self.each_request_key(state, |key| {
                 for request in self.steps.requests.peek(key).unwrap_or_default() {

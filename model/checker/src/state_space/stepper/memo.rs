@@ -51,8 +51,8 @@ impl<K: Copy + Eq + Hash, V: Copy, H: BuildHasher + Default> Memo<K, V, H> {
     #[cold]
     fn fetch(&mut self, parts: &mut Parts, key: K, compute: fn(&mut Parts, K) -> V) -> V {
         let value = self.fetch_shared(parts, key, compute);
-        let room = (NEAR_BYTES, &*parts.model.cache_memory);
-        *self.near.get_or_insert(self.near.hash(&key), (key, value), room)
+        let memory = &parts.model.cache_memory;
+        *self.near.get_or_insert(self.near.hash(&key), key, value, NEAR_BYTES, memory)
     }
 
     #[cold]
@@ -63,6 +63,7 @@ impl<K: Copy + Eq + Hash, V: Copy, H: BuildHasher + Default> Memo<K, V, H> {
             self.shared.insert(hash, (key, value));
             value
         });
+
         // Another thread may have numbered the parts of this value.
         parts.catch_up();
         value
@@ -87,13 +88,18 @@ impl ColumnMemo<Id> {
             None => self.of(parts, key, compute),
             Some(UNKNOWN) => {
                 let value = self.fetch_shared(parts, key, compute);
-                place(parts, key.0).into_iter().for_each(|it| *it = value);
+                if let Some(slot) = place(parts, key.0) {
+                    *slot = value;
+                }
                 value
             }
             Some(known) => known,
         }
     }
 }
+
+/// About 2³² divided by the golden ratio. Its multiples lie far apart.
+const COLUMN_SPREAD: u32 = 0x9E37_79B1;
 
 /// Gives parts with adjacent numbers adjacent slots. Parts that were found at the same time are also
 /// used at the same time.
@@ -106,8 +112,9 @@ pub(super) struct ColumnHasher {
 impl Hasher for ColumnHasher {
     #[inline(always)]
     fn write_u32(&mut self, number: u32) {
-        let factor = if self.has_part { 0x9E37_79B1 } else { 1 };
-        (self.sum, self.has_part) = (self.sum.wrapping_add(number.wrapping_mul(factor)), true);
+        let factor = if self.has_part { COLUMN_SPREAD } else { 1 };
+        self.sum = self.sum.wrapping_add(number.wrapping_mul(factor));
+        self.has_part = true;
     }
 
     fn write(&mut self, bytes: &[u8]) {

@@ -5,7 +5,7 @@ use super::numbering::Id;
 use super::parts::{NumberedState, Parts};
 use crate::server::in_order;
 use crate::state_space::model::SliceModel;
-use crate::state_space::reduce::symmetry::{Code, add_clocks_to_keys};
+use crate::state_space::reduce::symmetry::{Renaming, add_clocks_to_keys};
 use crate::state_space::slice::NetworkModel;
 use crate::state_space::state::MAX_SERVERS;
 
@@ -32,6 +32,7 @@ impl Namer {
             let names = std::array::from_fn(|at| class.get(at).map_or(0, |name| *name as u8));
             class.iter().for_each(|server| classes[*server] = names);
         }
+
         Namer {
             classes,
             sorted_gates: Memo::new(model),
@@ -50,7 +51,10 @@ impl Namer {
         count: usize,
     ) {
         let keys = self.keys(parts, state, count);
-        let (mut places, mut has_ties) = ([0; MAX_SERVERS], false);
+
+        // A server's place in its class is the number of members that sort before it.
+        let mut places = [0; MAX_SERVERS];
+        let mut has_ties = false;
         for b in 0..count {
             for a in 0..b {
                 let are_alike = self.are_alike(a, b);
@@ -59,11 +63,13 @@ impl Namer {
                 has_ties |= are_alike & (keys[a] == keys[b]);
             }
         }
+
         if has_ties && !self.ties_are_symmetric(parts, state, &keys[..count]) {
             // The keys do not decide, so the model compares all orders.
             *state = parts.numbers(&parts.model.named(parts.state(state)));
             return;
         }
+
         let mut names = UNCHANGED;
         (0..count).for_each(|at| names[at] = self.classes[at][places[at]]);
         if names != UNCHANGED {
@@ -91,6 +97,7 @@ impl Namer {
             }
             *key = parts.servers[*id].signature;
         }
+
         if state.clocks.are_counted() {
             add_clocks_to_keys(&mut keys[..count], state.clocks);
         }
@@ -114,8 +121,9 @@ impl Namer {
         (0..keys.len()).all(|a| {
             let tied = (a + 1..keys.len()).find(|b| self.are_alike(a, *b) && keys[*b] == keys[a]);
             tied.is_none_or(|b| {
-                let (mut swapped, mut other) = (UNCHANGED, state.clone());
+                let mut swapped = UNCHANGED;
                 swapped.swap(a, b);
+                let mut other = state.clone();
                 self.rename(parts, &mut other, &swapped, keys.len());
                 parts.fingerprint(&other) == parts.fingerprint(state)
             })
@@ -130,35 +138,41 @@ impl Namer {
         names: &NameArray,
         count: usize,
     ) {
-        let (place, names) = (place_of(names), &names[..count]);
-        let Code(code) = Code::of(names);
+        let place = place_of(names);
+        let names = &names[..count];
+        let Renaming(code) = Renaming::of(names);
+
         for (server, new) in state.servers.into_iter().zip(names) {
             let renamed = self.servers.beside(
                 parts,
                 (server, code),
                 |parts, id| parts.servers[id].renamed.get_mut(place),
                 |parts, (id, code)| {
-                    let renamed = parts.server(Code(code).renamed(*parts.servers.value(id)));
+                    let renamed = parts.server(Renaming(code).renamed(*parts.servers.value(id)));
                     with_sorted_gate(parts, renamed)
                 },
             );
             state.servers[usize::from(*new)] = renamed;
             parts.servers.prefetch(renamed);
         }
+
         for message in &mut state.net {
             *message = self.messages.beside(
                 parts,
                 (*message, code),
                 |parts, id| parts.messages[id].renamed.get_mut(place),
-                |parts, (id, code)| parts.message(Code(code).renamed(*parts.messages.value(id))),
+                |parts, (id, code)| {
+                    parts.message(Renaming(code).renamed(*parts.messages.value(id)))
+                },
             );
             parts.messages.prefetch(*message);
         }
+
         state.history = self.histories.beside(
             parts,
             (state.history, code),
             |parts, id| parts.histories[id].renamed.get_mut(place),
-            |parts, (id, code)| parts.history(Code(code).renamed(*parts.histories.value(id))),
+            |parts, (id, code)| parts.history(Renaming(code).renamed(*parts.histories.value(id))),
         );
         parts.histories.prefetch(state.history);
         state.clocks = state.clocks.renamed(names);
@@ -172,6 +186,8 @@ fn place_of(names: &NameArray) -> usize {
     if names[3..] != UNCHANGED[3..] {
         return usize::MAX;
     }
+
+    // The lexicographic rank among the six orders of three names, without the unchanged order.
     2 * usize::from(names[0]) + usize::from(names[1] > names[2]) - 1
 }
 

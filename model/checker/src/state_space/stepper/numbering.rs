@@ -60,9 +60,11 @@ impl<T: Clone + Eq + Hash, P: Clone> Numbering<T, P> {
         if let Some(id) = self.near.get(hash, value) {
             return *id;
         }
+
         let lock = || self.shared.numbered.lock().expect("no thread panics here");
         let known = lock().ids.get(value).copied();
         let id = known.unwrap_or_else(|| {
+            // `part` runs without the lock, so another thread may number the value first.
             let part = part();
             let Numbered { ids, list } = &mut *lock();
             *ids.entry(value.clone()).or_insert_with(|| {
@@ -71,8 +73,9 @@ impl<T: Clone + Eq + Hash, P: Clone> Numbering<T, P> {
                 Id::try_from(list.len() - 1).expect("fewer parts fit into memory")
             })
         });
+
         self.catch_up();
-        *self.near.get_or_insert(hash, (value.clone(), id), (NEAR_BYTES, memory))
+        *self.near.get_or_insert(hash, value.clone(), id, NEAR_BYTES, memory)
     }
 
     /// Copies the values that other threads have numbered.

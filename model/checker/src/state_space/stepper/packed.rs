@@ -19,28 +19,34 @@ impl Parts<'_> {
     /// Appends the state to `out`.
     pub(crate) fn pack(&self, state: &NumberedState, out: &mut Vec<u8>) {
         let servers = &state.servers[..self.model.slice.servers];
-        servers.iter().for_each(|id| put(u64::from(*id), out));
+        servers.iter().for_each(|id| write_varint(u64::from(*id), out));
+
         let clocks = state.clocks.packed().rotate_left(CLOCK_ROTATION);
         let broken = if state.broken.is_empty() { 0 } else { bits(state.broken) };
         let others = [state.history.into(), state.budget.into(), clocks, broken];
-        others.into_iter().for_each(|number| put(number, out));
-        put(state.net.len() as u64, out);
-        state.net.iter().for_each(|id| put(u64::from(*id), out));
+        others.into_iter().for_each(|number| write_varint(number, out));
+
+        write_varint(state.net.len() as u64, out);
+        state.net.iter().for_each(|id| write_varint(u64::from(*id), out));
     }
 
     /// Reads the first state of `bytes` into `state`, and advances `bytes` past it.
     pub(crate) fn unpack(&self, bytes: &mut &[u8], state: &mut NumberedState) {
         for server in &mut state.servers[..self.model.slice.servers] {
-            *server = take(bytes) as Id;
+            *server = read_varint(bytes) as Id;
         }
-        (state.history, state.budget) = (take(bytes) as Id, take(bytes) as Id);
-        state.clocks = Leeway::from_packed(take(bytes).rotate_right(CLOCK_ROTATION));
-        state.broken = match take(bytes) {
+
+        state.history = read_varint(bytes) as Id;
+        state.budget = read_varint(bytes) as Id;
+        state.clocks = Leeway::from_packed(read_varint(bytes).rotate_right(CLOCK_ROTATION));
+        state.broken = match read_varint(bytes) {
             0 => ClaimSet::NONE,
             bits => claims(bits),
         };
+
         state.net.clear();
-        state.net.extend((0..take(bytes)).map(|_| take(bytes) as Id));
+        let messages = read_varint(bytes);
+        state.net.extend((0..messages).map(|_| read_varint(bytes) as Id));
     }
 }
 
@@ -55,7 +61,7 @@ fn claims(bits: u64) -> ClaimSet {
 
 /// Writes seven bits in each byte, the lowest first.
 #[inline]
-fn put(mut number: u64, out: &mut Vec<u8>) {
+fn write_varint(mut number: u64, out: &mut Vec<u8>) {
     while number >= 0x80 {
         out.push(number as u8 | 0x80);
         number >>= 7;
@@ -64,8 +70,9 @@ fn put(mut number: u64, out: &mut Vec<u8>) {
 }
 
 #[inline]
-fn take(bytes: &mut &[u8]) -> u64 {
-    let (mut number, mut shift) = (0, 0);
+fn read_varint(bytes: &mut &[u8]) -> u64 {
+    let mut number = 0;
+    let mut shift = 0;
     loop {
         let byte = *bytes.split_off_first().expect("a packed state is whole");
         number |= u64::from(byte & 0x7F) << shift;

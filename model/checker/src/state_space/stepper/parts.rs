@@ -52,14 +52,20 @@ impl NumberedState {
 
     /// Replaces or drops each message under way.
     pub(super) fn change_messages(&mut self, mut change: impl FnMut(Id) -> Option<Id>) {
-        let (mut new, mut kept, net) = (SmallVec::<[Id; 16]>::new(), 0, self.net.as_mut_slice());
+        let net = self.net.as_mut_slice();
+        let mut new = SmallVec::<[Id; 16]>::new();
+        let mut kept = 0;
         for at in 0..net.len() {
             match change(net[at]) {
-                Some(same) if same == net[at] => (net[kept], kept) = (same, kept + 1),
+                Some(same) if same == net[at] => {
+                    net[kept] = same;
+                    kept += 1;
+                }
                 Some(other) => new.push(other),
                 None => {}
             }
         }
+
         self.net.truncate(kept);
         new.iter().for_each(|message| self.send(*message));
     }
@@ -221,10 +227,12 @@ impl<'a> Parts<'a> {
     pub(super) fn server(&mut self, it: Interned<Server>) -> Id {
         let model = self.model;
         self.servers.number(&it, &self.model.cache_memory, || {
-            let (node, id) = (&it.node, it.node.id());
+            let node = &it.node;
+            let id = node.id();
             let term = it.disk.reported.hard_state.current_term;
             let candidate = node.voted_for().filter(|candidate| *candidate != id);
-            let sync = |crashes| model.delivery(&Budget { crashes, ..Budget::default() }, it).sync;
+            let sync = |crashes| model.pacing(&Budget { crashes, ..Budget::default() }, it).sync;
+
             ServerPart {
                 fingerprint: it.fingerprint(),
                 signature: if model.slice.symmetric { it.signature() } else { 0 },
@@ -247,7 +255,10 @@ impl<'a> Parts<'a> {
 
     pub(super) fn message(&mut self, it: Interned<Envelope>) -> Id {
         self.messages.number(&it, &self.model.cache_memory, || {
-            let (from, to, kind) = (it.from.0 as usize, it.to.0 as usize, it.message.body.kind());
+            let from = it.from.0 as usize;
+            let to = it.to.0 as usize;
+            let kind = it.message.body.kind();
+
             MessagePart {
                 fingerprint: it.fingerprint(),
                 keys: keys_of_message(it),
@@ -284,7 +295,12 @@ impl<'a> Parts<'a> {
         let messages: Vec<Id> = it.sent.iter().map(|envelope| self.message(*envelope)).collect();
         let memory = &self.model.cache_memory;
         let sent = self.sent.number(&messages, memory, || messages.clone().leak());
-        let events = (!it.events.is_empty()).then(|| self.events.number(&it.events, memory, || ()));
+        let events = if it.events.is_empty() {
+            None
+        } else {
+            Some(self.events.number(&it.events, memory, || ()))
+        };
+
         let effect = Effect { sent, events, broken: it.broken, moved: it.moved };
         let effect = self.effects.number(&effect, memory, || self.sent[sent]);
         NumberedResult { server: self.server(it.server), effect }
@@ -296,7 +312,9 @@ impl<'a> Parts<'a> {
         for (at, server) in state.servers.iter().enumerate() {
             servers[at] = self.server(*server);
         }
-        let (history, budget) = (self.history(state.history), self.budget(state.budget));
+
+        let history = self.history(state.history);
+        let budget = self.budget(state.budget);
         let net = state.net.iter().map(|it| self.message(*it)).collect();
         NumberedState { servers, net, history, budget, clocks: state.clocks, broken: state.broken }
     }
@@ -360,10 +378,14 @@ impl<'a> Parts<'a> {
 
     /// Does for each state what [`SliceModel::false_claims`] does.
     pub(crate) fn false_claims(&self, states: &[NumberedState]) -> Vec<ClaimSet> {
-        let (model, verdicts) = (self.model, &self.model.verdicts);
+        let model = self.model;
+        let verdicts = &model.verdicts;
+
+        // Start all loads first, so that the processor waits for their memory only once.
         let key = |it: &NumberedState| self.core_fingerprint(it) + self.budgets[it.budget].cut;
         let keys: Vec<Fingerprint> = states.iter().map(key).collect();
         keys.iter().for_each(|key| verdicts.prefetch(*key));
+
         let false_claims = |(state, key): (&NumberedState, Fingerprint)| {
             note_witness_in_messages(model, || self.state(state));
             let verdict = verdicts.by_key(model, key, || self.state(state));

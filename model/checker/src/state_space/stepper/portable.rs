@@ -27,6 +27,9 @@ const MESSAGE: usize = 1;
 const HISTORY: usize = 2;
 const BUDGET: usize = 3;
 
+/// `SavedParts::write_more` returns once it has this many bytes.
+const CHUNK_BYTES: usize = 1 << 20;
+
 /// A part with its writer's number. The fingerprint shows that the reader has built the same part.
 #[derive(Serialize, Deserialize)]
 struct WrittenPart(Id, Fingerprint, PartContent);
@@ -73,9 +76,11 @@ impl PartWriter {
         out: &mut Vec<u8>,
     ) {
         each_part(state, parts.model.slice.servers, |kind, id| {
-            let (written, at) = (&mut self.0[kind], *id as usize);
+            let written = &mut self.0[kind];
+            let at = *id as usize;
             written.resize(written.len().max(at + 1), false);
-            if !std::mem::replace(&mut written[at], true) {
+            if !written[at] {
+                written[at] = true;
                 write(parts, kind, *id, out);
             }
         });
@@ -98,6 +103,7 @@ fn write(parts: &Parts, kind: usize, id: Id, out: &mut Vec<u8>) {
         }
         _ => PartContent::Budget(*parts.budgets.value(id)),
     };
+
     let part = WrittenPart(id, fingerprint(parts, kind, id), content);
     out.extend(postcard::to_allocvec(&part).expect("every length is known"));
 }
@@ -122,10 +128,14 @@ impl PartReader {
             let (WrittenPart(theirs, expected, content), rest) =
                 postcard::take_from_bytes(bytes).ok()?;
             let (kind, ours) = number(parts, content);
-            (fingerprint(parts, kind, ours) == expected).then_some(())?;
+            if fingerprint(parts, kind, ours) != expected {
+                return None;
+            }
+
             let ids = &mut self.0[kind];
             ids.resize(ids.len().max(theirs as usize + 1), Id::MAX);
-            (ids[theirs as usize], bytes) = (ours, rest);
+            ids[theirs as usize] = ours;
+            bytes = rest;
         }
         Some(())
     }
@@ -139,7 +149,8 @@ impl PartReader {
 fn number(parts: &mut Parts, content: PartContent) -> (usize, Id) {
     match content {
         PartContent::Server { node, held, reported, pending, last_vote } => {
-            let (gate, disk) = (gate_of(held), ServerDisk { reported, pending });
+            let gate = gate_of(held);
+            let disk = ServerDisk { reported, pending };
             (SERVER, parts.server(Interned::new(Server { node, gate, disk, last_vote })))
         }
         PartContent::Message(envelope) => (MESSAGE, parts.message(Interned::new(envelope))),
@@ -180,7 +191,7 @@ impl SavedParts {
     pub(crate) fn write_more(&mut self, parts: &mut Parts) -> Vec<u8> {
         let mut out = Vec::new();
         for (kind, (saved, all)) in self.0.iter_mut().zip(SavedParts::all(parts).0).enumerate() {
-            while *saved < all && out.len() < 1 << 20 {
+            while *saved < all && out.len() < CHUNK_BYTES {
                 write(parts, kind, *saved as Id, &mut out);
                 *saved += 1;
             }
