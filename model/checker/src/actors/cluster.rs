@@ -57,6 +57,7 @@ impl Actors {
         assert!(slice.fits_actors(), "the actor model lacks a feature of slice {}", slice.name);
         let raft = Arc::new(SliceModel::new(slice, guards));
         let initial = raft.plain_initial();
+
         let actor =
             |server: &Interned<Server>| RaftActor { raft: Arc::clone(&raft), first: *server };
         let lossy = match slice.network {
@@ -68,6 +69,7 @@ impl Actors {
             .actors(initial.servers.iter().map(actor))
             .init_network(network(&slice, &Net::new()))
             .lossy_network(lossy);
+
         let started = stateright.init_states().remove(0);
         Actors { stateright, raft, started }
     }
@@ -82,22 +84,24 @@ impl Actors {
         Actors::new(Slice { symmetric: false, forgets: false, ..slice }, guards)
     }
 
-    /// The same state as the direct model has it.
+    /// Converts a state of the actor model into a state of the direct model.
     #[must_use]
     pub fn cluster(&self, state: &ActorState) -> State {
         let envelope = |of: stateright::actor::Envelope<&Message>| {
-            let (from, to) = (node_id(of.src), node_id(of.dst));
+            let from = node_id(of.src);
+            let to = node_id(of.dst);
             Interned::new(Envelope { from, to, message: of.msg.clone() })
         };
         let mut net: Net = state.network.iter_all().map(envelope).collect();
         net.sort_unstable();
         net.dedup();
+
         let Unseen { history, budget, clocks, broken } = state.history;
         let servers = state.actor_states.iter().map(|member| member.server).collect();
         State { servers, net, history, budget, clocks, broken }
     }
 
-    /// The state of the actor model that the direct model has so.
+    /// Converts a state of the direct model into a state of the actor model.
     #[must_use]
     pub fn state(&self, cluster: &State) -> ActorState {
         self.with(self.started.clone(), cluster)
@@ -108,19 +112,22 @@ impl Actors {
         for (member, server) in state.actor_states.iter_mut().zip(&cluster.servers) {
             if member.step.is_some() || member.server != *server {
                 let member = Arc::make_mut(member);
-                (member.server, member.step) = (*server, None);
+                member.server = *server;
+                member.step = None;
             }
         }
+
         state.network = network(&self.raft.slice, &cluster.net);
         state.history = Unseen::of(cluster);
         state
     }
 
-    /// The record after the action, as far as the action itself changes it; none where the slice's
+    /// The record after the action has advanced its clock or spent its budget. `None` if the slice's
     /// bounds do not allow the action.
     fn allowed(&self, last: &ActorState, action: &ActorAction) -> Option<Unseen> {
         let mut unseen = last.history.clone();
         let ActorModelAction::Timeout(id, timer) = action else { return Some(unseen) };
+
         let left = match timer {
             Timer::Clock if self.raft.slice.clocks.is_some() => {
                 unseen.clocks = unseen.clocks.advance(node_id(*id), self.raft.slice.servers)?;
@@ -160,27 +167,32 @@ impl Model for Actors {
         }
     }
 
-    /// Stateright takes the step. What follows is for the record: the times that belong to the
-    /// server's clock move, also those under way, and claims about steps are noted.
+    /// Stateright takes the step. This function then records the step's events and broken claims,
+    /// shifts the timestamps of the server's clock, and reduces the state.
     fn next_state(&self, last: &ActorState, action: ActorAction) -> Option<ActorState> {
         let unseen = self.allowed(last, &action)?;
         let mut next = self.stateright.next_state(last, action)?;
         next.history = unseen;
+
         let mut cluster = self.cluster(&next);
         let steps = next.actor_states.iter().filter_map(|member| member.step);
         for outcome in steps {
             let id = outcome.server.node.id();
-            self.raft.take(&mut cluster, id, outcome);
+            self.raft.store_reaction(&mut cluster, id, outcome);
             if !outcome.moved.is_nothing() {
-                // What leaves in this step has the new times already.
+                // The messages of this step have the new timestamps already.
                 let before = self.cluster(last).net;
                 cluster.net.retain(|envelope| before.contains(envelope));
                 self.raft.move_times(&mut cluster, id, outcome.moved);
                 outcome.sent.iter().for_each(|envelope| cluster.add(*envelope));
             }
         }
+
+        // `state_space::reduce` says why this loses no violation. With actors, it is guarded by
+        // `the_reductions_of_the_actor_model_are_exact` and `canonical_names_are_exact_in_the_actor_model`
+        // in `model/tests/actors.rs`.
         let next = self.with(next, &self.raft.reduced(cluster));
-        (next != *last).then_some(next)
+        if next == *last { None } else { Some(next) }
     }
 
     fn properties(&self) -> Vec<Property<Self>> {

@@ -9,9 +9,9 @@
 //!
 //! The record ([`Unseen`]) has how far the clocks are apart, what clients and operators may still ask
 //! for, and who led which term. The direct model ([`SliceModel`]) keeps the same record. So a state of
-//! one model can be compared with a state of the other one, and the same reductions serve both. What
-//! the direct model does by itself, and Stateright does here, is to choose what happens next: which
-//! message is sent, lost or delivered, and which timer fires (`model/tests/actors.rs` compares the two).
+//! one model can be compared with a state of the other one, and the same reductions serve both. The two
+//! differ in who chooses the next step: here, Stateright decides which message is lost or delivered, and
+//! which timer fires. `model/tests/actors.rs` compares the two models.
 
 mod cluster;
 mod properties;
@@ -32,7 +32,7 @@ use crate::state_space::model::SliceModel;
 use crate::state_space::slice::Slice;
 
 /// Writes are durable at once. A request leaves when its timer fires: see [`Timer::Send`].
-const DELIVERY: Pacing = Pacing::SYNC;
+const PACING: Pacing = Pacing::SYNC;
 
 /// Stateright's model of the actors.
 pub type RaftActors = ActorModel<RaftActor, (), Unseen>;
@@ -63,11 +63,11 @@ pub struct ActorServer {
 
 /// A server's timers. All timers of a server are always set, and are set again when they fire.
 ///
-/// Stateright 0.31.0 hashes a set of timers without its length. It would take states for equal in which
-/// the same timers are set at other servers; here the sets never change.
+/// Stateright 0.31.0 hashes a set of timers without its length. So it would confuse two states in which
+/// different servers have the same timers set. Here the sets never change.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 pub enum Timer {
-    /// The election timeout passes. A leader looks whether a quorum is in contact.
+    /// The election timeout passes. A leader checks whether it has heard from a quorum.
     Election,
     /// The server's clock advances by a tick. In a slice without clocks the promise ends.
     Clock,
@@ -88,18 +88,22 @@ impl Timer {
     #[must_use]
     pub fn of(slice: &Slice, id: NodeId) -> Vec<Timer> {
         let peers = (0..slice.servers as u64).map(NodeId).filter(|peer| *peer != id);
-        let asked = [
-            (slice.commands > 0, Timer::Command),
-            (slice.reads > 0, Timer::Read),
-            (!slice.changes.is_empty(), Timer::Members),
-            (slice.crashes > 0, Timer::Restart),
-        ];
-        let asked = asked.into_iter().filter(|(may, _)| *may).map(|(_, timer)| timer);
-        [Timer::Election, Timer::Clock]
-            .into_iter()
-            .chain(peers.map(Timer::Send))
-            .chain(asked)
-            .collect()
+        let mut timers = vec![Timer::Election, Timer::Clock];
+        timers.extend(peers.map(Timer::Send));
+
+        if slice.commands > 0 {
+            timers.push(Timer::Command);
+        }
+        if slice.reads > 0 {
+            timers.push(Timer::Read);
+        }
+        if !slice.changes.is_empty() {
+            timers.push(Timer::Members);
+        }
+        if slice.crashes > 0 {
+            timers.push(Timer::Restart);
+        }
+        timers
     }
 }
 
@@ -142,6 +146,7 @@ impl RaftActor {
     fn operation(&self, node: &Node, timer: Timer) -> Option<Operation> {
         let slice = &self.raft.slice;
         let checks_quorum = node.is_leader() && slice.election.check_quorum;
+
         match timer {
             Timer::Election => {
                 let due = node.election_deadline().max(node.promised_until()) <= PRESENT;
@@ -151,7 +156,7 @@ impl RaftActor {
                 (may_campaign || checks_quorum).then_some(Operation::Timeout)
             }
             Timer::Clock if slice.clocks.is_some() => Some(Operation::Advance),
-            // The timeout of a leader that looks for its quorum ends the promise, too.
+            // With check-quorum, the leader's election timeout ends its promise too.
             Timer::Clock => {
                 let promised = node.promised_until() > PRESENT;
                 (promised && !checks_quorum).then_some(Operation::Lapse)
@@ -160,6 +165,7 @@ impl RaftActor {
                 (slice.appends || !node.is_leader()).then_some(Operation::Transmit(peer))
             }
             Timer::Command => node.is_leader().then_some(Operation::Propose),
+            // A slice with actors has at most one read, and one change of members.
             Timer::Read => Some(Operation::Read(Token(1))),
             Timer::Members => {
                 let members = slice.changes.first().filter(|_| node.is_leader());
@@ -171,22 +177,24 @@ impl RaftActor {
 
     /// Takes one step. Stateright ignores a step that leaves the state untouched and sends nothing.
     fn perform(&self, state: &mut Cow<ActorServer>, operation: Operation, out: &mut Out<Self>) {
-        let outcome = self.raft.perform(state.server, operation, DELIVERY);
+        let outcome = self.raft.perform(state.server, operation, PACING);
         if matches!(operation, Operation::Transmit(_)) && outcome.sent.is_empty() {
             return;
         }
+
         let recorded =
             !outcome.events.is_empty() || !outcome.broken.is_empty() || !outcome.moved.is_nothing();
         if recorded || outcome.server != state.server {
             *state = Cow::Owned(ActorServer { server: outcome.server, step: Some(outcome) });
         }
+
         for envelope in &outcome.sent {
             out.send(Id::from(envelope.to.0 as usize), envelope.message.clone());
         }
     }
 }
 
-/// The server that an actor is.
+/// The id of the server that this actor runs.
 pub fn node_id(id: Id) -> NodeId {
     NodeId(usize::from(id) as u64)
 }

@@ -8,14 +8,25 @@ use quorate_testbed::rules::mutants::claim_named;
 use quorate_testbed::server::{PRESENT, Server};
 use stateright::Property;
 
-use super::{ActorState, Actors, DELIVERY, node_id};
+use super::{ActorState, Actors, PACING, node_id};
 use crate::server::Operation;
 use crate::server::intern::Interned;
 use crate::state_space::slice::Slice;
 
 /// The properties of a slice. The last ones depend on features.
 pub(super) fn properties(slice: &Slice) -> Vec<Property<Actors>> {
-    let mut properties = vec![
+    let mut properties = common_properties();
+    add_election_witnesses(slice, &mut properties);
+    if slice.lease.is_some() {
+        add_lease_properties(slice, &mut properties);
+    }
+
+    properties.retain(|it| claim_named(it.name).is_none_or(|claim| slice.claims.contains(claim)));
+    properties
+}
+
+fn common_properties() -> Vec<Property<Actors>> {
+    vec![
         Property::always("ElectionSafety", |_, state: &ActorState| {
             state.history.history.leaders.values().all(|leaders| leaders.len() <= 1)
         }),
@@ -35,7 +46,11 @@ pub(super) fn properties(slice: &Slice) -> Vec<Property<Actors>> {
                 node.is_leader() && node.current_term() > Term(1) && committed > Some(Term(1))
             })
         }),
-    ];
+    ]
+}
+
+/// Adds the situations that the slice's elections must reach.
+fn add_election_witnesses(slice: &Slice, properties: &mut Vec<Property<Actors>>) {
     // While the first leader stays, two of three voters cannot both get a pre-vote.
     if slice.voters() > 2 && slice.election.check_quorum {
         properties.push(Property::sometimes("two candidates compete in one term", |_, state| {
@@ -45,26 +60,29 @@ pub(super) fn properties(slice: &Slice) -> Vec<Property<Actors>> {
             })
         }));
     }
-    let (changes, leases) = (!slice.changes.is_empty(), slice.lease.is_some());
+
     // Of two voters only the leader itself could ask the other one, and no lease is left by then: such a
     // promise is forgotten.
     if slice.election.pre_vote && slice.election.stickiness && slice.voters() + slice.joiners > 2 {
         let name = "a promise refuses a pre-vote";
         properties.push(Property::sometimes(name, refuses_by_promise));
     }
+
     // A leader of two voters that never steps down lets nobody else be elected before the change.
-    if changes && (slice.voters() > 2 || slice.election.check_quorum) {
+    if !slice.changes.is_empty() && (slice.voters() > 2 || slice.election.check_quorum) {
         properties.push(Property::sometimes("both majorities elect a leader", |_, state| {
             nodes(state).any(is_elected_jointly)
         }));
     }
-    if leases {
-        properties.push(Property::always("LeaseExclusive", |model, state: &ActorState| {
-            let led = || state.history.history.leaders.keys().copied();
-            lease_holders(model, state).all(|holder| lease_exclusive(holder, led()))
-        }));
-    }
-    if changes && leases {
+}
+
+fn add_lease_properties(slice: &Slice, properties: &mut Vec<Property<Actors>>) {
+    properties.push(Property::always("LeaseExclusive", |model, state: &ActorState| {
+        let led = || state.history.history.leaders.keys().copied();
+        lease_holders(model, state).all(|holder| lease_exclusive(holder, led()))
+    }));
+
+    if !slice.changes.is_empty() {
         properties.push(Property::sometimes(
             "a lease is held in a joint configuration",
             |model, state| {
@@ -79,9 +97,6 @@ pub(super) fn properties(slice: &Slice) -> Vec<Property<Actors>> {
             },
         ));
     }
-    let is_checked = |name| claim_named(name).is_none_or(|claim| slice.claims.contains(claim));
-    properties.retain(|property| is_checked(property.name));
-    properties
 }
 
 /// The property that stands for every claim of the slice: `CLAIMS.md` has them one by one.
@@ -121,14 +136,17 @@ fn is_elected_jointly(node: &Node) -> bool {
 /// Whether a pre-vote is under way that its receiver refuses, and would grant without its promise.
 fn refuses_by_promise(model: &Actors, state: &ActorState) -> bool {
     let grants = |server: Interned<Server>, request: Interned<Envelope>| {
-        let outcome = model.raft.imagine(server, Operation::Receive(request), DELIVERY);
+        let outcome = model.raft.dry_run(server, Operation::Receive(request), PACING);
         let granted = |body: &Body| matches!(body, Body::PreVoteReply { granted: true, .. });
         outcome.sent.iter().any(|reply| granted(&reply.message.body))
     };
+
     let asks = |message: &Message| matches!(message.body, Body::PreVote { .. });
     state.network.iter_all().filter(|envelope| asks(envelope.msg)).any(|envelope| {
-        let (from, to) = (node_id(envelope.src), node_id(envelope.dst));
+        let from = node_id(envelope.src);
+        let to = node_id(envelope.dst);
         let request = Interned::new(Envelope { from, to, message: envelope.msg.clone() });
+
         let server = state.actor_states[to.0 as usize].server;
         let mut free = (*server).clone();
         free.node.forget_promise(PRESENT);
