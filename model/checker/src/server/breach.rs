@@ -28,7 +28,8 @@ impl Breach {
     #[must_use]
     pub fn sentences(&self, server: NodeId) -> String {
         let Breach { does, place, subject, expected, actual, .. } = self;
-        let (file, line) = (place.file(), place.line());
+        let file = place.file();
+        let line = place.line();
         format!(
             "n{server} neglects a duty: it {does}. Expected {subject}: {expected}. Actual: {actual}. \
              If you meant this behaviour, change the duty at {file}:{line}."
@@ -137,8 +138,9 @@ impl Duty<'_> {
     ) {
         let Duty { claim, does, .. } = *self;
         if self.holds {
-            let [actual, expected] = [actual, expected].map(|it| shown(it, self.breaches.now));
-            let (place, expected) = (Location::caller(), format!("{relation}{expected}"));
+            let actual = shown(actual, self.breaches.now);
+            let expected = format!("{relation}{}", shown(expected, self.breaches.now));
+            let place = Location::caller();
             self.breaches.found.push(Breach { claim, does, place, subject, expected, actual });
         }
         self.holds = false;

@@ -46,6 +46,7 @@ pub fn at_rest(
         // Further breaches follow from the first one.
         breaches.found.truncate(known + 1);
     }
+
     keeps_window(&protocol.params, node, &mut breaches);
     accepts_commands(protocol, node, &mut breaches);
     continues_change(&protocol.params, node, &mut breaches);
@@ -77,28 +78,22 @@ fn requests(
     breaches: &mut Breaches,
 ) {
     let (claim, owed) = owed(node, peer);
-    let interval = protocol.params.heartbeat_interval.0;
-    let aged = |age: u64| {
-        // No other request is due, so that only this one can wake the driver.
-        let (others, mut node) = (protocol.recipients(node), node.clone());
-        others.into_iter().for_each(|other| node.set_request_time(other, PRESENT));
-        node.set_request_time(peer, Instant(PRESENT.0 - age));
-        node
-    };
-    let poll = |mut node: Node| (protocol.poll_transmit(&mut node, peer, PRESENT, limit), node);
-    let (sent, after) = poll(node.clone());
+    let (sent, after) = poll(protocol, limit, node.clone(), peer);
     let mut duty = breaches.duty(claim, "does not send exactly the requests that it owes");
     duty.fits("request", &sent, if owed { "one" } else { "none" }, sent.is_some() == owed);
+
     let Some(request) = &sent else { return };
     let mut duty = breaches.duty(claim, "does not tell its driver that a request is due");
     duty.one_of("recipient", peer, &protocol.recipients(node));
     duty.at_most("next deadline", protocol.next_deadline(node), PRESENT);
+
     let progress = node.leadership().and_then(|it| it.peers.get(&peer));
     if let Some(target) = progress.filter(|_| request.message.body == Body::TimeoutNow) {
         let does = "tells a server to campaign that lacks entries";
         let mut duty = breaches.duty(Claim::TransferProgress, does);
         duty.at_least("match index", target.match_index, node.log().last().index);
     }
+
     if let Some(probed) = progress.filter(|it| it.pace == Pace::Probe) {
         if probed.sent_at.is_none() {
             return waits_after(protocol, limit, after, request, claim, breaches);
@@ -106,15 +101,20 @@ fn requests(
         let mut duty = breaches.duty(claim, "repeats the entries of a probe");
         duty.fits("request", request, "one without entries", !has_entries(request));
     }
+
+    let interval = protocol.params.heartbeat_interval.0;
+    let aged = |age| with_request_age(protocol, node, peer, age);
     let mut duty = breaches.duty(claim, "does not repeat a request after a heartbeat interval");
-    duty.equal("request", &poll(aged(interval)).0, &sent);
+    let (repeated, _) = poll(protocol, limit, aged(interval), peer);
+    duty.equal("request", &repeated, &sent);
     duty.at_most("next deadline", protocol.next_deadline(&aged(interval)), PRESENT);
+
     // The driver polls again right after a TimeoutNow, while the next request is still due.
     if node.leadership().and_then(|it| it.transfer).is_some_and(|it| it.told) {
         return;
     }
     for age in 0..interval {
-        let (early, left) = poll(aged(age));
+        let (early, left) = poll(protocol, limit, aged(age), peer);
         if progress.is_some_and(|it| is_urgent(protocol, node, peer, it)) {
             let mut duty = breaches.duty(claim, "lets new entries or a read wait for a heartbeat");
             duty.equal("request", &early, &sent);
@@ -124,7 +124,30 @@ fn requests(
             duty.equal("server", left, aged(age));
         }
     }
+
     waits_after(protocol, limit, after, request, claim, breaches);
+}
+
+/// The request to `peer` that is due, and the node after it.
+fn poll(
+    protocol: &Protocol<Guards>,
+    limit: Limit,
+    mut node: Node,
+    peer: NodeId,
+) -> (Option<Outgoing>, Node) {
+    let request = protocol.poll_transmit(&mut node, peer, PRESENT, limit);
+    (request, node)
+}
+
+/// The node, as if its last request to `peer` had left `age` ticks ago.
+fn with_request_age(protocol: &Protocol<Guards>, node: &Node, peer: NodeId, age: u64) -> Node {
+    let mut aged = node.clone();
+    // No other request is due, so that only this one can wake the driver.
+    for other in protocol.recipients(node) {
+        aged.set_request_time(other, PRESENT);
+    }
+    aged.set_request_time(peer, Instant(PRESENT.0 - age));
+    aged
 }
 
 /// The claim that depends on this node's requests, and whether the node owes `peer` one.
@@ -147,14 +170,16 @@ fn owed(node: &Node, peer: NodeId) -> (Claim, bool) {
 fn is_urgent(protocol: &Protocol<Guards>, leader: &Node, id: NodeId, peer: &Progress) -> bool {
     let Protocol { rules, params } = protocol;
     let log = leader.log();
-    let open = matches!(&peer.pace, Pace::Replicate(sent) if sent.len() < params.max_in_flight);
-    let entries = log.base().index < peer.next_index && peer.next_index <= log.last().index;
+    let has_room = matches!(&peer.pace, Pace::Replicate(sent) if sent.len() < params.max_in_flight);
+    let has_unsent = log.base().index < peer.next_index && peer.next_index <= log.last().index;
+
     let votes = log.configuration().is_voter(id);
-    let reads = leader.leadership().is_some_and(|it| {
+    let read_waits = leader.leadership().is_some_and(|it| {
         let mut waiting = it.reads.iter();
         peer.asked < it.round && waiting.any(|read| votes || read.forwarded_by == Some(id))
     });
-    open && entries && gets_entries(rules, leader, id) || reads
+
+    (has_room && has_unsent && gets_entries(rules, leader, id)) || read_waits
 }
 
 /// Whether the leader owes this peer entries. Before the term's first commit only voters get them, unless the
@@ -163,7 +188,10 @@ pub(crate) fn gets_entries(rules: &Guards, leader: &Node, id: NodeId) -> bool {
     if rules.predates(Guard::sends_to_non_voter) {
         return true;
     }
-    let (log, decisive) = (leader.log(), leader.commit_index().max(Index(1)));
+
+    let log = leader.log();
+    // If entry 1 is of this term, the whole log is.
+    let decisive = leader.commit_index().max(Index(1));
     log.configuration().is_voter(id) || log.term_at(decisive) == Some(leader.current_term())
 }
 
@@ -180,11 +208,8 @@ fn waits_after(
     let most = protocol.params.max_in_flight + node.forwards().len() + 2;
     let sent =
         (0..most).map_while(|_| protocol.poll_transmit(&mut node, request.to, PRESENT, limit));
-    breaches.duty(claim, "sends requests without pause").at_most(
-        "further requests",
-        sent.count(),
-        most - 1,
-    );
+    let mut duty = breaches.duty(claim, "sends requests without pause");
+    duty.at_most("further requests", sent.count(), most - 1);
 }
 
 fn has_entries(request: &Outgoing) -> bool {
@@ -215,11 +240,13 @@ fn accepts_commands(protocol: &Protocol<impl Rules>, node: &Node, breaches: &mut
     if !stays || !node.log().configuration().is_voter(node.id()) {
         return;
     }
+
     let uncommitted = node.log().last().index.0.saturating_sub(node.commit_index().0);
     let does = "does not accept commands exactly up to `max_uncommitted`";
     let mut duty = breaches.duty(Claim::CommitProgress, does);
     for count in [1, 2] {
-        let (moment, mut effects) = (Moment { now: PRESENT, draw: 0 }, Effects::default());
+        let moment = Moment { now: PRESENT, draw: 0 };
+        let mut effects = Effects::default();
         protocol.step(&mut node.clone(), moment, Input::Propose { count }, &mut effects);
         let fits = uncommitted + count <= protocol.params.max_uncommitted;
         duty.equal("accepted commands", effects.proposed.map(|_| count), fits.then_some(count));
@@ -231,7 +258,8 @@ fn accepts_commands(protocol: &Protocol<impl Rules>, node: &Node, breaches: &mut
 fn have_caught_up(
     params: &Params,
     leader: &Node,
-    (old, new): (&Set<NodeId>, &Set<NodeId>),
+    old: &Set<NodeId>,
+    new: &Set<NodeId>,
     named: Index,
 ) -> bool {
     let near = |id: &NodeId| {
@@ -247,7 +275,8 @@ fn waits_for_new_voters(params: &Params, before: &Node, after: &Node, breaches: 
     let (named, was) = before.log().latest_configuration();
     let (at, is) = after.log().latest_configuration();
     let enters = after.is_leader() && at > named && is.is_joint();
-    let waits = !enters || have_caught_up(params, after, (&was.voters, &is.voters), named);
+    let waits = !enters || have_caught_up(params, after, &was.voters, &is.voters, named);
+
     let mut duty = breaches.duty(Claim::OneConfigInFlight, "does not wait for its new voters");
     duty.fits("configuration", is, "no new joint one yet", waits);
 }
@@ -255,44 +284,37 @@ fn waits_for_new_voters(params: &Params, before: &Node, after: &Node, breaches: 
 /// A leader appends the next configuration of a change as soon as it may.
 fn continues_change(params: &Params, node: &Node, breaches: &mut Breaches) {
     let (at, latest) = node.log().latest_configuration();
-    let own = node.log().term_at(node.commit_index()) == Some(node.current_term());
-    let ready = |target: &quorate_spec::Target| {
-        have_caught_up(params, node, (&latest.voters, &target.voters), at)
+    let committed_in_term = node.log().term_at(node.commit_index()) == Some(node.current_term());
+    let may_append = node.is_leader() && committed_in_term && at <= node.commit_index();
+    let is_ready = |target: &quorate_spec::Target| {
+        have_caught_up(params, node, &latest.voters, &target.voters, at)
     };
-    let due = latest.is_joint() || latest.target.as_ref().is_some_and(ready);
-    let rests = node.is_leader() && own && at <= node.commit_index() && due;
+    let is_due = latest.is_joint() || latest.target.as_ref().is_some_and(is_ready);
+
     let does = "does not append the configuration that is due";
-    breaches.duty(Claim::ReconfigCompletes, does).fits(
-        "configuration",
-        latest,
-        "the next one",
-        !rests,
-    );
+    let mut duty = breaches.duty(Claim::ReconfigCompletes, does);
+    duty.fits("configuration", latest, "the next one", !(may_append && is_due));
 }
 
 /// A lease ends no later than the answers of both majorities allow (rules L1 to L3).
 fn lease_has_quorum(protocol: &Protocol<impl Rules>, node: &Node, breaches: &mut Breaches) {
-    let (Some(until), Some(lease)) = (protocol.read_view(node).lease_until, protocol.params.lease)
-    else {
-        return;
-    };
+    let Some(until) = protocol.read_view(node).lease_until else { return };
+    let Some(lease) = protocol.params.lease else { return };
+
     let backs = |id: &&NodeId| {
         let peer = node.leadership().and_then(|it| it.peers.get(id));
-        let end = peer.and_then(|peer| peer.heard.sent);
+        let start = peer.and_then(|peer| peer.heard.sent);
         **id == node.id()
-            || end.map(|at| protocol.rules.lease_end(at, lease.duration)) >= Some(until)
+            || start.map(|at| protocol.rules.lease_end(at, lease.duration)) >= Some(until)
     };
     let majority =
         |half: &Set<NodeId>| half.is_empty() || 2 * half.iter().filter(backs).count() > half.len();
     let Configuration { voters, outgoing, .. } = node.log().configuration();
     let backed = majority(voters) && majority(outgoing);
+
     let does = "holds a lease that no quorum has promised";
-    breaches.duty(Claim::ConfirmationSound, does).fits(
-        "end of the lease",
-        until,
-        "an earlier one",
-        backed,
-    );
+    let mut duty = breaches.duty(Claim::ConfirmationSound, does);
+    duty.fits("end of the lease", until, "an earlier one", backed);
 }
 
 /// A server that answers its leader has promised for a whole election timeout (rule L1).
@@ -303,7 +325,10 @@ fn gives_promise(
     effects: &Effects,
     breaches: &mut Breaches,
 ) {
-    let answers = |it: &Outgoing| matches!(it.message.body, Body::AppendEntriesReply(outcome) if outcome != AppendOutcome::Stale);
+    let answers = |it: &Outgoing| match it.message.body {
+        Body::AppendEntriesReply(outcome) => outcome != AppendOutcome::Stale,
+        _ => false,
+    };
     if params.stickiness && effects.send.iter().any(answers) {
         let mut duty =
             breaches.duty(Claim::PromiseKept, "answers its leader without a whole promise");
@@ -319,6 +344,7 @@ fn gives_promise(
 fn compares_logs(before: &Node, input: &Input, effects: &Effects, breaches: &mut Breaches) {
     let Input::Receive(envelope) = input else { return };
     let Body::PreVote { last, .. } = envelope.message.body else { return };
+
     let grants =
         |it: &Outgoing| matches!(it.message.body, Body::PreVoteReply { granted: true, .. });
     let own = before.log().last();

@@ -16,6 +16,8 @@ use hashbrown::HashTable;
 use crate::server::fingerprint::Fingerprint;
 
 const SHARDS: usize = 64;
+/// The highest bits of a hash choose its shard.
+const SHARD_SHIFT: u32 = u64::BITS - SHARDS.ilog2();
 const SEED: u64 = 0x0051_756f_7261_7465;
 
 /// A reference to a value that is stored once. Copying it is cheap.
@@ -34,7 +36,7 @@ pub trait Internable: Eq + Hash + Send + Sync + Sized + 'static {
     /// The only table for this type.
     fn table() -> &'static InternTable<Self>;
 
-    /// A hash that does not depend on server names; see `canonical`.
+    /// A hash that does not depend on server names, for the symmetry reduction.
     fn signature(&self) -> u64 {
         0
     }
@@ -77,18 +79,21 @@ impl<T: Internable> Interned<T> {
     /// If another thread panicked while it held the table's lock.
     pub fn new(value: T) -> Interned<T> {
         let hash = content_hash(&value);
-        let shard = &T::table().0[(hash >> 58) as usize % SHARDS];
+        let shard = &T::table().0[(hash >> SHARD_SHIFT) as usize];
         let same = |entry: &&'static InternedValue<T>| entry.hash == hash && entry.value == value;
         if let Some(entry) = shard.read().expect("no thread panics here").find(hash, same) {
             return Interned(entry);
         }
+
+        // Another thread may have added the value between the two locks.
         let mut table = shard.write().expect("no thread panics here");
         if let Some(entry) = table.find(hash, same) {
             return Interned(entry);
         }
-        let (signature, fingerprint) = Default::default();
-        let entry: &'static InternedValue<T> =
-            Box::leak(Box::new(InternedValue { hash, signature, fingerprint, value }));
+
+        let entry =
+            InternedValue { hash, signature: OnceLock::new(), fingerprint: OnceLock::new(), value };
+        let entry: &'static InternedValue<T> = Box::leak(Box::new(entry));
         table.insert_unique(hash, entry, |entry| entry.hash);
         Interned(entry)
     }

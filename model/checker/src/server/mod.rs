@@ -25,13 +25,7 @@ internable!(Server, signature);
 /// A hash that does not depend on server names: the smallest content hash over all renamings of the
 /// other servers that this server mentions.
 fn signature(server: &Server) -> u64 {
-    let me = server.node.id();
-    let mentioned = RefCell::new(BTreeSet::new());
-    server.clone().rename(&|id| {
-        mentioned.borrow_mut().insert(id);
-        id
-    });
-    let others: Vec<NodeId> = mentioned.into_inner().into_iter().filter(|id| *id != me).collect();
+    let others = mentioned_peers(server);
     let indices: Vec<usize> = (0..others.len()).collect();
     let hashes = permutations(&indices).into_iter().map(|order| {
         let mut renamed = server.clone();
@@ -45,6 +39,17 @@ fn signature(server: &Server) -> u64 {
     hashes.min().unwrap_or_default()
 }
 
+/// The other servers that occur anywhere in this server's state, in the order of their ids.
+fn mentioned_peers(server: &Server) -> Vec<NodeId> {
+    // A renaming that changes nothing visits every id.
+    let mentioned = RefCell::new(BTreeSet::new());
+    server.clone().rename(&|id| {
+        mentioned.borrow_mut().insert(id);
+        id
+    });
+    mentioned.into_inner().into_iter().filter(|id| *id != server.node.id()).collect()
+}
+
 impl Interned<Server> {
     /// The server under new names, which are indexed by the old ones.
     #[must_use]
@@ -56,6 +61,9 @@ impl Interned<Server> {
 }
 
 /// The server with the messages at its gate sorted, so that their order of arrival does not matter.
+///
+/// The symmetry reduction sorts only under the asynchronous network. That network delivers in any order,
+/// so sorting loses no run. `the_reductions_change_no_verdict` (`model/tests/reductions.rs`) guards this.
 pub(crate) fn in_order(server: Interned<Server>) -> Interned<Server> {
     if server.gate.held().count() < 2 {
         return server;

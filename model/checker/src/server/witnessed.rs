@@ -2,8 +2,8 @@
 
 use quorate_spec::role::{Cause, Pace};
 use quorate_spec::{
-    AppendOutcome, Body, Configuration, Effects, EntryId, Index, Input, Instant, Kind, Log, Node,
-    NodeId, Params, Refusal, RoleName,
+    AppendOutcome, Body, Configuration, Effects, EntryId, Envelope, Index, Input, Instant, Kind,
+    Log, Node, NodeId, Params, Refusal, RoleName,
 };
 use quorate_testbed::rules::coverage::Coverage;
 use quorate_testbed::rules::witness::Witness;
@@ -17,7 +17,9 @@ fn record<const N: usize>(coverage: &Coverage, tests: [(Witness, bool); N]) {
 pub(super) fn in_step(
     coverage: &Coverage,
     now: Instant,
-    (before, input, after): (&Node, &Input, &Node),
+    before: &Node,
+    input: &Input,
+    after: &Node,
     effects: &Effects,
 ) {
     let becomes = |role| effects.changed.iter().any(|(_, to, _)| *to == role);
@@ -36,11 +38,20 @@ pub(super) fn in_step(
             (Witness::LaggingVoterJoins, lagging_voter_joins(before, after)),
         ],
     );
+
     in_log(coverage, before.log(), after.log());
-    in_requests(coverage, (before, input, after), effects);
-    let Input::Receive(envelope) = input else { return };
-    let (term, current) = (envelope.message.term, before.current_term());
+    in_requests(coverage, before, input, after, effects);
+    if let Input::Receive(envelope) = input {
+        in_message(coverage, before, envelope, effects);
+    }
+}
+
+/// Records the witnesses of a message that has arrived.
+fn in_message(coverage: &Coverage, before: &Node, envelope: &Envelope, effects: &Effects) {
+    let term = envelope.message.term;
+    let current = before.current_term();
     record(coverage, [(Witness::OldTermArrives, term < current)]);
+
     let lacks = |last: &EntryId| term >= current && last.index < before.commit_index();
     let outdated = effects.refused.iter().any(|it| matches!(it, Refusal::LogNotUpToDate { .. }));
     match &envelope.message.body {
@@ -73,13 +84,11 @@ pub(super) fn in_step(
 }
 
 /// Records which requests of clients and operators have had their effect.
-fn in_requests(
-    coverage: &Coverage,
-    (before, input, after): (&Node, &Input, &Node),
-    effects: &Effects,
-) {
-    let (was, is) = (before.log(), after.log());
+fn in_requests(coverage: &Coverage, before: &Node, input: &Input, after: &Node, effects: &Effects) {
+    let was = before.log();
+    let is = after.log();
     let commits = before.is_leader() && after.commit_index() > before.commit_index();
+
     // The first entry of a term is the leader's own.
     let is_command = |id: EntryId| {
         is.term_at(id.index.previous()) == Some(id.term)
@@ -87,10 +96,12 @@ fn in_requests(
     };
     let command =
         commits && is.known(before.commit_index().next(), after.commit_index()).any(is_command);
+
     let takes_over = before.campaign().is_some_and(|it| it.handover) && after.is_leader();
     let installs = matches!(input, Input::Receive(_)) && is.base().index > was.base().index;
     let learns =
         is.last().index > was.last().index && is.configuration().learners.contains(&after.id());
+
     record(
         coverage,
         [
@@ -112,6 +123,7 @@ fn in_log(coverage: &Coverage, before: &Log, after: &Log) {
     let base = after.base();
     let here = before.term_at(base.index);
     let contradicted = base != before.base() && here.is_some_and(|term| term != base.term);
+
     record(
         coverage,
         [
@@ -122,7 +134,8 @@ fn in_log(coverage: &Coverage, before: &Log, after: &Log) {
 }
 
 fn lagging_voter_joins(before: &Node, after: &Node) -> bool {
-    let (was, is) = (before.log().configuration(), after.log().configuration());
+    let was = before.log().configuration();
+    let is = after.log().configuration();
     let lags = |id: &NodeId| {
         let peer = after.leadership().and_then(|it| it.peers.get(id));
         !was.is_voter(*id) && peer.is_some_and(|peer| peer.match_index < after.commit_index())
@@ -134,23 +147,21 @@ fn lagging_voter_joins(before: &Node, after: &Node) -> bool {
 pub(super) fn in_request(
     coverage: &Coverage,
     params: &Params,
-    (before, after): (&Node, &Node),
+    before: &Node,
+    after: &Node,
     peer: NodeId,
 ) {
-    let [Some(was), Some(is)] = [before, after].map(|node| node.leadership()?.peers.get(&peer))
-    else {
-        return;
-    };
+    let Some(was) = before.leadership().and_then(|it| it.peers.get(&peer)) else { return };
+    let Some(is) = after.leadership().and_then(|it| it.peers.get(&peer)) else { return };
+
     let waited =
         params.heartbeat_interval.0 > 0 && was.sent_at.is_some() && is.sent_at > was.sent_at;
+    let still_probes = was.pace == Pace::Probe && is.pace == Pace::Probe;
     let snapshot = matches!(is.pace, Pace::Snapshot(_));
     record(
         coverage,
         [
-            (
-                Witness::ProbeRepeated,
-                waited && (&was.pace, &is.pace) == (&Pace::Probe, &Pace::Probe),
-            ),
+            (Witness::ProbeRepeated, waited && still_probes),
             (Witness::SnapshotSent, snapshot),
             (Witness::SnapshotAfterPipeline, snapshot && matches!(was.pace, Pace::Replicate(_))),
         ],
@@ -178,7 +189,7 @@ pub(super) fn at_rest(
     lease: Option<Instant>,
 ) {
     let holds = |kind| server.gate.held().any(|(_, (_, message))| message.body.kind() == kind);
-    let (node, last) = (&server.node, server.node.log().last().index);
+    let node = &server.node;
     record(
         coverage,
         [
@@ -187,7 +198,9 @@ pub(super) fn at_rest(
             (Witness::UnwrittenEntries, server.disk.pending.iter().any(|it| it.log.is_some())),
         ],
     );
+
     let Some(leadership) = node.leadership() else { return };
+    let last = node.log().last().index;
     let uncommitted = last.0.saturating_sub(node.commit_index().0);
     record(
         coverage,
