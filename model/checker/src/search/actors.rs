@@ -12,7 +12,7 @@ use stateright::{Checker, Expectation, Model, Path};
 
 use crate::actors::{ActorAction, ActorState, Actors, Timer, node_id};
 use crate::search::check::{CheckOptions, TRACE_LIMIT};
-use crate::search::exhaust::search;
+use crate::search::exhaust::{StaterightRun, search};
 use crate::search::resources::Resources;
 use crate::search::result::{ClaimViolation, SliceResult, Verdict};
 use crate::search::shortest::{Trace, steps_to};
@@ -26,12 +26,16 @@ use crate::state_space::state::State;
 pub(crate) fn exhaust(
     slice: Slice,
     guards: Guards,
-    watch: (&CheckOptions<'_>, &Resources),
+    watch: &CheckOptions<'_>,
+    resources: &Resources,
     start: Instant,
 ) -> SliceResult {
     let model = Actors::new(slice, guards);
-    let (raft, properties) = (model.raft.clone(), model.properties());
-    let (checker, stopped, error) = search(model, |model| &model.raft, watch, start);
+    let raft = model.raft.clone();
+    let properties = model.properties();
+    let StaterightRun { checker, stopped, error } =
+        search(model, |model| &model.raft, watch, resources, start);
+
     let found = checker.discoveries();
     let names = |expected: Expectation| {
         let expected = properties.iter().filter(move |it| it.expectation == expected);
@@ -39,14 +43,20 @@ pub(crate) fn exhaust(
     };
     let failure = names(Expectation::Always).find_map(|name| found.get(name));
     let violations = failure.map_or_else(Vec::new, |path| violations(&raft, path));
+
     let whole = !stopped && failure.is_none();
     let unseen = names(Expectation::Sometimes).filter(|name| whole && !found.contains_key(name));
     let reach = if whole { Verdict::Exhausted } else { Verdict::Incomplete };
-    let states = (checker.unique_state_count(), checker.state_count());
     SliceResult {
         unseen: unseen.collect(),
         error,
-        ..SliceResult::of(&raft, reach, violations, states)
+        ..SliceResult::of(
+            &raft,
+            reach,
+            violations,
+            checker.unique_state_count(),
+            checker.state_count(),
+        )
     }
 }
 
@@ -56,14 +66,17 @@ fn violations(raft: &SliceModel, met: &Path<ActorState, ActorAction>) -> Vec<Cla
     let rules = &raft.silent.protocol.rules;
     let reduced = Actors::new(raft.slice, rules.clone());
     let model = Actors::plain(raft.slice, rules.clone());
+
     let fails = |state: &State| !raft.false_claims(state).is_empty();
     let found = shortest_path(&reduced, &fails, TRACE_LIMIT);
     let shortest = found.is_some();
     let states = || met.clone().into_states().iter().map(|it| reduced.cluster(it)).collect();
     let path = found.unwrap_or_else(states);
+
     let way = in_plain_states(&model, &reduced, &path);
     let route =
         way.as_ref().and_then(|way| way.route(&model.init_states(), |it| model.next_steps(it)));
+
     let violation = |claim| {
         let trace = way.as_ref().map(|way| way.trace(&model));
         let steps = trace.as_ref().map_or(path.len() - 1, |trace| trace.steps.len());
@@ -108,6 +121,7 @@ fn in_plain_states(model: &Actors, reduced: &Actors, path: &[State]) -> Option<A
     let stored = |state: &ActorState| reduced.raft.reduced(model.cluster(state));
     let mut way =
         ActorTrace::new(model.init_states().into_iter().find(|it| stored(it) == path[0])?);
+
     for target in &path[1..] {
         way.steps.extend(steps_to(way.end(), target, |it| model.next_steps(it), stored, |_| true)?);
     }
@@ -124,17 +138,20 @@ fn shortest_path(
     let mut states: Vec<(State, Option<usize>)> = initial.collect();
     let mut seen: HashSet<State, foldhash::fast::FixedState> =
         states.iter().map(|(state, _)| state.clone()).collect();
-    let (mut expanded, mut judged) = (0, 0);
+
+    let mut expanded = 0;
+    let mut judged = 0;
     loop {
-        if let Some(goal) = states[judged..].iter().find(|(state, _)| is_goal(state)) {
-            let before = |(_, before): &&(State, Option<usize>)| before.map(|at| &states[at]);
-            let path = std::iter::successors(Some(goal), before);
-            let mut path: Vec<State> = path.map(|(state, _)| state.clone()).collect();
-            path.reverse();
-            return Some(path);
+        if let Some(goal) = (judged..states.len()).find(|at| is_goal(&states[*at].0)) {
+            return Some(path_to(goal, &states));
         }
+
         judged = states.len();
-        let (state, _) = states.get(expanded).filter(|_| judged <= limit)?;
+        if states.len() > limit {
+            return None;
+        }
+
+        let (state, _) = states.get(expanded)?;
         for next in model.next_states(&model.state(state)) {
             let next = model.cluster(&next);
             if seen.insert(next.clone()) {
@@ -143,6 +160,14 @@ fn shortest_path(
         }
         expanded += 1;
     }
+}
+
+/// The path from an initial state to the one at `goal`. Each state has its predecessor's position.
+fn path_to(goal: usize, states: &[(State, Option<usize>)]) -> Vec<State> {
+    let backwards = std::iter::successors(Some(goal), |at| states[*at].1);
+    let mut path: Vec<State> = backwards.map(|at| states[at].0.clone()).collect();
+    path.reverse();
+    path
 }
 
 impl ActorTrace {
@@ -176,6 +201,7 @@ impl Actors {
             | ActorModelAction::Recover(_)
             | ActorModelAction::SelectRandom { .. } => return None,
         };
+
         Some(match timer {
             Timer::Election => Action::Timeout(id, fates),
             Timer::Clock if slice.clocks.is_some() => Action::Advance(id),

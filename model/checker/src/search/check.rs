@@ -69,11 +69,12 @@ pub fn check_with(
     resources: &Resources,
 ) -> SliceResult {
     let start = Instant::now();
-    let mut checked = run(slice, guards.clone(), (watch, resources), start);
+    let mut checked = run(slice, guards.clone(), watch, resources, start);
     if slice.forgets && checked.violations.iter().any(|violation| violation.trace.is_none()) {
         // A broken rule can use what the states have forgotten. Then the path is no real run.
-        checked = run(slice.remembering(), guards, (watch, &resources.without_checkpoint()), start);
+        checked = run(slice.remembering(), guards, watch, &resources.without_checkpoint(), start);
     }
+
     let earlier = checked.continued.map_or(0.0, |(_, seconds)| seconds);
     SliceResult {
         seconds: earlier + start.elapsed().as_secs_f64(),
@@ -82,17 +83,19 @@ pub fn check_with(
     }
 }
 
+/// Chooses the model and the search for this slice.
 fn run(
     slice: Slice,
     guards: Guards,
-    (watch, resources): (&CheckOptions<'_>, &Resources),
+    watch: &CheckOptions<'_>,
+    resources: &Resources,
     start: Instant,
 ) -> SliceResult {
     let bounded = matches!(slice.declared, Declared::Bounded(_));
     if slice.actors {
-        super::actors::exhaust(slice, guards, (watch, resources), start)
+        super::actors::exhaust(slice, guards, watch, resources, start)
     } else if watch.stateright && !bounded {
-        exhaust(SliceModel::new(slice, guards), (watch, resources), start)
+        exhaust(SliceModel::new(slice, guards), watch, resources, start)
     } else {
         search(&SliceModel::new(slice, guards), watch, resources, start)
     }
@@ -110,6 +113,7 @@ fn search(
         Declared::Bounded(depth) => (depth, ClaimSet::NONE),
         Declared::Violated(claim) => (usize::MAX, ClaimSet::of(&[claim])),
     };
+
     let goes_on = |now: &SearchResult| {
         (watch.progress)(&SearchProgress::of_search(now, start));
         watch.goes_on(start)
@@ -123,15 +127,18 @@ fn search(
         ..Search::default()
     };
     let found = search.run_with(model, resources);
+
     let reach = match (found.stopped, found.cut_short) {
         (true, _) => Verdict::Incomplete,
         (false, true) => Verdict::Bounded(depth),
         (false, false) => Verdict::Exhausted,
     };
+
     let violation = |(claim, path): &(_, Vec<_>)| ClaimViolation::at(model, *claim, path, true);
     let mut violations: Vec<ClaimViolation> = found.violations.iter().map(violation).collect();
+    // Undeclared violations come first, and the shortest of them before the others.
     violations.sort_by_key(|violation| (declared.contains(violation.claim), violation.steps));
-    let states = (found.unique, found.generated);
+
     SliceResult {
         depth: Some(found.depth),
         checked: found.checked,
@@ -140,7 +147,7 @@ fn search(
         spilled: found.spilled,
         levels: found.levels,
         continued: found.continued,
-        ..SliceResult::of(model, reach, violations, states)
+        ..SliceResult::of(model, reach, violations, found.unique, found.generated)
     }
 }
 
@@ -170,13 +177,21 @@ pub fn kill(mutation: Mutation) -> Killed {
         let model = SliceModel::new(slice, Guards::broken(mutation));
         let (found, trace) = shortest(&model, mutation.killer(), TRACE_LIMIT);
         unique += found.unique;
+
         if let Some(trace) = trace {
             let besides = model.false_claims(trace.end());
             let seconds = start.elapsed().as_secs_f64();
-            let (slice, trace) = (Some(slice), Some(trace));
-            return Killed { mutation, slice, trace, besides, unique, seconds };
+            return Killed {
+                mutation,
+                slice: Some(slice),
+                trace: Some(trace),
+                besides,
+                unique,
+                seconds,
+            };
         }
     }
-    let (besides, seconds) = (ClaimSet::NONE, start.elapsed().as_secs_f64());
-    Killed { mutation, slice: None, trace: None, besides, unique, seconds }
+
+    let seconds = start.elapsed().as_secs_f64();
+    Killed { mutation, slice: None, trace: None, besides: ClaimSet::NONE, unique, seconds }
 }

@@ -64,9 +64,13 @@ impl Combination {
 
 /// Every pair of features, and then every one of the [`TRIPLES`].
 fn required() -> Vec<Vec<Feature>> {
-    let later =
-        |a: Feature| Feature::ALL.into_iter().filter(move |b| *b > a).map(move |b| vec![a, b]);
-    Feature::ALL.into_iter().flat_map(later).chain(TRIPLES.map(Vec::from)).collect()
+    let mut required = Vec::new();
+    for first in Feature::ALL {
+        let later = Feature::ALL.into_iter().filter(|second| *second > first);
+        required.extend(later.map(|second| vec![first, second]));
+    }
+    required.extend(TRIPLES.map(Vec::from));
+    required
 }
 
 /// Every required combination, and which of these slices show it under a node's settings.
@@ -78,6 +82,7 @@ pub fn combinations(slices: &[Slice], threads: usize) -> Vec<Combination> {
         slices.iter().filter(|it| it.runs_a_node() && !it.actors).copied().collect();
     let shown =
         in_parallel(threads, &slices, |slice| Runs::search(*slice, &wanted).shown(), |_| {});
+
     let combination = |(features, set): (Vec<Feature>, &Features)| {
         let shows = |(_, shown): &(&Slice, &Vec<Features>)| shown.iter().any(|it| it.has(*set));
         let slices = slices.iter().zip(&shown).filter(shows).map(|(slice, _)| slice.name);
@@ -93,16 +98,8 @@ pub fn example(slice: Slice, features: &[Feature]) -> Option<Trace> {
     let wanted = Features::of(features);
     let Runs { model, kept, .. } = Runs::search(slice, &[wanted]);
     let mut best = kept.into_iter().find(|run| run.at_work().has(wanted))?;
-    let without = |run: &Run, left_out: usize| {
-        let mut shorter = run.beginning(left_out);
-        for (action, _) in &run.trace.steps[left_out + 1..] {
-            if shorter.possible(&model).contains(action) {
-                shorter.take(&model, *action);
-            }
-        }
-        shorter.at_work().has(wanted).then_some(shorter)
-    };
-    while let Some(shorter) = (0..best.trace.steps.len()).rev().find_map(|at| without(&best, at)) {
+
+    while let Some(shorter) = best.shortened(&model, wanted) {
         best = shorter;
     }
     Some(best.trace)
@@ -133,7 +130,7 @@ impl Run {
         self.features.last().copied().unwrap_or_default()
     }
 
-    fn progress(&self) -> Progress {
+    fn progress(&self) -> RunProgress {
         let end = self.trace.end();
         let nodes = || end.servers.iter().map(|server| &server.node);
         let backlog = |node: &Node| {
@@ -141,7 +138,8 @@ impl Run {
             Some(node.log().last().index.0 - matched.0)
         };
         let term = nodes().map(Node::current_term).max().unwrap_or_default();
-        (self.at_work(), end.budget, term, nodes().filter_map(backlog).max().unwrap_or(0))
+        let backlog = nodes().filter_map(backlog).max().unwrap_or(0);
+        RunProgress { features: self.at_work(), budget: end.budget, term, backlog }
     }
 
     fn beginning(&self, steps: usize) -> Run {
@@ -152,7 +150,26 @@ impl Run {
         Run { trace, features: self.features[..steps].to_vec() }
     }
 
-    fn possible(&self, model: &SliceModel) -> Vec<Action> {
+    /// The run without the last step that the wanted features do not need, if it has such a step.
+    fn shortened(&self, model: &SliceModel, wanted: Features) -> Option<Run> {
+        (0..self.trace.steps.len())
+            .rev()
+            .map(|step| self.without_step(model, step))
+            .find(|shorter| shorter.at_work().has(wanted))
+    }
+
+    /// The run without this step, and without the later steps that are then not enabled.
+    fn without_step(&self, model: &SliceModel, left_out: usize) -> Run {
+        let mut shorter = self.beginning(left_out);
+        for (action, _) in &self.trace.steps[left_out + 1..] {
+            if shorter.enabled_actions(model).contains(action) {
+                shorter.take(model, *action);
+            }
+        }
+        shorter
+    }
+
+    fn enabled_actions(&self, model: &SliceModel) -> Vec<Action> {
         let mut actions = Vec::new();
         model.actions(self.trace.end(), &mut actions);
         actions
@@ -163,24 +180,36 @@ impl Run {
         let Trace { initial, steps } = &self.trace;
         let before = self.trace.end();
         let Some((after, events)) = model.plain_with_events(before, action) else { return };
+
         let earlier = steps.iter().rev().nth(1).map_or(initial, |(_, state)| state);
         let step = RunStep { earlier, before, action, events: &events, after: &after };
         let works: Vec<Feature> =
             Feature::ALL.into_iter().filter(|it| it.works_in(model, &step)).collect();
+
         self.features.push(Features(self.at_work().0 | Features::of(&works).0));
         self.trace.steps.push((action, after));
     }
 }
 
-/// What tells runs apart that are worth continuing: the features at work so far, the requests that are
-/// left, the highest term, and the most entries that a leader has yet to replicate to one peer.
-type Progress = (Features, Budget, Term, u64);
+/// What tells runs apart that are worth continuing.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct RunProgress {
+    /// The features at work so far.
+    features: Features,
+    /// The requests that are left.
+    budget: Budget,
+    /// The highest term.
+    term: Term,
+    /// The most entries that a leader has yet to replicate to one peer.
+    backlog: u64,
+}
 
 /// The shortest run that was found for each kind of progress.
 struct Runs {
     model: SliceModel,
     kept: Vec<Run>,
-    places: BTreeMap<Progress, usize>,
+    /// Positions in `kept`.
+    places: BTreeMap<RunProgress, usize>,
 }
 
 impl Runs {
@@ -190,9 +219,11 @@ impl Runs {
         let model = SliceModel::new(slice, Guards::sound()).recording();
         let start = Run { trace: Trace::new(model.plain_initial()), features: Vec::new() };
         let mut runs = Runs { model, kept: vec![start], places: BTreeMap::new() };
+
         let fit: Vec<Feature> = Feature::ALL.into_iter().filter(|it| it.fits(&slice)).collect();
         let fits = |set: &Features| Features::of(&fit).has(*set);
         let mut missing: Vec<Features> = wanted.iter().copied().filter(fits).collect();
+
         let mut draws = Draws(0);
         for _ in 0..STEPS / STRIDE {
             if missing.is_empty() {
@@ -205,38 +236,59 @@ impl Runs {
     }
 
     fn continue_one(&mut self, draws: &mut Draws) {
-        let mut below = |bound: usize| draws.below(bound as u64) as usize;
-        let drawn = [(); 2].map(|()| &self.kept[below(self.kept.len())]);
-        let parent = std::cmp::max_by_key(drawn[0], drawn[1], |run| run.at_work().0.count_ones());
+        let mut run = self.draw_beginning(draws);
+        for _ in 0..STRIDE {
+            let Some(action) = draw_action(&run.enabled_actions(&self.model), draws) else {
+                return;
+            };
+            run.take(&self.model, action);
+            self.keep_if_shortest(&run);
+        }
+    }
+
+    /// A beginning of one of two random runs: the one with more features at work.
+    fn draw_beginning(&self, draws: &mut Draws) -> Run {
+        let first = &self.kept[draw_index(self.kept.len(), draws)];
+        let second = &self.kept[draw_index(self.kept.len(), draws)];
+        let parent = std::cmp::max_by_key(first, second, |run| run.at_work().0.count_ones());
+
         // Half of the runs continue at the end, where the most features have been at work.
         let steps = parent.trace.steps.len();
-        let mut run = parent.beginning(below(2 * steps + 1).min(steps));
-        for _ in 0..STRIDE {
-            let actions = run.possible(&self.model);
-            // Drawing the kind first keeps the many fates of a message from crowding out other actions.
-            // Most of the time a message arrives: features need a cluster that works.
-            let arrives =
-                |it: &&Action| matches!(it, Action::Exchange(_, _, _, fates) if fates.0 == 0);
-            let mut choice: Vec<&Action> = actions.iter().filter(arrives).collect();
-            if choice.is_empty() || below(3) > 0 {
-                let mut kinds: Vec<usize> = actions.iter().map(Action::kind).collect();
-                kinds.sort_unstable();
-                kinds.dedup();
-                let Some(kind) = kinds.get(below(kinds.len())) else { return };
-                choice = actions.iter().filter(|it| it.kind() == *kind).collect();
-            }
-            run.take(&self.model, *choice[below(choice.len())]);
-            let steps = run.trace.steps.len();
-            let place = *self.places.entry(run.progress()).or_insert(self.kept.len());
-            match self.kept.get_mut(place) {
-                Some(kept) if steps < kept.trace.steps.len() => *kept = run.beginning(steps),
-                Some(_) => {}
-                None => self.kept.push(run.beginning(steps)),
-            }
+        parent.beginning(draw_index(2 * steps + 1, draws).min(steps))
+    }
+
+    fn keep_if_shortest(&mut self, run: &Run) {
+        let steps = run.trace.steps.len();
+        let place = *self.places.entry(run.progress()).or_insert(self.kept.len());
+        match self.kept.get_mut(place) {
+            Some(kept) if steps < kept.trace.steps.len() => *kept = run.beginning(steps),
+            Some(_) => {}
+            None => self.kept.push(run.beginning(steps)),
         }
     }
 
     fn shown(&self) -> Vec<Features> {
         self.kept.iter().map(Run::at_work).collect()
     }
+}
+
+/// One of these actions, if there are any.
+fn draw_action(actions: &[Action], draws: &mut Draws) -> Option<Action> {
+    // One draw in three goes to an exchange whose messages all arrive: features need a cluster that works.
+    let arrives = |it: &&Action| matches!(it, Action::Exchange(_, _, _, fates) if fates.0 == 0);
+    let mut choice: Vec<&Action> = actions.iter().filter(arrives).collect();
+
+    if choice.is_empty() || draws.below(3) > 0 {
+        // Drawing the kind first keeps the many fates of a message from crowding out other actions.
+        let mut kinds: Vec<usize> = actions.iter().map(Action::kind).collect();
+        kinds.sort_unstable();
+        kinds.dedup();
+        let kind = kinds.get(draw_index(kinds.len(), draws))?;
+        choice = actions.iter().filter(|it| it.kind() == *kind).collect();
+    }
+    Some(*choice[draw_index(choice.len(), draws)])
+}
+
+fn draw_index(len: usize, draws: &mut Draws) -> usize {
+    draws.below(len as u64) as usize
 }

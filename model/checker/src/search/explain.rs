@@ -43,6 +43,7 @@ impl SliceModel {
             }
             _ => None,
         };
+
         let acts = match action {
             Action::Wipe(id) | Action::Park(id, ..) | Action::Lose(id, ..) => {
                 return ActionMessages { actor: Some(id), request, ..ActionMessages::default() };
@@ -51,9 +52,11 @@ impl SliceModel {
             _ => self.operation(state, action),
         };
         let Some((id, operation)) = acts else { return ActionMessages::default() };
+
         let outcome = self.act(state, id, operation);
         let Aftermath { lost, reads, reasons } =
             self.put(&mut during, id, outcome, self.real_fates(action));
+
         let fated = |(position, envelope)| (envelope, action.fates().of(position));
         let sent = outcome.sent.iter().copied().enumerate().map(fated);
         let sent = sent.chain(lost.into_iter().map(|answer| (answer, Fate::Lost))).collect();

@@ -5,11 +5,10 @@ use std::fmt::Write;
 use quorate_spec::property::history::Event;
 use quorate_spec::property::{Claim, ClaimSet};
 use quorate_spec::{Envelope, Node, NodeId};
+use quorate_testbed::server::PRESENT;
 use quorate_testbed::server::narrate::{changes, counted, joined, sending};
-use quorate_testbed::server::{PRESENT, Server};
 
 use crate::search::shortest::Trace;
-use crate::server::intern::Interned;
 use crate::state_space::action::{Action, Fate, RequestContent};
 use crate::state_space::model::SliceModel;
 use crate::state_space::render::table;
@@ -21,7 +20,8 @@ use crate::state_space::state::State;
 pub fn step(model: &SliceModel, before: &State, action: Action, after: &State) -> String {
     let explained = model.explain(before, action);
     let leads = |id: NodeId| before.server(id).node.is_leader();
-    let changes_of = |id: NodeId| changes_at(model, (before, after), id);
+    let changes_of = |id: NodeId| changes_at(model, before, after, id);
+
     let mut clauses = vec![match action {
         Action::Timeout(id, _) if leads(id) && model.slice.election.check_quorum => {
             format!("no quorum has answered n{id} for an election timeout")
@@ -34,10 +34,12 @@ pub fn step(model: &SliceModel, before: &State, action: Action, after: &State) -
         }
         _ => opening(model, &action, explained.request.as_deref()),
     }];
+
     let first = explained.actor;
     if let Some(id) = first {
         clauses.extend(changes_of(id));
     }
+
     let at_once = model.slice.delivers_at_once();
     for (envelope, fate) in &explained.sent {
         let fate = match fate {
@@ -48,6 +50,7 @@ pub fn step(model: &SliceModel, before: &State, action: Action, after: &State) -
         };
         clauses.push(format!("{}{fate}", sending(envelope)));
     }
+
     for server in &before.servers {
         if Some(server.node.id()) != first {
             clauses.extend(changes_of(server.node.id()));
@@ -68,15 +71,18 @@ fn opening(model: &SliceModel, action: &Action, request: Option<&Envelope>) -> S
 }
 
 /// The changes at a server, with those of its transfer and its lease.
-fn changes_at(model: &SliceModel, (before, after): (&State, &State), id: NodeId) -> Vec<String> {
-    let (was, is) = (&before.server(id).node, &after.server(id).node);
+fn changes_at(model: &SliceModel, before: &State, after: &State, id: NodeId) -> Vec<String> {
+    let was = &before.server(id).node;
+    let is = &after.server(id).node;
     let mut clauses = changes(was, is);
     if !is.is_leader() {
         return clauses;
     }
+
     if let (Some(to), None) = (transfer(was), transfer(is)) {
         clauses.push(format!("n{id} gives up the transfer to n{to}"));
     }
+
     let has_lease = |node| model.silent.protocol.read_view(node).lease_read(PRESENT).is_ok();
     match (has_lease(was), has_lease(is)) {
         (false, true) => clauses.push(format!("n{id} now holds a lease")),
@@ -105,39 +111,49 @@ pub fn steps(model: &SliceModel, trace: &Trace, first: usize) -> String {
     let trace = model.whole_trace(trace);
     let is_tick =
         |(action, _): &(Action, State)| matches!(action, Action::Advance(_) | Action::AdvanceAll);
-    let (mut text, mut before, mut number) = (String::new(), &trace.initial, first);
+    let mut text = String::new();
+    let mut before = &trace.initial;
+    let mut number = first;
+
     for run in trace.steps.chunk_by(|a, b| is_tick(a) && is_tick(b)) {
         let (action, after) = &run[run.len() - 1];
         text += &match run.len() {
             1 => format!("{number:>4}. {}\n", step(model, before, *action, after)),
             count => {
                 let numbers = format!("{number}-{}", number + count - 1);
-                let changes = model.ids().flat_map(|id| changes_at(model, (before, after), id));
+                let changes = model.ids().flat_map(|id| changes_at(model, before, after, id));
                 let clauses = [ticks(model, run)].into_iter().chain(changes);
                 format!("{numbers:>4}. {}\n", joined(clauses, "; "))
             }
         };
-        (before, number) = (after, number + run.len());
+        before = after;
+        number += run.len();
     }
     text
 }
 
 fn ticks(model: &SliceModel, run: &[(Action, State)]) -> String {
-    let of = |id: NodeId| {
+    let mut clocks = Vec::new();
+    for id in model.ids() {
         let count = run.iter().filter(|(action, _)| *action == Action::Advance(id)).count();
-        (count > 0).then(|| format!("n{id}'s by {}", counted(count, "tick")))
-    };
-    match joined(model.ids().filter_map(of), ", ") {
-        own if own.is_empty() => format!("{} pass", counted(run.len(), "tick")),
-        own => format!("the clocks advance: {own}"),
+        if count > 0 {
+            clocks.push(format!("n{id}'s by {}", counted(count, "tick")));
+        }
+    }
+
+    if clocks.is_empty() {
+        format!("{} pass", counted(run.len(), "tick"))
+    } else {
+        format!("the clocks advance: {}", clocks.join(", "))
     }
 }
 
 /// Says what has happened before the first step, if anything.
 fn prelude(model: &SliceModel) -> &'static str {
-    match model.slice.led || model.slice.established.is_some() {
-        true => "      n0 has won term 1, and has sent its first entry to the other servers\n",
-        false => "",
+    if model.slice.led || model.slice.established.is_some() {
+        "      n0 has won term 1, and has sent its first entry to the other servers\n"
+    } else {
+        ""
     }
 }
 
@@ -145,20 +161,24 @@ fn prelude(model: &SliceModel) -> &'static str {
 /// that fail there.
 #[must_use]
 pub fn trace(model: &SliceModel, trace: &Trace, claim: Claim) -> String {
-    let (mut text, before) = (prelude(model).to_owned() + &steps(model, trace, 1), trace.end());
+    let mut text = prelude(model).to_owned() + &steps(model, trace, 1);
     // Writing into a String cannot fail.
     let _ = write!(text, "\n{}", table(model.whole_trace(trace).end()));
-    let committed = before.history.last_committed();
-    for (id, index) in model.lease_readers(before) {
+
+    let end = trace.end();
+    let committed = end.history.last_committed();
+    for (id, index) in model.lease_readers(end) {
         let behind = format!(", though {committed} is committed");
         let behind = if index < committed { behind } else { String::new() };
         let _ = writeln!(text, "   n{id} holds a lease: it serves reads at {index}{behind}");
     }
-    let reasons = in_last_step(model, trace, claim).chain(neglected(model, before, claim));
-    for sentence in reasons.chain(model.missing(before, claim)) {
+
+    let reasons = in_last_step(model, trace, claim).chain(neglected(model, end, claim));
+    for sentence in reasons.chain(model.missing(end, claim)) {
         let _ = writeln!(text, "   {sentence}");
     }
-    let also = model.false_claims(before).without(claim);
+
+    let also = model.false_claims(end).without(claim);
     let _ = write!(text, "\n{}", ending(trace.steps.len(), claim.name(), also));
     text
 }
@@ -172,10 +192,11 @@ fn in_last_step(model: &SliceModel, trace: &Trace, claim: Claim) -> impl Iterato
     reasons.into_iter().flatten().filter(move |(of, _)| *of == claim).map(|(_, sentence)| sentence)
 }
 
-/// The same for a trace that ends where a user's invariant is false.
+/// Like [`trace`], for a trace that ends where a user's invariant is false.
 #[must_use]
 pub fn invariant(model: &SliceModel, trace: &Trace, name: &str) -> String {
-    let (name, also) = (format!("the invariant {name:?}"), model.false_claims(trace.end()));
+    let name = format!("the invariant {name:?}");
+    let also = model.false_claims(trace.end());
     let ending = ending(trace.steps.len(), &name, also);
     format!(
         "{}{}\n{}\n{ending}",
@@ -188,11 +209,11 @@ pub fn invariant(model: &SliceModel, trace: &Trace, name: &str) -> String {
 /// A sentence for each duty of this claim that a server neglects in this state.
 #[must_use]
 pub fn neglected(model: &SliceModel, state: &State, claim: Claim) -> Vec<String> {
-    let of = |server: &Interned<Server>| {
-        let (id, breaches) = (server.node.id(), model.breaches(server).into_iter());
-        breaches.filter(move |it| it.claim == claim).map(move |it| it.sentences(id))
-    };
-    let mut sentences: Vec<String> = state.servers.iter().flat_map(of).collect();
+    let mut sentences = Vec::new();
+    for server in &state.servers {
+        let breaches = model.breaches(server).into_iter().filter(|it| it.claim == claim);
+        sentences.extend(breaches.map(|it| it.sentences(server.node.id())));
+    }
     sentences.dedup();
     sentences
 }
@@ -223,15 +244,16 @@ pub fn words(action: Action) -> String {
         | Action::Lose(_, _, RequestContent::Heartbeat) => ", without entries",
         _ => "",
     };
+
     let fates = action.fates().listed().map(|fate| match fate {
         Fate::Arrives => "arrives",
         Fate::Lost => "is lost",
         Fate::Parked => "is delayed",
     });
     let fates: Vec<&str> = fates.collect();
-    let fates = match fates.is_empty() {
-        true => String::new(),
-        false => format!("; what is sent {}", fates.join(", ")),
-    };
-    format!("{action}{what}{fates}")
+    if fates.is_empty() {
+        format!("{action}{what}")
+    } else {
+        format!("{action}{what}; what is sent {}", fates.join(", "))
+    }
 }

@@ -27,13 +27,17 @@ pub fn in_parallel<I: Sync, T: Send>(
             sender.send((at, check(item))).expect("the results are read to the end");
         }
     };
+
     thread::scope(|scope| {
         for _ in 0..threads.max(1) {
-            let (sender, work) = (sender.clone(), &work);
+            let sender = sender.clone();
+            let work = &work;
             scope.spawn(move || work(sender));
         }
         drop(sender);
-        let (mut done, mut early) = (Vec::new(), BTreeMap::new());
+
+        let mut done = Vec::new();
+        let mut early = BTreeMap::new();
         for (at, result) in results {
             early.insert(at, result);
             while let Some(result) = early.remove(&done.len()) {

@@ -20,8 +20,8 @@ pub struct SearchProgress {
 
 impl SearchProgress {
     pub(crate) fn of_states(states: usize, start: Instant) -> SearchProgress {
-        let (states, seconds) = (states as u64, start.elapsed().as_secs_f64());
-        SearchProgress { states, seconds, depth: None, growth: None, runs: None }
+        let seconds = start.elapsed().as_secs_f64();
+        SearchProgress { states: states as u64, seconds, depth: None, growth: None, runs: None }
     }
 
     pub(crate) fn of_search(now: &SearchResult, start: Instant) -> SearchProgress {

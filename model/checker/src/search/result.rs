@@ -77,9 +77,10 @@ impl ClaimViolation {
     pub(crate) fn at(model: &SliceModel, claim: Claim, path: &[State], shortest: bool) -> Self {
         let trace = plain_trace(model, path);
         let steps = trace.as_ref().map_or(path.len() - 1, |trace| trace.steps.len());
-        let route =
-            |trace: &Trace| trace.route(&model.plain_initials(), |it| model.plain_steps(it));
-        ClaimViolation { claim, steps, shortest, route: trace.as_ref().and_then(route), trace }
+        let route = trace
+            .as_ref()
+            .and_then(|trace| trace.route(&model.plain_initials(), |it| model.plain_steps(it)));
+        ClaimViolation { claim, steps, shortest, trace, route }
     }
 }
 
@@ -133,7 +134,8 @@ impl SliceResult {
         model: &SliceModel,
         reach: Verdict,
         violations: Vec<ClaimViolation>,
-        (unique, generated): (usize, usize),
+        unique: usize,
+        generated: usize,
     ) -> SliceResult {
         SliceResult {
             slice: model.slice,
@@ -190,12 +192,14 @@ impl SliceResult {
     /// ledger counts only settled claims.
     #[must_use]
     pub fn settles(&self, claim: Claim) -> bool {
-        self.slice.claims.contains(claim)
-            && match self.verdict_on(claim) {
-                Verdict::Exhausted | Verdict::Bounded(_) => true,
-                Verdict::Violated(_) => self.slice.declared == Declared::Violated(claim),
-                Verdict::Incomplete => false,
-            }
+        if !self.slice.claims.contains(claim) {
+            return false;
+        }
+        match self.verdict_on(claim) {
+            Verdict::Exhausted | Verdict::Bounded(_) => true,
+            Verdict::Violated(_) => self.slice.declared == Declared::Violated(claim),
+            Verdict::Incomplete => false,
+        }
     }
 
     /// The claims that the run settles.
@@ -242,21 +246,28 @@ impl SliceResult {
                 "is VIOLATED {claim} before its first step, so the check shows nothing"
             ));
         }
-        if self.slice.is_custom() {
-            // The other demands keep the catalogue's slices from checking less than they say.
-            return None;
-        }
+
+        if self.slice.is_custom() { None } else { self.catalogue_complaint() }
+    }
+
+    /// The further demands that keep a slice of the catalogue from checking less than it says.
+    fn catalogue_complaint(&self) -> Option<String> {
         if !self.unseen.is_empty() {
             return Some(format!("never shows that {}", self.unseen.join(", or that ")));
         }
         if self.slice.node.is_some() && !self.coverage.has_witness(Witness::LogFull) {
             return Some("never reaches its limit of uncommitted entries".to_owned());
         }
-        // A search ends once every claim has failed. Stateright and several workers get there by
-        // another way.
+
+        // A search ends once every claim has failed. Stateright and several workers visit the states in
+        // another order, so they have another count by then.
         let ends_early = self.violations.len() == self.slice.claims.iter().count();
-        let whole = self.reach == Verdict::Exhausted && !(ends_early && self.shares.len() != 1);
-        let pinned = self.slice.pinned.filter(|pinned| whole && *pinned != self.unique)?;
+        let has_one_worker = self.shares.len() == 1;
+        let is_comparable = self.reach == Verdict::Exhausted && (!ends_early || has_one_worker);
+        let pinned = self.slice.pinned?;
+        if !is_comparable || pinned == self.unique {
+            return None;
+        }
         Some(format!("has {} unique states, but {pinned} are expected", self.unique))
     }
 }
@@ -272,16 +283,17 @@ impl From<Declared> for Verdict {
 }
 
 /// What no slice of these runs has checked, by kind: claims that were never at stake, and events that
-/// never occurred. The table
-/// of cut links checks `StableLeader`.
+/// never occurred. The table of cut links checks `StableLeader`.
 #[must_use]
 pub fn not_covered(checked: &[SliceResult]) -> Vec<(&'static str, Vec<String>)> {
     let seen = Coverage::default();
     checked.iter().for_each(|run| seen.absorb(&run.coverage));
+
     let links = ClaimSet::of(&[Claim::StableLeader]);
     let settled = checked.iter().fold(links, |all, run| all.union(run.at_stake()));
     let claims = Claim::ALL.into_iter().filter(|claim| !settled.contains(*claim));
     let claims = claims.map(|claim| claim.name().to_owned()).collect();
+
     let kinds = [("claims", claims)].into_iter().chain(seen.missing());
     kinds.filter(|(_, names)| !names.is_empty()).collect()
 }

@@ -1,4 +1,8 @@
 //! Turns the shortest path to a violation into a readable trace, with the original server names.
+//!
+//! The search is breadth-first, so its first path to a violation is a shortest one. That path has *stored*
+//! states, which the reductions have renamed and simplified. A trace has *plain* states, in which each
+//! server keeps its name.
 
 use std::collections::VecDeque;
 
@@ -50,6 +54,7 @@ pub fn plain_trace(model: &SliceModel, path: &[State]) -> Option<Trace> {
     let (first, rest) = path.split_first()?;
     let stored = |state: &State| model.stored(state.clone());
     let mut trace = Trace::new(model.plain_initials().into_iter().find(|it| stored(it) == *first)?);
+
     let is_tick = |action: &Action| {
         let ticks = matches!(action, Action::Advance(_) | Action::AdvanceAll | Action::Lapse(_));
         ticks && model.slice.clocks.is_some()
@@ -71,8 +76,10 @@ pub fn steps_to<A: Clone, S: Clone + PartialEq>(
     stored: impl Fn(&S) -> State,
     is_tick: impl Fn(&A) -> bool,
 ) -> Option<Vec<(A, S)>> {
-    let (here, mut seen) = (stored(from), vec![from.clone()]);
+    let here = stored(from);
+    let mut seen = vec![from.clone()];
     let mut traces = VecDeque::from([Trace::new(from.clone())]);
+
     while let Some(trace) = traces.pop_front() {
         for (action, next) in steps(trace.end()) {
             let reached = stored(&next);
@@ -105,6 +112,7 @@ pub fn shortest_of(
     let found = Search { wanted, limit, ..Search::default() }.run(model);
     let path = found.violations.iter().map(|(_, path)| path).min_by_key(|path| path.len());
     let trace = path.and_then(|path| plain_trace(model, path));
+
     if path.is_some() && trace.is_none() && model.slice.forgets {
         // A broken rule can use what the states have forgotten. Then the path is no real run.
         let rules = model.silent.protocol.rules.clone();

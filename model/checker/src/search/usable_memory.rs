@@ -5,12 +5,33 @@ use std::path::Path;
 
 use super::progress::bytes;
 
-/// For each version of control groups: the controller in `/proc/self/cgroup`, the folder of the groups, the
-/// files with limits, and the row of `memory.stat` that the kernel cannot reclaim.
-const GROUPS: [(&str, &str, &[&str], &str); 2] = [
-    ("", "sys/fs/cgroup", &["memory.max", "memory.high"], "anon "),
-    ("memory", "sys/fs/cgroup/memory", &["memory.limit_in_bytes"], "total_rss "),
+/// Where a version of control groups keeps its limits.
+struct CgroupVersion {
+    /// The controller in `/proc/self/cgroup`.
+    controller: &'static str,
+    folder: &'static str,
+    limit_files: &'static [&'static str],
+    /// The row of `memory.stat` that the kernel cannot reclaim.
+    unreclaimable: &'static str,
+}
+
+const CGROUP_VERSIONS: [CgroupVersion; 2] = [
+    CgroupVersion {
+        controller: "",
+        folder: "sys/fs/cgroup",
+        limit_files: &["memory.max", "memory.high"],
+        unreclaimable: "anon ",
+    },
+    CgroupVersion {
+        controller: "memory",
+        folder: "sys/fs/cgroup/memory",
+        limit_files: &["memory.limit_in_bytes"],
+        unreclaimable: "total_rss ",
+    },
 ];
+
+/// The value of `vm.overcommit_memory` under which the kernel enforces its commit limit.
+const NEVER_OVERCOMMIT: u64 = 2;
 
 /// The addresses that even a small check takes without using them.
 const RESERVED: u64 = 256 << 20;
@@ -24,16 +45,24 @@ pub fn usable_memory() -> Option<u64> {
 /// The same by the files of `proc` and `sys` in this folder.
 #[must_use]
 pub fn usable_memory_under(root: &Path) -> Option<u64> {
-    let (info, own) = (root.join("proc/meminfo"), bytes(root.join("proc/self/status"), "VmRSS:")?);
-    let machine = bytes(&info, "MemAvailable:")? + own;
-    let is_strict = number(&root.join("proc/sys/vm/overcommit_memory"), "") == Some(2);
-    let uncommitted =
-        || Some(bytes(&info, "CommitLimit:")?.saturating_sub(bytes(&info, "Committed_AS:")?));
+    let own = bytes(root.join("proc/self/status"), "VmRSS:")?;
+    let machine = bytes(root.join("proc/meminfo"), "MemAvailable:")? + own;
+
     // These limits count addresses. An allocator and the threads' stacks reserve more than they touch.
     let touched = |limit: u64| (limit - RESERVED.min(limit / 2)) / 2;
     let addresses = address_limit_under(root).map(touched);
-    let committed = is_strict.then(uncommitted).flatten().map(|left| own + left / 2);
+    let committed = left_to_commit(root).map(|left| own + left / 2);
+
     Some(groups(root, own).into_iter().chain(addresses).chain(committed).fold(machine, u64::min))
+}
+
+/// What is left of the kernel's commit limit, if the kernel enforces it.
+fn left_to_commit(root: &Path) -> Option<u64> {
+    if number(&root.join("proc/sys/vm/overcommit_memory"), "") != Some(NEVER_OVERCOMMIT) {
+        return None;
+    }
+    let info = root.join("proc/meminfo");
+    Some(bytes(&info, "CommitLimit:")?.saturating_sub(bytes(&info, "Committed_AS:")?))
 }
 
 /// The lower one of `ulimit -v` and `ulimit -d`.
@@ -47,16 +76,17 @@ pub fn address_limit_under(root: &Path) -> Option<u64> {
 fn groups(root: &Path, own: u64) -> Vec<u64> {
     let listed = read_to_string(root.join("proc/self/cgroup")).unwrap_or_default();
     let mut left = Vec::new();
-    for (controller, folder, files, unreclaimable) in GROUPS {
+    for CgroupVersion { controller, folder, limit_files, unreclaimable } in CGROUP_VERSIONS {
         let path = listed.lines().find_map(|line| {
             let (controllers, path) = line.split_once(':')?.1.split_once(':')?;
             controllers.split(',').any(|it| it == controller).then_some(path)
         });
+
         // A container may see its own group as the root, under another path.
         for group in Path::new(path.unwrap_or_default().trim_start_matches('/')).ancestors() {
             let group = root.join(folder).join(group);
             let used = number(&group.join("memory.stat"), unreclaimable).unwrap_or(0);
-            let limits = files.iter().filter_map(|file| number(&group.join(file), ""));
+            let limits = limit_files.iter().filter_map(|file| number(&group.join(file), ""));
             left.extend(limits.map(|limit| limit.saturating_sub(used.saturating_sub(own))));
         }
     }

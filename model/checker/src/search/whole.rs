@@ -27,19 +27,20 @@ impl SliceModel {
     /// A step that the model cannot take, such as one with renumbered terms, stays as it is.
     #[must_use]
     pub fn whole_step(&self, whole: &State, action: Action, after: &State) -> (Action, State) {
-        let taken = |action: Action| {
-            let next = self.after(whole, action.with(self.real_fates(action)));
-            let next = next.unwrap_or_else(|| whole.clone());
-            (next.servers == after.servers).then(|| (action, self.with_messages_of(next, after)))
-        };
         let tried = if self.slice.reduced { originals(whole, action) } else { Vec::new() };
+        let mut steps = Vec::new();
+        for original in tried {
+            let next = self.after(whole, original.with(self.real_fates(original)));
+            let next = next.unwrap_or_else(|| whole.clone());
+            if next.servers == after.servers {
+                steps.push((original, self.with_messages_of(next, after)));
+            }
+        }
+
+        // The first step that also leaves the same messages wins, or else the first step.
         let differs =
             |(_, next): &(Action, State)| self.without_the_dead(next.clone()).net != after.net;
-        tried
-            .into_iter()
-            .filter_map(taken)
-            .min_by_key(differs)
-            .unwrap_or_else(|| (action, after.clone()))
+        steps.into_iter().min_by_key(differs).unwrap_or_else(|| (action, after.clone()))
     }
 
     /// The shortened state with the messages of the whole one. If only a few messages may be under way,
@@ -48,7 +49,7 @@ impl SliceModel {
     pub fn with_messages_of(&self, whole: State, shortened: &State) -> State {
         let stands_for = |short: &Interned<Envelope>, sent: &Interned<Envelope>| {
             let route = |it: &Envelope| (it.from, it.to, it.message.body.kind());
-            short == sent || !whole.net.contains(short) && route(short) == route(sent)
+            short == sent || (!whole.net.contains(short) && route(short) == route(sent))
         };
         let stays = |sent: &Interned<Envelope>| {
             self.slice.network == NetworkModel::Async

@@ -3,7 +3,7 @@
 //! | file in `worker-I` | content |
 //! |---|---|
 //! | `parts` | each server, message, history and budget, in the order of their numbers |
-//! | `fingerprints`, `ways` | 12 bytes for each fingerprint that the worker owns, and 8 for each of its states |
+//! | `fingerprints`, `ways` | 12 bytes for each fingerprint that the worker owns, and 8 for each state's back pointer |
 //! | `level-D` | the packed states at depth D |
 //! | `manifest-D` | the counts before level D, and the length and checksum of each other file |
 //!
@@ -68,6 +68,7 @@ impl CheckpointDirectory {
         let refuse = |why: String| SearchError::Refused(format!("{} {why}", root.display()));
         let unusable =
             |error| refuse(format!("cannot hold a checkpoint: {error}; choose another directory"));
+
         fs::create_dir_all(&path).map_err(unusable)?;
         let lock = File::create(path.join("lock")).map_err(unusable)?;
         match lock.try_lock() {
@@ -86,12 +87,9 @@ impl CheckpointDirectory {
     /// The depths that have a file of this kind.
     fn depths(&self, kind: &str) -> Result<Vec<usize>, SearchError> {
         let entries = fs::read_dir(&self.path).and_then(Iterator::collect::<io::Result<Vec<_>>>);
+        let entries = entries.map_err(|error| disk_error(&self.path, &error))?;
         let depth = |it: &fs::DirEntry| it.file_name().to_str()?.strip_prefix(kind)?.parse().ok();
-        Ok(entries
-            .map_err(|error| disk_error(&self.path, &error))?
-            .iter()
-            .filter_map(depth)
-            .collect())
+        Ok(entries.iter().filter_map(depth).collect())
     }
 
     /// The latest saved depth, if it belongs to this check.
@@ -109,10 +107,12 @@ impl CheckpointDirectory {
         struct Owner {
             identity: Identity,
         }
+
         let path = self.file(MANIFEST, depth);
         let text = fs::read_to_string(&path).map_err(|_| damaged(&path))?;
         let whole = text.split_once('\n').filter(|(sum, json)| *sum == checksum(json));
         let (_, json) = whole.ok_or_else(|| damaged(&path))?;
+
         let Owner { identity } = serde_json::from_str(json).map_err(|_| damaged(&path))?;
         if let Some(other) = self.identity.difference(&identity) {
             let root = self.path.parent().unwrap_or(&self.path).display();
@@ -121,9 +121,11 @@ impl CheckpointDirectory {
                 "the checkpoint in {root} is of {other}: {advice}"
             )));
         }
+
         let manifest: Manifest = serde_json::from_str(json).map_err(|_| damaged(&path))?;
         if manifest.worker != self.worker {
-            let (path, worker) = (self.path.display(), manifest.worker);
+            let path = self.path.display();
+            let worker = manifest.worker;
             let why = format!("{path} has the files of worker {worker}: give each worker its own");
             return Err(SearchError::Refused(why));
         }
@@ -137,13 +139,22 @@ impl CheckpointDirectory {
 
     /// Whether another worker has saved something beside this directory.
     pub(super) fn has_other_workers(&self) -> bool {
-        let names = |path: &Path| fs::read_dir(path).into_iter().flatten().flatten();
-        let has =
-            |entry: &fs::DirEntry, prefix| entry.file_name().to_string_lossy().starts_with(prefix);
-        let workers = self.path.parent().into_iter().flat_map(names);
-        workers
-            .filter(|it| has(it, "worker-") && it.path() != self.path)
-            .any(|it| names(&it.path()).any(|file| has(&file, MANIFEST)))
+        let Some(root) = self.path.parent() else { return false };
+        paths_with_prefix(root, "worker-")
+            .filter(|worker| *worker != self.path)
+            .any(|worker| paths_with_prefix(&worker, MANIFEST).next().is_some())
+    }
+
+    /// Writes the manifest to `draft`, and then renames it. So a crash leaves no partial manifest.
+    fn write_manifest(&self, draft: &Path, depth: usize, json: &str) -> io::Result<()> {
+        let mut file = File::create(draft)?;
+        file.write_all(format!("{}\n{json}", checksum(json)).as_bytes())?;
+        file.sync_all()?;
+
+        // The level's name must be durable before a manifest refers to it.
+        sync_directory(&self.path)?;
+        fs::rename(draft, self.file(MANIFEST, depth))?;
+        sync_directory(&self.path)
     }
 
     /// Removes the manifests, and then the levels, of the depths that `is_unused` accepts.
@@ -166,14 +177,18 @@ impl CheckpointDirectory {
         parts: &mut Parts,
     ) -> Result<Checkpoint, SearchError> {
         let manifest = depth.map(|depth| self.manifest(depth)).transpose()?;
-        let [of_parts, journal, ways, level] = manifest.map(|it| it.extents).unwrap_or_default();
+        let [of_parts, journal, back_pointers, level] =
+            manifest.map(|it| it.extents).unwrap_or_default();
+
         self.remove(|other| Some(other) > depth)?;
         sync_directory(&self.path).map_err(|error| disk_error(&self.path, &error))?;
+
         let parts_path = self.path.join("parts");
         let mut described = Spool::open(&parts_path, of_parts)?;
         store.journal = Some(Spool::open(&self.path.join("fingerprints"), journal)?);
-        store.ways = Spool::open(&self.path.join("ways"), ways)?;
+        store.back_pointers = Spool::open(&self.path.join("ways"), back_pointers)?;
         store.next = Spool::open(&self.file(LEVEL, depth.unwrap_or(0)), level)?;
+
         let mut blocks = described.reader();
         let mut reader = PartReader::default();
         while let Some(block) = blocks.block()? {
@@ -200,28 +215,35 @@ impl Checkpoint {
             self.parts.append_block(block)?;
         }
         let journal = store.journal.as_mut().expect("a checkpoint has a journal");
-        let extents = [self.parts.sync()?, journal.sync()?, store.ways.sync()?, store.next.sync()?];
-        let (directory, depth) = (&self.directory, position.depth);
+        let extents =
+            [self.parts.sync()?, journal.sync()?, store.back_pointers.sync()?, store.next.sync()?];
+
+        let directory = &self.directory;
+        let depth = position.depth;
         let manifest = Manifest {
             identity: directory.identity.clone(),
             worker: directory.worker,
             position: position.clone(),
             extents,
         };
+
         let json = serde_json::to_string(&manifest).expect("every key is a string");
         let draft = directory.path.join("draft");
-        let write = || {
-            let mut file = File::create(&draft)?;
-            file.write_all(format!("{}\n{json}", checksum(&json)).as_bytes())?;
-            file.sync_all()?;
-            // The level's name must be durable before a manifest refers to it.
-            sync_directory(&directory.path)?;
-            fs::rename(&draft, directory.file(MANIFEST, depth))?;
-            sync_directory(&directory.path)
-        };
-        write().map_err(|error| disk_error(&draft, &error))?;
+        directory
+            .write_manifest(&draft, depth, &json)
+            .map_err(|error| disk_error(&draft, &error))?;
+
+        // The previous depth stays, because another worker may not have saved this one.
         directory.remove(|other| other + 1 < depth)
     }
+}
+
+/// The directory's entries whose names begin with `prefix`. An unreadable directory has none.
+fn paths_with_prefix(directory: &Path, prefix: &str) -> impl Iterator<Item = PathBuf> {
+    let entries = fs::read_dir(directory).into_iter().flatten().flatten();
+    entries
+        .filter(move |entry| entry.file_name().to_string_lossy().starts_with(prefix))
+        .map(|entry| entry.path())
 }
 
 fn checksum(text: &str) -> String {

@@ -3,6 +3,7 @@
 //! A worker computes the steps of every server that it meets. So states are ordered by
 //! [`Parts::order_key`], and each worker gets a range of that order. The ranges split a sample of the previous
 //! level evenly. No division loses or repeats a state, because a fingerprint has one owner for the whole search.
+//! `three_workers_find_what_one_finds` (`model/tests/large/threads_as_workers.rs`) guards this.
 
 use serde::{Deserialize, Serialize};
 
@@ -19,9 +20,8 @@ impl Division {
     /// Gives each worker an equal share of these keys.
     pub(super) fn of(mut keys: Vec<u64>, workers: usize) -> Division {
         keys.sort_unstable();
-        Division(
-            (1..workers).filter_map(|at| keys.get(at * keys.len() / workers)).copied().collect(),
-        )
+        let first_keys = (1..workers).filter_map(|worker| keys.get(worker * keys.len() / workers));
+        Division(first_keys.copied().collect())
     }
 
     /// The worker that checks this state.
@@ -58,8 +58,9 @@ impl Sample {
     }
 
     pub(super) fn keys(&self, parts: &Parts) -> Vec<u64> {
-        let (mut rest, mut state, mut keys) =
-            (&self.packed[..], NumberedState::default(), Vec::new());
+        let mut rest = &self.packed[..];
+        let mut state = NumberedState::default();
+        let mut keys = Vec::new();
         while !rest.is_empty() {
             parts.unpack(&mut rest, &mut state);
             keys.push(parts.order_key(&state));

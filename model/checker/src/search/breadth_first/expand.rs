@@ -1,12 +1,13 @@
 //! The first phase of a round: threads check states, and compute their successors.
 
+use std::ops::Range;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering::Relaxed};
 
 use prefetch_index::prefetch_index;
 use quorate_spec::property::{Claim, ClaimSet};
 
 use super::Rejects;
-use super::batch::{Batch, StateId, Way};
+use super::batch::{BackPointer, Batch, StateId};
 use super::division::Division;
 use super::store::CHUNK;
 use super::threads::on_each;
@@ -15,6 +16,9 @@ use crate::state_space::stepper::{NumberedState, Stepper};
 
 /// How many of its latest successors a thread remembers. Most duplicates are among them.
 const RECENT: usize = 1 << 15;
+
+/// A chunk's batches begin with room for this many successors of each state.
+const RESERVED_SUCCESSORS: usize = 8;
 
 /// What a thread keeps from round to round.
 #[derive(Clone)]
@@ -30,12 +34,15 @@ pub(super) struct Expander<'a> {
 pub(super) struct Task<'a> {
     /// The claims that have not failed yet.
     pub(super) open: ClaimSet,
+    /// A state in which one of these claims fails has no successors.
     pub(super) fatal: ClaimSet,
     pub(super) rejects: Option<Rejects<'a>>,
-    /// Whether the search needs the successors.
-    pub(super) goes_on: bool,
-    /// This worker, and the number of all workers.
-    pub(super) position: (usize, usize),
+    /// False in the last level that the limits allow, which is only judged.
+    pub(super) needs_successors: bool,
+    /// The index of this worker.
+    pub(super) worker: usize,
+    /// The number of all workers.
+    pub(super) workers: usize,
     /// The division of the next level.
     pub(super) division: &'a Division,
 }
@@ -59,62 +66,123 @@ pub(super) struct Expanded {
 /// `before` while the others begin.
 pub(super) fn expand_all(
     expanders: &mut [Expander<'_>],
-    (chunks, first): (&[Vec<u8>], u64),
+    chunks: &[Vec<u8>],
+    first: u64,
     task: Task<'_>,
-    (before, hook): (impl FnOnce(), &dyn Fn() -> bool),
+    before: impl FnOnce(),
+    hook: &dyn Fn() -> bool,
 ) -> (Vec<Expanded>, bool) {
-    let (next, stopped) = (AtomicUsize::new(0), AtomicBool::new(false));
-    // Neighbouring states share parts and successors, so a thread takes many chunks in a row. The runs
-    // get shorter, so that all threads end together.
-    let threads = expanders.len();
-    let end_of_run = |from: usize| from + ((chunks.len() - from) * 2 / (3 * threads)).max(1);
-    let take_run = || {
-        let taken = |from| (from < chunks.len()).then(|| end_of_run(from));
-        next.fetch_update(Relaxed, Relaxed, taken).map(|from| from..end_of_run(from)).ok()
+    let queue = ChunkQueue {
+        chunks,
+        first,
+        threads: expanders.len(),
+        next: AtomicUsize::new(0),
+        stopped: AtomicBool::new(false),
     };
-    let work = |expander: &mut Expander<'_>, hook: &dyn Fn() -> bool| {
-        let goes_on = || {
-            if !hook() {
-                stopped.store(true, Relaxed);
-            }
-            !stopped.load(Relaxed)
-        };
-        let mut done: Vec<Expanded> = Vec::new();
-        expander.stepper.parts.catch_up();
-        'runs: while let Some(run) = take_run() {
-            // Judging and stepping use other code and other tables, so each takes the whole run in turn.
-            let judged =
-                run.take_while(|_| goes_on()).map(|at| (at, expander.judge(&chunks[at], task)));
-            for (at, verdicts) in judged.collect::<Vec<_>>() {
-                let first = first + (at * CHUNK) as u64;
-                done.push(expander.expand((&chunks[at], verdicts), first, task));
-                if !goes_on() || done.last().is_some_and(|it| it.rejected.is_some()) {
-                    break 'runs;
-                }
-            }
-        }
-        // After a rejected state, other threads have taken all earlier chunks, and finish them.
-        next.store(chunks.len(), Relaxed);
-        goes_on();
-        done
-    };
-    let busy = expanders.iter_mut().take(chunks.len().max(1));
-    let own = |expander| {
-        before();
-        work(expander, hook)
-    };
-    let done = on_each(busy, own, |it| work(it, &|| true));
-    let mut done: Vec<Expanded> = done.into_iter().flatten().collect();
+
+    let by_thread = on_each(
+        expanders.iter_mut().take(chunks.len().max(1)),
+        |expander| {
+            before();
+            expander.drain(&queue, task, hook)
+        },
+        |expander| expander.drain(&queue, task, &|| true),
+    );
+    let mut done: Vec<Expanded> = by_thread.into_iter().flatten().collect();
     done.sort_unstable_by_key(|it| it.first);
+
     // A stop leaves gaps. A violation behind a gap may not be the first one.
-    let is_in_turn = |(at, it): &(usize, &Expanded)| it.first == first + (at * CHUNK) as u64;
-    done.truncate(done.iter().enumerate().take_while(is_in_turn).count());
-    (done, stopped.into_inner())
+    let gap = (0..done.len()).find(|at| done[*at].first != queue.first_state_of(*at));
+    if let Some(gap) = gap {
+        done.truncate(gap);
+    }
+    (done, queue.stopped.into_inner())
+}
+
+/// The chunks of a round, which the threads take in order.
+struct ChunkQueue<'a> {
+    chunks: &'a [Vec<u8>],
+    /// The number of the first chunk's first state.
+    first: u64,
+    threads: usize,
+    /// The first chunk that no thread has taken.
+    next: AtomicUsize,
+    stopped: AtomicBool,
+}
+
+impl ChunkQueue<'_> {
+    /// The next chunks for one thread, if any are left.
+    fn take_range(&self) -> Option<Range<usize>> {
+        let taken = self.next.fetch_update(Relaxed, Relaxed, |start| {
+            if start < self.chunks.len() { Some(self.end_of_range(start)) } else { None }
+        });
+        let start = taken.ok()?;
+        Some(start..self.end_of_range(start))
+    }
+
+    /// Neighbouring states share parts and successors, so a thread takes many chunks in a row: two
+    /// thirds of its share of the rest. The ranges get shorter, so that all threads end together.
+    fn end_of_range(&self, start: usize) -> usize {
+        let left = self.chunks.len() - start;
+        start + (left * 2 / (3 * self.threads)).max(1)
+    }
+
+    /// Hands out no further chunks.
+    fn close(&self) {
+        self.next.store(self.chunks.len(), Relaxed);
+    }
+
+    fn first_state_of(&self, chunk: usize) -> u64 {
+        self.first + (chunk * CHUNK) as u64
+    }
+
+    /// Asks `hook` whether the search goes on. One refusal stops all threads.
+    fn goes_on(&self, hook: &dyn Fn() -> bool) -> bool {
+        if !hook() {
+            self.stopped.store(true, Relaxed);
+        }
+        !self.stopped.load(Relaxed)
+    }
 }
 
 impl<'a> Expander<'a> {
     pub(super) fn new(stepper: Stepper<'a>) -> Expander<'a> {
         Expander { stepper, recent: vec![Fingerprint::default(); RECENT], states: Vec::new() }
+    }
+
+    /// Judges and expands chunks, until none is left, the search stops, or a state is rejected.
+    fn drain(
+        &mut self,
+        queue: &ChunkQueue<'_>,
+        task: Task<'_>,
+        hook: &dyn Fn() -> bool,
+    ) -> Vec<Expanded> {
+        self.stepper.parts.catch_up();
+
+        let mut done = Vec::new();
+        'ranges: while let Some(range) = queue.take_range() {
+            // Judging and stepping use other code and other tables, so each takes the whole range in turn.
+            let judged: Vec<_> = range
+                .take_while(|_| queue.goes_on(hook))
+                .map(|at| (at, self.judge(&queue.chunks[at], task)))
+                .collect();
+
+            for (at, verdicts) in judged {
+                let expanded =
+                    self.expand(&queue.chunks[at], verdicts, queue.first_state_of(at), task);
+                let is_rejected = expanded.rejected.is_some();
+                done.push(expanded);
+                if !queue.goes_on(hook) || is_rejected {
+                    break 'ranges;
+                }
+            }
+        }
+
+        // After a rejected state, other threads have taken all earlier chunks, and finish them.
+        queue.close();
+        // So the hook runs even if this thread got no chunk.
+        queue.goes_on(hook);
+        done
     }
 
     /// Unpacks the chunk into `states`, and returns the number of its states.
@@ -131,24 +199,32 @@ impl<'a> Expander<'a> {
     /// The false claims of each state.
     fn judge(&mut self, chunk: &[u8], task: Task<'_>) -> Vec<ClaimSet> {
         let count = self.unpack(chunk);
-        match task.open.is_empty() {
-            true => vec![ClaimSet::NONE; count],
-            false => self.stepper.parts.false_claims(&self.states[..count]),
+        if task.open.is_empty() {
+            return vec![ClaimSet::NONE; count];
         }
+        self.stepper.parts.false_claims(&self.states[..count])
     }
 
+    /// Collects the violations and successors of a chunk. `verdicts` has the false claims of each state.
     fn expand(
         &mut self,
-        (chunk, verdicts): (&[u8], Vec<ClaimSet>),
+        chunk: &[u8],
+        verdicts: Vec<ClaimSet>,
         first: u64,
         task: Task<'_>,
     ) -> Expanded {
-        let (worker, workers) = task.position;
-        let batches = (0..workers).map(|_| Batch(Vec::with_capacity(8 * chunk.len() / workers)));
-        let (successors, violations) = (Vec::with_capacity(CHUNK), Vec::new());
-        let mut found =
-            Expanded { first, batches: batches.collect(), successors, violations, rejected: None };
-        let (count, states) = (self.unpack(chunk), std::mem::take(&mut self.states));
+        let Task { worker, workers, .. } = task;
+        let batch_bytes = RESERVED_SUCCESSORS * chunk.len() / workers;
+        let mut found = Expanded {
+            first,
+            batches: (0..workers).map(|_| Batch(Vec::with_capacity(batch_bytes))).collect(),
+            successors: Vec::with_capacity(CHUNK),
+            violations: Vec::new(),
+            rejected: None,
+        };
+
+        let count = self.unpack(chunk);
+        let states = std::mem::take(&mut self.states);
         let mut upcoming = &states[..count];
         for (state, failing) in states.iter().zip(verdicts) {
             upcoming = &upcoming[1..];
@@ -158,40 +234,54 @@ impl<'a> Expander<'a> {
                 found.rejected = Some(id);
                 break;
             }
+
             let broken = failing.intersection(task.open);
             if !broken.is_empty() {
                 found.violations.extend(broken.iter().map(|claim| (claim, id)));
             }
-            let goes_on = task.goes_on && failing.intersection(task.fatal).is_empty();
-            let batches = (&mut found.batches[..], task.division);
-            let count = if goes_on { self.step((state, upcoming), id, batches) } else { 0 };
-            found.successors.push(count as u32);
+
+            let goes_on = task.needs_successors && failing.intersection(task.fatal).is_empty();
+            let successors = if goes_on {
+                self.add_successors(state, id, upcoming, &mut found.batches, task.division)
+            } else {
+                0
+            };
+            found.successors.push(successors as u32);
         }
+
         self.states = states;
         found
     }
 
-    /// Adds the state's successors to their workers' batches, and returns their number. A thread takes
-    /// chunks in order, so a successor that it leaves out has an earlier way.
-    fn step(
+    /// Adds the state's successors to their workers' batches, and returns their number.
+    ///
+    /// A successor in `recent` is left out. That loses no state, because this thread has already put
+    /// the successor into a batch. A thread takes chunks in order, so that copy would win anyway.
+    /// `stateright_and_our_search_count_the_same_states` (`model/tests/reductions.rs`) guards this.
+    fn add_successors(
         &mut self,
-        (state, upcoming): (&NumberedState, &[NumberedState]),
+        state: &NumberedState,
         id: StateId,
-        (batches, division): (&mut [Batch], &Division),
+        upcoming: &[NumberedState],
+        batches: &mut [Batch],
+        division: &Division,
     ) -> usize {
         self.stepper.step_from(state);
+
         for (fingerprint, _) in &self.stepper.found {
-            prefetch_index(&self.recent, fingerprint.place(0, RECENT));
+            prefetch_index(&self.recent, fingerprint.place(Fingerprint::SLOT_WORD, RECENT));
         }
         // This hides the wait for `recent`.
         self.stepper.look_ahead(upcoming.get(1..).unwrap_or_default());
+
         let Stepper { parts, found, .. } = &mut self.stepper;
         for (at, (fingerprint, next)) in found.iter_mut().enumerate() {
-            let recent = &mut self.recent[fingerprint.place(0, RECENT)];
-            if std::mem::replace(recent, *fingerprint) != *fingerprint {
+            let recent = &mut self.recent[fingerprint.place(Fingerprint::SLOT_WORD, RECENT)];
+            let is_duplicate = std::mem::replace(recent, *fingerprint) == *fingerprint;
+            if !is_duplicate {
                 parts.sort_net(next);
                 let batch = &mut batches[division.worker(parts, next)];
-                batch.push(parts, (*fingerprint, Way::new(Some(id), at)), next);
+                batch.push(parts, *fingerprint, BackPointer::new(Some(id), at), next);
             }
         }
         found.len()

@@ -31,16 +31,18 @@ pub(super) struct Identity {
 /// If the program's file cannot be read.
 pub fn build_hash() -> Result<String, SearchError> {
     static HASH: OnceLock<Result<String, SearchError>> = OnceLock::new();
-    let compute = || {
-        let (mut hash, mut buffer) = (Xxh3::new(), vec![0; 1 << 16]);
-        let mut file = std::fs::File::open(std::env::current_exe()?)?;
-        while let read @ 1.. = file.read(&mut buffer)? {
-            hash.update(&buffer[..read]);
-        }
-        Ok(format!("{:016x}", hash.digest()))
-    };
-    HASH.get_or_init(|| compute().map_err(|error| disk_error("this program".as_ref(), &error)))
+    HASH.get_or_init(|| hash_program().map_err(|error| disk_error("this program".as_ref(), &error)))
         .clone()
+}
+
+fn hash_program() -> std::io::Result<String> {
+    let mut hash = Xxh3::new();
+    let mut buffer = vec![0; 1 << 16];
+    let mut file = std::fs::File::open(std::env::current_exe()?)?;
+    while let read @ 1.. = file.read(&mut buffer)? {
+        hash.update(&buffer[..read]);
+    }
+    Ok(format!("{:016x}", hash.digest()))
 }
 
 impl Identity {
@@ -51,9 +53,11 @@ impl Identity {
     ) -> Result<Identity, SearchError> {
         let slice = Slice { name: "", about: "", pinned: None, deep: false, ..model.slice };
         let mutation = model.machine.protocol.rules.mutation();
+
         // A search that rejects states checks every claim of its slice.
-        let claims =
-            (if search.rejects.is_some() { slice.claims } else { search.wanted }, search.fatal);
+        let checked = if search.rejects.is_some() { slice.claims } else { search.wanted };
+        let claims = (checked, search.fatal);
+
         let nameless = Slice { claims: ClaimSet::NONE, declared: Declared::Exhausted, ..slice };
         Ok(Identity {
             build: build_hash()?,

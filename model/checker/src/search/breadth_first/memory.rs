@@ -41,8 +41,8 @@ impl MemoryPlan {
 
     /// How many of the wanted threads the limit affords.
     pub(super) fn threads(&self, wanted: usize) -> usize {
-        self.limit
-            .map_or(wanted, |limit| (wanted as u64).min(limit / BYTES_A_THREAD).max(1) as usize)
+        let Some(limit) = self.limit else { return wanted };
+        (wanted as u64).min(limit / BYTES_A_THREAD).max(1) as usize
     }
 
     /// How many chunks a round has for each thread.
@@ -61,21 +61,27 @@ impl MemoryPlan {
             caches.set_limit(bytes);
             return seen.set_limit(bytes);
         }
+
         if let Some((limit, resident)) = self.limit.zip(resident_memory()) {
             if resident > limit {
                 return Err(SearchError::Memory(limit));
             }
-            self.follow(resident, limit / 5 * 4, (seen.bytes() + caches.used()) as u64);
+            let target = limit / 5 * 4;
+            let tables = (seen.bytes() + caches.used()) as u64;
+            self.adjust_share(resident, target, tables);
         }
+
         let for_caches = (CACHE_BYTES + CACHE_BYTES_A_STATE * states).min(self.share / 2);
         let bytes = |bytes: u64| usize::try_from(bytes).unwrap_or(usize::MAX);
         caches.set_limit(bytes(for_caches));
         seen.set_limit(bytes(self.share - for_caches))
     }
 
-    fn follow(&mut self, resident: u64, target: u64, tables: u64) {
+    /// Below `target`, the tables may grow by what is left. Above it, they shrink as the process grows.
+    fn adjust_share(&mut self, resident: u64, target: u64, tables: u64) {
         if resident < target {
-            (self.share, self.highest) = (tables + (target - resident), target);
+            self.share = tables + (target - resident);
+            self.highest = target;
         } else if resident > self.highest {
             let growth = resident - self.highest.max(target);
             self.share = self.share.min(tables).saturating_sub(GIVEN_UP * growth);

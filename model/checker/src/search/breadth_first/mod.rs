@@ -9,6 +9,8 @@
 //!            and step               workers    fingerprints are not `seen`
 //! ```
 //!
+//! Begin to read at `Run::search_from` in `run`. A thread takes the states of a round in *chunks*. A
+//! *candidate* is a successor that may be new, and a *batch* has the candidates of one chunk for one worker.
 //! `division` chooses the worker of a state. That worker asks the *owner* of the state's fingerprint whether it is new.
 //!
 //! Candidates keep the order of their predecessors, and the first of equal ones wins. So one process
@@ -102,7 +104,7 @@ impl SearchResult {
     #[must_use]
     pub fn growth(&self) -> Option<f64> {
         let (before, last) = self.widths;
-        (before > 0).then(|| last as f64 / before as f64)
+        if before > 0 { Some(last as f64 / before as f64) } else { None }
     }
 }
 
@@ -134,7 +136,8 @@ impl Search<'_> {
         let mut run = Run::new(self, model, resources);
         if let Err(error) = run.start(resources).and_then(|position| run.search_from(position)) {
             run.team.abandon(&error);
-            (run.found.stopped, run.found.error) = (true, Some(error));
+            run.found.stopped = true;
+            run.found.error = Some(error);
         }
         run.found
     }

@@ -14,9 +14,6 @@ use crate::server::fingerprint::Fingerprint;
 
 const SHARDS: usize = 64;
 
-/// The word of a fingerprint that chooses its shard. Word 0 chooses the slot, and word 1 the owner.
-const SHARD_WORD: usize = 2;
-
 /// Each inserting thread reads all fingerprints of a round, so more threads would gain nothing.
 const MOST_THREADS: usize = 16;
 
@@ -26,7 +23,17 @@ const FOR_A_THREAD: usize = 2048;
 /// So many slots are loaded at the same time.
 const AHEAD: usize = 16;
 
+/// A lower limit does not spill a shard of at most this many bytes.
+const SMALL_SHARD: usize = 1 << 16;
+
+/// So many whole slots fit into a cache line of 64 bytes.
+const SLOTS_PER_LINE: usize = 64 / Fingerprint::BYTES;
+
+/// Marks a free slot.
 const FREE: Fingerprint = Fingerprint([0; 3]);
+
+/// Stands for a real fingerprint that equals [`FREE`].
+const FREE_SUBSTITUTE: Fingerprint = Fingerprint([1, 0, 0]);
 
 pub(super) struct Seen {
     shards: Vec<Shard>,
@@ -67,9 +74,12 @@ impl Seen {
     /// Limits the memory, and spills the shards that have more.
     pub(super) fn set_limit(&mut self, bytes: usize) -> Result<(), SearchError> {
         self.most = bytes / SHARDS;
-        let mut large =
-            self.shards.iter_mut().filter(|shard| shard.bytes() > self.most.max(1 << 16));
-        large.try_for_each(|shard| shard.spill(self.most, &self.directory))
+        for shard in &mut self.shards {
+            if shard.bytes() > self.most.max(SMALL_SHARD) {
+                shard.spill(self.most, &self.directory)?;
+            }
+        }
+        Ok(())
     }
 
     /// Inserts the fingerprints in their order. Returns for each one whether it was new.
@@ -79,35 +89,55 @@ impl Seen {
         threads: usize,
     ) -> Result<Vec<bool>, SearchError> {
         let threads = threads.min(MOST_THREADS).min(fingerprints.len() / FOR_A_THREAD).max(1);
-        let each = SHARDS.div_ceil(threads);
-        let (most, directory) = (self.most, self.directory.as_path());
-        let insert = |(nth, shards): (usize, &mut [Shard])| {
-            let shard_of =
-                |at: usize| fingerprints[at].place(SHARD_WORD, SHARDS).wrapping_sub(nth * each);
-            let (mut mine, mut count) = (vec![0; fingerprints.len() + 1], 0);
-            for at in 0..fingerprints.len() {
-                mine[count] = at as u32;
-                count += usize::from(shard_of(at) < shards.len());
-            }
-            let mut new = Vec::new();
-            let mine = mine[..count].iter().map(|at| *at as usize);
-            let mut later = mine.clone().skip(AHEAD);
-            for at in mine {
-                if let Some(later) = later.next() {
-                    shards[shard_of(later)].prefetch(fingerprints[later]);
-                }
-                if shards[shard_of(at)].insert(fingerprints[at], most, directory)? {
-                    new.push(at as u32);
-                }
-            }
-            Ok(new)
+        let per_thread = SHARDS.div_ceil(threads);
+        let insert = |(thread, shards): (usize, &mut [Shard])| {
+            insert_into(shards, thread * per_thread, fingerprints, self.most, &self.directory)
         };
+
         let mut is_new = vec![false; fingerprints.len()];
-        for new in on_each(self.shards.chunks_mut(each).enumerate(), insert, insert) {
-            new?.into_iter().for_each(|at| is_new[at as usize] = true);
+        for new in on_each(self.shards.chunks_mut(per_thread).enumerate(), insert, insert) {
+            for at in new? {
+                is_new[at as usize] = true;
+            }
         }
         Ok(is_new)
     }
+}
+
+/// Inserts the fingerprints that belong to these shards, which begin at `first_shard`. Returns the
+/// positions of the new ones.
+fn insert_into(
+    shards: &mut [Shard],
+    first_shard: usize,
+    fingerprints: &[Fingerprint],
+    most: usize,
+    directory: &Path,
+) -> Result<Vec<u32>, SearchError> {
+    // An earlier shard wraps around, so it is out of range like a later one.
+    let shard_of = |at: usize| {
+        fingerprints[at].place(Fingerprint::SHARD_WORD, SHARDS).wrapping_sub(first_shard)
+    };
+
+    // A filter without a branch: the next position overwrites one that belongs to another thread.
+    let mut mine = vec![0; fingerprints.len() + 1];
+    let mut count = 0;
+    for at in 0..fingerprints.len() {
+        mine[count] = at as u32;
+        count += usize::from(shard_of(at) < shards.len());
+    }
+    let mine = mine[..count].iter().map(|at| *at as usize);
+
+    let mut new = Vec::new();
+    let mut later = mine.clone().skip(AHEAD);
+    for at in mine {
+        if let Some(later) = later.next() {
+            shards[shard_of(later)].prefetch(fingerprints[later]);
+        }
+        if shards[shard_of(at)].insert(fingerprints[at], most, directory)? {
+            new.push(at as u32);
+        }
+    }
+    Ok(new)
 }
 
 impl Shard {
@@ -117,21 +147,23 @@ impl Shard {
 
     #[inline]
     fn prefetch(&self, fingerprint: Fingerprint) {
-        let home = fingerprint.place(0, self.slots.len());
+        let home = fingerprint.place(Fingerprint::SLOT_WORD, self.slots.len());
+        prefetch_index(&self.slots, home);
         // A probe often reaches the next cache line.
-        [home, home + 5].into_iter().for_each(|at| prefetch_index(&self.slots, at));
+        prefetch_index(&self.slots, home + SLOTS_PER_LINE);
     }
 
     /// The slot that holds the fingerprint, or the free slot in which it belongs.
     #[inline]
     fn slot(&mut self, fingerprint: Fingerprint) -> &mut Fingerprint {
-        let mut at = fingerprint.place(0, self.slots.len());
+        let mut at = fingerprint.place(Fingerprint::SLOT_WORD, self.slots.len());
         while self.slots[at] != FREE && self.slots[at] != fingerprint {
             at = if at + 1 == self.slots.len() { 0 } else { at + 1 };
         }
         &mut self.slots[at]
     }
 
+    /// Returns whether the fingerprint was new. The shard may have `most` bytes in memory.
     #[inline]
     fn insert(
         &mut self,
@@ -139,16 +171,22 @@ impl Shard {
         most: usize,
         directory: &Path,
     ) -> Result<bool, SearchError> {
-        if 5 * self.len >= 4 * self.slots.len() {
+        let is_full = 5 * self.len >= 4 * self.slots.len();
+        if is_full {
             self.make_room(most, directory)?;
         }
-        let new = if new == FREE { Fingerprint([1, 0, 0]) } else { new };
+
+        let new = if new == FREE { FREE_SUBSTITUTE } else { new };
         if std::mem::replace(self.slot(new), new) == new {
             return Ok(false);
         }
+
         // A fingerprint from the disk also stays in memory, because it is likely to come again.
         self.len += 1;
-        self.spilled.as_mut().map_or(Ok(true), |spilled| Ok(!spilled.contains(new)?))
+        match &mut self.spilled {
+            Some(spilled) => Ok(!spilled.contains(new)?),
+            None => Ok(true),
+        }
     }
 
     #[cold]
@@ -157,6 +195,7 @@ impl Shard {
         if self.bytes() + more * Fingerprint::BYTES > most {
             return self.spill(most, directory);
         }
+
         let slots = vec![FREE; self.slots.len() + more];
         for old in std::mem::replace(&mut self.slots, slots).into_iter().filter(|it| *it != FREE) {
             *self.slot(old) = old;
@@ -171,7 +210,9 @@ impl Shard {
         sorted.retain(|it| *it != FREE);
         sorted.sort_unstable();
         self.spilled = Some(Spilled::merged(self.spilled.take(), sorted, most / 2, directory)?);
-        (self.slots, self.len) = (vec![FREE; (most / 4 / Fingerprint::BYTES).max(64)], 0);
+
+        self.slots = vec![FREE; (most / 4 / Fingerprint::BYTES).max(64)];
+        self.len = 0;
         Ok(())
     }
 }

@@ -1,6 +1,7 @@
 //! Sorted fingerprints in a temporary file.
 //!
 //! A Bloom filter in memory recognises most new fingerprints. Each other one costs one read.
+//! `tiny_tables_and_fingerprints_on_disk_change_no_result` (`model/tests/large/memory.rs`) guards this file.
 
 use std::path::Path;
 
@@ -31,21 +32,26 @@ impl Spilled {
     ) -> Result<Spilled, SearchError> {
         let count = old.as_ref().map_or(0, Spilled::len) + new.len() as u64;
         let mut old = old.map_or_else(|| Spool::temporary(directory), |old| old.file);
-        let words = (count * FILTER_BITS / 8).min(filter_bytes as u64) as usize / 8 + 1;
+        let filter_bytes = (count * FILTER_BITS / 8).min(filter_bytes as u64) as usize;
+        let words = filter_bytes / size_of::<u64>() + 1;
         let file = Spool::temporary(directory);
         let mut all = Spilled { file, index: Vec::new(), filter: vec![0; words] };
-        let (mut old, mut new) = (old.reader(), new.into_iter().peekable());
+
+        let mut old = old.reader();
+        let mut new = new.into_iter().peekable();
         while !old.is_at_end() {
             let block = old.bytes(BLOCK * Fingerprint::BYTES)?;
             for next in block.chunks(Fingerprint::BYTES).map(Fingerprint::from_bytes) {
                 while let Some(before) = new.next_if(|it| *it < next) {
                     all.push(before)?;
                 }
+                // A fingerprint may be both in memory and in the old file.
                 new.next_if_eq(&next);
                 all.push(next)?;
             }
         }
         new.try_for_each(|next| all.push(next))?;
+
         all.file.flush()?;
         Ok(all)
     }
@@ -54,7 +60,7 @@ impl Spilled {
         if self.len().is_multiple_of(BLOCK as u64) {
             self.index.push(fingerprint);
         }
-        let word = fingerprint.place(0, self.filter.len());
+        let word = fingerprint.place(Fingerprint::SLOT_WORD, self.filter.len());
         self.filter[word] |= filter_bits(fingerprint);
         self.file.append(&fingerprint.to_bytes())
     }
@@ -70,13 +76,16 @@ impl Spilled {
 
     pub(super) fn contains(&mut self, fingerprint: Fingerprint) -> Result<bool, SearchError> {
         let bits = filter_bits(fingerprint);
-        if self.filter[fingerprint.place(0, self.filter.len())] & bits != bits {
+        let word = fingerprint.place(Fingerprint::SLOT_WORD, self.filter.len());
+        if self.filter[word] & bits != bits {
             return Ok(false);
         }
+
         let Some(block) = self.index.partition_point(|first| *first <= fingerprint).checked_sub(1)
         else {
             return Ok(false);
         };
+
         let mut buffer = [0; BLOCK * Fingerprint::BYTES];
         let start = block as u64 * buffer.len() as u64;
         let length = (self.file.len() - start).min(buffer.len() as u64) as usize;
@@ -86,7 +95,7 @@ impl Spilled {
     }
 }
 
-/// Four bits of one word of the filter.
+/// Four bits of one word of the filter. Six bits of the fingerprint choose each of them.
 fn filter_bits(fingerprint: Fingerprint) -> u64 {
     (0..4).fold(0, |bits, nth| bits | 1 << (fingerprint.0[1] >> (6 * nth) & 63))
 }

@@ -58,7 +58,9 @@ impl Spool {
             io::ErrorKind::NotFound => damaged(path),
             _ => failed(error),
         })?;
-        let (mut found, mut buffer) = (Extent::default(), vec![0; READ_BUFFER]);
+
+        let mut found = Extent::default();
+        let mut buffer = vec![0; READ_BUFFER];
         let mut saved = (&mut file).take(extent.bytes);
         while let read @ 1.. = saved.read(&mut buffer).map_err(failed)? {
             found.add(&buffer[..read]);
@@ -66,6 +68,7 @@ impl Spool {
         if found != extent {
             return Err(damaged(path));
         }
+
         file.set_len(extent.bytes).map_err(failed)?;
         Ok(Spool { place: path.into(), file: Some(file), written: extent, tail: Vec::new() })
     }
@@ -96,6 +99,7 @@ impl Spool {
             Some(file) => file,
             none => none.insert(tempfile::tempfile_in(&self.place).map_err(failed)?),
         };
+
         file.seek(SeekFrom::Start(self.written.bytes)).map_err(failed)?;
         file.write_all(&self.tail).map_err(failed)?;
         self.written.add(&self.tail);
@@ -113,8 +117,10 @@ impl Spool {
     /// Makes all bytes durable.
     pub(super) fn sync(&mut self) -> Result<Extent, SearchError> {
         self.write()?;
-        let synced = self.file.as_ref().map_or(Ok(()), File::sync_data);
-        synced.map(|()| self.written).map_err(|error| disk_error(&self.place, &error))
+        if let Some(file) = &self.file {
+            file.sync_data().map_err(|error| disk_error(&self.place, &error))?;
+        }
+        Ok(self.written)
     }
 
     pub(super) fn read_at(&mut self, at: u64, buffer: &mut [u8]) -> Result<(), SearchError> {
@@ -124,7 +130,8 @@ impl Spool {
 
     /// Reads from the start.
     pub(super) fn reader(&mut self) -> SpoolReader<'_> {
-        let (left, cursor) = (self.len(), Cursor { spool: self, at: 0 });
+        let left = self.len();
+        let cursor = Cursor { spool: self, at: 0 };
         let capacity = left.min(READ_BUFFER as u64) as usize;
         SpoolReader { left, bytes: BufReader::with_capacity(capacity, cursor) }
     }
@@ -180,5 +187,10 @@ impl SpoolReader<'_> {
     pub(super) fn block(&mut self) -> Result<Option<Vec<u8>>, SearchError> {
         let Ok(length) = self.bytes(size_of::<u32>())?.try_into() else { return Ok(None) };
         self.bytes(u32::from_le_bytes(length) as usize).map(Some)
+    }
+
+    /// The next `count` blocks, or fewer at the end.
+    pub(super) fn blocks(&mut self, count: usize) -> Result<Vec<Vec<u8>>, SearchError> {
+        std::iter::from_fn(|| self.block().transpose()).take(count).collect()
     }
 }

@@ -4,7 +4,8 @@ use std::hash::{BuildHasher, RandomState};
 
 use stateright::Model;
 
-use super::batch::{Batch, Way};
+use super::Search;
+use super::batch::{BackPointer, Batch};
 use super::checkpoint::CheckpointDirectory;
 use super::identity::Identity;
 use super::run::{Position, Run};
@@ -18,23 +19,29 @@ const RESTORED: usize = 1 << 17;
 impl Run<'_> {
     /// Fills the store with the first level to check.
     pub(super) fn start(&mut self, resources: &Resources) -> Result<Position, SearchError> {
-        let (me, workers) = self.team.position;
+        let me = self.team.worker;
+        let workers = self.team.workers;
         if workers == 1 && resources.checkpoint.is_none() {
             return self.admit_initial_states();
         }
+
         let identity = Identity::of(self.search, self.model, workers)?;
-        self.meet(&identity, resources.checkpoint.is_some())?;
+        self.require_same_check(&identity, resources.checkpoint.is_some())?;
         let Some(root) = &resources.checkpoint else { return self.admit_initial_states() };
+
         let directory = CheckpointDirectory::lock(root, me, identity)?;
         let saved = self.agreed_position(&directory)?;
+        // All workers take the first one's random number.
         let run = self.team.gather(RandomState::new().hash_one(me))?[0];
+
         self.store = Store::temporary(&directory.path);
-        let (depth, parts) =
-            (saved.as_ref().map(|it| it.depth), &mut self.expanders[0].stepper.parts);
+        let depth = saved.as_ref().map(|it| it.depth);
+        let parts = &mut self.expanders[0].stepper.parts;
         self.checkpoint = Some(directory.open(depth, &mut self.store, parts)?);
         let Some(position) = saved else {
             return Ok(Position { run, ..self.admit_initial_states()? });
         };
+
         self.found.continued = Some((position.depth, position.seconds));
         self.restore_fingerprints()?;
         self.model.coverage().absorb_saved(position.coverage.clone());
@@ -49,12 +56,10 @@ impl Run<'_> {
         let refuse = |why: &str| {
             Err(SearchError::Refused(format!("{why}, or remove the checkpoint to start again")))
         };
-        let (latest, others): (Vec<_>, Vec<_>) = self
-            .team
-            .gather((directory.latest()?, directory.has_other_workers()))?
-            .into_iter()
-            .unzip();
+        let own = (directory.latest()?, directory.has_other_workers());
+        let (latest, others): (Vec<_>, Vec<_>) = self.team.gather(own)?.into_iter().unzip();
         let depth = latest.iter().copied().min().flatten();
+
         // A worker is at most one level ahead. Otherwise, another one has lost its files.
         let next = depth.map_or(0, |depth| depth + 1);
         if latest.iter().any(|it| *it > Some(next)) {
@@ -68,12 +73,13 @@ impl Run<'_> {
                 "the checkpoint has only the shares of other workers: use the earlier --index",
             );
         }
-        let Some(position) = depth.map(|depth| directory.position(depth)).transpose()? else {
-            return Ok(None);
-        };
+
+        let Some(depth) = depth else { return Ok(None) };
+        let position = directory.position(depth)?;
         if self.team.gather(position.run)?.iter().any(|run| *run != position.run) {
             return refuse("the workers' shares are of different runs: restore one run's files");
         }
+
         if position.depth > self.search.depth {
             return refuse(&format!(
                 "the checkpoint is at depth {}: allow so many steps",
@@ -87,36 +93,35 @@ impl Run<'_> {
     }
 
     /// Refuses workers that would search something else.
-    fn meet(&mut self, identity: &Identity, saves: bool) -> Result<(), SearchError> {
-        let own = (
-            identity.clone(),
-            (
-                self.search.limit,
-                self.search.depth,
-                self.search.declared.iter().count(),
-                self.search.rejects.is_some(),
-                saves,
-            ),
-        );
-        for (worker, (theirs, options)) in self.team.gather(own.clone())?.iter().enumerate() {
-            let options = || (*options != own.1).then(|| "other limits or --checkpoint".to_owned());
-            if let Some(other) = identity.difference(theirs).or_else(options) {
-                let advice = "give every worker the same program and arguments";
-                return Err(SearchError::Refused(format!("worker {worker} has {other}: {advice}")));
-            }
+    fn require_same_check(&mut self, identity: &Identity, saves: bool) -> Result<(), SearchError> {
+        let Search { limit, depth, declared, rejects, .. } = *self.search;
+        let options = (limit, depth, declared.iter().count(), rejects.is_some(), saves);
+        let all = self.team.gather((identity.clone(), options))?;
+
+        for (worker, (their_identity, their_options)) in all.iter().enumerate() {
+            let other = match identity.difference(their_identity) {
+                Some(difference) => difference,
+                None if *their_options != options => "other limits or --checkpoint".to_owned(),
+                None => continue,
+            };
+            let advice = "give every worker the same program and arguments";
+            return Err(SearchError::Refused(format!("worker {worker} has {other}: {advice}")));
         }
         Ok(())
     }
 
+    /// Gives all initial states to the first worker.
     fn admit_initial_states(&mut self) -> Result<Position, SearchError> {
-        let (parts, mut mine) = (&mut self.expanders[0].stepper.parts, Batch::default());
+        let parts = &mut self.expanders[0].stepper.parts;
+        let mut mine = Batch::default();
         let initial = self.model.init_states();
-        if self.team.position.0 == 0 {
+        if self.team.worker == 0 {
             for (at, state) in initial.iter().enumerate() {
                 let state = parts.numbers(state);
-                mine.push(parts, (parts.fingerprint(&state), Way::new(None, at)), &state);
+                mine.push(parts, parts.fingerprint(&state), BackPointer::new(None, at), &state);
             }
         }
+
         self.store.admit(&[mine], &mut self.team, 1)?;
         let shares = self.team.gather(self.store.len())?;
         let count = initial.len();
@@ -126,6 +131,7 @@ impl Run<'_> {
     fn restore_fingerprints(&mut self) -> Result<(), SearchError> {
         let states = self.store.len();
         let Store { seen, journal: Some(journal), .. } = &mut self.store else { return Ok(()) };
+
         let mut journal = journal.reader();
         while !journal.is_at_end() {
             self.memory.apply(states, seen, &self.model.cache_memory)?;

@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use super::batch::{Batch, Way};
+use super::batch::{BackPointer, Batch};
 use super::division::Sample;
 use super::seen::Seen;
 use super::spool::Spool;
@@ -16,32 +16,44 @@ pub(super) const CHUNK: usize = 256;
 /// What a worker knows about its states.
 pub(super) struct Store {
     pub(super) seen: Seen,
-    /// The first way to each state.
-    pub(super) ways: Spool,
+    /// How each state was first found.
+    pub(super) back_pointers: Spool,
     /// The fingerprints in `seen`, if there is a checkpoint.
     pub(super) journal: Option<Spool>,
     /// The packed states of the next level.
     pub(super) next: Spool,
     pub(super) sample: Sample,
-    /// The next level's last block, and the number of states in it.
-    open: (Vec<u8>, usize),
+    /// The next level's last block, which is not in `next` yet.
+    open_block: Vec<u8>,
+    states_in_block: usize,
 }
 
 impl Store {
     /// An empty store with temporary files in this directory.
     pub(super) fn temporary(directory: &Path) -> Store {
-        let (ways, next) = (Spool::temporary(directory), Spool::temporary(directory));
-        let (sample, open) = Default::default();
-        Store { seen: Seen::new(directory), ways, journal: None, next, sample, open }
+        Store {
+            seen: Seen::new(directory),
+            back_pointers: Spool::temporary(directory),
+            journal: None,
+            next: Spool::temporary(directory),
+            sample: Sample::default(),
+            open_block: Vec::new(),
+            states_in_block: 0,
+        }
     }
 
     /// The number of states.
     pub(super) fn len(&self) -> u64 {
-        self.ways.len() / Way::BYTES as u64
+        self.back_pointers.len() / BackPointer::BYTES as u64
     }
 
     /// Adds the new states to the next level. Of equal candidates, the first one wins. All workers
     /// call this together.
+    ///
+    /// States with the same fingerprint count as one, so a collision would lose a state and could hide
+    /// a violation. `SliceResult::collision_estimate` says how unlikely that is.
+    /// `no_two_states_of_the_small_slices_have_the_same_hash` (`model/tests/reductions.rs`) compares
+    /// this search with one that keeps whole states.
     pub(super) fn admit(
         &mut self,
         batches: &[Batch],
@@ -52,12 +64,13 @@ impl Store {
         let mut fingerprints = Vec::new();
         candidates().for_each(|it| fingerprints.push(it.fingerprint));
         let is_new = team.ask_owners(&fingerprints, |owned| self.insert(owned, threads))?;
+
         for (state, _) in candidates().zip(is_new).filter(|(_, is_new)| *is_new) {
             self.sample.offer(self.len(), state.packed);
-            self.ways.append(&state.way.0.to_le_bytes())?;
-            self.open.0.extend_from_slice(state.packed);
-            self.open.1 += 1;
-            if self.open.1 == CHUNK {
+            self.back_pointers.append(&state.back_pointer.0.to_le_bytes())?;
+            self.open_block.extend_from_slice(state.packed);
+            self.states_in_block += 1;
+            if self.states_in_block == CHUNK {
                 self.close_block()?;
             }
         }
@@ -76,16 +89,17 @@ impl Store {
 
     /// Ends the next level's last block.
     pub(super) fn close_block(&mut self) -> Result<(), SearchError> {
-        if std::mem::take(&mut self.open.1) > 0 {
-            self.next.append_block(&self.open.0)?;
-            self.open.0.clear();
+        if self.states_in_block > 0 {
+            self.states_in_block = 0;
+            self.next.append_block(&self.open_block)?;
+            self.open_block.clear();
         }
         Ok(())
     }
 
-    pub(super) fn way(&mut self, number: u64) -> Result<Way, SearchError> {
-        let mut bytes = [0; Way::BYTES];
-        self.ways.read_at(number * Way::BYTES as u64, &mut bytes)?;
-        Ok(Way(u64::from_le_bytes(bytes)))
+    pub(super) fn back_pointer(&mut self, number: u64) -> Result<BackPointer, SearchError> {
+        let mut bytes = [0; BackPointer::BYTES];
+        self.back_pointers.read_at(number * BackPointer::BYTES as u64, &mut bytes)?;
+        Ok(BackPointer(u64::from_le_bytes(bytes)))
     }
 }

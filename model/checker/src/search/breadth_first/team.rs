@@ -17,13 +17,40 @@ use crate::state_space::stepper::{NumberedState, Parts};
 pub(super) struct Team {
     /// `None` for a single process, and after a failure that every worker knows of.
     exchange: Option<Arc<dyn Exchange>>,
-    /// This worker, and the number of all workers.
-    pub(super) position: (usize, usize),
-    links: Vec<(PartWriter, PartReader)>,
+    /// The index of this worker.
+    pub(super) worker: usize,
+    /// The number of all workers.
+    pub(super) workers: usize,
+    links: Vec<WorkerLink>,
+}
+
+/// Translates states to and from another worker, which gives other numbers to the same parts.
+#[derive(Default)]
+struct WorkerLink {
+    writer: PartWriter,
+    reader: PartReader,
 }
 
 fn encoded(value: &impl Serialize) -> Vec<u8> {
     postcard::to_allocvec(value).expect("every length is known")
+}
+
+/// The value at the start of a worker's message, and the bytes after it.
+fn decoded<T: DeserializeOwned>(
+    from: usize,
+    mut message: Vec<u8>,
+) -> Result<(T, Vec<u8>), SearchError> {
+    let (value, rest) = postcard::take_from_bytes(&message).map_err(|_| garbled(from))?;
+    let header = message.len() - rest.len();
+    message.drain(..header);
+
+    match value {
+        Ok(value) => Ok((value, message)),
+        Err(SearchError::Refused(why)) => {
+            Err(SearchError::Refused(format!("worker {from}: {why}")))
+        }
+        Err(error) => Err(SearchError::Worker(format!("worker {from}: {error}"))),
+    }
 }
 
 fn garbled(worker: usize) -> SearchError {
@@ -34,15 +61,16 @@ fn garbled(worker: usize) -> SearchError {
 
 impl Team {
     pub(super) fn new(exchange: Option<Arc<dyn Exchange>>) -> Team {
-        let position = exchange.as_ref().map_or((0, 1), |it| it.position());
-        Team { exchange, position, links: (0..position.1).map(|_| Default::default()).collect() }
+        let (worker, workers) = exchange.as_ref().map_or((0, 1), |it| it.position());
+        let links = (0..workers).map(|_| WorkerLink::default()).collect();
+        Team { exchange, worker, workers, links }
     }
 
     /// Tells the other workers why this one ends.
     pub(super) fn abandon(&mut self, error: &SearchError) {
         if let Some(exchange) = self.exchange.take() {
             // A worker that cannot be reached has its own error.
-            drop(exchange.swap(vec![encoded(&Err::<(), _>(error)); self.position.1]));
+            drop(exchange.swap(vec![encoded(&Err::<(), _>(error)); self.workers]));
         }
     }
 
@@ -62,22 +90,17 @@ impl Team {
         mut body: impl FnMut(usize, &mut Vec<u8>),
     ) -> Result<Vec<(T, Vec<u8>)>, SearchError> {
         let Some(exchange) = self.exchange.take() else { return Ok(vec![(own, Vec::new())]) };
-        let mut outgoing = vec![encoded(&Ok::<_, SearchError>(own)); self.position.1];
-        outgoing.iter_mut().enumerate().for_each(|(to, message)| body(to, message));
-        let read = |(from, mut message): (usize, Vec<u8>)| {
-            let (value, rest) = postcard::take_from_bytes(&message).map_err(|_| garbled(from))?;
-            let header = message.len() - rest.len();
-            message.drain(..header);
-            match value {
-                Ok(value) => Ok((value, message)),
-                Err(SearchError::Refused(why)) => {
-                    Err(SearchError::Refused(format!("worker {from}: {why}")))
-                }
-                Err(error) => Err(SearchError::Worker(format!("worker {from}: {error}"))),
-            }
-        };
+
+        let mut outgoing = vec![encoded(&Ok::<_, SearchError>(own)); self.workers];
+        for (to, message) in outgoing.iter_mut().enumerate() {
+            body(to, message);
+        }
+
         let incoming = exchange.swap(outgoing).map_err(SearchError::Worker)?;
-        let all = incoming.into_iter().enumerate().map(read).collect::<Result<_, _>>()?;
+        let all = incoming.into_iter().enumerate().map(|(from, message)| decoded(from, message));
+        let all = all.collect::<Result<_, _>>()?;
+
+        // After an error above, the exchange stays taken, so `abandon` sends nothing more.
         self.exchange = Some(exchange);
         Ok(all)
     }
@@ -89,20 +112,26 @@ impl Team {
         fingerprints: &[Fingerprint],
         insert: impl FnOnce(&[Fingerprint]) -> Result<Vec<bool>, SearchError>,
     ) -> Result<Vec<bool>, SearchError> {
-        let workers = self.position.1;
+        let workers = self.workers;
         if workers == 1 {
             return insert(fingerprints);
         }
-        let owner = |fingerprint: &Fingerprint| fingerprint.place(1, workers);
+
+        let owner = |fingerprint: &Fingerprint| fingerprint.place(Fingerprint::OWNER_WORD, workers);
         let mut questions = vec![Vec::new(); workers];
-        fingerprints.iter().for_each(|it| questions[owner(it)].extend(it.to_bytes()));
+        for fingerprint in fingerprints {
+            questions[owner(fingerprint)].extend(fingerprint.to_bytes());
+        }
         let asked = self.swap((), |to, message| message.extend_from_slice(&questions[to]))?;
+
         let owned = asked.iter().flat_map(|(_, bytes)| bytes.chunks_exact(Fingerprint::BYTES));
         let mut is_new = insert(&Vec::from_iter(owned.map(Fingerprint::from_bytes)))?.into_iter();
         let answers = self.swap((), |to, message| {
             let count = asked[to].1.len() / Fingerprint::BYTES;
             message.extend(is_new.by_ref().take(count).map(u8::from));
         })?;
+
+        // Each owner has answered in the order of the questions.
         let mut answers = Vec::from_iter(answers.into_iter().map(|(_, bytes)| bytes.into_iter()));
         let answer =
             |from: usize| answers[from].next().map(|it| it == 1).ok_or_else(|| garbled(from));
@@ -116,29 +145,33 @@ impl Team {
         mut batches: Vec<Vec<Batch>>,
         parts: &mut Parts,
     ) -> Result<(Vec<T>, Vec<Batch>), SearchError> {
-        let (me, mut links) = (self.position.0, std::mem::take(&mut self.links));
+        let me = self.worker;
+        let mut links = std::mem::take(&mut self.links);
         let mut mine = std::mem::take(&mut batches[me]);
         let mut state = NumberedState::default();
         parts.catch_up();
+
+        // The parts go before the batches, because the receiver needs them to translate the states.
         let incoming = self.swap(own, |to, message| {
             let mut described = Vec::new();
             for mut candidate in batches[to].iter().flat_map(Batch::iter) {
                 parts.unpack(&mut candidate.packed, &mut state);
-                links[to].0.write_used(parts, &mut state, &mut described);
+                links[to].writer.write_used(parts, &mut state, &mut described);
             }
             message.extend((described.len() as u64).to_le_bytes());
             message.extend(described);
             batches[to].iter().for_each(|batch| message.extend_from_slice(&batch.0));
         })?;
+
         let mut values = Vec::new();
         for (from, (value, message)) in incoming.into_iter().enumerate() {
             values.push(value);
             if from != me {
-                mine.push(
-                    received(message, &mut links[from].1, parts).ok_or_else(|| garbled(from))?,
-                );
+                let batch = received(message, &mut links[from].reader, parts);
+                mine.push(batch.ok_or_else(|| garbled(from))?);
             }
         }
+
         self.links = links;
         Ok((values, mine))
     }
@@ -150,12 +183,13 @@ fn received(mut message: Vec<u8>, reader: &mut PartReader, parts: &mut Parts) ->
     let described = rest.get(..usize::try_from(u64::from_le_bytes(*length)).ok()?)?;
     reader.read(parts, described)?;
     message.drain(..length.len() + described.len());
-    let (mut ours, mut state) =
-        (Batch(Vec::with_capacity(message.len())), NumberedState::default());
+
+    let mut ours = Batch(Vec::with_capacity(message.len()));
+    let mut state = NumberedState::default();
     for mut candidate in Batch(message).iter() {
         parts.unpack(&mut candidate.packed, &mut state);
         reader.translate(parts, &mut state);
-        ours.push(parts, (candidate.fingerprint, candidate.way), &state);
+        ours.push(parts, candidate.fingerprint, candidate.back_pointer, &state);
     }
     Some(ours)
 }

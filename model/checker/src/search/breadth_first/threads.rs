@@ -10,7 +10,8 @@ pub(super) fn on_each<I: Send, T: Send>(
     first: impl FnOnce(I) -> T,
     others: impl Fn(I) -> T + Sync,
 ) -> Vec<T> {
-    let (mine, others) = (items.next(), &others);
+    let mine = items.next();
+    let others = &others;
     thread::scope(|scope| {
         let threads: Vec<_> = items.map(|item| scope.spawn(move || others(item))).collect();
         let mine = mine.map(first);
