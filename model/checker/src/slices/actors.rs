@@ -56,6 +56,7 @@ pub(super) fn slices() -> Vec<Slice> {
     let halve = Slice { servers: 2, changes: HALVE, ..shrink };
     // With check-quorum these slices would have several times as many states.
     let deep = Slice { deep: true, election: Protections::PRE_VOTE, ..shrink };
+
     vec![
         shrink,
         Slice { name: "actors-check-quorum", about: "another name of the slice actors", ..shrink },

@@ -14,6 +14,7 @@ pub(super) fn slices(catalogue: &[Slice]) -> Vec<Slice> {
         let slice = catalogue.iter().find(|slice| slice.name == name);
         Slice { deep: true, ..*slice.expect("the slice exists") }
     };
+
     vec![
         Slice {
             name: "deep-election",

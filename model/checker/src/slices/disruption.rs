@@ -17,6 +17,7 @@ pub(super) fn slices() -> Vec<Slice> {
         ..BASE
     };
     let cut_off: Cuts = &[(0, 2), (1, 2), (2, 0), (2, 1)];
+
     vec![
         Slice {
             name: "isolated",

@@ -42,6 +42,7 @@ macro_rules! sets {
     };
 }
 
+/// Each row has the assumption, its word in the slices' names, `E` and `ε`.
 const SETS: &[LeaseParameters] = sets! {
     Skew "skew" 3 1;
     Skew "skew" 4 1;
@@ -55,16 +56,18 @@ const SETS: &[LeaseParameters] = sets! {
 
 /// The lease slices, in the order of the parameter sets.
 pub(super) fn slices() -> Vec<Slice> {
-    let both = |set: &LeaseParameters| {
-        let own = both_sides(set, Encoding::PerServer, set.own);
-        own.into_iter().chain(both_sides(set, Encoding::Global, set.global)).collect::<Vec<_>>()
-    };
-    SETS.iter().flat_map(both).chain(crossings()).collect()
+    let mut slices = Vec::new();
+    for set in SETS {
+        slices.extend(both_sides(set, Encoding::PerServer, set.own));
+        slices.extend(both_sides(set, Encoding::Global, set.global));
+    }
+    slices.extend(lease_combinations());
+    slices
 }
 
 /// Leases combined with other events that end a leadership, under clocks that drift. Most of these
 /// slices use one global tick.
-fn crossings() -> Vec<Slice> {
+fn lease_combinations() -> Vec<Slice> {
     let assumption = Assumption::Drift(1);
     let clocks =
         Clocks { assumption, encoding: Encoding::Global, election_timeout: 3, any_timer: false };
@@ -77,6 +80,7 @@ fn crossings() -> Vec<Slice> {
         ..BASE
     };
     let own = Clocks { encoding: Encoding::PerServer, ..clocks };
+
     vec![
         Slice {
             name: "lease-smallest",
@@ -154,6 +158,7 @@ fn both_sides(
     let clocks = Clocks { assumption, encoding, election_timeout, any_timer };
     let longest = clocks.longest_lease();
     let smallest = election_timeout == 3 && assumption.bound() == 1;
+
     let slice = Slice {
         name: within,
         about: "the longest lease that is safe",
@@ -168,6 +173,7 @@ fn both_sides(
         deep: encoding == Encoding::PerServer && !smallest,
         ..BASE
     };
+
     let past = Slice {
         name: past,
         about: "a lease that is one tick too long: the leader still reads by it when another one leads",

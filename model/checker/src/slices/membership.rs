@@ -11,6 +11,7 @@ pub(super) fn slices() -> Vec<Slice> {
     let base =
         Slice { election: Protections::NAIVE, network: NetworkModel::Pull { parked: 1 }, ..BASE };
     let quiet = Slice { network: NetworkModel::Pull { parked: 0 }, ..base };
+
     vec![
         Slice {
             name: "grow",

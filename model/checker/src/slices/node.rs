@@ -32,7 +32,7 @@ pub(super) const CLOCKS: Clocks = Clocks {
     any_timer: false,
 };
 
-/// The same with a lease.
+/// [`NODE`] with these clocks and a lease.
 pub(super) const LEASE: Slice = Slice { clocks: Some(CLOCKS), lease: Some(2), ..NODE };
 
 const LATE: NetworkModel = NetworkModel::Pull { parked: 1 };
@@ -44,9 +44,11 @@ const SPLIT: Cuts = &cut::<6, 12>([[0, 2], [0, 3], [0, 4], [1, 2], [1, 3], [1, 4
 const fn cut<const PAIRS: usize, const LINKS: usize>(
     pairs: [[u64; 2]; PAIRS],
 ) -> [(u64, u64); LINKS] {
-    let (mut links, mut at) = ([(0, 0); LINKS], 0);
+    let mut links = [(0, 0); LINKS];
+    let mut at = 0;
     while at < LINKS {
-        links[at] = (pairs[at / 2][at % 2], pairs[at / 2][1 - at % 2]);
+        let [a, b] = pairs[at / 2];
+        links[at] = if at % 2 == 0 { (a, b) } else { (b, a) };
         at += 1;
     }
     links
@@ -182,6 +184,7 @@ fn three_servers() -> Vec<Slice> {
 fn two_servers() -> Vec<Slice> {
     let two = Slice { servers: 2, commands: 1, entries: 1, ..NODE };
     let promote = Slice { learners: 1, snapshots: 1, changes: const { &[to(&[0, 1])] }, ..two };
+
     vec![
         Slice {
             name: "node-two-crash",
@@ -241,6 +244,7 @@ fn two_servers() -> Vec<Slice> {
 fn leases() -> Vec<Slice> {
     let changes = const { &[TargetMembers { voters: &[1], learners: &[0] }] };
     let demote = Slice { servers: 2, transfers: 1, changes, ..LEASE };
+
     vec![
         Slice {
             name: "node-lease",
@@ -290,6 +294,7 @@ fn leases() -> Vec<Slice> {
 fn five_voters() -> Vec<Slice> {
     let cuts = const { &cut::<7, 14>([[0, 3], [1, 3], [2, 3], [0, 4], [1, 4], [2, 4], [3, 4]]) };
     let five = Slice { servers: 5, max_term: 1, commands: 1, cuts, ..NODE };
+
     vec![
         Slice {
             name: "node-five",

@@ -9,6 +9,7 @@ pub(super) fn slices() -> Vec<Slice> {
     let base =
         Slice { election: Protections::NAIVE, network: NetworkModel::Pull { parked: 1 }, ..BASE };
     let transfer = Slice { transfers: 1, max_term: 3, election: Protections::PRE_VOTE, ..base };
+
     vec![
         Slice {
             name: "reads",

@@ -7,6 +7,7 @@ use crate::state_space::slice::{NetworkModel, Protections, Slice};
 pub(super) fn slices() -> Vec<Slice> {
     let base =
         Slice { election: Protections::NAIVE, network: NetworkModel::Pull { parked: 1 }, ..BASE };
+
     vec![
         Slice {
             name: "replication",

@@ -12,6 +12,7 @@ pub(super) fn slices() -> Vec<Slice> {
         snapshots: 1,
         ..BASE
     };
+
     vec![
         Slice {
             name: "snapshots",

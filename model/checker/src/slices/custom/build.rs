@@ -33,6 +33,7 @@ impl ClusterSettings {
         let actors = self.switch("actors", false)?;
         let pending = self.number("pending-writes", 0..=4)?.unwrap_or(u64::from(!actors));
         let (clocks, lease) = self.clocks(actors)?;
+
         let mut slice = Slice {
             max_term: self.number("terms", 1..=MOST)?.unwrap_or(2),
             crashes: count("crashes")?,
@@ -56,6 +57,7 @@ impl ClusterSettings {
             lease,
             ..BASE
         };
+
         self.add_servers(&mut slice)?;
         self.add_network(&mut slice)?;
         self.add_protocol(&mut slice)?;
@@ -67,9 +69,11 @@ impl ClusterSettings {
     fn add_servers(&self, slice: &mut Slice) -> Checked<()> {
         let voters = self.number("voters", 1..=SERVERS)?.unwrap_or(3);
         let learners = self.number("learners", 0..=SERVERS - 1)?.unwrap_or(0);
+
         let named = slice.changes.iter().flat_map(|to| to.voters.iter().chain(to.learners));
-        let new = named.max().map_or(0, |last| (last + 1).saturating_sub(voters + learners));
-        let joiners = self.number("joiners", 0..=SERVERS - 1)?.unwrap_or(new);
+        let needed = named.max().map_or(0, |last| (last + 1).saturating_sub(voters + learners));
+        let joiners = self.number("joiners", 0..=SERVERS - 1)?.unwrap_or(needed);
+
         let servers = voters + learners + joiners;
         if servers > SERVERS {
             let name = if joiners > 0 { "joiners" } else { "learners" };
@@ -77,8 +81,10 @@ impl ClusterSettings {
                 format!("this makes {servers} servers, and the checker holds {SERVERS}: use fewer");
             return Err(SettingError::new(name, message));
         }
-        (slice.servers, slice.learners, slice.joiners) =
-            (servers as usize, learners as usize, joiners as usize);
+
+        slice.servers = servers as usize;
+        slice.learners = learners as usize;
+        slice.joiners = joiners as usize;
         Ok(())
     }
 
@@ -92,6 +98,7 @@ impl ClusterSettings {
             NetworkModel::Pull { parked: parked as usize }
         };
         slice.late_votes = self.switch("late-votes", true)? || slice.actors;
+
         slice.cuts = self.cuts()?;
         slice.cutting = match self.value("cutting").map(str::to_ascii_lowercase).as_deref() {
             None | Some("always") => Cutting::Always,
@@ -109,17 +116,20 @@ impl ClusterSettings {
             stickiness: self.switch("promise", true)?,
             check_quorum: self.switch("check-quorum", true)?,
         };
+
         let is_node = self.switch("node-settings", true)?;
         if !is_node {
             self.refuse(&["catch-up-lag", "max-uncommitted"], "node-settings")?;
         }
-        let all = u64::from(slice.commands.max(1));
+        let commands = u64::from(slice.commands.max(1));
         let node = NodeSettings {
             catch_up_lag: self.number("catch-up-lag", 1..=1_000_000)?.unwrap_or(1),
-            max_uncommitted: self.number("max-uncommitted", 1..=1_000_000)?.unwrap_or(all),
+            max_uncommitted: self.number("max-uncommitted", 1..=1_000_000)?.unwrap_or(commands),
         };
         slice.node = is_node.then_some(node);
-        slice.window = self.number("window", u64::from(is_node)..=MOST)?.unwrap_or(2) as usize;
+
+        let least_window = u64::from(is_node);
+        slice.window = self.number("window", least_window..=MOST)?.unwrap_or(2) as usize;
         if !self.is_any("entries") {
             slice.entries = self.number("entries", 1..=MOST)?.unwrap_or(u64::MAX);
         }
@@ -133,7 +143,9 @@ impl ClusterSettings {
         let majorities = quorums::are_majorities(slice, &rules);
         // The reduction of times assumes that a majority backs each lease.
         slice.forgets &= majorities || slice.clocks.is_none();
-        let (possible, only) = (refutable(slice), self.claims("only")?);
+
+        let possible = refutable(slice);
+        let only = self.claims("only")?;
         if let Some(claim) = only.iter().find(|claim| !possible.contains(*claim)) {
             let advice = match slice.established {
                 Some(_) => "with --flaky, only NonDisruption is checked".to_owned(),
@@ -142,6 +154,7 @@ impl ClusterSettings {
             let message = format!("nothing in this cluster can break {claim}; {advice}");
             return Err(SettingError::new("only", message));
         }
+
         let chosen = match self.get("only") {
             Some(_) => only,
             None if majorities => possible,
@@ -156,13 +169,15 @@ impl ClusterSettings {
     fn quorums(&self) -> Checked<QuorumSizes> {
         let size = |name| Ok(self.number(name, 1..=SERVERS)?.map(|size| size as usize));
         let both = size("quorum")?;
-        let (election, commit) = (size("election-quorum")?, size("commit-quorum")?);
-        Ok(QuorumSizes { election: election.or(both), commit: commit.or(both) })
+        let election = size("election-quorum")?.or(both);
+        let commit = size("commit-quorum")?.or(both);
+        Ok(QuorumSizes { election, commit })
     }
 
     fn established(&self) -> Checked<Option<Established>> {
         let Some(flaky) = self.value("flaky") else {
-            return self.refuse(&["changed"], "flaky").map(|()| None);
+            self.refuse(&["changed"], "flaky")?;
+            return Ok(None);
         };
         let members = self.value("changed").map(|text| members("changed", text)).transpose()?;
         Ok(Some(Established { flaky: ids("flaky", flaky)?, members }))
@@ -175,8 +190,9 @@ impl ClusterSettings {
         if !leases {
             self.refuse(&["lease-ticks"], "lease")?;
         }
-        let (own, any_timer) =
-            (self.switch("own-clocks", actors)?, self.switch("any-timer", actors)?);
+
+        let own = self.switch("own-clocks", actors)?;
+        let any_timer = self.switch("any-timer", actors)?;
         let assumption = match (self.number("drift", 1..=7)?, self.number("skew", 1..=3)?) {
             (Some(_), Some(_)) => {
                 return Err(SettingError::new("skew", "give drift or skew, not both"));
@@ -192,20 +208,26 @@ impl ClusterSettings {
                 return Ok((None, None));
             }
         };
+
         let clocks = Clocks {
             assumption,
             encoding: if own { Encoding::PerServer } else { Encoding::Global },
             election_timeout: self.number("election-timeout", 2..=9)?.unwrap_or(3),
             any_timer,
         };
-        Ok((Some(clocks), leases.then(|| ticks.unwrap_or(clocks.longest_lease()))))
+        let lease = if leases { Some(ticks.unwrap_or(clocks.longest_lease())) } else { None };
+        Ok((Some(clocks), lease))
     }
 
     /// Refuses settings that would have no effect. The check would pass, and have checked something else.
     fn refuse(&self, names: &[&str], missing: &str) -> Checked<()> {
-        let is_given =
-            |name: &&&str| self.value(name).is_some_and(|it| !it.eq_ignore_ascii_case("false"));
-        names.iter().find(is_given).map_or(Ok(()), |name| Err(needs(name, missing)))
+        for name in names {
+            let is_given = self.value(name).is_some_and(|it| !it.eq_ignore_ascii_case("false"));
+            if is_given {
+                return Err(needs(name, missing));
+            }
+        }
+        Ok(())
     }
 }
 

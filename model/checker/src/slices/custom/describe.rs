@@ -16,6 +16,7 @@ impl ClusterSettings {
             |it: &ClusterSettings| Some(Slice { claims: ClaimSet::NONE, ..it.unnamed().ok()? });
         let mut settings = ClusterSettings::all_of(slice);
         let wanted = bounds(&settings);
+
         for row in SETTINGS.iter().rev().filter(|row| row.name != "voters") {
             let mut fewer = settings.clone();
             fewer.0.remove(row.name);
@@ -39,6 +40,8 @@ impl ClusterSettings {
         let entries =
             if slice.entries == u64::MAX { "any".to_owned() } else { slice.entries.to_string() };
         let cuts = slice.cuts.iter().map(|(from, to)| format!("{from}:{to}"));
+
+        // `joined` makes an empty text of `None`, which becomes "none" below.
         let values: [(&'static str, &dyn ToString); 45] = [
             ("voters", &slice.voters()),
             ("learners", &slice.learners),
@@ -86,6 +89,7 @@ impl ClusterSettings {
             ("drop-dead-messages", &slice.reduced),
             ("forget-votes", &slice.forgets),
         ];
+
         let text = |value: String| if value.is_empty() { "none".to_owned() } else { value };
         ClusterSettings(values.map(|(name, value)| (name, text(value.to_string()))).into())
     }

@@ -4,7 +4,7 @@ use quorate_testbed::server::E;
 
 use super::values::Checked;
 use super::{ClusterSettings, SettingError};
-use crate::server::clocks::{Assumption, Clocks};
+use crate::server::clocks::{Assumption, Clocks, MOST_OWN_CLOCKS};
 use crate::server::members::TargetMembers;
 use crate::state_space::slice::Slice;
 
@@ -19,7 +19,8 @@ fn require(holds: bool, name: &str, message: impl Into<String>) -> Checked<()> {
 
 pub(super) fn check(slice: &Slice, settings: &ClusterSettings) -> Checked<()> {
     servers_exist(slice)?;
-    changes_change(slice)?;
+    changes_have_effect(slice)?;
+
     let most = slice.changes.iter().map(|to| to.voters.len()).fold(slice.voters(), usize::max);
     for name in ["quorum", "election-quorum", "commit-quorum"] {
         let size = settings.number(name, 1..=u64::MAX)?.unwrap_or(0);
@@ -29,6 +30,7 @@ pub(super) fn check(slice: &Slice, settings: &ClusterSettings) -> Checked<()> {
             format!("there are only {most} voters: give at most {most}"),
         )?;
     }
+
     if let Some(premise) = slice.established {
         require(!premise.flaky.contains(&0), "flaky", "n0 is the leader: name other servers")?;
         let timeless =
@@ -36,7 +38,10 @@ pub(super) fn check(slice: &Slice, settings: &ClusterSettings) -> Checked<()> {
         require(slice.clocks.is_none(), "flaky", timeless)?;
         require(!slice.led, "led", "n0 leads anyway if servers are flaky: leave this out")?;
     }
-    slice.clocks.map_or(Ok(()), |clocks| clocks_fit(slice, clocks))?;
+    if let Some(clocks) = slice.clocks {
+        clocks_fit(slice, clocks)?;
+    }
+
     require(
         !slice.actors || slice.fits_actors(),
         "actors",
@@ -55,37 +60,49 @@ fn servers_exist(slice: &Slice) -> Checked<()> {
         ("flaky", premise.map_or_else(Vec::new, |it| it.flaky.to_vec())),
         ("changed", premise.and_then(|it| it.members).iter().flat_map(of).collect()),
     ];
+
     let last = slice.servers as u64 - 1;
-    named.into_iter().try_for_each(|(name, ids)| {
+    for (name, ids) in named {
         let id = ids.into_iter().max().unwrap_or(0);
-        require(id <= last, name, format!("there is no server n{id}: the last one is n{last}"))
-    })
+        require(id <= last, name, format!("there is no server n{id}: the last one is n{last}"))?;
+    }
+    Ok(())
 }
 
-fn changes_change(slice: &Slice) -> Checked<()> {
+fn changes_have_effect(slice: &Slice) -> Checked<()> {
     let message = format!("give at most {MOST_CHANGES} changes");
     require(slice.changes.len() <= MOST_CHANGES, "change", message)?;
+
     let mut present = slice.first_configuration().destination();
-    slice.changes.iter().try_for_each(|to| {
-        let before = std::mem::replace(&mut present, to.target());
-        require(before != present, "change", format!("{to} are the members already: name others"))
-    })
+    for to in slice.changes {
+        let next = to.target();
+        require(next != present, "change", format!("{to} are the members already: name others"))?;
+        present = next;
+    }
+    Ok(())
 }
 
 fn clocks_fit(slice: &Slice, clocks: Clocks) -> Checked<()> {
-    let (bound, timeout) = (clocks.assumption.bound(), clocks.election_timeout);
+    let bound = clocks.assumption.bound();
+    let timeout = clocks.election_timeout;
     let (name, choices) = match clocks.assumption {
         Assumption::Drift(_) => ("drift", slice.servers * (slice.servers - 1) / 2),
         Assumption::Skew(_) => ("skew", slice.servers),
     };
+
     let least = clocks.assumption.width() + 1;
     require(timeout >= least, name, format!("this needs an election-timeout of at least {least}"))?;
-    let most = E - (clocks.timeout().0 - timeout) - 1;
+
+    let lateness = clocks.timeout().0 - timeout;
+    let most = E - lateness - 1;
     let message = format!("with this {name}, the model holds at most {most} ticks");
     require(timeout <= most, "election-timeout", message)?;
-    let few = slice.servers <= 6 && (bound + 1).saturating_pow(choices as u32) <= MOST_CLOCKS;
+
+    let initial_states = (bound + 1).saturating_pow(choices as u32);
+    let few = slice.servers <= MOST_OWN_CLOCKS && initial_states <= MOST_CLOCKS;
     let message = format!("the model cannot hold so many clocks: use fewer servers or less {name}");
     require(few || !clocks.are_own(), "own-clocks", message)?;
+
     let lasts = slice.params().lease.map(|lease| lease.duration.0 - clocks.late_lease());
     let fits = lasts == slice.lease && slice.lease <= Some(timeout);
     require(fits, "lease-ticks", format!("give at most the election timeout, which is {timeout}"))

@@ -93,7 +93,8 @@ impl ClusterSettings {
     /// # Errors
     /// If a flag is unknown, or lacks its value.
     pub fn parse(arguments: &str) -> Result<ClusterSettings, SettingError> {
-        let (mut settings, mut words) = (ClusterSettings::default(), arguments.split_whitespace());
+        let mut settings = ClusterSettings::default();
+        let mut words = arguments.split_whitespace();
         while let Some(word) = words.next() {
             let flag = word.trim_start_matches("--");
             let (name, value) = match (flag.strip_prefix("no-"), SettingRow::named(flag)) {
@@ -109,15 +110,19 @@ impl ClusterSettings {
     /// The settings as a command line. It always begins with `--voters`.
     #[must_use]
     pub fn arguments(&self) -> String {
-        let flag = |row: &SettingRow| {
-            let default = (row.name == "voters").then_some("3");
-            let (name, value) = (row.name, self.get(row.name).or(default)?);
-            Some(match row.form {
+        let mut flags = Vec::new();
+        for SettingRow { name, form, .. } in SETTINGS {
+            let value = match self.get(name) {
+                Some(value) => value,
+                None if *name == "voters" => "3",
+                None => continue,
+            };
+            flags.push(match form {
                 Form::Switch { .. } if value.eq_ignore_ascii_case("true") => format!("--{name}"),
                 Form::Switch { .. } => format!("--no-{name}"),
                 _ => format!("--{name} {}", value.split_whitespace().collect::<String>()),
-            })
-        };
-        SETTINGS.iter().filter_map(flag).collect::<Vec<_>>().join(" ")
+            });
+        }
+        flags.join(" ")
     }
 }

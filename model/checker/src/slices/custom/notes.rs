@@ -14,6 +14,7 @@ impl ClusterSettings {
         let quorums = ["quorum", "election-quorum", "commit-quorum"];
         let is_off = |name| self.switch(name, true) == Ok(false);
         let is_flaky = slice.established.is_some();
+
         let notes = [
             (
                 quorums.iter().all(|name| self.value(name).is_some()),
@@ -49,6 +50,7 @@ fn flaky_servers_may_elect(slice: &Slice, premise: Established) -> bool {
     let first = slice.first_configuration();
     let of = |to: &TargetMembers| first.enter_joint(&to.target()).leave();
     let start = premise.members.as_ref().map_or(first.clone(), of);
+
     // While an operator asks for campaigns, no time passes and no promise ends.
     !slice.campaigns && slice.changes.iter().map(of).chain([start]).any(|it| it.is_quorum(is_flaky))
 }

@@ -30,7 +30,8 @@ pub fn about_majorities(slice: &Slice, rules: &impl Rules) -> ClaimSet {
 pub fn are_majorities(slice: &Slice, rules: &impl Rules) -> bool {
     configurations(slice).iter().all(|members| {
         (0..1 << slice.servers).all(|set| {
-            let (has, majority) = (within(set), members.is_quorum(within(set)));
+            let has = within(set);
+            let majority = members.is_quorum(within(set));
             rules.is_election_quorum(members, &has) == majority
                 && rules.is_commit_quorum(members, &has) == majority
         })
@@ -39,17 +40,25 @@ pub fn are_majorities(slice: &Slice, rules: &impl Rules) -> bool {
 
 /// A sentence about two quorums that share no server, if one of them elects a leader.
 pub fn disjoint(slice: &Slice, rules: &impl Rules) -> Option<String> {
-    configurations(slice).iter().find_map(|members| {
+    for members in &configurations(slice) {
         let listed = |set| names(members.members().filter(|id| within(set)(*id)), " ");
-        (0..1 << slice.servers).find_map(|set| {
-            let elects = |set| rules.is_election_quorum(members, &within(set));
-            let commits = rules.is_commit_quorum(members, &within(!set));
-            let other = if elects(!set) { "elect another one" } else { "commit without them" };
-            (elects(set) && (elects(!set) || commits)).then(|| {
-                format!("{} can elect a leader, while {} can {other}", listed(set), listed(!set))
-            })
-        })
-    })
+        let elects = |set| rules.is_election_quorum(members, &within(set));
+
+        for set in 0..1 << slice.servers {
+            let rest = !set;
+            let rest_commits = rules.is_commit_quorum(members, &within(rest));
+            let rest_elects = elects(rest);
+            if elects(set) && (rest_elects || rest_commits) {
+                let other = if rest_elects { "elect another one" } else { "commit without them" };
+                return Some(format!(
+                    "{} can elect a leader, while {} can {other}",
+                    listed(set),
+                    listed(rest)
+                ));
+            }
+        }
+    }
+    None
 }
 
 /// Whether a server is in the set, which has a bit for each.

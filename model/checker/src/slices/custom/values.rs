@@ -20,14 +20,15 @@ pub(super) fn wrong(name: &str, value: &str, advice: &str) -> SettingError {
 
 impl ClusterSettings {
     pub(super) fn number(&self, name: &str, range: RangeInclusive<u64>) -> Checked<Option<u64>> {
-        let read = |text: &str| {
-            let (least, most) = (range.start(), range.end());
-            let number = text.parse().ok().filter(|number| range.contains(number));
-            number.ok_or_else(|| {
-                wrong(name, text, &format!("give a whole number from {least} to {most}"))
-            })
-        };
-        self.value(name).map(read).transpose()
+        let Some(text) = self.value(name) else { return Ok(None) };
+        match text.parse() {
+            Ok(number) if range.contains(&number) => Ok(Some(number)),
+            _ => {
+                let advice =
+                    format!("give a whole number from {} to {}", range.start(), range.end());
+                Err(wrong(name, text, &advice))
+            }
+        }
     }
 
     pub(super) fn is_any(&self, name: &str) -> bool {
@@ -35,10 +36,8 @@ impl ClusterSettings {
     }
 
     pub(super) fn switch(&self, name: &str, default: bool) -> Checked<bool> {
-        let read = |text: &str| {
-            text.to_ascii_lowercase().parse().map_err(|_| wrong(name, text, "give true or false"))
-        };
-        self.get(name).map_or(Ok(default), read)
+        let Some(text) = self.get(name) else { return Ok(default) };
+        text.to_ascii_lowercase().parse().map_err(|_| wrong(name, text, "give true or false"))
     }
 
     pub(super) fn changes(&self) -> Checked<&'static [TargetMembers]> {
@@ -51,14 +50,18 @@ impl ClusterSettings {
         for link in self.value("cut").into_iter().flat_map(|text| text.split(',')) {
             let refused = || wrong("cut", link, "name two different servers, as in 0-1 or 0:1");
             let (from, to) = link.split_once(['-', ':']).ok_or_else(refused)?;
-            let (from, to) = (id("cut", from)?, id("cut", to)?);
+            let from = id("cut", from)?;
+            let to = id("cut", to)?;
             if from == to {
                 return Err(refused());
             }
-            for cut in [(from, to)].into_iter().chain(link.contains('-').then_some((to, from))) {
-                if !cuts.contains(&cut) {
-                    cuts.push(cut);
-                }
+
+            if !cuts.contains(&(from, to)) {
+                cuts.push((from, to));
+            }
+            let is_two_way = link.contains('-');
+            if is_two_way && !cuts.contains(&(to, from)) {
+                cuts.push((to, from));
             }
         }
         Ok(cuts.leak())
@@ -70,18 +73,25 @@ impl ClusterSettings {
     }
 
     pub(crate) fn claims(&self, name: &str) -> Checked<ClaimSet> {
-        let claim = |text: &str| {
-            if name == "skip" && text.trim().eq_ignore_ascii_case("progress") {
-                return Ok(Benign::CLAIMS);
-            }
-            let is_named = |claim: &Claim| claim.name().eq_ignore_ascii_case(text.trim());
-            let advice = "name a claim; `quorate-model list` shows all";
-            let claim =
-                Claim::ALL.into_iter().find(is_named).or(claim_of_actor_property(text.trim()));
-            claim.map(|claim| ClaimSet::of(&[claim])).ok_or_else(|| wrong(name, text, advice))
-        };
-        let mut names = self.value(name).into_iter().flat_map(|text| text.split(','));
-        names.try_fold(ClaimSet::NONE, |all, text| Ok(all.union(claim(text)?)))
+        let mut claims = ClaimSet::NONE;
+        for text in self.value(name).into_iter().flat_map(|text| text.split(',')) {
+            claims = claims.union(claims_named(name, text)?);
+        }
+        Ok(claims)
+    }
+}
+
+/// The claims that one item of the setting `name` stands for.
+fn claims_named(name: &str, text: &str) -> Checked<ClaimSet> {
+    let word = text.trim();
+    if name == "skip" && word.eq_ignore_ascii_case("progress") {
+        return Ok(Benign::CLAIMS);
+    }
+
+    let claim = Claim::ALL.into_iter().find(|claim| claim.name().eq_ignore_ascii_case(word));
+    match claim.or(claim_of_actor_property(word)) {
+        Some(claim) => Ok(ClaimSet::of(&[claim])),
+        None => Err(wrong(name, text, "name a claim; `quorate-model list` shows all")),
     }
 }
 
