@@ -53,14 +53,16 @@ struct Covered {
     difference: Bits,
 }
 
-/// A set of positions below 128, to which threads add without a lock.
+/// A set of positions below [`Bits::CAPACITY`], to which threads add without a lock.
 #[derive(Default)]
 struct Bits([AtomicU64; 2]);
 
 /// Every guard and every witness needs its own bit.
-const _: () = assert!(Guard::ALL.len() <= 128 && Witness::ALL.len() <= 128);
+const _: () = assert!(Guard::ALL.len() <= Bits::CAPACITY && Witness::ALL.len() <= Bits::CAPACITY);
 
 impl Bits {
+    const CAPACITY: usize = 128;
+
     #[inline]
     fn contains(&self, position: usize) -> bool {
         self.0[position / 64].load(Ordering::Relaxed) & 1 << (position % 64) != 0
@@ -188,23 +190,32 @@ impl Coverage {
         ) -> Vec<String> {
             all.into_iter().filter(|it| !seen.contains(it)).map(name).collect()
         }
+
         let change = |i: usize| {
             let (from, to, cause) = TRANSITIONS[i];
             format!("{from} to {to} by {cause}")
         };
-        let outcomes = Guard::ALL.iter().flat_map(|guard| {
-            let (granted, refused) = self.guard(*guard);
-            let grants = (!granted && guard.refuses_always().is_none()).then_some("granting");
-            let refuses = (!refused && guard.grants_always().is_none()).then_some("refusing");
-            grants.into_iter().chain(refuses).map(|outcome| format!("{} {outcome}", guard.name()))
-        });
         [
             ("actions", left(ACTION_KINDS, &self.actions(), str::to_owned)),
             ("messages", left(Kind::ALL, &self.kinds(), |kind| format!("{kind:?}"))),
             ("changes of role", left(0..TRANSITIONS.len(), &self.transitions(), change)),
             ("witnesses", left(Witness::ALL, &self.witnesses(), |it| format!("{it:?}"))),
-            ("outcomes of guards", outcomes.collect()),
+            ("outcomes of guards", self.missing_guard_outcomes()),
         ]
+    }
+
+    fn missing_guard_outcomes(&self) -> Vec<String> {
+        let mut missing = Vec::new();
+        for guard in Guard::ALL {
+            let (granted, refused) = self.guard(*guard);
+            if !granted && guard.refuses_always().is_none() {
+                missing.push(format!("{} granting", guard.name()));
+            }
+            if !refused && guard.grants_always().is_none() {
+                missing.push(format!("{} refusing", guard.name()));
+            }
+        }
+        missing
     }
 
     fn sets(&self) -> [&Bits; 7] {
@@ -216,7 +227,7 @@ impl Coverage {
     #[must_use]
     pub fn saved(&self) -> SavedCoverage {
         SavedCoverage {
-            sets: self.sets().map(|bits| bits.select(0..128)),
+            sets: self.sets().map(|bits| bits.select(0..Bits::CAPACITY)),
             refusals: self.refusals(),
         }
     }

@@ -95,8 +95,10 @@ impl Guards {
     /// The sound rules with the same quorum sizes. `None` if these rules are the sound ones.
     #[must_use]
     pub fn repaired(&self) -> Option<Guards> {
-        let is_changed = self.mutation.is_some() || self.own.is_some();
-        is_changed.then(|| Guards { mutation: None, own: None, ..self.apart() })
+        if self.mutation.is_none() && self.own.is_none() {
+            return None;
+        }
+        Some(Guards { mutation: None, own: None, ..self.apart() })
     }
 
     /// The actions, messages and guard outcomes that were seen.

@@ -18,6 +18,9 @@ pub type SharedRules = Arc<dyn Rules + Send + Sync>;
 /// The names of the rules that have answered differently from the sound ones in a step of a search.
 pub type ChangedRules = Arc<Mutex<BTreeSet<&'static str>>>;
 
+/// The ids of a model's servers are below this number.
+const ID_LIMIT: u64 = 8;
+
 /// A user's rules.
 #[derive(Clone)]
 pub enum OwnRules {
@@ -41,7 +44,9 @@ impl OwnRules {
         match self {
             OwnRules::Live(rules, changed) => {
                 let answer = ask(&**rules);
-                if let Some(name) = noted.filter(|_| answer != ask(&Sound)) {
+                if let Some(name) = noted
+                    && answer != ask(&Sound)
+                {
                     changed.lock().expect("no thread panics here").insert(name);
                 }
                 answer
@@ -64,5 +69,5 @@ impl OwnRules {
 
 /// The servers of a model for which `has` is true.
 pub(super) fn selected(has: &dyn Fn(NodeId) -> bool) -> Vec<NodeId> {
-    (0..8).map(NodeId).filter(|id| has(*id)).collect()
+    (0..ID_LIMIT).map(NodeId).filter(|id| has(*id)).collect()
 }

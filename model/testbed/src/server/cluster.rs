@@ -36,11 +36,13 @@ impl ClusterView<'_> {
 
     /// Whether the claim holds now. Claims that are not about several servers count as true.
     pub fn holds(&self, claim: Claim) -> bool {
-        let (rules, history) = (&self.protocol.rules, self.history);
+        let rules = &self.protocol.rules;
+        let history = self.history;
         let server = |id: NodeId| self.servers[id.0 as usize].0;
         let servers = || self.servers.iter().map(|(server, _)| *server);
         let nodes =
             || -> Box<dyn Iterator<Item = &Node>> { Box::new(servers().map(|it| &it.node)) };
+
         match claim {
             Claim::QuorumIntersection => quorum_intersection(rules, nodes),
             Claim::LogMatching => {

@@ -30,7 +30,7 @@ use quorate_spec::{
 /// origin back, so that the number of states stays finite.
 pub const PRESENT: Instant = Instant(E);
 
-/// The election timeout in all models.
+/// The election timeout of the models without clocks.
 pub const E: u64 = 10;
 
 /// A server, with the parts that a crash loses and the parts that it does not.
@@ -106,6 +106,7 @@ impl Server {
         let Server { node, disk, .. } = self;
         let mut broken = ClaimSet::NONE;
         broken.require(Claim::DurableIndexSound, durable_index_sound(node, &disk.reported));
+
         let protocol = Protocol { rules: Sound, params };
         let moment = Moment { now: PRESENT, draw: 0 };
         for kept in 0..=disk.pending.len() {
@@ -117,7 +118,7 @@ impl Server {
         broken
     }
 
-    /// Takes a step of the protocol. Then call [`Server::perform`].
+    /// Takes a step of the protocol, and judges it. Then call [`Server::perform`].
     pub fn step(
         &mut self,
         protocol: &Protocol<impl Rules>,
@@ -125,17 +126,22 @@ impl Server {
         input: impl Into<AnyInput>,
         effects: &mut Effects,
     ) -> CheckedStep {
-        let (before, view) = (self.node.clone(), protocol.read_view(&self.node));
+        let before = self.node.clone();
+        let view = protocol.read_view(&self.node);
         let input = &input.into();
         let added = protocol.step_any(&mut self.node, moment, input.clone(), effects);
-        let (after, params) = (&self.node, &protocol.params);
+
+        let after = &self.node;
+        let params = &protocol.params;
         let taken =
             TakenStep { now: moment.now, before: &before, input, after, effects, added: &added };
         let finding = taken.judge(params);
         let mut broken = finding.claims.union(broken_by_effects(effects));
+
         let new_view = protocol.read_view(after);
         broken.require(Claim::PublishedInTime, published_in_time(view, new_view, effects));
         broken.require(Claim::Refines, may_serve(params, after, new_view).is_ok());
+
         let mut happened: Vec<Event> =
             asked(after.id(), &input.base(), effects).into_iter().collect();
         happened.extend(events(&before, after));
@@ -164,10 +170,11 @@ impl Server {
         let outgoing = protocol.poll_transmit(&mut self.node, peer, now, limit);
         outbox.broken.require(Claim::PublishedInTime, protocol.read_view(&self.node) == view);
         let Some(request) = outgoing else { return false };
+
         let serves = may_serve(&protocol.params, &self.node, view);
-        outbox
-            .broken
-            .require(Claim::Refines, serves.and(may_request(now, &self.node, &request)).is_ok());
+        let requests = may_request(now, &self.node, &request);
+        outbox.broken.require(Claim::Refines, serves.is_ok() && requests.is_ok());
+
         self.send(request, outbox);
         true
     }
@@ -190,9 +197,14 @@ impl Server {
     /// for them. Returns the last of these writes. The caller then tells the node about it. `None`
     /// if there are not that many writes.
     pub fn report(&mut self, writes: usize, outbox: &mut SentMessages) -> Option<WriteId> {
-        let later = self.disk.pending.len().checked_sub(writes).filter(|_| writes > 0)?;
+        if writes == 0 {
+            return None;
+        }
+        let later = self.disk.pending.len().checked_sub(writes)?;
+
         // The pending writes are always the last ones issued, even if the node ignores reports.
         let id = WriteId(self.node.last_write().0.saturating_sub(later as u64));
+
         for write in self.disk.pending.drain(..writes) {
             self.disk.reported.apply(&write);
         }
@@ -216,6 +228,7 @@ impl Server {
         let Server { node, disk, last_vote, .. } = &*self;
         let broken = broken_by_release(&envelope, node, &disk.reported, *last_vote);
         outbox.broken = outbox.broken.union(broken);
+
         self.last_vote = vote_in(&envelope).or(self.last_vote);
         outbox.messages.push(envelope);
     }
@@ -231,10 +244,12 @@ impl Server {
         let Server { node: before, disk, last_vote, .. } = &*self;
         let recovered = disk.recovered(kept);
         let restarted = Server::start(protocol, before.id(), recovered, moment);
+
         let recovered = &restarted.disk.reported;
         let mut broken = broken_by_restart(before, &disk.reported, recovered, &restarted.node);
         let promises = restarts_at(&protocol.params, moment.now, recovered, &restarted.node);
         broken.require(Claim::Refines, promises.is_ok());
+
         *self = Server { last_vote: *last_vote, ..restarted };
         broken
     }

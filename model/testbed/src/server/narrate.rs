@@ -131,6 +131,7 @@ pub fn sending(envelope: &Envelope) -> String {
         }
         MessageView::Added(_) => return format!("n{from} sends n{to} {}", message(envelope)),
     };
+
     match body {
         Body::PreVote { .. } => format!("n{from} asks n{to} for a pre-vote"),
         Body::PreVoteReply { granted: true, .. } => {
@@ -160,11 +161,13 @@ pub fn sending(envelope: &Envelope) -> String {
 /// The changes at a server, in clauses.
 #[must_use]
 pub fn changes(before: &Node, after: &Node) -> Vec<String> {
-    let (id, term) = (after.id(), after.current_term());
+    let id = after.id();
+    let term = after.current_term();
     let mut clauses = Vec::new();
     let same_role = before.role().name() == after.role().name();
     let same_term = before.current_term() == term;
     let has_first_entry = before.log().last().term < term && after.log().last().term == term;
+
     match after.role() {
         Role::Follower { leader: None } if !same_role && same_term && has_first_entry => {
             clauses.push(format!("n{id} wins term {term}, and steps down at once"));
@@ -173,24 +176,24 @@ pub fn changes(before: &Node, after: &Node) -> Vec<String> {
             clauses.push(format!("n{id} steps back to follower in term {term}"));
         }
         Role::Follower { .. } if !same_term => clauses.push(format!("n{id} moves to term {term}")),
-
         Role::PreCandidate(_) if !same_role => {
             clauses.push(format!("n{id} becomes a pre-candidate, still in term {term}"));
         }
-
         Role::Candidate(_) if !same_role || !same_term => {
             clauses.push(format!("n{id} becomes a candidate and votes for itself in term {term}"));
         }
-
         Role::Leader(_) if !same_role || !same_term => {
             clauses.push(format!("n{id} becomes leader of term {term}"));
         }
         _ => {}
     }
-    let (was, is) = (before.log(), after.log());
+
+    let was = before.log();
+    let is = after.log();
     if (was.last(), was.base()) != (is.last(), is.base()) {
         clauses.push(format!("n{id}'s log is now {}", log(is)));
     }
+
     if after.commit_index() < before.commit_index() {
         clauses.push(format!("n{id}'s commit index falls back to {}", after.commit_index()));
     }
@@ -205,13 +208,17 @@ pub fn changes(before: &Node, after: &Node) -> Vec<String> {
 #[must_use]
 pub fn log(log: &Log) -> String {
     let base = log.base();
-    let compacted = (base.index > Index::ZERO).then(|| format!("[{base:?}]"));
-    let named = |id: EntryId| {
-        let here = log.configurations().find(|(at, _)| *at == id.index);
-        here.map_or(String::new(), |(_, c)| format!(":{}", configuration(c)))
-    };
-    let entries = log.ids().map(|id| format!("t{}{}", id.term, named(id)));
-    let parts: Vec<_> = compacted.into_iter().chain(entries).collect();
+    let mut parts = Vec::new();
+    if base.index > Index::ZERO {
+        parts.push(format!("[{base:?}]"));
+    }
+
+    for EntryId { term, index } in log.ids() {
+        parts.push(match log.configurations().find(|(at, _)| *at == index) {
+            Some((_, members)) => format!("t{term}:{}", configuration(members)),
+            None => format!("t{term}"),
+        });
+    }
     if parts.is_empty() { "·".to_owned() } else { parts.join(" ") }
 }
 
@@ -220,12 +227,17 @@ pub fn log(log: &Log) -> String {
 #[must_use]
 pub fn configuration(configuration: &Configuration) -> String {
     let list = |ids: &Set<NodeId>| joined(ids, ",");
-    let half = |voters, learners: &Set<NodeId>| match learners.is_empty() {
-        true => list(voters),
-        false => format!("{}+{}", list(voters), list(learners)),
+    let half = |voters, learners: &Set<NodeId>| {
+        if learners.is_empty() {
+            list(voters)
+        } else {
+            format!("{}+{}", list(voters), list(learners))
+        }
     };
+
     let Configuration { voters, outgoing, learners, target } = configuration;
-    let (new, old) = (half(voters, learners), list(outgoing));
+    let new = half(voters, learners);
+    let old = list(outgoing);
     let to = target.as_ref().map(|to| format!("⇒{}", half(&to.voters, &to.learners)));
     let arrow = if outgoing.is_empty() { "" } else { "→" };
     format!("({old}{arrow}{new}{})", to.unwrap_or_default())
