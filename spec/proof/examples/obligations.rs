@@ -23,12 +23,14 @@ fn write(folder: &str) -> Result<(), Box<dyn Error>> {
     fs::create_dir_all(folder)?;
     let theory = Theory::read(PAGE)?;
     let known = read(CERTIFICATES);
+
     for entry in fs::read_dir(folder)? {
         let path = entry?.path();
         if path.extension().is_some_and(|extension| extension == "smt2") {
             fs::remove_file(path)?;
         }
     }
+
     for (number, obligation) in obligations(&theory).iter().enumerate() {
         let certificate = known.get(&obligation.name);
         if certificate.is_none_or(|it| check(&theory, obligation, it).is_err()) {
@@ -42,11 +44,13 @@ fn write(folder: &str) -> Result<(), Box<dyn Error>> {
 fn shorten(file: &str) -> Result<(), Box<dyn Error>> {
     let theory = Theory::read(PAGE)?;
     let mut certificates = read(&fs::read_to_string(file)?);
+
     let mut text = String::new();
     for obligation in obligations(&theory) {
         let name = &obligation.name;
         let mut certificate = certificates.remove(name).ok_or(format!("{name} is missing"))?;
         check(&theory, &obligation, &certificate).map_err(|error| format!("{name}: {error}"))?;
+
         for i in (0..certificate.len()).rev() {
             let mut shorter = certificate.clone();
             shorter.remove(i);
@@ -54,11 +58,13 @@ fn shorten(file: &str) -> Result<(), Box<dyn Error>> {
                 certificate = shorter;
             }
         }
+
         text += &format!("{name}\n");
         for (clause, values) in certificate {
             text += &format!("  {clause} {}\n", values.join(" "));
         }
     }
+
     fs::write(file, text)?;
     Ok(())
 }

@@ -3,7 +3,7 @@
 //! A certificate names the few instances of the hypotheses that contradict the opposite of the goal.
 //! The theory alone says what has to be proved, so a wrong certificate proves nothing.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
 
 use crate::clauses::Contradiction;
@@ -31,13 +31,13 @@ pub struct ObligationResult {
 #[must_use]
 pub fn check_all(theory: &Theory, certificates: &str) -> Vec<ObligationResult> {
     let certificates = read(certificates);
-    let mut verdicts = Vec::new();
+    let mut results = Vec::new();
     for obligation in obligations(theory) {
         let certificate = certificates.get(&obligation.name).ok_or("it has no certificate".into());
         let result = certificate.and_then(|certificate| check(theory, &obligation, certificate));
-        verdicts.push(ObligationResult { name: obligation.name, error: result.err() });
+        results.push(ObligationResult { name: obligation.name, error: result.err() });
     }
-    verdicts
+    results
 }
 
 /// Checks one obligation.
@@ -50,6 +50,7 @@ pub fn check(
     certificate: &Certificate,
 ) -> Result<(), String> {
     let contradiction = Contradiction::of(obligation, &theory.names.signatures)?;
+
     let mut ground = Ground::new();
     for clause in contradiction.clauses.values().filter(|clause| clause.variables.is_empty()) {
         ground.add(&clause.body);
@@ -57,6 +58,7 @@ pub fn check(
     for (name, values) in certificate {
         ground.add(&instance(&contradiction, name, values)?);
     }
+
     if ground.is_contradictory() { Ok(()) } else { Err("its instances do not prove it".into()) }
 }
 
@@ -71,18 +73,21 @@ fn instance(
     if clause.variables.len() != values.len() {
         return Err(format!("{name} needs {} values", clause.variables.len()));
     }
-    let mut new = Substitution::new();
+
+    let mut substitution = Substitution::new();
     for (variable, text) in clause.variables.iter().zip(values) {
-        let term = term(text, &variable.sort, &contradiction.signatures)?;
-        new.insert(variable.clone(), term);
+        let term = parse_term(text, &variable.sort, &contradiction.signatures)?;
+        substitution.insert(variable.clone(), term);
     }
-    Ok(clause.body.with(&new))
+    Ok(clause.body.with(&substitution))
 }
 
 /// Reads a term of this sort, as `f` or `(f a b)`.
-fn term(text: &str, sort: &Sort, known: &Signatures) -> Result<Expr, String> {
+fn parse_term(text: &str, sort: &Sort, known: &Signatures) -> Result<Expr, String> {
+    // The function and the arguments so far of each open bracket. `open[0]` receives the whole term.
     let mut open: Vec<Vec<Expr>> = vec![Vec::new()];
     let mut heads = Vec::new();
+
     let spaced = text.replace('(', " ( ").replace(')', " ) ");
     let mut words = spaced.split_whitespace();
     while let Some(word) = words.next() {
@@ -100,26 +105,30 @@ fn term(text: &str, sort: &Sort, known: &Signatures) -> Result<Expr, String> {
         };
         open.last_mut().ok_or("a bracket is missing")?.push(done);
     }
-    let [one] = &*open.concat() else { return Err(format!("{text} is not one term")) };
-    let is = one.sort(known)?;
-    if is == *sort { Ok(one.clone()) } else { Err(format!("{text} is a {is} instead of a {sort}")) }
+
+    let [term] = &*open.concat() else { return Err(format!("{text} is not one term")) };
+    let actual = term.sort(known)?;
+    if actual != *sort {
+        return Err(format!("{text} is a {actual} instead of a {sort}"));
+    }
+    Ok(term.clone())
 }
 
 /// Reads certificates: the name of an obligation, and below it an instance a line.
 #[must_use]
 pub fn read(text: &str) -> BTreeMap<String, Certificate> {
     let mut all: BTreeMap<String, Certificate> = BTreeMap::new();
-    let mut present = String::new();
+    let mut obligation = String::new();
     for line in text.lines() {
         match line.strip_prefix("  ") {
             None => {
-                present = line.to_owned();
-                all.entry(present.clone()).or_default();
+                obligation = line.to_owned();
+                all.entry(obligation.clone()).or_default();
             }
             Some(line) => {
                 let (name, values) = line.split_once(' ').unwrap_or((line, ""));
-                let instance = (name.to_owned(), parts(values));
-                all.entry(present.clone()).or_default().push(instance);
+                let instance = (name.to_owned(), split_terms(values));
+                all.entry(obligation.clone()).or_default().push(instance);
             }
         }
     }
@@ -127,8 +136,9 @@ pub fn read(text: &str) -> BTreeMap<String, Certificate> {
 }
 
 /// The terms of a line. Spaces inside brackets do not separate terms.
-fn parts(text: &str) -> Vec<String> {
-    let (mut parts, mut depth) = (Vec::new(), 0);
+fn split_terms(text: &str) -> Vec<String> {
+    let mut parts = Vec::new();
+    let mut depth = 0;
     for word in text.split_whitespace() {
         match parts.last_mut() {
             Some(last) if depth > 0 => *last = format!("{last} {word}"),
@@ -148,43 +158,46 @@ fn parts(text: &str) -> Vec<String> {
 pub fn for_solver(theory: &Theory, obligation: &Obligation) -> Result<String, String> {
     let Contradiction { clauses, signatures } =
         Contradiction::of(obligation, &theory.names.signatures)?;
+
     let mut text = String::from("(set-logic UF)\n");
-    let sorts: std::collections::BTreeSet<&Sort> = theory.names.letters.values().collect();
+    let sorts: BTreeSet<&Sort> = theory.names.letters.values().collect();
     let index = "Index".to_owned();
     for sort in sorts.into_iter().chain([&index]) {
         let _ = writeln!(text, "(declare-sort {sort} 0)");
     }
+
     for (name, signature) in &signatures {
         let value = signature.value.as_deref().unwrap_or("Bool");
         let _ = writeln!(text, "(declare-fun {name} ({}) {value})", signature.arguments.join(" "));
     }
+
     for (number, (name, clause)) in clauses.iter().enumerate() {
-        let mut new = Substitution::new();
+        let mut renaming = Substitution::new();
         let mut bound = String::new();
         for (i, variable) in clause.variables.iter().enumerate() {
             let name = format!("V{number}_{i}");
             let _ = write!(bound, "({name} {})", variable.sort);
-            new.insert(variable.clone(), Expr::Apply(name, Vec::new()));
+            renaming.insert(variable.clone(), Expr::Apply(name, Vec::new()));
         }
-        let body = written(&clause.body.with(&new));
-        let _ = match clause.variables.is_empty() {
-            true => writeln!(text, "; {number} {name}\n(assert {body})"),
-            false => writeln!(text, "; {number} {name}\n(assert (forall ({bound}) {body}))"),
-        };
+
+        let body = to_smt(&clause.body.with(&renaming));
+        let assertion =
+            if clause.variables.is_empty() { body } else { format!("(forall ({bound}) {body})") };
+        let _ = writeln!(text, "; {number} {name}\n(assert {assertion})");
     }
     Ok(text + "(check-sat)\n")
 }
 
-fn written(formula: &Formula) -> String {
-    let all = |all: &[Formula]| all.iter().map(written).collect::<Vec<_>>().join(" ");
+fn to_smt(formula: &Formula) -> String {
+    let all = |all: &[Formula]| all.iter().map(to_smt).collect::<Vec<_>>().join(" ");
     match formula {
         Formula::Holds(name, arguments) => Expr::Apply(name.clone(), arguments.clone()).to_string(),
         Formula::Equal(a, b) => format!("(= {a} {b})"),
-        Formula::Not(inner) => format!("(not {})", written(inner)),
+        Formula::Not(inner) => format!("(not {})", to_smt(inner)),
         Formula::And(parts) if parts.is_empty() => "true".into(),
         Formula::Or(parts) if parts.is_empty() => "false".into(),
         Formula::And(parts) => format!("(and {})", all(parts)),
         Formula::Or(parts) => format!("(or {})", all(parts)),
-        Formula::All(_, inner) | Formula::Some(_, inner) => written(inner),
+        Formula::All(_, inner) | Formula::Some(_, inner) => to_smt(inner),
     }
 }

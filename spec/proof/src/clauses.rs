@@ -36,15 +36,19 @@ impl Contradiction {
         let mut this = Contradiction { clauses: BTreeMap::new(), signatures: signatures.clone() };
         let goal = ("goal".to_owned(), obligation.goal.clone().not());
         let all: Vec<_> = obligation.hypotheses.iter().chain([&goal]).collect();
-        // What is free is a thing that the obligation fixes and does not know.
+
+        // A free variable, such as the parameter of a step, becomes a constant that all clauses share.
         let mut fixed = Vec::new();
-        all.iter().for_each(|(_, formula)| formula.free(&mut Vec::new(), &mut fixed));
+        for (_, formula) in &all {
+            formula.free(&mut Vec::new(), &mut fixed);
+        }
         let mut constants = Substitution::new();
         for variable in fixed {
             let signature = Signature { arguments: Vec::new(), value: Some(variable.sort.clone()) };
-            let name = this.name(base(&variable.name), signature);
+            let name = this.declare(letter(&variable.name), signature);
             constants.insert(variable, Expr::Apply(name, Vec::new()));
         }
+
         for (name, formula) in all {
             formula.check(&this.signatures).map_err(|error| format!("{name}: {error}"))?;
             let mut parts = Vec::new();
@@ -60,7 +64,7 @@ impl Contradiction {
     }
 
     /// Declares a new function, and returns its name.
-    fn name(&mut self, wish: &str, signature: Signature) -> String {
+    fn declare(&mut self, wish: &str, signature: Signature) -> String {
         let mut name = wish.to_owned();
         let mut number = 2;
         while self.signatures.contains_key(&name) {
@@ -71,29 +75,30 @@ impl Contradiction {
         name
     }
 
-    /// Adds the clauses of a formula, or of its negation. `outer` are the variables around it.
+    /// Adds the clauses of a formula if `positive`, and otherwise those of its negation. `outer` are the
+    /// universal variables around the formula.
     fn split(
         &mut self,
         name: &str,
         formula: &Formula,
-        is: bool,
+        positive: bool,
         outer: &[Variable],
         parts: &mut Vec<Clause>,
     ) {
-        match (formula, is) {
-            (Formula::Not(inner), _) => self.split(name, inner, !is, outer, parts),
+        match (formula, positive) {
+            (Formula::Not(inner), _) => self.split(name, inner, !positive, outer, parts),
             (Formula::And(all), true) | (Formula::Or(all), false) => {
-                all.iter().for_each(|one| self.split(name, one, is, outer, parts));
+                all.iter().for_each(|one| self.split(name, one, positive, outer, parts));
             }
             (Formula::All(bound, inner), true) | (Formula::Some(bound, inner), false) => {
-                self.split(name, inner, is, &[outer, bound].concat(), parts);
+                self.split(name, inner, positive, &[outer, bound].concat(), parts);
             }
             (Formula::Some(bound, inner), true) | (Formula::All(bound, inner), false) => {
-                let inner = self.witnessed(name, bound, inner, outer);
-                self.split(name, &inner, is, outer, parts);
+                let inner = self.skolemise(name, bound, inner, outer);
+                self.split(name, &inner, positive, outer, parts);
             }
             _ => {
-                let body = self.plain(name, formula, is, outer);
+                let body = self.quantifier_free(name, formula, positive, outer);
                 let mut variables = Vec::new();
                 body.free(&mut Vec::new(), &mut variables);
                 parts.push(Clause { variables, body });
@@ -101,8 +106,9 @@ impl Contradiction {
         }
     }
 
-    /// The formula with a name for what there is. The name depends on the variables around it.
-    fn witnessed(
+    /// Replaces each existential variable in `bound` by a new function. Its arguments are the universal
+    /// variables in `outer` that the formula uses.
+    fn skolemise(
         &mut self,
         name: &str,
         bound: &[Variable],
@@ -112,38 +118,46 @@ impl Contradiction {
         let mut free = Vec::new();
         inner.free(&mut bound.to_vec(), &mut free);
         free.retain(|variable| outer.contains(variable));
+
         let mut new = Substitution::new();
         for variable in bound {
             let arguments = free.iter().map(|variable| variable.sort.clone()).collect();
             let signature = Signature { arguments, value: Some(variable.sort.clone()) };
-            let function = self.name(&format!("{}!{name}", base(&variable.name)), signature);
+            let function = self.declare(&format!("{}!{name}", letter(&variable.name)), signature);
             let arguments = free.iter().cloned().map(Expr::Variable).collect();
             new.insert(variable.clone(), Expr::Apply(function, arguments));
         }
         inner.with(&new)
     }
 
-    /// The formula, or its negation, without quantifiers and "if". What it binds for all values is
-    /// free then.
-    fn plain(&mut self, name: &str, formula: &Formula, is: bool, outer: &[Variable]) -> Formula {
+    /// The formula if `positive`, and otherwise its negation, without quantifiers and "if". Its universal
+    /// variables become free.
+    fn quantifier_free(
+        &mut self,
+        name: &str,
+        formula: &Formula,
+        positive: bool,
+        outer: &[Variable],
+    ) -> Formula {
         match formula {
-            Formula::Not(inner) => self.plain(name, inner, !is, outer),
+            Formula::Not(inner) => self.quantifier_free(name, inner, !positive, outer),
             Formula::And(all) | Formula::Or(all) => {
                 let parts = all.iter();
-                let parts = parts.map(|one| self.plain(name, one, is, outer)).collect();
-                let both = matches!(formula, Formula::And(_)) == is;
-                if both { Formula::And(parts) } else { Formula::Or(parts) }
+                let parts =
+                    parts.map(|one| self.quantifier_free(name, one, positive, outer)).collect();
+                let is_conjunction = matches!(formula, Formula::And(_)) == positive;
+                if is_conjunction { Formula::And(parts) } else { Formula::Or(parts) }
             }
             Formula::All(bound, inner) | Formula::Some(bound, inner) => {
-                if matches!(formula, Formula::All(..)) == is {
-                    return self.plain(name, inner, is, &[outer, bound].concat());
+                if matches!(formula, Formula::All(..)) == positive {
+                    return self.quantifier_free(name, inner, positive, &[outer, bound].concat());
                 }
-                let inner = self.witnessed(name, bound, inner, outer);
-                self.plain(name, &inner, is, outer)
+                let inner = self.skolemise(name, bound, inner, outer);
+                self.quantifier_free(name, &inner, positive, outer)
             }
             Formula::Holds(..) | Formula::Equal(..) => match by_cases(formula) {
-                Some(cases) => self.plain(name, &cases, is, outer),
-                None if is => formula.clone(),
+                Some(cases) => self.quantifier_free(name, &cases, positive, outer),
+                None if positive => formula.clone(),
                 None => formula.clone().not(),
             },
         }
@@ -151,7 +165,7 @@ impl Contradiction {
 }
 
 /// The letter of a variable, without the number that sets it apart.
-fn base(name: &str) -> &str {
+fn letter(name: &str) -> &str {
     name.split(['.', '\'']).next().unwrap_or(name)
 }
 
@@ -164,12 +178,14 @@ fn by_cases(formula: &Formula) -> Option<Formula> {
     };
     let choice = terms.into_iter().find_map(first_if)?.clone();
     let Expr::If(condition, yes, no) = &choice else { return None };
+
     let with = |value: &Expr| match formula {
-        Formula::Holds(name, terms) => {
-            Formula::Holds(name.clone(), terms.iter().map(|t| instead(t, &choice, value)).collect())
-        }
+        Formula::Holds(name, terms) => Formula::Holds(
+            name.clone(),
+            terms.iter().map(|t| replace_term(t, &choice, value)).collect(),
+        ),
         Formula::Equal(a, b) => {
-            Formula::Equal(instead(a, &choice, value), instead(b, &choice, value))
+            Formula::Equal(replace_term(a, &choice, value), replace_term(b, &choice, value))
         }
         other => other.clone(),
     };
@@ -188,12 +204,13 @@ fn first_if(term: &Expr) -> Option<&Expr> {
 }
 
 /// The term with `value` wherever it has `old`.
-fn instead(term: &Expr, old: &Expr, value: &Expr) -> Expr {
+fn replace_term(term: &Expr, old: &Expr, value: &Expr) -> Expr {
     match term {
         _ if term == old => value.clone(),
-        Expr::Apply(name, arguments) => {
-            Expr::Apply(name.clone(), arguments.iter().map(|t| instead(t, old, value)).collect())
-        }
+        Expr::Apply(name, arguments) => Expr::Apply(
+            name.clone(),
+            arguments.iter().map(|t| replace_term(t, old, value)).collect(),
+        ),
         Expr::Variable(_) | Expr::If(..) => term.clone(),
     }
 }

@@ -4,7 +4,7 @@
 
 use crate::execution::Execution;
 use crate::formula::Thing;
-use crate::phantom::{Taken, any, shortened, steered};
+use crate::phantom::{Taken, shortened, steered, take_at_random};
 use crate::runs::{AbstractMachine, Refutation, Xorshift};
 use crate::theory::Theory;
 use crate::universe::UniverseSize;
@@ -58,17 +58,25 @@ impl Disruption {
     #[must_use]
     pub fn find(theory: &Theory) -> Option<Disruption> {
         let steered = steered(theory, STEERED);
-        let (machine, plain) = (AbstractMachine::new(&steered), AbstractMachine::new(theory));
+        let machine = AbstractMachine::new(&steered);
+        let plain = AbstractMachine::new(theory);
+
         let size = UniverseSize::timed(3, 3, vec![vec![0b111]]);
-        let mut led = Execution::new(&plain, UniverseSize { promise: Self::TIMEOUT, ..size });
-        led.use_pre_vote();
-        let mut steps = election(led.universe.entry(0, 1, None));
+        let mut elected = Execution::new(&plain, UniverseSize { promise: Self::TIMEOUT, ..size });
+        elected.use_pre_vote();
+        let mut steps = election(elected.universe.entry(0, 1, None));
         for (name, given) in &steps {
-            led.take(name, given).ok()?;
+            elected.take(name, given).ok()?;
         }
-        let led = Execution { machine: &machine, values: vec![0; machine.variables], ..led };
-        steps.extend((1..=RUNS).find_map(|seed| search(led.clone(), &mut Xorshift(seed)))?);
-        let (run, about) = shortened(&plain, led, steps, Self::THEOREM)?;
+
+        // The further conditions need a leader, so they apply only after the election.
+        let elected =
+            Execution { machine: &machine, values: vec![0; machine.variables], ..elected };
+        let disrupting =
+            (1..=RUNS).find_map(|seed| search(elected.clone(), &mut Xorshift(seed)))?;
+        steps.extend(disrupting);
+
+        let (run, about) = shortened(&plain, elected, steps, Self::THEOREM)?;
         Some(Disruption { run, about })
     }
 }
@@ -88,11 +96,12 @@ fn election(first: Thing) -> Vec<Taken<'static>> {
     ]
 }
 
+/// One random run up to the first campaign. Returns its steps if that campaign is a disruption.
 fn search<'m>(mut walk: Execution<'m>, random: &mut Xorshift) -> Option<Vec<Taken<'m>>> {
     let mut steps = Vec::new();
     for _ in 0..LENGTH {
         let (name, _) = STEERED[random.below(STEERED.len())];
-        let Some(step) = any(&mut walk, name, random) else { continue };
+        let Some(step) = take_at_random(&mut walk, name, random) else { continue };
         steps.push(step);
         if name == "campaign" {
             return walk.breaks(Disruption::THEOREM).then_some(steps);

@@ -49,6 +49,7 @@ impl<'m> Execution<'m> {
     pub fn take(&mut self, name: &str, given: &[(&str, Thing)]) -> Result<(), Vec<&'m str>> {
         let step = self.machine.step(name);
         step.assign(given, &mut self.values);
+
         let mut refusing = Vec::new();
         for (name, test) in &step.conditions {
             if !test.holds(&mut self.values, &self.universe) {
@@ -58,6 +59,7 @@ impl<'m> Execution<'m> {
         if !refusing.is_empty() {
             return Err(refusing);
         }
+
         step.change(&mut self.values, &mut self.universe);
         Ok(())
     }

@@ -41,10 +41,18 @@ pub enum CompiledFormula {
 /// A search for values of variables.
 #[derive(Clone, Debug, Default)]
 pub struct ValueSearch {
-    /// Each variable with its sort, and the tests that are ready once it has a value.
-    levels: Vec<(usize, Sort, Vec<CompiledFormula>)>,
+    levels: Vec<SearchLevel>,
     /// The tests that need none of the variables.
     first: Vec<CompiledFormula>,
+}
+
+/// One variable of a search.
+#[derive(Clone, Debug)]
+struct SearchLevel {
+    variable: usize,
+    sort: Sort,
+    /// The tests that need this variable, and no later one.
+    tests: Vec<CompiledFormula>,
 }
 
 /// Numbers variables and symbols.
@@ -101,39 +109,48 @@ impl<'k> Compiler<'k> {
                 arguments.iter().map(|t| self.term(t)).collect(),
             ),
             Formula::Equal(a, b) => CompiledFormula::Equal(self.term(a), self.term(b)),
-            Formula::Not(inner) => CompiledFormula::Not(Box::new(self.formula(inner))),
+            Formula::Not(inner) => self.formula(inner).negated(),
             Formula::And(all) => {
                 CompiledFormula::And(all.iter().map(|one| self.formula(one)).collect())
             }
             Formula::Or(all) => {
-                let none = all
-                    .iter()
-                    .map(|one| CompiledFormula::Not(Box::new(self.formula(one))))
-                    .collect();
-                CompiledFormula::Not(Box::new(CompiledFormula::And(none)))
+                let each_fails = all.iter().map(|one| self.formula(one).negated()).collect();
+                CompiledFormula::And(each_fails).negated()
             }
             Formula::Some(bound, inner) => {
                 CompiledFormula::Some(self.search(bound, &[(inner, true)]))
             }
-            Formula::All(bound, inner) => CompiledFormula::Not(Box::new(CompiledFormula::Some(
-                self.search(bound, &[(inner, false)]),
-            ))),
+            Formula::All(bound, inner) => {
+                let counterexample = self.search(bound, &[(inner, false)]);
+                CompiledFormula::Some(counterexample).negated()
+            }
         }
     }
 
     /// Prepares a search for values with which each formula holds, or does not.
     pub fn search(&mut self, variables: &[Variable], formulas: &[(&Formula, bool)]) -> ValueSearch {
         let mut parts = Vec::new();
-        formulas.iter().for_each(|(formula, is)| conjuncts(formula, *is, &mut parts));
-        let numbered = variables.iter().map(|v| (self.variable(v), v.sort.clone(), Vec::new()));
-        let mut search = ValueSearch { levels: numbered.collect(), first: Vec::new() };
-        for (part, is) in parts {
+        for (formula, positive) in formulas {
+            conjuncts(formula, *positive, &mut parts);
+        }
+
+        let mut search = ValueSearch::default();
+        for variable in variables {
+            search.levels.push(SearchLevel {
+                variable: self.variable(variable),
+                sort: variable.sort.clone(),
+                tests: Vec::new(),
+            });
+        }
+
+        // Each test runs as soon as its last variable has a value, which prunes the search early.
+        for (part, positive) in parts {
             let mut free = Vec::new();
             part.free(&mut Vec::new(), &mut free);
             let test = self.formula(part);
-            let test = if is { test } else { CompiledFormula::Not(Box::new(test)) };
+            let test = if positive { test } else { test.negated() };
             match variables.iter().rposition(|variable| free.contains(variable)) {
-                Some(last) => search.levels[last].2.push(test),
+                Some(last) => search.levels[last].tests.push(test),
                 None => search.first.push(test),
             }
         }
@@ -142,13 +159,13 @@ impl<'k> Compiler<'k> {
 }
 
 /// Splits a formula, or its negation, into parts that must all hold.
-fn conjuncts<'f>(formula: &'f Formula, is: bool, parts: &mut Vec<(&'f Formula, bool)>) {
-    match (formula, is) {
-        (Formula::Not(inner), _) => conjuncts(inner, !is, parts),
+fn conjuncts<'f>(formula: &'f Formula, positive: bool, parts: &mut Vec<(&'f Formula, bool)>) {
+    match (formula, positive) {
+        (Formula::Not(inner), _) => conjuncts(inner, !positive, parts),
         (Formula::And(all), true) | (Formula::Or(all), false) => {
-            all.iter().for_each(|one| conjuncts(one, is, parts));
+            all.iter().for_each(|one| conjuncts(one, positive, parts));
         }
-        _ => parts.push((formula, is)),
+        _ => parts.push((formula, positive)),
     }
 }
 
@@ -189,6 +206,10 @@ impl CompiledFormula {
             CompiledFormula::Some(search) => search.find(values, meaning, &mut |_, _| 0),
         }
     }
+
+    fn negated(self) -> CompiledFormula {
+        CompiledFormula::Not(Box::new(self))
+    }
 }
 
 impl ValueSearch {
@@ -211,7 +232,9 @@ impl ValueSearch {
         meaning: &impl Meaning,
         from: &mut dyn FnMut(&str, usize) -> Thing,
     ) -> bool {
-        let Some((variable, sort, tests)) = self.levels.get(level) else { return true };
+        let Some(SearchLevel { variable, sort, tests }) = self.levels.get(level) else {
+            return true;
+        };
         let number = meaning.things(sort);
         let start = from(sort, number);
         (0..number).any(|i| {

@@ -1,7 +1,7 @@
 //! Decides whether formulas without variables contradict each other.
 //!
-//! It tries truth values for relations and equations, and follows two rules: what a formula forces,
-//! and that equal things may replace each other. It knows nothing of Raft.
+//! It tries truth values for relations and equations, with unit propagation and congruence closure
+//! between the choices. It knows nothing of Raft.
 
 use std::collections::BTreeMap;
 
@@ -10,7 +10,7 @@ use crate::logic::{Expr, Formula};
 /// How many cases to try. A proof needs far fewer.
 const MOST_CASES: usize = 20_000;
 
-/// An equation, and whether it is so. A relation is an equation with the thing "true".
+/// The number of an equation, and its truth value. A relation is an equation with the thing "true".
 type Literal = (usize, bool);
 
 /// The thing "true".
@@ -18,7 +18,16 @@ const TRUE: usize = 0;
 /// The thing "false".
 const FALSE: usize = 1;
 
-/// Formulas as clauses. Of each clause at least one literal must be so.
+/// What a round of propagation found.
+enum Propagation {
+    /// The known truth values contradict each other.
+    Conflict,
+    /// Further truth values are known now.
+    Progress,
+    Unchanged,
+}
+
+/// Formulas as clauses. In each clause, at least one literal must hold.
 #[derive(Default)]
 pub struct Ground {
     /// Each term: its function and its arguments.
@@ -62,11 +71,12 @@ impl Ground {
     fn literal(&mut self, formula: &Formula) -> Literal {
         match formula {
             Formula::Not(inner) => {
-                let (equation, is) = self.literal(inner);
-                (equation, !is)
+                let (equation, value) = self.literal(inner);
+                (equation, !value)
             }
             Formula::Equal(a, b) => {
-                let (a, b) = (self.term(a), self.term(b));
+                let a = self.term(a);
+                let b = self.term(b);
                 (self.equation(a, b), true)
             }
             Formula::Holds(name, arguments) => {
@@ -75,9 +85,10 @@ impl Ground {
             }
             Formula::And(all) | Formula::Or(all) => {
                 let parts: Vec<Literal> = all.iter().map(|one| self.literal(one)).collect();
-                let name = self.constant(format!("?{}", self.terms.len()));
+                let name = self.fresh_constant();
                 let this = self.equation(name, TRUE);
-                // The first literal says whether the others matter.
+
+                // Each clause begins with "not this", so its other literals matter only once `this` holds.
                 if matches!(formula, Formula::And(_)) {
                     self.clauses.extend(parts.into_iter().map(|part| vec![(this, false), part]));
                 } else {
@@ -87,7 +98,7 @@ impl Ground {
             }
             Formula::All(..) | Formula::Some(..) => {
                 // It says nothing, so nothing is proved with it.
-                let name = self.constant(format!("?{}", self.terms.len()));
+                let name = self.fresh_constant();
                 (self.equation(name, TRUE), true)
             }
         }
@@ -97,8 +108,7 @@ impl Ground {
         match term {
             Expr::Variable(variable) => self.constant(variable.name.clone()),
             Expr::Apply(name, arguments) => self.apply(name, arguments),
-            // A thing that nothing is known of.
-            Expr::If(..) => self.constant(format!("?{}", self.terms.len())),
+            Expr::If(..) => self.fresh_constant(),
         }
     }
 
@@ -111,6 +121,12 @@ impl Ground {
         self.number(name, Vec::new())
     }
 
+    /// A new constant, about which nothing is known.
+    fn fresh_constant(&mut self) -> usize {
+        self.constant(format!("?{}", self.terms.len()))
+    }
+
+    /// The number of a term. The same term always gets the same number.
     fn number(&mut self, name: String, arguments: Vec<usize>) -> usize {
         let names = self.names.len();
         let key = (*self.names.entry(name).or_insert(names), arguments);
@@ -134,78 +150,77 @@ impl Ground {
     fn refuted(&self, mut known: Vec<Option<bool>>, cases: &mut usize) -> bool {
         *cases += 1;
         loop {
-            match self.forced(&mut known) {
-                None => return true,
-                Some(true) => continue,
-                Some(false) => {}
+            match self.propagate_units(&mut known) {
+                Propagation::Conflict => return true,
+                Propagation::Progress => continue,
+                Propagation::Unchanged => {}
             }
-            match self.equal(&mut known) {
-                None => return true,
-                Some(true) => {}
-                Some(false) => break,
+            match self.propagate_equalities(&mut known) {
+                Propagation::Conflict => return true,
+                Propagation::Progress => {}
+                Propagation::Unchanged => break,
             }
         }
-        let is = |(equation, is): &Literal| known[*equation] == Some(*is);
-        let free = |(equation, _): &&Literal| known[*equation].is_none();
-        let matters = |clause: &&Vec<Literal>| {
-            known[clause[0].0] == Some(!clause[0].1) && !clause.iter().any(is)
-        };
-        let open = self.clauses.iter().filter(matters);
-        let Some(clause) = open.min_by_key(|clause| clause.iter().filter(free).count()) else {
+
+        let open = self.clauses.iter().filter(|clause| is_open(clause, &known));
+        let Some(clause) = open.min_by_key(|clause| undecided(clause, &known).count()) else {
             return false;
         };
-        let Some((equation, is)) = clause.iter().find(free).copied() else { return true };
-        [is, !is].into_iter().all(|value| {
+        let Some((equation, wanted)) = undecided(clause, &known).next() else { return true };
+
+        // A search that runs out of cases refutes nothing, so the limit cannot make a proof pass.
+        [wanted, !wanted].into_iter().all(|value| {
             let mut next = known.clone();
             next[equation] = Some(value);
             *cases < MOST_CASES && self.refuted(next, cases)
         })
     }
 
-    /// Notes what a clause forces because its other literals are false. Returns whether there was
-    /// anything, or none if a clause is false.
-    fn forced(&self, known: &mut [Option<bool>]) -> Option<bool> {
-        let mut any = false;
+    /// Makes a literal true if all other literals of its clause are false.
+    fn propagate_units(&self, known: &mut [Option<bool>]) -> Propagation {
+        let mut result = Propagation::Unchanged;
         for clause in &self.clauses {
-            if clause.iter().any(|(equation, is)| known[*equation] == Some(*is)) {
+            if is_satisfied(clause, known) {
                 continue;
             }
+
             let mut open = clause.iter().filter(|(equation, _)| known[*equation].is_none());
             match (open.next(), open.next()) {
-                (None, _) => return None,
-                (Some((equation, is)), None) => {
-                    known[*equation] = Some(*is);
-                    any = true;
+                (None, _) => return Propagation::Conflict,
+                (Some((equation, value)), None) => {
+                    known[*equation] = Some(*value);
+                    result = Propagation::Progress;
                 }
                 (Some(_), Some(_)) => {}
             }
         }
-        Some(any)
+        result
     }
 
-    /// Notes what follows because equal things may replace each other. Returns whether there was
-    /// anything, or none if that contradicts what is known.
-    fn equal(&self, known: &mut [Option<bool>]) -> Option<bool> {
+    /// Decides the equations that follow because equal things may replace each other.
+    fn propagate_equalities(&self, known: &mut [Option<bool>]) -> Propagation {
         let class = self.classes(known);
         if class[TRUE] == class[FALSE] {
-            return None;
+            return Propagation::Conflict;
         }
-        let mut any = false;
+
+        let mut result = Propagation::Unchanged;
         for (equation, (a, b)) in self.equations.iter().enumerate() {
-            let (a, b) = (class[*a], class[*b]);
+            let a = class[*a];
+            let b = class[*b];
             let differ =
                 (a, b) == (class[TRUE], class[FALSE]) || (b, a) == (class[TRUE], class[FALSE]);
             match known[equation] {
-                Some(false) if a == b => return None,
-                Some(true) if differ => return None,
+                Some(false) if a == b => return Propagation::Conflict,
+                Some(true) if differ => return Propagation::Conflict,
                 None if a == b || differ => {
                     known[equation] = Some(a == b);
-                    any = true;
+                    result = Propagation::Progress;
                 }
                 Some(_) | None => {}
             }
         }
-        Some(any)
+        result
     }
 
     /// The class of each term. Terms of one class name the same thing.
@@ -214,11 +229,13 @@ impl Ground {
         for ((a, b), known) in self.equations.iter().zip(known) {
             match known {
                 Some(true) => merge(&mut class, *a, *b),
-                // What is not true is false.
+                // A relation that is not true is false. `equation` puts `TRUE` first, as the lowest number.
                 Some(false) if *a == TRUE => merge(&mut class, FALSE, *b),
                 Some(false) | None => false,
             };
         }
+
+        // Congruence: a function has equal values for equal arguments.
         loop {
             let mut seen: BTreeMap<(usize, Vec<usize>), usize> = BTreeMap::new();
             let mut changed = false;
@@ -236,9 +253,24 @@ impl Ground {
     }
 }
 
+fn is_satisfied(clause: &[Literal], known: &[Option<bool>]) -> bool {
+    clause.iter().any(|(equation, value)| known[*equation] == Some(*value))
+}
+
+/// Whether the clause needs a choice: its first literal is false, and no other is true yet.
+fn is_open(clause: &[Literal], known: &[Option<bool>]) -> bool {
+    let (equation, value) = clause[0];
+    known[equation] == Some(!value) && !is_satisfied(clause, known)
+}
+
+fn undecided(clause: &[Literal], known: &[Option<bool>]) -> impl Iterator<Item = Literal> {
+    clause.iter().copied().filter(|(equation, _)| known[*equation].is_none())
+}
+
 /// Makes two classes one. Returns whether they were two.
 fn merge(class: &mut [usize], a: usize, b: usize) -> bool {
-    let (from, to) = (class[a].max(class[b]), class[a].min(class[b]));
+    let from = class[a].max(class[b]);
+    let to = class[a].min(class[b]);
     if from != to {
         class.iter_mut().filter(|class| **class == from).for_each(|class| *class = to);
     }

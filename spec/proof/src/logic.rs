@@ -115,7 +115,7 @@ impl Formula {
         Formula::Not(Box::new(self))
     }
 
-    /// It holds whatever the free variables name that are not among `fixed`.
+    /// The formula under "for all", for each free variable that is not among `fixed`.
     #[must_use]
     pub fn closed(self, fixed: &[Variable]) -> Formula {
         let mut free = Vec::new();
@@ -164,20 +164,26 @@ impl Formula {
     pub fn with(&self, new: &Substitution) -> Formula {
         let terms = |terms: &[Expr]| terms.iter().map(|term| term.with(new)).collect();
         let all = |all: &[Formula]| all.iter().map(|formula| formula.with(new)).collect();
-        let inside = |variables: &[Variable], inner: &Formula| {
-            let mut free = new.clone();
-            free.retain(|variable, _| !variables.contains(variable));
-            Box::new(inner.with(&free))
-        };
         match self {
             Formula::Holds(name, arguments) => Formula::Holds(name.clone(), terms(arguments)),
             Formula::Equal(a, b) => Formula::Equal(a.with(new), b.with(new)),
             Formula::Not(inner) => inner.with(new).not(),
             Formula::And(parts) => Formula::And(all(parts)),
             Formula::Or(parts) => Formula::Or(all(parts)),
-            Formula::All(bound, inner) => Formula::All(bound.clone(), inside(bound, inner)),
-            Formula::Some(bound, inner) => Formula::Some(bound.clone(), inside(bound, inner)),
+            Formula::All(bound, inner) => {
+                Formula::All(bound.clone(), inner.with_except(new, bound))
+            }
+            Formula::Some(bound, inner) => {
+                Formula::Some(bound.clone(), inner.with_except(new, bound))
+            }
         }
+    }
+
+    /// Substitutes in the body of a quantifier, whose own variables stay.
+    fn with_except(&self, new: &Substitution, bound: &[Variable]) -> Box<Formula> {
+        let mut free = new.clone();
+        free.retain(|variable, _| !bound.contains(variable));
+        Box::new(self.with(&free))
     }
 }
 
@@ -204,10 +210,12 @@ fn check<'k>(
     known: &'k Signatures,
 ) -> Result<Option<&'k Sort>, String> {
     let signature = known.get(name).ok_or_else(|| format!("nothing is named {name}"))?;
-    let (has, needs) = (arguments.len(), signature.arguments.len());
+    let has = arguments.len();
+    let needs = signature.arguments.len();
     if has != needs {
         return Err(format!("{name} has {needs} arguments, not {has}"));
     }
+
     for (argument, expected) in arguments.iter().zip(&signature.arguments) {
         let sort = argument.sort(known)?;
         if sort != *expected {
@@ -220,7 +228,8 @@ fn check<'k>(
 }
 
 fn same_sort(a: &Expr, b: &Expr, known: &Signatures) -> Result<Sort, String> {
-    let (of_a, of_b) = (a.sort(known)?, b.sort(known)?);
+    let of_a = a.sort(known)?;
+    let of_b = b.sort(known)?;
     if of_a == of_b { Ok(of_a) } else { Err(format!("{a} is a {of_a}, but {b} is a {of_b}")) }
 }
 

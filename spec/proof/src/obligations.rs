@@ -6,7 +6,7 @@
 
 use crate::logic::{Expr, Formula, Substitution, Variable};
 use crate::reader::order;
-use crate::theory::{Lemma, MachineStep, Theory, Update};
+use crate::theory::{Lemma, MachineStep, Named, Theory, Update};
 
 /// Something to prove.
 #[derive(Clone, Debug)]
@@ -23,34 +23,40 @@ pub struct Obligation {
 #[must_use]
 pub fn obligations(theory: &Theory) -> Vec<Obligation> {
     let mut all = Vec::new();
-    let named = |named: &crate::theory::Named| (named.name.clone(), named.formula.clone());
-    let axioms: Vec<_> = theory.axioms.iter().map(named).collect();
+    let axioms: Vec<_> = theory.axioms.iter().map(name_and_formula).collect();
+
     let mut initially = axioms.clone();
-    initially.extend(theory.initial.iter().map(named));
-    for (name, goal) in theory.invariant.iter().map(named) {
-        let (name, hypotheses) = (format!("init.{name}"), initially.clone());
-        all.push(Obligation { name, hypotheses, goal });
+    initially.extend(theory.initial.iter().map(name_and_formula));
+    for (name, goal) in theory.invariant.iter().map(name_and_formula) {
+        all.push(Obligation { name: format!("init.{name}"), hypotheses: initially.clone(), goal });
     }
-    let mut now = axioms;
-    now.extend(theory.invariant.iter().map(named));
+
+    let mut known = axioms;
+    known.extend(theory.invariant.iter().map(name_and_formula));
     for lemma in theory.lemmas.iter().filter(|lemma| lemma.step.is_none()) {
-        prove(lemma, "lemma", &now, &mut all);
+        add_lemma(lemma, "lemma", &known, &mut all);
     }
     for step in &theory.steps {
-        preserved(theory, step, now.clone(), &mut all);
+        add_step(theory, step, known.clone(), &mut all);
     }
+
+    // A theorem may also use the lemmas that belong to no step, and the theorems before it.
     let lemmas = theory.lemmas.iter().filter(|lemma| lemma.step.is_none());
-    now.extend(lemmas.map(|lemma| (lemma.name.clone(), general(lemma))));
-    for (name, goal) in theory.theorems.iter().map(named) {
-        let hypotheses = now.clone();
-        now.push((name.clone(), goal.clone()));
+    known.extend(lemmas.map(|lemma| (lemma.name.clone(), for_all_values(lemma))));
+    for (name, goal) in theory.theorems.iter().map(name_and_formula) {
+        let hypotheses = known.clone();
+        known.push((name.clone(), goal.clone()));
         all.push(Obligation { name: format!("theorem.{name}"), hypotheses, goal });
     }
     all
 }
 
+fn name_and_formula(named: &Named) -> (String, Formula) {
+    (named.name.clone(), named.formula.clone())
+}
+
 /// The step preserves each conjunct of the invariant. Each may use those before it.
-fn preserved(
+fn add_step(
     theory: &Theory,
     step: &MachineStep,
     mut known: Vec<(String, Formula)>,
@@ -60,11 +66,12 @@ fn preserved(
         let name = condition.guard.clone().unwrap_or_else(|| format!("{}{}", step.name, i + 1));
         known.push((name, condition.formula.clone()));
     }
-    let here = |lemma: &&Lemma| lemma.step.as_deref() == Some(&step.name);
-    for lemma in theory.lemmas.iter().filter(here) {
-        prove(lemma, &step.name, &known, all);
-        known.push((lemma.name.clone(), general(lemma)));
+
+    for lemma in theory.lemmas_of(step) {
+        add_lemma(lemma, &step.name, &known, all);
+        known.push((lemma.name.clone(), for_all_values(lemma)));
     }
+
     for conjunct in &theory.invariant {
         let goal = after(&conjunct.formula, &step.changes);
         let name = format!("{}.{}", step.name, conjunct.name);
@@ -74,7 +81,7 @@ fn preserved(
 }
 
 /// What the lemma says of all values of its variables.
-fn general(lemma: &Lemma) -> Formula {
+fn for_all_values(lemma: &Lemma) -> Formula {
     if lemma.variables.is_empty() {
         return lemma.statement();
     }
@@ -83,16 +90,19 @@ fn general(lemma: &Lemma) -> Formula {
 
 /// The lemma by contradiction: each intermediate result may use those before it, and that the
 /// conclusion is false.
-fn prove(lemma: &Lemma, place: &str, known: &[(String, Formula)], all: &mut Vec<Obligation>) {
+fn add_lemma(lemma: &Lemma, place: &str, known: &[(String, Formula)], all: &mut Vec<Obligation>) {
     let mut hypotheses = known.to_vec();
     let name = format!("{place}.{}", lemma.name);
     hypotheses.push(("given".into(), lemma.given.clone()));
     hypotheses.push(("false".into(), lemma.show.clone().not()));
-    if let ([variable], true) = (&*lemma.variables, lemma.by_induction) {
-        hypotheses.push(("smaller".into(), smaller(lemma, variable)));
+    if lemma.by_induction
+        && let [variable] = &*lemma.variables
+    {
+        hypotheses.push(("smaller".into(), induction_hypothesis(lemma, variable)));
     }
     let uses = lemma.uses.iter().enumerate();
     hypotheses.extend(uses.map(|(i, used)| (format!("use{}", i + 1), used.clone())));
+
     for (i, so) in lemma.so.iter().enumerate() {
         let name = format!("{name}.{}", i + 1);
         all.push(Obligation { name, hypotheses: hypotheses.clone(), goal: so.clone() });
@@ -103,22 +113,28 @@ fn prove(lemma: &Lemma, place: &str, known: &[(String, Formula)], all: &mut Vec<
 
 /// What the lemma says of everything smaller than `variable`. Of two logs, the one with the earlier
 /// last term is smaller, or else the one that is a prefix of the other.
-fn smaller(lemma: &Lemma, variable: &Variable) -> Formula {
+fn induction_hypothesis(lemma: &Lemma, variable: &Variable) -> Formula {
     let other = Variable { name: format!("{}'", variable.name), sort: variable.sort.clone() };
-    let (one, two) = (Expr::Variable(other.clone()), Expr::Variable(variable.clone()));
-    let less = |a: &Expr, b: &Expr, sort: &str| {
-        let at_most = Formula::Holds(order(sort), vec![a.clone(), b.clone()]);
-        Formula::And(vec![at_most, Formula::Equal(a.clone(), b.clone()).not()])
-    };
-    let mut before = less(&one, &two, &variable.sort);
+    let smaller = Expr::Variable(other.clone());
+    let larger = Expr::Variable(variable.clone());
+
+    let mut is_smaller = less(&smaller, &larger, &variable.sort);
     if variable.sort == "Log" {
-        let last = |log: &Expr| Expr::Apply("last".into(), vec![log.clone()]);
-        let (a, b) = (last(&one), last(&two));
-        let same = Formula::And(vec![Formula::Equal(a.clone(), b.clone()), before]);
-        before = Formula::Or(vec![less(&a, &b, "Term"), same]);
+        let smaller_term = Expr::Apply("last".into(), vec![smaller.clone()]);
+        let larger_term = Expr::Apply("last".into(), vec![larger]);
+        let earlier_term = less(&smaller_term, &larger_term, "Term");
+        let same_term = Formula::Equal(smaller_term, larger_term);
+        is_smaller = Formula::Or(vec![earlier_term, Formula::And(vec![same_term, is_smaller])]);
     }
-    let new = Substitution::from([(variable.clone(), one)]);
-    Formula::All(vec![other], Box::new(before.implies(lemma.statement().with(&new))))
+
+    let statement = lemma.statement().with(&Substitution::from([(variable.clone(), smaller)]));
+    Formula::All(vec![other], Box::new(is_smaller.implies(statement)))
+}
+
+/// The strict order of a sort.
+fn less(a: &Expr, b: &Expr, sort: &str) -> Formula {
+    let at_most = Formula::Holds(order(sort), vec![a.clone(), b.clone()]);
+    Formula::And(vec![at_most, Formula::Equal(a.clone(), b.clone()).not()])
 }
 
 /// The formula about the state after these changes, as a formula about the state before them.
@@ -126,15 +142,17 @@ fn smaller(lemma: &Lemma, variable: &Variable) -> Formula {
 pub fn after(formula: &Formula, changes: &[Update]) -> Formula {
     let terms = |terms: &[Expr]| terms.iter().map(|term| term_after(term, changes)).collect();
     let all = |all: &[Formula]| all.iter().map(|formula| after(formula, changes)).collect();
+
     match formula {
         Formula::Holds(name, arguments) => {
+            // Relations only grow: one holds afterwards if it held before, or if a change adds the arguments.
             let arguments: Vec<Expr> = terms(arguments);
             let mut ways = vec![Formula::Holds(name.clone(), arguments.clone())];
             for change in changes {
                 if let Update::Holds(changed, at, bound, condition) = change
                     && changed == name
                 {
-                    ways.push(becomes_so(&arguments, at, bound, condition));
+                    ways.push(is_added(&arguments, at, bound, condition));
                 }
             }
             if ways.len() == 1 { ways.remove(0) } else { Formula::Or(ways) }
@@ -151,8 +169,9 @@ pub fn after(formula: &Formula, changes: &[Update]) -> Formula {
 }
 
 /// Whether a change makes the relation hold for these arguments.
-fn becomes_so(arguments: &[Expr], at: &[Expr], bound: &[Variable], condition: &Formula) -> Formula {
-    let (mut same, mut new) = (Vec::new(), Substitution::new());
+fn is_added(arguments: &[Expr], at: &[Expr], bound: &[Variable], condition: &Formula) -> Formula {
+    let mut same = Vec::new();
+    let mut new = Substitution::new();
     for (argument, place) in arguments.iter().zip(at) {
         match place {
             Expr::Variable(variable) if bound.contains(variable) => {
@@ -168,6 +187,7 @@ fn becomes_so(arguments: &[Expr], at: &[Expr], bound: &[Variable], condition: &F
 fn term_after(term: &Expr, changes: &[Update]) -> Expr {
     let Expr::Apply(name, arguments) = term else { return term.clone() };
     let arguments: Vec<Expr> = arguments.iter().map(|term| term_after(term, changes)).collect();
+
     let mut value = Expr::Apply(name.clone(), arguments.clone());
     for change in changes {
         match change {

@@ -75,14 +75,18 @@ pub struct Phantom {
 pub fn find(theory: &Theory, runs: u64) -> Option<Phantom> {
     let conditions = STEERED.map(|(name, text, _)| (name, text));
     let steered = steered(theory, conditions.into_iter().chain([LATE_READ]));
-    let (machine, plain) = (AbstractMachine::new(&steered), AbstractMachine::new(theory));
+    let machine = AbstractMachine::new(&steered);
+    let plain = AbstractMachine::new(theory);
+
     let lease = if theory.axioms.iter().any(|axiom| axiom.name == MARGIN) { 1 } else { 2 };
     let size = UniverseSize { lease, instants: 4, ..UniverseSize::timed(3, 4, vec![vec![0b111]]) };
     let mut walk = Execution::new(&machine, size);
+
     // No disk gets entries here, so each leader's log is its first entry.
     for term in 1..walk.universe.things("Term") {
         walk.universe.entry(0, term, None);
     }
+
     let steps = (1..=runs).find_map(|seed| search(&mut walk, &mut Xorshift(seed)))?;
     let (run, about) = shortened(&plain, walk, steps, THEOREM)?;
     Some(Phantom { run, about, lease })
@@ -102,11 +106,19 @@ pub(crate) fn shortened<'m>(
     {
         steps = shorter;
     }
+
     run.rewind();
-    let (mut obligation, mut shown, mut about) = (None, Vec::new(), Vec::new());
+    let mut obligation = None;
+    let mut shown = Vec::new();
+    let mut about = Vec::new();
     for (name, given) in &steps {
         run.take(name, given).ok()?;
-        obligation = obligation.or_else(|| Some(format!("{name}.{}", run.false_invariant()?)));
+        if obligation.is_none()
+            && let Some(conjunct) = run.false_invariant()
+        {
+            obligation = Some(format!("{name}.{conjunct}"));
+        }
+
         let step = plain.step(name);
         step.assign(given, &mut run.values);
         shown.push(step.shown(&run.values, &run.universe));
@@ -133,19 +145,18 @@ pub(crate) fn steered<'a>(
 /// One random run. Each run has its own odds for each kind of step.
 fn search<'m>(walk: &mut Execution<'m>, random: &mut Xorshift) -> Option<Vec<Taken<'m>>> {
     walk.rewind();
-    let mut odds = Vec::new();
-    for (name, _, always) in STEERED {
-        let most = if matches!(name, "vote" | "elect" | "hear") { 12 } else { 4 };
-        let times = if always || random.below(2) == 0 { 1 + random.below(most) } else { 0 };
-        odds.extend(std::iter::repeat_n(name, times));
-    }
+    let odds = draw_odds(random);
+
     let mut steps = Vec::new();
     for _ in 0..LENGTH {
         let mut tries = 0..LENGTH;
-        steps.push(tries.find_map(|_| any(walk, odds[random.below(odds.len())], random))?);
+        let step =
+            tries.find_map(|_| take_at_random(walk, odds[random.below(odds.len())], random))?;
+        steps.push(step);
+
         let mut reader = walk.clone();
-        if let Some(read) = any(&mut reader, "read", random)
-            && let Some(answer) = any(&mut reader, "answer_by_lease", random)
+        if let Some(read) = take_at_random(&mut reader, "read", random)
+            && let Some(answer) = take_at_random(&mut reader, "answer_by_lease", random)
             && reader.breaks(THEOREM)
         {
             steps.extend([read, answer]);
@@ -155,15 +166,30 @@ fn search<'m>(walk: &mut Execution<'m>, random: &mut Xorshift) -> Option<Vec<Tak
     None
 }
 
+/// The names of the steps that a run may take. A name appears more often to make its step more likely.
+fn draw_odds(random: &mut Xorshift) -> Vec<&'static str> {
+    let mut odds = Vec::new();
+    for (name, _, always) in STEERED {
+        if always || random.below(2) == 0 {
+            let most = if matches!(name, "vote" | "elect" | "hear") { 12 } else { 4 };
+            odds.extend(std::iter::repeat_n(name, 1 + random.below(most)));
+        }
+    }
+    odds
+}
+
 /// Takes this step with random values, if it is possible and changes something.
-pub(crate) fn any<'m>(
+pub(crate) fn take_at_random<'m>(
     walk: &mut Execution<'m>,
     name: &str,
     random: &mut Xorshift,
 ) -> Option<Taken<'m>> {
     let step = walk.machine.step(name);
     let mut start = |_: &str, number: usize| random.below(number);
-    step.search.find(&mut walk.values, &walk.universe, &mut start).then_some(())?;
+    if !step.search.find(&mut walk.values, &walk.universe, &mut start) {
+        return None;
+    }
+
     let given = step.parameters.iter().map(|(number, it)| (&*it.name, walk.values[*number]));
     let given = given.collect();
     step.change(&mut walk.values, &mut walk.universe);
@@ -181,5 +207,5 @@ fn without<'t>(
     shorter.remove(at);
     run.rewind();
     let is_possible = shorter.iter().all(|(name, given)| run.take(name, given).is_ok());
-    (is_possible && run.breaks(theorem)).then_some(shorter)
+    if is_possible && run.breaks(theorem) { Some(shorter) } else { None }
 }

@@ -43,17 +43,20 @@ pub fn words(text: &str) -> Vec<String> {
     let mut words: Vec<String> = Vec::new();
     let mut before = ' ';
     for c in text.chars() {
-        let is_letter = |c: char| c.is_alphanumeric() || matches!(c, '_' | '.');
-        let joins =
-            (is_letter(before) && is_letter(c)) || (matches!(before, '<' | '!') && c == '=');
+        let continues_name = is_in_name(before) && is_in_name(c);
+        let continues_sign = matches!(before, '<' | '!') && c == '=';
         match words.last_mut() {
-            Some(last) if joins => last.push(c),
+            Some(last) if continues_name || continues_sign => last.push(c),
             _ if !c.is_whitespace() => words.push(c.to_string()),
             _ => {}
         }
         before = c;
     }
     words
+}
+
+fn is_in_name(c: char) -> bool {
+    c.is_alphanumeric() || matches!(c, '_' | '.')
 }
 
 impl Vocabulary {
@@ -132,35 +135,36 @@ impl FormulaParser<'_> {
         Ok(first.clone())
     }
 
-    fn takes(&mut self, word: &str) -> bool {
-        let takes = self.peek() == word;
-        if takes {
+    /// Consumes the next word if it is this one.
+    fn accept(&mut self, word: &str) -> bool {
+        let is_next = self.peek() == word;
+        if is_next {
             self.text = &self.text[1..];
         }
-        takes
+        is_next
     }
 
     fn expect(&mut self, word: &str) -> Result<(), String> {
         let found = self.peek().to_owned();
-        if self.takes(word) { Ok(()) } else { Err(format!("{word} is missing before {found:?}")) }
+        if self.accept(word) { Ok(()) } else { Err(format!("{word} is missing before {found:?}")) }
     }
 
     fn formula(&mut self) -> Result<Formula, String> {
-        let first = self.any_of()?;
-        if self.takes("implies") { Ok(first.implies(self.formula()?)) } else { Ok(first) }
+        let first = self.disjunction()?;
+        if self.accept("implies") { Ok(first.implies(self.formula()?)) } else { Ok(first) }
     }
 
-    fn any_of(&mut self) -> Result<Formula, String> {
-        let mut parts = vec![self.all_of()?];
-        while self.takes("or") {
-            parts.push(self.all_of()?);
+    fn disjunction(&mut self) -> Result<Formula, String> {
+        let mut parts = vec![self.conjunction()?];
+        while self.accept("or") {
+            parts.push(self.conjunction()?);
         }
         Ok(if parts.len() == 1 { parts.remove(0) } else { Formula::Or(parts) })
     }
 
-    fn all_of(&mut self) -> Result<Formula, String> {
+    fn conjunction(&mut self) -> Result<Formula, String> {
         let mut parts = vec![self.single()?];
-        while self.takes("and") {
+        while self.accept("and") {
             parts.push(self.single()?);
         }
         Ok(if parts.len() == 1 { parts.remove(0) } else { Formula::And(parts) })
@@ -185,37 +189,28 @@ impl FormulaParser<'_> {
 
     /// `all x y: …` and `some x y: …` reach as far as possible.
     fn quantified(&mut self) -> Result<Formula, String> {
-        let all = self.next()? == "all";
+        let is_universal = self.next()? == "all";
         let outside = self.inner.len();
+
         let mut bound = Vec::new();
-        while !self.takes(":") {
+        while !self.accept(":") {
             let letter = self.next()?;
             let variable = self.names.fresh(&letter)?;
             self.inner.push((letter, Expr::Variable(variable.clone())));
             bound.push(variable);
         }
+
         let inner = Box::new(self.formula()?);
         self.inner.truncate(outside);
-        Ok(if all { Formula::All(bound, inner) } else { Formula::Some(bound, inner) })
+        Ok(if is_universal { Formula::All(bound, inner) } else { Formula::Some(bound, inner) })
     }
 
     fn comparison(&mut self) -> Result<Formula, String> {
         if let Some((parameters, text)) = self.names.definitions.get(self.peek()).cloned() {
             self.next()?;
-            let arguments = self.arguments()?;
-            if arguments.len() != parameters.len() {
-                return Err("a definition has another number of arguments".into());
-            }
-            for (parameter, argument) in parameters.iter().zip(&arguments) {
-                let (is, needs) =
-                    (argument.sort(&self.names.signatures)?, self.names.sort_of(parameter)?);
-                if is != needs {
-                    return Err(format!("{argument} is a {is} instead of a {needs}"));
-                }
-            }
-            let mut inside = parameters.into_iter().zip(arguments).collect();
-            return self.names.whole(&text, &mut inside, Free::Refuse);
+            return self.expand_definition(parameters, &text);
         }
+
         let a = self.term()?;
         let sign = self.peek().to_owned();
         if !matches!(&*sign, "=" | "!=" | "<=" | "<") {
@@ -224,10 +219,11 @@ impl FormulaParser<'_> {
                 Expr::Variable(_) | Expr::If(..) => Err(format!("{a} is no formula")),
             };
         }
+
         self.next()?;
         let b = self.term()?;
-        let at_most =
-            Formula::Holds(order(&a.sort(&self.names.signatures)?), vec![a.clone(), b.clone()]);
+        let sort = a.sort(&self.names.signatures)?;
+        let at_most = Formula::Holds(order(&sort), vec![a.clone(), b.clone()]);
         let same = Formula::Equal(a, b);
         Ok(match &*sign {
             "=" => same,
@@ -237,11 +233,34 @@ impl FormulaParser<'_> {
         })
     }
 
+    /// Reads the arguments of a definition, and then its text with the arguments in place of the parameters.
+    fn expand_definition(
+        &mut self,
+        parameters: Vec<String>,
+        text: &[String],
+    ) -> Result<Formula, String> {
+        let arguments = self.arguments()?;
+        if arguments.len() != parameters.len() {
+            return Err("a definition has another number of arguments".into());
+        }
+        for (parameter, argument) in parameters.iter().zip(&arguments) {
+            let actual = argument.sort(&self.names.signatures)?;
+            let expected = self.names.sort_of(parameter)?;
+            if actual != expected {
+                return Err(format!("{argument} is a {actual} instead of a {expected}"));
+            }
+        }
+
+        let mut scope = parameters.into_iter().zip(arguments).collect();
+        self.names.whole(text, &mut scope, Free::Refuse)
+    }
+
     fn term(&mut self) -> Result<Expr, String> {
         let name = self.next()?;
         if self.peek() == "(" {
             return Ok(Expr::Apply(name, self.arguments()?));
         }
+
         let mut around = self.scope.iter().chain(&self.inner).rev();
         if let Some((_, term)) = around.find(|(bound, _)| *bound == name) {
             return Ok(term.clone());
@@ -251,6 +270,7 @@ impl FormulaParser<'_> {
         {
             return Ok(Expr::Apply(name, Vec::new()));
         }
+
         let variable = match self.free {
             Free::Refuse => return Err(format!("nothing binds {name}")),
             Free::Keep => Variable { sort: self.names.sort_of(&name)?, name: name.clone() },
@@ -263,7 +283,7 @@ impl FormulaParser<'_> {
     fn arguments(&mut self) -> Result<Vec<Expr>, String> {
         self.expect("(")?;
         let mut arguments = vec![self.term()?];
-        while self.takes(",") {
+        while self.accept(",") {
             arguments.push(self.term()?);
         }
         self.expect(")")?;

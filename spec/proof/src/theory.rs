@@ -1,6 +1,6 @@
 //! The abstract machine, its invariant and the outline of the proof, as the page tells them.
 
-use crate::logic::{Expr, Formula, Signature, Variable};
+use crate::logic::{Expr, Formula, Signature, Substitution, Variable};
 use crate::reader::{Free, Scope, Vocabulary, order, words};
 
 /// The page that explains the proof. The blocks marked `proof` are its formal text.
@@ -128,6 +128,7 @@ impl Theory {
     pub fn read(page: &str) -> Result<Theory, String> {
         let mut theory = Theory::default();
         let mut items = items(page);
+
         // The page may use names before it declares them.
         let declares = ["sort", "function", "relation", "define"];
         let rank = |item: &Item| {
@@ -135,6 +136,7 @@ impl Theory {
             declares.iter().position(|known| Some(*known) == kind).unwrap_or(declares.len())
         };
         items.sort_by_key(rank);
+
         for item in items {
             theory.add(&item).map_err(|error| format!("{}: {error}", item.heading))?;
         }
@@ -163,6 +165,11 @@ impl Theory {
             }
         }
         guards
+    }
+
+    /// The lemmas that hold before this step.
+    pub(crate) fn lemmas_of(&self, step: &MachineStep) -> impl Iterator<Item = &Lemma> {
+        self.lemmas.iter().filter(|lemma| lemma.step.as_deref() == Some(&step.name))
     }
 
     fn add(&mut self, item: &Item) -> Result<(), String> {
@@ -201,16 +208,18 @@ impl Theory {
 
     /// `last(Log): Term` declares a function, and without a value a relation.
     fn declare(&mut self, text: &str) -> Result<(), String> {
-        let (head, value) = text.split_once(':').map_or((text, None), |(a, b)| (a, Some(b)));
+        let (head, value) = split_optional(text, ":");
         let (name, arguments) = head.trim_end_matches(')').split_once('(').unwrap_or((head, ""));
         let sorts = arguments.split(',').map(str::trim).filter(|sort| !sort.is_empty());
         let arguments: Vec<String> = sorts.map(str::to_owned).collect();
         let value = value.map(|sort| sort.trim().to_owned());
+
         for sort in arguments.iter().chain(&value) {
             if !self.names.signatures.contains_key(&order(sort)) {
                 return Err(format!("{sort} is no sort"));
             }
         }
+
         let signature = Signature { arguments, value };
         match self.names.signatures.insert(name.to_owned(), signature) {
             None => Ok(()),
@@ -226,7 +235,8 @@ impl Theory {
     }
 
     fn step(&mut self, name: &str, item: &Item) -> Result<MachineStep, String> {
-        let (mut conditions, mut changes) = (Vec::new(), Vec::new());
+        let mut conditions = Vec::new();
+        let mut changes = Vec::new();
         for line in &item.lines {
             let (word, rest) = line.split_once(' ').ok_or("a line has one word")?;
             match word {
@@ -260,8 +270,10 @@ impl Theory {
             };
             return Ok(Update::Value(name, at, right));
         }
+
         let (atom, condition) = text.split_once(" for ").unwrap_or((text, ""));
-        let (mut scope, mut bound) = (Scope::new(), Vec::new());
+        let mut scope = Scope::new();
+        let mut bound = Vec::new();
         let mut formula = Formula::TRUE;
         if let Some((letter, condition)) = condition.split_once(':') {
             let variable = self.names.fresh(letter.trim())?;
@@ -269,6 +281,7 @@ impl Theory {
             bound.push(variable);
             formula = self.names.formula(condition, &mut scope, Free::Keep)?;
         }
+
         match self.names.formula(atom, &mut scope, Free::Keep)? {
             Formula::Holds(name, at) => Ok(Update::Holds(name, at, bound, formula)),
             _ => Err(format!("{atom} is no relation")),
@@ -279,25 +292,32 @@ impl Theory {
     fn lemma(&mut self, head: &str, item: &Item) -> Result<Lemma, String> {
         let by_induction = head.ends_with(" by induction");
         let head = head.strip_suffix(" by induction").unwrap_or(head);
-        let (head, step) =
-            head.split_once(" in ").map_or((head, None), |(a, b)| (a, Some(b.into())));
+        let (head, step) = split_optional(head, " in ");
+        let step = step.map(str::to_owned);
         let (name, parameters) = with_parameters(head)?;
-        let (mut scope, mut variables) = (Scope::new(), Vec::new());
+
+        let mut scope = Scope::new();
+        let mut variables = Vec::new();
         for parameter in &parameters {
             let variable = self.names.fresh(parameter)?;
             scope.push((parameter.clone(), Expr::Variable(variable.clone())));
             variables.push(variable);
         }
+
         if by_induction && variables.len() != 1 {
             return Err("an induction is on one variable".into());
         }
+
+        // Only the lemma of a step may have free variables: the step's parameters.
         let free = if step.is_some() { Free::Keep } else { Free::Refuse };
-        let (mut given, mut show) = (Vec::new(), None);
-        let (mut uses, mut so) = (Vec::new(), Vec::new());
+        let mut given = Vec::new();
+        let mut show = None;
+        let mut uses = Vec::new();
+        let mut so = Vec::new();
         for line in &item.lines {
             let (word, rest) = line.split_once(' ').ok_or("a line has one word")?;
             if word == "use" {
-                uses.push(self.earlier(rest, &mut scope, free)?);
+                uses.push(self.lemma_instance(rest, &mut scope, free)?);
                 continue;
             }
             let formula = self.names.formula(rest, &mut scope, free)?;
@@ -308,21 +328,30 @@ impl Theory {
                 _ => return Err(format!("{word} begins no line of a lemma")),
             }
         }
-        let (given, show) = (Formula::And(given), show.ok_or("it shows nothing")?);
+
+        let given = Formula::And(given);
+        let show = show.ok_or("it shows nothing")?;
         let about = item.about.clone();
         Ok(Lemma { name, about, step, variables, by_induction, given, show, uses, so })
     }
 
     /// What an earlier lemma says of these terms.
-    fn earlier(&mut self, text: &str, scope: &mut Scope, free: Free) -> Result<Formula, String> {
+    fn lemma_instance(
+        &mut self,
+        text: &str,
+        scope: &mut Scope,
+        free: Free,
+    ) -> Result<Formula, String> {
         let (name, arguments) = text.split_once('(').ok_or("the lemma has no arguments")?;
         let lemma = self.lemmas.iter().find(|lemma| lemma.name == name && lemma.step.is_none());
         let lemma = lemma.ok_or_else(|| format!("no earlier lemma is named {name}"))?.clone();
-        let terms = top_level(arguments.strip_suffix(')').ok_or("a bracket is missing")?);
+
+        let terms = split_arguments(arguments.strip_suffix(')').ok_or("a bracket is missing")?);
         if terms.len() != lemma.variables.len() {
             return Err(format!("{name} is about {} things", lemma.variables.len()));
         }
-        let mut new = crate::logic::Substitution::new();
+
+        let mut new = Substitution::new();
         for (variable, text) in lemma.variables.iter().zip(terms) {
             let term = self.names.term(&text, scope, free)?;
             if term.sort(&self.names.signatures)? != variable.sort {
@@ -334,6 +363,14 @@ impl Theory {
     }
 }
 
+/// The text before the separator, and the text after it if there is a separator.
+fn split_optional<'t>(text: &'t str, separator: &str) -> (&'t str, Option<&'t str>) {
+    match text.split_once(separator) {
+        Some((before, after)) => (before, Some(after)),
+        None => (text, None),
+    }
+}
+
 /// `name(a, b)` as a name and its parameters.
 fn with_parameters(head: &str) -> Result<(String, Vec<String>), String> {
     let Some((name, rest)) = head.split_once('(') else { return Ok((head.to_owned(), Vec::new())) };
@@ -342,8 +379,9 @@ fn with_parameters(head: &str) -> Result<(String, Vec<String>), String> {
 }
 
 /// The parts between the commas that are in no bracket.
-fn top_level(text: &str) -> Vec<String> {
-    let (mut parts, mut depth) = (vec![String::new()], 0);
+fn split_arguments(text: &str) -> Vec<String> {
+    let mut parts = vec![String::new()];
+    let mut depth = 0;
     for c in text.chars() {
         depth += i32::from(c == '(') - i32::from(c == ')');
         match parts.last_mut() {
@@ -367,17 +405,21 @@ fn items(page: &str) -> Vec<Item> {
         if !inside || text.is_empty() {
             continue;
         }
+
+        // A line without indentation is the heading of a new item.
         let depth = line.len() - line.trim_start().len();
         let Some(item) = items.last_mut().filter(|_| depth > 0) else {
             let heading = text.split(" --").next().unwrap_or(text).trim().to_owned();
             items.push(Item { heading, about: String::new(), lines: Vec::new() });
             continue;
         };
+
         if let Some(comment) = text.strip_prefix("--") {
             item.about = format!("{} {}", item.about, comment.trim()).trim().to_owned();
-        } else if depth > 2 && !item.lines.is_empty() {
-            let last = item.lines.len() - 1;
-            item.lines[last] = format!("{} {text}", item.lines[last]);
+        } else if depth > 2
+            && let Some(last) = item.lines.last_mut()
+        {
+            *last = format!("{last} {text}");
         } else {
             item.lines.push(text.to_owned());
         }
