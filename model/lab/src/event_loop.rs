@@ -28,6 +28,9 @@ pub(crate) enum Ties {
     TimersLast,
 }
 
+/// With `Ties::TimersLast`, the positions of timers begin here, above that of any other event.
+const FIRST_TIMER_POSITION: u64 = u64::MAX / 2;
+
 /// Names a scheduled event: its time, and its position among the events of that time.
 pub(crate) type EventId = (u64, u64);
 
@@ -46,8 +49,14 @@ pub(crate) struct EventLoop<E> {
 
 impl<E> EventLoop<E> {
     pub(crate) fn new(ties: Ties) -> Self {
-        let (events, timers, disk_free) = Default::default();
-        EventLoop { now: 0, events, scheduled: 0, ties, timers, disk_free }
+        EventLoop {
+            now: 0,
+            events: BTreeMap::new(),
+            scheduled: 0,
+            ties,
+            timers: BTreeMap::new(),
+            disk_free: BTreeMap::new(),
+        }
     }
 
     /// Advances the time to the next event and returns it, unless it is later than `end`.
@@ -60,7 +69,7 @@ impl<E> EventLoop<E> {
     pub(crate) fn schedule(&mut self, at: u64, due: Due<E>) -> EventId {
         self.scheduled += 1;
         let position = match (self.ties, &due) {
-            (Ties::TimersLast, Due::Timer(server)) => u64::MAX / 2 + *server as u64,
+            (Ties::TimersLast, Due::Timer(server)) => FIRST_TIMER_POSITION + *server as u64,
             _ => self.scheduled,
         };
         self.events.insert((at, position), due);
@@ -94,10 +103,12 @@ impl<E> EventLoop<E> {
     ) -> SentMessages {
         if effects.persist.is_some() {
             let id = server.node.id().0 as usize;
-            let written = self.now.max(self.disk_free.remove(&id).unwrap_or(0)) + fsync;
+            let disk_free = self.disk_free.remove(&id).unwrap_or(0);
+            let written = self.now.max(disk_free) + fsync;
             self.disk_free.insert(id, written);
             self.schedule(written, Due::Written(id));
         }
+
         let mut outbox = SentMessages::default();
         server.perform(effects, &mut outbox);
         outbox

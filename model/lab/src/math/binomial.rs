@@ -11,11 +11,13 @@ pub fn choose(n: u64, k: u64) -> u64 {
 /// The probability that at least `k` of `n` independent events happen, each with probability `p`.
 #[must_use]
 pub fn at_least(k: u64, n: u64, p: f64) -> f64 {
-    let happen = |of: u64| {
-        let (yes, no) = (p.powi(of as i32), (1.0 - p).powi((n - of) as i32));
-        choose(n, of) as f64 * yes * no
-    };
-    (k..=n).map(happen).sum()
+    (k..=n).map(|count| exactly(count, n, p)).sum()
+}
+
+fn exactly(k: u64, n: u64, p: f64) -> f64 {
+    let happen = p.powi(k as i32);
+    let others_fail = (1.0 - p).powi((n - k) as i32);
+    choose(n, k) as f64 * happen * others_fail
 }
 
 /// The probability that at least `k` of these independent events happen. The events have different

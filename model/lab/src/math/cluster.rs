@@ -39,44 +39,50 @@ pub struct TimedCluster {
     pub(super) candidacies: u64,
 }
 
-/// A server with its site.
+/// A server with its speed.
 #[derive(Clone)]
 struct TimedServer {
     server: Server,
-    site: ServerSpeed,
+    speed: ServerSpeed,
     alive: bool,
 }
 
 /// How many election timeouts may pass until an expected event happens.
-const PATIENCE: u64 = 10_000;
+const MOST_TIMEOUTS: u64 = 10_000;
 
 impl TimedCluster {
     /// A cluster in which server 0 leads term 1, and every server knows this and has committed the
     /// first entry. `seed` determines everything that happens afterwards.
     #[must_use]
-    pub fn established(params: Params, sites: &[ServerSpeed], seed: u64) -> TimedCluster {
+    pub fn established(params: Params, speeds: &[ServerSpeed], seed: u64) -> TimedCluster {
         // The other servers have such long timeouts that server 0 campaigns first, and wins.
-        let patient = Duration(params.election_timeout.0.saturating_mul(PATIENCE));
+        let long_jitter = Duration(params.election_timeout.0.saturating_mul(MOST_TIMEOUTS));
         let protocol =
-            Protocol { rules: Sound, params: Params { election_jitter: patient, ..params } };
-        let configuration = simple(sites.len() as u64);
-        let start = |(id, site): (usize, &ServerSpeed)| {
-            let draw = if id == 0 { 0 } else { patient.0 - 1 };
+            Protocol { rules: Sound, params: Params { election_jitter: long_jitter, ..params } };
+
+        let configuration = simple(speeds.len() as u64);
+        let mut hosts = Vec::new();
+        for (id, speed) in speeds.iter().enumerate() {
+            let draw = if id == 0 { 0 } else { long_jitter.0 - 1 };
             let durable = Durable::genesis(configuration.clone());
             let moment = Moment { now: Instant(0), draw };
             let server = Server::start(&protocol, NodeId(id as u64), durable, moment);
-            TimedServer { server, site: *site, alive: true }
-        };
+            hosts.push(TimedServer { server, speed: *speed, alive: true });
+        }
+
         let mut cluster = TimedCluster {
-            hosts: sites.iter().enumerate().map(start).collect(),
+            hosts,
             protocol,
             events: EventLoop::new(Ties::TimersLast),
             draws: Draws(seed),
             candidacies: 0,
         };
-        (0..sites.len()).for_each(|id| cluster.set_timer(id));
-        let knows = |host: &TimedServer| host.server.node.commit_index() > Index::ZERO;
-        cluster.run_while(|cluster| !cluster.hosts.iter().all(knows));
+        for id in 0..speeds.len() {
+            cluster.set_timer(id);
+        }
+
+        let has_committed = |host: &TimedServer| host.server.node.commit_index() > Index::ZERO;
+        cluster.run_while(|cluster| !cluster.hosts.iter().all(has_committed));
         cluster.protocol.params = params;
         cluster
     }
@@ -129,11 +135,11 @@ impl TimedCluster {
     /// If the condition still holds after 10,000 election timeouts. The expected event then cannot
     /// happen.
     pub fn run_while(&mut self, waits: impl Fn(&TimedCluster) -> bool) {
-        let patience = Duration(self.protocol.params.election_timeout.0.saturating_mul(PATIENCE));
-        let end = self.now().after(patience);
+        let limit = Duration(self.protocol.params.election_timeout.0.saturating_mul(MOST_TIMEOUTS));
+        let end = self.now().after(limit);
         while waits(self) {
             let advanced = self.advance(end.0);
-            assert!(advanced, "the condition still holds after {PATIENCE} election timeouts");
+            assert!(advanced, "the condition still holds after {MOST_TIMEOUTS} election timeouts");
         }
     }
 
@@ -166,15 +172,18 @@ impl TimedCluster {
         if !self.hosts[id].alive {
             return;
         }
+
         let moment = Moment { now: self.now(), draw: self.draws.draw() };
         let mut effects = Effects::default();
-        let TimedServer { server, site, .. } = &mut self.hosts[id];
+        let TimedServer { server, speed, .. } = &mut self.hosts[id];
         // `Server::step` would also check claims about the whole log, which gets long here.
         self.protocol.step(&mut server.node, moment, input, &mut effects);
         assert!(effects.fatal.is_none(), "the simulated disks lose nothing");
-        let stands = |(_, role, _): &&Transition| *role == RoleName::Candidate;
-        self.candidacies += effects.changed.iter().filter(stands).count() as u64;
-        let replies = self.events.perform(server, &mut effects, site.fsync.0);
+
+        let is_candidacy = |(_, role, _): &&Transition| *role == RoleName::Candidate;
+        self.candidacies += effects.changed.iter().filter(is_candidacy).count() as u64;
+
+        let replies = self.events.perform(server, &mut effects, speed.fsync.0);
         let requests = server.transmit_all(&self.protocol, moment.now, Limit { entries: u64::MAX });
         self.send(replies);
         self.send(requests);
@@ -188,8 +197,8 @@ impl TimedCluster {
 
     fn send(&mut self, outbox: SentMessages) {
         for envelope in outbox.messages {
-            let (from, to) = (envelope.from.0 as usize, envelope.to.0 as usize);
-            let delay = self.hosts[from.max(to)].site.link.draw(&mut self.draws);
+            let higher_id = envelope.from.0.max(envelope.to.0) as usize;
+            let delay = self.hosts[higher_id].speed.link.draw(&mut self.draws);
             self.events.schedule(self.now().after(delay).0, Due::Arrival(envelope));
         }
     }

@@ -26,7 +26,8 @@ impl Proportion {
     /// the simple interval is empty.
     #[must_use]
     pub fn interval(self, z: f64) -> (f64, f64) {
-        let (share, runs) = (self.value(), self.runs as f64);
+        let share = self.value();
+        let runs = self.runs as f64;
         let shrink = 1.0 + z * z / runs;
         let middle = (share + z * z / (2.0 * runs)) / shrink;
         let spread = share * (1.0 - share) / runs + z * z / (4.0 * runs * runs);
@@ -74,7 +75,8 @@ impl Estimate {
         let half = Z95 * (n * p * (1.0 - p)).sqrt();
         let at = |rank: f64| sorted[(rank.max(1.0) as usize).min(sorted.len()) - 1];
         let rank = n * p;
-        let (low, high) = (at((rank - half).floor()), at((rank + half).ceil() + 1.0));
+        let low = at((rank - half).floor());
+        let high = at((rank + half).ceil() + 1.0);
         Estimate { value: at(rank.ceil()), low, high }
     }
 

@@ -68,13 +68,15 @@ impl Setting {
     #[must_use]
     pub fn simulate(&self, runs: usize, seed: u64) -> Vec<Failover> {
         let params = self.params();
-        let site = ServerSpeed { link: Delay::constant(ROUND_TRIP / 2), fsync: Duration(0) };
+        let speed = ServerSpeed { link: Delay::constant(ROUND_TRIP / 2), fsync: Duration(0) };
         let mut before =
-            TimedCluster::established(params, &vec![site; self.servers as usize], seed);
+            TimedCluster::established(params, &vec![speed; self.servers as usize], seed);
+
         // The formulas assume that all followers get their heartbeats together. A commit that all of them
         // keep up with aligns the heartbeats.
         let index = before.propose(0);
         before.run_while(|it| (0..self.servers as usize).any(|id| it.committed(id) < index));
+
         let mut draws = Draws(seed);
         (0..runs).map(|_| fail_over(before.clone(), &params, &mut draws)).collect()
     }
@@ -87,9 +89,10 @@ impl Setting {
     /// first candidate's requests arrive first, so it gets the votes of all other servers.
     #[must_use]
     pub fn split_vote(&self) -> f64 {
-        let left = self.servers - 1;
-        let (quorum, near) = (majority(self.servers), (0.5 / self.window).min(1.0));
-        at_least((left + 1).saturating_sub(quorum), left, near)
+        let remaining = self.servers - 1;
+        let rivals_needed = (remaining + 1).saturating_sub(majority(self.servers));
+        let fires_too_soon = (0.5 / self.window).min(1.0);
+        at_least(rivals_needed, remaining, fires_too_soon)
     }
 
     /// The approximate time until another server leads, in round trips. It consists of the timeout
@@ -113,14 +116,16 @@ fn fail_over(mut cluster: TimedCluster, params: &Params, draws: &mut Draws) -> F
     let heartbeat = params.heartbeat_interval.0;
     let stops = Instant(cluster.now().0 + heartbeat + draws.below(heartbeat));
     cluster.run_until(stops);
-    let term = cluster.led_term().expect("server 0 leads until it stops");
+
+    let old_term = cluster.led_term().expect("server 0 leads until it stops");
     let candidacies = cluster.candidacies;
     cluster.stop(0);
     cluster.run_while(|cluster| cluster.led_term().is_none());
-    let led = cluster.led_term().expect("the loop above waits for a leader");
+
+    let new_term = cluster.led_term().expect("the loop above waits for a leader");
     Failover {
         took: (cluster.now().0 - stops.0) as f64 / ROUND_TRIP as f64,
-        burnt: led.0 - term.next().0,
+        burnt: new_term.0 - old_term.next().0,
         candidacies: cluster.candidacies - candidacies,
     }
 }
@@ -158,6 +163,7 @@ impl JitterRow {
         let mut took = values(|run| run.took);
         took.sort_by(f64::total_cmp);
         let split = found.iter().filter(|run| run.burnt > 0).count();
+
         JitterRow {
             setting,
             runs,

@@ -32,22 +32,22 @@ pub struct Fleet {
 
 impl Fleet {
     /// The servers, with the slow ones last.
-    fn sites(&self) -> Vec<ServerSpeed> {
-        let site = |id: u64| {
+    fn speeds(&self) -> Vec<ServerSpeed> {
+        let speed = |id: u64| {
             let factor = if id >= self.servers - self.slow { self.factor } else { 1.0 };
             let link = Delay::of_round_trip(self.round_trip, VARIES).times(factor);
             ServerSpeed { link, fsync: Duration((self.fsync * factor).round() as u64) }
         };
-        (0..self.servers).map(site).collect()
+        (0..self.servers).map(speed).collect()
     }
 
     /// The time until each server acknowledges an entry, the leader first.
     #[must_use]
     pub fn answers(&self) -> Vec<AckTime> {
-        let sites = self.sites();
-        let follower = |site: &ServerSpeed| AckTime::of(site.link, site.fsync);
-        let own = AckTime::own(sites[0].fsync);
-        std::iter::once(own).chain(sites.iter().skip(1).map(follower)).collect()
+        let speeds = self.speeds();
+        let follower = |speed: &ServerSpeed| AckTime::of(speed.link, speed.fsync);
+        let own = AckTime::own(speeds[0].fsync);
+        std::iter::once(own).chain(speeds.iter().skip(1).map(follower)).collect()
     }
 
     /// The probability that a quorum acknowledges an entry within this many ticks, which commits
@@ -61,10 +61,12 @@ impl Fleet {
     /// The time in ticks within which the share `p` of all entries is committed.
     #[must_use]
     pub fn quantile(&self, p: f64) -> f64 {
-        let (mut low, mut high) = (0.0, self.round_trip + self.fsync);
+        let mut low = 0.0;
+        let mut high = self.round_trip + self.fsync;
         while self.committed_within(high) < p {
             high *= 2.0;
         }
+
         // The difference falls below a tick long before the last iteration.
         for _ in 0..100 {
             let middle = f64::midpoint(low, high);
@@ -82,7 +84,8 @@ impl Fleet {
         let slowest = (self.round_trip + self.fsync) * self.factor.max(1.0);
         let heartbeat = Duration((slowest * 1_000.0) as u64);
         let params = Params::new(Duration(heartbeat.0 * 10), heartbeat);
-        let mut cluster = TimedCluster::established(params, &self.sites(), seed);
+
+        let mut cluster = TimedCluster::established(params, &self.speeds(), seed);
         let mut took: Vec<f64> = (0..runs).map(|_| commit(&mut cluster)).collect();
         took.sort_by(f64::total_cmp);
         took

@@ -23,12 +23,16 @@ pub struct Enumerated {
 #[must_use]
 pub fn enumerate(rules: &impl Rules, voters: u64) -> Enumerated {
     let configuration = Configuration::of((0..voters).map(NodeId));
-    let is_quorum =
-        |set: u64| rules.is_quorum(&configuration, &|id: NodeId| set & (1 << id.0) != 0);
-    let quorums: Vec<u64> = (0..1 << voters).filter(|set| is_quorum(*set)).collect();
+    let quorums: Vec<u64> =
+        (0..1 << voters).filter(|set| is_quorum(rules, &configuration, *set)).collect();
     let pairs = quorums.iter().flat_map(|a| quorums.iter().map(move |b| (a, b)));
     let disjoint = pairs.filter(|(a, b)| *a & *b == 0).count();
     Enumerated { voters, quorums: quorums.len(), disjoint }
+}
+
+/// Whether the servers whose bits are in `set` are a quorum.
+fn is_quorum(rules: &impl Rules, configuration: &Configuration, set: u64) -> bool {
+    rules.is_quorum(configuration, &|id: NodeId| set & (1 << id.0) != 0)
 }
 
 /// The number of servers from which the pairs of configurations are built.
@@ -45,6 +49,21 @@ pub struct ConfigurationPairs {
     pub disjoint: usize,
 }
 
+impl ConfigurationPairs {
+    fn named(name: &'static str) -> ConfigurationPairs {
+        ConfigurationPairs { name, pairs: 0, disjoint: 0 }
+    }
+
+    fn count(&mut self, one: Quorums, other: Quorums) {
+        self.pairs += 1;
+        // Two configurations have disjoint quorums if a set is a quorum of one, and its complement is a
+        // quorum of the other. Reversing the bits complements the sets.
+        if one & other.reverse_bits() != 0 {
+            self.disjoint += 1;
+        }
+    }
+}
+
 /// The quorums of a configuration. Bit `s` is set if the servers in the set `s` are a quorum. Each
 /// set of six servers is a number below 64.
 type Quorums = u64;
@@ -54,41 +73,41 @@ type Quorums = u64;
 #[must_use]
 pub fn pairs(rules: &impl Rules) -> Vec<ConfigurationPairs> {
     let sets: Vec<u64> = (1..1 << SERVERS).collect();
-    let ids = |set: u64| (0..u64::from(SERVERS)).filter(move |id| set & (1 << id) != 0).map(NodeId);
-    let quorums = |old: u64, new: u64| -> Quorums {
-        let configuration =
-            Configuration { outgoing: ids(old).collect(), ..Configuration::of(ids(new)) };
-        let is_quorum =
-            |set: &u64| rules.is_quorum(&configuration, &|id: NodeId| set & (1 << id.0) != 0);
-        (0..1 << SERVERS).filter(is_quorum).fold(0, |all, set| all | 1 << set)
-    };
-    let simple: Vec<Quorums> = sets.iter().map(|new| quorums(0, *new)).collect();
-    let joint: Vec<Vec<Quorums>> =
-        sets.iter().map(|old| sets.iter().map(|new| quorums(*old, *new)).collect()).collect();
-    // Two configurations have disjoint quorums if a set is a quorum of one, and its complement is a
-    // quorum of the other. Reversing the bits complements the sets.
-    let disjoint = |a: Quorums, b: Quorums| a & b.reverse_bits() != 0;
-    let count = |name, pairs: &mut dyn Iterator<Item = (Quorums, Quorums)>| {
-        pairs.fold(ConfigurationPairs { name, pairs: 0, disjoint: 0 }, |found, (a, b)| {
-            ConfigurationPairs {
-                pairs: found.pairs + 1,
-                disjoint: found.disjoint + usize::from(disjoint(a, b)),
-                ..found
+    let simple: Vec<Quorums> = sets.iter().map(|voters| quorums(rules, 0, *voters)).collect();
+
+    let mut same = ConfigurationPairs::named("C with C");
+    let mut entering = ConfigurationPairs::named("C_old with joint");
+    let mut competing = ConfigurationPairs::named("joint with joint of one C_old");
+    let mut leaving = ConfigurationPairs::named("joint with C_new");
+    let mut direct = ConfigurationPairs::named("C_old with C_new");
+
+    for (&old_voters, &old) in sets.iter().zip(&simple) {
+        same.count(old, old);
+
+        let joints: Vec<Quorums> =
+            sets.iter().map(|voters| quorums(rules, old_voters, *voters)).collect();
+        for (&joint, &new) in joints.iter().zip(&simple) {
+            entering.count(old, joint);
+            for &other in &joints {
+                competing.count(joint, other);
             }
-        })
-    };
-    let both = || (0..sets.len()).flat_map(|old| (0..sets.len()).map(move |new| (old, new)));
-    let rivals = |(old, new): (usize, usize)| {
-        let (one, all) = (joint[old][new], &joint[old]);
-        all.iter().map(move |other| (one, *other))
-    };
-    vec![
-        count("C with C", &mut simple.iter().map(|c| (*c, *c))),
-        count("C_old with joint", &mut both().map(|(old, new)| (simple[old], joint[old][new]))),
-        count("joint with joint of one C_old", &mut both().flat_map(rivals)),
-        count("joint with C_new", &mut both().map(|(old, new)| (joint[old][new], simple[new]))),
-        count("C_old with C_new", &mut both().map(|(old, new)| (simple[old], simple[new]))),
-    ]
+            leaving.count(joint, new);
+            direct.count(old, new);
+        }
+    }
+    vec![same, entering, competing, leaving, direct]
+}
+
+/// The quorums of the configuration with these sets of voters. It is joint unless `outgoing` is empty.
+fn quorums(rules: &impl Rules, outgoing: u64, voters: u64) -> Quorums {
+    let configuration =
+        Configuration { outgoing: ids(outgoing).collect(), ..Configuration::of(ids(voters)) };
+    let quorums = (0..1 << SERVERS).filter(|set| is_quorum(rules, &configuration, *set));
+    quorums.fold(0, |all, set| all | 1 << set)
+}
+
+fn ids(set: u64) -> impl Iterator<Item = NodeId> {
+    (0..u64::from(SERVERS)).filter(move |id| set & (1 << id) != 0).map(NodeId)
 }
 
 /// The results in sentences, and whether all pairs intersect that must.
@@ -97,16 +116,19 @@ pub fn summary(rules: &impl Rules) -> (String, bool) {
     let found: Vec<Enumerated> = VOTERS.map(|voters| enumerate(rules, voters)).collect();
     let majorities: usize = found.iter().map(|one| one.quorums * one.quorums).sum();
     let disjoint: usize = found.iter().map(|one| one.disjoint).sum();
-    let (least, most) = (VOTERS.start(), VOTERS.end());
+    let least = VOTERS.start();
+    let most = VOTERS.end();
     let mut text = format!(
         "QuorumIntersection by enumeration: {majorities} pairs of majorities of {least} to {most} \
          voters, {disjoint} disjoint\n  pairs of configurations of {SERVERS} servers:"
     );
+
     let pairs = pairs(rules);
     for ConfigurationPairs { name, pairs, disjoint } in &pairs {
         let _ = write!(text, "\n    {name}: {pairs}, {disjoint} with disjoint quorums");
     }
     text.push_str(", which is why no change goes straight from one to the other");
+
     let intersect =
         pairs.split_last().is_some_and(|(_, safe)| safe.iter().all(|p| p.disjoint == 0));
     (text, disjoint == 0 && intersect)

@@ -85,7 +85,7 @@ impl Splits {
             majority: quorum == majority(servers),
             splits,
             dangerous: found,
-            probability: (splits > 0).then(|| found as f64 / splits as f64),
+            probability: if splits > 0 { Some(found as f64 / splits as f64) } else { None },
         }
     }
 
@@ -132,14 +132,19 @@ impl VoterChange {
     #[must_use]
     pub fn of(old: u64, new: u64) -> VoterChange {
         let servers = old.max(new);
-        let (before, after) = (simple(old), simple(new));
+        let before = simple(old);
+        let after = simple(new);
         let joint = Configuration { outgoing: before.voters.clone(), ..after.clone() };
-        let (before, after, joint) = (decides(&before), decides(&after), decides(&joint));
+
+        let before = decides(&before);
+        let after = decides(&after);
+        let joint = decides(&joint);
         let crossing = [
             dangerous(servers, &before, &joint),
             dangerous(servers, &joint, &joint),
             dangerous(servers, &joint, &after),
         ];
+
         VoterChange {
             old,
             new,
