@@ -97,17 +97,20 @@ impl SceneSetup {
         if query.len() > LONGEST_QUERY {
             return Err(QueryError::TooLong);
         }
-        let mut said = Vec::new();
+
+        let mut parts = Vec::new();
         for part in query.split('&').filter(|part| !part.is_empty()) {
-            said.push(part.split_once('=').ok_or_else(|| QueryError::UnknownPart(part.into()))?);
+            parts.push(part.split_once('=').ok_or_else(|| QueryError::UnknownPart(part.into()))?);
         }
-        let id = said.iter().find(|(name, _)| *name == "scene").map_or(SCENES[0].id, |(_, id)| id);
+
+        let id = parts.iter().find(|(name, _)| *name == "scene").map_or(SCENES[0].id, |(_, id)| id);
         let scene = SCENES.iter().find(|scene| scene.id == id);
-        let mut setup =
-            SceneSetup::of(scene.ok_or_else(|| QueryError::UnknownScene(id.to_owned()))?);
+        let scene = scene.ok_or_else(|| QueryError::UnknownScene(id.to_owned()))?;
+        let mut setup = SceneSetup::of(scene);
+
         // Parse the events last, because they need the number of servers.
         let mut script = None;
-        for (name, value) in said {
+        for (name, value) in parts {
             match name {
                 "scene" => {}
                 "lanes" => setup.lanes = lanes(value)?,
@@ -116,14 +119,17 @@ impl SceneSetup {
                 _ => setup.take_number(name, value)?,
             }
         }
+
         setup.voters = setup.voters.min(setup.servers);
         setup.reader = setup.reader.min(setup.servers - 1);
         if let Some(last) = setup.trips.last().copied() {
             setup.trips.resize(setup.servers as usize, last);
         }
+
         if let Some(script) = script {
             setup.script = events(script, setup.servers as usize)?;
         } else if setup.servers < setup.scene.servers {
+            // Parsing again refuses a scene whose own script names a server that is now missing.
             setup.script = events(setup.scene.script, setup.servers as usize)?;
         }
         Ok(setup)
@@ -134,13 +140,23 @@ impl SceneSetup {
         let Some((name, field, least, most)) = known else {
             return Err(QueryError::UnknownPart(format!("{name}={value}")));
         };
-        let interval = matches!(*name, "writes" | "reads");
+
+        // An interval of 0 turns the client off.
+        let is_interval = matches!(*name, "writes" | "reads");
         let number = value.parse().ok().filter(|number| (*least..=*most).contains(number));
         let number =
-            number.filter(|number| !interval || *number == 0 || *number >= SHORTEST_INTERVAL);
-        let least = if interval { SHORTEST_INTERVAL } else { *least };
-        let wrong = || QueryError::NotANumber { name, value: value.to_owned(), least, most: *most };
-        *field(self) = number.ok_or_else(wrong)?;
+            number.filter(|number| !is_interval || *number == 0 || *number >= SHORTEST_INTERVAL);
+        let Some(number) = number else {
+            let least = if is_interval { SHORTEST_INTERVAL } else { *least };
+            return Err(QueryError::NotANumber {
+                name,
+                value: value.to_owned(),
+                least,
+                most: *most,
+            });
+        };
+
+        *field(self) = number;
         Ok(())
     }
 
@@ -148,20 +164,25 @@ impl SceneSetup {
     #[must_use]
     pub fn address(&self) -> String {
         let mut text = format!("scene={}&seed={}", self.scene.id, self.seed);
-        let (mut mine, mut usual) = (self.clone(), SceneSetup::of(self.scene));
-        // Writing into a String cannot fail.
+        // The accessors in `NUMBERS` need mutable setups.
+        let mut mine = self.clone();
+        let mut usual = SceneSetup::of(self.scene);
+
+        // The first number is the seed, which is already written. Writing into a String cannot fail.
         for (name, field, ..) in NUMBERS.iter().skip(1) {
-            let (value, usual) = (*field(&mut mine), *field(&mut usual));
-            if value != usual {
+            let value = *field(&mut mine);
+            if value != *field(&mut usual) {
                 let _ = write!(text, "&{name}={value}");
             }
         }
+
         if self.lanes != usual.lanes {
             let _ = write!(text, "&lanes={}", joined(&self.lanes, "_"));
         }
         if self.trips != usual.trips {
             let _ = write!(text, "&trips={}", joined(&self.trips, "."));
         }
+
         let _ = write!(text, "&script={}", joined(&self.script, "_"));
         text
     }
@@ -194,6 +215,7 @@ pub(super) fn events(text: &str, servers: usize) -> Result<Vec<ScriptEvent>, Que
             return Err(QueryError::TooManyEvents);
         }
     }
+
     events.sort_by_key(|event| event.at);
     Ok(events)
 }

@@ -18,7 +18,7 @@ pub(crate) struct Clients {
     /// The writes that wait for their commit, by the server that accepted them.
     waiting: BTreeMap<NodeId, Vec<UncommittedWrite>>,
     /// The acknowledged writes: the terms of the entries at each index.
-    told: BTreeMap<Index, Vec<Term>>,
+    acknowledged: BTreeMap<Index, Vec<Term>>,
     last_token: u64,
     /// The waiting reads by token, with their positions in the record.
     reads: BTreeMap<Token, usize>,
@@ -65,13 +65,15 @@ impl Clients {
         let done = |it: &UncommittedWrite| it.entry.index <= commit && node.log().covers(it.entry);
         let (ready, open): (Vec<_>, Vec<_>) = std::mem::take(waiting).into_iter().partition(done);
         *waiting = if node.is_leader() { open } else { Vec::new() };
-        let told = &mut self.told;
-        let tell = |UncommittedWrite { entry, since }| {
-            let terms = told.entry(entry.index).or_default();
+
+        let mut writes = Vec::new();
+        for UncommittedWrite { entry, since } in ready {
+            let terms = self.acknowledged.entry(entry.index).or_default();
             terms.push(entry.term);
-            Acknowledged { since, contradicts: terms.iter().any(|term| *term != entry.term) }
-        };
-        ready.into_iter().map(tell).collect()
+            let contradicts = terms.iter().any(|term| *term != entry.term);
+            writes.push(Acknowledged { since, contradicts });
+        }
+        writes
     }
 
     /// The latest number in this log up to this index, or 0 if there is none. A snapshot contains the

@@ -27,9 +27,9 @@ use crate::event_loop::{Due, EventLoop, Ties};
 /// Microseconds in a millisecond.
 pub(crate) const MS: u64 = 1_000;
 /// The duration of a disk write, in microseconds.
-const WRITE: u64 = 2 * MS;
+const WRITE_TIME: u64 = 2 * MS;
 /// The maximum number of entries in a request.
-const ENTRIES: Limit = Limit { entries: 64 };
+const REQUEST_LIMIT: Limit = Limit { entries: 64 };
 /// The maximum number of messages in a run. More would make the page slow.
 const MOST_MESSAGES: usize = 20_000;
 /// How many election timeouts pass before the scene starts, so that it starts with a leader.
@@ -56,7 +56,7 @@ pub(crate) struct LaneCluster<'a> {
     pub(crate) protocol: Protocol<Guards>,
     pub(crate) events: EventLoop<Cue>,
     pub(crate) hosts: Vec<SceneServer>,
-    pub(crate) wire: SceneNetwork,
+    pub(crate) network: SceneNetwork,
 
     pub(crate) history: History,
     pub(crate) clients: Clients,
@@ -78,7 +78,7 @@ impl<'a> LaneCluster<'a> {
                 Due::Other(cue) => cluster.on_cue(cue),
             }
             if cluster.recorder.record.messages.len() > MOST_MESSAGES {
-                cluster.say(
+                cluster.note(
                     None,
                     Tone::Bad,
                     "The run ends here: a page can show no more messages.",
@@ -91,56 +91,59 @@ impl<'a> LaneCluster<'a> {
     }
 
     fn new(setup: &'a SceneSetup, position: usize) -> LaneCluster<'a> {
-        let (servers, lane) = (setup.servers as usize, &setup.lanes[position]);
-        let (election, beat) = (Duration(setup.election * MS), Duration(setup.heartbeat * MS));
+        let servers = setup.servers as usize;
+        let lane = &setup.lanes[position];
+        let election = Duration(setup.election * MS);
+        let heartbeat = Duration(setup.heartbeat * MS);
+
         // Until the scene starts, all lanes have the same rules. So they start with the same cluster,
         // and differ only where a rule of a lane makes the difference.
         let lease = lane.protocol(setup).params.lease;
-        let params = Params { lease, ..Params::new(election, beat) };
+        let params = Params { lease, ..Params::new(election, heartbeat) };
         let protocol = Protocol { rules: Guards::sound(), params };
-        let mut first = Configuration::of((0..setup.voters).map(NodeId));
-        first.learners = (setup.voters..setup.servers).map(NodeId).collect();
-        let start = |id: usize| {
-            let clock = AdjustableClock::of(id);
-            // The timer of n0 fires first, so n0 leads when the scene starts.
-            let draw = election.0 / setup.servers * id as u64;
-            let moment = Moment { now: clock.now(0), draw };
-            let durable = Durable::genesis(first.clone());
-            SceneServer::new(Server::start(&protocol, node(id), durable, moment), clock)
-        };
-        let hosts = (0..servers).map(start).collect();
+
         let begin = if setup.scene.begins { 0 } else { setup.election * MS * WARM_UP };
         let trips = setup.trips.iter().map(|trip| trip * MS).collect();
+        let (title, about) = setup.title(position);
         let mut cluster = LaneCluster {
             setup,
             lane: position,
             events: EventLoop::new(Ties::AsScheduled),
-            hosts,
-            wire: SceneNetwork::new(servers, setup.seed, setup.latency * MS, trips),
-
+            hosts: start_servers(setup, &protocol),
+            network: SceneNetwork::new(servers, setup.seed, setup.latency * MS, trips),
             history: History::default(),
             clients: Clients::default(),
-            recorder: LaneRecorder::new(begin, servers, setup.title(position)),
+            recorder: LaneRecorder::new(begin, servers, title, about),
             leaderless: false,
             protocol,
         };
         cluster.recorder.record.switches = lane.to_string();
         cluster.recorder.record.rules = lane.switches();
-        cluster.events.schedule(begin, Due::Other(Cue::Begin));
-        for (number, event) in setup.script.iter().enumerate() {
-            cluster.events.schedule(begin + event.at * MS, Due::Other(Cue::Script(number)));
+
+        cluster.schedule_cues(begin);
+        for id in 0..servers {
+            cluster.settle(id);
         }
-        for (interval, cue) in [(setup.writes, Cue::Write), (setup.reads, Cue::Read)] {
-            if interval > 0 {
-                cluster.events.schedule(begin + interval * MS, Due::Other(cue));
-            }
-        }
-        (0..servers).for_each(|id| cluster.settle(id));
         cluster
     }
 
+    /// Schedules the start of the scene, its script, and the first write and read.
+    fn schedule_cues(&mut self, begin: u64) {
+        self.events.schedule(begin, Due::Other(Cue::Begin));
+        for (number, event) in self.setup.script.iter().enumerate() {
+            self.events.schedule(begin + event.at * MS, Due::Other(Cue::Script(number)));
+        }
+        for (interval, cue) in [(self.setup.writes, Cue::Write), (self.setup.reads, Cue::Read)] {
+            if interval > 0 {
+                self.events.schedule(begin + interval * MS, Due::Other(cue));
+            }
+        }
+    }
+
     fn on_cue(&mut self, cue: Cue) {
-        let (setup, now) = (self.setup, self.events.now);
+        let setup = self.setup;
+        let now = self.events.now;
+
         match cue {
             Cue::Begin => {
                 self.protocol = setup.lanes[self.lane].protocol(setup);
@@ -164,7 +167,7 @@ impl<'a> LaneCluster<'a> {
         if self.hosts[id].busy_until > self.events.now {
             self.hosts[id].inbox.push(input);
             // Its supporters stop counting while it is blocked.
-            self.show(id);
+            self.record_state(id);
         } else if self.hosts[id].is_up() {
             self.step(id, input);
             self.settle(id);
@@ -173,7 +176,7 @@ impl<'a> LaneCluster<'a> {
 
     /// The server's snapshot is complete. A blocked server now handles everything that has arrived.
     fn snapshot_taken(&mut self, id: usize, index: Index) {
-        self.say(Some(id), Tone::Good, &format!("The snapshot of n{id} is complete."));
+        self.note(Some(id), Tone::Good, &format!("The snapshot of n{id} is complete."));
         for input in std::mem::take(&mut self.hosts[id].inbox) {
             self.operate(id, input);
         }
@@ -181,9 +184,11 @@ impl<'a> LaneCluster<'a> {
     }
 
     fn step(&mut self, id: usize, input: Input) {
-        let (now, host) = (self.events.now, &mut self.hosts[id]);
+        let now = self.events.now;
+        let host = &mut self.hosts[id];
         let draw = mix(&[self.setup.seed, id as u64, now]);
         let moment = Moment { now: host.clock.now(now), draw };
+
         let mut effects = Effects::default();
         let step = host.server.step(&self.protocol, moment, input.clone(), &mut effects);
         self.observe(id, &input, &step, &effects);
@@ -193,23 +198,31 @@ impl<'a> LaneCluster<'a> {
     /// Performs the effects of a step, in the order of their fields.
     fn perform(&mut self, id: usize, mut effects: Effects) {
         if let Some(fatal) = effects.fatal {
-            self.recorder.leads_no_more(self.events.now, id as u64, None);
+            self.recorder.stopped_leading(self.events.now, id as u64, None);
             self.hosts[id].down = Some(Down::Stopped(fatal));
             let why = "its leader contradicts a committed entry";
-            self.say(Some(id), Tone::Bad, &format!("n{id} stops forever: {why}."));
+            self.note(Some(id), Tone::Bad, &format!("n{id} stops forever: {why}."));
             return;
         }
-        let outbox = self.events.perform(&mut self.hosts[id].server, &mut effects, WRITE);
+
+        let outbox = self.events.perform(&mut self.hosts[id].server, &mut effects, WRITE_TIME);
         self.send(outbox);
+
         if let Some(proposed) = effects.proposed {
             self.clients.wrote(node(id), proposed.first, self.events.now);
             if self.setup.scene.explains && self.clients.is_first() {
                 let text = format!(
                     "A client writes. The leader n{id} stores the entry, and sends it to the others."
                 );
-                self.tell(Some(id), Tone::Event, &text, SpecFunction::of_action("Propose"));
+                self.note_with_source(
+                    Some(id),
+                    Tone::Event,
+                    &text,
+                    SpecFunction::of_action("Propose"),
+                );
             }
         }
+
         for answer in effects.reads {
             if let Some(number) = self.clients.answered(answer.token) {
                 self.answer(number, id, answer.outcome.ok());
@@ -219,22 +232,30 @@ impl<'a> LaneCluster<'a> {
 
     /// Puts messages on the network.
     fn send(&mut self, outbox: SentMessages) {
-        self.recorder.broke(self.events.now, outbox.broken);
+        self.recorder.record_broken(self.events.now, outbox.broken);
         for envelope in outbox.messages {
-            let (from, to) = (envelope.from.0, envelope.to.0);
+            let from = envelope.from.0;
+            let to = envelope.to.0;
             let (kind, text) = words::message(&envelope);
             let number = self.recorder.record.messages.len();
-            let (due, lost) = self.wire.send(&mut self.events, number, envelope);
-            let times = [self.events.now, due, lost.unwrap_or(due)];
-            let [sent, due, until] = times.map(|at| self.recorder.time(at));
-            let message =
-                MessageRecord { from, to, sent, due, until, lost: lost.is_some(), kind, text };
-            self.recorder.record.messages.push(message);
+            let (due, lost) = self.network.send(&mut self.events, number, envelope);
+
+            self.recorder.record.messages.push(MessageRecord {
+                from,
+                to,
+                sent: self.page_time(),
+                due: self.recorder.time(due),
+                until: self.recorder.time(lost.unwrap_or(due)),
+                lost: lost.is_some(),
+                kind,
+                text,
+            });
         }
     }
 
     fn arrive(&mut self, envelope: Envelope) {
-        let (to, message) = (envelope.to.0 as usize, self.wire.arrives(&envelope));
+        let to = envelope.to.0 as usize;
+        let message = self.network.arrives(&envelope);
         if self.hosts[to].is_up() {
             self.operate(to, Input::Receive(envelope));
         } else {
@@ -247,7 +268,8 @@ impl<'a> LaneCluster<'a> {
         self.events.cancel(arrival);
         let until = self.page_time();
         let message = &mut self.recorder.record.messages[number];
-        (message.until, message.lost) = (until, true);
+        message.until = until;
+        message.lost = true;
     }
 
     fn written(&mut self, id: usize) {
@@ -259,6 +281,7 @@ impl<'a> LaneCluster<'a> {
         if !self.hosts[id].is_up() {
             return;
         }
+
         let mut outbox = SentMessages::default();
         let Some(write) = self.hosts[id].server.report(1, &mut outbox) else { return };
         self.send(outbox);
@@ -267,59 +290,85 @@ impl<'a> LaneCluster<'a> {
 
     /// Sends a server's due requests, sets its timer, and records its state.
     pub(crate) fn settle(&mut self, id: usize) {
-        let (now, host) = (self.events.now, &mut self.hosts[id]);
+        let now = self.events.now;
+        let host = &mut self.hosts[id];
         if host.is_up() && host.busy_until <= now {
-            let outbox = host.server.transmit_all(&self.protocol, host.clock.now(now), ENTRIES);
+            let outbox =
+                host.server.transmit_all(&self.protocol, host.clock.now(now), REQUEST_LIMIT);
             let deadline = host.clock.until(self.protocol.next_deadline(&host.server.node));
             self.send(outbox);
             self.events.set_timer(id, deadline.max(now + 1));
         }
-        self.show(id);
+        self.record_state(id);
     }
 
-    pub(crate) fn show(&mut self, id: usize) {
+    pub(crate) fn record_state(&mut self, id: usize) {
         let view =
             ServerView::of(&self.protocol, &self.hosts[id], self.events.now, self.recorder.start);
-        self.recorder.show(id, view);
+        self.recorder.record_state(id, view);
     }
 
     /// Records the results of a step: the history, violated claims, leaders, replies, and notes.
     fn observe(&mut self, id: usize, input: &Input, step: &CheckedStep, effects: &Effects) {
+        let before = &step.before;
+        let after = self.hosts[id].server.node.clone();
+        self.check_claims(step, &after);
+
+        self.follow_leadership(id, input, before, &after);
+        self.note_behind(input, effects);
+        self.record_reply(id, input, before, &after);
+        if effects.changed.iter().any(|(_, to, _)| *to == RoleName::Candidate) {
+            let election = ServerEvent {
+                at: self.page_time(),
+                server: id as u64,
+                term: after.current_term().0,
+            };
+            self.recorder.record.elections.push(election);
+        }
+        self.acknowledge_writes(id, &after);
+
+        for (tone, text, source) in words::step(before, input, &after, effects) {
+            // A scene that explains every step shows its details as ordinary events.
+            let is_shown = tone == Tone::Quiet && self.setup.scene.explains;
+            let tone = if is_shown { Tone::Event } else { tone };
+            self.note_with_source(Some(id), tone, &text, source);
+        }
+    }
+
+    /// Adds a step to the history, and records the claims that it breaks.
+    fn check_claims(&mut self, step: &CheckedStep, after: &Node) {
         let mut broken = step.broken;
         for event in &step.events {
             broken = broken.union(self.history.observe(event));
         }
-        let before = &step.before;
-        let after = self.hosts[id].server.node.clone();
-        if before.log() != after.log() {
+
+        if step.before.log() != after.log() {
             let nodes = || Box::new(self.hosts.iter().map(|host| &host.server.node)) as _;
             let intersect = quorum_intersection(&self.protocol.rules, nodes);
             broken.require(Claim::QuorumIntersection, intersect);
         }
-        self.recorder.broke(self.events.now, broken);
-        self.follow_leadership(id, input, before, &after);
-        self.note_behind(input, effects);
-        self.hear(id, input, before, &after);
-        let (at, server, term) = (self.page_time(), id as u64, after.current_term().0);
-        if effects.changed.iter().any(|(_, to, _)| *to == RoleName::Candidate) {
-            self.recorder.record.elections.push(ServerEvent { at, server, term });
-        }
-        for acknowledged in self.clients.acknowledged(&after) {
+        self.recorder.record_broken(self.events.now, broken);
+    }
+
+    /// Answers the clients whose writes this server has committed.
+    fn acknowledge_writes(&mut self, id: usize, node: &Node) {
+        let at = self.page_time();
+        let server = id as u64;
+        let term = node.current_term().0;
+
+        for acknowledged in self.clients.acknowledged(node) {
             let took = self.events.now - acknowledged.since;
             self.recorder.record.commits.push(CommitRecord { at, server, term, took });
             if self.setup.scene.explains && self.clients.is_first() {
                 let text = format!(
                     "A majority has stored the entry. It is committed, and the client gets its \
                      answer after {} ms.",
-                    (took + 500) / 1_000
+                    (took + MS / 2) / MS
                 );
-                self.tell(
-                    Some(id),
-                    Tone::Good,
-                    &text,
-                    SpecFunction::of_change(StateChange::LeaderCommits),
-                );
+                let source = SpecFunction::of_change(StateChange::LeaderCommits);
+                self.note_with_source(Some(id), Tone::Good, &text, source);
             }
+
             if acknowledged.contradicts {
                 if self.recorder.record.contradicted.is_empty() {
                     let text = format!(
@@ -327,38 +376,38 @@ impl<'a> LaneCluster<'a> {
                          different write at the same index."
                     );
                     let why = SpecFunction::of_guard(Guard::enter_joint);
-                    self.tell(Some(id), Tone::Bad, &text, why);
+                    self.note_with_source(Some(id), Tone::Bad, &text, why);
                 }
                 self.recorder.record.contradicted.push(ServerEvent { at, server, term });
             }
+
             self.commits_again(id);
-        }
-        for (tone, text, place) in words::step(before, input, &after, effects) {
-            // A scene that explains every step has no details.
-            let quiet = tone == Tone::Quiet && self.setup.scene.explains;
-            self.tell(Some(id), if quiet { Tone::Event } else { tone }, &text, place);
         }
     }
 
     fn follow_leadership(&mut self, id: usize, input: &Input, before: &Node, after: &Node) {
-        let reign = |node: &Node| node.is_leader().then(|| node.current_term());
-        if reign(before) == reign(after) {
+        let led_term = |node: &Node| node.is_leader().then(|| node.current_term());
+        if led_term(before) == led_term(after) {
             return;
         }
+
         if before.is_leader() {
             let raised = after.current_term() > before.current_term();
             let term = raised.then_some(after.current_term().0);
-            self.recorder.leads_no_more(self.events.now, id as u64, term);
+            self.recorder.stopped_leading(self.events.now, id as u64, term);
         }
+
         if after.is_leader() {
             self.recorder.elected(self.events.now, id as u64, after.current_term().0);
+
+            // The voters are the new leader's first supporters. `before` lacks the vote of this step.
             let granted = before.campaign().into_iter().flat_map(|campaign| &campaign.granted);
-            let last = match input {
+            let last_voter = match input {
                 Input::Receive(envelope) => Some(&envelope.from),
                 _ => None,
             };
             self.hosts[id].heard =
-                granted.chain(last).map(|voter| (*voter, self.events.now)).collect();
+                granted.chain(last_voter).map(|voter| (*voter, self.events.now)).collect();
         }
     }
 
@@ -368,13 +417,13 @@ impl<'a> LaneCluster<'a> {
         let behind = |refusal: &Refusal| matches!(refusal, Refusal::LogNotUpToDate { .. });
         let asks = matches!(message.body, Body::RequestVote { .. } | Body::PreVote { .. });
         if asks && effects.refused.iter().any(behind) {
-            let (at, term) = (self.page_time(), message.term.0);
-            self.recorder.record.behind.push(ServerEvent { at, server: from.0, term });
+            let event = ServerEvent { at: self.page_time(), server: from.0, term: message.term.0 };
+            self.recorder.record.behind.push(event);
         }
     }
 
     /// Records which server has answered a leader.
-    fn hear(&mut self, id: usize, input: &Input, before: &Node, after: &Node) {
+    fn record_reply(&mut self, id: usize, input: &Input, before: &Node, after: &Node) {
         let Input::Receive(Envelope { from, message, .. }) = input else { return };
         let answers = matches!(
             message.body,
@@ -385,31 +434,34 @@ impl<'a> LaneCluster<'a> {
         if answers && after.is_leader() && message.term == after.current_term() {
             self.hosts[id].heard.insert(*from, self.events.now);
         }
-        let stored = |node: &Node| {
+
+        let has_first_write = |node: &Node| {
             let peer = node.leadership().and_then(|leadership| leadership.peers.get(from))?;
             Some(peer.match_index >= self.clients.first()?)
         };
-        let stored = stored(before) == Some(false) && stored(after) == Some(true);
+        let stored = has_first_write(before) == Some(false) && has_first_write(after) == Some(true);
         if self.setup.scene.explains && stored {
-            let (from, place) = (from.0 as usize, SpecFunction::of_message(Kind::AppendEntries));
+            let from = from.0 as usize;
+            let place = SpecFunction::of_message(Kind::AppendEntries);
             let text = format!("n{from} has stored the entry too.");
-            self.tell(Some(from), Tone::Event, &text, place);
+            self.note_with_source(Some(from), Tone::Event, &text, place);
         }
     }
 
-    pub(crate) fn say(&mut self, server: Option<usize>, tone: Tone, text: &str) {
-        self.tell(server, tone, text, None);
+    pub(crate) fn note(&mut self, server: Option<usize>, tone: Tone, text: &str) {
+        self.note_with_source(server, tone, text, None);
     }
 
     /// Adds a note, with the function of the specification that decided the event.
-    pub(crate) fn tell(
+    pub(crate) fn note_with_source(
         &mut self,
         server: Option<usize>,
         tone: Tone,
         text: &str,
         why: impl Into<Option<SpecFunction>>,
     ) {
-        let (at, server) = (self.page_time(), server.map(|id| id as u64));
+        let at = self.page_time();
+        let server = server.map(|id| id as u64);
         self.recorder.note(Note { at, server, tone, text: text.to_owned(), why: why.into() });
     }
 
@@ -421,4 +473,20 @@ impl<'a> LaneCluster<'a> {
     pub(crate) fn leaders(&self) -> Vec<usize> {
         (0..self.hosts.len()).filter(|id| self.hosts[*id].leads()).collect()
     }
+}
+
+fn start_servers(setup: &SceneSetup, protocol: &Protocol<Guards>) -> Vec<SceneServer> {
+    let mut configuration = Configuration::of((0..setup.voters).map(NodeId));
+    configuration.learners = (setup.voters..setup.servers).map(NodeId).collect();
+
+    let mut servers = Vec::new();
+    for id in 0..setup.servers as usize {
+        let clock = AdjustableClock::of(id);
+        // The timer of n0 fires first, so n0 leads when the scene starts.
+        let draw = setup.election * MS / setup.servers * id as u64;
+        let moment = Moment { now: clock.now(0), draw };
+        let durable = Durable::genesis(configuration.clone());
+        servers.push(SceneServer::new(Server::start(protocol, node(id), durable, moment), clock));
+    }
+    servers
 }

@@ -3,7 +3,8 @@
 use quorate_testbed::server::narrate::{counted, joined};
 use serde::Serialize;
 
-use super::record::{LaneRecord, LaneTotals, Reign, ServerEvent};
+use super::cluster::MS;
+use super::record::{LaneRecord, LaneTotals, Reign};
 use super::script::{Intervention, ScriptEvent};
 use super::setup::SceneSetup;
 
@@ -19,7 +20,7 @@ pub struct Conclusion {
 /// The result of a run with these lanes.
 pub(crate) fn verdict(setup: &SceneSetup, lanes: &[LaneRecord]) -> Conclusion {
     let counts: Vec<LaneTotals> = lanes.iter().map(|lane| lane.counts).collect();
-    let told = match (setup.scene.id, &counts[..]) {
+    let sentence = match (setup.scene.id, &counts[..]) {
         _ if !setup.keeps_the_scene() => None,
         ("prologue", [_]) => prologue(&lanes[0]),
         ("pre-vote", [_, _]) => pre_vote(setup, lanes),
@@ -31,15 +32,16 @@ pub(crate) fn verdict(setup: &SceneSetup, lanes: &[LaneRecord]) -> Conclusion {
         ("storm", [one_step, joint]) => storm(one_step, joint, stopped(&lanes[0])),
         _ => None,
     };
-    match told {
+    match sentence {
         Some(sentence) => Conclusion { reached: true, sentence },
-        None => Conclusion { reached: false, sentence: plain(lanes) },
+        None => Conclusion { reached: false, sentence: joined(lanes.iter().map(totals), " ") },
     }
 }
 
 /// A leader is elected, and a write is stored on a majority.
 fn prologue(lane: &LaneRecord) -> Option<String> {
-    let (leader, commit) = (lane.leaders.first()?, lane.commits.first()?);
+    let leader = lane.leaders.first()?;
+    let commit = lane.commits.first()?;
     Some(format!(
         "Vote: a majority elected n{}. Replicate: the leader sent the write to the others. Commit: a \
          majority had stored it after {}, so it survives the loss of any one server.",
@@ -51,31 +53,42 @@ fn prologue(lane: &LaneRecord) -> Option<String> {
 /// Votes split while all timers run out together.
 fn jitter(narrow: &LaneTotals, wide: &LaneTotals) -> Option<String> {
     let shown = narrow.leaderless > wide.leaderless && narrow.elections > 2 * wide.elections;
+    if !shown {
+        return None;
+    }
+
     let won = match wide.elections {
         1 => "the first candidate won".to_owned(),
         several => format!("the servers needed only {}", counted(several, "election")),
     };
-    shown.then(|| {
-        format!(
-            "In the narrow window, the servers called {} and kept splitting the votes: no leader for \
-             {}. In the wide window, {won}: no leader for {}.",
-            counted(narrow.elections, "election"),
-            seconds(narrow.leaderless),
-            seconds(wide.leaderless)
-        )
-    })
+    Some(format!(
+        "In the narrow window, the servers called {} and kept splitting the votes: no leader for \
+         {}. In the wide window, {won}: no leader for {}.",
+        counted(narrow.elections, "election"),
+        seconds(narrow.leaderless),
+        seconds(wide.leaderless)
+    ))
 }
 
 /// A write takes as long as the median server. Each server also writes to its disk.
 fn latency(setup: &SceneSetup, lane: &LaneRecord) -> Option<String> {
-    let leader = lane.leaders.first().filter(|_| lane.leaders.len() == 1)?.server as usize;
-    let there =
-        |(id, trip): (usize, &u64)| if id == leader { 0 } else { trip + setup.trips[leader] };
-    let mut trips: Vec<u64> = setup.trips.iter().enumerate().map(there).collect();
+    /// How far a write may differ from the median round trip.
+    const TOLERANCE: u64 = 5 * MS;
+
+    let [only] = &lane.leaders[..] else { return None };
+    let leader = only.server as usize;
+    let mut trips = Vec::new();
+    for (id, trip) in setup.trips.iter().enumerate() {
+        trips.push(if id == leader { 0 } else { trip + setup.trips[leader] });
+    }
     trips.sort_unstable();
     let median = *trips.get(trips.len() / 2)?;
+
     let last = lane.commits.last()?.took;
-    let near = |took: u64| took.abs_diff(median * 1_000) <= 5_000;
+    if lane.commits.iter().any(|commit| commit.took.abs_diff(median * MS) > TOLERANCE) {
+        return None;
+    }
+
     let slower = match trips.iter().filter(|trip| **trip > median).count() {
         0 => String::new(),
         1 => " The slower server gets the write later, and nobody waits for it.".to_owned(),
@@ -83,65 +96,74 @@ fn latency(setup: &SceneSetup, lane: &LaneRecord) -> Option<String> {
             format!(" The {many} slower servers get the write later, and nobody waits for them.")
         }
     };
-    lane.commits.iter().all(|commit| near(commit.took)).then(|| {
-        format!(
-            "Each write took {}: the round trip to the third fastest server is {median} ms, and the \
-             disks take 2 ms.{slower}",
-            milliseconds(last)
-        )
-    })
+    Some(format!(
+        "Each write took {}: the round trip to the third fastest server is {median} ms, and the \
+         disks take 2 ms.{slower}",
+        milliseconds(last)
+    ))
 }
 
 /// A leader writes a snapshot: does it stay leader?
 fn snapshot(blocking: &LaneTotals, background: &LaneTotals) -> Option<String> {
     let shown = blocking.changes > 0 && background.changes == 0 && background.leaderless == 0;
-    shown.then(|| {
-        format!(
-            "The blocked leader sent no heartbeats, so the others replaced it. Clients waited {} for a \
-             write. In the background, the snapshot took as long, and the longest wait was {}.",
-            seconds(blocking.longest_wait),
-            seconds(background.longest_wait)
-        )
-    })
+    if !shown {
+        return None;
+    }
+
+    Some(format!(
+        "The blocked leader sent no heartbeats, so the others replaced it. Clients waited {} for a \
+         write. In the background, the snapshot took as long, and the longest wait was {}.",
+        seconds(blocking.longest_wait),
+        seconds(background.longest_wait)
+    ))
 }
 
 fn milliseconds(micros: u64) -> String {
-    format!("{} ms", (micros + 500) / 1_000)
+    format!("{} ms", (micros + MS / 2) / MS)
 }
 
 /// A separated server returns: does its higher term depose a working leader?
 fn pre_vote(setup: &SceneSetup, lanes: &[LaneRecord]) -> Option<String> {
-    let (id, left, back) = alone(setup)?;
-    let [naive, asks] = lanes else { return None };
-    let (term, kept) = (term_at(naive, id, back), term_at(asks, id, back));
-    // No other server called an election before the leader fell, so this server's term deposed the
-    // leader.
-    let works = |reign: &&Reign| reign.server != id && reign.from < left && reign.until > back;
-    let deposed = naive.leaders.iter().find(|reign| works(reign) && reign.deposed_by.is_some())?;
-    let by_it = |election: &ServerEvent| election.server == id || election.at > deposed.until;
-    let leads = asks.leaders.iter().find(|reign| works(reign) && reign.until >= end(setup))?;
-    let noticed = asks.counts.terms + asks.counts.changes + asks.counts.leaderless;
-    if term == kept || !naive.elections.iter().all(by_it) || noticed > 0 {
+    let (id, left, back) = isolation(setup)?;
+    let [naive, guarded] = lanes else { return None };
+    let term = term_at(naive, id, back);
+    let kept = term_at(guarded, id, back);
+
+    // In both lanes, another server must lead throughout the isolation.
+    let leads_meanwhile =
+        |reign: &&Reign| reign.server != id && reign.from < left && reign.until > back;
+    let deposed =
+        naive.leaders.iter().filter(leads_meanwhile).find(|it| it.deposed_by.is_some())?;
+    let leads = guarded.leaders.iter().filter(leads_meanwhile).find(|it| it.until >= end(setup))?;
+
+    // If no other server called an election before the leader fell, this server's term deposed it.
+    let is_cause = naive.elections.iter().all(|it| it.server == id || it.at > deposed.until);
+    let noticed = guarded.counts.terms + guarded.counts.changes + guarded.counts.leaderless;
+    if term == kept || !is_cause || noticed > 0 {
         return None;
     }
-    let (leader, heard) = (deposed.server, deposed.deposed_by.unwrap_or(term));
+
+    let leader = deposed.server;
+    let heard = deposed.deposed_by.unwrap_or(term);
     let went_on = if heard > term { format!(", went on to term {heard}") } else { String::new() };
-    let lost = match asks.counts.commits.saturating_sub(naive.counts.commits) {
+    let lost = match guarded.counts.commits.saturating_sub(naive.counts.commits) {
         0 => String::new(),
         1 => ", and 1 fewer write was committed".to_owned(),
         lost => format!(", and {lost} fewer writes were committed"),
     };
+
     let won = naive.leaders.iter().any(|reign| reign.server == id);
     let behind = naive.behind.iter().any(|it| it.server == id && it.at > back);
     let vain = if behind && !won {
         let vain = format!(" n{id} itself could not win, because its log was behind.");
         let why = " With Pre-Vote, the others refused it for the same reason.";
-        let told_so = asks.behind.iter().any(|it| it.server == id && it.at > back);
-        if told_so { vain + why } else { vain }
+        let also_behind = guarded.behind.iter().any(|it| it.server == id && it.at > back);
+        if also_behind { vain + why } else { vain }
     } else {
         String::new()
     };
-    let waited = if setup.writes > 0 && asks.refused.is_empty() {
+
+    let waited = if setup.writes > 0 && guarded.refused.is_empty() {
         ", so no write had to wait for a leader"
     } else {
         ""
@@ -157,7 +179,7 @@ fn pre_vote(setup: &SceneSetup, lanes: &[LaneRecord]) -> Option<String> {
 }
 
 /// The server that was isolated first, when that happened, and when all links were healed.
-fn alone(setup: &SceneSetup) -> Option<(u64, i64, i64)> {
+fn isolation(setup: &SceneSetup) -> Option<(u64, i64, i64)> {
     let (left, id) = setup.script.iter().find_map(|event| match event.intervention {
         Intervention::Isolate(id) => Some((event.at, id as u64)),
         _ => None,
@@ -181,27 +203,31 @@ fn end(setup: &SceneSetup) -> i64 {
 
 fn one_way(off: &LaneTotals, on: &LaneTotals) -> Option<String> {
     let shown = off.changes == 0 && on.changes > 0 && on.longest_wait < off.longest_wait;
-    shown.then(|| {
-        format!(
-            "A leader that receives no replies blocks the cluster as long as it leads: no commit \
-             for {}, and no end in sight. With check-quorum, the leader steps down and another \
-             server takes over. The longest wait is then {}.",
-            seconds(off.longest_wait),
-            seconds(on.longest_wait)
-        )
-    })
+    if !shown {
+        return None;
+    }
+
+    Some(format!(
+        "A leader that receives no replies blocks the cluster as long as it leads: no commit \
+         for {}, and no end in sight. With check-quorum, the leader steps down and another \
+         server takes over. The longest wait is then {}.",
+        seconds(off.longest_wait),
+        seconds(on.longest_wait)
+    ))
 }
 
 fn phantom(naive: &LaneTotals, bounded: &LaneTotals, index: &LaneTotals) -> Option<String> {
     let shown = naive.stale > 0 && bounded.stale == 0 && index.stale == 0 && bounded.fresh > 0;
-    shown.then(|| {
-        format!(
-            "With the naive lease, n0 answered {} after it had been replaced. The bounded lease \
-             expired in time, and Read-Index asks a majority for every read. There n0 gave no \
-             answer instead of an old one.",
-            counted(naive.stale, "stale read")
-        )
-    })
+    if !shown {
+        return None;
+    }
+
+    Some(format!(
+        "With the naive lease, n0 answered {} after it had been replaced. The bounded lease \
+         expired in time, and Read-Index asks a majority for every read. There n0 gave no \
+         answer instead of an old one.",
+        counted(naive.stale, "stale read")
+    ))
 }
 
 /// How many servers have stopped because their leader contradicts a committed entry.
@@ -212,40 +238,41 @@ fn stopped(lane: &LaneRecord) -> usize {
 
 fn storm(one_step: &LaneTotals, joint: &LaneTotals, stopped: usize) -> Option<String> {
     let shown = one_step.contradicted > 0 && joint.contradicted == 0 && joint.broken == 0;
-    shown.then(|| {
-        format!(
-            "n1 and n2 never heard of the change. They still counted three members, so two were a \
-             majority. In one step, the other side counted only the five, and had a majority too. The \
-             two leaders acknowledged {} at an index where another write was already committed. {} \
-             noticed that, and stopped for good, because nobody can tell which of the writes is right. With joint consensus, the old \
-             leader also needed two of the three old members, so it committed nothing more.",
-            counted(one_step.contradicted, "write"),
-            counted(stopped, "server")
-        )
-    })
+    if !shown {
+        return None;
+    }
+
+    Some(format!(
+        "n1 and n2 never heard of the change. They still counted three members, so two were a \
+         majority. In one step, the other side counted only the five, and had a majority too. The \
+         two leaders acknowledged {} at an index where another write was already committed. {} \
+         noticed that, and stopped for good, because nobody can tell which of the writes is right. \
+         With joint consensus, the old leader also needed two of the three old members, so it \
+         committed nothing more.",
+        counted(one_step.contradicted, "write"),
+        counted(stopped, "server")
+    ))
 }
 
-/// The totals of each lane, if the scene's own conclusion does not apply.
-fn plain(lanes: &[LaneRecord]) -> String {
-    let lane = |lane: &LaneRecord| {
-        let LaneTotals { terms, changes, leaderless, commits, stale, broken, .. } = lane.counts;
-        let mut text = format!(
-            "{}: {}, {}, {} without a leader, {}",
-            lane.title,
-            counted(terms, "new term"),
-            counted(changes, "new leader"),
-            seconds(leaderless),
-            counted(commits, "write") + " committed",
-        );
-        if stale > 0 {
-            text.push_str(&format!(", {}", counted(stale, "stale read")));
-        }
-        if broken > 0 {
-            text.push_str(&format!(", {}", counted(broken, "broken safety claim")));
-        }
-        text + "."
-    };
-    joined(lanes.iter().map(lane), " ")
+/// The totals of a lane, for a run to which the scene's own conclusion does not apply.
+fn totals(lane: &LaneRecord) -> String {
+    let LaneTotals { terms, changes, leaderless, commits, stale, broken, .. } = lane.counts;
+    let mut text = format!(
+        "{}: {}, {}, {} without a leader, {}",
+        lane.title,
+        counted(terms, "new term"),
+        counted(changes, "new leader"),
+        seconds(leaderless),
+        counted(commits, "write") + " committed",
+    );
+
+    if stale > 0 {
+        text.push_str(&format!(", {}", counted(stale, "stale read")));
+    }
+    if broken > 0 {
+        text.push_str(&format!(", {}", counted(broken, "broken safety claim")));
+    }
+    text + "."
 }
 
 /// Seconds, rounded as on the page.

@@ -4,7 +4,7 @@ use quorate_spec::property::history::Event;
 use quorate_spec::{Input, Moment, Target};
 
 use super::cluster::{Cue, LaneCluster, MS};
-use super::network::mix;
+use super::network::{links, mix};
 use super::record::Tone;
 use super::script::{Intervention, node};
 use super::server::Down;
@@ -12,13 +12,15 @@ use crate::event_loop::Due;
 
 impl LaneCluster<'_> {
     pub(crate) fn intervene(&mut self, intervention: &Intervention) {
-        let servers = self.hosts.len();
-        for (from, to) in (0..servers).flat_map(|from| (0..servers).map(move |to| (from, to))) {
-            if let Some(cut) = intervention.cuts(from, to).filter(|_| from != to) {
-                self.wire.set_cut(from, to, cut).into_iter().for_each(|lost| self.lose(lost));
+        for (from, to) in links(self.hosts.len()) {
+            let Some(cut) = intervention.cuts(from, to) else { continue };
+            for lost in self.network.set_cut(from, to, cut) {
+                self.lose(lost);
             }
         }
+
         match intervention {
+            // These change only the links.
             Intervention::Isolate(_)
             | Intervention::Cut(..)
             | Intervention::Split(_)
@@ -28,7 +30,7 @@ impl LaneCluster<'_> {
             Intervention::Crash(id) => self.crash(*id),
             Intervention::Restart(id) => self.restart(*id),
             Intervention::Drop(from, to, position) => {
-                if let Some(lost) = self.wire.drop_one(*from, *to, *position) {
+                if let Some(lost) = self.network.drop_one(*from, *to, *position) {
                     self.lose(lost);
                 }
             }
@@ -52,28 +54,35 @@ impl LaneCluster<'_> {
     fn ask_leaders(&mut self, input: &Input) {
         let leaders = self.leaders();
         if leaders.is_empty() {
-            self.say(None, Tone::Event, "No server leads, so the request is lost.");
+            self.note(None, Tone::Event, "No server leads, so the request is lost.");
         }
-        leaders.into_iter().for_each(|id| self.operate(id, input.clone()));
+        for id in leaders {
+            self.operate(id, input.clone());
+        }
     }
 
     fn crash(&mut self, id: usize) {
         let host = &mut self.hosts[id];
-        if host.is_up() {
-            (host.down, host.busy_until, host.snapshot_until) = (Some(Down::Crashed), 0, 0);
-            host.inbox.clear();
-            self.events
-                .cancel_if(|due| matches!(due, Due::Other(Cue::Snapshot(of, _)) if *of == id));
-            self.events.crash(id);
-            self.recorder.leads_no_more(self.events.now, id as u64, None);
-            self.show(id);
+        if !host.is_up() {
+            return;
         }
+
+        host.down = Some(Down::Crashed);
+        host.busy_until = 0;
+        host.snapshot_until = 0;
+        host.inbox.clear();
+        self.events.cancel_if(|due| matches!(due, Due::Other(Cue::Snapshot(of, _)) if *of == id));
+        self.events.crash(id);
+
+        self.recorder.stopped_leading(self.events.now, id as u64, None);
+        self.record_state(id);
     }
 
     /// Begins a snapshot of everything that is committed. In a lane with blocking snapshots, the
     /// server does nothing else until the snapshot is complete.
     fn write_snapshot(&mut self, id: usize, takes: u64) {
-        let (blocks, until) = (self.setup.lanes[self.lane].blocks, self.events.now + takes * MS);
+        let blocks = self.setup.lanes[self.lane].blocks;
+        let until = self.events.now + takes * MS;
         let host = &mut self.hosts[id];
         if !host.is_up() || host.snapshot_until > self.events.now {
             return;
@@ -88,21 +97,24 @@ impl LaneCluster<'_> {
         };
         host.snapshot_until = until;
         self.events.schedule(until, Due::Other(Cue::Snapshot(id, index)));
-        self.say(Some(id), if blocks { Tone::Bad } else { Tone::Good }, &text);
-        self.show(id);
+        self.note(Some(id), if blocks { Tone::Bad } else { Tone::Good }, &text);
+        self.record_state(id);
     }
 
     /// Restarts a server from its disk. Writes that the disk had not reported as durable are lost.
     fn restart(&mut self, id: usize) {
-        let (now, host) = (self.events.now, &mut self.hosts[id]);
+        let now = self.events.now;
+        let host = &mut self.hosts[id];
         if host.down != Some(Down::Crashed) {
             return;
         }
+
         let draw = mix(&[self.setup.seed, id as u64, now]);
         let moment = Moment { now: host.clock.now(now), draw };
         let broken = host.server.crash(&self.protocol, 0, moment);
         host.down = None;
-        self.recorder.broke(now, broken);
+
+        self.recorder.record_broken(now, broken);
         self.history.observe(&Event::Restarted(node(id)));
         self.settle(id);
     }

@@ -58,15 +58,7 @@ impl Lane {
                  k (blocking snapshots), and b or n (a bounded or naive lease), and not {switches:?}"
             ));
         }
-        let named = |name: &str| {
-            let unknown = || match name {
-                "NoPreVote" => {
-                    "NoPreVote is a switch here, and no mutant: leave out the p".to_owned()
-                }
-                _ => format!("no mutant is named {name:?}: `quorate-model list` shows all"),
-            };
-            Mutation::named(name).ok_or_else(unknown)
-        };
+
         let reads = match (switches.contains('b'), switches.contains('n')) {
             (true, true) => return Err("a lane has one lease at most: b or n".to_owned()),
             (true, false) => ReadMode::BoundedLease,
@@ -80,7 +72,7 @@ impl Lane {
             reads,
             narrow: switches.contains('w'),
             blocks: switches.contains('k'),
-            mutation: mutant.map(named).transpose()?,
+            mutation: mutant.map(parse_mutation).transpose()?,
         })
     }
 
@@ -93,8 +85,9 @@ impl Lane {
     }
 
     fn params(&self, setup: &SceneSetup) -> Params {
-        let [election_timeout, heartbeat, window] =
-            [setup.election, setup.heartbeat, setup.window].map(|time| Duration(time * MS));
+        let election_timeout = Duration(setup.election * MS);
+        let heartbeat = Duration(setup.heartbeat * MS);
+        let window = Duration(setup.window * MS);
         let lease = match self.reads {
             ReadMode::Index => None,
             ReadMode::BoundedLease => {
@@ -102,6 +95,7 @@ impl Lane {
             }
             ReadMode::NaiveLease => Some(Lease::longest(election_timeout, 0, Duration(0))),
         };
+
         Params {
             pre_vote: self.pre_vote,
             stickiness: self.promise,
@@ -128,9 +122,14 @@ impl Lane {
             ReadMode::BoundedLease => "reads from a lease that tolerates clocks 50 % off",
             ReadMode::NaiveLease => "reads from a lease that trusts the clocks",
         };
+
         let mut words = vec![election, quorum, reads];
-        words.extend(self.narrow.then_some("almost equal election timeouts"));
-        words.extend(self.blocks.then_some("snapshots that block the server"));
+        if self.narrow {
+            words.push("almost equal election timeouts");
+        }
+        if self.blocks {
+            words.push("snapshots that block the server");
+        }
         let broken = self.mutation.map(|it| format!("broken on purpose: {}", it.about()));
         words.into_iter().map(str::to_owned).chain(broken).collect()
     }
@@ -156,18 +155,27 @@ impl Lane {
     }
 }
 
+fn parse_mutation(name: &str) -> Result<Mutation, String> {
+    Mutation::named(name).ok_or_else(|| match name {
+        "NoPreVote" => "NoPreVote is a switch here, and no mutant: leave out the p".to_owned(),
+        _ => format!("no mutant is named {name:?}: `quorate-model list` shows all"),
+    })
+}
+
 impl fmt::Display for Lane {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let lease = match self.reads {
-            ReadMode::Index => None,
-            ReadMode::BoundedLease => Some('b'),
-            ReadMode::NaiveLease => Some('n'),
-        };
-        let on = [(self.pre_vote, 'p'), (self.promise, 's'), (self.check_quorum, 'q')];
-        let also = [(self.narrow, 'w'), (self.blocks, 'k')];
-        let letter = |(on, letter): (bool, char)| on.then_some(letter);
-        let on = on.into_iter().filter_map(letter).chain(lease);
-        let text: String = on.chain(also.into_iter().filter_map(letter)).collect();
+        let switches = [
+            ('p', self.pre_vote),
+            ('s', self.promise),
+            ('q', self.check_quorum),
+            ('b', self.reads == ReadMode::BoundedLease),
+            ('n', self.reads == ReadMode::NaiveLease),
+            ('w', self.narrow),
+            ('k', self.blocks),
+        ];
+        let text: String =
+            switches.iter().filter(|(_, on)| *on).map(|(letter, _)| letter).collect();
+
         f.write_str(if text.is_empty() { "0" } else { &text })?;
         self.mutation.map_or(Ok(()), |mutation| write!(f, "-{}", mutation.name()))
     }

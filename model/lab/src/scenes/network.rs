@@ -43,7 +43,7 @@ impl SceneNetwork {
     }
 
     /// How long a message takes that is sent now.
-    fn takes(&self, from: u64, to: u64, now: u64) -> u64 {
+    fn delay(&self, from: u64, to: u64, now: u64) -> u64 {
         match (self.trips.get(from as usize), self.trips.get(to as usize)) {
             (Some(there), Some(here)) => ((there + here) / 2).max(1),
             _ => self.latency + mix(&[self.seed, from, to, now]) % self.latency.max(1),
@@ -80,14 +80,20 @@ impl SceneNetwork {
         number: usize,
         envelope: Envelope,
     ) -> (u64, Option<u64>) {
-        let (from, to, now) = (envelope.from.0, envelope.to.0, events.now);
-        let takes = self.takes(from, to, now);
+        let from = envelope.from.0;
+        let to = envelope.to.0;
+        let now = events.now;
+        let delay = self.delay(from, to, now);
+
         let link = self.link(from as usize, to as usize);
         if link.is_cut || link.drops > 0 {
-            link.drops = link.drops.saturating_sub(u32::from(!link.is_cut));
-            return (now + takes, Some(now + takes / 2));
+            if !link.is_cut {
+                link.drops -= 1;
+            }
+            return (now + delay, Some(now + delay / 2));
         }
-        let due = (now + takes).max(link.last + 1);
+
+        let due = (now + delay).max(link.last + 1);
         link.last = due;
         let arrival = events.schedule(due, Due::Arrival(envelope));
         link.under_way.push(InFlight { number, arrival });
@@ -98,6 +104,12 @@ impl SceneNetwork {
     pub(crate) fn arrives(&mut self, envelope: &Envelope) -> InFlight {
         self.link(envelope.from.0 as usize, envelope.to.0 as usize).under_way.remove(0)
     }
+}
+
+/// The sender and the receiver of each directed link between two different servers.
+pub(crate) fn links(servers: usize) -> impl Iterator<Item = (usize, usize)> {
+    let pairs = (0..servers).flat_map(move |from| (0..servers).map(move |to| (from, to)));
+    pairs.filter(|(from, to)| from != to)
 }
 
 /// A pseudo-random number that is determined by these numbers.

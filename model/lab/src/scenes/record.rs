@@ -195,6 +195,9 @@ pub struct LaneTotals {
     pub broken: u64,
 }
 
+/// A note is left out if the same text was noted less than this many microseconds before.
+const REPEAT_AFTER: i64 = 400_000;
+
 /// Collects the record while a lane runs.
 pub(crate) struct LaneRecorder {
     /// The true time at which the scene starts.
@@ -204,11 +207,7 @@ pub(crate) struct LaneRecorder {
 }
 
 impl LaneRecorder {
-    pub(crate) fn new(
-        start: u64,
-        servers: usize,
-        (title, about): (String, String),
-    ) -> LaneRecorder {
+    pub(crate) fn new(start: u64, servers: usize, title: String, about: String) -> LaneRecorder {
         let tracks = vec![Vec::new(); servers];
         let record = LaneRecord { title, about, tracks, ..LaneRecord::default() };
         LaneRecorder { start, record, seen: ClaimSet::NONE }
@@ -220,7 +219,7 @@ impl LaneRecorder {
     }
 
     /// Records a server's state if it has changed.
-    pub(crate) fn show(&mut self, server: usize, view: ServerView) {
+    pub(crate) fn record_state(&mut self, server: usize, view: ServerView) {
         let track = &mut self.record.tracks[server];
         match track.last_mut() {
             Some(last) if last.same(&view) => {}
@@ -231,19 +230,20 @@ impl LaneRecorder {
     }
 
     pub(crate) fn note(&mut self, note: Note) {
-        let lately = |other: &&Note| note.at - other.at < 400_000;
-        let mut recent = self.record.notes.iter().rev().take_while(lately);
-        let said = recent.any(|other| other.text == note.text);
-        if note.at >= 0 && !said {
+        let newest_first = self.record.notes.iter().rev();
+        let mut recent = newest_first.take_while(|other| note.at - other.at < REPEAT_AFTER);
+        let is_repeat = recent.any(|other| other.text == note.text);
+        if note.at >= 0 && !is_repeat {
             self.record.notes.push(note);
         }
     }
 
     /// Records violated claims. Each claim is reported once.
-    pub(crate) fn broke(&mut self, now: u64, broken: ClaimSet) {
+    pub(crate) fn record_broken(&mut self, now: u64, broken: ClaimSet) {
         let seen = self.seen;
         for claim in broken.iter().filter(|claim| !seen.contains(*claim)) {
-            let (at, sentence) = (self.time(now), claim.entry().sentence);
+            let at = self.time(now);
+            let sentence = claim.entry().sentence;
             self.record.claims.push(BrokenClaim { at, claim: claim.name(), sentence });
         }
         self.seen = self.seen.union(broken);
@@ -257,11 +257,12 @@ impl LaneRecorder {
 
     /// Records that a server stopped leading, and the higher term that caused this, if there was
     /// one.
-    pub(crate) fn leads_no_more(&mut self, now: u64, server: u64, deposed_by: Option<u64>) {
+    pub(crate) fn stopped_leading(&mut self, now: u64, server: u64, deposed_by: Option<u64>) {
         let until = self.time(now);
         let open = |reign: &&mut Reign| reign.server == server && reign.until == i64::MAX;
         if let Some(reign) = self.record.leaders.iter_mut().rev().find(open) {
-            (reign.until, reign.deposed_by) = (until, deposed_by);
+            reign.until = until;
+            reign.deposed_by = deposed_by;
         }
     }
 
@@ -269,15 +270,22 @@ impl LaneRecorder {
     pub(crate) fn finish(mut self, now: u64) -> LaneRecord {
         let end = self.time(now);
         let record = &mut self.record;
-        record.tracks.iter_mut().filter_map(|track| track.first_mut()).for_each(|view| view.at = 0);
+
+        // The warm-up has negative times, and the page does not show it.
+        for first in record.tracks.iter_mut().filter_map(|track| track.first_mut()) {
+            first.at = 0;
+        }
         record.messages.retain(|message| message.until > 0);
-        // Of one moment, the page shows the last note of a server: the most important one.
-        record.notes.sort_by_key(|note| (note.at, note.tone));
         record.leaders.retain(|reign| reign.until > 0);
         for reign in &mut record.leaders {
-            (reign.from, reign.until) = (reign.from.max(0), reign.until.min(end));
+            reign.from = reign.from.max(0);
+            reign.until = reign.until.min(end);
         }
         record.elections.retain(|election| election.at >= 0);
+
+        // Of one moment, the page shows the last note of a server: the most important one.
+        record.notes.sort_by_key(|note| (note.at, note.tone));
+
         record.leaderless = gaps(&record.leaders, end);
         record.counts = counts(record, end);
         self.record
@@ -288,37 +296,43 @@ impl LaneRecorder {
 fn gaps(leaders: &[Reign], end: i64) -> Vec<(i64, i64)> {
     let mut reigns: Vec<_> = leaders.iter().map(|reign| (reign.from, reign.until)).collect();
     reigns.sort_unstable();
-    let (mut gaps, mut led) = (Vec::new(), 0);
+
+    let mut gaps = Vec::new();
+    let mut led_until = 0;
     for (from, until) in reigns.into_iter().chain([(end, end)]) {
-        if from > led {
-            gaps.push((led, from));
+        if from > led_until {
+            gaps.push((led_until, from));
         }
-        led = led.max(until);
+        led_until = led_until.max(until);
     }
     gaps
 }
 
 fn counts(record: &LaneRecord, end: i64) -> LaneTotals {
-    let highest = |view: Option<&ServerView>| view.map_or(0, |view| view.term);
-    let first = record.tracks.iter().map(|track| highest(track.first())).max().unwrap_or(0);
-    let last = record.tracks.iter().flatten().map(|view| view.term).max().unwrap_or(0);
-    let times = record.commits.iter().map(|commit| commit.at).chain([end]);
-    let mut before = 0;
-    let waits = times.map(|at| at - std::mem::replace(&mut before, at));
-    let of = |fits: &dyn Fn(&ReadRecord) -> bool| {
-        record.reads.iter().filter(|read| fits(read)).count() as u64
-    };
+    let first_states = record.tracks.iter().filter_map(|track| track.first());
+    let first_term = first_states.map(|view| view.term).max().unwrap_or(0);
+    let last_term = record.tracks.iter().flatten().map(|view| view.term).max().unwrap_or(0);
+    let reads = &record.reads;
+
     LaneTotals {
-        terms: last - first,
+        terms: last_term - first_term,
         elections: record.elections.len() as u64,
         changes: record.leaders.iter().filter(|reign| reign.from > 0).count() as u64,
         leaderless: record.leaderless.iter().map(|(from, to)| (to - from).unsigned_abs()).sum(),
-        longest_wait: waits.max().unwrap_or(0).unsigned_abs(),
+        longest_wait: longest_wait(&record.commits, end),
         commits: record.commits.len() as u64,
         contradicted: record.contradicted.len() as u64,
-        fresh: of(&|read| read.value.is_some() && !read.stale),
-        stale: of(&|read| read.stale),
-        unanswered: of(&|read| read.value.is_none()),
+        fresh: reads.iter().filter(|read| read.value.is_some() && !read.stale).count() as u64,
+        stale: reads.iter().filter(|read| read.stale).count() as u64,
+        unanswered: reads.iter().filter(|read| read.value.is_none()).count() as u64,
         broken: record.claims.len() as u64,
     }
+}
+
+/// The longest time without a commit, including the times before the first and after the last.
+fn longest_wait(commits: &[CommitRecord], end: i64) -> u64 {
+    let times = commits.iter().map(|commit| commit.at).chain([end]);
+    let mut previous = 0;
+    let waits = times.map(|at| at - std::mem::replace(&mut previous, at));
+    waits.max().unwrap_or(0).unsigned_abs()
 }

@@ -1,6 +1,8 @@
 //! Performs the clients' actions in a lane: writes to every leader, and reads from the chosen
 //! server.
 
+use std::ops::Range;
+
 use quorate_spec::property::reads::{lease_exclusive, lease_read_is_linearizable};
 use quorate_spec::property::{Claim, ClaimSet};
 use quorate_spec::{Index, Input};
@@ -11,16 +13,21 @@ use super::cluster::LaneCluster;
 use super::record::{ReadRecord, Tone};
 use super::view::decides;
 
+/// The page notes that reads wait if an unanswered read has this age, in microseconds.
+const NOTED_WAIT: Range<i64> = 100_000..200_000;
+
 impl LaneCluster<'_> {
     /// Sends a command to every leader, because each server has its own clients.
     pub(crate) fn write(&mut self) {
         let leaders = self.leaders();
         if leaders.is_empty() {
             self.recorder.record.refused.push(self.page_time());
-            if !std::mem::replace(&mut self.leaderless, true) {
-                self.say(None, Tone::Bad, "No server leads, so clients cannot write.");
+            if !self.leaderless {
+                self.leaderless = true;
+                self.note(None, Tone::Bad, "No server leads, so clients cannot write.");
             }
         }
+
         for id in leaders {
             self.note_blocked(id);
             self.operate(id, Input::Propose { count: 1 });
@@ -32,23 +39,25 @@ impl LaneCluster<'_> {
     fn note_blocked(&mut self, id: usize) {
         let busy = self.hosts[id].busy_until > self.events.now;
         let blocked = busy || !decides(&self.protocol, &self.hosts[id], self.events.now);
-        let told = std::mem::replace(&mut self.hosts[id].blocked, blocked);
-        if blocked && !told {
-            let (text, why) = match busy {
-                true => (format!("n{id} is busy with its snapshot, so writes wait."), None),
-                false => (
-                    format!("n{id} leads, but no majority answers it, so writes wait."),
-                    Some(SpecFunction::of_guard(Guard::is_quorum)),
-                ),
-            };
-            self.tell(Some(id), Tone::Bad, &text, why);
+        let was_noted = std::mem::replace(&mut self.hosts[id].blocked, blocked);
+        if !blocked || was_noted {
+            return;
+        }
+
+        if busy {
+            let text = format!("n{id} is busy with its snapshot, so writes wait.");
+            self.note(Some(id), Tone::Bad, &text);
+        } else {
+            let text = format!("n{id} leads, but no majority answers it, so writes wait.");
+            let source = SpecFunction::of_guard(Guard::is_quorum);
+            self.note_with_source(Some(id), Tone::Bad, &text, source);
         }
     }
 
     pub(crate) fn commits_again(&mut self, id: usize) {
         let blocked = std::mem::take(&mut self.hosts[id].blocked);
         if std::mem::take(&mut self.leaderless) || blocked {
-            self.say(None, Tone::Good, "Writes are committed again.");
+            self.note(None, Tone::Good, "Writes are committed again.");
         }
     }
 
@@ -56,74 +65,87 @@ impl LaneCluster<'_> {
     /// majority.
     pub(crate) fn read(&mut self, id: usize) {
         let newest = self.clients.newest(&self.history.committed);
-        let (at, server) = (self.page_time(), id as u64);
+        let at = self.page_time();
+        let server = id as u64;
         let read = ReadRecord { at, server, answered: None, value: None, newest, stale: false };
         let number = self.recorder.record.reads.len();
         self.recorder.record.reads.push(read);
+
         let host = &self.hosts[id];
         if !host.is_up() {
             return;
         }
+
         let view = self.protocol.read_view(&host.server.node);
-        let served = view.lease_read(host.clock.now(self.events.now));
-        match served {
-            Ok(index) => {
-                let mut broken = ClaimSet::NONE;
-                let linearizable = lease_read_is_linearizable(&self.history, index);
-                broken.require(Claim::LinearizableRead, linearizable);
-                let led = self.history.leaders.keys().copied();
-                broken.require(Claim::LeaseExclusive, lease_exclusive(&host.server.node, led));
-                self.hosts[id].lease_over = false;
-                self.recorder.broke(self.events.now, broken);
-                self.answer(number, id, Some(index));
-            }
-            Err(_) => {
-                let leads = host.leads();
-                self.note_waiting(id);
-                let told = std::mem::replace(&mut self.hosts[id].lease_over, true);
-                if self.protocol.params.lease.is_some() && leads && !told {
-                    let text = format!(
-                        "The lease of n{id} has expired. It asks a majority before it answers."
-                    );
-                    self.tell(Some(id), Tone::Good, &text, SpecFunction::LEASE_READ);
-                }
-                let token = self.clients.asked(number);
-                self.operate(id, Input::Read(token));
-            }
+        match view.lease_read(host.clock.now(self.events.now)) {
+            Ok(index) => self.read_by_lease(number, id, index),
+            Err(_) => self.read_by_quorum(number, id),
         }
+    }
+
+    /// Answers a read at once, and checks the claims about leases.
+    fn read_by_lease(&mut self, number: usize, id: usize, index: Index) {
+        let mut broken = ClaimSet::NONE;
+        let linearizable = lease_read_is_linearizable(&self.history, index);
+        broken.require(Claim::LinearizableRead, linearizable);
+        let led = self.history.leaders.keys().copied();
+        broken.require(Claim::LeaseExclusive, lease_exclusive(&self.hosts[id].server.node, led));
+        self.recorder.record_broken(self.events.now, broken);
+
+        self.hosts[id].lease_over = false;
+        self.answer(number, id, Some(index));
+    }
+
+    fn read_by_quorum(&mut self, number: usize, id: usize) {
+        let leads = self.hosts[id].leads();
+        self.note_waiting(id);
+        let was_noted = std::mem::replace(&mut self.hosts[id].lease_over, true);
+        if self.protocol.params.lease.is_some() && leads && !was_noted {
+            let text =
+                format!("The lease of n{id} has expired. It asks a majority before it answers.");
+            self.note_with_source(Some(id), Tone::Good, &text, SpecFunction::LEASE_READ);
+        }
+
+        let token = self.clients.asked(number);
+        self.operate(id, Input::Read(token));
     }
 
     /// Notes that a leader cannot answer reads, because it does not know whether it still leads.
     fn note_waiting(&mut self, id: usize) {
-        let (now, server) = (self.page_time(), id as u64);
+        let now = self.page_time();
+        let server = id as u64;
         let waits = |read: &ReadRecord| {
             read.server == server
                 && read.answered.is_none()
-                && (100_000..200_000).contains(&(now - read.at))
+                && NOTED_WAIT.contains(&(now - read.at))
         };
         if self.hosts[id].leads() && self.recorder.record.reads.iter().any(waits) {
             let text = format!("n{id} cannot confirm that it still leads, so its reads wait.");
-            self.tell(Some(id), Tone::Good, &text, SpecFunction::of_guard(Guard::confirms_round));
+            let source = SpecFunction::of_guard(Guard::confirms_round);
+            self.note_with_source(Some(id), Tone::Good, &text, source);
         }
     }
 
     /// Answers a read with the state after this entry. `None` means that the read has failed.
     pub(crate) fn answer(&mut self, number: usize, id: usize, index: Option<Index>) {
-        let (node, committed) = (&self.hosts[id].server.node, &self.history.committed);
+        let node = &self.hosts[id].server.node;
+        let committed = &self.history.committed;
         let value = index.map(|index| self.clients.value(node, index, committed));
+
         let answered = Some(self.page_time());
         let read = &mut self.recorder.record.reads[number];
         let stale = value.is_some_and(|value| value < read.newest);
         let newest = read.newest;
         *read = ReadRecord { answered, value, stale, ..read.clone() };
+
         match value {
             Some(value) if stale => {
                 let text = format!(
                     "n{id} answers a read with {value}, but {newest} is committed: a stale read."
                 );
-                self.tell(Some(id), Tone::Bad, &text, SpecFunction::LEASE_READ);
+                self.note_with_source(Some(id), Tone::Bad, &text, SpecFunction::LEASE_READ);
             }
-            None => self.say(
+            None => self.note(
                 Some(id),
                 Tone::Good,
                 &format!("n{id} no longer leads, so the read fails."),

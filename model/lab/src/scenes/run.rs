@@ -6,6 +6,7 @@ use serde::Serialize;
 use super::address::QueryError;
 use super::cluster::LaneCluster;
 use super::conclusion::{Conclusion, verdict};
+use super::network::links;
 use super::record::{LaneRecord, Tone};
 use super::scene::{QuizTemplate, QuizTime, Texts};
 use super::setup::SceneSetup;
@@ -81,9 +82,11 @@ pub fn answer(query: &str) -> Result<String, QueryError> {
     let Some(wanted) = saved.last().and_then(|part| part.strip_prefix("run=")) else {
         return Ok(run(&setup).json());
     };
+
     let found = first_replay(|release| {
         let replayed = run(&SceneSetup { release, ..setup.clone() });
-        (fingerprint(replayed.text().as_bytes()) == wanted).then(|| replayed.json())
+        let is_wanted = fingerprint(replayed.text().as_bytes()) == wanted;
+        if is_wanted { Some(replayed.json()) } else { None }
     });
     Ok(match found {
         Some((Some(release), json)) => {
@@ -99,45 +102,51 @@ pub fn answer(query: &str) -> Result<String, QueryError> {
 pub fn run(setup: &SceneSetup) -> SceneRun {
     let lanes: Vec<LaneRecord> =
         (0..setup.lanes.len()).map(|position| LaneCluster::run(setup, position)).collect();
-    let told = setup.script.iter().map(|event| ScriptLine {
+    let script = setup.script.iter().map(|event| ScriptLine {
         at: event.at,
         word: event.to_string(),
         text: event.intervention.words(),
     });
     let verdict = verdict(setup, &lanes);
+    let ask = match &setup.scene.ask {
+        Some(template) if verdict.reached && is_original(setup) => question(template, &lanes[0]),
+        _ => None,
+    };
+
     SceneRun {
         scene: setup.scene.texts(),
         address: setup.address(),
         settings: setup.clone(),
-        script: told.collect(),
+        script: script.collect(),
         cuts: cuts(setup),
         apart: apart(&lanes),
-        ask: setup.scene.ask.as_ref().filter(|_| verdict.reached).and_then(|ask| {
-            let kept = SceneSetup {
-                seed: setup.seed,
-                release: setup.release,
-                ..SceneSetup::of(setup.scene)
-            } == *setup;
-            kept.then(|| question(ask, &lanes[0])).flatten()
-        }),
+        ask,
         verdict,
         lanes,
     }
+}
+
+/// Whether the settings are the scene's own, apart from the seed and the release.
+fn is_original(setup: &SceneSetup) -> bool {
+    *setup == SceneSetup { seed: setup.seed, release: setup.release, ..SceneSetup::of(setup.scene) }
 }
 
 /// When something happens for the first time that does not happen in every lane.
 #[must_use]
 pub fn apart(lanes: &[LaneRecord]) -> Option<i64> {
     let (first, others) = lanes.split_first()?;
-    let differ = |other: &LaneRecord| {
-        let same = told(first).zip(told(other)).take_while(|(one, two)| one == two).count();
-        [first, other].into_iter().filter_map(|lane| told(lane).nth(same)).map(|(at, _)| at).min()
-    };
-    others.iter().filter_map(differ).min()
+    others.iter().filter_map(|other| first_difference(first, other)).min()
+}
+
+/// The time of the first note in which two lanes differ.
+fn first_difference(one: &LaneRecord, other: &LaneRecord) -> Option<i64> {
+    let same = shown_notes(one).zip(shown_notes(other)).take_while(|(a, b)| a == b).count();
+    let differing = [one, other].into_iter().filter_map(|lane| shown_notes(lane).nth(same));
+    differing.map(|(at, _)| at).min()
 }
 
 /// The times and texts of the notes that the page shows.
-fn told(lane: &LaneRecord) -> impl Iterator<Item = (i64, &str)> {
+fn shown_notes(lane: &LaneRecord) -> impl Iterator<Item = (i64, &str)> {
     let shown = lane.notes.iter().filter(|note| note.tone != Tone::Quiet);
     shown.map(|note| (note.at, note.text.as_str()))
 }
@@ -176,8 +185,14 @@ impl SceneRun {
 /// A hash that is the same on every machine (FNV-1a).
 #[must_use]
 pub fn fingerprint(bytes: &[u8]) -> String {
-    let step = |hash: u64, byte: &u8| (hash ^ u64::from(*byte)).wrapping_mul(0x0100_0000_01B3);
-    format!("{:016x}", bytes.iter().fold(0xCBF2_9CE4_8422_2325, step))
+    const OFFSET_BASIS: u64 = 0xCBF2_9CE4_8422_2325;
+    const PRIME: u64 = 0x0100_0000_01B3;
+
+    let mut hash = OFFSET_BASIS;
+    for byte in bytes {
+        hash = (hash ^ u64::from(*byte)).wrapping_mul(PRIME);
+    }
+    format!("{hash:016x}")
 }
 
 /// The periods in which each link is cut. They depend only on the script.
@@ -187,10 +202,11 @@ fn cuts(setup: &SceneSetup) -> Vec<Cut> {
     let end = setup.end.cast_signed() * 1_000;
     for event in setup.script.iter().filter(|event| event.at <= setup.end) {
         let at = event.at.cast_signed() * 1_000;
-        for (from, to) in (0..servers).flat_map(|from| (0..servers).map(move |to| (from, to))) {
+        for (from, to) in links(servers) {
+            // A cut that is not healed yet lasts until the end.
             let same = |cut: &Cut| (cut.from, cut.to, cut.until) == (from, to, end);
             let open = cuts.iter().position(same);
-            match (event.intervention.cuts(from, to).filter(|_| from != to), open) {
+            match (event.intervention.cuts(from, to), open) {
                 (Some(true), None) => cuts.push(Cut { from, to, at, until: end }),
                 (Some(false), Some(open)) => cuts[open].until = at,
                 _ => {}

@@ -82,9 +82,13 @@ impl Scene {
     /// The scene's texts.
     #[must_use]
     pub fn texts(&self) -> Texts {
-        let texts = [self.id, self.title, self.question, self.lead, self.moral];
-        let [id, title, question, lead, moral] = texts.map(str::to_owned);
-        Texts { id, title, question, lead, moral }
+        Texts {
+            id: self.id.to_owned(),
+            title: self.title.to_owned(),
+            question: self.question.to_owned(),
+            lead: self.lead.to_owned(),
+            moral: self.moral.to_owned(),
+        }
     }
 }
 

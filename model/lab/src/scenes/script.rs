@@ -82,36 +82,39 @@ impl Intervention {
             let number = word.parse().ok().filter(|number| *number < servers);
             number.ok_or_else(|| format!("there is no server {word:?} among {servers}"))
         };
-        let ends = || -> Result<(usize, usize), String> {
-            let (from, to) = (server(0)?, server(1)?);
+        let link = || -> Result<(usize, usize), String> {
+            let from = server(0)?;
+            let to = server(1)?;
             if from == to { Err(format!("{verb} needs two servers")) } else { Ok((from, to)) }
         };
-        let all = || -> Result<Vec<usize>, String> {
+        let all_servers = || -> Result<Vec<usize>, String> {
             let ids = (0..words.len()).map(server).collect::<Result<Vec<_>, _>>()?;
             if ids.is_empty() { Err(format!("{verb} needs at least one server")) } else { Ok(ids) }
         };
+
         let (intervention, takes) = match verb {
             "isolate" => (Intervention::Isolate(server(0)?), 1),
-            "cut" => ends().map(|(from, to)| (Intervention::Cut(from, to), 2))?,
-            "split" => (Intervention::Split(all()?), words.len()),
+            "cut" => link().map(|(from, to)| (Intervention::Cut(from, to), 2))?,
+            "split" => (Intervention::Split(all_servers()?), words.len()),
             "deafen" => (Intervention::Deafen(server(0)?), 1),
             "heal" if words.is_empty() => (Intervention::HealAll, 0),
-            "heal" => ends().map(|(from, to)| (Intervention::Heal(from, to), 2))?,
+            "heal" => link().map(|(from, to)| (Intervention::Heal(from, to), 2))?,
             "crash" => (Intervention::Crash(server(0)?), 1),
             "restart" => (Intervention::Restart(server(0)?), 1),
             "drop" => {
-                let (from, to) = ends()?;
+                let (from, to) = link()?;
                 (Intervention::Drop(from, to, position(words.get(2))?), 3)
             }
             "snapshot" => (Intervention::Snapshot(server(0)?, duration(words.get(1))?), 2),
             "rate" => (Intervention::Rate(server(0)?, percent(words.get(1))?), 2),
             "propose" => (Intervention::Propose, 0),
             "read" => (Intervention::Read(server(0)?), 1),
-            "members" => (Intervention::Members(all()?), words.len()),
+            "members" => (Intervention::Members(all_servers()?), words.len()),
             "transfer" => (Intervention::Transfer(server(0)?), 1),
             "campaign" => (Intervention::Campaign(server(0)?), 1),
             _ => return Err(format!("{verb:?} is no known action")),
         };
+
         if words.len() > takes {
             return Err(format!("{verb} takes no more than {takes} numbers"));
         }
@@ -130,7 +133,7 @@ impl Intervention {
             Intervention::Heal(a, b) => (false, (*a, *b) == (from, to)),
             _ => return None,
         };
-        concerns.then_some(is_cut)
+        if concerns { Some(is_cut) } else { None }
     }
 
     /// The intervention in a sentence.
@@ -185,14 +188,16 @@ fn position(word: Option<&&str>) -> Result<usize, String> {
 fn duration(word: Option<&&str>) -> Result<u64, String> {
     let word = word.ok_or("snapshot needs a duration in ms")?;
     let takes = word.parse().ok().filter(|takes| DURATIONS.contains(takes));
-    let (least, most) = (DURATIONS.start(), DURATIONS.end());
+    let least = DURATIONS.start();
+    let most = DURATIONS.end();
     takes.ok_or_else(|| format!("a snapshot takes {least} to {most} ms, not {word:?}"))
 }
 
 fn percent(word: Option<&&str>) -> Result<u64, String> {
     let word = word.ok_or("rate needs a percentage")?;
     let number = word.parse().ok().filter(|number| RATES.contains(number));
-    let (least, most) = (RATES.start(), RATES.end());
+    let least = RATES.start();
+    let most = RATES.end();
     number.ok_or_else(|| format!("a clock runs at {least} to {most} percent, not {word:?}"))
 }
 

@@ -60,8 +60,8 @@ impl SceneSetup {
     /// The original settings of the scene.
     #[must_use]
     pub fn of(scene: &'static Scene) -> SceneSetup {
-        let lane = |lane: &super::scene::SceneLane| Lane::parse(lane.switches);
-        let lanes = scene.lanes.iter().map(lane).collect::<Result<_, _>>();
+        let lanes = scene.lanes.iter().map(|lane| Lane::parse(lane.switches));
+        let lanes = lanes.collect::<Result<_, _>>();
 
         SceneSetup {
             scene,
@@ -88,9 +88,9 @@ impl SceneSetup {
     pub(crate) fn title(&self, position: usize) -> (String, String) {
         let lane = &self.lanes[position];
         let text = lane.to_string();
-        let told = self.scene.lanes.get(position).filter(|told| told.switches == text);
-        match told {
-            Some(told) => (told.title.to_owned(), told.about.to_owned()),
+        let original = self.scene.lanes.get(position).filter(|original| original.switches == text);
+        match original {
+            Some(original) => (original.title.to_owned(), original.about.to_owned()),
             None => (lane.title(), String::new()),
         }
     }

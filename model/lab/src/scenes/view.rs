@@ -77,6 +77,7 @@ impl ServerView {
     pub fn of_node(node: &Node, configuration: &Configuration, at: i64) -> ServerView {
         let list = |ids: &Set<NodeId>| ids.iter().map(|id| id.0).collect();
         let Configuration { voters, outgoing, learners, .. } = configuration;
+
         ServerView {
             at,
             up: true,
@@ -113,12 +114,14 @@ impl ServerView {
         now: u64,
         start: u64,
     ) -> ServerView {
-        let (node, clock) = (&host.server.node, host.clock);
+        let node = &host.server.node;
+        let clock = host.clock;
         let time = |at: u64| at.cast_signed() - start.cast_signed();
         let stopped = match host.down {
             Some(Down::Stopped(fatal)) => Some(fatal.to_string()),
             Some(Down::Crashed) | None => None,
         };
+
         ServerView {
             up: host.is_up(),
             stopped,
@@ -166,7 +169,7 @@ pub(crate) fn decides<R: Rules>(protocol: &Protocol<R>, host: &SceneServer, now:
 
 /// The supporters of a server. Only the drawing uses them: the specification itself counts votes
 /// and replies.
-fn support(host: &SceneServer, now: u64, lately: u64) -> Vec<u64> {
+fn support(host: &SceneServer, now: u64, heard_within: u64) -> Vec<u64> {
     let node = &host.server.node;
     let mut ids: Vec<u64> = match node.role() {
         Role::Follower { .. } => return Vec::new(),
@@ -174,10 +177,12 @@ fn support(host: &SceneServer, now: u64, lately: u64) -> Vec<u64> {
             campaign.granted.iter().map(|id| id.0).collect()
         }
         Role::Leader(_) => {
-            let heard = host.heard.iter().filter(|(_, at)| now.saturating_sub(**at) <= lately);
+            let heard =
+                host.heard.iter().filter(|(_, at)| now.saturating_sub(**at) <= heard_within);
             heard.map(|(id, _)| id.0).collect()
         }
     };
+
     ids.push(node.id().0);
     ids.sort_unstable();
     ids.dedup();

@@ -15,30 +15,35 @@ pub(crate) type Remark = (Tone, String, SpecFunction);
 
 /// A step of a server, in sentences.
 pub(crate) fn step(before: &Node, input: &Input, after: &Node, effects: &Effects) -> Vec<Remark> {
-    let roles = effects.changed.iter().filter_map(|change| role(*change, before, after));
-    let answer = answered(input, after, effects);
+    let roles = effects.changed.iter().map(|change| role_change(*change, before, after));
+    let answer = granted_vote(input, after, effects);
     let silent = effects.changed.is_empty() && answer.is_none();
-    let mut said = Vec::from_iter(refused(input, after, effects));
-    said.extend(answer);
-    said.extend(reconfigured(before, after));
-    said.extend(followed(before, after, silent));
+
+    let mut remarks = Vec::from_iter(refused(input, after, effects));
+    remarks.extend(answer);
+    remarks.extend(reconfigured(before, after));
+    remarks.extend(followed(before, after, silent));
     // Of one moment, the page shows a server's last sentence. Its new role matters more than its replies.
-    said.extend(roles);
-    said
+    remarks.extend(roles);
+    remarks
 }
 
-fn role((from, to, cause): Transition, before: &Node, after: &Node) -> Option<Remark> {
+fn role_change(transition: Transition, before: &Node, after: &Node) -> Remark {
     use RoleName::{Candidate, Follower, Leader, PreCandidate};
-    let place = SpecFunction::of_change(match (from, to, cause) {
+
+    let place = SpecFunction::of_change(match transition {
         (_, PreCandidate, _) => StateChange::PreCandidate,
         (_, Candidate, _) => StateChange::Candidate,
         (_, Leader, _) => StateChange::Elected,
         (_, Follower, Cause::HigherTerm) => StateChange::HigherTerm,
         (_, Follower, _) => StateChange::StepsDown,
     });
-    let (id, term, old) = (after.id(), after.current_term(), before.current_term());
+
+    let id = after.id();
+    let term = after.current_term();
+    let old = before.current_term();
     let leader = after.leader().map_or(String::new(), |leader| format!("n{leader}"));
-    let (tone, text) = match (from, to, cause) {
+    let (tone, text) = match transition {
         (Follower, PreCandidate, _) => (
             Tone::Event,
             format!(
@@ -97,12 +102,13 @@ fn role((from, to, cause): Transition, before: &Node, after: &Node) -> Option<Re
         }
         (_, Follower, _) => (Tone::Quiet, format!("n{id} gives up its own election.")),
     };
-    Some((tone, text, place))
+    (tone, text, place)
 }
 
 /// A follower has found a leader or a later term without changing its role.
 fn followed(before: &Node, after: &Node, silent: bool) -> Option<Remark> {
-    let (id, term) = (after.id(), after.current_term());
+    let id = after.id();
+    let term = after.current_term();
     match after.leader() {
         Some(leader) if silent && leader != id && before.leader() != Some(leader) => {
             let place = SpecFunction::of_message(Kind::AppendEntries);
@@ -118,9 +124,10 @@ fn followed(before: &Node, after: &Node, silent: bool) -> Option<Remark> {
 }
 
 /// A granted vote or pre-vote.
-fn answered(input: &Input, node: &Node, effects: &Effects) -> Option<Remark> {
+fn granted_vote(input: &Input, node: &Node, effects: &Effects) -> Option<Remark> {
     let Input::Receive(Envelope { from, .. }) = input else { return None };
-    let (id, term) = (node.id(), node.current_term());
+    let id = node.id();
+    let term = node.current_term();
     effects.send.iter().find_map(|outgoing| match outgoing.message.body {
         Body::RequestVoteReply { granted: true } => {
             let place = SpecFunction::of_message(Kind::RequestVote);
@@ -141,10 +148,13 @@ fn refused(input: &Input, node: &Node, effects: &Effects) -> Option<Remark> {
     match input {
         Input::Receive(Envelope { from, message, .. }) => {
             let kind = message.body.kind();
-            let reason = |refusal: &Refusal| reason(*refusal, *from, kind, node);
-            let (tone, why, place) = effects.refused.iter().find_map(reason)?;
-            let asks = matches!(kind, Kind::PreVote | Kind::RequestVote);
-            asks.then(|| (tone, format!("n{id} refuses n{from}: {why}."), place))
+            if !matches!(kind, Kind::PreVote | Kind::RequestVote) {
+                return None;
+            }
+
+            let (tone, why, place) =
+                effects.refused.iter().find_map(|refusal| reason(*refusal, *from, kind, node))?;
+            Some((tone, format!("n{id} refuses n{from}: {why}."), place))
         }
         Input::ChangeMembers(_) | Input::TransferLeadership(_) | Input::Campaign => {
             let refusal = effects.refused.first()?;
@@ -169,6 +179,7 @@ fn reason(refusal: Refusal, from: NodeId, asked: Kind, node: &Node) -> Option<Re
         }
         _ => return None,
     };
+
     let guard = match refusal {
         Refusal::PromiseInForce if asked == Kind::PreVote => Guard::promise_permits_pre_vote,
         Refusal::PromiseInForce => Guard::promise_permits_vote,
@@ -181,16 +192,18 @@ fn reason(refusal: Refusal, from: NodeId, asked: Kind, node: &Node) -> Option<Re
 }
 
 fn reconfigured(before: &Node, after: &Node) -> Option<Remark> {
-    let (was, is) = (before.log().latest_configuration().1, after.log().latest_configuration().1);
+    let (_, old) = before.log().latest_configuration();
+    let (_, new) = after.log().latest_configuration();
+    if old.voters == new.voters && old.outgoing == new.outgoing {
+        return None;
+    }
+
     let id = after.id();
-    let decide = |it: &Configuration| (it.voters.clone(), it.outgoing.clone());
-    (decide(was) != decide(is)).then(|| {
-        let tone = if after.is_leader() { Tone::Event } else { Tone::Quiet };
-        let leaves = was.is_joint() && !is.is_joint();
-        let guard = if leaves { Guard::leave_joint } else { Guard::enter_joint };
-        let text = format!("n{id} has a new configuration: {}.", configuration(is));
-        (tone, text, SpecFunction::of_guard(guard))
-    })
+    let tone = if after.is_leader() { Tone::Event } else { Tone::Quiet };
+    let leaves_joint = old.is_joint() && !new.is_joint();
+    let guard = if leaves_joint { Guard::leave_joint } else { Guard::enter_joint };
+    let text = format!("n{id} has a new configuration: {}.", configuration(new));
+    Some((tone, text, SpecFunction::of_guard(guard)))
 }
 
 /// Which majorities decide.
@@ -218,6 +231,7 @@ pub fn message(envelope: &Envelope) -> (&'static str, String) {
         Kind::TimeoutNow => "lead",
         Kind::ReadIndex => "read",
     };
+
     match &message.body {
         Body::AppendEntries { entries, .. } if entries.is_empty() => {
             ("beat", format!("n{from} tells n{to} that it leads term {}", message.term))
