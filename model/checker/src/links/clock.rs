@@ -5,7 +5,7 @@
 //! timer fires only after all promises have ended that were renewed before its reset, or at the
 //! same moment. No other information about time is needed.
 
-use quorate_spec::{NodeId, Role, RoleName};
+use quorate_spec::NodeId;
 use quorate_testbed::server::PRESENT;
 
 use crate::state_space::action::Action;
@@ -55,11 +55,17 @@ impl Timed {
         })
     }
 
+    fn has_promise(&self, id: NodeId) -> bool {
+        self.state.server(id).node.promised_until() > PRESENT
+    }
+
     /// When this server's promise was last renewed. `None` if there is no promise, or if a leader
     /// keeps renewing it.
-    fn running_out(&self, id: NodeId) -> Option<u16> {
-        let promised = self.state.server(id).node.promised_until() > PRESENT;
-        (promised && !self.hears_leader(id)).then(|| self.clock.promised[id.0 as usize])
+    fn expiring_promise(&self, id: NodeId) -> Option<u16> {
+        if !self.has_promise(id) || self.hears_leader(id) {
+            return None;
+        }
+        Some(self.clock.promised[id.0 as usize])
     }
 
     fn ids(&self) -> impl Iterator<Item = NodeId> + use<> {
@@ -68,8 +74,8 @@ impl Timed {
 
     /// Whether this promise is the next one to end, possibly together with others.
     pub(super) fn promise_may_end(&self, id: NodeId) -> bool {
-        let oldest = self.ids().filter_map(|id| self.running_out(id)).min();
-        oldest.is_some() && self.running_out(id) == oldest
+        let oldest = self.ids().filter_map(|id| self.expiring_promise(id)).min();
+        oldest.is_some() && self.expiring_promise(id) == oldest
     }
 
     /// Whether this server's election timer may fire.
@@ -77,8 +83,8 @@ impl Timed {
         let reset = self.clock.reset[id.0 as usize];
         let waits = |promised: u16| promised <= reset;
         !self.hears_leader(id)
-            && self.running_out(id).is_none()
-            && !self.ids().filter_map(|id| self.running_out(id)).any(waits)
+            && self.expiring_promise(id).is_none()
+            && !self.ids().filter_map(|id| self.expiring_promise(id)).any(waits)
     }
 
     /// The state and clock after an action.
@@ -87,12 +93,11 @@ impl Timed {
         if !matches!(action, Action::Exchange(..)) {
             clock.now += 1;
         }
-        let heard = self.ids().filter(|id| self.hears_leader(*id));
-        for id in heard.map(|id| id.0 as usize) {
-            (clock.promised[id], clock.reset[id]) = (clock.now, clock.now);
-        }
+        self.renew_followers(&mut clock);
+
         for id in self.ids() {
-            let (was, is) = (&self.state.server(id).node, &state.server(id).node);
+            let was = &self.state.server(id).node;
+            let is = &state.server(id).node;
             let contact = match action {
                 Action::Exchange(from, to, ..) => {
                     to == id
@@ -105,11 +110,11 @@ impl Timed {
             if contact || is.promised_until() > was.promised_until() {
                 clock.promised[at] = clock.now;
             }
-            let name = |role: &Role| role.name();
-            let campaigns = name(is.role()) != name(was.role()) && is.campaign().is_some();
+
+            let campaigns = is.role().name() != was.role().name() && is.campaign().is_some();
             let fires = matches!(action, Action::Timeout(actor, _) if actor == id);
             let votes = is.voted_for().is_some() && is.voted_for() != was.voted_for();
-            let steps_down = name(was.role()) == RoleName::Leader && !is.is_leader();
+            let steps_down = was.is_leader() && !is.is_leader();
             if contact || campaigns || fires || votes || steps_down {
                 clock.reset[at] = clock.now;
             }
@@ -117,33 +122,44 @@ impl Timed {
         Timed { state, clock }
     }
 
+    /// Renews the promise and resets the timer of each server that hears its leader.
+    fn renew_followers(&self, clock: &mut TimerOrder) {
+        for id in self.ids().filter(|id| self.hears_leader(*id)) {
+            clock.promised[id.0 as usize] = clock.now;
+            clock.reset[id.0 as usize] = clock.now;
+        }
+    }
+
     /// The clock with the smallest numbers in the same order, without irrelevant moments. If
     /// nothing more can happen at the current moment, the next moment begins.
-    pub(super) fn normal(mut self, is_busy: bool) -> Timed {
-        let mut clock = TimerOrder::default();
-        let in_force =
-            |timed: &Timed, id: NodeId| timed.state.server(id).node.promised_until() > PRESENT;
-        let heard: Vec<NodeId> = self.ids().filter(|id| self.hears_leader(*id)).collect();
-        for id in heard.into_iter().map(|id| id.0 as usize) {
-            (self.clock.promised[id], self.clock.reset[id]) = (self.clock.now, self.clock.now);
-        }
-        let promises = self.ids().filter(|id| in_force(&self, *id));
-        let mut moments: Vec<u16> = promises.map(|id| self.clock.promised[id.0 as usize]).collect();
-        moments.push(self.clock.now);
+    ///
+    /// This loses no run: `promise_may_end` and `may_time_out` only compare moments with those of promises
+    /// in force, and these comparisons stay. `concrete_runs_stay_within_the_quotient` in
+    /// `model/tests/quotient.rs` guards that.
+    pub(super) fn normalized(self, is_busy: bool) -> Timed {
+        let mut old = self.clock;
+        self.renew_followers(&mut old);
+
+        let promises = self.ids().filter(|id| self.has_promise(*id));
+        let mut moments: Vec<u16> = promises.map(|id| old.promised[id.0 as usize]).collect();
+        moments.push(old.now);
         moments.sort_unstable();
         moments.dedup();
         // The position of the latest relevant moment up to `at`, or 0 if there is none.
         let rank = |at: u16| moments.partition_point(|moment| *moment <= at) as u16;
+
+        let mut clock = TimerOrder::default();
         for id in self.ids() {
             let at = id.0 as usize;
-            if in_force(&self, id) {
-                clock.promised[at] = rank(self.clock.promised[at]);
+            if self.has_promise(id) {
+                clock.promised[at] = rank(old.promised[at]);
             }
             if !self.state.server(id).node.is_leader() {
-                clock.reset[at] = rank(self.clock.reset[at]);
+                clock.reset[at] = rank(old.reset[at]);
             }
         }
-        clock.now = rank(self.clock.now) + u16::from(!is_busy);
+
+        clock.now = rank(old.now) + u16::from(!is_busy);
         Timed { clock, ..self }
     }
 }

@@ -25,8 +25,8 @@ use crate::state_space::action::{Action, Fates, RequestContent};
 use crate::state_space::model::SliceModel;
 use crate::state_space::state::{Budget, State};
 
-/// Loses every message of an operation, because its link is cut.
-const LOST: Fates = Fates::ALL_LOST;
+/// The position of each state in a graph.
+type Positions = HashMap<Timed, usize, foldhash::fast::RandomState>;
 
 /// A step of the graph.
 #[derive(Clone, Copy, Debug)]
@@ -66,17 +66,19 @@ impl Graph {
         limit: usize,
     ) -> Graph {
         let mut graph = Graph { whole: true, ..Graph::default() };
-        let mut known: HashMap<Timed, usize, foldhash::fast::RandomState> = HashMap::default();
+        let mut known = Positions::default();
         for (state, _) in &initial {
-            graph.meet(quotient.of(model, state), None, &mut known);
+            graph.insert(quotient.of(model, state), None, &mut known);
         }
         graph.initial = initial;
+
         let mut at = 0;
         while at < graph.states.len() {
             if graph.states.len() > limit {
                 graph.whole = false;
                 break;
             }
+
             graph.first_edge.push(graph.edges.len());
             let state = graph.states[at].clone();
             let steps = PossibleSteps::in_quotient(model, &state);
@@ -84,21 +86,18 @@ impl Graph {
             for (action, after) in steps.after {
                 let deposes = deposes(&state.state, &after.state);
                 let to =
-                    graph.meet(quotient.of(model, &after), Some(graph.edges.len()), &mut known);
+                    graph.insert(quotient.of(model, &after), Some(graph.edges.len()), &mut known);
                 graph.edges.push(Edge { from: at, to, action, deposes });
             }
             at += 1;
         }
+
         graph.first_edge.push(graph.edges.len());
         graph
     }
 
-    fn meet(
-        &mut self,
-        state: Timed,
-        parent: Option<usize>,
-        known: &mut HashMap<Timed, usize, foldhash::fast::RandomState>,
-    ) -> usize {
+    /// The position of this state. A new state is added, with the step that has reached it.
+    fn insert(&mut self, state: Timed, parent: Option<usize>, known: &mut Positions) -> usize {
         let next = self.states.len();
         let at = *known.entry(state.clone()).or_insert(next);
         if at == next {
@@ -140,7 +139,7 @@ impl PossibleSteps {
         let mut steps = exchanges(model, &timed.state);
         let busy = !steps.is_empty();
         if !busy {
-            steps = takes_time(model, timed);
+            steps = timed_steps(model, timed);
         }
         let after = |(action, state)| (action, timed.after(action, state));
         PossibleSteps { busy, after: steps.into_iter().map(after).collect() }
@@ -150,24 +149,31 @@ impl PossibleSteps {
     /// that it represents.
     fn in_quotient(model: &SliceModel, timed: &Timed) -> PossibleSteps {
         let PossibleSteps { busy, mut after } = PossibleSteps::of(model, timed);
-        let term = |timed: &Timed, id| timed.state.server(id).node.current_term();
-        let last = |timed: &Timed, id| timed.state.server(id).node.log().last().index;
-        let wider = |(action, next): &(Action, Timed)| {
-            let id = actor(*action);
-            let raises = term(next, id) > term(timed, id);
-            let terms = raises.then(|| widened_terms(timed, id)).flatten();
-            let appends = last(next, id) > last(timed, id);
-            let logs = appends.then(|| widened_logs(timed, id)).flatten();
-            let step = |wider: Timed| {
-                let state = model.after(&with_a_command(&wider.state), *action)?;
-                Some((*action, wider.after(*action, state)))
-            };
-            terms.into_iter().chain(logs).filter_map(step).collect::<Vec<_>>()
-        };
-        let wider: Vec<(Action, Timed)> = after.iter().flat_map(wider).collect();
+        let mut wider = Vec::new();
+        for (action, next) in &after {
+            for before in widened_for(timed, next, actor(*action)) {
+                if let Some(state) = model.after(&with_a_command(&before.state), *action) {
+                    wider.push((*action, before.after(*action, state)));
+                }
+            }
+        }
+
         after.extend(wider);
         PossibleSteps { busy, after }
     }
+}
+
+/// `before` with a wider gap above the server's term if the step to `after` raises that term, and with a
+/// wider gap after its log if the step appends.
+fn widened_for(before: &Timed, after: &Timed, id: NodeId) -> impl Iterator<Item = Timed> {
+    let was = &before.state.server(id).node;
+    let is = &after.state.server(id).node;
+    let raises_term = is.current_term() > was.current_term();
+    let appends = is.log().last().index > was.log().last().index;
+
+    let terms = if raises_term { widened_terms(before, id) } else { None };
+    let logs = if appends { widened_logs(before, id) } else { None };
+    terms.into_iter().chain(logs)
 }
 
 /// The server whose term may rise in this action.
@@ -186,12 +192,12 @@ fn actor(action: Action) -> NodeId {
 pub(super) fn exchanges(model: &SliceModel, state: &State) -> Vec<(Action, State)> {
     let pairs = model.ids().flat_map(|from| model.ids().map(move |to| (from, to)));
     let open = pairs.filter(|(from, to)| from != to && state.budget.is_open(*from, *to));
-    open.filter_map(|(from, to)| changes(model, state, exchange(state, from, to))).collect()
+    open.filter_map(|(from, to)| effective_step(model, state, exchange(state, from, to))).collect()
 }
 
 /// A request with its reply, which is lost if the link back is cut.
 fn exchange(state: &State, from: NodeId, to: NodeId) -> Action {
-    let fates = if state.budget.is_open(to, from) { Fates::ON_THEIR_WAY } else { LOST };
+    let fates = if state.budget.is_open(to, from) { Fates::ON_THEIR_WAY } else { Fates::ALL_LOST };
     Action::Exchange(from, to, RequestContent::Entries, fates)
 }
 
@@ -203,7 +209,7 @@ pub(super) fn act(model: &SliceModel, state: &mut State, action: Action) {
 }
 
 /// The action with the state after it. `None` if the action changes nothing.
-fn changes(model: &SliceModel, state: &State, action: Action) -> Option<(Action, State)> {
+fn effective_step(model: &SliceModel, state: &State, action: Action) -> Option<(Action, State)> {
     let after = model.after(&with_a_command(state), action)?;
     differ(state, &after).then_some((action, after))
 }
@@ -215,39 +221,41 @@ fn with_a_command(state: &State) -> State {
 
 /// Whether the servers differ in more than what only the checker sees.
 fn differ(a: &State, b: &State) -> bool {
-    let pairs = a.servers.iter().zip(&b.servers);
-    pairs.into_iter().any(|(a, b)| a != b && (a.node != b.node || a.disk != b.disk))
+    let mut pairs = a.servers.iter().zip(&b.servers);
+    pairs.any(|(a, b)| a != b && (a.node != b.node || a.disk != b.disk))
 }
 
 /// The steps in which time passes, for a state in which no exchange would change anything.
-fn takes_time(model: &SliceModel, timed: &Timed) -> Vec<(Action, State)> {
-    let (state, none) = (&timed.state, Fates::ON_THEIR_WAY);
+fn timed_steps(model: &SliceModel, timed: &Timed) -> Vec<(Action, State)> {
+    let state = &timed.state;
+
     let mut actions = Vec::new();
     for id in model.ids() {
         let node = &state.server(id).node;
         if node.is_leader() {
-            actions.push(Action::Propose(id, none));
-            actions.push(Action::Tick(id, none));
+            actions.push(Action::Propose(id, Fates::ON_THEIR_WAY));
+            actions.push(Action::Tick(id, Fates::ON_THEIR_WAY));
             if loses_quorum(model, state, id) {
                 actions.push(Action::Lapse(id));
             }
         } else if timed.promise_may_end(id) {
             actions.push(Action::Lapse(id));
         } else if timed.may_time_out(id) {
-            actions.push(Action::Timeout(id, none));
+            actions.push(Action::Timeout(id, Fates::ON_THEIR_WAY));
         }
     }
-    actions.into_iter().filter_map(|action| changes(model, state, action)).collect()
+
+    actions.into_iter().filter_map(|action| effective_step(model, state, action)).collect()
 }
 
 /// Whether a leader steps down after it has waited for replies for an election timeout.
 fn loses_quorum(model: &SliceModel, state: &State, leader: NodeId) -> bool {
     let mut waits = state.clone();
-
     act(model, &mut waits, Action::Lapse(leader));
     for to in model.ids().filter(|to| *to != leader && state.budget.is_open(leader, *to)) {
         act(model, &mut waits, exchange(state, leader, to));
     }
+
     act(model, &mut waits, Action::Tick(leader, Fates::ON_THEIR_WAY));
     !waits.server(leader).node.is_leader()
 }

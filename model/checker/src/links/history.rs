@@ -22,7 +22,8 @@ impl ServerSet {
     /// The set of these servers.
     #[must_use]
     pub const fn of(ids: &[u64]) -> ServerSet {
-        let (mut bits, mut i) = (0, 0);
+        let mut bits = 0;
+        let mut i = 0;
         while i < ids.len() {
             bits |= 1 << ids[i];
             i += 1;
@@ -30,9 +31,9 @@ impl ServerSet {
         ServerSet(bits)
     }
 
-    /// All sets of this many servers.
-    fn all(servers: usize) -> impl Iterator<Item = ServerSet> {
-        (0..1 << servers).map(ServerSet)
+    /// All sets among this many servers that lack this server.
+    fn all_without(servers: usize, id: u64) -> impl Iterator<Item = ServerSet> {
+        (0..1 << servers).map(ServerSet).filter(move |set| !set.contains(NodeId(id)))
     }
 
     fn contains(self, id: NodeId) -> bool {
@@ -95,38 +96,14 @@ pub enum Histories {
 impl Histories {
     /// All possible histories, the shortest first.
     fn all(self, servers: usize) -> Vec<Vec<PastEvent>> {
-        let ids = 0..servers as u64;
-        let everyone = ServerSet(u8::MAX >> (8 - servers));
-        let campaigns = |candidate: u64, voters: ServerSet| {
-            let others = move |set: &ServerSet| !set.contains(NodeId(candidate));
-            let heard = ServerSet::all(servers).filter(others);
-            heard.map(move |heard| PastEvent::Campaign { candidate, voters, heard })
-        };
         match self {
             Histories::Given(events) => vec![events.to_vec()],
             Histories::OneCampaign(candidates) => {
-                let one = candidates.iter().flat_map(|id| campaigns(*id, everyone));
+                let everyone = ServerSet(u8::MAX >> (8 - servers));
+                let one = candidates.iter().flat_map(|id| campaigns(servers, *id, everyone));
                 std::iter::once(Vec::new()).chain(one.map(|event| vec![event])).collect()
             }
-            Histories::TwoCampaigns => {
-                let voted = |id: u64| {
-                    let voters =
-                        ServerSet::all(servers).filter(move |set| !set.contains(NodeId(id)));
-                    voters.flat_map(move |voters| campaigns(id, voters))
-                };
-                let any: Vec<PastEvent> = ids.clone().flat_map(voted).collect();
-                let one = || any.iter().map(|event| vec![*event]);
-                let two = any.iter().flat_map(|a| any.iter().map(|b| vec![*a, *b]));
-                let mut all: Vec<Vec<PastEvent>> = vec![Vec::new()];
-                all.extend(one().chain(two));
-                let restarts = all.clone().into_iter().flat_map(|history| {
-                    let restart =
-                        move |id| [history.clone(), vec![PastEvent::Restart(id)]].concat();
-                    ids.clone().map(restart)
-                });
-                all.extend(restarts);
-                all
-            }
+            Histories::TwoCampaigns => up_to_two_campaigns(servers),
         }
     }
 
@@ -140,13 +117,15 @@ impl Histories {
     ) -> Vec<(Timed, Vec<PastEvent>)> {
         let first = State { budget: Budget::default(), ..model.plain_initial() };
         let mut known: HashSet<Timed, foldhash::fast::RandomState> = HashSet::default();
-        let mut before: HashMap<Vec<PastEvent>, State, foldhash::fast::RandomState> =
+        let mut cache: HashMap<Vec<PastEvent>, State, foldhash::fast::RandomState> =
             HashMap::default();
         let mut states = Vec::new();
+
         for history in self.all(model.slice.servers) {
-            let mut state = lived(model, &first, &history, &mut before);
+            let mut state = after_history(model, &first, &history, &mut cache);
             let mut leaders = state.servers.iter().filter(|server| server.node.is_leader());
             let others_lead = leaders.any(|server| !led_by.contains(&server.node.id().0));
+
             state.budget.cut = model.cuts();
             let state = Timed::first(state);
             if !others_lead && known.insert(quotient.of(model, &state)) {
@@ -157,24 +136,53 @@ impl Histories {
     }
 }
 
+/// The campaigns of this candidate with these voters: one for each set of servers that it reaches.
+fn campaigns(servers: usize, candidate: u64, voters: ServerSet) -> impl Iterator<Item = PastEvent> {
+    let heard = ServerSet::all_without(servers, candidate);
+    heard.map(move |heard| PastEvent::Campaign { candidate, voters, heard })
+}
+
+/// The histories of [`Histories::TwoCampaigns`].
+fn up_to_two_campaigns(servers: usize) -> Vec<Vec<PastEvent>> {
+    let mut events = Vec::new();
+    for candidate in 0..servers as u64 {
+        for voters in ServerSet::all_without(servers, candidate) {
+            events.extend(campaigns(servers, candidate, voters));
+        }
+    }
+
+    let mut histories = vec![Vec::new()];
+    histories.extend(events.iter().map(|event| vec![*event]));
+    for first in &events {
+        histories.extend(events.iter().map(|second| vec![*first, *second]));
+    }
+
+    for history in histories.clone() {
+        for id in 0..servers as u64 {
+            histories.push([&history[..], &[PastEvent::Restart(id)]].concat());
+        }
+    }
+    histories
+}
+
 /// The state after these events. It is cached, because longer histories begin with the same events.
-fn lived(
+fn after_history(
     model: &SliceModel,
     first: &State,
     history: &[PastEvent],
-    before: &mut HashMap<Vec<PastEvent>, State, foldhash::fast::RandomState>,
+    cache: &mut HashMap<Vec<PastEvent>, State, foldhash::fast::RandomState>,
 ) -> State {
     let Some((last, earlier)) = history.split_last() else { return first.clone() };
-
-    if let Some(state) = before.get(history) {
+    if let Some(state) = cache.get(history) {
         return state.clone();
     }
-    let state = happened(model, lived(model, first, earlier, before), *last);
-    before.insert(history.to_vec(), state.clone());
+
+    let state = after_event(model, after_history(model, first, earlier, cache), *last);
+    cache.insert(history.to_vec(), state.clone());
     state
 }
 
-fn happened(model: &SliceModel, mut state: State, event: PastEvent) -> State {
+fn after_event(model: &SliceModel, mut state: State, event: PastEvent) -> State {
     match event {
         PastEvent::Restart(id) => {
             state.budget.crashes = 1;
@@ -185,12 +193,14 @@ fn happened(model: &SliceModel, mut state: State, event: PastEvent) -> State {
             if state.server(candidate).node.is_leader() {
                 return state;
             }
+
             for id in model.ids() {
                 if state.server(id).node.promised_until() > PRESENT {
                     act(model, &mut state, Action::Lapse(id));
                 }
             }
             act(model, &mut state, Action::Timeout(candidate, Fates::ON_THEIR_WAY));
+
             let exchange =
                 |to| Action::Exchange(candidate, to, RequestContent::Entries, Fates::ON_THEIR_WAY);
             // Pre-votes (if switched on), then votes.
@@ -199,6 +209,7 @@ fn happened(model: &SliceModel, mut state: State, event: PastEvent) -> State {
                     act(model, &mut state, exchange(to));
                 }
             }
+
             // A probe, the missing entries, then the commit index.
             for to in heard.iter().chain(heard.iter()).chain(heard.iter()) {
                 if state.server(candidate).node.is_leader() {

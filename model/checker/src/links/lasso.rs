@@ -28,22 +28,25 @@ pub struct Lasso {
 pub fn find(walker: &Walker<'_>) -> Result<Option<Lasso>, Undecided> {
     let graph = walker.graph;
     let components = components(graph);
-    let same = |edge: &&Edge| edge.deposes && components[edge.from] == components[edge.to];
-    let mut lassos: Vec<(usize, Vec<Edge>)> = Vec::new();
+    let deposes_in_cycle =
+        |edge: &&Edge| edge.deposes && components[edge.from] == components[edge.to];
 
-    for edge in graph.edges.iter().filter(same).take(TRIED) {
+    // Each cycle, after the length of its whole lasso. The shortest comes first.
+    let mut lassos: Vec<(usize, Vec<Edge>)> = Vec::new();
+    for edge in graph.edges.iter().filter(deposes_in_cycle).take(TRIED) {
         let stem = graph.stem(edge.from).len();
         let best = lassos.first().map_or(usize::MAX, |(length, _)| *length);
-        if let Some(back) = path(graph, &components, edge.to, edge.from, best.saturating_sub(stem))
-        {
+        let limit = best.saturating_sub(stem);
+        if let Some(back) = path(graph, &components, edge.to, edge.from, limit) {
             let cycle: Vec<Edge> = std::iter::once(*edge).chain(back).collect();
             lassos.push((stem + cycle.len(), cycle));
             lassos.sort_by_key(|(length, _)| *length);
         }
     }
-    let walked = lassos.into_iter().find_map(|(_, cycle)| walk(walker, &cycle));
-    let has_cycles = graph.edges.iter().any(|edge| same(&edge));
-    if walked.is_none() && has_cycles { Err(Undecided) } else { Ok(walked) }
+
+    let replayed = lassos.into_iter().find_map(|(_, cycle)| replay(walker, &cycle));
+    let has_cycles = graph.edges.iter().any(|edge| deposes_in_cycle(&edge));
+    if replayed.is_none() && has_cycles { Err(Undecided) } else { Ok(replayed) }
 }
 
 /// The shortest path within a component, if it has fewer than `limit` steps.
@@ -54,17 +57,18 @@ fn path(
     to: usize,
     limit: usize,
 ) -> Option<Vec<Edge>> {
-    let mut came: HashMap<usize, Option<Edge>, foldhash::fast::RandomState> = HashMap::default();
-    came.insert(from, None);
+    let mut parents: HashMap<usize, Option<Edge>, foldhash::fast::RandomState> = HashMap::default();
+    parents.insert(from, None);
     let mut level = vec![from];
     for _ in 0..limit.min(graph.states.len()) {
-        if came.contains_key(&to) {
+        if parents.contains_key(&to) {
             break;
         }
+
         let mut next = Vec::new();
         for at in level {
             for edge in graph.edges_from(at).iter().filter(|e| components[e.to] == components[to]) {
-                came.entry(edge.to).or_insert_with(|| {
+                parents.entry(edge.to).or_insert_with(|| {
                     next.push(edge.to);
                     Some(*edge)
                 });
@@ -75,9 +79,10 @@ fn path(
         }
         level = next;
     }
+
     let mut at = to;
     let mut way = Vec::new();
-    while let Some(edge) = came.get(&at)? {
+    while let Some(edge) = parents.get(&at)? {
         way.push(*edge);
         at = edge.from;
     }
@@ -87,7 +92,7 @@ fn path(
 
 /// Replays the path and the cycle in concrete states. `None` if they lead elsewhere. Replaying the
 /// cycle twice shows that it can be repeated.
-fn walk(walker: &Walker<'_>, cycle: &[Edge]) -> Option<Lasso> {
+fn replay(walker: &Walker<'_>, cycle: &[Edge]) -> Option<Lasso> {
     let (stem, begins) = walker.to(cycle.first()?.from)?;
     let (round, ends) = walker.along(&begins, cycle)?;
     walker.along(&ends, cycle)?;
@@ -98,9 +103,13 @@ fn walk(walker: &Walker<'_>, cycle: &[Edge]) -> Option<Lasso> {
 fn components(graph: &Graph) -> Vec<usize> {
     const NONE: usize = usize::MAX;
     let states = graph.states.len();
-    let (mut index, mut low) = (vec![NONE; states], vec![NONE; states]);
-    let (mut component, mut stack) = (vec![NONE; states], Vec::new());
-    let (mut next, mut number) = (0, 0);
+    let mut index = vec![NONE; states];
+    let mut low = vec![NONE; states];
+    let mut component = vec![NONE; states];
+    let mut stack = Vec::new();
+    let mut next = 0;
+    let mut number = 0;
+
     for root in 0..states {
         if index[root] != NONE {
             continue;
@@ -109,15 +118,21 @@ fn components(graph: &Graph) -> Vec<usize> {
         let mut calls = vec![(root, 0_usize)];
         while let Some((at, step)) = calls.pop() {
             if step == 0 {
-                (index[at], low[at]) = (next, next);
+                index[at] = next;
+                low[at] = next;
                 next += 1;
                 stack.push(at);
             }
+
             let edges = graph.edges_from(at);
-            let done = step.checked_sub(1).map(|done| edges[done].to);
-            if let Some(child) = done.filter(|child| component[*child] == NONE) {
+            // A visited state without a component is still on the stack.
+            let last_child = step.checked_sub(1).map(|last| edges[last].to);
+            if let Some(child) = last_child
+                && component[child] == NONE
+            {
                 low[at] = low[at].min(low[child]);
             }
+
             if let Some(edge) = edges.get(step) {
                 calls.push((at, step + 1));
                 if index[edge.to] == NONE {

@@ -31,15 +31,17 @@ pub fn find(walker: &Walker<'_>) -> Result<Option<Stuck>, Undecided> {
     if !walker.graph.whole {
         return Err(Undecided);
     }
+
     let mut found = Ok(None);
     for claim in [Claim::ElectionProgress, Claim::NoDeadlock] {
         let is_goal = |at: usize| !walker.graph.is_busy[at] && is_goal(walker, at, claim);
         let goals: Vec<usize> = (0..walker.graph.is_busy.len()).filter(|at| is_goal(*at)).collect();
-        if lead(walker.graph, &goals, Outcomes::All).iter().all(|leads| *leads) {
+        if reaches_goal(walker.graph, &goals, Outcomes::All).iter().all(|leads| *leads) {
             continue;
         }
-        let some = lead(walker.graph, &goals, Outcomes::Some);
-        let mut stuck = (0..some.len()).filter(|at| !some[*at]).take(TRIED);
+
+        let may_progress = reaches_goal(walker.graph, &goals, Outcomes::Some);
+        let mut stuck = (0..may_progress.len()).filter(|at| !may_progress[*at]).take(TRIED);
         match stuck.find_map(|at| walker.to(at)) {
             Some((run, _)) => return Ok(Some(Stuck { claim, run })),
             None => found = Err(Undecided),
@@ -56,7 +58,7 @@ enum Outcomes {
 }
 
 /// For each state, whether steps lead from it to one of the goals.
-fn lead(graph: &Graph, goals: &[usize], outcomes: Outcomes) -> Vec<bool> {
+fn reaches_goal(graph: &Graph, goals: &[usize], outcomes: Outcomes) -> Vec<bool> {
     // Each step has the state in which it begins, and the number of outcomes that do not lead to a
     // goal yet.
     let mut steps: Vec<(usize, usize)> = Vec::new();
@@ -70,10 +72,14 @@ fn lead(graph: &Graph, goals: &[usize], outcomes: Outcomes) -> Vec<bool> {
                 Outcomes::All if edges[..i].iter().any(|other| is_same(&other)) => continue,
                 Outcomes::All => edges.iter().filter(is_same).collect(),
             };
-            needed.iter().for_each(|edge| to_steps[edge.to].push(steps.len()));
+            for edge in &needed {
+                to_steps[edge.to].push(steps.len());
+            }
             steps.push((at, needed.len()));
         }
     }
+
+    // Backwards from the goals: a state leads to one once a step of it has no open outcome left.
     let mut leads = vec![false; graph.states.len()];
     let mut queue = goals.to_vec();
     while let Some(at) = queue.pop() {

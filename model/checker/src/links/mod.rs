@@ -11,8 +11,8 @@
 //!
 //! ```text
 //!  histories ──▶ states in which the links are cut ──▶ graph ──▶ Tarjan ──▶ lasso, replayed
-//!  (history)          modulo numbers (quotient)                    │
-//!                                                                  └──▶ Benign: live?
+//!  (history)          modulo numbers (quotient)          │
+//!                                                        └──▶ stuck state, replayed (live)
 //! ```
 //!
 //! Terms rise forever in such a cycle. So the graph consists of states modulo their numbers

@@ -71,12 +71,20 @@ impl Pattern {
     }
 }
 
+// The positions in `COMBINATIONS`, named as the table's columns: P is pre-vote, S is the promise
+// (stickiness), and Q is check-quorum.
+const NONE: usize = 0;
+const P: usize = 1;
+const S: usize = 2;
+const Q: usize = 3;
+const PS: usize = 4;
+
 /// Live and stable with every combination.
-const WELL: [PatternVerdict; 8] = [PatternVerdict { live: true, stable: true }; 8];
+const LIVE_AND_STABLE: [PatternVerdict; 8] = [PatternVerdict { live: true, stable: true }; 8];
 
 /// Live and stable, except for these combinations, by their positions in [`COMBINATIONS`].
 const fn except(not_live: &[usize], not_stable: &[usize]) -> [PatternVerdict; 8] {
-    let mut all = WELL;
+    let mut all = LIVE_AND_STABLE;
     let mut i = 0;
     while i < not_live.len() {
         all[not_live[i]].live = false;
@@ -92,14 +100,14 @@ const fn except(not_live: &[usize], not_stable: &[usize]) -> [PatternVerdict; 8]
 
 /// A server that keeps timing out deposes every leader, unless pre-vote or the promise prevents it.
 /// That happens with naive elections, with and without check-quorum (bug B1).
-const DISTURBED: [PatternVerdict; 8] = except(&[], &[0, 3]);
+const DISTURBED: [PatternVerdict; 8] = except(&[], &[NONE, Q]);
 
 /// Without check-quorum, a leader without a quorum can keep the other servers from electing a new
 /// one (bug B1).
-const KEPT_QUIET: [usize; 4] = [0, 1, 2, 4];
+const WITHOUT_CHECK_QUORUM: [usize; 4] = [NONE, P, S, PS];
 
 /// No leader can be elected under any combination.
-const NOT_LIVE: [PatternVerdict; 8] = except(&[0, 1, 2, 3, 4, 5, 6, 7], &[]);
+const NOT_LIVE: [PatternVerdict; 8] = [PatternVerdict { live: false, stable: true }; 8];
 
 /// All patterns, in the order of the table.
 pub const PATTERNS: &[Pattern] = &[
@@ -119,7 +127,7 @@ pub const PATTERNS: &[Pattern] = &[
         cuts: &[(0, 2), (1, 2)],
         histories: Histories::TwoCampaigns,
         led_by: &[2],
-        declared: except(&KEPT_QUIET, &[0, 3]),
+        declared: except(&WITHOUT_CHECK_QUORUM, &[NONE, Q]),
     },
     Pattern {
         name: "n-mute",
@@ -128,7 +136,7 @@ pub const PATTERNS: &[Pattern] = &[
         cuts: &[(2, 0), (2, 1)],
         histories: Histories::TwoCampaigns,
         led_by: &[0, 1, 2],
-        declared: WELL,
+        declared: LIVE_AND_STABLE,
     },
     Pattern {
         name: "deaf-to-leader",
@@ -164,7 +172,7 @@ pub const PATTERNS: &[Pattern] = &[
         cuts: &[(0, 2), (1, 2), (2, 0), (2, 1)],
         histories: Histories::TwoCampaigns,
         led_by: &[0, 1, 2],
-        declared: WELL,
+        declared: LIVE_AND_STABLE,
     },
     Pattern {
         name: "quorum-loss",
@@ -173,7 +181,7 @@ pub const PATTERNS: &[Pattern] = &[
         cuts: HUB,
         histories: Histories::OneCampaign(&[1]),
         led_by: &[1],
-        declared: except(&[1, 2, 4], &[]),
+        declared: except(&[P, S, PS], &[]),
     },
     Pattern {
         name: "constrained-election",
@@ -195,7 +203,7 @@ pub const PATTERNS: &[Pattern] = &[
         cuts: CHAIN,
         histories: Histories::OneCampaign(&[0, 1, 2, 3, 4]),
         led_by: &[0, 1, 2, 3, 4],
-        declared: except(&[1, 2, 4], &[0, 3]),
+        declared: except(&[P, S, PS], &[NONE, Q]),
     },
     Pattern {
         name: "chained-constrained",

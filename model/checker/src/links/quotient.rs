@@ -12,6 +12,8 @@
 //! `widened_terms` and `widened_logs` create the states with a wider gap, and the search
 //! continues from them too. So the quotient has every run of the protocol, and perhaps more. A
 //! cycle counts only after it was replayed in concrete states (`lasso.rs`).
+//!
+//! The tests that this file names without a path are in `model/tests/quotient.rs`.
 
 use std::cell::RefCell;
 use std::collections::HashMap;
@@ -47,13 +49,8 @@ impl Quotient {
     /// The quotient for this many servers with these cut links.
     pub fn new(servers: usize, cut: u64) -> Quotient {
         let ids: Vec<usize> = (0..servers).collect();
-        let keeps = |names: &Permutation| {
-            let pairs = ids.iter().flat_map(|a| ids.iter().map(move |b| (*a, *b)));
-            let is_cut = |a: usize, b: usize| cut & link(NodeId(a as u64), NodeId(b as u64)) != 0;
-            pairs.into_iter().all(|(a, b)| is_cut(a, b) == is_cut(names[a], names[b]))
-        };
-        let mut renamings: Vec<Permutation> =
-            permutations(&ids).into_iter().filter(keeps).collect();
+        let mut renamings = permutations(&ids);
+        renamings.retain(|names| preserves_cuts(names, cut));
         renamings.sort_unstable();
         Quotient { renamings, renamed: RefCell::default() }
     }
@@ -64,29 +61,28 @@ impl Quotient {
     }
 
     /// The state that represents all states equivalent to this one.
+    ///
+    /// The renaming loses no violation: it maps cut links to cut links, and neither a step nor a verdict
+    /// depends on names. `server_names_do_not_change_the_verdicts` guards that, for three servers.
     pub fn of(&self, model: &SliceModel, timed: &Timed) -> Timed {
-        let state = normal(&timed.state);
+        let state = normalized(&timed.state);
         let is_busy = !exchanges(model, &state).is_empty();
         let clock = timed.clock;
-        let Timed { state, clock } = Timed { state, clock }.normal(is_busy);
+        let Timed { state, clock } = Timed { state, clock }.normalized(is_busy);
+
         // Choose the order with the smallest signatures, which no renaming changes. Among equal
         // ones, choose by content.
-        let key = |names: &Permutation| {
-            let mut key = vec![0; names.len()];
-            for (old, new) in names.iter().enumerate() {
-                key[*new] = state.servers[old].signature();
-            }
-            key
-        };
-        let keys: Vec<Vec<u64>> = self.renamings.iter().map(key).collect();
+        let keys: Vec<_> = self.renamings.iter().map(|names| signatures(&state, names)).collect();
         let least = keys.iter().min();
         let ties = (0..keys.len()).filter(|at| Some(&keys[*at]) == least);
-        let renamed = |at| (self.servers(&state.servers, at), clock.renamed(&self.renamings[at]));
+
+        let renamed =
+            |at| (self.renamed_servers(&state.servers, at), clock.renamed(&self.renamings[at]));
         let (servers, clock) = ties.map(renamed).min().unwrap_or_default();
         Timed { state: State { servers, ..state }, clock }
     }
 
-    fn servers(&self, servers: &Servers, renaming: usize) -> Servers {
+    fn renamed_servers(&self, servers: &Servers, renaming: usize) -> Servers {
         let names = &self.renamings[renaming];
         let mut renamed = servers.clone();
         for (old, server) in servers.iter().enumerate() {
@@ -98,13 +94,34 @@ impl Quotient {
     }
 }
 
+/// Whether the same links are cut under the new names.
+fn preserves_cuts(names: &[usize], cut: u64) -> bool {
+    let is_cut = |a: usize, b: usize| cut & link(NodeId(a as u64), NodeId(b as u64)) != 0;
+    let mut pairs = (0..names.len()).flat_map(|a| (0..names.len()).map(move |b| (a, b)));
+    pairs.all(|(a, b)| is_cut(a, b) == is_cut(names[a], names[b]))
+}
+
+/// The signatures of the servers, in the order of their new names.
+fn signatures(state: &State, names: &[usize]) -> Vec<u64> {
+    let mut signatures = vec![0; names.len()];
+    for (old, new) in names.iter().enumerate() {
+        signatures[*new] = state.servers[old].signature();
+    }
+    signatures
+}
+
 /// The state with new numbers, and without what only the checker sees.
-fn normal(state: &State) -> State {
-    let kept = kept(state);
-    let terms = terms(state, &kept);
+///
+/// This loses no run: a step only compares terms and indices, or takes the next one
+/// (`spec/tests/renumber.rs`). A step that takes the next one is also tried with a wider gap.
+/// `concrete_runs_stay_within_the_quotient` guards that, with random runs.
+fn normalized(state: &State) -> State {
+    let kept = kept_indices(state);
+    let terms = kept_terms(state, &kept);
     let term = |term: Term| Term(terms.partition_point(|other| *other < term) as u64);
     let index = |at: Index| Index(kept.partition_point(|kept| *kept <= at.0) as u64);
     let servers = renumbered(state, Numbers { term: &term, index: &index });
+
     let history = Interned::new(History::default());
     let budget = Budget { cut: state.budget.cut, ..Budget::default() };
     State { servers, history, budget, broken: ClaimSet::NONE, ..state.clone() }
@@ -113,23 +130,27 @@ fn normal(state: &State) -> State {
 /// The state with a wider gap between this server's term and the next higher one. The server can
 /// then reach a term that no other server is in. `None` if no term is higher.
 pub(super) fn widened_terms(timed: &Timed, id: NodeId) -> Option<Timed> {
-    let term = |id: NodeId| timed.state.server(id).node.current_term();
-    let own = term(id);
-    let above = timed.state.servers.iter().any(|server| term(server.node.id()) > own);
+    let own = timed.state.server(id).node.current_term();
+    if timed.state.servers.iter().all(|server| server.node.current_term() <= own) {
+        return None;
+    }
+
     let numbers =
         Numbers { term: &|at| if at > own { at.next() } else { at }, index: &|index| index };
-    above.then(|| widened(timed, numbers))
+    Some(widened(timed, numbers))
 }
 
 /// The state with one more entry in every log that is longer than this server's. The server can
 /// then append an entry and still have a shorter log. `None` if no log is longer.
 pub(super) fn widened_logs(timed: &Timed, id: NodeId) -> Option<Timed> {
-    let last = |id: NodeId| timed.state.server(id).node.log().last().index;
-    let own = last(id);
-    let above = timed.state.servers.iter().any(|server| last(server.node.id()) > own);
+    let own = timed.state.server(id).node.log().last().index;
+    if timed.state.servers.iter().all(|server| server.node.log().last().index <= own) {
+        return None;
+    }
+
     let numbers =
         Numbers { term: &|term| term, index: &|at| if at > own { at.next() } else { at } };
-    above.then(|| widened(timed, numbers))
+    Some(widened(timed, numbers))
 }
 
 fn widened(timed: &Timed, to: Numbers<'_>) -> Timed {
@@ -147,25 +168,25 @@ fn renumbered(state: &State, to: Numbers<'_>) -> Servers {
 }
 
 /// The indices of the entries that stay, in order.
-fn kept(state: &State) -> Vec<u64> {
+fn kept_indices(state: &State) -> Vec<u64> {
     let nodes = || state.servers.iter().map(|server| &server.node);
     let last = nodes().map(|node| node.log().last().index.0).max().unwrap_or(0);
-    let mut marked = vec![false; last as usize + 2];
-    let mut mark = |index: Index| marked[index.0 as usize] = true;
-    for node in nodes() {
-        known(node).into_iter().for_each(&mut mark);
+    let mut is_known = vec![false; last as usize + 2];
+    for index in nodes().flat_map(known_indices) {
+        is_known[index.0 as usize] = true;
     }
+
     let terms = |at: u64| nodes().map(move |node| node.log().term_at(Index(at)));
     // For each log, the first log that has the same entry at this index.
     let alike = |at: u64| -> Vec<usize> {
         terms(at).map(|term| terms(at).position(|other| other == term).unwrap_or(0)).collect()
     };
-    let stays = |at: &u64| marked[*at as usize] || alike(*at) != alike(at + 1);
+    let stays = |at: &u64| is_known[*at as usize] || alike(*at) != alike(at + 1);
     (1..=last).filter(stays).collect()
 }
 
 /// The last indices of everything that the server knows about logs.
-fn known(node: &Node) -> Vec<Index> {
+fn known_indices(node: &Node) -> Vec<Index> {
     let mut known = vec![node.log().last().index, node.commit_index(), node.durable_index()];
     if let Role::Leader(leadership) = node.role() {
         for peer in leadership.peers.values() {
@@ -176,7 +197,7 @@ fn known(node: &Node) -> Vec<Index> {
 }
 
 /// The remaining terms, in order. The first one is 0, the term of the empty prefix.
-fn terms(state: &State, kept: &[u64]) -> Vec<Term> {
+fn kept_terms(state: &State, kept: &[u64]) -> Vec<Term> {
     let mut terms = vec![Term(0)];
     for server in &state.servers {
         let node = &server.node;

@@ -33,7 +33,6 @@ pub struct PatternResult {
     pub whole: bool,
     /// The number of states in the graph.
     pub unique: usize,
-
     /// The duration in seconds.
     pub seconds: f64,
 }
@@ -60,24 +59,26 @@ impl PatternResult {
 #[must_use]
 pub fn check(pattern: &'static Pattern, combination: usize, guards: Guards) -> PatternResult {
     let start = Instant::now();
-    let (election, declared) = (COMBINATIONS[combination], pattern.declared[combination]);
+    let election = COMBINATIONS[combination];
+    let declared = pattern.declared[combination];
     let model = SliceModel::new(pattern.slice(election), guards);
     let quotient = Quotient::new(pattern.servers, model.cuts());
     let initial = pattern.histories.states(&model, &quotient, pattern.led_by);
 
     let graph = Graph::explore(&model, &quotient, initial, LIMIT);
     let walker = Walker { model: &model, quotient: &quotient, graph: &graph };
-    let (lasso, stuck) = (lasso::find(&walker), live::find(&walker));
-    let settled = lasso.is_ok() && stuck.is_ok();
+    let lasso = lasso::find(&walker);
+    let stuck = live::find(&walker);
+    let is_decided = lasso.is_ok() && stuck.is_ok();
+
     PatternResult {
         pattern,
         election,
         declared,
         stuck: stuck.unwrap_or(None),
         lasso: lasso.unwrap_or(None),
-        whole: graph.whole && settled,
+        whole: graph.whole && is_decided,
         unique: graph.states.len(),
-
         seconds: start.elapsed().as_secs_f64(),
     }
 }
@@ -96,6 +97,7 @@ pub fn check_all(
     let combinations = |pattern| (0..COMBINATIONS.len()).map(move |at| (pattern, at));
     let cells: Vec<(&'static Pattern, usize)> =
         patterns.iter().copied().flat_map(combinations).collect();
+
     let mut done = 0;
     let check = |(pattern, combination): &(&'static Pattern, usize)| {
         check(pattern, *combination, Guards::sound())

@@ -30,23 +30,28 @@ pub fn stories(cell: &PatternResult, guards: Guards) -> Vec<Story> {
         initial: run.trace.initial.clone(),
         steps: [&run.trace.steps, more].concat(),
     };
+
     let stuck = cell.stuck.iter().map(|stuck| {
         let text = beginning(&model, &stuck.run) + &ending(stuck.run.trace.end(), stuck.claim);
         Story { claim: stuck.claim, trace: joined(&stuck.run, &[]), text }
     });
+
     let lasso = cell.lasso.iter().map(|lasso| {
-        let (claim, stem) = (Claim::StableLeader, beginning(&model, &lasso.stem));
+        let claim = Claim::StableLeader;
+        let stem = beginning(&model, &lasso.stem);
         let cycle = steps(&model, &lasso.cycle, lasso.stem.trace.steps.len() + 1);
         let text =
             format!("{stem}   and then for ever:\n{cycle}{}", ending(lasso.cycle.end(), claim));
         Story { claim, trace: joined(&lasso.stem, &lasso.cycle.steps), text }
     });
+
     stuck.chain(lasso).collect()
 }
 
 fn beginning(model: &SliceModel, run: &CutRun) -> String {
     let before: String = run.history.iter().map(|event| format!("   before: {event}\n")).collect();
-    let (cuts, steps) = (model.slice.about, steps(model, &run.trace, 1));
+    let cuts = model.slice.about;
+    let steps = steps(model, &run.trace, 1);
     format!("{before}   then the links are cut: {cuts}\n{steps}")
 }
 

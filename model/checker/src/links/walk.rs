@@ -34,6 +34,7 @@ impl Walker<'_> {
     pub(super) fn to(&self, at: usize) -> Option<(CutRun, Timed)> {
         let stem = self.graph.stem(at);
         let root = stem.first().map_or(at, |edge| edge.from);
+        // `Histories::states` lists no two equivalent states, so a root has its position in `initial` too.
         let (initial, history) = self.graph.initial.get(root)?.clone();
         let (trace, last) = self.along(&initial, &stem)?;
         Some((CutRun { history, trace }, last))
