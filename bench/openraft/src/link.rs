@@ -30,10 +30,12 @@ impl Link {
         let stream = TcpStream::connect(to).await?;
         stream.set_nodelay(true)?;
         let (reader, writer) = stream.into_split();
+
         let (requests, mut queue) = mpsc::unbounded_channel::<(Vec<u8>, oneshot::Sender<_>)>();
         let waiting = Waiting::default();
         let (frames, out) = mpsc::unbounded_channel();
         tokio::spawn(write_all(writer, out));
+
         let answers = Arc::clone(&waiting);
         tokio::spawn(async move {
             for number in 0.. {
@@ -44,6 +46,7 @@ impl Link {
                 }
             }
         });
+
         tokio::spawn(async move {
             let mut reader = BufReader::with_capacity(64 << 10, reader);
             while let Ok((number, answer)) = read(&mut reader).await {
@@ -51,6 +54,7 @@ impl Link {
                 // The caller may have given up.
                 let _ = asked.map(|asked| asked.send(answer));
             }
+            // Dropping the senders fails the requests that still wait.
             answers.lock().unwrap_or_else(PoisonError::into_inner).clear();
         });
         Ok(Link { requests })
@@ -76,11 +80,13 @@ pub(crate) async fn serve<F>(
         let (reader, writer) = stream.into_split();
         let (frames, out) = mpsc::unbounded_channel();
         tokio::spawn(write_all(writer, out));
+
         let answer = answer.clone();
         tokio::spawn(async move {
             let mut reader = BufReader::with_capacity(64 << 10, reader);
             while let Ok((number, request)) = read(&mut reader).await {
-                let (answered, frames) = (answer(request), frames.clone());
+                let answered = answer(request);
+                let frames = frames.clone();
                 tokio::spawn(async move {
                     // The connection may have closed.
                     let _ = frames.send((number, answered.await));
@@ -120,6 +126,7 @@ async fn write_all(mut to: OwnedWriteHalf, mut frames: mpsc::UnboundedReceiver<(
                 Err(_) => break,
             }
         }
+
         if to.write_all(&buffer).await.is_err() {
             return;
         }

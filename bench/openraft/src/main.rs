@@ -13,12 +13,12 @@
 //! and removes it at the end. The exit code is 0, or 1 if the disk, the network or a node failed.
 
 mod alpha;
+mod connections;
 mod contender;
 mod link;
 mod load;
 mod ours;
 mod report;
-mod roads;
 mod wal;
 
 use std::path::PathBuf;
@@ -50,6 +50,7 @@ async fn main() -> Result<(), Failure> {
     let before = Limit::measured(folder.path(), span)?;
     let ours = Ours::open(folder.path()).await?;
     let alpha = Alpha::open(folder.path()).await?;
+
     let mut lines = Vec::new();
     for operation in [Operation::Proposal, Operation::Read] {
         for clients in CLIENTS {
@@ -63,10 +64,12 @@ async fn main() -> Result<(), Failure> {
             eprintln!("{} of 8 lines", lines.len());
         }
     }
+
     ours.close().await;
     alpha.close().await?;
     let after = Limit::measured(folder.path(), span)?;
-    let (load, peak) = (machine::load(), machine::peak_memory());
+    let load = machine::load();
+    let peak = machine::peak_memory();
     Report { lines, limits: [before, after], load, peak }.print(json);
     Ok(())
 }
@@ -78,6 +81,7 @@ fn arguments() -> Result<Arguments, Failure> {
         rounds: 3,
         json: false,
     };
+
     let mut arguments = std::env::args().skip(1);
     while let Some(argument) = arguments.next() {
         let mut number = || {

@@ -61,6 +61,7 @@ impl Report {
             println!("{:#}", self.json());
             return;
         }
+
         println!(
             "{:<19} {:>7}  {:<22} {:>9} {:>9} {:>9} {:>8} {:>7} {:>6}",
             "", "clients", "", "a second", "p50 us", "p99 us", "CPU us", "fsyncs", "ratio"
@@ -86,6 +87,7 @@ impl Report {
                 );
             }
         }
+
         let [before, after] = self.limits;
         println!(
             "ratio: operations of quorate for one of this, the median of the rounds side by side"
@@ -120,6 +122,7 @@ impl Report {
                 })
             })
         });
+
         serde_json::json!({
             "lines": lines.collect::<Vec<_>>(),
             "fdatasync_per_second": self.limits.map(|limit| limit.syncs),

@@ -42,7 +42,8 @@ pub(crate) struct Wal {
 
 impl Wal {
     pub(crate) fn create(path: &Path) -> io::Result<Wal> {
-        let (file, syncs) = (File::create(path)?, Arc::new(AtomicU64::new(0)));
+        let file = File::create(path)?;
+        let syncs = Arc::new(AtomicU64::new(0));
         let (records, queue) = mpsc::channel();
         let count = Arc::clone(&syncs);
         thread::spawn(move || write_all(file, &queue, &count));
@@ -83,6 +84,7 @@ fn write_all(mut file: File, queue: &Receiver<(Vec<u8>, Done)>, syncs: &AtomicU6
             bytes.extend_from_slice(&record);
             waiting.push(done);
         }
+
         let written = file.write_all(&bytes).and_then(|()| file.sync_data());
         syncs.fetch_add(1, Ordering::Relaxed);
         for done in waiting {

@@ -12,8 +12,8 @@ use std::time::Duration;
 use openraft_alpha::{BasicNode, Config, Raft, ReadPolicy, SnapshotPolicy};
 
 use self::store::{Machine, Store};
+use crate::connections::{AddressTable, Connections};
 use crate::contender::{Contender, Operation};
-use crate::roads::{Places, Roads};
 use crate::wal::Wal;
 use crate::{ALL, Failure};
 
@@ -50,26 +50,30 @@ impl Alpha {
             ..Config::default()
         };
         let config = Arc::new(config.validate()?);
-        let places = Places::default();
-        let (mut nodes, mut first) = (Vec::new(), None);
+
+        let addresses = AddressTable::default();
+        let mut nodes = Vec::new();
+        let mut leader_wal = None;
         for id in ALL {
             let wal = Wal::create(&folder.join(format!("openraft-alpha-{id}.log")))?;
-            first.get_or_insert_with(|| wal.clone());
-            let listener = places.listen(id).await?;
-            let roads = Roads::new(&places);
-            let (store, machine) = (Store::new(wal), Machine::default());
+            leader_wal.get_or_insert_with(|| wal.clone());
+            let listener = addresses.listen(id).await?;
+            let connections = Connections::new(&addresses);
+            let store = Store::new(wal);
+            let machine = Machine::default();
             let raft: Raft<Types, Machine> =
-                Raft::new(id, Arc::clone(&config), roads, store, machine).await?;
+                Raft::new(id, Arc::clone(&config), connections, store, machine).await?;
             tokio::spawn(network::serve(listener, raft.clone()));
             nodes.push(raft);
         }
+
         let members: BTreeMap<u64, BasicNode> =
             ALL.into_iter().map(|id| (id, BasicNode::default())).collect();
         let leader = nodes.first().ok_or("there is no node")?;
         leader.initialize(members).await?;
         let wait = leader.wait(Some(Duration::from_secs(20)));
         wait.current_leader(ALL[0], "the first node leads").await?;
-        let wal = first.ok_or("there is no node")?;
+        let wal = leader_wal.ok_or("there is no node")?;
         Ok(Alpha { nodes, wal })
     }
 

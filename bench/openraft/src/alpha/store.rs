@@ -141,6 +141,7 @@ impl RaftStateMachine<Types> for Machine {
                         StoredMembershipOf::<Types>::new(Some(entry.log_id), membership);
                 }
             }
+
             if let Some(responder) = responder {
                 responder.send(());
             }

@@ -12,9 +12,9 @@ use crate::link::Link;
 
 /// The addresses of the nodes. Clones share the same table.
 #[derive(Clone, Default)]
-pub(crate) struct Places(Arc<Mutex<BTreeMap<u64, SocketAddr>>>);
+pub(crate) struct AddressTable(Arc<Mutex<BTreeMap<u64, SocketAddr>>>);
 
-impl Places {
+impl AddressTable {
     /// Opens a listener for this node, and records its address.
     pub(crate) async fn listen(&self, id: u64) -> io::Result<TcpListener> {
         let listener = TcpListener::bind("127.0.0.1:0").await?;
@@ -24,25 +24,25 @@ impl Places {
     }
 
     fn of(&self, id: u64) -> io::Result<SocketAddr> {
-        let places = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        places.get(&id).copied().ok_or_else(|| io::ErrorKind::NotFound.into())
+        let addresses = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        addresses.get(&id).copied().ok_or_else(|| io::ErrorKind::NotFound.into())
     }
 }
 
 /// One node's connections to the others.
 #[derive(Clone)]
-pub(crate) struct Roads {
-    places: Places,
+pub(crate) struct Connections {
+    addresses: AddressTable,
     links: Arc<tokio::sync::Mutex<BTreeMap<u64, Link>>>,
 }
 
-impl Roads {
-    pub(crate) fn new(places: &Places) -> Roads {
-        Roads { places: places.clone(), links: Arc::default() }
+impl Connections {
+    pub(crate) fn new(addresses: &AddressTable) -> Connections {
+        Connections { addresses: addresses.clone(), links: Arc::default() }
     }
 
-    pub(crate) fn to(&self, to: u64) -> Road {
-        Road { roads: self.clone(), link: None, to }
+    pub(crate) fn to(&self, to: u64) -> Connection {
+        Connection { connections: self.clone(), link: None, to }
     }
 
     async fn link(&self, to: u64) -> io::Result<Link> {
@@ -50,25 +50,25 @@ impl Roads {
         if let Some(link) = links.get(&to) {
             return Ok(link.clone());
         }
-        let link = Link::open(self.places.of(to)?).await?;
+        let link = Link::open(self.addresses.of(to)?).await?;
         links.insert(to, link.clone());
         Ok(link)
     }
 }
 
 /// The connection to one node.
-pub(crate) struct Road {
-    roads: Roads,
+pub(crate) struct Connection {
+    connections: Connections,
     link: Option<Link>,
     pub(crate) to: u64,
 }
 
-impl Road {
+impl Connection {
     /// Sends a request and waits for the reply.
     pub(crate) async fn ask(&mut self, request: Vec<u8>) -> io::Result<Vec<u8>> {
         let link = match &self.link {
             Some(link) => link,
-            None => self.link.insert(self.roads.link(self.to).await?),
+            None => self.link.insert(self.connections.link(self.to).await?),
         };
         link.ask(request).await
     }
