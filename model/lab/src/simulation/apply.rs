@@ -7,7 +7,7 @@ use quorate_testbed::server::narrate;
 use super::cluster::{PARAMS, SimulatedCluster};
 use super::counts::Count;
 use super::network::LinkId;
-use super::server::Happening;
+use super::server::SimulatedEvent;
 use super::step::{TraceStep, Verb};
 
 impl SimulatedCluster {
@@ -15,58 +15,63 @@ impl SimulatedCluster {
     pub fn apply(&mut self, step: &TraceStep) {
         self.counts.add(Count::Steps, 1);
         self.draws = Draws(u64::from(step.draw));
-        let (who, size) = (usize::from(step.who), usize::from(step.size));
+
+        let who = usize::from(step.who);
+        let size = usize::from(step.size);
         let position = usize::from(step.draw);
         let link = self.network.link(size, who);
+
         match step.verb {
             Verb::Deliver => self.deliver(link),
-            Verb::Hear => self.hear(self.any(who)),
+            Verb::Hear => self.deliver_all_to(self.server_at(who)),
             Verb::Overtake => self.overtake(link, position),
             Verb::Duplicate => self.duplicate(link, position),
             Verb::Drop => self.lose(link, position),
             Verb::Report => self.report(who, size),
-            Verb::Elapse => self.at_victim(who, Happening::Elapse(span(size))),
+            Verb::Elapse => self.at_victim(who, SimulatedEvent::Elapse(span(size))),
             Verb::ElapseAll => self.elapse_all(who, span(size)),
-            Verb::Timeout => self.at_victim(who, Happening::TimeOut),
-            Verb::Propose => self.propose(who, 1 + size as u64 % 3),
+            Verb::Timeout => self.at_victim(who, SimulatedEvent::TimeOut),
+            Verb::Propose => self.propose(who, 1 + size as u64 % MOST_COMMANDS),
             Verb::ChangeMembers => self.change_members(who, size, position),
-            Verb::Campaign => self.input(self.any(who), Input::Campaign),
+            Verb::Campaign => self.input(self.server_at(who), Input::Campaign),
             Verb::Crash => self.crash(who, size),
-            Verb::TakeSnapshot => self.take_snapshot(self.any(who), size),
-            Verb::StopMoving => self.stop_moving(who),
+            Verb::TakeSnapshot => self.take_snapshot(self.server_at(who), size),
+            Verb::StopMoving => self.stop_snapshot_transfer(who),
             Verb::Cut => {
                 let ends = self.network.ends(link);
                 self.cut(|from, to| (from, to) == ends);
             }
             Verb::Isolate => self.isolate(who, 1 + size % 3),
             Verb::Partition => {
+                // Each server has one bit of `size`.
                 let side = |server: usize| size >> server & 1;
                 self.cut(|from, to| side(from) != side(to));
             }
             Verb::Heal => self.heal(link),
             Verb::HealAll => self.heal_all(),
-            Verb::Calm => (0..=size % 6).for_each(|_| self.fair_round(|_| true)),
-            Verb::Read => self.read(self.leads_or_any(who, size)),
+            Verb::Calm => (0..=size % LONGEST_CALM).for_each(|_| self.fair_round(|_| true)),
+            Verb::Read => self.read(self.maybe_leader(who, size)),
             Verb::Transfer => self.transfer(who, size),
-            Verb::Drift => self.drift(self.any(who), size),
-            Verb::Pause => self.pause(self.leads_or_any(who, size), size / 2 % LONGEST_PAUSE),
+            Verb::Drift => self.drift(self.server_at(who), size),
+            Verb::Pause => self.pause(self.maybe_leader(who, size), size / 2 % LONGEST_PAUSE),
         }
     }
 
-    fn any(&self, number: usize) -> usize {
+    /// The server that a number of a step selects.
+    fn server_at(&self, number: usize) -> usize {
         number % self.servers.len()
     }
 
     /// A server for a step that concerns leaders. In half of the cases, it looks for a leader
     /// first.
-    fn leads_or_any(&self, start: usize, size: usize) -> usize {
-        if size % 2 == 1 { self.leader_or_any(start) } else { self.any(start) }
+    fn maybe_leader(&self, start: usize, size: usize) -> usize {
+        if size % 2 == 1 { self.leader_or_any(start) } else { self.server_at(start) }
     }
 
     /// The first leader, starting from this server. If there is none, this server.
     fn leader_or_any(&self, start: usize) -> usize {
         let leader = self.first(start, |id| self.servers[*id].node.is_leader());
-        leader.unwrap_or(self.any(start))
+        leader.unwrap_or(self.server_at(start))
     }
 
     /// A server that faults may affect. `None` if there is none.
@@ -77,7 +82,7 @@ impl SimulatedCluster {
 
     /// The first suitable server, starting from this one.
     fn first(&self, start: usize, fits: impl Fn(&usize) -> bool) -> Option<usize> {
-        (0..self.servers.len()).map(|i| self.any(start + i)).find(fits)
+        (0..self.servers.len()).map(|i| self.server_at(start + i)).find(fits)
     }
 
     fn deliver(&mut self, start: LinkId) {
@@ -86,7 +91,7 @@ impl SimulatedCluster {
         }
     }
 
-    fn hear(&mut self, id: usize) {
+    fn deliver_all_to(&mut self, id: usize) {
         for (link, count) in self.network.waiting() {
             if self.network.ends(link).1 == id {
                 self.drain(link, count);
@@ -104,18 +109,16 @@ impl SimulatedCluster {
     }
 
     fn overtake(&mut self, start: LinkId, position: usize) {
-        let link = self.network.delivering(start);
-        if let Some((envelope, overtakes)) =
-            link.and_then(|link| self.network.take_any(link, position))
-        {
+        let Some(link) = self.network.delivering(start) else { return };
+        if let Some((envelope, overtakes)) = self.network.take_any(link, position) {
             self.counts.add(Count::Overtakes, u64::from(overtakes));
             self.receive(envelope);
         }
     }
 
     fn duplicate(&mut self, start: LinkId, position: usize) {
-        let link = self.network.delivering(start);
-        if let Some(envelope) = link.and_then(|link| self.network.copy_any(link, position)) {
+        let Some(link) = self.network.delivering(start) else { return };
+        if let Some(envelope) = self.network.copy_any(link, position) {
             self.counts.add(Count::Duplicates, 1);
             self.receive(envelope);
         }
@@ -127,9 +130,10 @@ impl SimulatedCluster {
 
     fn lose(&mut self, start: LinkId, position: usize) {
         let Some(link) = self.network.busy(start) else { return };
-        if !self.may_fail(self.network.ends(link)) {
+        if !self.may_fail(link) {
             return;
         }
+
         if let Some((envelope, _)) = self.network.take_any(link, position) {
             self.counts.add(Count::Dropped, 1);
             let Envelope { from, to, .. } = &envelope;
@@ -137,25 +141,26 @@ impl SimulatedCluster {
         }
     }
 
-    fn may_fail(&self, (from, to): (usize, usize)) -> bool {
+    fn may_fail(&self, link: LinkId) -> bool {
+        let (from, to) = self.network.ends(link);
         self.exposed.contains(&from) || self.exposed.contains(&to)
     }
 
     fn report(&mut self, start: usize, size: usize) {
-        if let Some(id) = self.slow_disk(start) {
+        if let Some(id) = self.with_pending_writes(start) {
             let pending = self.servers[id].disk.pending.len();
-            self.operate(id, Happening::Report(1 + size % pending));
+            self.operate(id, SimulatedEvent::Report(1 + size % pending));
         }
     }
 
     /// The first server with pending writes, starting from this one.
-    fn slow_disk(&self, start: usize) -> Option<usize> {
+    fn with_pending_writes(&self, start: usize) -> Option<usize> {
         self.first(start, |id| !self.servers[*id].disk.pending.is_empty())
     }
 
-    fn at_victim(&mut self, who: usize, happening: Happening) {
+    fn at_victim(&mut self, who: usize, event: SimulatedEvent) {
         if let Some(id) = self.victim(who) {
-            self.operate(id, happening);
+            self.operate(id, event);
         }
     }
 
@@ -166,9 +171,10 @@ impl SimulatedCluster {
         if exposed.len() < self.servers.len() {
             self.fair_round(|id| !exposed.contains(&id));
         }
+
         let by = self.time_passes(by);
         for i in 0..exposed.len() {
-            self.at_victim(start + i, Happening::Elapse(by));
+            self.at_victim(start + i, SimulatedEvent::Elapse(by));
         }
     }
 
@@ -185,13 +191,14 @@ impl SimulatedCluster {
     /// Requests a membership change. The bits of `size` select the voters. Three bits of `draw` for
     /// each server select the learners, one in eight servers.
     fn change_members(&mut self, start: usize, size: usize, draw: usize) {
-        let servers = self.servers.len();
-        let votes = |id: &usize| size >> id & 1 == 1;
-        let learns = |id: &usize| !votes(id) && draw >> id & 7 == 7;
-        let ids = |of: &dyn Fn(&usize) -> bool| {
-            (0..servers).filter(of).map(|id| NodeId(id as u64)).collect()
-        };
-        let target = Target { voters: ids(&votes), learners: ids(&learns) };
+        let mut target = Target { voters: Default::default(), learners: Default::default() };
+        for id in 0..self.servers.len() {
+            if (size >> id) & 1 == 1 {
+                target.voters.insert(NodeId(id as u64));
+            } else if (draw >> id) & 0b111 == 0b111 {
+                target.learners.insert(NodeId(id as u64));
+            }
+        }
         self.input(self.leader_or_any(start), Input::ChangeMembers(target));
     }
 
@@ -206,12 +213,14 @@ impl SimulatedCluster {
         let node = &self.servers[id].node;
         let later = |other: &Node| other.is_leader() && other.current_term() > node.current_term();
         let replaced = self.servers.iter().any(|other| later(&other.node));
-        let (leads, served) = (node.is_leader(), self.lease_read(id).is_ok());
+        let leads = node.is_leader();
+        let served = self.lease_read(id).is_ok();
         if self.protocol.params.lease.is_some() {
             self.counts.add(Count::LeaseReads, u64::from(served));
             self.counts.add(Count::LeaseReadsRefused, u64::from(leads && !served));
             self.counts.add(Count::PhantomsRefuse, u64::from(leads && !served && replaced));
         }
+
         self.last_read.0 += 1;
         self.input(id, Input::Read(self.last_read));
     }
@@ -219,7 +228,7 @@ impl SimulatedCluster {
     fn transfer(&mut self, start: usize, size: usize) {
         let from = self.leader_or_any(start);
         let others = (self.servers.len() - 1).max(1);
-        let to = self.any(from + 1 + size % others);
+        let to = self.server_at(from + 1 + size % others);
         self.input(from, Input::TransferLeadership(NodeId(to as u64)));
     }
 
@@ -240,7 +249,8 @@ impl SimulatedCluster {
     /// more, which the rules refuse.
     fn take_snapshot(&mut self, id: usize, size: usize) {
         let node = &self.servers[id].node;
-        let (base, last) = (node.log().base().index.0, node.log().last().index.0);
+        let base = node.log().base().index.0;
+        let last = node.log().last().index.0;
         let end = node.commit_index().next().0.min(last);
         if end > base {
             let index = Index(base + 1 + size as u64 % (end - base));
@@ -250,8 +260,8 @@ impl SimulatedCluster {
 
     /// Ends a snapshot transfer of the first leader that has one, starting from this server. Either
     /// the leader has given up, or the transfer is complete.
-    fn stop_moving(&mut self, start: usize) {
-        let mut ids = (0..self.servers.len()).map(|i| self.any(start + i));
+    fn stop_snapshot_transfer(&mut self, start: usize) {
+        let mut ids = (0..self.servers.len()).map(|i| self.server_at(start + i));
         if let Some((id, end)) = ids.find_map(|id| Some((id, self.end_of_transfer(id)?))) {
             self.input(id, end);
         }
@@ -268,26 +278,30 @@ impl SimulatedCluster {
 
     /// In half of the cases, crashes a server with pending writes, which has something to lose.
     fn crash(&mut self, start: usize, size: usize) {
-        let slow = self.slow_disk(start).filter(|id| self.exposed.contains(id));
-        let Some(id) = slow.filter(|_| size % 2 == 1).or(self.victim(start)) else { return };
+        let writing = self.with_pending_writes(start).filter(|id| self.exposed.contains(id));
+        let preferred = if size % 2 == 1 { writing } else { None };
+        let Some(id) = preferred.or(self.victim(start)) else { return };
+
         let kept = size / 2 % (self.servers[id].disk.pending.len() + 1);
-        self.operate(id, Happening::Crash(kept));
+        self.operate(id, SimulatedEvent::Crash(kept));
     }
 
     /// Cuts the outgoing links of the server (1), the incoming links (2), or both (3).
     fn isolate(&mut self, who: usize, directions: usize) {
         let Some(id) = self.victim(who) else { return };
-        let (out, into) = (directions & 1 != 0, directions & 2 != 0);
-        self.cut(|from, to| (from == id && out) || (to == id && into));
+        let outgoing = directions & 1 != 0;
+        let incoming = directions & 2 != 0;
+        self.cut(|from, to| (from == id && outgoing) || (to == id && incoming));
     }
 
     fn cut(&mut self, which: impl Fn(usize, usize) -> bool) {
         let servers = self.servers.len();
         let links = (0..servers).flat_map(|from| (0..servers).map(move |to| (from, to)));
+
         let mut cut = Vec::new();
         for (from, to) in links.filter(|(from, to)| which(*from, *to)) {
             let link = self.network.link(from, to);
-            if self.may_fail((from, to)) && self.network.cut(link) {
+            if self.may_fail(link) && self.network.cut(link) {
                 self.counts.add(Count::Cuts, 1);
                 cut.push((from, to));
             }
@@ -308,6 +322,12 @@ impl SimulatedCluster {
         }
     }
 }
+
+/// The maximum number of commands in one proposal.
+const MOST_COMMANDS: u64 = 3;
+
+/// The maximum number of rounds of the step `calm`.
+const LONGEST_CALM: usize = 6;
 
 /// The maximum length of a pause in rounds. It exceeds the longest election timeout.
 const LONGEST_PAUSE: usize = 90;

@@ -31,20 +31,25 @@ impl SimulatedCluster {
 
     /// Checks the claims that an operation of this server can violate, given the changed parts.
     pub(crate) fn check(&mut self, id: usize, changed: ChangedParts) {
-        let (server, found) = (&self.servers[id], &mut self.found);
+        let server = &self.servers[id];
+        let found = &mut self.found;
         let params = self.protocol.params;
-        alone(found, server, params.max_in_flight);
+        check_invariants(found, server, params.max_in_flight);
         found.claims(server.broken_on_disk(params));
-        if let Some((_, term)) = self.protected.filter(|(leader, _)| *leader == server.node.id()) {
+        if let Some((leader, term)) = self.protected
+            && leader == server.node.id()
+        {
             found.require_claim(Claim::NonDisruption, leader_undisturbed(&server.node, term));
         }
+
         let servers = self.servers.iter().enumerate();
-        let together = ClusterView {
+        let cluster = ClusterView {
             protocol: &self.protocol,
             first: self.first_configuration.clone(),
             history: &self.history,
             servers: servers.map(|(id, server)| (server, self.clocks.now(id))).collect(),
         };
+
         let mut claims = vec![Claim::ReadProgress, Claim::MatchIndexSound];
         // Passing time can only end leases, so a check after each operation is enough.
         claims.extend([Claim::LinearizableRead, Claim::LeaseExclusive]);
@@ -57,14 +62,15 @@ impl SimulatedCluster {
         if changed.log || changed.durable {
             claims.extend([Claim::QuorumLog, Claim::CommittedIsDurable, Claim::LeaderCompleteness]);
         }
+
         for claim in claims {
-            found.require_claim(claim, together.holds(claim));
+            found.require_claim(claim, cluster.holds(claim));
         }
     }
 }
 
 /// Checks what a single server must satisfy by itself.
-fn alone(found: &mut Findings, server: &Server, window: usize) {
+fn check_invariants(found: &mut Findings, server: &Server, window: usize) {
     found.require(Invariant::LogIsOrdered, log_is_ordered(&server.node));
     found.require(Invariant::DiskFollowsMemory, disk_follows_memory(server));
     found.require(Invariant::DurableMarkIsTrue, durable_mark_is_true(server));
@@ -73,11 +79,10 @@ fn alone(found: &mut Findings, server: &Server, window: usize) {
 }
 
 fn log_is_ordered(node: &Node) -> bool {
-    let base = node.log().base();
-    let mut before = (base.index, base.term);
+    let mut previous = node.log().base();
     node.log().ids().all(|id| {
-        let follows = id.index == before.0.next() && id.term >= before.1;
-        before = (id.index, id.term);
+        let follows = id.index == previous.index.next() && id.term >= previous.term;
+        previous = id;
         follows && id.term <= node.current_term()
     })
 }
@@ -100,9 +105,10 @@ fn durable_mark_is_true(server: &Server) -> bool {
 fn progress_is_ordered(node: &Node, window: usize) -> bool {
     let Role::Leader(leadership) = node.role() else { return true };
     let end = node.log().last().index;
+
     leadership.peers.values().all(|peer| {
         let ordered = peer.match_index < peer.next_index && peer.next_index <= end.next();
-        let streams = match &peer.pace {
+        let pace_fits = match &peer.pace {
             Pace::Probe => true,
             Pace::Replicate(in_flight) => {
                 in_flight.len() <= window
@@ -115,7 +121,7 @@ fn progress_is_ordered(node: &Node, window: usize) -> bool {
                     && peer.next_index <= node.log().base().index
             }
         };
-        ordered && streams
+        ordered && pace_fits
     })
 }
 

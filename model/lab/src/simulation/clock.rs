@@ -16,6 +16,9 @@ pub enum Drift {
 /// The number of parts in a tick. A clock with this rate is accurate.
 const MILLION: u64 = 1_000_000;
 
+/// Each server's clock starts this many ticks ahead of the previous server's.
+const START_OFFSET: u64 = 10_000;
+
 /// The clocks of all servers. A crash does not reset them, and they need not agree.
 pub(crate) struct DriftingClocks {
     drift: Drift,
@@ -32,7 +35,7 @@ struct DriftingClock {
 
 impl DriftingClocks {
     pub(crate) fn new(servers: usize, drift: Drift) -> DriftingClocks {
-        let clock = |i: u64| DriftingClock { shows: 10_000 * i * MILLION, rate: MILLION };
+        let clock = |i: u64| DriftingClock { shows: START_OFFSET * i * MILLION, rate: MILLION };
         DriftingClocks { drift, each: (1..=servers as u64).map(clock).collect() }
     }
 

@@ -14,8 +14,8 @@ use super::clock::{Drift, DriftingClocks};
 use super::counts::{Count, EventCounts};
 use super::finding::Findings;
 use super::network::SimulatedNetwork;
-use super::server::{Happening, Turn, TurnOutcome};
-use super::story::Story;
+use super::server::{OperationOutcome, ServerOperation, SimulatedEvent};
+use super::story::{NodeAtTime, Story};
 
 /// The production timeouts in ticks. An election timeout lasts ten heartbeats, and every protection
 /// is on. Four requests may be in flight, and a new voter may lack two entries.
@@ -55,19 +55,20 @@ impl SimulatedCluster {
         rules: Guards,
     ) -> SimulatedCluster {
         let protocol = Protocol { rules, params };
-        let member = |id| first.members().any(|member| member == id);
-        let genesis = |id| {
-            Durable::genesis(if member(id) { first.clone() } else { Configuration::default() })
-        };
         let mut draws = Draws(0);
         let clocks = DriftingClocks::new(servers, drift);
-        let start = |id: usize| {
-            let (moment, id) =
-                (Moment { now: clocks.now(id), draw: draws.draw() }, NodeId(id as u64));
-            Server::start(&protocol, id, genesis(id), moment)
-        };
+
+        let mut started = Vec::with_capacity(servers);
+        for number in 0..servers {
+            let id = NodeId(number as u64);
+            let is_member = first.members().any(|member| member == id);
+            let configuration = if is_member { first.clone() } else { Configuration::default() };
+            let moment = Moment { now: clocks.now(number), draw: draws.draw() };
+            started.push(Server::start(&protocol, id, Durable::genesis(configuration), moment));
+        }
+
         let mut cluster = SimulatedCluster {
-            servers: (0..servers).map(start).collect(),
+            servers: started,
             clocks,
             protocol,
             first_configuration: first,
@@ -120,43 +121,52 @@ impl SimulatedCluster {
 
     /// Performs an event at a server. The server then sends its requests as far as the links have
     /// room, and the claims are checked.
-    pub(crate) fn operate(&mut self, id: usize, happening: Happening) {
-        let (before, earlier) = (self.servers[id].node.clone(), self.clocks.now(id));
-        let leased = self.lease_read(id).is_ok();
+    pub(crate) fn operate(&mut self, id: usize, event: SimulatedEvent) {
+        let before = self.node_at_time(id);
+
         let draw = self.draws.draw();
-        self.clocks.pass(id, self.passes(id, &happening));
-        let (me, now) = (before.id(), self.clocks.now(id));
-        let turn = Turn {
+        self.clocks.pass(id, self.time_before(id, &event));
+        let operation = ServerOperation {
             protocol: &self.protocol,
             server: &mut self.servers[id],
-            moment: Moment { now, draw },
+            moment: Moment { now: self.clocks.now(id), draw },
             found: &mut self.found,
             counts: &mut self.counts,
             effects: Effects::default(),
-            outcome: TurnOutcome::default(),
+            outcome: OperationOutcome::default(),
         };
-        let outcome = turn.run(&happening, |peer| self.network.room(me, peer));
+        let outcome = operation.run(&event, |peer| self.network.room(before.node.id(), peer));
+
         if self.story.is_some() {
-            let after = (&self.servers[id].node.clone(), now, self.lease_read(id).is_ok());
-            self.say_operation(&happening, (&before, earlier, leased), after, &outcome);
+            let after = self.node_at_time(id);
+            self.say_operation(&event, &before, &after, &outcome);
         }
-        let log = before.log() != self.servers[id].node.log();
+
+        let log = before.node.log() != self.servers[id].node.log();
         let changed = ChangedParts { log, durable: outcome.disk || !outcome.events.is_empty() };
         self.observe(id, outcome);
         self.check(id, changed);
-        self.show();
+        self.end_sentence();
+    }
+
+    fn node_at_time(&self, id: usize) -> NodeAtTime {
+        NodeAtTime {
+            node: self.servers[id].node.clone(),
+            now: self.clocks.now(id),
+            has_lease: self.lease_read(id).is_ok(),
+        }
     }
 
     /// Gives an input to a server.
     pub(crate) fn input(&mut self, id: usize, input: Input) {
-        self.operate(id, Happening::Input(input));
+        self.operate(id, SimulatedEvent::Input(input));
     }
 
     /// How much time passes before this event.
-    fn passes(&self, id: usize, happening: &Happening) -> Duration {
-        match happening {
-            Happening::Elapse(by) | Happening::ElapseInTime(by) => *by,
-            Happening::TimeOut => {
+    fn time_before(&self, id: usize, event: &SimulatedEvent) -> Duration {
+        match event {
+            SimulatedEvent::Elapse(by) | SimulatedEvent::ElapseInTime(by) => *by,
+            SimulatedEvent::TimeOut => {
                 let horizon = self.protocol.horizon(&self.servers[id].node, self.clocks.now(id));
                 self.clocks.until(id, horizon)
             }
@@ -164,12 +174,13 @@ impl SimulatedCluster {
         }
     }
 
-    fn observe(&mut self, id: usize, outcome: TurnOutcome) {
+    fn observe(&mut self, id: usize, outcome: OperationOutcome) {
         let elected = outcome.events.iter().any(|event| matches!(event, Event::Elected { .. }));
         let leads = |other: &Server| other.node.is_leader() && other.node.id().0 as usize != id;
         let phantom = elected && self.servers.iter().any(leads);
         self.counts.add(Count::Phantoms, u64::from(phantom));
         self.counts.add(Count::Operations, 1);
+
         for event in &outcome.events {
             self.found.claims(self.history.observe(event));
         }

@@ -6,14 +6,14 @@ use quorate_spec::{Duration, EntryId, Index, Input, Node};
 use quorate_testbed::draws::Draws;
 
 use super::cluster::{PARAMS, SimulatedCluster};
-use super::server::Happening;
+use super::server::SimulatedEvent;
 
 /// The maximum number of rounds until the cluster settles: ten election timeouts.
 pub const BOUND: u64 = 10 * PARAMS.election_timeout.0 / QUANTUM;
 
 /// The maximum number of rounds for a task while all servers follow one leader: an election
 /// timeout.
-const LEISURE: u64 = PARAMS.election_timeout.0 / QUANTUM;
+const TASK_BOUND: u64 = PARAMS.election_timeout.0 / QUANTUM;
 
 /// The minimum number of ticks that pass on each clock in a round. Up to a fifth more may pass.
 const QUANTUM: u64 = 25;
@@ -43,13 +43,13 @@ impl SimulatedCluster {
     pub fn settle(&mut self, seed: u64) -> Result<Settled, Unsettled> {
         self.draws = Draws(seed);
         self.heal_all();
+
         let mut proposed = None;
         for rounds in 1..=BOUND {
             self.fair_round(|_| true);
             proposed = self.proposal(proposed);
-            let done = proposed.is_some_and(|entry| self.all_committed(entry));
-            let agreed = self.agreed().filter(|_| done);
-            if let Some((leader, commit_index)) = agreed {
+            let is_committed = proposed.is_some_and(|entry| self.all_committed(entry));
+            if is_committed && let Some((leader, commit_index)) = self.agreed() {
                 return Ok(Settled { rounds, commit_index, leader });
             }
         }
@@ -66,16 +66,22 @@ impl SimulatedCluster {
                 self.drain(link, waiting);
             }
         }
-        let together = self.clocks.go_together().then(|| self.quantum());
-        let together = together.map(|by| self.time_passes(by));
+
+        // Clocks that advance together do so once for the round. Other clocks draw their own time.
+        let together = self.clocks.go_together();
+        if together {
+            let by = self.quantum();
+            self.time_passes(by);
+        }
+
         for id in (0..self.servers.len()).filter(|id| takes_part(*id)) {
             let pending = self.servers[id].disk.pending.len();
             if pending > 0 {
-                self.operate(id, Happening::Report(pending));
+                self.operate(id, SimulatedEvent::Report(pending));
             }
             self.end_a_transfer(id);
-            let by = together.unwrap_or_else(|| self.quantum());
-            self.operate(id, Happening::ElapseInTime(by));
+            let by = if together { Duration(0) } else { self.quantum() };
+            self.operate(id, SimulatedEvent::ElapseInTime(by));
         }
     }
 
@@ -86,7 +92,8 @@ impl SimulatedCluster {
     /// Ends a snapshot transfer with a probability of one in four, like a driver that gives up a
     /// slow transfer.
     fn end_a_transfer(&mut self, id: usize) {
-        if let Some(end) = self.end_of_transfer(id).filter(|_| self.draws.draw().is_multiple_of(4))
+        if let Some(end) = self.end_of_transfer(id)
+            && self.draws.draw().is_multiple_of(4)
         {
             self.input(id, end);
         }
@@ -99,23 +106,25 @@ impl SimulatedCluster {
         if proposed.is_some_and(|entry| log.contains(entry)) {
             return proposed;
         }
+
         let before = log.last();
         self.input(leader, Input::Propose { count: 1 });
+        let after = self.servers[leader].node.log().last();
         // A leader accepts no proposal during a leadership transfer.
-        Some(self.servers[leader].node.log().last()).filter(|entry| *entry != before)
+        if after == before { None } else { Some(after) }
     }
 
-    /// Whether all waiting reads at members are answered within [`LEISURE`] rounds.
+    /// Whether all waiting reads at members are answered within [`TASK_BOUND`] rounds.
     pub(crate) fn answers_reads(&mut self) -> bool {
-        self.soon(|cluster| {
+        self.happens_soon(|cluster| {
             let members = cluster.members();
             cluster.history.reads.keys().all(|(asked, _)| !members.contains(&(asked.0 as usize)))
         })
     }
 
-    /// Whether this happens within [`LEISURE`] rounds without faults.
-    fn soon(&mut self, happens: impl Fn(&SimulatedCluster) -> bool) -> bool {
-        for _ in 0..LEISURE {
+    /// Whether this happens within [`TASK_BOUND`] rounds without faults.
+    fn happens_soon(&mut self, happens: impl Fn(&SimulatedCluster) -> bool) -> bool {
+        for _ in 0..TASK_BOUND {
             if happens(self) {
                 return true;
             }
@@ -125,27 +134,29 @@ impl SimulatedCluster {
     }
 
     /// Whether a leadership transfer is still under way.
-    pub(crate) fn hands_over(&self) -> bool {
+    pub(crate) fn is_transferring(&self) -> bool {
         let mut leaders = self.servers.iter().filter_map(|server| server.node.leadership());
         leaders.any(|leadership| leadership.transfer.is_some())
     }
 
     /// Whether a leadership transfer to another voter works. The leader must accept no command in
-    /// the meantime, and the voter must lead within [`LEISURE`] rounds. True if there is no other
+    /// the meantime, and the voter must lead within [`TASK_BOUND`] rounds. True if there is no other
     /// voter.
-    pub(crate) fn succeeds(&mut self, leader: usize) -> bool {
+    pub(crate) fn transfer_succeeds(&mut self, leader: usize) -> bool {
         let voters = &self.servers[leader].node.log().configuration().voters;
         let others: Vec<_> = voters.iter().copied().filter(|id| id.0 as usize != leader).collect();
         if others.is_empty() {
             return true;
         }
+
         let to = others[self.draws.draw() as usize % others.len()];
         self.input(leader, Input::Propose { count: 1 });
         let before = self.servers[leader].node.log().last();
         self.input(leader, Input::TransferLeadership(to));
         self.input(leader, Input::Propose { count: 1 });
-        let takes_none = self.servers[leader].node.log().last() == before;
-        self.soon(|cluster| cluster.servers[to.0 as usize].node.is_leader()) && takes_none
+        let refuses_commands = self.servers[leader].node.log().last() == before;
+        self.happens_soon(|cluster| cluster.servers[to.0 as usize].node.is_leader())
+            && refuses_commands
     }
 
     /// The leader with the highest term.
@@ -163,11 +174,11 @@ impl SimulatedCluster {
     }
 
     /// Whether no membership change is under way.
-    fn has_changed(&self, leader: usize) -> bool {
+    fn has_stable_members(&self, leader: usize) -> bool {
         let node = &self.servers[leader].node;
         let (at, latest) = node.log().latest_configuration();
-        let rests = !latest.is_joint() && latest.target.is_none();
-        rests && at <= node.commit_index() && latest.voters.contains(&node.id())
+        let is_final = !latest.is_joint() && latest.target.is_none();
+        is_final && at <= node.commit_index() && latest.voters.contains(&node.id())
     }
 
     fn all_committed(&self, entry: EntryId) -> bool {
@@ -179,10 +190,14 @@ impl SimulatedCluster {
     /// The leader and the commit index, if all members agree on them.
     fn agreed(&self) -> Option<(usize, Index)> {
         let leader = self.leader()?;
+        let leading = &self.servers[leader].node;
         let known = |node: &Node| (node.current_term(), node.leader(), node.commit_index());
-        let view = known(&self.servers[leader].node);
-        let mut members = self.members().into_iter().map(|id| &self.servers[id]);
-        let agree = members.all(|server| known(&server.node) == view);
-        (agree && self.has_changed(leader)).then_some((leader, view.2))
+        let agree =
+            self.members().into_iter().all(|id| known(&self.servers[id].node) == known(leading));
+        if agree && self.has_stable_members(leader) {
+            Some((leader, leading.commit_index()))
+        } else {
+            None
+        }
     }
 }

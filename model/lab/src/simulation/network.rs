@@ -102,9 +102,11 @@ impl SimulatedNetwork {
     /// Cuts a link. Returns `false` if it was already cut, or leads from a server to itself.
     pub(crate) fn cut(&mut self, link: LinkId) -> bool {
         let (from, to) = self.ends(link);
-        let cut = from != to && !self.cut[link.0];
-        self.cut[link.0] |= cut;
-        cut
+        if from == to || self.cut[link.0] {
+            return false;
+        }
+        self.cut[link.0] = true;
+        true
     }
 
     pub(crate) fn heal(&mut self, link: LinkId) {

@@ -101,12 +101,12 @@ impl Scenario {
     }
 
     /// Whether the run ends with a phase without faults, in which the cluster must settle.
-    pub(crate) fn comes_to_rest(self) -> bool {
+    pub(crate) fn must_settle(self) -> bool {
         self.changes_members() || matches!(self, Scenario::Recovery | Scenario::Leases)
     }
 
     /// The claim that the cluster settles.
-    pub(crate) fn rest(self) -> Claim {
+    pub(crate) fn settling_claim(self) -> Claim {
         if self.changes_members() { Claim::ReconfigCompletes } else { Claim::NoDeadlock }
     }
 
@@ -122,6 +122,7 @@ impl Scenario {
             Verb::Read | Verb::Transfer => self != Scenario::Disturbance,
             _ => true,
         };
+
         match verb {
             _ if !drawn => 0,
             // A timeout advances all clocks here. If it were frequent, every lease would end before
@@ -136,8 +137,10 @@ impl Scenario {
         if self.changes_members() {
             return Configuration::of((0..servers.min(3) as u64).map(NodeId));
         }
+
         let learners = u64::from(self == Scenario::Learner);
-        let (voters, all) = (servers as u64 - learners, servers as u64);
+        let all = servers as u64;
+        let voters = all - learners;
         Configuration {
             learners: (voters..all).map(NodeId).collect(),
             ..Configuration::of((0..voters).map(NodeId))
@@ -176,7 +179,7 @@ impl Setup {
             ),
             Claim::ReconfigCompletes => self.scenario.changes_members(),
             Claim::LeaseExclusive => self.scenario.has_leases(),
-            Claim::TransferProgress => self.scenario.comes_to_rest(),
+            Claim::TransferProgress => self.scenario.must_settle(),
             Claim::StableLeader | Claim::ElectionProgress => false,
             // Only the search of a whole graph decides these claims, from each of its states.
             Claim::CommitProgress | Claim::ReplicationProgress | Claim::SnapshotProgress => false,
@@ -194,8 +197,13 @@ impl Setup {
     fn cluster_as_in(&self, release: Option<Release>) -> SimulatedCluster {
         let rules = Guards::of(self.mutation).as_in(release);
         let first = self.scenario.configuration(self.servers);
-        let (params, drift) = (self.scenario.params(), self.scenario.drift());
-        SimulatedCluster::new(self.servers, first, params, drift, rules)
+        SimulatedCluster::new(
+            self.servers,
+            first,
+            self.scenario.params(),
+            self.scenario.drift(),
+            rules,
+        )
     }
 }
 
@@ -242,33 +250,33 @@ pub fn run_as_in(
     trace: &SimulationTrace,
     release: Option<Release>,
 ) -> Result<PassedRun, FailedRun> {
-    let mut play = Play::begin(setup, release);
-    play.run(trace)?;
-    let mut counts = play.cluster.counts();
+    let mut running = ScenarioRun::begin(setup, release);
+    running.run(trace)?;
+    let mut counts = running.cluster.counts();
     counts.add(Count::Runs, 1);
-    Ok(PassedRun { counts, settled: play.settled })
+    Ok(PassedRun { counts, settled: running.settled })
 }
 
 /// A run in progress.
-pub(crate) struct Play {
+pub(crate) struct ScenarioRun {
     setup: Setup,
     pub(crate) cluster: SimulatedCluster,
     pub(crate) settled: Option<Settled>,
 }
 
-impl Play {
-    pub(crate) fn begin(setup: &Setup, release: Option<Release>) -> Play {
+impl ScenarioRun {
+    pub(crate) fn begin(setup: &Setup, release: Option<Release>) -> ScenarioRun {
         let cluster = setup.cluster_as_in(release);
-        let mut play = Play { setup: *setup, cluster, settled: None };
+        let mut running = ScenarioRun { setup: *setup, cluster, settled: None };
         if setup.scenario == Scenario::Disturbance {
-            play.establish();
+            running.establish_leader();
         }
-        play
+        running
     }
 
     /// Lets every server hear a leader. Faults will affect only the minority that follows it in the
     /// order of ids.
-    fn establish(&mut self) {
+    fn establish_leader(&mut self) {
         let settled = self.cluster.settle(0);
         self.cluster.found.require_claim(Claim::NoDeadlock, settled.is_ok());
         if let Ok(Settled { leader, .. }) = settled {
@@ -288,14 +296,15 @@ impl Play {
         for (number, step) in trace.0.iter().enumerate() {
             self.cluster.apply(step);
             // Some steps only change the network. The story shows them too.
-            self.cluster.show();
+            self.cluster.end_sentence();
             self.verdict(number + 1)?;
         }
+
         // One sentence describes all rounds of the end.
         let story = self.cluster.story.take();
         self.end(trace);
         self.cluster.story = story;
-        if self.setup.scenario.comes_to_rest() {
+        if self.setup.scenario.must_settle() {
             let rest = match self.settled {
                 Some(Settled { rounds, leader, commit_index }) => format!(
                     "after {rounds} fair rounds everyone follows one leader; it hands over, and \
@@ -305,7 +314,8 @@ impl Play {
             };
             self.cluster.say(|| format!("from here on nothing fails: {rest}"));
         }
-        self.cluster.show();
+
+        self.cluster.end_sentence();
         self.verdict(trace.0.len())
     }
 
@@ -313,23 +323,32 @@ impl Play {
     fn end(&mut self, trace: &SimulationTrace) {
         self.cluster.check_everything();
         let seed = trace.0.last().map_or(0, |step| u64::from(step.draw));
-        if self.setup.scenario.comes_to_rest() {
+
+        if self.setup.scenario.must_settle() {
             let owed = self.cluster.history.reads.len() as u64;
             self.cluster.counts.add(Count::ReadsOwed, owed);
-            self.cluster.counts.add(Count::TransfersOwed, u64::from(self.cluster.hands_over()));
+            self.cluster
+                .counts
+                .add(Count::TransfersOwed, u64::from(self.cluster.is_transferring()));
+
             let settled = self.cluster.settle(seed);
-            self.cluster.found.require_claim(self.setup.scenario.rest(), settled.is_ok());
-            self.cluster.found.require_claim(Claim::TransferProgress, !self.cluster.hands_over());
+            self.cluster.found.require_claim(self.setup.scenario.settling_claim(), settled.is_ok());
+            self.cluster
+                .found
+                .require_claim(Claim::TransferProgress, !self.cluster.is_transferring());
             self.settled = settled.ok();
         }
+
         if let Some(Settled { leader, rounds, .. }) = self.settled {
             let answers = self.cluster.answers_reads();
             self.cluster.found.require_claim(Claim::ReadProgress, answers);
-            let succeeds = self.cluster.succeeds(leader);
+
+            let succeeds = self.cluster.transfer_succeeds(leader);
             self.cluster.found.require_claim(Claim::TransferProgress, succeeds);
-            let rests = self.cluster.settle(seed).ok();
-            self.cluster.found.require_claim(self.setup.scenario.rest(), rests.is_some());
-            self.settled = rests.map(|rests| Settled { rounds, ..rests });
+
+            let again = self.cluster.settle(seed).ok();
+            self.cluster.found.require_claim(self.setup.scenario.settling_claim(), again.is_some());
+            self.settled = again.map(|again| Settled { rounds, ..again });
         }
     }
 

@@ -15,7 +15,7 @@ use quorate_testbed::server::narrate::names;
 use quorate_testbed::server::{PRESENT, Server};
 
 use super::cluster::SimulatedCluster;
-use super::property::{Play, Setup};
+use super::property::{ScenarioRun, Setup};
 use super::story::Story;
 use super::trace::{SimulationTrace, TraceError};
 
@@ -52,14 +52,16 @@ pub fn replay_as_in(
     release: Option<Release>,
 ) -> Result<Vec<(String, ClusterState)>, TraceError> {
     let (setup, trace) = SimulationTrace::parse(text)?;
-    let mut play = Play::begin(&setup, release);
-    play.cluster.story = Some(Story::new(setup.watch));
-    let opening = opening(&setup, &play.cluster);
-    play.cluster.say(|| opening);
-    play.cluster.show();
+    let mut running = ScenarioRun::begin(&setup, release);
+    running.cluster.story = Some(Story::new(setup.watch));
+
+    let opening = opening(&setup, &running.cluster);
+    running.cluster.say(|| opening);
+    running.cluster.end_sentence();
+
     // A failure is the end of the story.
-    let _ = play.run(&trace);
-    Ok(play.cluster.story.map_or(Vec::new(), |story| story.scenes))
+    let _ = running.run(&trace);
+    Ok(running.cluster.story.map_or(Vec::new(), |story| story.scenes))
 }
 
 fn opening(setup: &Setup, cluster: &SimulatedCluster) -> String {
@@ -91,12 +93,14 @@ impl SimulatedCluster {
     fn at_present(&self, server: &Server) -> Server {
         let mut server = server.clone();
         let me = server.node.id();
+
         // Forgets replies that no longer support a lease. A lease is then valid in this state
         // exactly if it is valid in the cluster, although times before the origin are equal.
         let lease = self.protocol.params.lease.map(|lease| lease.duration);
         let election_timeout = lease.unwrap_or(self.protocol.params.election_timeout);
         let params = Params { election_timeout, ..self.protocol.params };
         server.node.rebase(&params, self.clock(me), PRESENT);
+
         for (to, message) in server.gate.items_mut() {
             self.rebase(message, me, *to);
         }

@@ -26,6 +26,7 @@ pub fn tell(
         }
         Err(error) => error.to_string(),
     };
+
     format!(
         "{found}\n\n{setup}, {} steps, the last {LAST} sentences:\n\n{story}\n\
          To replay it, save the following as tests/traces/<name>.trace and run\n\

@@ -6,7 +6,22 @@ use quorate_testbed::server::narrate;
 use super::cluster::SimulatedCluster;
 use super::finding::{Finding, Findings, Watch};
 use super::replay::ClusterState;
-use super::server::{Happening, TurnOutcome};
+use super::server::{OperationOutcome, SimulatedEvent};
+
+/// A node before or after an operation.
+pub(crate) struct NodeAtTime {
+    pub(crate) node: Node,
+    /// The time on the node's clock.
+    pub(crate) now: Instant,
+    /// Whether the node can answer lease reads.
+    pub(crate) has_lease: bool,
+}
+
+impl NodeAtTime {
+    fn has_promise(&self) -> bool {
+        self.node.promised_until() > self.now
+    }
+}
 
 /// The part of a run that was described so far.
 pub(crate) struct Story {
@@ -24,8 +39,13 @@ pub(crate) struct Story {
 
 impl Story {
     pub(crate) fn new(watch: Watch) -> Story {
-        let (scenes, clauses, idle, shown) = Default::default();
-        Story { scenes, clauses, idle, shown, watch }
+        Story {
+            scenes: Vec::new(),
+            clauses: Vec::new(),
+            idle: Vec::new(),
+            shown: Findings::default(),
+            watch,
+        }
     }
 
     /// A sentence about the new events. `None` if there are none, or if the run has ended.
@@ -36,6 +56,7 @@ impl Story {
         if over || (clauses.is_empty() && news.is_empty()) {
             return None;
         }
+
         if clauses.is_empty() {
             clauses.clone_from(&self.idle);
         }
@@ -66,30 +87,31 @@ impl SimulatedCluster {
         }
     }
 
-    /// Says what happened at a server, unless only time passed. `before` and `after` are the node,
-    /// the time on its clock, and whether it could answer lease reads.
+    /// Says what happened at a server, unless only time passed.
     pub(crate) fn say_operation(
         &mut self,
-        happening: &Happening,
-        before: (&Node, Instant, bool),
-        after: (&Node, Instant, bool),
-        outcome: &TurnOutcome,
+        event: &SimulatedEvent,
+        before: &NodeAtTime,
+        after: &NodeAtTime,
+        outcome: &OperationOutcome,
     ) {
         let Some(story) = &mut self.story else { return };
-        let id = after.0.id();
-        let mut news = narrate::changes(before.0, after.0);
-        if before.0.promised_until() > before.1 && after.0.promised_until() <= after.1 {
+        let id = after.node.id();
+
+        let mut news = narrate::changes(&before.node, &after.node);
+        if before.has_promise() && !after.has_promise() {
             news.push(format!("n{id}'s promise not to vote ends"));
         }
         news.extend(outcome.refused.iter().map(|refusal| format!("refused: {refusal}")));
-        match (before.2, after.2) {
+        match (before.has_lease, after.has_lease) {
             (false, true) => news.push(format!("n{id} may serve lease reads")),
             (true, false) => news.push(format!("n{id} may serve no lease read any more")),
             (true, true) | (false, false) => {}
         }
-        let waits = matches!(happening, Happening::Elapse(_) | Happening::ElapseInTime(_));
+
+        let waits = matches!(event, SimulatedEvent::Elapse(_) | SimulatedEvent::ElapseInTime(_));
         let quiet = waits && news.is_empty() && outcome.outbox.messages.is_empty();
-        let opening = format!("n{id} {}", words(happening));
+        let opening = format!("n{id} {}", words(event));
         story.idle = std::iter::once(opening).chain(news).collect();
         if !quiet {
             story.clauses.extend(story.idle.iter().cloned());
@@ -98,7 +120,7 @@ impl SimulatedCluster {
     }
 
     /// Ends the sentence, and adds it to the story with the current cluster.
-    pub(crate) fn show(&mut self) {
+    pub(crate) fn end_sentence(&mut self) {
         let sentence = self.story.as_mut().and_then(|story| story.sentence(&self.found));
         let scene = sentence.map(|sentence| (sentence, self.snapshot()));
         if let Some(story) = &mut self.story {
@@ -108,24 +130,26 @@ impl SimulatedCluster {
 }
 
 /// Describes an event from the server's point of view.
-fn words(happening: &Happening) -> String {
-    match happening {
-        Happening::Input(input) => asked(input),
-        Happening::Elapse(Duration(0)) | Happening::ElapseInTime(Duration(0)) => {
+fn words(event: &SimulatedEvent) -> String {
+    match event {
+        SimulatedEvent::Input(input) => input_words(input),
+        SimulatedEvent::Elapse(Duration(0)) | SimulatedEvent::ElapseInTime(Duration(0)) => {
             "looks at its timers".to_owned()
         }
-        Happening::Elapse(by) | Happening::ElapseInTime(by) => format!("lets {by} ticks pass"),
-        Happening::TimeOut => "lets every deadline pass".to_owned(),
-        Happening::Report(1) => "hears that a write is durable".to_owned(),
-        Happening::Report(writes) => format!("hears that {writes} writes are durable"),
-        Happening::Crash(0) => "crashes, and restarts".to_owned(),
-        Happening::Crash(kept) => {
+        SimulatedEvent::Elapse(by) | SimulatedEvent::ElapseInTime(by) => {
+            format!("lets {by} ticks pass")
+        }
+        SimulatedEvent::TimeOut => "lets every deadline pass".to_owned(),
+        SimulatedEvent::Report(1) => "hears that a write is durable".to_owned(),
+        SimulatedEvent::Report(writes) => format!("hears that {writes} writes are durable"),
+        SimulatedEvent::Crash(0) => "crashes, and restarts".to_owned(),
+        SimulatedEvent::Crash(kept) => {
             format!("crashes with {kept} of its pending writes on disk, and restarts")
         }
     }
 }
 
-fn asked(input: &Input) -> String {
+fn input_words(input: &Input) -> String {
     match input {
         Input::Receive(envelope) => {
             format!("receives from n{}: {}", envelope.from, narrate::message(envelope))
