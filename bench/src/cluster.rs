@@ -20,29 +20,31 @@ pub const RING: usize = 128;
 const ALL: [NodeId; 3] = [NodeId(1), NodeId(2), NodeId(3)];
 
 /// Keeps the last commands, so that snapshots stay small.
-pub struct Ring(Vec<Vec<u8>>, usize);
+pub struct Ring {
+    slots: Vec<Vec<u8>>,
+    next: usize,
+}
 
 impl Default for Ring {
     fn default() -> Ring {
-        Ring(vec![Vec::new(); RING], 0)
+        Ring { slots: vec![Vec::new(); RING], next: 0 }
     }
 }
 
 impl StateMachine for Ring {
     fn apply(&mut self, commands: &[Command<'_>]) -> Vec<Response> {
         for command in commands {
-            let Ring(slots, next) = self;
-            if let Some(slot) = slots.get_mut(*next) {
+            if let Some(slot) = self.slots.get_mut(self.next) {
                 slot.clear();
                 slot.extend_from_slice(command.bytes);
             }
-            *next = (*next + 1) % slots.len().max(1);
+            self.next = (self.next + 1) % RING;
         }
         commands.iter().map(|_| Vec::new()).collect()
     }
 
     fn snapshot(&self) -> impl FnOnce(&mut dyn Write) -> io::Result<()> + Send + 'static {
-        let bytes = self.0.concat();
+        let bytes = self.slots.concat();
         move |out: &mut dyn Write| out.write_all(&bytes)
     }
 
@@ -84,6 +86,7 @@ impl Cluster {
             let directory = folder.join(format!("node-{id}"));
             let options = DiskOptions::new(1, id, Configuration::of(ALL));
             let storage = DiskStorage::open(directory, options)?;
+
             let options = TcpOptions {
                 cluster: ClusterId::new("bench")?,
                 id,
@@ -96,12 +99,14 @@ impl Cluster {
             };
             let (network, arrivals) = TcpTransport::start(options).await?;
             addresses.set(id, network.listening().to_string());
-            let (network, syncs) = (Arc::new(network), storage.syncs());
+            let network = Arc::new(network);
             let wire = Wire {
                 transport: network.clone(),
                 packets: arrivals.packets,
                 letters: Some(arrivals.letters),
             };
+
+            let syncs = storage.syncs();
             let running = build(id).start(storage, wire, M::default())?;
             nodes.push(Member { running, network, syncs });
         }

@@ -33,7 +33,8 @@ impl Latencies {
 
     /// The latency that this share of all operations did not exceed.
     pub fn at(&self, share: f64) -> Duration {
-        let (target, mut seen) = ((self.all as f64 * share) as u64, 0);
+        let target = (self.all as f64 * share) as u64;
+        let mut seen = 0;
         let reached = self.counts.iter().position(|count| {
             seen += count;
             seen > target
@@ -45,13 +46,14 @@ impl Latencies {
 /// The bucket of a number. Small numbers have exact buckets, larger ones are grouped by their first
 /// bits.
 fn bucket(number: u64) -> usize {
-    let beyond = (u64::BITS - number.leading_zeros()).saturating_sub(FINE + 1);
-    ((u64::from(beyond) << FINE) + (number >> beyond)) as usize
+    let dropped_bits = (u64::BITS - number.leading_zeros()).saturating_sub(FINE + 1);
+    ((u64::from(dropped_bits) << FINE) + (number >> dropped_bits)) as usize
 }
 
 /// The highest number in this bucket.
 fn highest(bucket: usize) -> u64 {
-    let (coarse, fine) = (bucket as u64 >> FINE, bucket as u64 & ((1 << FINE) - 1));
+    let coarse = bucket as u64 >> FINE;
+    let fine = bucket as u64 & ((1 << FINE) - 1);
     match coarse {
         0 => fine,
         // The lower bits are all ones.

@@ -39,14 +39,19 @@ pub async fn measure(
     span: Duration,
     syncs: impl Fn() -> u64,
 ) -> Result<Load, Failure> {
-    let (synced, used, begun) = (syncs(), machine::processor_time(), Instant::now());
+    let synced = syncs();
+    let used_before = machine::processor_time();
+    let begun = Instant::now();
+
     let running: Vec<_> =
         (0..copies).map(|_| tokio::spawn(repeat(client.clone(), begun + span))).collect();
     let mut took = Latencies::new();
     for client in running {
         took.merge(&client.await??);
     }
-    let (elapsed, used) = (begun.elapsed(), machine::processor_time().saturating_sub(used));
+
+    let elapsed = begun.elapsed();
+    let used = machine::processor_time().saturating_sub(used_before);
     let count = took.len().max(1) as f64;
     Ok(Load {
         rate: took.len() as f64 / elapsed.as_secs_f64(),
@@ -57,7 +62,8 @@ pub async fn measure(
 }
 
 async fn repeat(client: impl LoadClient, until: Instant) -> Result<Latencies, Failure> {
-    let (mut took, mut before) = (Latencies::new(), Instant::now());
+    let mut took = Latencies::new();
+    let mut before = Instant::now();
     while before < until {
         client.perform().await?;
         let now = Instant::now();

@@ -10,6 +10,10 @@ use std::time::{Duration, Instant};
 
 use crate::Failure;
 
+const FILE_BYTES: usize = 1 << 20;
+const WRITE_BYTES: usize = 256;
+const REPLY_BYTES: usize = 64;
+
 /// What the machine can do at best, without any protocol.
 #[derive(Clone, Copy)]
 pub struct Limit {
@@ -23,7 +27,8 @@ pub struct Limit {
 impl Limit {
     /// Measures for this long.
     pub fn measured(folder: &Path, span: Duration) -> Result<Limit, Failure> {
-        let (mut file, begun) = (Plain::create(&folder.join("plain"))?, Instant::now());
+        let mut file = Plain::create(&folder.join("plain"))?;
+        let begun = Instant::now();
         while begun.elapsed() < span / 2 {
             file.write()?;
         }
@@ -42,15 +47,15 @@ impl Plain {
     /// Creates the file, full of zeros.
     pub fn create(path: &Path) -> Result<Plain, Failure> {
         let mut file = File::create(path)?;
-        file.write_all(&vec![0; 1 << 20])?;
+        file.write_all(&vec![0; FILE_BYTES])?;
         file.sync_all()?;
         Ok(Plain { file, count: 0 })
     }
 
     /// Writes 256 bytes, and syncs them.
     pub fn write(&mut self) -> Result<(), Failure> {
-        self.file.seek(SeekFrom::Start(self.count * 256 % (1 << 20)))?;
-        self.file.write_all(&[self.count as u8; 256])?;
+        self.file.seek(SeekFrom::Start(self.count * WRITE_BYTES as u64 % FILE_BYTES as u64))?;
+        self.file.write_all(&[self.count as u8; WRITE_BYTES])?;
         self.count += 1;
         Ok(self.file.sync_data()?)
     }
@@ -62,23 +67,27 @@ fn commit(folder: &Path, mut file: Plain, span: Duration) -> Result<Duration, Fa
     let (mut follower, _) = listener.accept()?;
     leader.set_nodelay(true)?;
     follower.set_nodelay(true)?;
+
     let mut copy = Plain::create(&folder.join("copy"))?;
     let other = thread::spawn(move || {
         // Ends when the leader hangs up.
-        while follower.read_exact(&mut [0; 256]).is_ok() {
+        while follower.read_exact(&mut [0; WRITE_BYTES]).is_ok() {
             copy.write()?;
-            follower.write_all(&[0; 64])?;
+            follower.write_all(&[0; REPLY_BYTES])?;
         }
         Ok::<_, Failure>(())
     });
-    let (begun, mut took) = (Instant::now(), Vec::new());
+
+    let begun = Instant::now();
+    let mut took = Vec::new();
     while begun.elapsed() < span {
         let before = Instant::now();
-        leader.write_all(&[0; 256])?;
+        leader.write_all(&[0; WRITE_BYTES])?;
         file.write()?;
-        leader.read_exact(&mut [0; 64])?;
+        leader.read_exact(&mut [0; REPLY_BYTES])?;
         took.push(before.elapsed());
     }
+
     drop(leader);
     other.join().map_err(|_| "the other thread panicked")??;
     took.sort_unstable();
@@ -88,6 +97,7 @@ fn commit(folder: &Path, mut file: Plain, span: Duration) -> Result<Duration, Fa
 /// The CPU time of this process, in steps of 10 ms.
 pub fn processor_time() -> Duration {
     let stat = fs::read_to_string("/proc/self/stat").unwrap_or_default();
+    // The name may contain spaces. `utime` and `stime` are the 12th and 13th field after it.
     let after_name = stat.rsplit(')').next().unwrap_or_default();
     let fields = after_name.split_whitespace().skip(11).take(2);
     let ticks: u64 = fields.filter_map(|it| it.parse::<u64>().ok()).sum();

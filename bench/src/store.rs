@@ -31,6 +31,9 @@ const WRITE: u8 = 0;
 const FILL: u8 = 1;
 const CHANGE: u8 = 2;
 
+/// A command begins with its kind and a number of eight bytes.
+const HEADER_BYTES: usize = 9;
+
 const DATA: TableDefinition<u64, &[u8]> = TableDefinition::new("data");
 const CHECKPOINT: TableDefinition<(), &[u8]> = TableDefinition::new("checkpoint");
 
@@ -82,7 +85,9 @@ impl Recent {
             // After the large values.
             WRITE => self.insert(u64::MAX - number % RING, rest.to_vec()),
             FILL => {
-                (number..number + VALUES_PER_COMMAND).for_each(|key| self.insert(key, value(key)))
+                for key in number..number + VALUES_PER_COMMAND {
+                    self.insert(key, value(key));
+                }
             }
             _ => self.insert(number, value(!number)),
         }
@@ -91,9 +96,9 @@ impl Recent {
 
 /// A command of `length` bytes that overwrites one small value.
 pub fn write(number: u64, length: usize) -> Vec<u8> {
-    let mut command = vec![7; length.max(9)];
+    let mut command = vec![7; length.max(HEADER_BYTES)];
     command[0] = WRITE;
-    command[1..9].copy_from_slice(&number.to_le_bytes());
+    command[1..HEADER_BYTES].copy_from_slice(&number.to_le_bytes());
     command
 }
 
@@ -108,6 +113,7 @@ pub fn change(key: u64) -> Vec<u8> {
     [&[CHANGE], key.to_le_bytes().as_slice()].concat()
 }
 
+/// A large value of pseudo-random bytes (xorshift).
 pub fn value(seed: u64) -> Vec<u8> {
     let mut word = seed.wrapping_mul(0x9E37_79B9_7F4A_7C15) | 1;
     let words = std::iter::repeat_with(|| {
@@ -179,6 +185,15 @@ impl Store {
         Ok(())
     }
 
+    /// Syncs all changes together with the checkpoint.
+    fn write_checkpoint(&self, checkpoint: &[u8]) -> Result<(), redb::Error> {
+        self.write_recent(0)?;
+        let mut transaction = self.database.begin_write()?;
+        transaction.set_quick_repair(true);
+        transaction.open_table(CHECKPOINT)?.insert((), checkpoint)?;
+        Ok(transaction.commit()?)
+    }
+
     /// Changes the database in one transaction.
     fn change(
         &self,
@@ -196,19 +211,20 @@ impl Store {
 
 impl StateMachine for Store {
     fn apply(&mut self, commands: &[Command<'_>]) -> Vec<Response> {
-        let apply = |command| {
+        for command in commands {
             self.recent().apply(command);
             // A node that cannot apply a command must stop, or its state would differ from the others'.
             self.write_recent(BYTES_PER_TRANSACTION).expect("the store accepts the command");
-            Vec::new()
-        };
-        commands.iter().map(apply).collect()
+        }
+        vec![Vec::new(); commands.len()]
     }
 
     fn snapshot(&self) -> impl FnOnce(&mut dyn Write) -> io::Result<()> + Send + 'static {
         // Otherwise the state would lack these changes from now on.
         self.write_recent(0).expect("the store accepts the changes");
-        let (view, file) = (self.database.begin_read(), Arc::clone(&self.file));
+        let view = self.database.begin_read();
+        let file = Arc::clone(&self.file);
+
         move |out: &mut dyn Write| {
             let data =
                 view.map_err(io::Error::other)?.open_table(DATA).map_err(io::Error::other)?;
@@ -216,6 +232,7 @@ impl StateMachine for Store {
                 if count % VALUES_PER_UNCACHING == 0 {
                     uncache(&file);
                 }
+
                 let (key, value) = item.map_err(io::Error::other)?;
                 let value = value.value();
                 out.write_all(&key.value().to_le_bytes())?;
@@ -229,12 +246,16 @@ impl StateMachine for Store {
     fn restore(&mut self, state: &mut dyn Read) -> io::Result<()> {
         self.recent = Mutex::default();
         self.clear().map_err(io::Error::other)?;
-        let (mut key, mut count) = ([0; 8], 0);
+
+        let mut key = [0; 8];
+        let mut count = 0;
+        // Reading one byte first tells the end of the snapshot from a truncated key.
         while state.read(&mut key[..1])? > 0 {
             count += 1;
             if count % VALUES_PER_UNCACHING == 0 {
                 uncache(&self.file);
             }
+
             state.read_exact(&mut key[1..])?;
             let mut length = [0; 4];
             state.read_exact(&mut length)?;
@@ -247,7 +268,7 @@ impl StateMachine for Store {
     }
 
     fn durable_state(&mut self) -> Option<&mut dyn DurableState> {
-        self.unsynced.is_some().then_some(self)
+        if self.unsynced.is_some() { Some(self) } else { None }
     }
 }
 
@@ -261,14 +282,7 @@ impl DurableState for Store {
     }
 
     fn commit(&mut self, checkpoint: &[u8]) -> io::Result<()> {
-        let commit = || -> Result<(), redb::Error> {
-            self.write_recent(0)?;
-            let mut transaction = self.database.begin_write()?;
-            transaction.set_quick_repair(true);
-            transaction.open_table(CHECKPOINT)?.insert((), checkpoint)?;
-            Ok(transaction.commit()?)
-        };
-        commit().map_err(io::Error::other)?;
+        self.write_checkpoint(checkpoint).map_err(io::Error::other)?;
         uncache(&self.file);
         self.unsynced = Some(Cell::new(0));
         Ok(())

@@ -49,66 +49,107 @@ const ROUNDS: usize = 21;
 async fn main() -> Result<(), Box<dyn Error>> {
     let arguments: Vec<String> = std::env::args().skip(1).collect();
     let json = arguments.iter().any(|argument| argument == "--json");
+    let growing = arguments.iter().any(|argument| argument == "--growing");
     let folder = arguments.iter().find(|argument| !argument.starts_with("--"));
     let folder = folder.map_or_else(|| PathBuf::from("."), PathBuf::from);
     let folder = tempfile::Builder::new().prefix("append-").tempdir_in(folder)?;
 
-    let (mut plain, mut logs) = (Plain::create(folder.path())?, Vec::new());
+    let mut plain = Plain::create(folder.path())?;
+    let mut logs = Vec::new();
     for group in GROUPS {
         let mut log = Log::open(&folder.path().join(group.to_string()))?;
-        log.compacts = !arguments.iter().any(|argument| argument == "--growing");
-        while log.compacts && log.keep.0 < 4 * Limits::default().entries_per_snapshot {
+        log.compacts = !growing;
+        while log.compacts && log.last.0 < 4 * Limits::default().entries_per_snapshot {
             log.append(1024).await?;
         }
         logs.push(log);
     }
-    let (mut syncs, mut lines) = (Vec::new(), GROUPS.map(|_| [const { Vec::new() }; 3]));
+
     eprintln!("this takes about {} s", (SPAN * (ROUNDS * (1 + 2 * GROUPS.len())) as u32).as_secs());
+    let (sync, lines) = measure_groups(&mut plain, &mut logs).await?;
+    let opening = Opening::measured(folder.path(), logs).await?;
+    let beside = Beside::measured(&folder.path().join("state")).await?;
+
+    if json {
+        print_json(sync, &lines, &opening, &beside);
+    } else {
+        print_table(sync, &lines, &opening, &beside);
+    }
+    Ok(())
+}
+
+/// The figures of one group size.
+struct GroupRates {
+    group: u64,
+    /// The log's commits per second.
+    rate: f64,
+    /// That rate, relative to the plain syncs of the same round.
+    of_sync: f64,
+    /// The rate of the plain file on its own thread, relative to the same syncs.
+    limit: f64,
+}
+
+/// Returns the plain syncs per second and the figures of each group size, as medians of all rounds.
+async fn measure_groups(
+    plain: &mut Plain,
+    logs: &mut [Log],
+) -> Result<(f64, Vec<GroupRates>), Box<dyn Error>> {
+    let mut syncs = Vec::new();
+    let mut samples = GROUPS.map(|_| Vec::new());
     for _ in 0..ROUNDS {
         let sync = rate(|| Ok(plain.write(1)?))?;
         syncs.push(sync);
-        for ((group, log), line) in GROUPS.iter().zip(&mut logs).zip(&mut lines) {
-            let (limit, rate) = (plain.rate_on_a_thread(*group)?, log.rate(*group).await?);
-            for (figures, figure) in line.iter_mut().zip([rate, rate / sync, limit / sync]) {
-                figures.push(figure);
-            }
+        for (at, group) in GROUPS.into_iter().enumerate() {
+            let limit = plain.rate_on_a_thread(group)? / sync;
+            let rate = logs[at].rate(group).await?;
+            samples[at].push(GroupRates { group, rate, of_sync: rate / sync, limit });
         }
     }
-    let sync = median(syncs);
-    let lines = GROUPS.iter().zip(lines).map(|(group, line)| (*group, line.map(median)));
-    let opening = Opening::measured(folder.path(), logs).await?;
-    let beside = Beside::measured(&folder.path().join("state")).await?;
-    if json {
-        let lines = lines.map(|(group, [rate, of_sync, limit])| {
-            serde_json::json!({
-                "entries": group,
-                "commits_per_second": rate,
-                "of_fdatasync": of_sync,
-                "plain_thread_of_fdatasync": limit,
-            })
-        });
-        let lines: Vec<_> = lines.collect();
-        let beside = serde_json::json!({
-            "seconds": beside.took.as_secs_f64(),
-            "commits": beside.commits,
-            "longest_commit_seconds": beside.longest.as_secs_f64(),
-            "owner_seconds": beside.owner.as_secs_f64(),
-        });
-        let all = serde_json::json!({
-            "fdatasync_per_second": sync,
-            "groups": lines,
-            "opening_seconds_per_gib": opening.per_gib(),
-            "beside_a_state_of_256_mib": beside,
-        });
-        println!("{all}");
-        return Ok(());
-    }
+
+    let lines = GROUPS.into_iter().zip(samples).map(|(group, rounds)| GroupRates {
+        group,
+        rate: median(rounds.iter().map(|round| round.rate).collect()),
+        of_sync: median(rounds.iter().map(|round| round.of_sync).collect()),
+        limit: median(rounds.iter().map(|round| round.limit).collect()),
+    });
+    Ok((median(syncs), lines.collect()))
+}
+
+fn print_json(sync: f64, lines: &[GroupRates], opening: &Opening, beside: &Beside) {
+    let lines = lines.iter().map(|line| {
+        serde_json::json!({
+            "entries": line.group,
+            "commits_per_second": line.rate,
+            "of_fdatasync": line.of_sync,
+            "plain_thread_of_fdatasync": line.limit,
+        })
+    });
+    let lines: Vec<_> = lines.collect();
+
+    let beside = serde_json::json!({
+        "seconds": beside.took.as_secs_f64(),
+        "commits": beside.commits,
+        "longest_commit_seconds": beside.longest.as_secs_f64(),
+        "owner_seconds": beside.owner.as_secs_f64(),
+    });
+
+    let all = serde_json::json!({
+        "fdatasync_per_second": sync,
+        "groups": lines,
+        "opening_seconds_per_gib": opening.per_gib(),
+        "beside_a_state_of_256_mib": beside,
+    });
+    println!("{all}");
+}
+
+fn print_table(sync: f64, lines: &[GroupRates], opening: &Opening, beside: &Beside) {
     println!("fdatasync of {LENGTH} bytes, in place    {sync:>9.0}/s");
     println!("entries per group  commits/s     entries/s    of fdatasync      a plain thread");
-    for (group, [rate, of_sync, limit]) in lines {
+    for &GroupRates { group, rate, of_sync, limit } in lines {
         let entries = rate * group as f64;
         println!("{group:>15} {rate:>12.0} {entries:>13.0} {of_sync:>15.2} {limit:>19.2}");
     }
+
     println!(
         "opening a log of {} MiB took {:.2} s: {:.2} s for a GiB",
         opening.bytes >> 20,
@@ -123,7 +164,6 @@ async fn main() -> Result<(), Box<dyn Error>> {
         beside.longest.as_secs_f64() * 1e3,
         beside.owner.as_secs_f64() * 1e6,
     );
-    Ok(())
 }
 
 /// A file that is written and synced without growing.
@@ -133,12 +173,12 @@ struct Plain {
 }
 
 /// The length of that file. It has room for many of the longest groups.
-const PLAIN: usize = 4 << 20;
+const PLAIN_LENGTH: usize = 4 << 20;
 
 impl Plain {
     fn create(folder: &Path) -> std::io::Result<Plain> {
         let mut file = File::create(folder.join("plain"))?;
-        file.write_all(&vec![0; PLAIN])?;
+        file.write_all(&vec![0; PLAIN_LENGTH])?;
         file.sync_all()?;
         Ok(Plain { file, count: 0 })
     }
@@ -146,7 +186,7 @@ impl Plain {
     /// Writes and syncs as many bytes as `group` entries have.
     fn write(&mut self, group: u64) -> std::io::Result<()> {
         let bytes = vec![self.count as u8; LENGTH * group as usize];
-        self.file.seek(SeekFrom::Start(self.count * bytes.len() as u64 % PLAIN as u64))?;
+        self.file.seek(SeekFrom::Start(self.count * bytes.len() as u64 % PLAIN_LENGTH as u64))?;
         self.file.write_all(&bytes)?;
         self.count += 1;
         self.file.sync_data()
@@ -154,7 +194,8 @@ impl Plain {
 
     /// How many such writes another thread completes per second, if this thread waits for each.
     fn rate_on_a_thread(&mut self, group: u64) -> Result<f64, Box<dyn Error>> {
-        let ((ask, requests), (report, reports)) = (mpsc::channel(), mpsc::channel());
+        let (ask, requests) = mpsc::channel();
+        let (report, reports) = mpsc::channel();
         thread::scope(|scope| {
             scope.spawn(move || requests.iter().all(|()| report.send(self.write(group)).is_ok()));
             rate(move || {
@@ -167,13 +208,17 @@ impl Plain {
 
 /// How many times per second the work is done.
 fn rate(mut work: impl FnMut() -> Result<(), Box<dyn Error>>) -> Result<f64, Box<dyn Error>> {
-    let (begun, mut count) = (Instant::now(), 0);
+    let begun = Instant::now();
+    let mut count = 0;
     while begun.elapsed() < SPAN {
         work()?;
         count += 1;
     }
     Ok(f64::from(count) / begun.elapsed().as_secs_f64())
 }
+
+/// This many entries make a log of about 1 GiB.
+const LONG_LOG_ENTRIES: u64 = 3_500_000;
 
 /// The time to open a log, which reads and checks every record.
 struct Opening {
@@ -186,16 +231,18 @@ impl Opening {
     async fn measured(folder: &Path, logs: Vec<Log>) -> Result<Opening, Box<dyn Error>> {
         let path = folder.join("long");
         let mut long = Log::open(&path)?;
-        while long.keep.0 < 3_500_000 {
+        while long.last.0 < LONG_LOG_ENTRIES {
             long.append(4096).await?;
         }
         for log in logs.into_iter().chain([long]) {
             log.storage.close().await;
         }
+
         let mut bytes = 0;
         for file in std::fs::read_dir(path.join("log"))? {
             bytes += file?.metadata()?.len();
         }
+
         let begun = Instant::now();
         let log = Log::open(&path)?;
         let took = begun.elapsed();
@@ -224,9 +271,12 @@ impl Beside {
         let last = EntryId { term: Term(0), index: Index(1) };
         let state =
             MachineState { last, bytes: (0..32_u64 << 20).flat_map(u64::to_le_bytes).collect() };
+
         let begun = Instant::now();
         log.storage.keep(state);
-        let (mut longest, mut owner, mut commits) = (Duration::ZERO, begun.elapsed(), 0);
+        let mut owner = begun.elapsed();
+        let mut longest = Duration::ZERO;
+        let mut commits = 0;
         while log.progress.borrow().kept < last.index {
             let before = Instant::now();
             owner = owner.max(log.submit(1));
@@ -234,6 +284,7 @@ impl Beside {
             longest = longest.max(before.elapsed());
             commits += 1;
         }
+
         let took = begun.elapsed();
         log.storage.close().await;
         Ok(Beside { took, commits, longest, owner })
@@ -245,7 +296,7 @@ struct Log {
     storage: DiskStorage,
     progress: watch::Receiver<WriteProgress>,
     id: WriteId,
-    keep: Index,
+    last: Index,
     content: Content,
     compacts: bool,
     /// The last entries of the latest snapshot, and of the one that the log begins with.
@@ -259,22 +310,22 @@ impl Log {
         let storage = DiskStorage::open(path, options)?;
         let content = Content::Command(Arc::from([7; LENGTH]));
         let progress = storage.progress();
-        let [keep, taken, base] = [Index::ZERO; 3];
         Ok(Log {
             storage,
             progress,
             id: WriteId::NONE,
-            keep,
+            last: Index::ZERO,
             content,
             compacts: false,
-            taken,
-            base,
+            taken: Index::ZERO,
+            base: Index::ZERO,
         })
     }
 
     /// How many writes of `group` entries become durable per second, one after another.
     async fn rate(&mut self, group: u64) -> Result<f64, Box<dyn Error>> {
-        let (begun, before) = (Instant::now(), self.id.0);
+        let begun = Instant::now();
+        let before = self.id.0;
         while begun.elapsed() < SPAN {
             self.append(group).await?;
         }
@@ -292,13 +343,15 @@ impl Log {
     /// Takes a snapshot when one is due, and compacts the log when the snapshot is durable.
     fn compact(&mut self) {
         let entry = |index| EntryId { term: Term(0), index };
-        if self.keep.0 - self.taken.0 >= Limits::default().entries_per_snapshot {
-            self.taken = self.keep;
+        if self.last.0 - self.taken.0 >= Limits::default().entries_per_snapshot {
+            self.taken = self.last;
             self.storage.keep(MachineState { last: entry(self.taken), bytes: [7].into() });
         }
+
         let kept = self.progress.borrow().kept;
         if kept > self.base {
-            (self.base, self.id) = (kept, self.id.next());
+            self.base = kept;
+            self.id = self.id.next();
             let snapshot = Snapshot::new(entry(kept), Configuration::of([NodeId(1)]));
             let write =
                 Write { snapshot: Some(SnapshotWrite::Compact(snapshot)), ..Write::default() };
@@ -309,12 +362,14 @@ impl Log {
     /// Submits a write and returns how long the call took.
     fn submit(&mut self, count: u64) -> Duration {
         self.id = self.id.next();
-        let (id, keep) = (self.id, self.keep);
+        let id = self.id;
+        let keep = self.last;
         let entries = Entries::of_term(keep, Term(0), count);
         let record = |id: EntryId| Record { id, content: self.content.clone() };
         let records = entries.ids(keep).map(record).collect();
-        self.keep = entries.last_index(keep);
+        self.last = entries.last_index(keep);
         let log = Some(LogWrite { keep, entries });
+
         let before = Instant::now();
         self.storage.submit(Persist { id, write: Write { log, ..Write::default() } }, records);
         before.elapsed()

@@ -57,21 +57,21 @@ async fn main() -> Result<(), Failure> {
     let Options { folder, state, rate, round_trip, json } = Options::parse();
     let values = (0..(state << 20) / store::VALUE as u64).map(store::value);
     let bytes = StateBytes::from(values.collect::<Vec<_>>().concat());
+
     let (_directory, mut storage) = open(&folder, SENDER)?;
     storage.keep(MachineState { last: LAST, bytes });
     let mut progress = storage.progress();
     progress.wait_for(|it| it.kept.max(it.abandoned) == LAST.index || it.failed.is_some()).await?;
     let is_kept = progress.borrow().kept == LAST.index;
-    let state = storage
-        .state(LAST)
-        .filter(|_| is_kept)
-        .ok_or("the sender cannot store its snapshot")?
-        .bytes;
+    let stored = storage.state(LAST).filter(|_| is_kept);
+    let state = stored.ok_or("the sender cannot store its snapshot")?.bytes;
+
     for round_trip in [0, round_trip] {
         let took =
             transfer(&folder, &state, rate << 20, Duration::from_millis(round_trip) / 2).await?;
         let moved = (state.len() as f64 / f64::from(1 << 20)) / took.as_secs_f64();
-        let (share, load) = (moved / rate as f64, machine::load());
+        let share = moved / rate as f64;
+        let load = machine::load();
         if json {
             println!(
                 "{}",
@@ -83,6 +83,7 @@ async fn main() -> Result<(), Failure> {
             );
         }
     }
+
     storage.close().await;
     Ok(())
 }
@@ -101,7 +102,8 @@ async fn transfer(
     rate: u64,
     delay: Duration,
 ) -> Result<Duration, Failure> {
-    let ((_directory, storage), cluster) = (open(folder, RECEIVER)?, ClusterId::new("far")?);
+    let (_directory, storage) = open(folder, RECEIVER)?;
+    let cluster = ClusterId::new("far")?;
     let start = |id, chunks| {
         TcpTransport::start(TcpOptions {
             cluster: cluster.clone(),
@@ -116,18 +118,22 @@ async fn transfer(
     };
     let (sender, _unread) = start(SENDER, ChunkStore::default()).await?;
     let (receiver, mut arrivals) = start(RECEIVER, storage.chunks()).await?;
+
     let proxy = TcpListener::bind("127.0.0.1:0").await?;
     sender.addresses().set(RECEIVER, proxy.local_addr()?.to_string());
     let proxy = tokio::spawn(forward(proxy, receiver.listening(), delay));
     while !receiver.status().heard.contains_key(&SENDER) {
         sleep(Duration::from_millis(10)).await;
     }
+
     let snapshot = Snapshot::new(LAST, Configuration::of([SENDER]));
     let message = Message::new(Term(1), Body::InstallSnapshot { snapshot });
-    let (envelope, began) = (Envelope { from: SENDER, to: RECEIVER, message }, Instant::now());
+    let envelope = Envelope { from: SENDER, to: RECEIVER, message };
+    let began = Instant::now();
     sender.send(Packet { envelope, records: Vec::new(), state: Some(state.clone()) });
     arrivals.packets.recv().await.ok_or("the receiver has stopped")?;
     let took = began.elapsed();
+
     proxy.abort();
     storage.close().await;
     Ok(took)
@@ -135,9 +141,13 @@ async fn transfer(
 
 async fn forward(proxy: TcpListener, target: SocketAddr, delay: Duration) -> std::io::Result<()> {
     loop {
-        let (near, far) = (proxy.accept().await?.0, TcpStream::connect(target).await?);
-        [&near, &far].into_iter().try_for_each(|stream| stream.set_nodelay(true))?;
-        let ((from_near, to_near), (from_far, to_far)) = (near.into_split(), far.into_split());
+        let (near, _) = proxy.accept().await?;
+        let far = TcpStream::connect(target).await?;
+        near.set_nodelay(true)?;
+        far.set_nodelay(true)?;
+
+        let (from_near, to_near) = near.into_split();
+        let (from_far, to_far) = far.into_split();
         tokio::spawn(delayed(from_near, to_far, delay));
         tokio::spawn(delayed(from_far, to_near, delay));
     }
@@ -148,9 +158,12 @@ async fn delayed(mut from: OwnedReadHalf, mut to: OwnedWriteHalf, delay: Duratio
     let (link, mut arrivals) = mpsc::channel(256);
     let read = async move {
         let mut bytes = vec![0; 256 << 10];
-        while let Ok(count @ 1..) = from.read(&mut bytes).await
-            && link.send((Instant::now() + delay, bytes[..count].to_vec())).await.is_ok()
-        {}
+        while let Ok(count @ 1..) = from.read(&mut bytes).await {
+            let due = Instant::now() + delay;
+            if link.send((due, bytes[..count].to_vec())).await.is_err() {
+                return;
+            }
+        }
     };
     let write = async move {
         while let Some((at, bytes)) = arrivals.recv().await {

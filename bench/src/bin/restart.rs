@@ -18,12 +18,16 @@ use std::time::{Duration, Instant};
 use clap::Parser;
 use quorate::clock::span;
 use quorate::tcp::{Addresses, ClusterId, Security};
-use quorate::{Begin, Builder, NodeId, Params, ReadLevel, Site};
+use quorate::{Begin, Builder, Handle, NodeId, Params, ReadLevel, Site};
 use quorate_bench::store::{self, Store, VALUE, VALUES_PER_COMMAND};
 use quorate_bench::{Failure, machine};
 use tokio::task::JoinSet;
 
 const RESTARTS: usize = 5;
+
+/// How many writes follow the store's commit, and how many of them are proposed at a time.
+const LATER_WRITES: u64 = 20_000;
+const AT_ONCE: u64 = 200;
 
 /// Measures a restart, by the size of the state.
 #[derive(Parser)]
@@ -48,6 +52,7 @@ async fn main() -> Result<(), Failure> {
     if let Some(mebibytes) = node {
         return serve(&folder, mebibytes).await;
     }
+
     let mut rows = Vec::new();
     for mebibytes in state {
         let folder = tempfile::Builder::new().prefix("restart-").tempdir_in(&folder)?;
@@ -57,17 +62,20 @@ async fn main() -> Result<(), Failure> {
             (0..RESTARTS).map(|_| run(folder.path(), 0)).collect::<Result<Vec<_>, _>>()?;
         restarts.sort();
         let peak = restarts.iter().map(|(_, peak)| *peak).fold(filling, u64::max);
-        rows.push((mebibytes, restarts[RESTARTS / 2].0.as_secs_f64(), peak >> 20));
+        let (median, _) = restarts[RESTARTS / 2];
+        rows.push((mebibytes, median.as_secs_f64(), peak >> 20));
     }
-    let least = rows.first().map_or(1.0, |row| row.1);
+
+    let baseline = rows.first().map_or(1.0, |(_, seconds, _)| *seconds);
     if json {
         let row = |(state, seconds, peak)| serde_json::json!({"state_mib": state, "seconds": seconds, "peak_mib": peak});
         println!("{}", rows.into_iter().map(row).collect::<serde_json::Value>());
         return Ok(());
     }
+
     println!("{:>10} {:>10} {:>6} {:>12}", "state", "restart", "ratio", "peak memory");
     for (state, seconds, peak) in rows {
-        println!("{state:>6} MiB {seconds:>8.2} s {:>6.2} {peak:>8} MiB", seconds / least);
+        println!("{state:>6} MiB {seconds:>8.2} s {:>6.2} {peak:>8} MiB", seconds / baseline);
     }
     println!("load {:.1}", machine::load());
     Ok(())
@@ -79,18 +87,21 @@ fn run(folder: &Path, mebibytes: u64) -> Result<(Duration, u64), Failure> {
         file.sync_all()?;
         store::uncache(&file);
     }
-    let (began, mut command) = (Instant::now(), Command::new(std::env::current_exe()?));
+
+    let began = Instant::now();
+    let mut command = Command::new(std::env::current_exe()?);
     command
         .arg(folder)
         .arg(format!("--node={mebibytes}"))
         .stdin(Stdio::piped())
         .stdout(Stdio::piped());
     let mut process = command.spawn()?;
-    let said = BufReader::new(process.stdout.take().ok_or("no output")?).lines().next();
+    let first_line = BufReader::new(process.stdout.take().ok_or("no output")?).lines().next();
     let measured = (began.elapsed(), machine::peak_memory_of(&process.id().to_string()));
+
     process.kill()?;
     process.wait()?;
-    said.map(|_| measured).ok_or_else(|| "the node has failed".into())
+    first_line.map(|_| measured).ok_or_else(|| "the node has failed".into())
 }
 
 async fn serve(folder: &Path, mebibytes: u64) -> Result<(), Failure> {
@@ -106,27 +117,39 @@ async fn serve(folder: &Path, mebibytes: u64) -> Result<(), Failure> {
     let timeout = Duration::from_millis(if mebibytes > 0 { 3000 } else { 100 });
     let builder = Builder::new(NodeId(1)).params(Params::new(span(timeout), span(timeout / 10)));
     let node = builder.open(site, Store::open(&folder.join("store"))?).await?;
+
     let handle = node.handle();
     while handle.read(ReadLevel::ReadIndex).await.is_err() {
         tokio::time::sleep(Duration::from_millis(1)).await;
     }
+
     if mebibytes > 0 {
-        let session = handle.open_session().await?;
-        for number in 0..(mebibytes << 20).div_ceil(VALUE as u64 * VALUES_PER_COMMAND) {
-            session.propose(handle, store::fill(number * VALUES_PER_COMMAND)).await?;
-        }
-        handle.snapshot().await?;
-        for first in (0..20_000).step_by(200) {
-            let write = |number| {
-                let handle = handle.clone();
-                async move { handle.propose(store::write(number, 256)).await }
-            };
-            let writes: JoinSet<_> = (first..first + 200).map(write).collect();
-            writes.join_all().await.into_iter().try_for_each(|outcome| outcome.map(drop))?;
-        }
+        fill(handle, mebibytes).await?;
     }
+
     println!("serving");
     // The input ends with the measuring process.
     tokio::task::spawn_blocking(|| std::io::stdin().read_line(&mut String::new())).await??;
+    Ok(())
+}
+
+/// Fills the store, takes a snapshot, and then applies further small writes.
+async fn fill(handle: &Handle, mebibytes: u64) -> Result<(), Failure> {
+    let session = handle.open_session().await?;
+    for number in 0..(mebibytes << 20).div_ceil(VALUE as u64 * VALUES_PER_COMMAND) {
+        session.propose(handle, store::fill(number * VALUES_PER_COMMAND)).await?;
+    }
+    handle.snapshot().await?;
+
+    for first in (0..LATER_WRITES).step_by(AT_ONCE as usize) {
+        let mut writes = JoinSet::new();
+        for number in first..first + AT_ONCE {
+            let handle = handle.clone();
+            writes.spawn(async move { handle.propose(store::write(number, 256)).await });
+        }
+        for outcome in writes.join_all().await {
+            outcome?;
+        }
+    }
     Ok(())
 }

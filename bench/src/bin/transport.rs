@@ -32,6 +32,7 @@ async fn main() -> Result<(), Failure> {
     let (sender, _unheard) = start(ONE, &addresses, encrypted).await?;
     let (receiver, mut packets) = start(TWO, &addresses, encrypted).await?;
     addresses.set(TWO, receiver.listening().to_string());
+
     println!(
         "{:>8} {:>7} {:>12} {:>9} {:>16}",
         "entries", "window", "packets/s", "MB/s", "CPU µs/packet"
@@ -68,9 +69,12 @@ fn certificate(id: NodeId) -> Result<Tls, Failure> {
     let folder = std::env::var("QUORATE_CERTIFICATES").map_err(
         |_| "set QUORATE_CERTIFICATES to a folder with certificates for the cluster `bench`",
     )?;
-    let file = |name: String| std::fs::read(Path::new(&folder).join(name));
-    let (root, chain) = (file("authority.pem".to_owned())?, file(format!("node-{id}.pem"))?);
-    Ok(Tls::from_pem(&root, &chain, &file(format!("node-{id}.key"))?)?)
+    let folder = Path::new(&folder);
+
+    let root = std::fs::read(folder.join("authority.pem"))?;
+    let chain = std::fs::read(folder.join(format!("node-{id}.pem")))?;
+    let key = std::fs::read(folder.join(format!("node-{id}.key")))?;
+    Ok(Tls::from_pem(&root, &chain, &key)?)
 }
 
 /// Sends `count` packets, at most `window` of them at a time.
@@ -82,6 +86,7 @@ async fn measure(
     count: u64,
 ) -> Result<(), Failure> {
     let packet = packet(entries);
+
     // The first packets may be lost, because there is no connection yet or an earlier run is still
     // draining.
     loop {
@@ -91,7 +96,9 @@ async fn measure(
         }
     }
     while packets.try_recv().is_some() {}
-    let (began, used) = (Instant::now(), processor_time());
+
+    let began = Instant::now();
+    let used_before = processor_time();
     let mut sent = 0;
     for arrived in 0..count {
         while sent < count && sent < arrived + window {
@@ -100,7 +107,9 @@ async fn measure(
         }
         packets.recv().await.ok_or("the receiver has ended")?;
     }
-    let (took, used) = (began.elapsed().as_secs_f64(), processor_time() - used);
+    let took = began.elapsed().as_secs_f64();
+    let used = processor_time() - used_before;
+
     let rate = count as f64 / took;
     let megabytes = rate * (entries as f64) * BYTES as f64 / 1e6;
     let each = used.as_secs_f64() * 1e6 / count as f64;
@@ -109,7 +118,8 @@ async fn measure(
 }
 
 fn packet(count: u64) -> Packet {
-    let (prev, term) = (EntryId { term: Term(1), index: Index(5) }, Term(2));
+    let prev = EntryId { term: Term(1), index: Index(5) };
+    let term = Term(2);
     let entries = Entries::of_term(prev.index, term, count);
     let content = Content::Command(Arc::from([7; BYTES]));
     let record = |id| Record { id, content: content.clone() };

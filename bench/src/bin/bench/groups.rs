@@ -21,8 +21,11 @@ pub(crate) async fn print_cost(folder: &Path, json: bool) -> Result<(), Failure>
         groups.push(Cluster::open(&folder.join(group.to_string()), Builder::new).await?);
     }
     let after = usage(&groups).await?;
-    let [threads, files, bytes] =
-        [0, 1, 2].map(|at| (after[at] - before[at]) / f64::from(3 * GROUPS));
+
+    let nodes = f64::from(3 * GROUPS);
+    let threads = (after.threads - before.threads) / nodes;
+    let files = (after.open_files - before.open_files) / nodes;
+    let bytes = (after.peak_bytes - before.peak_bytes) / nodes;
     if json {
         println!(
             "{}",
@@ -34,18 +37,30 @@ pub(crate) async fn print_cost(folder: &Path, json: bool) -> Result<(), Failure>
             "each further node: {threads:.1} threads, {files:.1} open files, {mebibytes:.2} MiB"
         );
     }
+
     for group in groups {
         group.close().await;
     }
     Ok(())
 }
 
-/// The threads, the open files and the peak memory of this process, once each group has served a read.
-async fn usage(groups: &[Cluster]) -> Result<[f64; 3], Failure> {
+struct ProcessUsage {
+    threads: f64,
+    open_files: f64,
+    peak_bytes: f64,
+}
+
+/// What this process uses, once each group has served a read.
+async fn usage(groups: &[Cluster]) -> Result<ProcessUsage, Failure> {
     for group in groups {
         group.handle(group.leader().await?)?.read(ReadLevel::ReadIndex).await?;
     }
     sleep(SETTLING).await;
+
     let count = |folder| fs::read_dir(folder).map(|entries| entries.count() as f64);
-    Ok([count("/proc/self/task")?, count("/proc/self/fd")?, machine::peak_memory() as f64])
+    Ok(ProcessUsage {
+        threads: count("/proc/self/task")?,
+        open_files: count("/proc/self/fd")?,
+        peak_bytes: machine::peak_memory() as f64,
+    })
 }

@@ -30,20 +30,23 @@ impl Kind {
 }
 
 #[derive(Clone)]
-struct Repeating(Handle, Kind);
+struct Repeating {
+    leader: Handle,
+    kind: Kind,
+}
 
 impl LoadClient for Repeating {
     async fn perform(&self) -> Result<(), Failure> {
-        match self {
-            Repeating(leader, Kind::Proposal) => drop(leader.propose(COMMAND).await?),
-            Repeating(leader, Kind::LeaseRead) => drop(leader.read(ReadLevel::Lease).await?),
-            Repeating(leader, Kind::ReadIndex) => drop(leader.read(ReadLevel::ReadIndex).await?),
+        match self.kind {
+            Kind::Proposal => drop(self.leader.propose(COMMAND).await?),
+            Kind::LeaseRead => drop(self.leader.read(ReadLevel::Lease).await?),
+            Kind::ReadIndex => drop(self.leader.read(ReadLevel::ReadIndex).await?),
         }
         Ok(())
     }
 
     fn never_waits(&self) -> bool {
-        self.1 == Kind::LeaseRead
+        self.kind == Kind::LeaseRead
     }
 }
 
@@ -69,7 +72,7 @@ pub(crate) async fn measure(
     clients: usize,
     span: Duration,
 ) -> Result<Measured, Failure> {
-    let client = Repeating(cluster.handle(leader)?, kind);
+    let client = Repeating { leader: cluster.handle(leader)?, kind };
     let Load { rate, took, processor, syncs } =
         load::measure(client, clients, span, || cluster.syncs(leader)).await?;
     Ok(Measured { kind, clients, rate, p50: took.at(0.50), p99: took.at(0.99), processor, syncs })

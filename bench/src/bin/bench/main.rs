@@ -39,6 +39,9 @@ use quorate_bench::{Failure, machine};
 const CLIENTS: [usize; 4] = [1, 16, 64, 256];
 const KINDS: [Kind; 3] = [Kind::Proposal, Kind::LeaseRead, Kind::ReadIndex];
 
+/// The error of a clock's rate that the leases allow, in parts per million.
+const DRIFT_PPM: u32 = 200;
+
 /// Measures the throughput of three nodes on this machine.
 #[derive(Parser)]
 struct Arguments {
@@ -67,6 +70,7 @@ async fn main() -> Result<(), Failure> {
     let Arguments { folder, seconds, scrub, typed, groups, json } = Arguments::parse();
     let span = Duration::from_secs(seconds.max(1));
     let folder = tempfile::Builder::new().prefix("bench-").tempdir_in(folder)?;
+
     if scrub {
         return scrub::print_cost(folder.path(), span / 2, json).await;
     }
@@ -75,17 +79,20 @@ async fn main() -> Result<(), Failure> {
     }
     if typed {
         let typed = typed::cost(folder.path(), span).await?;
-        match json {
-            true => println!("{}", serde_json::json!({ "typed": typed })),
-            false => typed::print(&typed),
+        if json {
+            println!("{}", serde_json::json!({ "typed": typed }));
+        } else {
+            typed::print(&typed);
         }
         return Ok(());
     }
+
     let lines = (KINDS.len() * CLIENTS.len()) as u64;
     eprintln!("{lines} measurements of {} s each", span.as_secs());
     let before = Limit::measured(folder.path(), span)?;
     let cluster = Cluster::open(folder.path(), leased).await?;
     let leader = cluster.leader().await?;
+
     let mut all = Vec::new();
     for kind in KINDS {
         for clients in CLIENTS {
@@ -95,19 +102,29 @@ async fn main() -> Result<(), Failure> {
         }
     }
     cluster.close().await;
+
     let after = Limit::measured(folder.path(), span)?;
     let peak = machine::peak_memory();
+
     eprintln!("measuring the cost of verification, in {} turns", verify::TURNS);
     let verify = verify::cost(folder.path(), span).await?;
     eprintln!("measuring typed writes");
     let typed = typed::cost(folder.path(), span).await?;
+
     Report { all, limits: [before, after], verify, typed, peak, load: machine::load() }.print(json);
     Ok(())
 }
 
 /// Configures a node with leases.
 fn leased(id: NodeId) -> Builder {
-    let (timeout, heartbeat) = (Duration::from_secs(1), Duration::from_millis(100));
+    let timeout = Duration::from_secs(1);
+    let heartbeat = Duration::from_millis(100);
     let params = Params::new(span(timeout), span(heartbeat));
-    Builder::new(id).params(params.with_lease(200, span(Duration::from_millis(1))))
+    Builder::new(id).params(params.with_lease(DRIFT_PPM, span(Duration::from_millis(1))))
+}
+
+/// The lower quartile, the median and the upper quartile.
+fn quartiles(mut figures: Vec<f64>) -> [f64; 3] {
+    figures.sort_by(f64::total_cmp);
+    [1, 2, 3].map(|quarter| figures[quarter * figures.len() / 4])
 }

@@ -26,6 +26,7 @@ impl Report {
             println!("{}", self.json());
             return;
         }
+
         println!(
             "{:<17} {:>7} {:>11} {:>10} {:>10} {:>10} {:>8}",
             "", "clients", "a second", "p50 us", "p99 us", "CPU us", "fsyncs"
@@ -45,6 +46,7 @@ impl Report {
                 micros(line.processor),
             );
         }
+
         let [before, after] = self.limits;
         println!(
             "CPU: time per operation, on all three nodes and their clients; fsyncs: per \
@@ -58,6 +60,7 @@ impl Report {
             micros(before.commit),
             micros(after.commit)
         );
+
         let shown = |[low, median, high]: [f64; 3]| format!("{median:.3} ({low:.3} to {high:.3})");
         println!(
             "with --verify, relative to without, at {CLIENTS} clients (median and quartiles of {TURNS} \

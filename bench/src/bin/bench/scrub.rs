@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 
 use crate::load::{Kind, Measured, measure};
 use crate::verify::CLIENTS;
-use crate::{Failure, machine};
+use crate::{Failure, machine, quartiles};
 use quorate_bench::cluster::Cluster;
 
 const TURNS: usize = 15;
@@ -27,30 +27,35 @@ const HIGH_RATE: u64 = 64 << 20;
 
 /// Prints the writes with the scrub, relative to those without. Each run lasts for `length`.
 pub(crate) async fn print_cost(folder: &Path, length: Duration, json: bool) -> Result<(), Failure> {
-    let (mut figures, rates) = (<[Vec<f64>; 6]>::default(), [Some(0), None, Some(HIGH_RATE)]);
+    let rates = [Some(0), None, Some(HIGH_RATE)];
+    let mut figures = <[Vec<f64>; 6]>::default();
     for turn in 0..TURNS {
+        // Each turn begins with another rate. The rotation restores the order of `rates`.
         let mut runs = Vec::new();
         for at in 0..3 {
             runs.push(run(folder, rates[(turn + at) % 3], length).await?);
         }
         runs.rotate_right(turn % 3);
+
         let [(without, _), (with, read), (fast, read_fast)] = &runs[..] else { continue };
         if *read == 0.0 || *read_fast == 0.0 {
             return Err(
                 "the scrub has read nothing, so its cost is unknown: measure for longer".into()
             );
         }
+
         let processor = with.processor.as_secs_f64() / without.processor.as_secs_f64();
-        let (usual, high) = (with.rate / without.rate, fast.rate / without.rate);
+        let usual = with.rate / without.rate;
+        let high = fast.rate / without.rate;
         let share = 100.0 * (1.0 - high) * DEFAULT_RATE / read_fast;
         let all = [usual, processor, *read, high, *read_fast, share];
-        figures.iter_mut().zip(all).for_each(|(list, figure)| list.push(figure));
+        for (list, figure) in figures.iter_mut().zip(all) {
+            list.push(figure);
+        }
         eprintln!("{} of {TURNS} turns finished", turn + 1);
     }
-    let figures = figures.map(|mut all| {
-        all.sort_by(f64::total_cmp);
-        [1, 2, 3].map(|quarter| all[quarter * all.len() / 4])
-    });
+
+    let figures = figures.map(quartiles);
     let names = [
         ("writes_ratio", "writes a second"),
         ("cpu_ratio", "CPU time a write"),
@@ -64,6 +69,7 @@ pub(crate) async fn print_cost(folder: &Path, length: Duration, json: bool) -> R
         println!("{}", Value::Object(names.into_iter().zip(figures).map(field).collect()));
         return Ok(());
     }
+
     println!(
         "with the scrub, relative to without, at {CLIENTS} clients (median and quartiles of {TURNS} turns)"
     );
@@ -80,20 +86,27 @@ async fn run(
     rate: Option<u64>,
     length: Duration,
 ) -> Result<(Measured, f64), Failure> {
-    let (folder, began) = (tempfile::tempdir_in(folder)?, Instant::now());
+    let folder = tempfile::tempdir_in(folder)?;
+    let began = Instant::now();
     let build = |id| {
         let builder = Builder::new(id)
             .scrub_period(Duration::ZERO)
             .params(Params::new(span(ELECTION_TIMEOUT), span(ELECTION_TIMEOUT / 10)));
-        rate.into_iter().fold(builder, Builder::scrub_rate)
+        match rate {
+            Some(rate) => builder.scrub_rate(rate),
+            None => builder,
+        }
     };
+
     let cluster = Cluster::open(folder.path(), build).await?;
     let leader = cluster.leader().await?;
-    measure(&cluster, leader, Kind::Proposal, CLIENTS, WARM_UP.saturating_sub(began.elapsed()))
-        .await?;
+    let warm_up = WARM_UP.saturating_sub(began.elapsed());
+    measure(&cluster, leader, Kind::Proposal, CLIENTS, warm_up).await?;
+
     let before = scrubbed_bytes(&cluster, leader)?;
     let measured = measure(&cluster, leader, Kind::Proposal, CLIENTS, length).await?;
     let bytes = scrubbed_bytes(&cluster, leader)? - before;
+
     cluster.close().await;
     Ok((measured, bytes / f64::from(1 << 20) / length.as_secs_f64()))
 }
@@ -101,8 +114,6 @@ async fn run(
 fn scrubbed_bytes(cluster: &Cluster, node: usize) -> Result<f64, Failure> {
     let metrics = cluster.handle(node)?.metrics();
     let line = metrics.lines().find(|line| line.starts_with("quorate_scrubbed_bytes_total"));
-    Ok(line
-        .and_then(|line| line.rsplit(' ').next())
-        .ok_or("the node has no such metric")?
-        .parse()?)
+    let value = line.and_then(|line| line.rsplit(' ').next());
+    Ok(value.ok_or("the node has no such metric")?.parse()?)
 }

@@ -8,6 +8,7 @@ use std::time::Duration;
 use quorate::{Replica, State, TypedMachine};
 use quorate_bench::cluster::{Cluster, RING};
 use quorate_bench::load::{COMMAND, LoadClient};
+use quorate_bench::median;
 use serde::{Deserialize, Serialize};
 
 use crate::load::{Kind, measure};
@@ -56,29 +57,33 @@ pub(crate) async fn cost(folder: &Path, span: Duration) -> Result<Vec<TypedCost>
     let untyped = Cluster::open(&folder.join("untyped"), leased).await?;
     let typed =
         Cluster::open_with::<TypedMachine<TypedRing>>(&folder.join("typed"), leased).await?;
-    let (mut lines, span) = (Vec::new(), span / PART);
+    let span = span / PART;
+
+    let mut lines = Vec::new();
     for tasks in TASKS {
         let leader = typed.handle(typed.leader().await?)?;
         let writer = TypedWriter(Replica::of(&leader).ok_or("the machine has another type")?);
-        let (first, mut writes, mut turns) = (leader.vitals().now().last, 0, [(0.0, 0.0); TURNS]);
-        for turn in &mut turns {
+        let first = leader.vitals().now().last;
+
+        let mut writes = 0;
+        let mut turns = Vec::new();
+        for _ in 0..TURNS {
             let with = quorate_bench::load::measure(writer.clone(), tasks, span, || 0).await?;
             let without =
                 measure(&untyped, untyped.leader().await?, Kind::Proposal, tasks, span).await?;
             writes += with.took.len();
-            *turn = (with.rate, without.rate);
+            turns.push((with.rate, without.rate));
         }
-        let median = |figure: fn((f64, f64)) -> f64| {
-            *turns.map(figure).select_nth_unstable_by(TURNS / 2, f64::total_cmp).1
-        };
+
         lines.push(TypedCost {
             tasks,
-            typed_per_second: median(|(typed, _)| typed),
-            untyped_per_second: median(|(_, untyped)| untyped),
-            ratio: median(|(typed, untyped)| typed / untyped),
+            typed_per_second: median(turns.iter().map(|(typed, _)| *typed).collect()),
+            untyped_per_second: median(turns.iter().map(|(_, untyped)| *untyped).collect()),
+            ratio: median(turns.iter().map(|(typed, untyped)| typed / untyped).collect()),
             entries_per_write: (leader.vitals().now().last.0 - first.0) as f64 / writes as f64,
         });
     }
+
     untyped.close().await;
     typed.close().await;
     Ok(lines)

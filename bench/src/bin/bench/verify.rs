@@ -5,7 +5,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use crate::load::{Kind, Measured, measure};
-use crate::{Failure, leased};
+use crate::{Failure, leased, quartiles};
 use quorate_bench::cluster::Cluster;
 
 pub(crate) const CLIENTS: usize = 64;
@@ -26,28 +26,28 @@ pub(crate) async fn cost(folder: &Path, span: Duration) -> Result<VerifyCost, Fa
     let plain = Cluster::open(&folder.join("without-verify"), leased).await?;
     let verifying =
         Cluster::open(&folder.join("with-verify"), |id| leased(id).verify(folder)).await?;
-    let writes = async |cluster: &Cluster| {
-        measure(cluster, cluster.leader().await?, Kind::Proposal, CLIENTS, span / PART).await
-    };
-    let mut turns: Vec<(Measured, Measured)> = Vec::new();
+
+    let mut rates = Vec::new();
+    let mut processor_times = Vec::new();
     for turn in 0..TURNS {
-        turns.push(if turn.is_multiple_of(2) {
-            (writes(&plain).await?, writes(&verifying).await?)
+        let with;
+        let without;
+        if turn.is_multiple_of(2) {
+            without = measure_turn(&plain, span).await?;
+            with = measure_turn(&verifying, span).await?;
         } else {
-            let with = writes(&verifying).await?;
-            (writes(&plain).await?, with)
-        });
+            with = measure_turn(&verifying, span).await?;
+            without = measure_turn(&plain, span).await?;
+        }
+        rates.push(with.rate / without.rate);
+        processor_times.push(with.processor.as_secs_f64() / without.processor.as_secs_f64());
     }
+
     plain.close().await;
     verifying.close().await;
-    let quartiles = |figure: fn(&Measured) -> f64| {
-        let ratio = |(without, with): &(Measured, Measured)| figure(with) / figure(without);
-        let mut ratios: Vec<f64> = turns.iter().map(ratio).collect();
-        ratios.sort_by(f64::total_cmp);
-        [1, 2, 3].map(|quarter| ratios[quarter * ratios.len() / 4])
-    };
-    Ok(VerifyCost {
-        rate: quartiles(|it| it.rate),
-        processor: quartiles(|it| it.processor.as_secs_f64()),
-    })
+    Ok(VerifyCost { rate: quartiles(rates), processor: quartiles(processor_times) })
+}
+
+async fn measure_turn(cluster: &Cluster, span: Duration) -> Result<Measured, Failure> {
+    measure(cluster, cluster.leader().await?, Kind::Proposal, CLIENTS, span / PART).await
 }

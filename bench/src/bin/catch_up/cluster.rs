@@ -22,7 +22,7 @@ pub(crate) const NEW: NodeId = NodeId(3);
 pub(crate) const ALL: [NodeId; 3] = [LEADER, FOLLOWER, NEW];
 
 /// The longest time to wait for anything. Nothing should take this long.
-const PATIENCE: Duration = Duration::from_secs(3600);
+const LONGEST_WAIT: Duration = Duration::from_secs(3600);
 
 /// The first argument of the other processes.
 pub(crate) const MEMBER: &str = "--member";
@@ -46,6 +46,7 @@ impl Setup {
             security: Security::Open,
             begin: if id == NEW { Begin::Join } else { Begin::found([LEADER, FOLLOWER]) },
         };
+
         let limits = Limits {
             entries_per_snapshot: *entries_per_snapshot,
             // Otherwise a new node could need the next snapshot when it has restored a large one.
@@ -67,17 +68,21 @@ pub(crate) async fn member(arguments: &[String]) -> Result<(), Failure> {
     };
     let id = NodeId(id.parse()?);
     let node = setup.open(id).await?;
-    let over = tokio::task::spawn_blocking(|| std::io::stdin().read_line(&mut String::new()));
-    while !over.is_finished() {
+
+    let input_ended =
+        tokio::task::spawn_blocking(|| std::io::stdin().read_line(&mut String::new()));
+    while !input_ended.is_finished() {
         if node.handle().view().leader == Some(id) {
             // The first node must lead. The loop retries a failed transfer.
             let _ = node.handle().transfer(LEADER).await;
         }
+
         let heard = node.network().status().heard;
         let received: u64 = heard.values().map(|heard| heard.snapshot_bytes).sum();
         println!("{} {received}", node.handle().vitals().now().applied);
         tokio::time::sleep(Duration::from_millis(5)).await;
     }
+
     node.shutdown().await;
     Ok(())
 }
@@ -85,7 +90,14 @@ pub(crate) async fn member(arguments: &[String]) -> Result<(), Failure> {
 /// A node in another process.
 pub(crate) struct Member {
     process: Child,
-    said: Arc<[AtomicU64; 2]>,
+    reported: Arc<MemberProgress>,
+}
+
+/// The two numbers of the last line that a node's process has printed.
+#[derive(Default)]
+struct MemberProgress {
+    applied: AtomicU64,
+    received: AtomicU64,
 }
 
 impl Member {
@@ -102,26 +114,29 @@ impl Member {
         command.arg(MEMBER).arg(id.0.to_string()).arg(&setup.folder).args(&setup.addresses);
         command.arg(setup.entries_per_snapshot.to_string());
         let mut process = command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn()?;
-        let said: Arc<[AtomicU64; 2]> = Arc::default();
-        let (lines, heard) = (process.stdout.take().ok_or("no output")?, Arc::clone(&said));
+
+        let output = process.stdout.take().ok_or("no output")?;
+        let reported = Arc::new(MemberProgress::default());
+        let progress = Arc::clone(&reported);
         thread::spawn(move || {
-            for line in BufReader::new(lines).lines().map_while(Result::ok) {
-                for (said, word) in heard.iter().zip(line.split(' ')) {
-                    said.store(word.parse().unwrap_or(0), Ordering::Relaxed);
+            for line in BufReader::new(output).lines().map_while(Result::ok) {
+                let fields = [&progress.applied, &progress.received];
+                for (field, word) in fields.into_iter().zip(line.split(' ')) {
+                    field.store(word.parse().unwrap_or(0), Ordering::Relaxed);
                 }
             }
         });
-        Ok(Member { process, said })
+        Ok(Member { process, reported })
     }
 
     /// The last entry that the node has applied.
     pub(crate) fn applied(&self) -> Index {
-        Index(self.said[0].load(Ordering::Relaxed))
+        Index(self.reported.applied.load(Ordering::Relaxed))
     }
 
     /// How many bytes of snapshots the node has received.
     pub(crate) fn received(&self) -> u64 {
-        self.said[1].load(Ordering::Relaxed)
+        self.reported.received.load(Ordering::Relaxed)
     }
 
     pub(crate) fn peak_memory(&self) -> u64 {
@@ -155,6 +170,7 @@ impl Cluster {
             addresses: [one?, two?, three?].map(|address| address.to_string()),
             entries_per_snapshot: options.entries_per_snapshot,
         };
+
         let follower = Member::start(FOLLOWER, &setup)?;
         let leader = setup.open(LEADER).await?;
         until("the first node leads", async || Ok(leader.handle().view().leader == Some(LEADER)))
@@ -183,7 +199,7 @@ impl Cluster {
 }
 
 /// A value from the node's metrics.
-pub(crate) fn figure(node: &Handle, name: &str) -> Result<f64, Failure> {
+pub(crate) fn metric(node: &Handle, name: &str) -> Result<f64, Failure> {
     let text = node.metrics();
     let line = text.lines().find(|line| line.starts_with(name));
     let value = line.and_then(|line| line.rsplit(' ').next()?.parse().ok());
@@ -193,11 +209,11 @@ pub(crate) fn figure(node: &Handle, name: &str) -> Result<f64, Failure> {
 /// Polls until the condition holds.
 pub(crate) async fn until(
     what: &str,
-    mut is_so: impl AsyncFnMut() -> Result<bool, Failure>,
+    mut holds: impl AsyncFnMut() -> Result<bool, Failure>,
 ) -> Result<(), Failure> {
     let begun = Instant::now();
-    while !is_so().await? {
-        if begun.elapsed() > PATIENCE {
+    while !holds().await? {
+        if begun.elapsed() > LONGEST_WAIT {
             return Err(format!("never: {what}").into());
         }
         tokio::time::sleep(Duration::from_millis(5)).await;

@@ -15,6 +15,9 @@ use quorate_bench::store;
 /// The length of a command in bytes.
 const LENGTH: usize = 256;
 
+/// How many of the leader's latest commit indices the load remembers.
+const COMMITS_KEPT: usize = 1 << 16;
+
 /// The writes answered during one part of the run.
 pub(crate) struct Part {
     pub(crate) took: Latencies,
@@ -45,7 +48,7 @@ impl Commits {
         while views.changed().await.is_ok() {
             let mut seen = self.0.lock().unwrap_or_else(PoisonError::into_inner);
             seen.push_back((views.borrow_and_update().commit_index, Instant::now()));
-            if seen.len() > 1 << 16 {
+            if seen.len() > COMMITS_KEPT {
                 seen.pop_front();
             }
         }
@@ -71,9 +74,11 @@ impl Load {
     pub(crate) fn start(leader: Handle, rate: u64) -> Load {
         let stop = Arc::new(AtomicBool::new(false));
         let done = Arc::new(Mutex::new((Part::new(), Instant::now())));
-        let (stopped, noted) = (Arc::clone(&stop), Arc::clone(&done));
         let commits = Commits::default();
         tokio::spawn(commits.clone().follow(leader.clone()));
+
+        let stopped = Arc::clone(&stop);
+        let noted = Arc::clone(&done);
         let task = tokio::spawn(async move {
             let start = Instant::now();
             for number in 0.. {
@@ -84,7 +89,13 @@ impl Load {
                 if stopped.load(Ordering::Relaxed) {
                     return;
                 }
-                tokio::spawn(one(leader.clone(), number, due, commits.clone(), Arc::clone(&noted)));
+                tokio::spawn(write(
+                    leader.clone(),
+                    number,
+                    due,
+                    commits.clone(),
+                    Arc::clone(&noted),
+                ));
             }
         });
         Load { stop, done, task }
@@ -104,7 +115,7 @@ impl Load {
     }
 }
 
-async fn one(
+async fn write(
     leader: Handle,
     number: u64,
     due: Instant,
@@ -114,6 +125,7 @@ async fn one(
     let proposed = Instant::now();
     let outcome = leader.propose(store::write(number, LENGTH)).await;
     let took = due.elapsed();
+
     let (part, _) = &mut *done.lock().unwrap_or_else(PoisonError::into_inner);
     match outcome {
         Ok(applied) => {

@@ -45,7 +45,7 @@ use clap::{Parser, value_parser};
 use quorate::Index;
 use tokio::task::JoinSet;
 
-use self::cluster::{ALL, Cluster, MEMBER, Member, NEW, figure, until};
+use self::cluster::{ALL, Cluster, MEMBER, Member, NEW, metric, until};
 use self::control::Control;
 use self::load::Load;
 use self::plain_writer::PlainWriter;
@@ -89,12 +89,14 @@ async fn main() -> Result<ExitCode, Failure> {
         cluster::member(member).await?;
         return Ok(ExitCode::SUCCESS);
     }
+
     let options = Options::parse();
     let folder = tempfile::Builder::new().prefix("catch-up-").tempdir_in(&options.folder)?;
     // The system may write what a build has left in its cache at any moment, and all at once.
     #[cfg(target_os = "linux")]
     rustix::fs::syncfs(std::fs::File::open(folder.path())?)?;
     let fdatasync = machine::Limit::measured(folder.path(), Duration::from_secs(1))?.syncs;
+
     let cluster = Cluster::open(folder.path(), &options).await?;
     let leader = cluster.leader();
     let values = fill(&cluster, options.state).await?;
@@ -105,33 +107,36 @@ async fn main() -> Result<ExitCode, Failure> {
     let load = Load::start(leader.clone(), options.rate);
     let control = Control::start();
     let plain_writer = PlainWriter::start(folder.path())?;
+
     // The start is not measured.
     tokio::time::sleep(Duration::from_secs(1)).await;
     load.part();
     control.longest();
     plain_writer.longest();
+
     let mut parts = Vec::new();
-    let mut part = |name: &'static str| {
+    let mut end_part = |name: &'static str| {
         let (writes, took) = load.part();
-        let commit = writes.commits.at(0.99);
         let [p50, p95, p99] = [0.5, 0.95, 0.99].map(|share| writes.commits.at(share));
         eprintln!(
             "{name}, {took:.0?}: commits took {p50:.1?} (p50), {p95:.1?} (p95) and {p99:.1?} (p99)"
         );
         let disk = plain_writer.longest();
-        parts.push(Part { name, writes, commit, took, bare: control.longest(), disk });
+        parts.push(Part { name, writes, commit: p99, took, bare: control.longest(), disk });
     };
-    let begins = async || Ok(figure(&leader, "quorate_snapshot_bytes")? > 0.0);
+
+    let begins = async || Ok(metric(&leader, "quorate_snapshot_bytes")? > 0.0);
     until("a snapshot begins", begins).await?;
-    part("no snapshot");
+    end_part("no snapshot");
+
     plain_writer::start_burst(folder.path(), options.disturb)?;
     let base = leader.status().await?.base.index;
-    let is_cut = async || Ok(leader.status().await?.base.index > base);
-    until("the log is compacted", is_cut).await?;
-    part("snapshot written");
+    let is_compacted = async || Ok(leader.status().await?.base.index > base);
+    until("the log is compacted", is_compacted).await?;
+    end_part("snapshot written");
     eprintln!("the logs are compacted; node {NEW} joins");
 
-    let (new, [restored, caught_up]) = join(&cluster, &mut part).await?;
+    let (new, [restored, caught_up]) = join(&cluster, &mut end_part).await?;
     let received = new.received();
     let peaks = || [machine::peak_memory(), cluster.follower.peak_memory(), new.peak_memory()];
     let mebibytes = peaks().map(|bytes| bytes >> 20);
@@ -148,25 +153,28 @@ async fn main() -> Result<ExitCode, Failure> {
         received,
         added,
         terms: [term, leader.status().await?.term],
-        longest_step: Duration::from_secs_f64(figure(&leader, "quorate_longest_step_seconds")?),
+        longest_step: Duration::from_secs_f64(metric(&leader, "quorate_longest_step_seconds")?),
         fdatasync,
         peak: peaks(),
         processor: machine::processor_time(),
         load: machine::load(),
     };
+
     drop(new);
     cluster.close().await;
     report.print();
-    Ok(if report.is_calm() { ExitCode::SUCCESS } else { ExitCode::FAILURE })
+    Ok(if report.had_no_election() { ExitCode::SUCCESS } else { ExitCode::FAILURE })
 }
 
 /// Fills the state machines. Returns the number of large values.
 async fn fill(cluster: &Cluster, mebibytes: u64) -> Result<u64, Failure> {
-    let (leader, mut last) = (cluster.leader(), Index::ZERO);
+    let leader = cluster.leader();
+    let mut last = Index::ZERO;
     let commands = (mebibytes << 20).div_ceil(VALUE as u64 * VALUES_PER_COMMAND);
     for number in 0..commands {
         last = leader.propose(store::fill(number * VALUES_PER_COMMAND)).await?.entry.index;
     }
+
     let applied = async || Ok(cluster.follower.applied() >= last);
     until("the other node has applied the writes", applied).await?;
     Ok(commands * VALUES_PER_COMMAND)
@@ -191,6 +199,7 @@ async fn propose_all(
             proposals.join_next().await.ok_or("a proposal is under way")???;
         }
     }
+
     while let Some(proposal) = proposals.join_next().await {
         proposal??;
     }
@@ -201,12 +210,15 @@ async fn propose_all(
 /// what was committed when it joined, and until it had caught up.
 async fn join(
     cluster: &Cluster,
-    part: &mut impl FnMut(&'static str),
+    end_part: &mut impl FnMut(&'static str),
 ) -> Result<(Member, [Duration; 2]), Failure> {
-    let (leader, new) = (cluster.leader(), cluster.start_new()?);
-    let (begun, committed) = (Instant::now(), leader.vitals().now().commit);
-    let grown = leader.clone();
-    let change = tokio::spawn(async move { grown.change_members(ALL, []).await });
+    let leader = cluster.leader();
+    let new = cluster.start_new()?;
+    let begun = Instant::now();
+    let committed = leader.vitals().now().commit;
+    let operator = leader.clone();
+    let change = tokio::spawn(async move { operator.change_members(ALL, []).await });
+
     let mut is_sending = false;
     until("the new node has the snapshot", async || {
         let was_sending = is_sending;
@@ -214,21 +226,24 @@ async fn join(
         Ok((was_sending && !is_sending) || new.applied() >= committed)
     })
     .await?;
-    part("snapshot sent");
-    let (mut restored, mut lately) = (None, committed);
+    end_part("snapshot sent");
+
+    let mut restored = None;
+    let mut recent_commit = committed;
     until("the new node has caught up", async || {
         let applied = new.applied();
         if applied >= committed {
             restored.get_or_insert(begun.elapsed());
         }
-        let is_close = applied >= lately && applied > committed;
+        let is_close = applied >= recent_commit && applied > committed;
         tokio::time::sleep(Duration::from_millis(5)).await;
-        lately = leader.vitals().now().commit;
+        recent_commit = leader.vitals().now().commit;
         Ok(is_close)
     })
     .await?;
     let caught_up = begun.elapsed();
-    part("snapshot restored");
+    end_part("snapshot restored");
+
     change.await??;
     Ok((new, [restored.unwrap_or_default(), caught_up]))
 }
@@ -236,11 +251,11 @@ async fn join(
 /// Changes 1 % of the values twice. Returns [`Report::added`].
 async fn change(leader: &quorate::Handle, values: u64) -> Result<[f64; 2], Failure> {
     eprintln!("now 1 % of the values change");
-    let some = (values / 100).max(1);
+    let changed = (values / 100).max(1);
     let size = (values * store::VALUE as u64) as f64;
-    let adjacent = added_after(leader, &mut (values / 2..values / 2 + some)).await?;
+    let adjacent = added_after(leader, &mut (values / 2..values / 2 + changed)).await?;
     let spread = |number: u64| number.wrapping_mul(0x9E37_79B9_7F4A_7C15) % values;
-    let scattered = added_after(leader, &mut (0..some).map(spread)).await?;
+    let scattered = added_after(leader, &mut (0..changed).map(spread)).await?;
     Ok([adjacent / size, scattered / size])
 }
 
@@ -250,16 +265,18 @@ async fn added_after(
     leader: &quorate::Handle,
     keys: &mut dyn Iterator<Item = u64>,
 ) -> Result<f64, Failure> {
-    let taken = async || {
-        let before = figure(leader, "quorate_snapshots_total")?;
-        let is_taken = async || Ok(figure(leader, "quorate_snapshots_total")? > before);
-        until("a snapshot was taken", is_taken).await
-    };
-    taken().await?;
-    let before = figure(leader, "quorate_snapshot_new_bytes_total")?;
+    wait_for_snapshot(leader).await?;
+    let before = metric(leader, "quorate_snapshot_new_bytes_total")?;
     propose_all(leader, keys.map(store::change)).await?;
+
     // The next snapshot may have begun before the last change.
-    taken().await?;
-    taken().await?;
-    Ok(figure(leader, "quorate_snapshot_new_bytes_total")? - before)
+    wait_for_snapshot(leader).await?;
+    wait_for_snapshot(leader).await?;
+    Ok(metric(leader, "quorate_snapshot_new_bytes_total")? - before)
+}
+
+async fn wait_for_snapshot(leader: &quorate::Handle) -> Result<(), Failure> {
+    let before = metric(leader, "quorate_snapshots_total")?;
+    let is_taken = async || Ok(metric(leader, "quorate_snapshots_total")? > before);
+    until("a snapshot was taken", is_taken).await
 }

@@ -46,8 +46,7 @@ pub(crate) struct Part {
 }
 
 impl Report {
-    /// Whether there was no election.
-    pub(crate) fn is_calm(&self) -> bool {
+    pub(crate) fn had_no_election(&self) -> bool {
         self.terms[0] == self.terms[1]
     }
 
@@ -56,6 +55,7 @@ impl Report {
             println!("{:#}", self.json());
             return;
         }
+
         let Options { state, rate, entries_per_snapshot, .. } = &self.options;
         println!(
             "state {state} MiB, {rate} writes/s due, a snapshot every {entries_per_snapshot} entries"
@@ -85,6 +85,7 @@ impl Report {
                 millis(*disk)
             );
         }
+
         println!(
             "the new node had all earlier writes after {:.1} s, and had caught up after {:.1} s; it \
              received {:.0} MiB of snapshots",
@@ -100,9 +101,10 @@ impl Report {
                 100.0 * scattered
             );
         }
+
         let [leader, follower, new] = self.peak.map(mebibytes);
         println!("peak memory: {leader:.0}, {follower:.0} and {new:.0} MiB (the new node)");
-        println!("elections: {}", if self.is_calm() { "none" } else { "YES" });
+        println!("elections: {}", if self.had_no_election() { "none" } else { "YES" });
         println!(
             "leader: longest step {:.1} ms, CPU {:.1} s; fdatasync {:.0}/s; load average {:.1}",
             millis(self.longest_step),
@@ -126,6 +128,7 @@ impl Report {
                 "disk_ms": millis(*disk),
             })
         });
+
         serde_json::json!({
             "state_mib": self.options.state,
             "rate": self.options.rate,
