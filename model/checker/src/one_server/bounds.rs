@@ -13,6 +13,8 @@ pub(super) const LONG_WAIT: u64 = TIMEOUT + 1;
 pub(super) const AGES: u64 = (1 << 32) + 1;
 /// The range of the random part of an election timeout, in ticks.
 const JITTER: u64 = 3;
+/// How far the clocks of a check with a lease may drift, in parts per million.
+const DRIFT_PPM: u32 = 50_000;
 
 /// A group of inputs that a check gives the server.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -94,7 +96,8 @@ impl Inputs {
 
     /// All groups, without their names.
     pub(super) const GROUPS: [Inputs; Inputs::ALL.len()] = {
-        let (mut groups, mut at) = ([Inputs::Timers; Inputs::ALL.len()], 0);
+        let mut groups = [Inputs::Timers; Inputs::ALL.len()];
+        let mut at = 0;
         while at < groups.len() {
             groups[at] = Inputs::ALL[at].0;
             at += 1;
@@ -179,7 +182,7 @@ impl OneServerCheck {
             catch_up_lag: self.uncommitted - 1,
             ..Params::new(Duration(TIMEOUT), Duration(self.heartbeat))
         };
-        if self.lease { params.with_lease(50_000, Duration(1)) } else { params }
+        if self.lease { params.with_lease(DRIFT_PPM, Duration(1)) } else { params }
     }
 
     pub(super) fn starts_as_leader(&self) -> bool {
@@ -193,17 +196,20 @@ impl OneServerCheck {
         if self.runs > 0 {
             parts.push(format!("{} random runs, each with random bounds up to these", self.runs));
         }
-        parts.push(format!(
-            "as {}",
-            joined(self.roles, " or ").to_lowercase().replace("prec", "pre-c")
-        ));
+        let roles = joined(self.roles, " or ").to_lowercase().replace("prec", "pre-c");
+        parts.push(format!("as {roles}"));
+
         parts.push(format!("terms ≤ {}, index ≤ {}", self.terms, self.entries));
         parts.push(match self.writes {
             0 => "writes at once".to_owned(),
             writes => counted(writes, "pending write"),
         });
-        parts.extend((self.reads > 0).then(|| counted(self.reads, "waiting read")));
-        parts.extend(self.lease.then(|| "a lease".to_owned()));
+        if self.reads > 0 {
+            parts.push(counted(self.reads, "waiting read"));
+        }
+        if self.lease {
+            parts.push("a lease".to_owned());
+        }
         parts.push(format!("a window of {}", self.window));
         if self.inputs.contains(Inputs::Time) {
             parts.push(match self.wait {
@@ -213,6 +219,7 @@ impl OneServerCheck {
                 }
             });
         }
+
         let mut text = format!("{}. Inputs: {}", parts.join(", "), self.inputs.names());
         if self.last_inputs != Inputs::set(&[]) {
             text += &format!(". Only at the end of a run: {}", self.last_inputs.names());

@@ -2,6 +2,9 @@
 //!
 //! A generator builds a value from a sequence of choices. The search tries all sequences, a random
 //! run takes any number, and a printed command repeats a step from its number.
+//!
+//! Each choice is a digit of that number, whose base is the count of its alternatives. So a generator
+//! that reorders its choices changes the meaning of the numbers that users have saved.
 
 use smallvec::SmallVec;
 
@@ -28,7 +31,9 @@ impl Choices {
 
     /// Moves on to the next sequence. Returns `false` after the last one.
     pub(super) fn advance(&mut self) -> bool {
-        (self.asked, self.rest) = (0, 0);
+        self.asked = 0;
+        self.rest = 0;
+
         while let Some((choice, count)) = self.made.pop() {
             if choice + 1 < count {
                 self.made.push((choice + 1, count));
@@ -43,11 +48,13 @@ impl Choices {
         if high <= low {
             return low;
         }
+
         if self.asked == self.made.len() {
             let count = high - low + 1;
             self.made.push((self.rest % count, count));
             self.rest /= count;
         }
+
         self.asked += 1;
         low + self.made[self.asked - 1].0
     }

@@ -2,6 +2,9 @@
 //!
 //! Messages are well formed, and a reply confirms no round of reads that its sender was not asked
 //! for. Nothing else is assumed of the other servers: two leaders may even contradict each other.
+//!
+//! Where one value stands for many, that is a bound of the checks, and no exact reduction.
+//! `docs/audit/one-server.md` lists these bounds.
 
 use quorate_spec::{
     AddedBody, AddedEnvelope, AddedInput, AppendOutcome, Body, Configuration, Entries, EntryId,
@@ -58,6 +61,14 @@ impl Action {
     }
 }
 
+/// What a candidate asks for.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum VoteKind {
+    PreVote,
+    Vote,
+    Handover,
+}
+
 /// Generates the actions of one state.
 pub(super) struct Generator<'a> {
     model: &'a Model,
@@ -88,12 +99,15 @@ impl<'a> Generator<'a> {
     /// no action.
     pub(super) fn action(&self, choose: &mut Choices) -> Option<(Action, bool)> {
         let group = *choose.one_of(&self.groups)?;
-        let (check, pending) = (&self.model.check, self.state.disk.pending.len() as u64);
+        let check = &self.model.check;
+        let pending = self.state.disk.pending.len() as u64;
+
         let action = match group {
             Inputs::Timers => match choose.between(0, 2) {
                 0 => Action::Step(Input::Tick),
                 1 => Action::Step(Input::Campaign),
-                _ => (!check.inputs.contains(Inputs::Time)).then_some(Action::Timeout)?,
+                _ if check.inputs.contains(Inputs::Time) => return None,
+                _ => Action::Timeout,
             },
             Inputs::Time => Action::Wait(check.wait),
             Inputs::VoteRequests => self.vote_request(choose)?,
@@ -113,30 +127,40 @@ impl<'a> Generator<'a> {
             Inputs::Reads => Action::Step(Input::Read(self.token(choose))),
             Inputs::ForwardedReads => self.forwarded_read(choose)?,
             Inputs::Transfers => self.transfer(choose)?,
-            Inputs::Polls => {
-                let peer = self.sender(choose)?;
-                let progress = self.node.leadership().and_then(|it| it.peers.get(&peer));
-                let last = self.node.log().last().index.0;
-                let unsent = progress.map_or(0, |it| (last + 1).saturating_sub(it.next_index.0));
-                let entries = choose.between(0, unsent.min(2));
-                Action::Poll(peer, PeerRoom { entries, snapshot: unsent > 0 && choose.flag() })
-            }
+            Inputs::Polls => self.poll(choose)?,
             Inputs::Broadcasts => Action::Broadcast,
             Inputs::Reports => Action::Report(choose.between(0, pending) as usize),
             Inputs::Crashes => Action::Crash(choose.between(0, pending) as usize),
             Inputs::Added => Action::Added(self.added(choose)?),
-            Inputs::Strays => {
-                let mut stray = self.heartbeat(choose)?;
-                if let Action::Step(Input::Receive(envelope)) = &mut stray {
-                    envelope.to = NOBODY;
-                }
-                stray
-            }
+            Inputs::Strays => self.stray(choose)?,
         };
-        // The same message leads a server with its snapshot to the same state.
+
+        // The step is judged, but a search does not go on from it. The server ignores the message, or
+        // reaches the same state as with its snapshot, so checks with the ordinary message cover what
+        // follows. No test compares the two states.
         let repeats = check.runs == 0
             && matches!(action, Action::Added(AddedInput::ReceiveWithoutSnapshot(_)));
         Some((action, check.inputs.contains(group) && !repeats))
+    }
+
+    fn poll(&self, choose: &mut Choices) -> Option<Action> {
+        let peer = self.sender(choose)?;
+        let progress = self.node.leadership().and_then(|it| it.peers.get(&peer));
+        let last = self.node.log().last().index.0;
+        let unsent = progress.map_or(0, |it| (last + 1).saturating_sub(it.next_index.0));
+
+        let entries = choose.between(0, unsent.min(2));
+        let snapshot = unsent > 0 && choose.flag();
+        Some(Action::Poll(peer, PeerRoom { entries, snapshot }))
+    }
+
+    /// A heartbeat for another server.
+    fn stray(&self, choose: &mut Choices) -> Option<Action> {
+        let mut stray = self.heartbeat(choose)?;
+        if let Action::Step(Input::Receive(envelope)) = &mut stray {
+            envelope.to = NOBODY;
+        }
+        Some(stray)
     }
 
     fn sender(&self, choose: &mut Choices) -> Option<NodeId> {
@@ -164,19 +188,23 @@ impl<'a> Generator<'a> {
         if term.0 >= FAR - 1 {
             return log.last();
         }
-        let (first, last) = (log.base().index.0.saturating_sub(1), log.last().index.0);
-        let index = choose.between(first, if term.0 > 0 { last + 2 } else { 0 });
+
+        let first = log.base().index.0.saturating_sub(1);
+        let last = log.last().index.0;
+        let far_choice = last + 2;
+        let chosen = choose.between(first, if term.0 > 0 { far_choice } else { 0 });
+        let index = if chosen == far_choice { last + FAR } else { chosen };
+
         let term = if index == 0 { 0 } else { choose.between(1, term.0) };
-        EntryId {
-            term: Term(term),
-            index: Index(if index == last + 2 { last + FAR } else { index }),
-        }
+        EntryId { term: Term(term), index: Index(index) }
     }
 
     /// A number from another server's clock or counter, which the server only repeats. No state keeps
     /// it, so a hash chooses it.
     fn foreign(&self, choose: &Choices, salt: u64) -> u64 {
-        [1, NOW.0 + 1, NOW.0 + FAR][(quick_hash(&(self.seed, choose.number(), salt)) % 3) as usize]
+        let numbers = [1, NOW.0 + 1, NOW.0 + FAR];
+        let hash = quick_hash(&(self.seed, choose.number(), salt));
+        numbers[(hash % numbers.len() as u64) as usize]
     }
 
     /// The stamp of a leader's request.
@@ -208,7 +236,8 @@ impl<'a> Generator<'a> {
         let current = self.node.current_term();
         let body = match choose.between(0, 6) {
             0 => {
-                let (entry, term) = (self.entry(current, choose), self.term(0, choose)?);
+                let entry = self.entry(current, choose);
+                let term = self.term(0, choose)?;
                 return Some(AddedInput::Committed { entry, term });
             }
             1 => {
@@ -224,7 +253,9 @@ impl<'a> Generator<'a> {
                 AddedBody::SnapshotCopy(Snapshot::new(self.entry(current, choose), members))
             }
         };
-        let (from, term) = (self.sender(choose)?, self.term(0, choose)?);
+
+        let from = self.sender(choose)?;
+        let term = self.term(0, choose)?;
         Some(AddedInput::Receive(AddedEnvelope { from, to: ME, term, body }))
     }
 
@@ -233,6 +264,7 @@ impl<'a> Generator<'a> {
         if self.node.is_leader() || self.node.campaign().is_some() {
             return None;
         }
+
         let action = match choose.between(0, 3) {
             0 => self.append_entries(choose)?,
             1 => self.install_snapshot(choose)?,
@@ -242,33 +274,46 @@ impl<'a> Generator<'a> {
         if let Action::Step(Input::Receive(envelope)) = action { Some(envelope) } else { None }
     }
 
+    /// A learner's inquiry, or the reply. Both travel as pre-votes of the largest round.
     fn inquiry(&self, choose: &mut Choices) -> Option<Action> {
-        let (from, term, round) = (self.sender(choose)?, self.term(0, choose)?, Instant(u64::MAX));
-        let body = match choose.flag() {
-            false => Body::PreVote { last: EntryId::ZERO, round },
-            true => {
-                Body::PreVoteReply { asked_in: self.node.current_term(), round, granted: false }
-            }
+        let from = self.sender(choose)?;
+        let term = self.term(0, choose)?;
+        let round = Instant(u64::MAX);
+        let body = if choose.flag() {
+            Body::PreVoteReply { asked_in: self.node.current_term(), round, granted: false }
+        } else {
+            Body::PreVote { last: EntryId::ZERO, round }
         };
         Some(Action::receive(from, term, Stamp::NONE, body))
     }
 
     fn vote_request(&self, choose: &mut Choices) -> Option<Action> {
-        let (from, kind) = (self.sender(choose)?, choose.between(0, 2));
-        let term = self.term(u64::from(kind > 0), choose)?;
-        // A candidate has no entry of its own term yet.
-        let last = self.entry(Term(term.0 - u64::from(kind > 0)), choose);
+        let from = self.sender(choose)?;
+        let kind = *choose.one_of(&[VoteKind::PreVote, VoteKind::Vote, VoteKind::Handover])?;
+
+        // Unlike a pre-candidate, a candidate has raised its term, and has no entry of that term yet.
+        let raised_by = u64::from(kind != VoteKind::PreVote);
+        let term = self.term(raised_by, choose)?;
+        let last = self.entry(Term(term.0 - raised_by), choose);
+        if last.term > term {
+            return None;
+        }
+
         let body = match kind {
-            0 => Body::PreVote { last, round: Instant(self.foreign(choose, 0)) },
-            _ => Body::RequestVote { last, handover: kind == 2 },
+            VoteKind::PreVote => Body::PreVote { last, round: Instant(self.foreign(choose, 0)) },
+            VoteKind::Vote => Body::RequestVote { last, handover: false },
+            VoteKind::Handover => Body::RequestVote { last, handover: true },
         };
-        (last.term <= term).then(|| Action::receive(from, term, Stamp::NONE, body))
+        Some(Action::receive(from, term, Stamp::NONE, body))
     }
 
+    /// A grant for the present campaign. With `is_any`, also a refusal, or a reply of another term or round.
     fn vote_reply(&self, is_any: bool, choose: &mut Choices) -> Option<Action> {
-        let (from, current) = (self.sender(choose)?, self.node.current_term());
+        let from = self.sender(choose)?;
+        let current = self.node.current_term();
         let term = if is_any { self.term(0, choose)? } else { current };
         let granted = !is_any || !choose.flag();
+
         let body = match choose.between(0, if is_any { 3 } else { 1 }) {
             0 => Body::RequestVoteReply { granted },
             1 => Body::PreVoteReply { asked_in: current, round: ROUND, granted },
@@ -282,74 +327,92 @@ impl<'a> Generator<'a> {
     }
 
     fn heartbeat(&self, choose: &mut Choices) -> Option<Action> {
-        let (from, prev) = (self.sender(choose)?, self.node.log().last());
+        let from = self.sender(choose)?;
+        let prev = self.node.log().last();
         let term = self.term(prev.term.0.max(1), choose)?;
-        let (entries, leader_commit) = (Entries::default(), self.node.commit_index());
+        let entries = Entries::default();
+        let leader_commit = self.node.commit_index();
         let body = Body::AppendEntries { prev, entries, leader_commit };
         Some(Action::receive(from, term, self.stamp(choose), body))
     }
 
     fn append_entries(&self, choose: &mut Choices) -> Option<Action> {
-        let (from, term) = (self.sender(choose)?, self.term(1, choose)?);
-        let (prev, most) = (self.entry(term, choose), self.model.check.entries);
-        // If the server has to refuse the request, or leaves the bounds, one entry and one commit index
-        // stand for all.
+        let from = self.sender(choose)?;
+        let term = self.term(1, choose)?;
+        let prev = self.entry(term, choose);
+
         let terms = self.node.current_term().0..=self.model.check.terms;
-        let fits = terms.contains(&term.0) && self.node.log().covers(prev);
-        let last = if fits { choose.between(prev.index.0, most) } else { prev.index.0 + 1 };
-        let entries = match fits {
-            true => self.model.entries(self.node.log(), prev, (term, Index(last)), choose),
-            false => Entries::of_term(prev.index, term, u64::from(choose.flag())),
+        let body = if terms.contains(&term.0) && self.node.log().covers(prev) {
+            let last = choose.between(prev.index.0, self.model.check.entries);
+            let entries = self.model.entries(self.node.log(), prev, term, Index(last), choose);
+
+            let far_choice = last + 1;
+            let chosen = choose.between(self.node.commit_index().0.saturating_sub(1), far_choice);
+            let leader_commit = Index(if chosen == far_choice { last + FAR } else { chosen });
+            Body::AppendEntries { prev, entries, leader_commit }
+        } else {
+            // The server has to refuse the request, or leaves the bounds. So one entry and one commit
+            // index stand for all.
+            let entries = Entries::of_term(prev.index, term, u64::from(choose.flag()));
+            Body::AppendEntries { prev, entries, leader_commit: Index(prev.index.0 + 1) }
         };
-        let commit = self.node.commit_index().0;
-        let lowest = if fits { commit.saturating_sub(1) } else { last };
-        let leader_commit = choose.between(lowest, if fits { last + 1 } else { last });
-        let leader_commit =
-            Index(if leader_commit == last + 1 { last + FAR } else { leader_commit });
-        let body = Body::AppendEntries { prev, entries, leader_commit };
         Some(Action::receive(from, term, self.stamp(choose), body))
     }
 
     fn install_snapshot(&self, choose: &mut Choices) -> Option<Action> {
-        let (from, term) = (self.sender(choose)?, self.term(1, choose)?);
-        let (log, members) = (self.node.log(), &self.model.members);
-        let last = Some(self.entry(term, choose)).filter(|last| last.index > Index::ZERO)?;
+        let from = self.sender(choose)?;
+        let term = self.term(1, choose)?;
+        let log = self.node.log();
+        let members = &self.model.members;
+        let last = self.entry(term, choose);
+        if last.index == Index::ZERO {
+            return None;
+        }
+
         let own = log.configuration_at(last.index.min(log.last().index));
         let own = own.filter(|it| !it.voters.is_empty()).unwrap_or(&members.first);
         let mut configurations = vec![own.clone()];
         if !log.covers(last) {
             configurations.extend(members.after(own));
         }
+
         let snapshot = Snapshot::new(last, choose.one_of(&configurations)?.clone());
         Some(Action::receive(from, term, self.stamp(choose), Body::InstallSnapshot { snapshot }))
     }
 
     fn compaction(&self, choose: &mut Choices) -> Option<Action> {
         let index = Index(choose.between(1, self.node.log().last().index.0));
-        Some(Action::Step(match self.node.is_leader() && choose.flag() {
-            true => Input::SnapshotFailed { peer: self.sender(choose)?, index },
-            false => Input::SnapshotTaken { index },
-        }))
+        let input = if self.node.is_leader() && choose.flag() {
+            Input::SnapshotFailed { peer: self.sender(choose)?, index }
+        } else {
+            Input::SnapshotTaken { index }
+        };
+        Some(Action::Step(input))
     }
 
+    /// An acknowledgement of the whole log. With `is_any`, any reply to an AppendEntries.
     fn reply(&self, is_any: bool, choose: &mut Choices) -> Option<Action> {
-        let (from, current) = (self.sender(choose)?, self.node.current_term());
+        let from = self.sender(choose)?;
+        let current = self.node.current_term();
         let term = if is_any { self.term(1, choose)? } else { current };
-        let whole = AppendOutcome::Accepted { match_index: self.node.log().last().index };
+
         let leadership = self.node.leadership();
-        let outcome = match leadership.filter(|_| is_any && term == current) {
-            Some(_) => self.outcome(choose)?,
-            None if is_any && choose.flag() => AppendOutcome::Stale,
-            None => whole,
+        let outcome = if is_any && leadership.is_some() && term == current {
+            self.outcome(choose)?
+        } else if is_any && choose.flag() {
+            AppendOutcome::Stale
+        } else {
+            AppendOutcome::Accepted { match_index: self.node.log().last().index }
         };
+
         let lease = self.model.check.lease;
         let peer = leadership.and_then(|it| it.peers.get(&from));
         let stamp = match peer.filter(|_| term == current && outcome != AppendOutcome::Stale) {
             Some(peer) => {
                 let has_time = lease && self.model.check.inputs.contains(Inputs::Time);
                 let wait = self.model.check.wait;
-                let age =
-                    wait * choose.between(0, if has_time { TIMEOUT.div_ceil(wait) } else { 0 });
+                let most_waits = if has_time { TIMEOUT.div_ceil(wait) } else { 0 };
+                let age = wait * choose.between(0, most_waits);
                 let sent = lease.then_some(Instant(NOW.0 - age));
                 Stamp { round: choose.between(0, peer.asked), sent }
             }
@@ -359,38 +422,43 @@ impl<'a> Generator<'a> {
                 Stamp { round, sent: lease.then_some(NOW) }
             }
         };
+
         Some(Action::receive(from, term, stamp, Body::AppendEntriesReply(outcome)))
     }
 
     /// What a follower may say about a request of this leader.
     fn outcome(&self, choose: &mut Choices) -> Option<AppendOutcome> {
+        const ACCEPTED: u64 = 0;
+        const STALE: u64 = 2;
+
         let log = self.node.log();
-        let kind = choose.between(0, 2);
-        if kind == 2 {
+        // The choice between these two is a conflict.
+        let kind = choose.between(ACCEPTED, STALE);
+        if kind == STALE {
             return Some(AppendOutcome::Stale);
         }
+
         let index = Index(choose.between(log.base().index.0.saturating_sub(1), log.last().index.0));
-        if kind == 0 {
+        if kind == ACCEPTED {
             return Some(AppendOutcome::Accepted { match_index: index });
         }
+
         let hint = self.entry(log.term_at(index)?, choose);
         let differs = hint.index < index || (hint.index == index && !log.contains(hint));
         differs.then_some(AppendOutcome::Conflict { prev_index: index, hint })
     }
 
     fn token(&self, choose: &mut Choices) -> Token {
-        Token(
-            TOKENS + choose.between(1, self.model.check.reads.min(self.state.waiting_reads() + 1)),
-        )
+        let tokens = self.model.check.reads.min(self.state.waiting_reads() + 1);
+        Token(TOKENS + choose.between(1, tokens))
     }
 
     fn forwarded_read(&self, choose: &mut Choices) -> Option<Action> {
         let token = self.token(choose);
-        let body = match choose.flag() {
-            false => Body::ReadIndex { token },
-            true => {
-                Body::ReadIndexReply { token, index: Index(self.foreign(choose, 0) % (2 * FAR)) }
-            }
+        let body = if choose.flag() {
+            Body::ReadIndexReply { token, index: Index(self.foreign(choose, 0) % (2 * FAR)) }
+        } else {
+            Body::ReadIndex { token }
         };
         Some(Action::receive(self.sender(choose)?, self.term(1, choose)?, Stamp::NONE, body))
     }
@@ -400,7 +468,8 @@ impl<'a> Generator<'a> {
             0 => Action::Step(Input::TransferLeadership(self.sender(choose)?)),
             1 => Action::Step(Input::TransferLeadership(ME)),
             _ => {
-                let (from, term) = (self.sender(choose)?, self.term(1, choose)?);
+                let from = self.sender(choose)?;
+                let term = self.term(1, choose)?;
                 Action::receive(from, term, Stamp::NONE, Body::TimeoutNow)
             }
         })
@@ -414,25 +483,30 @@ impl Model {
         &self,
         own: &Log,
         prev: EntryId,
-        (term, last): (Term, Index),
+        last_term: Term,
+        last: Index,
         choose: &mut Choices,
     ) -> Entries {
         let members = own.configuration_at(prev.index.max(own.base().index));
         let members = members.unwrap_or(own.configuration()).clone();
         let mut log = Log::from_snapshot(Snapshot::new(prev, members));
+
         while log.last().index < last {
             let before = log.last();
-            let term = Term(choose.between(before.term.0.max(1), term.0));
+            let term = Term(choose.between(before.term.0.max(1), last_term.0));
             let id = EntryId { term, index: before.index.next() };
             let configuration = if own.covers(id) {
                 own.configurations().find(|(at, _)| *at == id.index).map(|(_, it)| it.clone())
-            } else {
-                // A term begins with a no-op.
-                let next = (term == before.term).then(|| self.members.after(log.configuration()));
-                let mut next = next.unwrap_or_default();
+            } else if term == before.term {
+                // Choice 0 is a command.
+                let mut next = self.members.after(log.configuration());
                 let at = choose.between(0, next.len() as u64).checked_sub(1);
                 at.map(|at| next.swap_remove(at as usize))
+            } else {
+                // A term begins with a no-op.
+                None
             };
+
             log.append(&match configuration {
                 Some(configuration) => Entries::of_configuration(before.index, term, configuration),
                 None => Entries::of_term(before.index, term, 1),

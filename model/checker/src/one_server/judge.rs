@@ -24,6 +24,13 @@ use crate::server::breach::Breach;
 use crate::server::duties as slice_duties;
 use crate::server::make_requests_due;
 
+/// The most reports after one action, if the disk reports at once. A report may make a leader write
+/// again, but only its no-op or its next configuration.
+const MOST_REPORTS: usize = 4;
+
+/// One of so many states is judged with long durations too.
+const SLOW_SAMPLE: u64 = 16;
+
 /// The claims that concern several servers at once. A one-server check cannot break them.
 const OF_CLUSTERS: [Claim; 16] = [
     Claim::ElectionSafety,
@@ -46,7 +53,8 @@ const OF_CLUSTERS: [Claim; 16] = [
 
 /// The claims that the one-server checks judge. Of a claim about progress, they judge only the duties.
 pub const CLAIMS: ClaimSet = {
-    let (mut claims, mut at) = (ClaimSet::of(&Claim::ALL), 0);
+    let mut claims = ClaimSet::of(&Claim::ALL);
+    let mut at = 0;
     while at < OF_CLUSTERS.len() {
         claims = claims.without(OF_CLUSTERS[at]);
         at += 1;
@@ -80,10 +88,10 @@ pub(super) struct Outcome {
 }
 
 impl Outcome {
-    fn monitored<T>(&mut self, verdict: Result<T, Box<BrokenStep>>) {
+    fn add_verdict<T>(&mut self, verdict: Result<T, Box<BrokenStep>>) {
         if let Err(step) = verdict {
             let finding = step.finding();
-            self.broken(finding.claims, finding.guard);
+            self.add_broken(finding.claims, finding.guard);
             self.findings.extend(finding.added.map(|it| Finding {
                 claim: it.part_of(),
                 why: narrate::added_claim(it),
@@ -93,7 +101,7 @@ impl Outcome {
         }
     }
 
-    fn broken(&mut self, claims: ClaimSet, guard: Option<&'static str>) {
+    fn add_broken(&mut self, claims: ClaimSet, guard: Option<&'static str>) {
         self.findings.extend(claims.iter().map(|claim| {
             let guard = guard.filter(|_| claim == Claim::Refines);
             let why =
@@ -102,7 +110,7 @@ impl Outcome {
         }));
     }
 
-    fn neglected(&mut self, breaches: Breaches) {
+    fn add_breaches(&mut self, breaches: Breaches) {
         self.findings.extend(breaches.found.into_iter().map(Finding::from));
     }
 }
@@ -131,23 +139,25 @@ impl<'a> Judge<'a> {
     /// Takes the action. If the check has no pending writes, the disk then reports at once.
     pub(super) fn take(&mut self, action: &Action) -> Outcome {
         let mut outcome = self.take_alone(action);
+
+        // These two actions do nothing alone. They consist of other actions.
         if *action == Action::Timeout {
             self.take_next(&mut outcome, &Action::Wait(AGES));
             self.take_next(&mut outcome, &Action::Step(Input::Tick));
         }
         if *action == Action::Broadcast {
+            let room = PeerRoom { entries: 2, snapshot: true };
             for peer in self.model.protocol.recipients(&self.state.node) {
-                self.take_next(
-                    &mut outcome,
-                    &Action::Poll(peer, PeerRoom { entries: 2, snapshot: true }),
-                );
+                self.take_next(&mut outcome, &Action::Poll(peer, room));
             }
         }
-        // A report may make a leader write again, but only its no-op or its next configuration.
-        for _ in 0..if self.model.check.writes == 0 { 4 } else { 0 } {
-            let pending = outcome.next.as_ref().map_or(0, |next| next.disk.pending.len());
-            if pending > 0 {
-                self.take_next(&mut outcome, &Action::Report(pending));
+
+        if self.model.check.writes == 0 {
+            for _ in 0..MOST_REPORTS {
+                let pending = outcome.next.as_ref().map_or(0, |next| next.disk.pending.len());
+                if pending > 0 {
+                    self.take_next(&mut outcome, &Action::Report(pending));
+                }
             }
         }
         outcome
@@ -158,6 +168,7 @@ impl<'a> Judge<'a> {
         let state = outcome.next.as_ref().unwrap_or(self.state);
         let seed = self.seed.wrapping_add(outcome.effects.send.len() as u64);
         let more = Judge { model: self.model, state, spare: None, seed }.take_alone(action);
+
         outcome.next = more.next.or(outcome.next.take());
         outcome.effects.send.extend(more.effects.send);
         outcome.effects.reads.extend(more.effects.reads);
@@ -169,11 +180,10 @@ impl<'a> Judge<'a> {
     /// The time and the random number of the step with this input. If states keep the election timer,
     /// further numbers would only make more states.
     fn moment(&self, input: &impl Hash) -> Moment {
-        let varies = !self.model.check.keeps_times;
-        Moment {
-            draw: if varies { quick_hash(&(self.seed, input)) } else { MOMENT.draw },
-            ..MOMENT
+        if self.model.check.keeps_times {
+            return MOMENT;
         }
+        Moment { draw: quick_hash(&(self.seed, input)), ..MOMENT }
     }
 
     /// The shift for the step with this input.
@@ -195,7 +205,8 @@ impl<'a> Judge<'a> {
     /// Judges some actions again with long durations.
     fn perform_twice(&mut self, action: &Action) -> Outcome {
         let mut outcome = self.perform(action);
-        if let Some(model) = self.model.slow_for(self.seed).filter(|_| outcome.findings.is_empty())
+        if outcome.findings.is_empty()
+            && let Some(model) = self.model.slow_for(self.seed)
         {
             let mut judge = Judge { model, state: self.state, spare: None, seed: self.seed };
             outcome.findings = with_long_durations(judge.perform(action).findings);
@@ -208,11 +219,10 @@ impl<'a> Judge<'a> {
         let next = match action {
             Action::Step(input) => self.step(&input.clone().into(), 0, &mut outcome),
             Action::Added(input) => self.step(&input.clone().into(), 0, &mut outcome),
-            Action::Report(writes) => self.step(
-                &Input::Persisted(self.state.write_id(*writes)).into(),
-                *writes,
-                &mut outcome,
-            ),
+            Action::Report(writes) => {
+                let report = Input::Persisted(self.state.write_id(*writes));
+                self.step(&report.into(), *writes, &mut outcome)
+            }
             Action::Poll(peer, room) => self.poll(*peer, *room, &mut outcome),
             Action::Broadcast | Action::Timeout => None,
             Action::Crash(kept) => Some(self.crash(*kept, &mut outcome)),
@@ -220,6 +230,7 @@ impl<'a> Judge<'a> {
                 return Outcome { next: Some(self.model.waited(self.state, *ticks)), ..outcome };
             }
         };
+
         outcome.next = next.map(|mut next| {
             self.model.normalize(&mut next);
             next
@@ -228,20 +239,25 @@ impl<'a> Judge<'a> {
     }
 
     fn monitor(&mut self) -> Monitor {
-        let (protocol, State { node, disk }) = (&self.model.protocol, self.state);
+        let protocol = &self.model.protocol;
+        let State { node, disk } = self.state;
         self.spare.take().unwrap_or_else(|| {
-            let (view, reported) = (protocol.read_view(node), disk.reported.clone());
+            let view = protocol.read_view(node);
+            let reported = disk.reported.clone();
             Monitor::resume(protocol.params, node.clone(), view, reported, self.state.later_disks())
         })
     }
 
     /// `reported` is the number of pending writes that the input reports.
     fn step(&mut self, any: &AnyInput, reported: usize, outcome: &mut Outcome) -> Option<State> {
-        let (protocol, State { node: before, disk }) = (&self.model.protocol, self.state);
-        let (mut after, mut effects) = (before.clone(), Effects::default());
+        let protocol = &self.model.protocol;
+        let State { node: before, disk } = self.state;
+        let mut after = before.clone();
+        let mut effects = Effects::default();
         let input = &*any.base();
         let moment = self.moment(input);
         let added = protocol.step_any(&mut after, moment, any.clone(), &mut effects);
+
         let params = &protocol.params;
         let step = ObservedStep {
             params,
@@ -253,42 +269,53 @@ impl<'a> Judge<'a> {
             added: &added,
             effects: &effects,
         };
+
         let mut changes = false;
         if effects.fatal.is_none() {
             let mut monitor = self.monitor();
             let verdict = monitor.step_any(moment, any.clone(), &after, &effects, &added);
             changes = after != *before || effects.persist.is_some() || reported > 0;
+            // A monitor remembers the votes that it has seen, so it is not reused after one.
             if !changes && verdict.is_ok() && !effects.send.iter().any(is_vote) {
                 self.spare = Some(monitor);
             }
-            outcome.monitored(verdict);
+
+            outcome.add_verdict(verdict);
             let neglected = slice_duties::in_step(params, NOW, (before, input, &after), &effects);
-            outcome.neglected(neglected);
+            outcome.add_breaches(neglected);
+
             let published = effects.publish.unwrap_or_else(|| protocol.read_view(before));
             if published != protocol.read_view(&after) {
-                outcome.broken(ClaimSet::of(&[Claim::PublishedInTime]), None);
+                outcome.add_broken(ClaimSet::of(&[Claim::PublishedInTime]), None);
             }
         }
-        outcome.neglected(duties::in_step(&step));
+
+        outcome.add_breaches(duties::in_step(&step));
         if let Some(shift) = self.shift(before, input, &after) {
             outcome.findings.extend(shift.step(protocol, &step));
         }
-        let next = changes.then(|| {
+
+        let mut next_disk = None;
+        if changes {
             outcome.witnesses = Witnesses::of(&step);
             let mut pending = disk.pending[reported..].to_vec();
             pending.extend(effects.persist.as_ref().map(|persist| persist.write.clone()));
-            ServerDisk { reported: disk.recovered(reported), pending }
-        });
-        (outcome.effects, outcome.added) = (effects, added);
-        next.map(|disk| State { node: after, disk })
+            next_disk = Some(ServerDisk { reported: disk.recovered(reported), pending });
+        }
+
+        outcome.effects = effects;
+        outcome.added = added;
+        next_disk.map(|disk| State { node: after, disk })
     }
 
     fn poll(&mut self, peer: NodeId, room: PeerRoom, outcome: &mut Outcome) -> Option<State> {
         let room = &duties::NotingRoom::new(room);
-        let (protocol, State { node: before, disk }) = (&self.model.protocol, self.state);
+        let protocol = &self.model.protocol;
+        let State { node: before, disk } = self.state;
         let mut after = before.clone();
         let request = protocol.poll_transmit(&mut after, peer, NOW, room);
-        outcome.monitored(self.monitor().poll(NOW, &after, request.as_ref()));
+
+        outcome.add_verdict(self.monitor().poll(NOW, &after, request.as_ref()));
         let poll = duties::ObservedPoll {
             rules: &protocol.rules,
             params: &protocol.params,
@@ -298,26 +325,33 @@ impl<'a> Judge<'a> {
             after: &after,
             request: request.as_ref(),
         };
-        outcome.neglected(duties::in_poll(&poll));
+        outcome.add_breaches(duties::in_poll(&poll));
         if let Some(shift) = self.shift(before, &(peer, room.room), &after) {
             outcome.findings.extend(shift.poll(protocol, &poll));
         }
+
         outcome.effects.send.extend(request);
-        (after != *before).then(|| State { node: after, disk: disk.clone() })
+        if after == *before {
+            return None;
+        }
+        Some(State { node: after, disk: disk.clone() })
     }
 
     fn crash(&self, kept: usize, outcome: &mut Outcome) -> State {
-        let (protocol, State { node: before, disk }) = (&self.model.protocol, self.state);
+        let protocol = &self.model.protocol;
+        let State { node: before, disk } = self.state;
         let reported = disk.recovered(kept);
         let moment = self.moment(&kept);
         let node = protocol.start(ME, reported.clone(), moment);
-        outcome.monitored(Monitor::start(protocol.params, NOW, reported.clone(), &node));
+
+        outcome.add_verdict(Monitor::start(protocol.params, NOW, reported.clone(), &node));
         // A monitor ends with its process, and cannot compare the two runs.
-        outcome.broken(broken_by_restart(before, &disk.reported, &reported, &node), None);
-        outcome.neglected(duties::at_start(&protocol.params, moment.draw, &node));
+        outcome.add_broken(broken_by_restart(before, &disk.reported, &reported, &node), None);
+        outcome.add_breaches(duties::at_start(&protocol.params, moment.draw, &node));
         if let Some(shift) = self.shift(&node, &kept, &node) {
             outcome.findings.extend(shift.start(protocol, moment.draw, &reported, &node));
         }
+
         State { node, disk: ServerDisk { reported, pending: Vec::new() } }
     }
 }
@@ -335,9 +369,9 @@ fn with_long_durations(mut findings: Vec<Finding>) -> Vec<Finding> {
 }
 
 impl Model {
-    /// The model with long durations, for one of 16 hashes of a state.
+    /// The model with long durations, if the state with this hash is in the sample.
     fn slow_for(&self, hash: u64) -> Option<&Model> {
-        self.slow.as_deref().filter(|_| hash.is_multiple_of(16))
+        self.slow.as_deref().filter(|_| hash.is_multiple_of(SLOW_SAMPLE))
     }
 
     /// The duties that the server neglects between two steps.
@@ -345,16 +379,18 @@ impl Model {
         let protocol = &self.protocol;
         let mut due: Node = state.node.clone();
         make_requests_due(&mut due, &protocol.params, NOW);
+
         let senders = self.senders(state).into_iter();
         let mut breaches = slice_duties::at_rest(protocol, Limit { entries: 1 }, &due, senders);
         breaches.extend(duties::at_rest(protocol, state).found);
-        let findings = |all: Vec<Breach>| all.into_iter().map(Finding::from).collect();
-        match self.slow_for(quick_hash(state)).filter(|_| breaches.is_empty()) {
-            // The duties of slices try each age of a request, and these would be billions.
-            Some(slow) => {
-                with_long_durations(findings(duties::at_rest(&slow.protocol, state).found))
-            }
-            None => findings(breaches),
+
+        if breaches.is_empty()
+            && let Some(slow) = self.slow_for(quick_hash(state))
+        {
+            // The duties of slices are left out: they try each age of a request, and these would be billions.
+            let breaches = duties::at_rest(&slow.protocol, state).found;
+            return with_long_durations(breaches.into_iter().map(Finding::from).collect());
         }
+        breaches.into_iter().map(Finding::from).collect()
     }
 }

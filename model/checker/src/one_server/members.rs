@@ -66,24 +66,26 @@ impl Clusters {
                 all.filter(|it| it.first.outgoing.contains(&ME)).map(before_change).collect()
             }
             Clusters::AnyChange { voters, servers } => {
-                let requests = (0..3_u64.pow(servers as u32)).map(|at| assigned(at, servers));
+                let requests =
+                    (0..3_u64.pow(servers as u32)).map(|at| numbered_target(at, servers));
                 let first = Configuration::of(ids(0, voters));
                 vec![Membership { first, servers, requests: requests.collect() }]
             }
             Clusters::Joining => {
-                let (old, me) = (|| ids(1, 3).collect(), ids(0, 1).collect());
+                let old: Set<NodeId> = ids(1, 3).collect();
                 let requests = vec![
-                    Target { voters: old(), learners: me },
+                    Target { voters: old.clone(), learners: ids(0, 1).collect() },
                     Target { voters: ids(0, 3).collect(), learners: Set::new() },
-                    Target { voters: old(), learners: Set::new() },
+                    Target { voters: old, learners: Set::new() },
                 ];
                 vec![Membership { first: Configuration::of(ids(1, 3)), servers: 3, requests }]
             }
             Clusters::Largest => {
                 let most = Configuration::MAX_MEMBERS as u64;
-                let (learners, heir) = (|| ids(1, most).collect(), ids(most, most + 1).collect());
-                let first = Configuration { learners: learners(), ..Configuration::of([ME]) };
-                let requests = vec![Target { voters: heir, learners: learners() }];
+                let learners: Set<NodeId> = ids(1, most).collect();
+                let first = Configuration { learners: learners.clone(), ..Configuration::of([ME]) };
+                let successor = ids(most, most + 1).collect();
+                let requests = vec![Target { voters: successor, learners }];
                 vec![Membership { first, servers: most + 1, requests }]
             }
             Clusters::Random => Vec::new(),
@@ -100,9 +102,10 @@ fn joint(servers: u64) -> impl Iterator<Item = Configuration> {
     let splits = (1..=servers).flat_map(move |a| (a..=servers).map(move |b| (a, b)));
     // The others before `stay` are in both halves, those before `leave` only in the old one.
     let all = splits.flat_map(move |(stay, leave)| {
-        [(true, true), (true, false), (false, true)].map(|(was, is)| Configuration {
-            outgoing: ids(u64::from(!was), leave).collect(),
-            ..Configuration::of(ids(u64::from(!is), stay).chain(ids(leave, servers)))
+        // n0 is in both halves, or in one. A half without n0 begins at n1.
+        [(true, true), (true, false), (false, true)].map(|(in_old, in_new)| Configuration {
+            outgoing: ids(u64::from(!in_old), leave).collect(),
+            ..Configuration::of(ids(u64::from(!in_new), stay).chain(ids(leave, servers)))
         })
     });
     all.filter(|it| it.is_joint() && !it.voters.is_empty() && it.voters != it.outgoing)
@@ -116,10 +119,25 @@ fn before_change(Membership { first: joint, servers, .. }: Membership) -> Member
 }
 
 /// The members with this number. Each digit in base 3 makes a server a voter, a learner or neither.
-fn assigned(number: u64, servers: u64) -> Target {
+fn numbered_target(number: u64, servers: u64) -> Target {
     let with =
         |digit| ids(0, servers).filter(move |id| number / 3_u64.pow(id.0 as u32) % 3 == digit);
     Target { voters: with(0).collect(), learners: with(1).collect() }
+}
+
+/// These members, after one to three draws have each made a server a learner, a voter or neither.
+fn random_change(mut request: Target, servers: u64, draws: &mut Draws) -> Target {
+    for _ in 0..=draws.below(3) {
+        let id = NodeId(draws.below(servers));
+        request.voters.remove(&id);
+        request.learners.remove(&id);
+        match draws.below(3) {
+            0 => request.learners.insert(id),
+            1 if (request.voters.len() as u64) < MOST_VOTERS => request.voters.insert(id),
+            _ => false,
+        };
+    }
+    request
 }
 
 impl Membership {
@@ -131,21 +149,12 @@ impl Membership {
         let servers = (voters + others).max(2);
         let learners = ids(voters, servers).filter(|_| draws.below(4) > 0).collect();
         let first = Configuration { learners, ..Configuration::of(ids(0, voters)) };
+
         let mut requests = vec![first.destination()];
         for _ in 0..3 {
-            let mut request = first.destination();
-            for _ in 0..=draws.below(3) {
-                let id = NodeId(draws.below(servers));
-                request.voters.remove(&id);
-                request.learners.remove(&id);
-                match draws.below(3) {
-                    0 => request.learners.insert(id),
-                    1 if (request.voters.len() as u64) < MOST_VOTERS => request.voters.insert(id),
-                    _ => false,
-                };
-            }
-            requests.push(request);
+            requests.push(random_change(first.destination(), servers, draws));
         }
+
         Membership { first, servers, requests }
     }
 
@@ -158,6 +167,7 @@ impl Membership {
         let Configuration { voters, outgoing, learners, .. } = &self.first;
         let requested = self.requests.iter().flat_map(|it| [&it.voters, &it.learners]);
         let sets: Vec<_> = [voters, outgoing, learners].into_iter().chain(requested).collect();
+
         let alike = |a: NodeId, b: NodeId| sets.iter().all(|it| it.contains(&a) == it.contains(&b));
         let class = |id| self.peers().position(|other| alike(id, other)).unwrap_or_default();
         ids(0, self.servers).map(class).collect()
@@ -170,6 +180,7 @@ impl Membership {
         if present.is_joint() {
             return vec![present.leave()];
         }
+
         let mut all = Vec::new();
         for request in self.requests.iter().filter(|it| !it.voters.is_empty()) {
             let Target { voters, learners } = request.clone();
@@ -177,11 +188,14 @@ impl Membership {
                 all.push(Configuration { voters, learners, ..Configuration::default() });
                 continue;
             }
+
             all.push(present.enter_joint(request));
-            if voters.difference(&present.voters).next().is_some() {
+            let adds_voters = voters.difference(&present.voters).next().is_some();
+            if adds_voters {
                 all.push(Configuration { target: Some(request.clone()), ..present.clone() });
             }
         }
+
         all.retain(|next| next != present);
         all
     }

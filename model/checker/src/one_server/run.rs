@@ -16,6 +16,9 @@ use super::members::ME;
 use super::random;
 use super::state::{Model, NOW, State, forever};
 
+/// The position of the first step in a route, after the cluster and the beginning.
+pub(super) const FIRST_STEP: usize = 2;
+
 /// A run of the one server. It ends with the first step that breaks a claim, if there is one.
 #[derive(Clone)]
 pub struct OneServerRun {
@@ -47,28 +50,33 @@ impl OneServerRun {
             let members = check.clusters.all().into_iter().nth(cluster as usize);
             Model::new(check, rules, members.ok_or(0_usize)?)
         };
+
         let mut run = OneServerRun {
-            route: route.iter().copied().take(2).collect(),
+            route: route.iter().copied().take(FIRST_STEP).collect(),
             steps: Vec::new(),
             findings: Vec::new(),
             bounds: OneServerCheck { runs: 0, ..model.check }.bounds(),
         };
-        run.push(beginning(&model.started()), &model.started());
+        run.push(describe_beginning(&model.started()), &model.started());
+
         let mut choose = Choices::numbered(*route.get(1).ok_or(1_usize)?);
         let first =
             model.begin(&mut choose, |state, action| run.take(&model, state, &action, claims));
-        let mut state = first.filter(|first| run.rests(&model, first, claims));
-        for (at, number) in route.iter().enumerate().skip(2) {
+        let mut state = first.filter(|first| run.holds_at_rest(&model, first, claims));
+
+        for (at, number) in route.iter().enumerate().skip(FIRST_STEP) {
             if !run.findings.is_empty() {
                 break;
             }
-            let (before, mut choose) = (state.ok_or(at)?, Choices::numbered(*number));
+            let before = state.ok_or(at)?;
+            let mut choose = Choices::numbered(*number);
             let (action, goes_on) =
                 Generator::new(&model, &before).action(&mut choose).ok_or(at)?;
             run.route.push(choose.number());
+
             state = run.take(&model, &before, &action, claims);
             state = state.filter(|it| goes_on && model.is_within_bounds(it));
-            state = state.filter(|it| run.rests(&model, it, claims));
+            state = state.filter(|it| run.holds_at_rest(&model, it, claims));
         }
         Ok(run)
     }
@@ -90,52 +98,66 @@ impl OneServerRun {
     ) -> Option<State> {
         let outcome = Judge::new(model, state).take(action);
         let next = outcome.next.unwrap_or_else(|| state.clone());
-        let mut clauses = vec![happens(state, action)];
+
+        let mut clauses = vec![describe_action(state, action)];
         clauses.extend(narrate::changes(&state.node, &next.node));
-        clauses.extend(effects(action, &outcome.effects));
+        clauses.extend(describe_effects(action, &outcome.effects));
         clauses.extend(outcome.added.iter().map(|sent| sent.envelope.to_string()));
         self.push(clauses.join("; "), &next);
-        (self.note(outcome.findings, claims) && outcome.effects.fatal.is_none()).then_some(next)
+
+        let holds = self.keep_findings(outcome.findings, claims);
+        if !holds || outcome.effects.fatal.is_some() {
+            return None;
+        }
+        Some(next)
     }
 
     /// Whether the server does its duties in this state.
-    fn rests(&mut self, model: &Model, state: &State, claims: ClaimSet) -> bool {
-        self.note(model.at_rest(state), claims)
+    fn holds_at_rest(&mut self, model: &Model, state: &State, claims: ClaimSet) -> bool {
+        self.keep_findings(model.at_rest(state), claims)
     }
 
     /// Keeps the findings about these claims. Returns whether there are none.
-    fn note(&mut self, mut findings: Vec<Finding>, claims: ClaimSet) -> bool {
+    fn keep_findings(&mut self, mut findings: Vec<Finding>, claims: ClaimSet) -> bool {
         findings.retain(|finding| claims.contains(finding.claim));
+
+        // Within a claim, duties come last. A later finding stays only if it adds a sentence.
         findings
             .sort_by_key(|finding| (finding.claim, finding.duty.is_some(), finding.why.is_empty()));
         findings.dedup_by(|later, first| {
             later.claim == first.claim && (later.why.is_empty() || later.why == first.why)
         });
+
         self.findings = findings;
         self.findings.is_empty()
     }
 
     fn push(&mut self, sentence: String, State { node, disk }: &State) {
-        let (mut node, disk) = (node.clone(), disk.clone());
+        let mut node = node.clone();
+        let disk = disk.clone();
         node.rebase(&forever(&Params::new(Duration(0), Duration(0))), NOW, PRESENT);
         self.steps.push((sentence, Server { node, gate: Gate::default(), disk, last_vote: None }));
     }
 }
 
-fn beginning(State { node, .. }: &State) -> String {
-    let (term, log) = (node.current_term(), narrate::log(node.log()));
+fn describe_beginning(State { node, .. }: &State) -> String {
+    let term = node.current_term();
+    let log = narrate::log(node.log());
     let members = narrate::configuration(node.log().configuration());
     format!("n{ME} starts in term {term}, with the log {log} and the members {members}")
 }
 
-fn happens(state: &State, action: &Action) -> String {
+fn describe_action(state: &State, action: &Action) -> String {
     let pending = state.disk.pending.len();
     match action {
         Action::Step(Input::Tick) => format!("n{ME} checks its timers"),
         Action::Step(Input::Read(token)) => format!("a client asks for the read {token}"),
         Action::Step(input @ Input::Receive(envelope)) => {
-            let astray = (envelope.to != ME).then(|| format!(", meant for n{}", envelope.to));
-            narrate::input(input) + &stamp(envelope) + &astray.unwrap_or_default()
+            let mut text = narrate::input(input) + &describe_stamp(envelope);
+            if envelope.to != ME {
+                text += &format!(", meant for n{}", envelope.to);
+            }
+            text
         }
         Action::Step(input) => narrate::input(input),
         Action::Added(input) => input.to_string(),
@@ -167,17 +189,24 @@ fn happens(state: &State, action: &Action) -> String {
 }
 
 /// Which request a reply to the leader answers.
-fn stamp(envelope: &Envelope) -> String {
+fn describe_stamp(envelope: &Envelope) -> String {
     let Stamp { round, sent } = envelope.message.stamp;
     let Body::AppendEntriesReply(outcome) = envelope.message.body else { return String::new() };
-    let confirms = outcome != AppendOutcome::Stale;
-    let round = (confirms && round > 0).then(|| format!(", for round {round} of reads"));
-    let age = sent.filter(|_| confirms).map(|sent| counted(NOW.0 - sent.0, "tick"));
-    round.unwrap_or_default()
-        + &age.map_or(String::new(), |age| format!(", {age} after the request"))
+    if outcome == AppendOutcome::Stale {
+        return String::new();
+    }
+
+    let mut text = String::new();
+    if round > 0 {
+        text += &format!(", for round {round} of reads");
+    }
+    if let Some(sent) = sent {
+        text += &format!(", {} after the request", counted(NOW.0 - sent.0, "tick"));
+    }
+    text
 }
 
-fn effects(action: &Action, effects: &Effects) -> Vec<String> {
+fn describe_effects(action: &Action, effects: &Effects) -> Vec<String> {
     let sent = effects.send.iter().map(|sent| {
         let waits = if sent.needs == WriteId::NONE { "" } else { ", once its write is durable" };
         narrate::sending(&Envelope { from: ME, to: sent.to, message: sent.message.clone() }) + waits
@@ -186,6 +215,7 @@ fn effects(action: &Action, effects: &Effects) -> Vec<String> {
         Ok(index) => format!("n{ME} serves the read {} at {index}", read.token),
         Err(_) => format!("n{ME} fails the read {}", read.token),
     });
+
     let is_request = !matches!(action, Action::Step(Input::Receive(_)) | Action::Report(_));
     let refused = effects.refused.first().filter(|_| is_request);
     let refused = refused.map(|refusal| format!("n{ME} refuses: {refusal}"));

@@ -80,7 +80,9 @@ impl OneServerResult {
     #[must_use]
     pub fn never_happened(results: &[OneServerResult]) -> Vec<&'static str> {
         let mut all = Witnesses::default();
-        results.iter().filter(|it| it.check.runs == 0).for_each(|it| all.add(it.witnesses));
+        for result in results.iter().filter(|it| it.check.runs == 0) {
+            all.add(result.witnesses);
+        }
         all.names(false)
     }
 
@@ -114,14 +116,23 @@ pub fn check(check: OneServerCheck, rules: &Guards, limits: &Limits) -> OneServe
         violation: None,
         witnesses: Witnesses::default(),
     };
+
     let route = if check.runs > 0 {
         random::simulate(rules, limits, &mut result)
     } else {
         let clusters = check.clusters.all().into_iter();
         let models: Vec<_> = clusters.map(|members| Model::new(check, rules, members)).collect();
-        let (seen, queue, links) = (HashSet::default(), VecDeque::new(), Vec::new());
-        Search { models: &models, limits, result: &mut result, seen, queue, links }.run().err()
+        let search = Search {
+            models: &models,
+            limits,
+            result: &mut result,
+            seen: HashSet::default(),
+            queue: VecDeque::new(),
+            links: Vec::new(),
+        };
+        search.run().err()
     };
+
     result.violation = route.map(|route| {
         OneServerRun::follow(check, rules, limits.claims, &route).expect("the search took this run")
     });
@@ -140,8 +151,16 @@ struct Search<'a> {
     seen: HashSet<(usize, Fingerprint)>,
     /// The states to expand, each with its model and its place in `links`.
     queue: VecDeque<(State, usize, usize)>,
-    /// The last number of a route, and the place of the route before it.
-    links: Vec<(u64, Option<usize>)>,
+    /// The routes to all known states, as a tree.
+    links: Vec<RouteLink>,
+}
+
+/// The end of a route.
+struct RouteLink {
+    /// The route's last number.
+    number: u64,
+    /// The place in `links` of the route without that number.
+    parent: Option<usize>,
 }
 
 impl Search<'_> {
@@ -154,6 +173,7 @@ impl Search<'_> {
             }
             self.begin(cluster)?;
         }
+
         while let Some((state, cluster, link)) = self.queue.pop_front() {
             if self.result.gives_up(self.limits, begun) {
                 break;
@@ -163,9 +183,12 @@ impl Search<'_> {
         Ok(())
     }
 
+    /// Queues every state in which the search of this cluster can begin.
     fn begin(&mut self, cluster: usize) -> Result<(), Route> {
-        let (model, root) = (&self.models[cluster], self.links.len());
-        self.links.push((cluster as u64, None));
+        let model = &self.models[cluster];
+        let root = self.links.len();
+        self.links.push(RouteLink { number: cluster as u64, parent: None });
+
         let mut choose = Choices::numbered(0);
         loop {
             let mut fails = false;
@@ -174,21 +197,30 @@ impl Search<'_> {
                 self.result.steps += 1;
                 self.result.witnesses.add(outcome.witnesses);
                 fails = self.limits.fails(&outcome.findings);
-                (!fails).then(|| outcome.next.unwrap_or_else(|| state.clone()))
+                if fails {
+                    return None;
+                }
+                Some(outcome.next.unwrap_or_else(|| state.clone()))
             });
             if fails {
                 return Err(self.route(root, choose.number()));
             }
-            first.map_or(Ok(()), |first| self.admit(first, cluster, root, choose.number()))?;
+            if let Some(first) = first {
+                self.admit(first, cluster, root, choose.number())?;
+            }
+
             if !choose.advance() {
                 return Ok(());
             }
         }
     }
 
+    /// Judges every action in this state, and queues the new states.
     fn expand(&mut self, state: &State, cluster: usize, link: usize) -> Result<(), Route> {
         let model = &self.models[cluster];
-        let (generator, mut judge) = (Generator::new(model, state), Judge::new(model, state));
+        let generator = Generator::new(model, state);
+        let mut judge = Judge::new(model, state);
+
         let mut choose = Choices::numbered(0);
         loop {
             if let Some((action, goes_on)) = generator.action(&mut choose) {
@@ -198,11 +230,15 @@ impl Search<'_> {
                 if self.limits.fails(&outcome.findings) {
                     return Err(self.route(link, choose.number()));
                 }
-                if let Some(next) = outcome.next.filter(|it| goes_on && model.is_within_bounds(it))
+
+                if goes_on
+                    && let Some(next) = outcome.next
+                    && model.is_within_bounds(&next)
                 {
                     self.admit(next, cluster, link, choose.number())?;
                 }
             }
+
             if !choose.advance() {
                 return Ok(());
             }
@@ -221,18 +257,21 @@ impl Search<'_> {
         if !self.seen.insert((cluster, model.fingerprint(&state))) {
             return Ok(());
         }
+
         self.result.states += 1;
         if self.limits.fails(&model.at_rest(&state)) {
             return Err(self.route(link, number));
         }
+
         self.queue.push_back((state, cluster, self.links.len()));
-        self.links.push((number, Some(link)));
+        self.links.push(RouteLink { number, parent: Some(link) });
         Ok(())
     }
 
     fn route(&self, link: usize, last: u64) -> Route {
-        let links = std::iter::successors(Some(link), |at| self.links[*at].1);
-        let mut route: Route = [last].into_iter().chain(links.map(|at| self.links[at].0)).collect();
+        let links = std::iter::successors(Some(link), |at| self.links[*at].parent);
+        let mut route = vec![last];
+        route.extend(links.map(|at| self.links[at].number));
         route.reverse();
         route
     }

@@ -13,12 +13,10 @@ use quorate_spec::durable::Write;
 use quorate_spec::property::Claim;
 use quorate_spec::role::TRANSITIONS;
 use quorate_spec::{
-    AddedInput, AddedOutgoing, Body, Configuration, Envelope, Persist, Proposed, ReadAnswer,
-    ReadView, Refusal, Snapshot, Token,
-};
-use quorate_spec::{
-    Durable, Duration, Effects, EntryId, Fatal, Index, Input, Instant, Lease, Message, Moment,
-    Node, NodeId, Numbers, Outgoing, Params, Protocol, Rename, Renumber, Rules, Term, WriteId,
+    AddedInput, AddedOutgoing, Body, Configuration, Durable, Duration, Effects, EntryId, Envelope,
+    Fatal, Index, Input, Instant, Lease, Message, Moment, Node, NodeId, Numbers, Outgoing, Params,
+    Persist, Proposed, Protocol, ReadAnswer, ReadView, Refusal, Rename, Renumber, Rules, Snapshot,
+    Term, Token, WriteId,
 };
 use quorate_testbed::draws::Draws;
 
@@ -62,26 +60,20 @@ impl Shift {
         if before.log().base().index == Index::ZERO {
             return None;
         }
+
         let mut draws = Draws(seed);
-        // An amount that puts a power of two between two of the numbers up to `largest`.
-        let mut amount = |largest: u64, limit: u64| match draws.below(8) {
-            0 => limit - MARGIN,
-            1 => (1 << 31) - 1 - draws.below(largest + 1),
-            _ => (1 << 32) - 1 - draws.below(largest + 1),
-        };
+
         // The first round of a term is 1, however large the other numbers are.
         let round = before.leadership().map_or(0, |it| it.round);
-        let rounds = amount(round.max(1), u64::MAX);
+        let is_before_first_round = round == 0 && (before.is_leader() || after.is_leader());
+        let rounds = random_offset(&mut draws, round.max(1), u64::MAX);
+
         Some(Shift {
-            terms: amount(before.current_term().0, Term::LIMIT.0),
-            indices: amount(before.log().last().index.0, Index::LIMIT.0),
-            writes: amount(before.last_write().0, u64::MAX),
-            rounds: if round == 0 && (before.is_leader() || after.is_leader()) {
-                0
-            } else {
-                rounds
-            },
-            clock: amount(2 * TIMEOUT + 4, u64::MAX - NOW.0),
+            terms: random_offset(&mut draws, before.current_term().0, Term::LIMIT.0),
+            indices: random_offset(&mut draws, before.log().last().index.0, Index::LIMIT.0),
+            writes: random_offset(&mut draws, before.last_write().0, u64::MAX),
+            rounds: if is_before_first_round { 0 } else { rounds },
+            clock: random_offset(&mut draws, 2 * TIMEOUT + 4, u64::MAX - NOW.0),
             renames: draws.below(4) == 0,
         })
     }
@@ -91,25 +83,32 @@ impl Shift {
         protocol: &Protocol<impl Rules>,
         step: &ObservedStep,
     ) -> Option<Finding> {
-        let (mut node, mut effects) = (self.node(step.params, step.before), used_effects());
+        let mut node = self.node(step.params, step.before);
+        let mut effects = used_effects();
         let input = match step.added_input {
             Some(AddedInput::ReceiveWithoutSnapshot(it)) => {
-                let (from, to, message) =
-                    (self.id(it.from), self.id(it.to), self.message(&it.message));
+                let from = self.id(it.from);
+                let to = self.id(it.to);
+                let message = self.message(&it.message);
                 AddedInput::ReceiveWithoutSnapshot(Envelope { from, to, message }).into()
             }
             Some(added) => self.value(added.clone()).into(),
             None => self.input(step.input).into(),
         };
+
         let mut added = protocol.step_any(&mut node, self.moment(step.draw), input, &mut effects);
         added.sort();
+
         // A refusal names numbers only for people.
-        let reasons = [&effects, step.effects].map(|it| it.refused.iter().map(discriminant));
-        let [ours, theirs] = reasons;
-        let same = ours.eq(theirs) && added == self.added(step.added);
+        let reasons = effects.refused.iter().map(discriminant);
+        let same_reasons = reasons.eq(step.effects.refused.iter().map(discriminant));
+
         effects.refused.clear();
         effects.send.sort_by_key(|sent| sent.to);
-        self.compare(protocol, node, step.after, same && effects == self.effects(step.effects))
+        let same_effects = same_reasons
+            && added == self.added(step.added)
+            && effects == self.effects(step.effects);
+        self.compare(protocol, node, step.after, same_effects)
     }
 
     pub(super) fn poll(
@@ -130,6 +129,7 @@ impl Shift {
         disk: &Durable,
         started: &Node,
     ) -> Option<Finding> {
+        // A node numbers its writes anew at each start.
         let shift = Shift { writes: 0, ..self };
         let node =
             protocol.start(shift.id(started.id()), shift.value(disk.clone()), shift.moment(draw));
@@ -148,17 +148,20 @@ impl Shift {
         let same_deadline = wakes == self.instant(protocol.next_deadline(small).max(NOW));
         let lease = |node, now| protocol.read_view(node).lease_read(now).ok();
         let same_lease = lease(&large, self.now()) == lease(small, NOW).map(|at| self.index(at));
+
         large.rebase(&forever(&protocol.params), self.now(), self.now());
         let same_node = large == self.node(&protocol.params, small);
-        (!(same_effects && same_deadline && same_lease && same_node)).then(|| {
-            let Shift { terms, indices, writes, rounds, clock, renames } = self;
-            let ids = if renames { ", and other server ids" } else { "" };
-            let why = format!(
-                "The step has another result with large numbers and used effects: terms + {terms}, indices + {indices}, \
-                 write ids + {writes}, rounds of reads + {rounds}, clock + {clock}{ids}."
-            );
-            Finding { claim: Claim::Refines, why, guard: None, duty: None }
-        })
+        if same_effects && same_deadline && same_lease && same_node {
+            return None;
+        }
+
+        let Shift { terms, indices, writes, rounds, clock, renames } = self;
+        let ids = if renames { ", and other server ids" } else { "" };
+        let why = format!(
+            "The step has another result with large numbers and used effects: terms + {terms}, indices + {indices}, \
+             write ids + {writes}, rounds of reads + {rounds}, clock + {clock}{ids}."
+        );
+        Some(Finding { claim: Claim::Refines, why, guard: None, duty: None })
     }
 
     fn term(self, term: Term) -> Term {
@@ -226,14 +229,16 @@ impl Shift {
         let mut input = input.clone();
         match &mut input {
             Input::Receive(envelope) => {
-                (envelope.from, envelope.to) = (self.id(envelope.from), self.id(envelope.to));
+                envelope.from = self.id(envelope.from);
+                envelope.to = self.id(envelope.to);
                 envelope.message = self.message(&envelope.message);
             }
             Input::Persisted(id) => id.0 += self.writes,
             Input::ChangeMembers(target) => target.rename(&|id| self.id(id)),
             Input::SnapshotTaken { index } => *index = self.index(*index),
             Input::SnapshotFailed { peer, index } => {
-                (*peer, *index) = (self.id(*peer), self.index(*index));
+                *peer = self.id(*peer);
+                *index = self.index(*index);
             }
             Input::TransferLeadership(to) => *to = self.id(*to),
             Input::Tick | Input::Propose { .. } | Input::Campaign | Input::Read(_) => {}
@@ -258,12 +263,14 @@ impl Shift {
             changed: effects.changed.clone(),
         };
         large.send.sort_by_key(|sent| sent.to);
+
         if let Some(persist) = &mut large.persist {
             persist.id.0 += self.writes;
             persist.write = self.value(std::mem::take(&mut persist.write));
         }
         if let Some(view) = &mut large.publish {
-            (view.term, view.commit_index) = (self.term(view.term), self.index(view.commit_index));
+            view.term = self.term(view.term);
+            view.commit_index = self.index(view.commit_index);
             view.leader = view.leader.map(|id| self.id(id));
             view.lease_until = view.lease_until.map(|at| self.instant(at));
         }
@@ -278,9 +285,20 @@ impl Shift {
     }
 }
 
+/// An offset for the numbers up to `largest`. It puts 2³² between two of them, or more rarely 2³¹, or
+/// it moves them close to `limit`.
+fn random_offset(draws: &mut Draws, largest: u64, limit: u64) -> u64 {
+    match draws.below(8) {
+        0 => limit - MARGIN,
+        1 => (1 << 31) - 1 - draws.below(largest + 1),
+        _ => (1 << 32) - 1 - draws.below(largest + 1),
+    }
+}
+
 /// Effects with something in every field. A driver passes the same ones to each step, which must clear them.
 fn used_effects() -> Effects {
-    let (id, nobody) = (WriteId::NONE, NodeId(u64::MAX));
+    let id = WriteId::NONE;
+    let nobody = NodeId(u64::MAX);
     let view =
         ReadView { term: Term(0), leader: None, commit_index: Index::ZERO, lease_until: None };
     Effects {

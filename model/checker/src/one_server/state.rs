@@ -1,4 +1,8 @@
 //! A state of a one-server check, what it forgets, and when two states are the same.
+//!
+//! The tests `prop_…` that guard these reductions are in `spec/tests/commuting_laws.rs`. They run the
+//! sound rules. No test compares a one-server search with an unreduced one, but `every_mutant_is_caught`
+//! in `model/tests/one_server.rs` shows that the reductions hide no mutant.
 
 use std::hash::{BuildHasher, Hash};
 
@@ -44,8 +48,8 @@ impl State {
     }
 
     pub(super) fn waiting_reads(&self) -> u64 {
-        let Self { node, .. } = self;
-        (node.forwards().len() + node.leadership().map_or(0, |it| it.reads.len())) as u64
+        let as_leader = self.node.leadership().map_or(0, |it| it.reads.len());
+        (self.node.forwards().len() + as_leader) as u64
     }
 }
 
@@ -67,21 +71,24 @@ pub(super) struct Model {
     pub(super) members: Membership,
     /// The same server with durations beyond 32 bits. That model has none itself.
     pub(super) slow: Option<Box<Model>>,
+    /// The result of [`Membership::classes`].
     classes: Vec<usize>,
 }
 
 impl Model {
     pub(super) fn new(check: OneServerCheck, rules: &Guards, members: Membership) -> Model {
-        let with = |params, slow| {
+        let with_params = |params, slow| {
             let protocol = Protocol { rules: rules.silent(), params };
             Model { check, protocol, classes: members.classes(), members: members.clone(), slow }
         };
-        with(check.params(), Some(Box::new(with(long_durations(check.params()), None))))
+        let slow = with_params(long_durations(check.params()), None);
+        with_params(check.params(), Some(Box::new(slow)))
     }
 
     /// Whether runs go on from this state. The step that leaves the bounds is still judged.
     pub(super) fn is_within_bounds(&self, state: &State) -> bool {
-        let (State { node, disk }, check) = (state, &self.check);
+        let State { node, disk } = state;
+        let check = &self.check;
         check.roles.contains(&node.role().name())
             && node.current_term().0 <= check.terms
             && node.log().last().index.0 <= check.entries
@@ -93,6 +100,8 @@ impl Model {
     pub(super) fn waited(&self, state: &State, ticks: u64) -> State {
         let mut state = state.clone();
         self.normalize(&mut state);
+
+        // The present is always `NOW`, so the node's instants move into the past instead.
         state.node.rebase(&forever(&self.protocol.params), NOW, Instant(NOW.0 - ticks));
         state.node.rename_round(ROUND);
         state
@@ -100,31 +109,53 @@ impl Model {
 
     /// Forgets how long ago timers ended, and lowers the numbers of writes and rounds. The number of
     /// states then stays finite.
+    ///
+    /// This loses no violation, because a step asks only whether a timer has ended, which of two numbers
+    /// is larger, and whether a reply names the present campaign. These tests guard that:
+    ///
+    /// - `prop_a_step_commutes_with_shifting_the_clock`
+    /// - `prop_a_step_commutes_with_renumbering_read_rounds`
+    /// - `prop_a_step_commutes_with_renumbering_the_writes`
+    ///
+    /// No such test covers a new name for the campaign alone.
     pub(super) fn normalize(&self, State { node, disk }: &mut State) {
         if self.check.keeps_times {
             node.rebase(&self.protocol.params, NOW, NOW);
         } else {
+            // This is a bound, and not exact: the election timer and all requests are always due.
+            // `one-server-time` and about half of the random runs keep these times.
             make_requests_due(node, &self.protocol.params, NOW);
             node.rebase(&forever(&self.protocol.params), PRESENT, NOW);
             node.forget_election_timer(NOW);
         }
+
         node.rename_round(ROUND);
         node.renumber_rounds();
         node.renumber_writes();
+
         // A broken server may have forgotten pending writes. They keep numbers of their own.
         node.raise_counters((disk.pending.len() as u64).saturating_sub(node.last_write().0), 0);
     }
 
     /// One of each kind of other server. Servers of one kind are alike in all that this state says.
+    ///
+    /// This loses no violation: a message from another server of the kind takes the same step, with two
+    /// names swapped. `prop_a_step_commutes_with_renaming_the_servers` guards that. No test checks that
+    /// `peer_signature` covers every field that names a server.
     pub(super) fn senders(&self, state: &State) -> Vec<NodeId> {
         let mut peers = self.sorted_peers(state);
-        peers.dedup_by_key(|(class, known, _)| (*class, *known));
+        peers.dedup_by_key(|(class, signature, _)| (*class, *signature));
+
         let mut senders: Vec<_> = peers.into_iter().map(|(.., peer)| peer).collect();
         senders.sort_unstable();
         senders
     }
 
     /// A fingerprint that does not depend on the names of the other servers.
+    ///
+    /// This loses no violation: servers swap names only within their class, so every configuration stays
+    /// the same, and a step treats all names alike. `prop_a_step_commutes_with_renaming_the_servers`
+    /// guards that.
     pub(super) fn fingerprint(&self, state: &State) -> Fingerprint {
         let mut places: Vec<NodeId> = self.members.peers().collect();
         places.sort_by_key(|peer| self.classes[peer.0 as usize]);
@@ -132,35 +163,44 @@ impl Model {
         for ((.., old), new) in self.sorted_peers(state).into_iter().zip(places) {
             names[old.0 as usize] = new;
         }
+
         if names.is_sorted() {
             return Fingerprint::of("one server", state);
         }
-        let (mut state, to) = (state.clone(), |id: NodeId| names[id.0 as usize]);
+
+        let mut state = state.clone();
+        let to = |id: NodeId| names[id.0 as usize];
         state.node.rename(&to);
         state.disk.reported.rename(&to);
         state.disk.pending.iter_mut().for_each(|write| write.rename(&to));
         Fingerprint::of("one server", &state)
     }
 
-    /// The other servers, each with its class and a hash of all that the state says about it.
-    fn sorted_peers(&self, State { node, disk }: &State) -> Vec<(usize, u64, NodeId)> {
-        let known = |peer: NodeId| {
-            let it = Some(peer);
-            let written = disk.pending.iter().filter_map(|write| write.hard_state);
-            let votes = written.chain([disk.reported.hard_state]).map(|at| at.voted_for == it);
-            let asked = node.forwards().iter().map(|read| read.asked.map(|(to, _)| to) == it);
-            let reads = node.leadership().into_iter().flat_map(|leadership| &leadership.reads);
-            let flags = votes.chain(asked).chain(reads.map(|read| read.forwarded_by == it));
-            let flags = flags.fold(0_u64, |bits, flag| bits << 1 | u64::from(flag));
-            let campaign = node.campaign().map(|c| (c.granted.contains(&peer), c.asked.get(&peer)));
-            let leadership = node
-                .leadership()
-                .map(|l| (l.peers.get(&peer), l.transfer.map(|transfer| transfer.to) == it));
-            let all = (flags, node.leader() == it, campaign, leadership);
-            (self.classes[peer.0 as usize], quick_hash(&all), peer)
-        };
-        let mut peers: Vec<_> = self.members.peers().map(known).collect();
+    /// The other servers, each after its class and its signature.
+    fn sorted_peers(&self, state: &State) -> Vec<(usize, u64, NodeId)> {
+        let key = |peer: NodeId| (self.classes[peer.0 as usize], peer_signature(state, peer), peer);
+        let mut peers: Vec<_> = self.members.peers().map(key).collect();
         peers.sort_unstable();
         peers
     }
+}
+
+/// A hash of all that the state says about this peer, apart from its name and the configurations.
+fn peer_signature(State { node, disk }: &State, peer: NodeId) -> u64 {
+    let named = Some(peer);
+
+    // One bit for each vote and each read: whether it names the peer.
+    let written = disk.pending.iter().filter_map(|write| write.hard_state);
+    let votes = written.chain([disk.reported.hard_state]).map(|it| it.voted_for == named);
+    let asked = node.forwards().iter().map(|read| read.asked.map(|(to, _)| to) == named);
+    let reads = node.leadership().into_iter().flat_map(|leadership| &leadership.reads);
+    let flags = votes.chain(asked).chain(reads.map(|read| read.forwarded_by == named));
+    let flags = flags.fold(0_u64, |bits, flag| bits << 1 | u64::from(flag));
+
+    let campaign = node.campaign().map(|it| (it.granted.contains(&peer), it.asked.get(&peer)));
+    let leadership = node.leadership().map(|it| {
+        let is_successor = it.transfer.map(|transfer| transfer.to) == named;
+        (it.peers.get(&peer), is_successor)
+    });
+    quick_hash(&(flags, node.leader() == named, campaign, leadership))
 }

@@ -62,7 +62,7 @@ const WITNESSES: [(&str, Happens); 19] = [
     }),
 ];
 
-/// A set of things that have happened.
+/// A set of things that have happened: one bit for each entry of [`WITNESSES`].
 #[derive(Clone, Copy, Default)]
 pub(super) struct Witnesses(u32);
 

@@ -20,28 +20,33 @@ pub(super) fn in_step(step: &ObservedStep, breaches: &mut Breaches) {
     let issued = effects.persist.as_ref().map(|it| (it.id, it.write.hard_state.is_some()));
     let pending = pending.map(|write| (write.id, write.hard_state)).chain(issued);
     let last = WriteId(before.last_write().0 + u64::from(issued.is_some()));
+
     let does = "loses track of its pending writes";
     let mut duty = breaches.duty(Claim::DurableIndexSound, does);
     duty.same("pending writes", after.unwritten().iter().map(|it| (it.id, it.hard_state)), pending);
     duty.equal("last write", after.last_write(), last);
     duty.equal("new write", issued.map(|(id, _)| id), issued.map(|_| last));
 
-    let acknowledges = |sent: &&Outgoing| {
-        matches!(sent.message.body, Body::AppendEntriesReply(AppendOutcome::Accepted { .. }))
-    };
     let does = "lets a message wait for a write that it does not need";
     let mut duty = breaches.duty(Claim::ReplicationProgress, does);
     for sent in &effects.send {
-        let most = if acknowledges(&sent) { last } else { last.min(write_of_term(after)) };
+        let most = if is_acknowledgement(sent) { last } else { last.min(write_of_term(after)) };
         duty.at_most("awaited write", sent.needs, most);
     }
+
     // Only the first write may delay the answer: until then the disk has not been late.
-    let first = effects.send.iter().filter(acknowledges).map(|sent| sent.needs).min();
-    if let Some(needs) = first.filter(|_| !before.unwritten().is_empty()) {
+    let acknowledgements = effects.send.iter().filter(|sent| is_acknowledgement(sent));
+    if !before.unwritten().is_empty()
+        && let Some(needs) = acknowledgements.map(|sent| sent.needs).min()
+    {
         let does = "does not answer its leader while its disk is busy";
         let mut duty = breaches.duty(Claim::ReplicationProgress, does);
         duty.at_most("awaited write", needs, write_of_term(after));
     }
+}
+
+fn is_acknowledgement(sent: &Outgoing) -> bool {
+    matches!(sent.message.body, Body::AppendEntriesReply(AppendOutcome::Accepted { .. }))
 }
 
 /// The write that makes the server's term and vote durable.
@@ -61,10 +66,13 @@ pub(super) fn at_rest(State { node, disk }: &State, breaches: &mut Breaches) {
         let mut duty = breaches.duty(Claim::CommitProgress, does);
         duty.at_least("durable index", node.durable_index(), disk.reported.log.last().index);
     }
+
     let writes = disk.pending.len() as u64;
     let does = "has a gate that does not release each message exactly when its write is reported";
     let mut duty = breaches.duty(Claim::MessageTermPersisted, does);
-    FIRST_WRITES.into_iter().for_each(|first| try_gate(first, writes, &mut duty));
+    for first in FIRST_WRITES {
+        try_gate(first, writes, &mut duty);
+    }
 }
 
 /// A state keeps no messages. So this tries a gate with two messages for each pending write, in both
@@ -74,22 +82,23 @@ fn try_gate(first: u64, writes: u64, duty: &mut Duty) {
     // The second messages are all equal.
     let messages: Vec<_> =
         ids().map(|id| (id, id)).chain(ids().rev().map(|id| (id, WriteId::NONE))).collect();
+
     for reports in ids().flat_map(|a| ids().map(move |b| [a, b])) {
-        let (mut gate, mut durable) = (Gate::default(), WriteId(first));
+        let mut gate = Gate::default();
+        let mut durable = WriteId(first);
         gate.persisted(durable);
         for (needs, message) in &messages {
             duty.equal("released message", gate.pass(*needs, *message), None);
         }
+
         for report in reports {
             let freed = messages.iter().filter(|(needs, _)| durable < *needs && *needs <= report);
             duty.same("released messages", gate.persisted(report), freed.map(|(_, it)| *it));
+
             durable = durable.max(report);
             for id in ids() {
-                duty.equal(
-                    "passed message",
-                    gate.clone().pass(id, id),
-                    (id <= durable).then_some(id),
-                );
+                let expected = if id <= durable { Some(id) } else { None };
+                duty.equal("passed message", gate.clone().pass(id, id), expected);
             }
         }
     }

@@ -14,6 +14,7 @@ pub(super) fn at_rest(protocol: &Protocol<impl Rules>, node: &Node, breaches: &m
         Role::Leader(_) => Some(node.id()),
     };
     let commit = node.commit_index();
+
     let does = "shows readers another state than its own";
     let mut duty = breaches.duty(Claim::PublishedInTime, does);
     duty.equal("term", view.term, node.current_term());
@@ -22,11 +23,12 @@ pub(super) fn at_rest(protocol: &Protocol<impl Rules>, node: &Node, breaches: &m
 
     let around = |until: Instant| [until.0.saturating_sub(1), until.0, until.0.saturating_add(1)];
     let instants = view.lease_until.into_iter().flat_map(around).map(Instant).chain([NOW]);
-    let serves = |now: Instant| (Some(now) < view.lease_until).then_some(commit);
     let does = "does not serve lease reads at its commit index, exactly until its lease ends";
     let mut duty = breaches.duty(Claim::ConfirmationSound, does);
     for now in instants {
-        duty.equal("read", (now, view.lease_read(now).ok()), (now, serves(now)));
+        let is_leased = view.lease_until.is_some_and(|until| now < until);
+        let expected = if is_leased { Some(commit) } else { None };
+        duty.equal("read", (now, view.lease_read(now).ok()), (now, expected));
     }
 
     let latest = node.log().all_configurations().last();

@@ -4,7 +4,7 @@ use quorate_spec::property::Claim;
 use quorate_spec::role::{Pace, Progress};
 use quorate_spec::{AppendOutcome, Body, Index, Input, Node, NodeId};
 
-use super::{Breaches, Duty, ObservedStep, reached};
+use super::{Breaches, Duty, ObservedStep, quorum_value};
 
 pub(super) fn in_step(step: &ObservedStep, breaches: &mut Breaches) {
     let ObservedStep { before, after, .. } = *step;
@@ -19,6 +19,7 @@ pub(super) fn in_step(step: &ObservedStep, breaches: &mut Breaches) {
             }
         }
     }
+
     reads(step, breaches);
     if before.is_leader() && before.current_term() == after.current_term() {
         commits(step, breaches);
@@ -29,13 +30,17 @@ pub(super) fn in_step(step: &ObservedStep, breaches: &mut Breaches) {
 /// A read waits no longer than it must: it keeps its round, and its entry is committed or begins the term.
 fn reads(step: &ObservedStep, breaches: &mut Breaches) {
     let Some(is) = step.after.leadership() else { return };
-    let (had, round) = step.before.leadership().map_or((&[][..], 0), |was| (&was.reads, was.round));
-    let (log, commit) = (step.after.log(), step.after.commit_index());
+    let old_reads = step.before.leadership().map_or(&[][..], |was| &was.reads);
+    let round = step.before.leadership().map_or(0, |was| was.round);
+    let log = step.after.log();
+    let commit = step.after.commit_index();
     let first = || log.ids().find(|id| id.term == step.after.current_term()).map(|id| id.index);
+
     let does = "lets a read wait for more than it needs";
     let mut duty = breaches.duty(Claim::ReadProgress, does);
     for read in &is.reads {
-        match had.iter().find(|it| (it.token, it.forwarded_by) == (read.token, read.forwarded_by)) {
+        let asker = (read.token, read.forwarded_by);
+        match old_reads.iter().find(|it| (it.token, it.forwarded_by) == asker) {
             Some(was) => duty.equal("read", read, was),
             None => {
                 duty.equal("round of the read", read.round, is.round);
@@ -56,9 +61,11 @@ pub(super) fn moves_probe(peer: &Progress, outcome: AppendOutcome) -> bool {
     }
 }
 
+/// How a step must change what the leader knows of a peer.
 fn progresses(step: &ObservedStep, id: NodeId, was: &Progress, is: &Progress, duty: &mut Duty) {
     duty.equal("match index", is.match_index, matched(step, id));
     duty.equal("asked round", is.asked, was.asked);
+
     let paced = (&is.pace, is.next_index);
     match step.answer_of(id).map(|(_, outcome)| outcome) {
         Some(AppendOutcome::Accepted { .. }) => match (&was.pace, &is.pace) {
@@ -107,8 +114,12 @@ fn commits(step: &ObservedStep, breaches: &mut Breaches) {
         Input::Persisted(id) => before.unwritten().iter().any(|write| write.id <= *id),
         _ => before.leadership().is_some_and(|it| it.peers.keys().any(accepts)),
     };
-    let held = counts.then(|| reached(before, after.durable_index(), |id| matched(step, id)));
-    let own = held.flatten().filter(|at| before.log().term_at(*at) == Some(before.current_term()));
+    if !counts {
+        return;
+    }
+
+    let held = quorum_value(before, after.durable_index(), |id| matched(step, id));
+    let own = held.filter(|at| before.log().term_at(*at) == Some(before.current_term()));
     let mut duty = breaches.duty(Claim::CommitProgress, "does not commit what a quorum has");
     duty.at_least("commit index", after.commit_index(), own.unwrap_or_default());
 }
@@ -122,30 +133,31 @@ fn leaves(step: &ObservedStep, breaches: &mut Breaches) {
     let leadership = before.leadership().filter(|_| before.current_term() == after.current_term());
     if leadership.is_some() && *input != Input::Tick {
         let does = "does not lead exactly until its removal is committed";
-        breaches.duty(Claim::ReconfigCompletes, does).equal(
-            "to lead",
-            after.is_leader(),
-            !is_removed,
-        );
+        let mut duty = breaches.duty(Claim::ReconfigCompletes, does);
+        duty.equal("to lead", after.is_leader(), !is_removed);
     }
-    let has_all =
+
+    let has_whole_log =
         |id: &NodeId| members.is_voter(*id) && matched(step, *id) == before.log().last().index;
-    let heir = leadership.filter(|_| is_removed).and_then(|leadership| {
-        let target = leadership.transfer.map(|transfer| transfer.to).filter(has_all);
-        target.or(step.message().map(|(from, _)| from).filter(has_all))
+    let successor = leadership.filter(|_| is_removed).and_then(|leadership| {
+        let target = leadership.transfer.map(|transfer| transfer.to).filter(has_whole_log);
+        target.or(step.message().map(|(from, _)| from).filter(has_whole_log))
     });
+
     let told = effects.send.iter().filter(|sent| sent.message.body == Body::TimeoutNow);
     let does = "does not hand over to the right voter as it leaves";
-    breaches.duty(Claim::TransferProgress, does).same("successor", told.map(|sent| sent.to), heir);
+    let mut duty = breaches.duty(Claim::TransferProgress, does);
+    duty.same("successor", told.map(|sent| sent.to), successor);
 }
 
 /// A read that a quorum has confirmed waits no longer than for its entry.
 pub(super) fn at_rest(node: &Node, breaches: &mut Breaches) {
     let Some(leadership) = node.leadership() else { return };
     let heard = |id: NodeId| leadership.peers.get(&id).map_or(0, |peer| peer.heard.round);
-    let confirmed = reached(node, u64::MAX, heard).unwrap_or(0);
+    let confirmed = quorum_value(node, u64::MAX, heard).unwrap_or(0);
     let waits =
         leadership.reads.iter().find(|it| it.round <= confirmed && it.index <= node.commit_index());
+
     let does = "does not answer a read that a quorum has confirmed";
     let mut duty = breaches.duty(Claim::ReadProgress, does);
     duty.equal("waiting read", waits, None);

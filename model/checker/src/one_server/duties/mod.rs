@@ -114,8 +114,9 @@ impl ObservedStep<'_> {
 
     /// Whether the server begins a round of votes or pre-votes.
     fn campaigns(&self) -> bool {
-        let rounds = [self.before, self.after].map(|node| node.campaign().map(|it| it.round));
-        rounds[1].is_some() && rounds[0] != rounds[1]
+        let [before, after] =
+            [self.before, self.after].map(|node| node.campaign().map(|it| it.round));
+        after.is_some() && before != after
     }
 }
 
@@ -128,7 +129,7 @@ fn is_quorum(configuration: &Configuration, has: impl Fn(NodeId) -> bool) -> boo
 }
 
 /// The largest value that a quorum has reached. The server's own value is `own`.
-fn reached<T: Ord + Copy>(node: &Node, own: T, of_peer: impl Fn(NodeId) -> T) -> Option<T> {
+fn quorum_value<T: Ord + Copy>(node: &Node, own: T, of_peer: impl Fn(NodeId) -> T) -> Option<T> {
     let configuration = node.log().configuration();
     let value = |id: NodeId| if id == node.id() { own } else { of_peer(id) };
     let values = configuration.voters.iter().chain(&configuration.outgoing).map(|id| value(*id));

@@ -66,36 +66,49 @@ pub(in crate::one_server) fn in_poll(poll: &ObservedPoll) -> Breaches {
         Role::PreCandidate(_) | Role::Candidate(_) => Claim::ElectionProgress,
         Role::Leader(_) => Claim::ReplicationProgress,
     };
+
     let Some(request) = request else {
-        if before != after && !ends_turn(before, after) {
+        if before != after && !only_rearms_timeout_now(before, after) {
             let mut duty = breaches.duty(claim, "changes its state without making a request");
             duty.equal("server", after, before);
         }
+
         let is_due = request_due(poll.params, before, peer).is_some_and(|at| at <= NOW);
         let mut duty = breaches.duty(claim, "does not make a request that is due");
         duty.fits("request", request, "one", !is_due);
         return breaches;
     };
+
     let timers = |it: &Node| (it.election_deadline(), it.promised_until(), it.unwritten().to_vec());
     let mut duty = breaches.duty(claim, "moves a timer by making a request");
     duty.equal("election timer, promise and writes", timers(after), timers(before));
+
     let does = "lets a request wait for another write than that of its term";
     let mut duty = breaches.duty(claim, does);
-    duty.equal(
-        "receiver and term",
-        (request.to, request.message.term),
-        (peer, before.current_term()),
-    );
+    let address = (request.to, request.message.term);
+    duty.equal("receiver and term", address, (peer, before.current_term()));
     duty.at_most("awaited write", request.needs, write_of_term(after));
-    let (body, last) = (&request.message.body, before.log().last());
+
+    records_request(poll, request, claim, &mut breaches);
+    breaches
+}
+
+/// The request must be the one that the server's role owes, and the server must record it.
+fn records_request(poll: &ObservedPoll, request: &Outgoing, claim: Claim, breaches: &mut Breaches) {
+    let ObservedPoll { before, peer, after, .. } = *poll;
+    let body = &request.message.body;
+    let last = before.log().last();
+
     let mut duty = breaches.duty(claim, RECORDS);
     match (before.role(), after.role()) {
         (Role::Follower { .. }, is @ Role::Follower { .. }) => {
             let mut forwards = before.forwards().to_vec();
             let asked =
                 forwards.iter_mut().find(|read| *body == Body::ReadIndex { token: read.token });
-            let is_known = asked.map(|read| read.asked = Some((peer, NOW))).is_some();
-            duty.fits("request", body, "a ReadIndex for a waiting read", is_known);
+            duty.fits("request", body, "a ReadIndex for a waiting read", asked.is_some());
+            if let Some(read) = asked {
+                read.asked = Some((peer, NOW));
+            }
             duty.equal("forwarded reads", after.forwards(), &forwards);
             duty.equal("role", is, before.role());
         }
@@ -111,19 +124,20 @@ pub(in crate::one_server) fn in_poll(poll: &ObservedPoll) -> Breaches {
             duty.equal("campaign", is, &campaign);
         }
         (Role::Leader(was), Role::Leader(is)) => {
-            let expected = of_leader(poll, request, was, &mut breaches);
+            let expected = of_leader(poll, request, was, breaches);
             breaches.duty(claim, RECORDS).equal("leader's state", Some(is), expected.as_ref());
         }
         (was, is) => duty.equal("role", is.name(), was.name()),
     }
-    breaches
 }
 
 /// Whether a leader only notes that a TimeoutNow comes next again.
-fn ends_turn(before: &Node, after: &Node) -> bool {
-    let mut expected = before.leadership().cloned();
-    expected.iter_mut().flat_map(|it| &mut it.transfer).for_each(|transfer| transfer.told = false);
-    expected.is_some() && expected.as_ref() == after.leadership()
+fn only_rearms_timeout_now(before: &Node, after: &Node) -> bool {
+    let Some(mut expected) = before.leadership().cloned() else { return false };
+    if let Some(transfer) = &mut expected.transfer {
+        transfer.told = false;
+    }
+    after.leadership() == Some(&expected)
 }
 
 /// Checks a leader's request, and returns the state in which it must leave the leader.
@@ -134,24 +148,32 @@ fn of_leader(
     breaches: &mut Breaches,
 ) -> Option<Leadership> {
     let ObservedPoll { params, before, peer, room, .. } = *poll;
-    let (mut expected, log, body) = (was.clone(), before.log(), &request.message.body);
+    let mut expected = was.clone();
+    let log = before.log();
+    let body = &request.message.body;
+
     let progress = expected.peers.get_mut(&peer)?;
-    let transfer = expected.transfer.as_mut().filter(|transfer| transfer.to == peer);
-    let tells = transfer.is_some_and(|transfer| {
-        transfer.told = !transfer.told && progress.match_index == log.last().index;
-        transfer.told
-    });
+    let mut hands_over = false;
+    if let Some(transfer) = &mut expected.transfer
+        && transfer.to == peer
+    {
+        hands_over = !transfer.told && progress.match_index == log.last().index;
+        transfer.told = hands_over;
+    }
+
     let does = "does not alternate TimeoutNow and heartbeats to exactly the target of its transfer";
-    let kind = if tells { "TimeoutNow" } else { "no TimeoutNow" };
+    let kind = if hands_over { "TimeoutNow" } else { "no TimeoutNow" };
     let mut duty = breaches.duty(Claim::TransferProgress, does);
-    duty.fits("request", body, kind, tells == (*body == Body::TimeoutNow));
-    if tells {
+    duty.fits("request", body, kind, hands_over == (*body == Body::TimeoutNow));
+    if hands_over {
         expected.handed_over = true;
         return Some(expected);
     }
+
     let stamp = Stamp { round: was.round, sent: params.lease.map(|_| NOW) };
     let does = "does not stamp a request with its latest round of reads and the present time";
     breaches.duty(Claim::ConfirmationSound, does).equal("stamp", request.message.stamp, stamp);
+
     let is_compacted = progress.next_index <= log.base().index;
     if is_compacted && room.room.snapshot && !matches!(progress.pace, Pace::Snapshot(_)) {
         progress.pace = Pace::Snapshot(log.base().index);
@@ -162,6 +184,7 @@ fn of_leader(
         let prev = progress.next_index.previous().max(log.base().index);
         let waits = is_compacted || !gets_entries(poll.rules, before, peer);
         let count = if waits { 0 } else { take_entries(poll, progress) };
+
         let unsent: Vec<_> = log.ids().filter(|id| id.index > prev).collect();
         let offers = room.offers.borrow();
         if count > 0 || !offers.is_empty() {
@@ -169,15 +192,13 @@ fn of_leader(
             let mut duty = breaches.duty(Claim::ReplicationProgress, does);
             duty.equal("offers", &offers[..], &[unsent]);
         }
-        has_entries(
-            before,
-            body,
-            prev,
-            count,
-            &mut breaches.duty(Claim::ReplicationProgress, RECORDS),
-        );
+
+        let mut duty = breaches.duty(Claim::ReplicationProgress, RECORDS);
+        has_entries(before, body, prev, count, &mut duty);
     }
-    (progress.sent_at, progress.asked) = (Some(NOW), was.round);
+
+    progress.sent_at = Some(NOW);
+    progress.asked = was.round;
     Some(expected)
 }
 
@@ -201,7 +222,9 @@ fn has_entries(leader: &Node, request: &Body, after: Index, count: u64, duty: &m
     let Body::AppendEntries { prev, entries, leader_commit } = request else {
         return duty.fits("request", request, "an AppendEntries", false);
     };
-    let (log, last) = (leader.log(), Index(after.0 + count));
+
+    let log = leader.log();
+    let last = Index(after.0 + count);
     let configurations = log.configurations().filter(|(at, _)| after < *at && *at <= last);
     let sent = [*prev].into_iter().chain(entries.ids(prev.index));
     duty.same("previous and new entries", sent.take(MOST_OFFERED), log.known(after, last));

@@ -15,20 +15,18 @@ pub(super) fn in_step(step: &ObservedStep, breaches: &mut Breaches) {
     let ObservedStep { before, input, after, effects, .. } = *step;
     let mut reasons = Vec::new();
     let claim = match input {
-        Input::Propose { count } => Some(command(step, *count, &mut reasons)),
-        Input::ChangeMembers(target) => Some(change(before, target, &mut reasons)),
-        Input::TransferLeadership(to) => Some(transfer(before, *to, &mut reasons)),
-        Input::SnapshotTaken { index } => Some(compaction(before, *index, &mut reasons)),
+        Input::Propose { count } => Some(command_refusals(step, *count, &mut reasons)),
+        Input::ChangeMembers(target) => Some(change_refusals(before, target, &mut reasons)),
+        Input::TransferLeadership(to) => Some(transfer_refusals(before, *to, &mut reasons)),
+        Input::SnapshotTaken { index } => Some(compaction_refusals(before, *index, &mut reasons)),
         _ => None,
     };
+
     match claim {
         Some(claim) if !reasons.is_empty() => {
             let mut duty = breaches.duty(claim, "does not refuse a request with a true reason");
-            duty.one_of(
-                "refusal",
-                effects.refused.first(),
-                &Vec::from_iter(reasons.iter().map(Some)),
-            );
+            let allowed = Vec::from_iter(reasons.iter().map(Some));
+            duty.one_of("refusal", effects.refused.first(), &allowed);
             duty.equal("server", after, before);
             duty.equal("proposal", effects.proposed, None);
         }
@@ -42,7 +40,7 @@ pub(super) fn in_step(step: &ObservedStep, breaches: &mut Breaches) {
         }
         None => {
             if after.is_leader() {
-                let [was, is] = [before, after].map(|it| aim(it.log().configuration()));
+                let [was, is] = [before, after].map(|it| destination(it.log().configuration()));
                 let does = "aims at other members than the last accepted request named";
                 let mut duty = breaches.duty(Claim::ReconfigCompletes, does);
                 duty.equal("voters and learners", is, was);
@@ -51,12 +49,14 @@ pub(super) fn in_step(step: &ObservedStep, breaches: &mut Breaches) {
             duty.equal("proposal", effects.proposed, None);
         }
     }
+
     reads(step, breaches);
 }
 
 /// The effect of an accepted request.
 fn takes_effect(step: &ObservedStep, duty: &mut Duty) {
-    let (was, is) = (step.before.log(), step.after.log());
+    let was = step.before.log();
+    let is = step.after.log();
     let last = was.last().index;
     match *step.input {
         Input::Propose { count } => {
@@ -69,7 +69,8 @@ fn takes_effect(step: &ObservedStep, duty: &mut Duty) {
             let (at, next) = is.latest_configuration();
             duty.equal("index of the configuration", at, last.next());
             duty.equal("last index", is.last().index, at);
-            duty.equal("voters and learners", aim(next), [&target.voters, &target.learners]);
+            let asked = [&target.voters, &target.learners];
+            duty.equal("voters and learners", destination(next), asked);
             // Until the new voters have caught up, the learners stay too.
             if next.target.is_some() {
                 duty.equal("learners", &next.learners, &was.configuration().learners);
@@ -89,13 +90,13 @@ fn takes_effect(step: &ObservedStep, duty: &mut Duty) {
 }
 
 /// The voters and learners that a configuration leads to.
-fn aim(configuration: &Configuration) -> [&Set<NodeId>; 2] {
+fn destination(configuration: &Configuration) -> [&Set<NodeId>; 2] {
     let Configuration { voters, learners, target, .. } = configuration;
     target.as_ref().map_or([voters, learners], |target| [&target.voters, &target.learners])
 }
 
 /// Adds the reasons why the server accepts no entry at all.
-fn accepts_entries(node: &Node, reasons: &mut Vec<Refusal>) {
+fn entry_refusals(node: &Node, reasons: &mut Vec<Refusal>) {
     match node.leadership() {
         None => reasons.push(Refusal::NotLeader { leader: node.leader() }),
         Some(it) if it.transfer.is_some() || !node.log().configuration().is_voter(node.id()) => {
@@ -107,57 +108,79 @@ fn accepts_entries(node: &Node, reasons: &mut Vec<Refusal>) {
 
 // Each of the next functions adds the reasons for a refusal, and returns the claim of its duty.
 
-fn command(step: &ObservedStep, count: u64, reasons: &mut Vec<Refusal>) -> Claim {
+fn command_refusals(step: &ObservedStep, count: u64, reasons: &mut Vec<Refusal>) -> Claim {
     let ObservedStep { params, before, .. } = *step;
-    accepts_entries(before, reasons);
-    let (last, limit) = (before.log().last().index, params.max_uncommitted);
+    entry_refusals(before, reasons);
+
+    let last = before.log().last().index;
+    let limit = params.max_uncommitted;
     let uncommitted = last.0.saturating_sub(before.commit_index().0);
-    reasons.extend(
-        (uncommitted.saturating_add(count) > limit)
-            .then_some(Refusal::Overloaded { uncommitted, limit }),
-    );
-    reasons.extend((count == 0 || count >= Index::LIMIT.0).then_some(Refusal::Malformed));
+    if uncommitted.saturating_add(count) > limit {
+        reasons.push(Refusal::Overloaded { uncommitted, limit });
+    }
+    if count == 0 || count >= Index::LIMIT.0 {
+        reasons.push(Refusal::Malformed);
+    }
     Claim::CommitProgress
 }
 
-fn change(before: &Node, target: &Target, reasons: &mut Vec<Refusal>) -> Claim {
-    accepts_entries(before, reasons);
+fn change_refusals(before: &Node, target: &Target, reasons: &mut Vec<Refusal>) -> Claim {
+    entry_refusals(before, reasons);
+
     let (at, present) = before.log().latest_configuration();
     if target.voters.is_empty() {
         let sole = present.voters.first().filter(|_| present.voters.len() == 1);
         reasons.push(sole.map_or(Refusal::NoVoters, |last| Refusal::LastVoter(*last)));
     }
-    reasons.extend(
-        target.voters.intersection(&target.learners).map(|id| Refusal::VoterAndLearner(*id)),
-    );
-    let (members, limit) =
-        (target.voters.len() + target.learners.len(), Configuration::MAX_MEMBERS);
-    reasons.extend((members > limit).then_some(Refusal::TooManyMembers { members, limit }));
-    let asked = [&target.voters, &target.learners];
-    reasons.extend(
-        (at > before.commit_index() || present.is_joint()).then_some(Refusal::ChangeInFlight),
-    );
-    reasons.extend((!has_committed(before)).then_some(Refusal::NoCommitInTerm));
-    reasons.extend((aim(present) == asked).then_some(Refusal::NothingToChange));
+    for id in target.voters.intersection(&target.learners) {
+        reasons.push(Refusal::VoterAndLearner(*id));
+    }
+
+    let members = target.voters.len() + target.learners.len();
+    let limit = Configuration::MAX_MEMBERS;
+    if members > limit {
+        reasons.push(Refusal::TooManyMembers { members, limit });
+    }
+
+    if at > before.commit_index() || present.is_joint() {
+        reasons.push(Refusal::ChangeInFlight);
+    }
+    if !has_committed(before) {
+        reasons.push(Refusal::NoCommitInTerm);
+    }
+    if destination(present) == [&target.voters, &target.learners] {
+        reasons.push(Refusal::NothingToChange);
+    }
     Claim::ReconfigCompletes
 }
 
-fn transfer(before: &Node, to: NodeId, reasons: &mut Vec<Refusal>) -> Claim {
+fn transfer_refusals(before: &Node, to: NodeId, reasons: &mut Vec<Refusal>) -> Claim {
     match before.leadership() {
         None => reasons.push(Refusal::NotLeader { leader: before.leader() }),
-        Some(it) => reasons.extend(it.transfer.map(|_| Refusal::TransferInFlight)),
+        Some(it) if it.transfer.is_some() => reasons.push(Refusal::TransferInFlight),
+        Some(_) => {}
     }
+
     let can_lead = to != before.id() && before.log().configuration().voters.contains(&to);
-    reasons.extend((!can_lead).then_some(Refusal::CannotLead(to)));
+    if !can_lead {
+        reasons.push(Refusal::CannotLead(to));
+    }
     Claim::TransferProgress
 }
 
-fn compaction(before: &Node, index: Index, reasons: &mut Vec<Refusal>) -> Claim {
+fn compaction_refusals(before: &Node, index: Index, reasons: &mut Vec<Refusal>) -> Claim {
     let was = before.log();
-    reasons.extend((index > before.commit_index()).then_some(Refusal::NotCommitted));
-    reasons.extend((index <= was.base().index).then_some(Refusal::SnapshotCovered));
+    if index > before.commit_index() {
+        reasons.push(Refusal::NotCommitted);
+    }
+    if index <= was.base().index {
+        reasons.push(Refusal::SnapshotCovered);
+    }
+
     let members = was.all_configurations().filter(|(at, _)| *at <= index).last();
-    reasons.extend(members.filter(|(_, it)| it.voters.is_empty()).map(|_| Refusal::MembersUnknown));
+    if members.is_some_and(|(_, it)| it.voters.is_empty()) {
+        reasons.push(Refusal::MembersUnknown);
+    }
     Claim::SnapshotProgress
 }
 
@@ -174,9 +197,11 @@ fn waiting(node: &Node) -> Vec<Read> {
 fn reads(step: &ObservedStep, breaches: &mut Breaches) {
     let ObservedStep { before, input, after, effects, .. } = *step;
     let steps_down = before.is_leader() && !after.is_leader();
-    let (mut asked, mut known) = (waiting(before), waiting(after));
+    let mut asked = waiting(before);
+    let mut accounted_for = waiting(after);
     // A follower asks the next leader by itself.
     asked.retain(|(follower, _)| follower.is_none() || !steps_down);
+
     let body = step.message().map(|(from, message)| (from, &message.body));
     let arrives = match (input, body) {
         (Input::Read(token), _) => Some((None, *token)),
@@ -185,27 +210,31 @@ fn reads(step: &ObservedStep, breaches: &mut Breaches) {
         }
         _ => None,
     };
+
     if let Input::Read(token) = input {
         let repeats = asked.contains(&(None, *token)).then_some(Refusal::SameToken(*token));
         let does = "does not refuse exactly a read whose token is in use";
         breaches.duty(Claim::ReadProgress, does).same("refusals", &effects.refused, &repeats);
     }
     asked.extend(arrives.filter(|read| !asked.contains(read)));
+
     if let Some((_, Body::ReadIndexReply { token, .. })) = body {
         let waits = after.forwards().iter().find(|read| read.token == *token);
         let mut duty = breaches.duty(Claim::ReadProgress, "ignores the answer to a read");
         duty.equal("waiting read", waits, None);
     }
-    known.extend(effects.reads.iter().map(|read| (None, read.token)));
-    known.extend(effects.send.iter().filter_map(|sent| match sent.message.body {
+
+    accounted_for.extend(effects.reads.iter().map(|read| (None, read.token)));
+    accounted_for.extend(effects.send.iter().filter_map(|sent| match sent.message.body {
         Body::ReadIndexReply { token, .. } => Some((Some(sent.to), token)),
         _ => None,
     }));
     asked.sort_unstable();
-    known.sort_unstable();
+    accounted_for.sort_unstable();
     let does = "loses a read, or answers one that does not wait";
     let mut duty = breaches.duty(Claim::ReadProgress, does);
-    duty.equal("waiting and answered reads", known, asked);
+    duty.equal("waiting and answered reads", accounted_for, asked);
+
     if !steps_down {
         let mut duty = breaches.duty(Claim::ReadProgress, "fails a read without stepping down");
         duty.equal("failed read", effects.reads.iter().find(|read| read.outcome.is_err()), None);

@@ -20,7 +20,7 @@ use quorate_spec::{
 };
 
 use super::leader::moves_probe;
-use super::{Breaches, ObservedStep, has_committed, reached};
+use super::{Breaches, ObservedStep, has_committed, quorum_value};
 use crate::one_server::state::NOW;
 
 const NEVER: Instant = Instant(u64::MAX);
@@ -40,26 +40,43 @@ pub(in crate::one_server) fn at_start(params: &Params, draw: u64, node: &Node) -
 }
 
 pub(super) fn in_step(step: &ObservedStep, breaches: &mut Breaches) {
+    promise_and_election_timer(step, breaches);
+    request_times(step, breaches);
+    write_deadlines(step, breaches);
+
+    if let Some(is) = step.after.leadership() {
+        transfer(step, is, breaches);
+        for (id, peer) in &is.peers {
+            of_peer(step, *id, peer, breaches);
+        }
+    }
+}
+
+fn promise_and_election_timer(step: &ObservedStep, breaches: &mut Breaches) {
     let ObservedStep { params, before, input, after, .. } = *step;
-    let (hears, promised) = (step.leader_request().is_some(), before.promised_until());
+    let hears = step.leader_request().is_some();
+    let promised = before.promised_until();
     let promise = if hears { promised.max(NOW.after(params.election_timeout)) } else { promised };
     let does = "moves its promise not to vote, other than by a timeout after a leader's request";
     let mut duty = breaches.duty(Claim::PromiseKept, does);
     duty.equal("end of the promise", after.promised_until(), promise);
 
     let fires = *input == Input::Tick && before.election_deadline() <= NOW;
-    let (deadline, does) =
-        match hears || fires || before.is_leader() || step.grants_vote() || step.campaigns() {
-            true => {
-                (timeout(params, step.draw).max(promise), "does not restart its election timer")
-            }
-            false => (before.election_deadline(), "moves its election timer without a cause"),
-        };
+    let restarts = hears || fires || before.is_leader() || step.grants_vote() || step.campaigns();
+    let (deadline, does) = if restarts {
+        (timeout(params, step.draw).max(promise), "does not restart its election timer")
+    } else {
+        (before.election_deadline(), "moves its election timer without a cause")
+    };
     if !after.is_leader() {
         let mut duty = breaches.duty(Claim::ElectionProgress, does);
         duty.equal("election deadline", after.election_deadline(), deadline);
     }
+}
 
+/// Only a poll sets the time of a request for a vote or a read.
+fn request_times(step: &ObservedStep, breaches: &mut Breaches) {
+    let ObservedStep { before, after, .. } = *step;
     if let Some(is) = after.campaign() {
         let does = "moves the time of a request for a vote";
         let mut duty = breaches.duty(Claim::ElectionProgress, does);
@@ -68,24 +85,24 @@ pub(super) fn in_step(step: &ObservedStep, breaches: &mut Breaches) {
             None => duty.equal("requests and round", (is.asked.len(), is.round), (0, NOW)),
         }
     }
+
     let does = "moves the time of a request for a read";
     let mut duty = breaches.duty(Claim::ReadProgress, does);
     for is in after.forwards() {
         let was = before.forwards().iter().find(|was| was.token == is.token);
         duty.equal("request", is.asked, was.and_then(|was| was.asked));
     }
+}
 
-    let due_by = after.is_leader().then(|| NOW.after(params.election_timeout));
+fn write_deadlines(step: &ObservedStep, breaches: &mut Breaches) {
+    let ObservedStep { params, before, after, .. } = *step;
+    let due_by = if after.is_leader() { Some(NOW.after(params.election_timeout)) } else { None };
+
     let does = "gives a write another deadline than a timeout after a leader issued it";
     let mut duty = breaches.duty(Claim::CheckQuorumSoundness, does);
     for is in after.unwritten() {
         let was = before.unwritten().iter().find(|was| was.id == is.id);
         duty.equal("deadline", is.due_by, was.map_or(due_by, |was| was.due_by));
-    }
-
-    if let Some(is) = after.leadership() {
-        transfer(step, is, breaches);
-        is.peers.iter().for_each(|(id, peer)| of_peer(step, *id, peer, breaches));
     }
 }
 
@@ -105,16 +122,15 @@ fn transfer(step: &ObservedStep, is: &Leadership, breaches: &mut Breaches) {
         }
         (None, _) => (None, "begins a transfer that nobody has asked for"),
     };
+
     let mut duty = breaches.duty(Claim::TransferProgress, does);
     duty.equal("target and deadline", is.transfer.map(|it| (it.to, it.deadline)), expected);
+
     let told = |it: &Leadership| (it.handed_over, it.transfer.is_some_and(|it| it.told));
     let (handed_over, had_told) = was.map_or((false, false), told);
     let mut duty = breaches.duty(Claim::TransferProgress, "loses track of its TimeoutNow");
-    duty.equal(
-        "`handed_over` and `told`",
-        told(is),
-        (handed_over, had_told && is.transfer.is_some()),
-    );
+    let expected = (handed_over, had_told && is.transfer.is_some());
+    duty.equal("`handed_over` and `told`", told(is), expected);
 }
 
 fn of_peer(step: &ObservedStep, id: NodeId, is: &Progress, breaches: &mut Breaches) {
@@ -123,6 +139,7 @@ fn of_peer(step: &ObservedStep, id: NodeId, is: &Progress, breaches: &mut Breach
         duty.equal("time of the last request", is.sent_at, None);
         return duty.one_of("contact", is.last_contact, &[None, Some(NOW)]);
     };
+
     let answer = step.answer_of(id);
     let contact = answer.map_or(was.last_contact, |_| Some(NOW));
     let does = "does not count exactly the answers of its term as contact";
@@ -136,19 +153,23 @@ fn of_peer(step: &ObservedStep, id: NodeId, is: &Progress, breaches: &mut Breach
     duty.equal("round and time", (is.heard.round, is.heard.sent), heard);
 
     let last = step.before.log().last().index;
-    let transfers = [step.before, step.after].map(|node| Some(node.leadership()?.transfer?.to));
+    let [old_target, target] =
+        [step.before, step.after].map(|node| Some(node.leadership()?.transfer?.to));
     let catches_up = was.match_index < last && is.match_index == last;
-    let is_told = transfers[1] == Some(id) && (transfers[0].is_none() || catches_up);
+    let is_told = target == Some(id) && (old_target.is_none() || catches_up);
+
     let commits = step.after.commit_index() > step.before.commit_index();
     let interval = step.params.heartbeat_interval.0;
     let (sent_at, does) = if is_told || answer.is_some_and(|(_, it)| moves_probe(was, it)) {
         (None, "lets a request wait that is due at once")
     } else if commits && matches!(is.pace, Pace::Replicate(_)) {
+        // The last request is backdated, so that the next one is due in a hundredth of an interval.
         let soon = Instant(NOW.0 - (interval - interval / 100));
         (was.sent_at.min(Some(soon)), "does not announce a commit before the next heartbeat")
     } else {
         (was.sent_at, "moves a peer's next heartbeat without a cause")
     };
+
     let mut duty = breaches.duty(Claim::ReplicationProgress, does);
     duty.equal("time of the last request", is.sent_at, sent_at);
 }
@@ -156,7 +177,10 @@ fn of_peer(step: &ObservedStep, id: NodeId, is: &Progress, breaches: &mut Breach
 pub(super) fn at_rest(protocol: &Protocol<impl Rules>, node: &Node, breaches: &mut Breaches) {
     // A request that is due would hide all later timers.
     let mut has_sent = node.clone();
-    protocol.recipients(node).into_iter().for_each(|peer| has_sent.set_request_time(peer, NOW));
+    for peer in protocol.recipients(node) {
+        has_sent.set_request_time(peer, NOW);
+    }
+
     let claim = if node.is_leader() { Claim::ReplicationProgress } else { Claim::ElectionProgress };
     let does = "does not wake its driver exactly when its first timer ends";
     let mut duty = breaches.duty(claim, does);
@@ -175,19 +199,27 @@ pub(super) fn at_rest(protocol: &Protocol<impl Rules>, node: &Node, breaches: &m
 pub(super) fn request_due(params: &Params, node: &Node, peer: NodeId) -> Option<Instant> {
     let again = |at: Option<Instant>| at.map_or(NOW, |at| at.after(params.heartbeat_interval));
     let votes = node.log().configuration().is_voter(peer);
+
     match node.role() {
         Role::Follower { leader } => {
-            let asked = node.forwards().iter().filter(|_| *leader == Some(peer)).map(|it| it.asked);
-            asked.map(|it| again(it.filter(|(to, _)| *to == peer).map(|(_, at)| at))).min()
+            if *leader != Some(peer) {
+                return None;
+            }
+            let times = node.forwards().iter().map(|read| match read.asked {
+                Some((to, at)) if to == peer => again(Some(at)),
+                _ => NOW,
+            });
+            times.min()
         }
         Role::PreCandidate(campaign) | Role::Candidate(campaign) => {
             let is_open = votes && peer != node.id() && !campaign.granted.contains(&peer);
-            is_open.then(|| again(campaign.asked.get(&peer).copied()))
+            if is_open { Some(again(campaign.asked.get(&peer).copied())) } else { None }
         }
         Role::Leader(Leadership { peers, round, reads, .. }) => {
             let progress = peers.get(&peer)?;
             let confirms = reads.iter().any(|read| votes || read.forwarded_by == Some(peer));
-            Some(again(progress.sent_at.filter(|_| !confirms || progress.asked >= *round)))
+            let owes_round = confirms && progress.asked < *round;
+            Some(if owes_round { NOW } else { again(progress.sent_at) })
         }
     }
 }
@@ -197,9 +229,11 @@ fn first_timer(params: &Params, node: &Node) -> Instant {
     let led = node.leadership().into_iter().flat_map(|leadership| leadership.peers.keys().copied());
     let peers = led.chain(node.log().configuration().all_voters()).chain(node.leader());
     let mut timers: Vec<_> = peers.filter_map(|peer| request_due(params, node, peer)).collect();
+
     match node.leadership() {
         Some(Leadership { peers, transfer, .. }) => {
-            let contact = reached(node, Some(NEVER), |id| peers.get(&id)?.last_contact).flatten();
+            let contact =
+                quorum_value(node, Some(NEVER), |id| peers.get(&id)?.last_contact).flatten();
             timers.push(contact.map_or(NOW, |at| at.after(params.election_timeout)));
             timers.extend(node.unwritten().iter().filter_map(|write| write.due_by));
             timers.extend(transfer.map(|transfer| transfer.deadline));
@@ -210,8 +244,11 @@ fn first_timer(params: &Params, node: &Node) -> Instant {
 }
 
 fn lease_end(params: &Params, node: &Node) -> Option<Instant> {
-    let stays = |it: &&Leadership| it.transfer.is_none() && !it.handed_over;
-    let leadership = node.leadership().filter(stays).filter(|_| has_committed(node))?;
-    let promised = reached(node, Some(NEVER), |id| leadership.peers.get(&id)?.heard.sent)??;
+    let leadership = node.leadership()?;
+    if leadership.transfer.is_some() || leadership.handed_over || !has_committed(node) {
+        return None;
+    }
+
+    let promised = quorum_value(node, Some(NEVER), |id| leadership.peers.get(&id)?.heard.sent)??;
     Some(promised.after(params.lease?.duration))
 }
