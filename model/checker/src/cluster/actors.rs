@@ -40,6 +40,8 @@ impl ClusterActors {
         let actors = Actors::new(slice, guards.silent());
         let mut claims = actors.properties();
         claims.retain(|property| property.expectation == Expectation::Always);
+
+        // Stateright takes only static names for properties.
         let named = |it: OwnInvariant| (&*it.name.clone().leak(), it);
         ClusterActors { actors, claims, invariants: invariants.into_iter().map(named).collect() }
     }
@@ -82,8 +84,9 @@ impl Model for ClusterActors {
 
     fn format_step(&self, last: &ActorState, action: ActorAction) -> Option<String> {
         let direct = self.actors.direct_action(&action);
-        let (before, after) =
-            (self.actors.cluster(last), self.actors.cluster(&self.next_state(last, action)?));
+        let before = self.actors.cluster(last);
+        let after = self.actors.cluster(&self.next_state(last, action)?);
+
         let told = match direct {
             // The servers may have other names after the step.
             _ if self.actors.raft.slice.symmetric => return Some(table(&after)),

@@ -30,6 +30,21 @@ const STATES: usize = 20_000;
 /// replaces it.
 const TIME: Duration = Duration::from_secs(10);
 
+/// A smaller bound must divide the number of states by at least this.
+const LEAST_FACTOR: f64 = 1.05;
+
+/// Up to this many states, a depth may be narrower than the one before by chance.
+const FEW_STATES: usize = 200;
+
+/// A stage of the advice. Its value divides the advice's time: the stage ends once that part has passed.
+#[derive(Clone, Copy)]
+enum Stage {
+    CountOwn = 10,
+    CountSmaller = 3,
+    ProbeOwn = 2,
+    ProbeSmaller = 1,
+}
+
 /// The numbers that can be one less, each with the least value that keeps its feature.
 const COUNTS: [(&str, u64); 10] = [
     ("voters", 3),
@@ -69,31 +84,39 @@ impl Advice {
     pub(super) fn after(
         check: &Prepared,
         watch: &LimitWatch<'_>,
-        (found, limit): (&SearchResult, &str),
+        found: &SearchResult,
+        limit: &str,
     ) -> Advice {
         let searched = watch.start.elapsed();
-        let has_time = |share: u32| {
-            let end = |limit: Duration| limit.max(searched).saturating_add(limit.min(TIME) / share);
+        let has_time = |stage: Stage| {
+            let end = |limit: Duration| {
+                limit.max(searched).saturating_add(limit.min(TIME) / stage as u32)
+            };
             interrupted().is_none()
                 && watch.limits.time.is_none_or(|it| watch.start.elapsed() < end(it))
         };
+
         let mut sentences = Vec::from_iter(near_end(found, limit));
         sentences.extend(known_answers(check));
-        let mut bounds = measured(check, watch, &has_time);
-        let known = probe(check.slice, &check.guards, &|_| !has_time(2));
+
+        let mut bounds = smaller_clusters(check, watch, &has_time);
+        let known = probe(check.slice, &check.guards, &|_| !has_time(Stage::ProbeOwn));
         known.absorb(&check.guards.coverage());
         // A probe that was cut short knows too little of the question.
-        let is_known = has_time(2);
-        let keeps =
-            |slice: Slice| is_known && has_known_events(check, &known, slice, &|| has_time(1));
-        bounds.retain(|(_, slice)| keeps(*slice));
+        let is_known = has_time(Stage::ProbeOwn);
+        let keeps_events = |slice: Slice| {
+            is_known && has_known_events(check, &known, slice, &|| has_time(Stage::ProbeSmaller))
+        };
+        bounds.retain(|(_, slice)| keeps_events(*slice));
+
         let led = changed(&check.settings, &[("led", "true".to_owned())]);
-        if !check.slice.led && led.is_some_and(|it| it.max_term > 1 && keeps(it)) {
+        if !check.slice.led && led.is_some_and(|it| it.max_term > 1 && keeps_events(it)) {
             let advice =
                 "--led skips the first election, so the same number of steps reaches further.";
             sentences.push(advice.to_owned());
         }
         sentences.push("--simulate tries longer runs of the same cluster at random.".to_owned());
+
         let bounds = bounds.into_iter().map(|(bound, _)| bound).take(3).collect();
         Advice { growth: found.growth(), bounds, sentences }
     }
@@ -118,9 +141,13 @@ impl fmt::Display for Advice {
     }
 }
 
-/// A sentence if each step finds fewer new states than the one before. The first steps do so by chance.
+/// A sentence if each step finds fewer new states than the one before.
 fn near_end(found: &SearchResult, limit: &str) -> Option<String> {
-    found.growth().filter(|growth| *growth < 1.0 && found.unique > 200)?;
+    let is_narrowing = found.growth()? < 1.0 && found.unique > FEW_STATES;
+    if !is_narrowing {
+        return None;
+    }
+
     let (more, flag) = match limit {
         "time" => ("More time", "--time-limit"),
         "memory" => ("More memory", "--memory"),
@@ -134,37 +161,45 @@ fn near_end(found: &SearchResult, limit: &str) -> Option<String> {
 }
 
 /// The clusters with one smaller bound that saves states, the best one first.
-fn measured(
+fn smaller_clusters(
     check: &Prepared,
     watch: &LimitWatch<'_>,
-    has_time: &dyn Fn(u32) -> bool,
+    has_time: &dyn Fn(Stage) -> bool,
 ) -> Vec<(SmallerBound, Slice)> {
-    let count = |slice: Slice, limit: usize, depth: usize, share: u32| {
-        let goes_on = |_: &SearchResult| has_time(share);
-        let (threads, hook) = (watch.threads, Some(&goes_on as &dyn Fn(&SearchResult) -> bool));
-        Search { threads, limit, depth, hook, ..Search::default() }
+    let count = |slice: Slice, limit: usize, depth: usize, stage: Stage| {
+        let goes_on = |_: &SearchResult| has_time(stage);
+        Search { threads: watch.threads, limit, depth, hook: Some(&goes_on), ..Search::default() }
             .run(&SliceModel::new(slice, check.guards.apart()))
     };
-    let whole =
-        count(check.slice, STATES.min(watch.limits.states.unwrap_or(STATES)), usize::MAX, 10);
-    let (steps, present) = (whole.depth, ClusterSettings::all_of(&check.slice));
-    let less = |(name, least): (&'static str, u64)| -> Option<Change> {
-        let number = match present.get(name)? {
-            "any" => least,
-            number => number.parse::<u64>().ok()?.checked_sub(1).filter(|it| *it >= least)?,
-        };
-        Some((name, number.to_string()))
-    };
-    let measure = |change: Change| {
-        let slice = changed(&check.settings, std::slice::from_ref(&change))?;
-        let smaller = count(slice, whole.unique, steps, 3);
+
+    let most_states = STATES.min(watch.limits.states.unwrap_or(STATES));
+    let whole = count(check.slice, most_states, usize::MAX, Stage::CountOwn);
+    let steps = whole.depth;
+    let present = ClusterSettings::all_of(&check.slice);
+
+    let mut bounds = Vec::new();
+    for (name, least) in COUNTS {
+        let Some(change) = one_less(&present, name, least) else { continue };
+        let Some(slice) = changed(&check.settings, std::slice::from_ref(&change)) else { continue };
+
+        let smaller = count(slice, whole.unique, steps, Stage::CountSmaller);
         let factor = whole.unique as f64 / smaller.unique as f64;
-        let bound = SmallerBound { flag: flag(&change), factor, steps };
-        (!smaller.stopped && factor >= 1.05).then_some((bound, slice))
-    };
-    let mut bounds: Vec<_> = COUNTS.into_iter().filter_map(less).filter_map(measure).collect();
+        if !smaller.stopped && factor >= LEAST_FACTOR {
+            bounds.push((SmallerBound { flag: flag(&change), factor, steps }, slice));
+        }
+    }
+
     bounds.sort_by(|(a, _), (b, _)| b.factor.total_cmp(&a.factor));
     bounds
+}
+
+/// The next smaller value of this setting, unless that is below `least`.
+fn one_less(settings: &ClusterSettings, name: &'static str, least: u64) -> Option<Change> {
+    let number = match settings.get(name)? {
+        "any" => least,
+        number => number.parse::<u64>().ok()?.checked_sub(1).filter(|it| *it >= least)?,
+    };
+    Some((name, number.to_string()))
 }
 
 /// Whether the other cluster has the unsafe settings of the check, and all that is `known` to happen in it.
@@ -177,16 +212,20 @@ fn has_known_events(
     let unsafe_in = |slice: &Slice| {
         hazards(slice, &check.guards.apart().sized(slice.quorums)).map(|it| it.is_some())
     };
+
     let is_event = |it: &&RunEvent| !matches!(it.asked, Asked::By(_));
     let events =
         EVENTS.iter().filter(is_event).filter(|it| (it.concerns)(&check.slice) && it.is_in(known));
-    let (events, claims) = (Vec::from_iter(events), risked(&check.slice, known));
+    let events = Vec::from_iter(events);
+    let claims = risked(&check.slice, known);
+
     let has_all = |seen: &Coverage| {
         let at_stake = risked(&other, seen);
         events.iter().all(|it| it.is_in(seen))
             && claims.iter().all(|it| at_stake.contains(it))
             && (seen.has_difference() || !known.has_difference())
     };
+
     // A mutant that the probe has not seen at work may need just what the other cluster lacks.
     let knows_rules = check.guards.repaired().is_none() || known.has_difference();
     let guards = check.guards.apart().sized(other.quorums);

@@ -9,7 +9,8 @@ use crate::state_space::slice::{Declared, NetworkModel, Slice};
 
 /// A sentence for each such check.
 pub(super) fn known_answers(check: &Prepared) -> Vec<String> {
-    let (slice, rules) = (&check.slice, check.guards.apart());
+    let slice = &check.slice;
+    let rules = check.guards.apart();
     if check.rules.is_some() || !check.invariants.is_empty() {
         return Vec::new();
     }
@@ -18,21 +19,28 @@ pub(super) fn known_answers(check: &Prepared) -> Vec<String> {
             "`quorate-model check one-server --mutant {name}` looks for a wrong step of this mutant."
         )];
     }
-    let recorded = slices::all().into_iter().filter(|it| contains(it, slice));
-    let recorded = recorded.filter_map(|it| Some((it.pinned?, it.name))).min();
-    let recorded = recorded.map(|(states, name)| {
+
+    let mut answers = Vec::new();
+    let containing = slices::all().into_iter().filter(|it| contains(it, slice));
+    let smallest = containing.filter_map(|it| Some((it.pinned?, it.name))).min();
+    if let Some((states, name)) = smallest {
         let states = counted(grouped(states), "state");
-        format!("The slice {name} contains this cluster, and these claims hold in its {states}.")
-    });
+        answers.push(format!(
+            "The slice {name} contains this cluster, and these claims hold in its {states}."
+        ));
+    }
+
     let is_sound = quorums::are_majorities(slice, &rules)
         && hazards(slice, &rules).iter().all(Option::is_none)
         && slice.runs_a_node();
-    let one_server = is_sound.then(|| {
-        "`quorate-model check one-server` checks the safety of each server, in clusters of up \
-         to seven, within its bounds. It says nothing of a whole cluster's progress."
-            .to_owned()
-    });
-    recorded.into_iter().chain(one_server).collect()
+    if is_sound {
+        answers.push(
+            "`quorate-model check one-server` checks the safety of each server, in clusters of up \
+             to seven, within its bounds. It says nothing of a whole cluster's progress."
+                .to_owned(),
+        );
+    }
+    answers
 }
 
 /// Whether `whole` has every run and every claim of `part`, and passes.
@@ -43,9 +51,13 @@ fn contains(whole: &Slice, part: &Slice) -> bool {
         }
         (_, other) => other,
     };
+
     // Without a crash, all writes are durable at once.
     let pending =
         if whole.crashes == 0 && whole.instant_writes { whole.pending } else { part.pending };
+
+    // `part` gets the labels and reductions of `whole`, and each bound that is larger there. Any
+    // difference that remains rules `whole` out.
     let Slice { name, about, declared, pinned, deep, symmetric, reduced, forgets, .. } = *whole;
     let widened = Slice {
         name,

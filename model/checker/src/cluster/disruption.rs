@@ -62,16 +62,17 @@ impl ClusterCheck {
         if !self.names_disruption() {
             return Ok(settings);
         }
+
         let others = self.only_claims().without(CLAIM);
-        settings.put(
-            "only",
-            if others.is_empty() { "none".to_owned() } else { joined(others.iter(), ",") },
-        );
+        let only = if others.is_empty() { "none".to_owned() } else { joined(others.iter(), ",") };
+        settings.put("only", only);
+
         let flaky = with_flaky_servers(&settings, &settings.slice()?).ok_or_else(|| {
             let why = "NonDisruption needs a second server, and a quorum that keeps hearing n0: change the \
                        cluster, or name the servers that time out with --flaky";
             SettingError::new("only", why)
         })?;
+
         let is_alone = others.is_empty() && self.invariants.is_empty() && !settings.skips(CLAIM);
         Ok(if is_alone { flaky } else { settings })
     }
@@ -93,9 +94,14 @@ impl ClusterCheck {
         let is_plain = slice.changes.is_empty() && quorums::are_majorities(&slice, &guards.apart());
         let is_exposed = slice.led && slice.max_term > 1 && !deaf_servers(&slice).is_empty();
         let is_implied = self.settings.get("only").is_none() && is_plain && is_exposed;
+
         let is_open = slice.established.is_none() && !self.settings.skips(CLAIM);
         let is_wanted = is_open && (is_implied || self.names_disruption());
-        let second = self.with(with_flaky_servers(&self.settings, &slice).filter(|_| is_wanted)?);
+        if !is_wanted {
+            return None;
+        }
+
+        let second = self.with_settings(with_flaky_servers(&self.settings, &slice)?);
         second.prepare().is_ok().then_some(second)
     }
 }
@@ -116,13 +122,17 @@ fn with_flaky_servers(given: &ClusterSettings, slice: &Slice) -> Option<ClusterS
     let mut flaky = deaf_servers(slice);
     if flaky.is_empty() {
         let is_cut = |id: u64| slice.cuts.iter().any(|(from, to)| [*from, *to].contains(&id));
-        flaky.push(
-            followers(slice).min_by_key(|id| (!slice.cuts.contains(&(*id, 0)), !is_cut(*id)))?,
-        );
+        // `false` sorts first: a server that n0 cannot hear, and then one with any cut link.
+        let worst =
+            followers(slice).min_by_key(|id| (!slice.cuts.contains(&(*id, 0)), !is_cut(*id)))?;
+        flaky.push(worst);
     }
+
     let mut settings = ClusterSettings::default();
     for name in KEPT {
-        given.get(name).into_iter().for_each(|value| settings.put(name, value));
+        if let Some(value) = given.get(name) {
+            settings.put(name, value);
+        }
     }
     settings.put("flaky", joined(flaky, ","));
     settings.notes(&settings.slice().ok()?).is_empty().then_some(settings)
@@ -144,7 +154,8 @@ fn flaky_names(slice: &Slice) -> String {
 /// The line before a violation that the search of this slice has found.
 #[must_use]
 pub fn preface(second: &Slice) -> String {
-    let (flaky, arguments) = (flaky_names(second), second.name);
+    let flaky = flaky_names(second);
+    let arguments = second.name;
     format!(
         "A second search checks NonDisruption. Here only {flaky} may time out, and the others hear the leader: {arguments}"
     )
@@ -158,11 +169,8 @@ impl Review {
         } else {
             Ending::Limit("time")
         };
-        self.add_undisturbed(
-            &second.slice,
-            ending,
-            is_risked(CLAIM, &second.slice, &second.coverage),
-        );
+        let was_at_stake = is_risked(CLAIM, &second.slice, &second.coverage);
+        self.add_undisturbed(&second.slice, ending, was_at_stake);
     }
 
     /// Adds a second search that has found no disruption.
@@ -176,8 +184,10 @@ impl Review {
         if !was_at_stake {
             return;
         }
+
         self.notes.retain(|note| !note.starts_with(UNASKED));
         self.at_stake.push(CLAIM.name());
+
         let flaky = flaky_names(second);
         let mut note = match ending {
             Ending::Exhausted => format!(
@@ -187,6 +197,7 @@ impl Review {
                 "In a second search, {flaky} did not depose n0. That search tried only some runs."
             ),
         };
+
         if second.cutting == Cutting::Always && !second.cuts.is_empty() {
             note += " But the cut never heals. --cutting heals asks about a return.";
         }

@@ -45,19 +45,24 @@ impl RunEvent {
         }
     }
 
-    const fn told(name: &'static str, witness: Witness, concerns: fn(&Slice) -> bool) -> RunEvent {
+    /// An event that this witness shows. If it is missing, there is no warning.
+    const fn new(name: &'static str, witness: Witness, concerns: fn(&Slice) -> bool) -> RunEvent {
         let sign = Sign::Witness(witness);
         RunEvent { name, concerns, sign, asked: Asked::No, never: "", remedies: &[] }
     }
 
+    /// An event that an action of this kind shows.
     const fn action(name: &'static str, kind: &'static str, of: fn(&Slice) -> bool) -> RunEvent {
-        RunEvent { sign: Sign::Action(kind), ..RunEvent::told(name, Elected, of) }
+        let sign = Sign::Action(kind);
+        RunEvent { name, concerns: of, sign, asked: Asked::No, never: "", remedies: &[] }
     }
 
+    /// The same event, with a warning if it is missing.
     const fn asked(self, never: &'static str, remedies: &'static [&'static str]) -> RunEvent {
         RunEvent { asked: Asked::Yes, never, remedies, ..self }
     }
 
+    /// The same event, which counts only if the user has given one of these settings.
     const fn by(self, settings: &'static [&'static str]) -> RunEvent {
         RunEvent { asked: Asked::By(settings), ..self }
     }
@@ -89,60 +94,58 @@ fn has_late(slice: &Slice) -> bool {
     slice.network != NetworkModel::Pull { parked: 0 }
 }
 
+// The usual remedies for a missing election, and for a missing entry.
 const ELECT: &[&str] = &["terms", "cutting", "crashes", "voters"];
 const WRITE: &[&str] = &["cutting", "appends", "commands", "terms"];
 
 /// The event whose warning depends on whether a term is left.
 pub(super) const ELECTION: RunEvent =
-    RunEvent::told("an election", Elected, elects).asked("no election happened", ELECT);
+    RunEvent::new("an election", Elected, elects).asked("no election happened", ELECT);
 
 /// The event that puts the length of a lease at stake.
 pub(super) const LEASE_BESIDE_RIVAL: RunEvent =
-    RunEvent::told("a lease beside a rival", ExpiredLeaseBesideLaterLeader, |it| {
-        it.lease.is_some()
-    })
-    .asked("no lease met a rival leader", &["terms", "cutting", "voters"]);
+    RunEvent::new("a lease beside a rival", ExpiredLeaseBesideLaterLeader, |it| it.lease.is_some())
+        .asked("no lease met a rival leader", &["terms", "cutting", "voters"]);
 
 /// The event in which quorums that share no server do harm.
 pub(super) const RIVAL_LEADERS: RunEvent =
-    RunEvent { remedies: ELECT, ..RunEvent::told("rival leaders", TwoLeaders, elects) };
+    RunEvent { remedies: ELECT, ..RunEvent::new("rival leaders", TwoLeaders, elects) };
 
 /// All events, in the order of the report.
 pub(super) const EVENTS: &[RunEvent] = &[
     ELECTION,
-    RunEvent::told("a leader of the last term", LastTermLed, |it| {
+    RunEvent::new("a leader of the last term", LastTermLed, |it| {
         elects(it) && it.max_term > 1 + u64::from(it.led)
     })
     .asked("nobody led the last term", &["crashes", "cutting", "check-quorum"])
     .by(&["terms"]),
-    RunEvent::told("a campaign against the leader", Campaigns, |it| !elects(it))
+    RunEvent::new("a campaign against the leader", Campaigns, |it| !elects(it))
         .asked("no flaky server campaigned", &["terms"]),
-    RunEvent::told("rival candidates", RivalCandidates, elects),
+    RunEvent::new("rival candidates", RivalCandidates, elects),
     RIVAL_LEADERS,
-    RunEvent::told("a commit", Commits, elects),
-    RunEvent::told("logs that diverge", LogsDiverge, elects),
-    RunEvent::told("a committed command", CommandCommitted, |it| it.commands > 0)
+    RunEvent::new("a commit", Commits, elects),
+    RunEvent::new("logs that diverge", LogsDiverge, elects),
+    RunEvent::new("a committed command", CommandCommitted, |it| it.commands > 0)
         .asked("no command was committed", WRITE),
-    RunEvent::told("a learner's new entry", LearnerAppends, |it| it.learners > 0)
+    RunEvent::new("a learner's new entry", LearnerAppends, |it| it.learners > 0)
         .asked("no learner got an entry", &["commands", "cutting", "appends"]),
-    RunEvent::told("the completed change", ChangesCompleted, |it| !it.changes.is_empty())
+    RunEvent::new("the completed change", ChangesCompleted, |it| !it.changes.is_empty())
         .asked("the change of members never completed", WRITE),
-    RunEvent::told("an election during the change", JointInherited, |it| !it.changes.is_empty()),
-    RunEvent::told("a served read", ReadServed, |it| it.reads > 0)
+    RunEvent::new("an election during the change", JointInherited, |it| !it.changes.is_empty()),
+    RunEvent::new("a served read", ReadServed, |it| it.reads > 0)
         .asked("no read was served", WRITE),
-    RunEvent::told("a read beside a rival", ReadBesideLaterLeader, |it| it.reads > 0),
-    RunEvent::told("a lease", LeaseHeld, |it| it.lease.is_some())
+    RunEvent::new("a read beside a rival", ReadBesideLaterLeader, |it| it.reads > 0),
+    RunEvent::new("a lease", LeaseHeld, |it| it.lease.is_some())
         .asked("no leader held a lease", WRITE),
     LEASE_BESIDE_RIVAL,
-    RunEvent::told("a completed transfer", TransferCompleted, |it| it.transfers > 0)
+    RunEvent::new("a completed transfer", TransferCompleted, |it| it.transfers > 0)
         .asked("no transfer of leadership completed", &["cutting", "appends", "voters", "terms"]),
-    RunEvent::told("a snapshot", SnapshotTaken, |it| it.snapshots > 0)
+    RunEvent::new("a snapshot", SnapshotTaken, |it| it.snapshots > 0)
         .asked("no server took a snapshot", WRITE),
-    RunEvent::told("an installed snapshot", SnapshotInstalled, |it| it.snapshots > 0),
-    RunEvent::told("a crash", Restarts, |it| it.crashes > 0)
-        .asked("no server crashed", &["voters"]),
-    RunEvent::told("a leader's crash", LeaderRestarts, |it| it.crashes > 0 && elects(it)),
-    RunEvent::told("a write lost in a crash", WriteLost, |it| it.crashes > 0),
+    RunEvent::new("an installed snapshot", SnapshotInstalled, |it| it.snapshots > 0),
+    RunEvent::new("a crash", Restarts, |it| it.crashes > 0).asked("no server crashed", &["voters"]),
+    RunEvent::new("a leader's crash", LeaderRestarts, |it| it.crashes > 0 && elects(it)),
+    RunEvent::new("a write lost in a crash", WriteLost, |it| it.crashes > 0),
     RunEvent::action("a lost disk", "Wipe", |it| it.wiped.is_some()).asked("no disk was lost", &[]),
     RunEvent::action("a late message", "Deliver", |it| has_late(it) && !it.actors)
         .asked("no message arrived late", &["cutting", "voters", "terms", "appends"])
@@ -154,29 +157,29 @@ pub(super) const EVENTS: &[RunEvent] = &[
     RunEvent::action("an operator's campaign", "Campaign", |it| it.campaigns)
         .asked("no operator asked for a campaign", &["terms", "crashes"]),
     // Without these events, a setting has made no difference.
-    RunEvent::told("a campaign", Campaigns, elects).asked("no server campaigned", ELECT).by(&[
+    RunEvent::new("a campaign", Campaigns, elects).asked("no server campaigned", ELECT).by(&[
         "pre-vote",
         "promise",
         "election-quorum",
         "any-timer",
         "late-votes",
     ]),
-    RunEvent::told("a follower that lags", FollowerLags, |_| true)
+    RunEvent::new("a follower that lags", FollowerLags, |_| true)
         .asked("no follower lacked an entry", WRITE)
         .by(&["heartbeats", "appends"]),
-    RunEvent::told("the most pending writes", WritesAtLimit, |it| it.pending > 0)
+    RunEvent::new("the most pending writes", WritesAtLimit, |it| it.pending > 0)
         .asked("no server had that many pending writes", &["instant-writes", "commands", "terms"])
         .by(&["pending-writes", "instant-writes"]),
-    RunEvent::told("a full window", WindowFull, |it| it.window > 0)
+    RunEvent::new("a full window", WindowFull, |it| it.window > 0)
         .asked("no window was full", &["commands", "cutting", "appends"])
         .by(&["window"]),
-    RunEvent::told("a full request", RequestTooSmall, |it| it.entries != u64::MAX)
+    RunEvent::new("a full request", RequestTooSmall, |it| it.entries != u64::MAX)
         .asked("every request had room for all entries", &["commands", "terms"])
         .by(&["entries"]),
-    RunEvent::told("the most uncommitted entries", LogFull, |it| it.node.is_some())
+    RunEvent::new("the most uncommitted entries", LogFull, |it| it.node.is_some())
         .asked("no leader had that many uncommitted entries", &["commands", "terms"])
         .by(&["max-uncommitted"]),
-    RunEvent::told("a new voter that lags", LaggingVoterJoins, |it| it.node.is_some())
+    RunEvent::new("a new voter that lags", LaggingVoterJoins, |it| it.node.is_some())
         .asked("no server became a voter while it lagged", &["commands", "change"])
         .by(&["catch-up-lag"]),
 ];

@@ -10,10 +10,10 @@ use crate::search::progress::{SearchProgress, resident_memory};
 use crate::search::resources::Resources;
 
 /// How often a check reports its progress.
-const REPORT: Duration = Duration::from_millis(250);
+const REPORT_INTERVAL: Duration = Duration::from_millis(250);
 
 /// How often a check without a reporter writes its progress to standard error.
-const LOG: Duration = Duration::from_secs(10);
+const LOG_INTERVAL: Duration = Duration::from_secs(10);
 
 type Report = Arc<dyn Fn(&SearchProgress) + Send + Sync>;
 
@@ -56,7 +56,7 @@ impl SearchLimits {
 impl LimitWatch<'_> {
     /// Reports the progress if that is due. Returns whether the check may go on.
     pub(super) fn goes_on(&self, progress: &SearchProgress) -> bool {
-        let pause = if self.limits.report.is_some() { REPORT } else { LOG };
+        let pause = if self.limits.report.is_some() { REPORT_INTERVAL } else { LOG_INTERVAL };
         if self.reported.get().elapsed() >= pause {
             self.reported.set(Instant::now());
             match &self.limits.report {
@@ -65,6 +65,7 @@ impl LimitWatch<'_> {
                 None => drop(writeln!(stderr(), "{progress}")),
             }
         }
+
         if self.limits.time.is_some_and(|limit| self.start.elapsed() > limit) {
             self.reached.set(Some("time"));
         }

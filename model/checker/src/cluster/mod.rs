@@ -203,7 +203,7 @@ impl ClusterCheck {
     /// # Panics
     /// If one of your invariants or rules panics.
     pub fn run(&self) -> Result<CheckOutcome, SettingError> {
-        Ok(self.concluded(&self.prepare()?, &ClusterCheck::search))
+        Ok(self.run_searches(&self.prepare()?, &ClusterCheck::search))
     }
 
     fn search(&self, check: &Prepared) -> CheckOutcome {
@@ -222,7 +222,7 @@ impl ClusterCheck {
         if runs == 0 {
             return Err(SettingError::new("runs", "0 runs check nothing: give 1 or more"));
         }
-        Ok(self.concluded(&self.prepare()?, &|it, check| {
+        Ok(self.run_searches(&self.prepare()?, &|it, check| {
             simulation::simulate(check, &it.limits.watch(Instant::now()), runs, seed)
         }))
     }
@@ -240,6 +240,7 @@ impl ClusterCheck {
                 check.settings.put(reduction, false);
             }
         }
+
         if check.names_disruption() {
             return Err(SettingError::new(
                 "only",

@@ -19,6 +19,7 @@ impl SliceModel {
             steps.dedup_by(|later, first| {
                 matches!((later.0, first.0), (Action::Timeout(a, _), Action::Timeout(b, _)) if a == b)
             });
+
             // With any number of late messages, a lost inquiry would stay under way.
             for (_, after) in &mut steps {
                 after.net.retain(|envelope| !is_inquiry(&envelope.message));
@@ -40,13 +41,14 @@ impl SliceModel {
 
     /// The messages that the acting server sends in this action, without the answers to them.
     fn first_messages(&self, state: &State, action: Action) -> Vec<Interned<Envelope>> {
-        let acts = match action {
+        let acting = match action {
             Action::Exchange(from, to, what, _) => self
                 .request(state.server(from), to, what)
                 .map(|(_, request)| (to, Operation::Receive(request))),
             _ => self.operation(state, action),
         };
-        acts.map_or_else(Vec::new, |(id, operation)| self.act(state, id, operation).sent.to_vec())
+        let Some((id, operation)) = acting else { return Vec::new() };
+        self.act(state, id, operation).sent.to_vec()
     }
 }
 

@@ -33,6 +33,7 @@ pub(super) fn probe(
     let model = SliceModel::new(Slice { claims: ClaimSet::NONE, ..slice }, guards.apart());
     let coverage = model.coverage().clone();
     let goes_on = || interrupted().is_none() && !is_enough(&coverage);
+
     // A verdict records the witnesses of its state.
     let rejects = |state: &_| !model.false_claims(state).is_empty();
     let hook = |_: &SearchResult| goes_on();
@@ -41,7 +42,10 @@ pub(super) fn probe(
     if !search.run(&model).stopped {
         return coverage;
     }
-    let (initial, mut draws, mut listed) = (model.plain_initials(), Draws(0), 0);
+
+    let initial = model.plain_initials();
+    let mut draws = Draws(0);
+    let mut listed = 0;
     while listed < ACTIONS && goes_on() {
         let mut state = initial[draws.below(initial.len() as u64) as usize].clone();
         let mut weights = StepWeights::new(Draws(draws.draw()));
@@ -73,6 +77,11 @@ pub(super) fn flag((name, value): &Change) -> String {
 pub(super) fn changed(settings: &ClusterSettings, changes: &[Change]) -> Option<Slice> {
     let known = settings.notes(&settings.slice().ok()?);
     let mut settings = settings.clone();
-    changes.iter().for_each(|(name, value)| settings.put(name, value));
-    settings.slice().ok().filter(|it| settings.notes(it).iter().all(|note| known.contains(note)))
+    for (name, value) in changes {
+        settings.put(name, value);
+    }
+
+    let slice = settings.slice().ok()?;
+    let has_new_note = settings.notes(&slice).iter().any(|note| !known.contains(note));
+    if has_new_note { None } else { Some(slice) }
 }

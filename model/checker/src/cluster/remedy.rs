@@ -27,15 +27,18 @@ pub(super) const ANY: &[&str] = &[
 /// So many pairs of flags are tried after the single ones.
 const PAIRS: usize = 4;
 
-/// A check in which something is missing.
-pub(super) struct Shortfall<'a> {
+/// Finally, up to so many flags are tried together.
+const MOST_TOGETHER: usize = 4;
+
+/// A check that has ended without a violation.
+pub(super) struct FinishedCheck<'a> {
     pub(super) settings: &'a ClusterSettings,
     pub(super) slice: &'a Slice,
     pub(super) guards: &'a Guards,
     pub(super) ending: Ending,
 }
 
-impl Shortfall<'_> {
+impl FinishedCheck<'_> {
     /// The flags with which `happens` becomes true, and a sentence about them.
     pub(super) fn remedy(
         &self,
@@ -45,6 +48,7 @@ impl Shortfall<'_> {
         let helps = |slice: Slice| {
             happens(&slice, &probe(slice, self.guards, &|seen| happens(&slice, seen)))
         };
+
         let longer = match self.ending {
             Ending::Bounded => Some("--max-steps"),
             Ending::Simulated => Some("--runs"),
@@ -52,19 +56,18 @@ impl Shortfall<'_> {
             Ending::Limit(_) | Ending::Violated => return None,
             Ending::Exhausted => None,
         };
-        if let Some(limit) = longer.filter(|_| helps(*self.slice)) {
+        if let Some(limit) = longer
+            && helps(*self.slice)
+        {
             let steps = if self.ending == Ending::Simulated { " or --max-steps" } else { "" };
             return Some((
                 limit.to_owned(),
                 format!("It happens in other runs: raise {limit}{steps}."),
             ));
         }
+
         let all: Vec<Change> = names.iter().filter_map(|name| wider(self.slice, name)).collect();
-        let pairs = (1..all.len()).flat_map(|b| (0..b).map(move |a| vec![a, b])).take(PAIRS);
-        let together = (all.len() > 2).then(|| (0..all.len().min(4)).collect());
-        let choices = (0..all.len()).map(|at| vec![at]).chain(pairs).chain(together);
-        let mut choices =
-            choices.map(|at| Vec::from_iter(at.into_iter().map(|it| all[it].clone())));
+        let mut choices = combinations(&all).into_iter();
         let found = choices.find(|changes| changed(self.settings, changes).is_some_and(helps))?;
         let flags = joined(found.iter().map(flag), " ");
         let sentence = format!("{flags} makes it happen.");
@@ -72,9 +75,23 @@ impl Shortfall<'_> {
     }
 }
 
+/// The sets of changes to try, in order: each one alone, the first pairs, and the first few together.
+fn combinations(changes: &[Change]) -> Vec<Vec<Change>> {
+    let mut sets: Vec<_> = changes.iter().map(|change| vec![change.clone()]).collect();
+
+    let pairs = (1..changes.len()).flat_map(|b| (0..b).map(move |a| (a, b)));
+    for (a, b) in pairs.take(PAIRS) {
+        sets.push(vec![changes[a].clone(), changes[b].clone()]);
+    }
+
+    if changes.len() > 2 {
+        sets.push(changes.iter().take(MOST_TOGETHER).cloned().collect());
+    }
+    sets
+}
+
 /// The next value of this setting that allows more to happen, if it has one.
 fn wider(slice: &Slice, name: &'static str) -> Option<Change> {
-    let first = |count: u8| (count == 0).then(|| "1".to_owned());
     let value = match name {
         "terms" => (slice.max_term + 1).to_string(),
         "commands" => (slice.commands + 1).to_string(),
@@ -83,9 +100,9 @@ fn wider(slice: &Slice, name: &'static str) -> Option<Change> {
             (u64::from(slice.crashes) + 1).max(slice.max_term - 1).to_string()
         }
         "crashes" => (slice.crashes + 1).to_string(),
-        "reads" => first(slice.reads)?,
-        "snapshots" => first(slice.snapshots)?,
-        "transfers" => first(slice.transfers)?,
+        "reads" if slice.reads == 0 => "1".to_owned(),
+        "snapshots" if slice.snapshots == 0 => "1".to_owned(),
+        "transfers" if slice.transfers == 0 => "1".to_owned(),
         "voters" if slice.voters() < 3 => "3".to_owned(),
         "late-messages" if slice.network == (NetworkModel::Pull { parked: 0 }) => "1".to_owned(),
         "cutting" if !slice.cuts.is_empty() && slice.cutting == Cutting::Always => {

@@ -13,7 +13,7 @@ use serde::Serialize;
 
 use super::events::{Asked, EVENTS, RunEvent, in_words};
 use super::outcome::Ending;
-use super::remedy::Shortfall;
+use super::remedy::FinishedCheck;
 use super::scope::Restriction;
 use crate::search::check::{SliceResult, Verdict};
 use crate::slices::custom::ClusterSettings;
@@ -52,13 +52,15 @@ pub struct Review {
 
 impl Review {
     /// The review of a user's cluster. `guards` have the coverage of its check.
-    pub(super) fn of_cluster(check: &Shortfall<'_>, states: u64) -> Review {
-        let (slice, coverage) = (check.slice, check.guards.coverage());
+    pub(super) fn of_cluster(check: &FinishedCheck<'_>, states: u64) -> Review {
+        let slice = check.slice;
+        let coverage = check.guards.coverage();
         let is_listed = |event: &RunEvent| {
             (event.concerns)(slice)
                 && (!matches!(event.asked, Asked::By(_)) || check.setting_of(event).is_some())
         };
         let mut review = Review::of(&[(slice, &coverage)], &is_listed, &[]);
+
         if check.guards.repaired().is_some() {
             review.rule_made_a_difference = Some(check.rules_differ(states));
         }
@@ -78,18 +80,20 @@ impl Review {
         if checked.is_empty() || checked.iter().any(|run| run.undeclared().next().is_some()) {
             return None;
         }
+
         let is_whole = checked.iter().all(|run| run.verdict() != Verdict::Incomplete);
         if let [run] = checked
             && run.slice.is_custom()
         {
-            let (settings, guards) =
-                (ClusterSettings::parse(run.slice.name).ok()?, Guards::of(mutation));
+            let settings = ClusterSettings::parse(run.slice.name).ok()?;
+            let guards = Guards::of(mutation);
             guards.coverage().absorb(&run.coverage);
             let ending = if is_whole { Ending::Exhausted } else { Ending::Limit("time") };
             let check =
-                Shortfall { settings: &settings, slice: &run.slice, guards: &guards, ending };
+                FinishedCheck { settings: &settings, slice: &run.slice, guards: &guards, ending };
             return Some(Review::of_cluster(&check, run.unique));
         }
+
         let seen: Vec<_> = checked.iter().map(|run| (&run.slice, &run.coverage)).collect();
         let is_listed = |event: &RunEvent| {
             let is_tuning = matches!(event.asked, Asked::By(names) if names != ["late-messages"]);
@@ -98,25 +102,19 @@ impl Review {
         let broken =
             Vec::from_iter(checked.iter().flat_map(|run| &run.violations).map(|it| it.claim));
         let mut review = Review::of(&seen, &is_listed, &broken);
+
         if let Some(claim) = claim.filter(|it| !review.at_stake.contains(&it.name())) {
             let advice = format!("`quorate-model claims {claim}` shows the slices that do");
             review.warn(format!("nothing here put {claim} at stake. {advice}."));
         }
         if let Some(mutation) = mutation {
-            let pinned = |run: &SliceResult| crate::slices::named(run.slice.name)?.pinned;
-            let differs = |run: &SliceResult| {
-                run.coverage.has_difference() && pinned(run) != Some(run.unique)
-            };
-            let differs = checked.iter().any(differs);
+            let differs = checked.iter().any(mutant_made_a_difference);
             review.rule_made_a_difference = Some(differs);
             if !differs {
                 review.warn(idle_mutant(mutation, is_whole));
             } else if is_whole {
-                review.notes.push(harmless_mutant(
-                    mutation,
-                    ClaimSet::of(claim.as_slice()),
-                    is_whole,
-                ));
+                let only = ClaimSet::of(claim.as_slice());
+                review.notes.push(harmless_mutant(mutation, only, is_whole));
             }
         }
         Some(review)
@@ -133,11 +131,13 @@ impl Review {
         };
         let (happened, never): (Vec<_>, Vec<_>) =
             EVENTS.iter().filter(|it| is_listed(it)).partition(occurs);
+
         let checked = seen.iter().fold(ClaimSet::NONE, |all, (slice, _)| all.union(slice.claims));
         let risks = |claim: &Claim| {
             broken.contains(claim) || seen.iter().any(|(slice, it)| is_risked(*claim, slice, it))
         };
         let (at_stake, others): (Vec<_>, Vec<_>) = checked.iter().partition(risks);
+
         Review {
             happened: happened.iter().map(|it| it.name).collect(),
             never_happened: never.iter().map(|it| it.name).collect(),
@@ -152,12 +152,29 @@ impl Review {
         self.warnings.push(CheckWarning { text, flag: None });
     }
 
+    /// The events that have happened, or with `false` those that never have, as a list in words.
+    fn event_list(&self, happened: bool) -> String {
+        let events = if happened { &self.happened } else { &self.never_happened };
+        let mut words: Vec<_> = events.iter().copied().map(in_words).collect();
+        if self.rule_made_a_difference == Some(happened) {
+            words.push("a difference by the changed rule");
+        }
+        joined(words, ", ")
+    }
+
     /// The warnings, with a line for each.
     pub fn warning_lines(&self) -> impl Iterator<Item = String> {
         self.warnings.iter().map(|it| format!("Warning: {}", it.text))
     }
 }
 
+/// Whether the broken rule has changed a step, and also the slice's number of states.
+fn mutant_made_a_difference(run: &SliceResult) -> bool {
+    run.coverage.has_difference()
+        && crate::slices::named(run.slice.name).and_then(|it| it.pinned) != Some(run.unique)
+}
+
+/// Whether the claim was at stake in a search of this slice.
 pub(super) fn is_risked(claim: Claim, slice: &Slice, coverage: &Coverage) -> bool {
     // Quorums of a chosen size can miss each other without any change of members.
     let is_sized = claim == Claim::QuorumIntersection && slice.quorums != QuorumSizes::MAJORITIES;
@@ -175,10 +192,12 @@ pub(super) fn idle_mutant(mutation: Mutation, is_whole: bool) -> String {
 
 /// The note about a mutant that has passed. `only` are the claims that the user has chosen, if any.
 pub(super) fn harmless_mutant(mutation: Mutation, only: ClaimSet, is_whole: bool) -> String {
-    let (name, slice) = (mutation.name(), mutation.slices()[0]);
-    let what = match only.is_empty() {
-        true => "breaks no claim".to_owned(),
-        false => format!("does not break {}", joined(only.iter(), " or ")),
+    let name = mutation.name();
+    let slice = mutation.slices()[0];
+    let what = if only.is_empty() {
+        "breaks no claim".to_owned()
+    } else {
+        format!("does not break {}", joined(only.iter(), " or "))
     };
     let place = if is_whole { "here" } else { "in the runs that were tried" };
     format!(
@@ -188,25 +207,22 @@ pub(super) fn harmless_mutant(mutation: Mutation, only: ClaimSet, is_whole: bool
 
 impl fmt::Display for Review {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let rule = |made: bool| {
-            (self.rule_made_a_difference == Some(made))
-                .then_some("a difference by the changed rule")
-        };
-        let list = |events: &[&'static str], made| {
-            joined(events.iter().copied().map(in_words).chain(rule(made)), ", ")
-        };
-        let happened = Some(list(&self.happened, true)).filter(|it| !it.is_empty());
-        write!(f, "Happened: {}", happened.as_deref().unwrap_or("nothing of note"))?;
-        if let Some(never) = Some(list(&self.never_happened, false)).filter(|it| !it.is_empty()) {
+        let happened = self.event_list(true);
+        write!(f, "Happened: {}", if happened.is_empty() { "nothing of note" } else { &happened })?;
+        let never = self.event_list(false);
+        if !never.is_empty() {
             write!(f, "\nNever happened: {never}")?;
         }
+
         if !self.not_at_stake.is_empty() {
-            let (risked, others) = (self.at_stake.len(), self.not_at_stake.len());
+            let risked = self.at_stake.len();
+            let others = self.not_at_stake.len();
             write!(
                 f,
                 "\nClaims at stake: {risked}. Further claims, which nothing put to the test: {others}."
             )?;
         }
+
         if !self.limits.is_empty() {
             write!(f, "\nThe limits of this result, each with the flag that changes it:")?;
         }

@@ -46,21 +46,24 @@ impl SavedRun {
         let answers = Arc::new(Mutex::default());
         let recording = check.rules.clone().map(|it| OwnRules::Recording(it, Arc::clone(&answers)));
         // A new model has cached nothing, so it asks the rules all that the Explorer will ask.
-        let model = SliceModel::new(
-            check.slice,
-            recording.map_or_else(|| check.guards.clone(), Guards::own),
-        );
+        let guards = recording.map_or_else(|| check.guards.clone(), Guards::own);
+        let model = SliceModel::new(check.slice, guards);
+
         let start = model.plain_initials().iter().position(|state| *state == trace.initial);
-        let (mut steps, mut before) = (Vec::new(), &trace.initial);
+        let mut steps = Vec::new();
+        let mut before = &trace.initial;
         for (action, after) in &trace.steps {
             let said = words(*action);
-            let nth = called(&model, before, &said).position(|(other, _)| other == *action);
+            let nth = steps_named(&model, before, &said).position(|(other, _)| other == *action);
             steps.push((said, nth.expect("a trace consists of the model's steps")));
             before = after;
         }
+
+        // The results do not matter. These calls record what the rules answer about each state.
         for state in trace.steps.iter().map(|(_, state)| state).chain([&trace.initial]) {
             let _ = (model.false_claims(state), model.lease_readers(state));
         }
+
         let answers = std::mem::take(&mut *answers.lock().expect("no thread panics here"));
         SavedRun {
             quorate_run: VERSION,
@@ -92,12 +95,13 @@ impl SavedRun {
         let recorded = self.answers.clone().map(|answers| OwnRules::Recorded(Arc::new(answers)));
         let guards = recorded.map_or_else(Guards::sound, Guards::own).as_in(release);
         let model = SliceModel::new(slice.map_err(|error| error.to_string())?, guards);
+
         let impossible =
             |step: usize| format!("step {step} of this run is not possible: run its test again");
         let initial = model.plain_initials().into_iter().nth(self.start);
         let mut trace = Trace::new(initial.ok_or_else(|| impossible(0))?);
         for ((said, nth), number) in self.steps.iter().zip(1..) {
-            let step = called(&model, trace.end(), said).nth(*nth);
+            let step = steps_named(&model, trace.end(), said).nth(*nth);
             trace.steps.push(step.ok_or_else(|| impossible(number))?);
         }
         Ok((model, trace))
@@ -118,7 +122,7 @@ impl fmt::Display for SavedRun {
 }
 
 /// The steps from this state whose action has these words.
-fn called(
+fn steps_named(
     model: &SliceModel,
     state: &State,
     said: &str,

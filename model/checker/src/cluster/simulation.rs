@@ -10,7 +10,7 @@ use quorate_testbed::draws::Draws;
 use stateright::Model;
 
 use super::limits::LimitWatch;
-use super::outcome::{CheckOutcome, Ending};
+use super::outcome::{CheckOutcome, Ending, SimulatedRuns};
 use super::prepared::{Broken, Prepared};
 use super::violation::FoundViolation;
 use super::weights::StepWeights;
@@ -26,6 +26,9 @@ const STEPS: usize = 100;
 
 /// A longer trace is not shortened by pairs of steps, which takes cubic time.
 const PAIRS: usize = 40;
+
+/// A run checks the limits once in so many steps.
+const STEPS_PER_CHECK: usize = 32;
 
 /// The runs of a simulation, which its threads share.
 struct RandomRuns<'a> {
@@ -73,6 +76,7 @@ pub(super) fn simulate(
         model,
         seed,
     };
+
     let first = all.first_violation(watch);
     let runs = first.as_ref().map_or(all.finished.load(Relaxed), |(number, ..)| number + 1);
     let ending = match (&first, watch.reached.get()) {
@@ -80,36 +84,40 @@ pub(super) fn simulate(
         (None, Some(limit)) => Ending::Limit(limit),
         (None, None) => Ending::Simulated,
     };
+
     let length = first.as_ref().map_or(all.steps, |(.., trace)| trace.steps.len());
     let violation = first.map(|(_, broken, trace)| {
         FoundViolation::new(check, &all.model, broken, all.shortened(trace, broken))
     });
+
     // Random runs keep the names of servers, and all that servers know.
     let slice = Slice { symmetric: false, forgets: false, ..check.slice };
     let states = all.states.load(Relaxed);
-    let mut outcome = CheckOutcome::new(check, slice, ending, violation, (states, watch));
-    outcome.simulation = Some((runs, seed, length));
+    let mut outcome = CheckOutcome::new(check, slice, ending, violation, states, watch);
+    outcome.simulation = Some(SimulatedRuns { runs, seed, length });
     outcome
 }
 
 impl RandomRuns<'_> {
     /// The failing run with the lowest number. Every earlier run has begun when a thread finds one.
     fn first_violation(&self, watch: &LimitWatch<'_>) -> Option<FailedRun> {
-        let look = || {
-            let (runs, states) = (self.finished.load(Relaxed), self.states.load(Relaxed));
+        let check_limits = || {
+            let runs = self.finished.load(Relaxed);
+            let states = self.states.load(Relaxed);
             if watch.limits.states.is_some_and(|limit| states > limit) {
                 watch.reached.set(Some("states"));
             }
-            if !watch.goes_on(&SearchProgress::of_runs(runs, states, watch.start))
-                || !watch.has_memory()
-            {
+            let progress = SearchProgress::of_runs(runs, states, watch.start);
+            if !watch.goes_on(&progress) || !watch.has_memory() {
                 self.stopped.store(true, Relaxed);
             }
         };
+
         thread::scope(|scope| {
+            // Only this thread may use `watch`. The others see `stopped`.
             let others: Vec<_> =
                 (1..watch.threads).map(|_| scope.spawn(|| self.work(&|| {}))).collect();
-            let mine = self.work(&look);
+            let mine = self.work(&check_limits);
             let join = |thread: thread::ScopedJoinHandle<'_, _>| {
                 thread.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic))
             };
@@ -117,13 +125,13 @@ impl RandomRuns<'_> {
         })
     }
 
-    fn work(&self, look: &dyn Fn()) -> Option<FailedRun> {
+    fn work(&self, check_limits: &dyn Fn()) -> Option<FailedRun> {
         loop {
             let number = self.next.fetch_add(1, Relaxed);
             if number >= self.end.load(Relaxed) || self.stopped.load(Relaxed) {
                 return None;
             }
-            if let Some((broken, trace)) = self.run(number, look) {
+            if let Some((broken, trace)) = self.run(number, check_limits) {
                 self.end.fetch_min(number, Relaxed);
                 return Some((number, broken, trace));
             }
@@ -131,29 +139,36 @@ impl RandomRuns<'_> {
     }
 
     /// One run, if it ends in a violation.
-    fn run(&self, number: u64, look: &dyn Fn()) -> Option<(Broken, Trace)> {
+    fn run(&self, number: u64, check_limits: &dyn Fn()) -> Option<(Broken, Trace)> {
+        // A run depends only on the seed and its number, and not on the thread that takes it.
         let mut draws = Draws(Draws(self.seed).draw() ^ Draws(!number).draw());
         let initial = &self.initial[draws.below(self.initial.len() as u64) as usize];
-        let (mut trace, mut weights) = (Trace::new(initial.clone()), StepWeights::new(draws));
+        let mut trace = Trace::new(initial.clone());
+        let mut weights = StepWeights::new(draws);
+
         loop {
             self.states.fetch_add(1, Relaxed);
             if let Some(broken) = self.check.broken(&self.model, trace.end()) {
                 return Some((broken, trace));
             }
-            if trace.steps.len() % 32 == 0 {
-                look();
+
+            if trace.steps.len().is_multiple_of(STEPS_PER_CHECK) {
+                check_limits();
             }
             if self.stopped.load(Relaxed) {
                 return None;
             }
-            let goes_on = trace.steps.len() < self.steps;
-            let step = || weights.step(&self.model, trace.end(), self.enabled(trace.end()));
-            let Some(step) = goes_on.then(step).flatten() else {
-                self.finished.fetch_add(1, Relaxed);
-                return None;
-            };
+
+            if trace.steps.len() >= self.steps {
+                break;
+            }
+            let actions = self.enabled(trace.end());
+            let Some(step) = weights.step(&self.model, trace.end(), actions) else { break };
             trace.steps.push(step);
         }
+
+        self.finished.fetch_add(1, Relaxed);
+        None
     }
 
     fn enabled(&self, state: &State) -> Vec<Action> {
@@ -182,9 +197,13 @@ impl RandomRuns<'_> {
             if trace.steps.len() < before {
                 continue;
             }
+
+            if before > PAIRS {
+                return trace;
+            }
             let mut pairs = (0..before).flat_map(|a| (a + 1..before).map(move |b| (a, b)));
             let without = |(a, b)| self.without(&trace, broken, a, &|at| at == a || at == b);
-            match (before <= PAIRS).then(|| pairs.find_map(without)).flatten() {
+            match pairs.find_map(without) {
                 Some(shorter) => trace = shorter,
                 None => return trace,
             }
@@ -203,16 +222,15 @@ impl RandomRuns<'_> {
         if self.deadline.is_some_and(|deadline| Instant::now() > deadline) {
             return None;
         }
+
         let steps = trace.steps.get(..from)?.to_vec();
         let mut shorter = Trace { initial: trace.initial.clone(), steps };
-        for (_, (action, _)) in
-            trace.steps.iter().enumerate().skip(from).filter(|(at, _)| !is_left_out(*at))
-        {
-            let is_enabled = self.enabled(shorter.end()).contains(action);
-            let Some(next) = is_enabled.then(|| self.after(shorter.end(), *action)).flatten()
-            else {
+        for (at, (action, _)) in trace.steps.iter().enumerate().skip(from) {
+            if is_left_out(at) || !self.enabled(shorter.end()).contains(action) {
                 continue;
-            };
+            }
+            let Some(next) = self.after(shorter.end(), *action) else { continue };
+
             shorter.steps.push((*action, next));
             if self.check.breaks(&self.model, shorter.end(), broken) {
                 return Some(shorter);

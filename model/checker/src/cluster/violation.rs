@@ -31,8 +31,8 @@ impl FoundViolation {
     ) -> FoundViolation {
         let (name, claim, text) = match broken {
             Broken::Claim(claim) => {
-                let (sentence, steps) =
-                    (claim.entry().sentence, narrate::trace(model, &trace, claim));
+                let sentence = claim.entry().sentence;
+                let steps = narrate::trace(model, &trace, claim);
                 (claim.name().to_owned(), Some(claim), format!("{claim}: {sentence}\n{steps}"))
             }
             Broken::Invariant(at) => {
@@ -40,14 +40,16 @@ impl FoundViolation {
                 (name.clone(), None, narrate::invariant(model, &trace, name))
             }
         };
+
         let route = trace.route(&model.plain_initials(), |it| model.plain_steps(it));
         let route = route.expect("a trace consists of the model's steps");
-        let saved = SavedRun::of(check, &trace, claim.is_none().then(|| name.clone()));
+        let invariant = if claim.is_none() { Some(name.clone()) } else { None };
+        let saved = SavedRun::of(check, &trace, invariant);
         FoundViolation { name, claim, text, route, slice: check.slice, saved }
     }
 
     /// The same run with a line before it.
-    pub(super) fn after(self, preface: &str) -> FoundViolation {
+    pub(super) fn with_preface(self, preface: &str) -> FoundViolation {
         FoundViolation { text: format!("{preface}\n{}", self.text), ..self }
     }
 

@@ -11,10 +11,13 @@ use crate::state_space::state::State;
 /// Each kind of step has two classes: its messages all arrive, or not.
 const CLASSES: usize = 2 * ACTION_KINDS.len();
 
+/// The sides of a partition change once in so many choices, on average.
+const PARTITION_LENGTH: u64 = 16;
+
 /// How likely each step is in one run.
 pub(super) struct StepWeights {
     draws: Draws,
-    /// A factor for each class of steps.
+    /// A factor of 1, 4 or 16 for each class of steps.
     factors: [u64; CLASSES],
     /// A bit for each server. Messages between the two sides are rare, until the sides change.
     sides: u64,
@@ -45,24 +48,34 @@ impl StepWeights {
 
     /// The position of a random action. A class with many actions is not more likely for that reason.
     fn choose(&mut self, actions: &[Action]) -> usize {
-        if self.draws.below(16) == 0 {
+        if self.draws.below(PARTITION_LENGTH) == 0 {
+            // Half of the changes put all servers on one side.
             self.sides = self.draws.draw() * self.draws.below(2);
         }
-        let class = |it: &Action| 2 * it.kind() + usize::from(it.fates() != Fates::ON_THEIR_WAY);
+
         let mut sizes = [0; CLASSES];
-        actions.iter().for_each(|action| sizes[class(action)] += 1);
+        for action in actions {
+            sizes[class(action)] += 1;
+        }
         let weight = |it: &Action| 1 + self.weight(it) * self.factors[class(it)] / sizes[class(it)];
         let weights: Vec<u64> = actions.iter().map(weight).collect();
-        let mut drawn = self.draws.below(weights.iter().sum());
-        let is_drawn = |weight: &u64| drawn.checked_sub(*weight).map(|rest| drawn = rest).is_none();
-        weights.iter().position(is_drawn).expect("the number is below the sum")
+
+        let drawn = self.draws.below(weights.iter().sum());
+        let mut sum = 0;
+        let position = weights.iter().position(|weight| {
+            sum += weight;
+            drawn < sum
+        });
+        position.expect("the number is below the sum")
     }
 
     /// Most steps deliver a message or finish a write: a violation needs a cluster that works.
     fn weight(&self, action: &Action) -> u64 {
         let link = |from: u64, to: u64| {
-            if (self.sides >> from ^ self.sides >> to) & 1 == 1 { 1 } else { 32 }
+            let crosses_partition = (self.sides >> from ^ self.sides >> to) & 1 == 1;
+            if crosses_partition { 1 } else { 32 }
         };
+
         let weight = match action {
             Action::Exchange(from, to, ..) => 32 * link(from.0, to.0),
             Action::Deliver(envelope, _) => 12 * link(envelope.from.0, envelope.to.0),
@@ -74,4 +87,9 @@ impl StepWeights {
         };
         weight * if action.fates() == Fates::ON_THEIR_WAY { 256 } else { 48 }
     }
+}
+
+/// The action's position among the [`CLASSES`].
+fn class(action: &Action) -> usize {
+    2 * action.kind() + usize::from(action.fates() != Fates::ON_THEIR_WAY)
 }
