@@ -32,12 +32,14 @@ pub(crate) async fn convert(
     let state = old.snapshot()?.map(|bytes| sessions.convert_snapshot(bytes)).transpose()?;
     let state = state.map(StateBytes::from);
 
-    let (identity, configuration) = (old.identity, *old.head.base.configuration.clone());
+    let identity = old.identity;
+    let configuration = *old.head.base.configuration.clone();
     let options = DiskOptions::new(identity.cluster, identity.node, configuration);
     let options = DiskOptions { recent_bytes: 0, ..options };
     let storage =
         DiskStorage::open_as(new, options.clone(), DirectoryId::new(identity.incarnation));
     let storage = storage.map_err(UpgradeError::not_written)?;
+
     let mut writer = NewLog { written: storage.recovered(), storage, last: WriteId::NONE };
     let copied = writer.copy(&old, state.clone(), &mut sessions).await;
     writer.storage.close().await;
@@ -50,7 +52,11 @@ pub(crate) async fn convert(
     let found = storage.state(old.head.base.last).map(|state| state.bytes);
     let is_same = storage.recovered() == writer.written && found == state;
     storage.close().await;
-    is_same.then_some(()).ok_or_else(|| UpgradeError::not_written("they differ from the old ones"))
+
+    if !is_same {
+        return Err(UpgradeError::not_written("they differ from the old ones"));
+    }
+    Ok(())
 }
 
 struct NewLog {
@@ -68,25 +74,27 @@ impl NewLog {
         sessions: &mut OldSessions,
     ) -> Result<(), UpgradeError> {
         let base = &old.head.base;
-        let snapshot = state.map(|bytes| {
+        let mut snapshot = None;
+        if let Some(bytes) = state {
             self.storage.keep(MachineState { last: base.last, bytes });
-            SnapshotWrite::Install(base.clone())
-        });
-        self.submit(
-            Write { hard_state: Some(old.head.hard_state), snapshot, log: None },
-            Vec::new(),
-        );
+            snapshot = Some(SnapshotWrite::Install(base.clone()));
+        }
+        let head = Write { hard_state: Some(old.head.hard_state), snapshot, log: None };
+        self.submit(head, Vec::new());
 
-        let (mut in_flight, mut reported) = (0, Instant::now());
+        let mut in_flight = 0;
+        let mut reported = Instant::now();
         for entry in old.entries() {
             let (record, entries) = entry?;
             let index = record.id.index;
             if let Content::Command(command) = &record.content {
                 sessions.replay(index, command)?;
             }
+
             in_flight += record.len() + BYTES_PER_ENTRY;
             let log = Some(LogWrite { keep: index.previous(), entries });
             self.submit(Write { log, ..Write::default() }, vec![record]);
+
             if in_flight >= BYTES_IN_FLIGHT {
                 self.flush().await?;
                 in_flight = 0;
@@ -96,7 +104,9 @@ impl NewLog {
                 reported = Instant::now();
             }
         }
-        let (found, expected) = (self.written.log.last(), old.head.last);
+
+        let found = self.written.log.last();
+        let expected = old.head.last;
         if found != expected {
             let what = format!("it ends with {found:?}, but should end with {expected:?}");
             return Err(UpgradeError::damaged("log", what));
@@ -115,6 +125,9 @@ impl NewLog {
         let mut progress = self.storage.progress();
         let done = progress.wait_for(|it| it.persisted >= self.last || it.failed.is_some()).await;
         let failed = done.map_err(UpgradeError::not_written)?.failed.clone();
-        failed.map_or(Ok(()), |error| Err(UpgradeError::not_written(error)))
+        match failed {
+            Some(error) => Err(UpgradeError::not_written(error)),
+            None => Ok(()),
+        }
     }
 }

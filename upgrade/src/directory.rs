@@ -35,13 +35,17 @@ pub(crate) async fn upgrade(
     let inner = directory.join("node");
     let is_of_server = !directory.join("identity").exists() && inner.join("identity").exists();
     let directory = if is_of_server { &inner } else { directory };
+
     // Before the lock, which would leave a file in a foreign directory.
-    format(directory)?;
+    read_format(directory)?;
     let _lock = lock(directory)?;
-    let (work, found) = (directory.join(WORK), format(directory)?);
+
+    let work = directory.join(WORK);
+    let found = read_format(directory)?;
     match found {
         2 => {
-            if !exists(&work.join("old/mark"))? {
+            let has_begun_exchange = exists(&work.join("old/mark"))?;
+            if !has_begun_exchange {
                 prepare(directory, &work, open_commands).await?;
             }
             exchange(directory, &work)?;
@@ -49,6 +53,7 @@ pub(crate) async fn upgrade(
         PRESENT => {}
         found => return Err(UpgradeError::UnknownFormat { path: directory.into(), found }),
     }
+
     // An interrupted attempt may have left the new identity's name unsynced.
     sync(directory)?;
     remove(&work)?;
@@ -66,35 +71,44 @@ async fn prepare(directory: &Path, work: &Path, open_commands: u64) -> Result<()
         sync(work)?;
         sync(directory)
     };
+
     // The cause may be a full disk, and the old program needs that space. The first error counts.
     written.await.inspect_err(|_| drop(remove(work)))
 }
 
 /// Steps 2 to 4. Each part that an earlier attempt has done is skipped.
 fn exchange(directory: &Path, work: &Path) -> Result<(), UpgradeError> {
-    let (old, new) = (work.join("old"), work.join("new"));
-    let retire = |name: &str| {
-        if exists(&directory.join(name))? {
-            rename(directory, &old, name)?;
-        }
-        // Also after an earlier attempt, which may have ended before its syncs.
-        sync(&old).and_then(|()| sync(directory))
-    };
-    retire("mark")?;
-    retire("tail")?;
+    let old = work.join("old");
+    let new = work.join("new");
+
+    move_away(directory, &old, "mark")?;
+    move_away(directory, &old, "tail")?;
     for name in ["log", "states"] {
         if exists(&new.join(name))? {
-            retire(name)?;
+            move_away(directory, &old, name)?;
             rename(&new, directory, name)?;
         }
-        sync(directory).and_then(|()| sync(&new))?;
+        sync(directory)?;
+        sync(&new)?;
     }
+
     // `register` stays, because both formats read the same file.
     rename(&new, directory, "identity")
 }
 
+/// Moves a file or folder into `old` for good, unless it is gone already.
+fn move_away(directory: &Path, old: &Path, name: &str) -> Result<(), UpgradeError> {
+    if exists(&directory.join(name))? {
+        rename(directory, old, name)?;
+    }
+
+    // Also after an earlier attempt, which may have ended before its syncs.
+    sync(old)?;
+    sync(directory)
+}
+
 /// The format in the first line of `identity`.
-fn format(directory: &Path) -> Result<u64, UpgradeError> {
+fn read_format(directory: &Path) -> Result<u64, UpgradeError> {
     let path = directory.join("identity");
     let bytes = fs::read(&path).map_err(|error| match error.kind() {
         io::ErrorKind::NotFound | io::ErrorKind::NotADirectory => {
@@ -102,6 +116,7 @@ fn format(directory: &Path) -> Result<u64, UpgradeError> {
         }
         _ => UpgradeError::io("read", &path)(error),
     })?;
+
     let text = String::from_utf8_lossy(&bytes);
     let format = text.lines().next().and_then(|line| line.strip_prefix("quorate format "));
     let format = format.and_then(|format| format.parse().ok());
@@ -125,8 +140,11 @@ fn refuse_other_owner(directory: &Path, work: &Path) -> Result<(), UpgradeError>
     use std::os::unix::fs::MetadataExt;
     let owner =
         |path: &Path| fs::metadata(path).map(|it| it.uid()).map_err(UpgradeError::io("read", path));
-    let is_same = owner(&directory.join("identity"))? == owner(work)?;
-    is_same.then_some(()).ok_or_else(|| UpgradeError::OtherOwner(directory.into()))
+    // This process has just created `work`, so the new files would have the same owner.
+    if owner(&directory.join("identity"))? != owner(work)? {
+        return Err(UpgradeError::OtherOwner(directory.into()));
+    }
+    Ok(())
 }
 
 #[cfg(not(unix))]

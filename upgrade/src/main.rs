@@ -46,12 +46,15 @@ async fn main() -> ExitCode {
             return ExitCode::FAILURE;
         }
     };
-    let (shown, Upgraded { format, converted }) = (directory.display(), outcome);
+
+    let shown = directory.display();
+    let Upgraded { format, converted } = outcome;
     let line = match (json, converted) {
         (true, _) => serde_json::json!({ "converted": converted, "format": format }).to_string(),
         (false, true) => format!("{shown} now has format {format}."),
         (false, false) => format!("{shown} already has format {format}."),
     };
+
     // The directory is converted, whether or not anybody reads this.
     let _ = writeln!(io::stdout(), "{line}");
     ExitCode::SUCCESS

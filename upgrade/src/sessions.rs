@@ -23,6 +23,9 @@ const NAMED: u8 = 1;
 const OPEN: u8 = 2;
 const CLOSE: u8 = 3;
 
+/// A named request ends with three numbers: its session, its own number, and the oldest open one.
+const NAME_BYTES: usize = 24;
+
 /// The sessions as format 2 stored them. None expires here, which can only refuse more directories.
 pub(crate) struct OldSessions {
     open_commands: u64,
@@ -47,6 +50,7 @@ impl OldSessions {
         let mut rest = Cursor(&bytes);
         let loaded = self.load(&mut rest);
         loaded.ok_or_else(|| UpgradeError::damaged("states", "the sessions are invalid"))?;
+
         let end = bytes.len() - rest.0.len();
         bytes[..NEW_TAG.len()].copy_from_slice(NEW_TAG);
         bytes.splice(end..end, 0_u64.to_le_bytes());
@@ -57,6 +61,7 @@ impl OldSessions {
         rest.array().filter(|tag| tag == OLD_TAG)?;
         let [_sessions, open_commands, _answer_bytes, count] = rest.numbers()?;
         self.open_commands = open_commands;
+
         for _ in 0..count {
             let [id, _used, open_from, answers] = rest.numbers()?;
             let mut answered = BTreeSet::new();
@@ -73,15 +78,19 @@ impl OldSessions {
     /// Applies a logged request to the sessions, and fails if the two rules disagree about it.
     pub(crate) fn replay(&mut self, index: Index, request: &[u8]) -> Result<(), UpgradeError> {
         match request.split_last() {
-            Some((&OPEN, [])) => drop(self.sessions.insert(index.0, OldSession::default())),
+            Some((&OPEN, [])) => {
+                self.sessions.insert(index.0, OldSession::default());
+            }
             Some((&CLOSE, id)) => {
                 if let Ok(id) = id.try_into() {
                     self.sessions.remove(&u64::from_le_bytes(id));
                 }
             }
             Some((&NAMED, named)) => {
-                let name = named.last_chunk::<24>().and_then(|name| Cursor(name).numbers());
-                if name.is_some_and(|name| !self.rules_agree(name)) {
+                let name = named.last_chunk::<NAME_BYTES>().and_then(|name| Cursor(name).numbers());
+                if let Some([id, serial, open_from]) = name
+                    && !self.rules_agree(id, serial, open_from)
+                {
                     return Err(UpgradeError::OtherAdmission(index));
                 }
             }
@@ -90,21 +99,25 @@ impl OldSessions {
         Ok(())
     }
 
-    fn rules_agree(&mut self, [id, serial, open_from]: [u64; 3]) -> bool {
+    /// Admits a command by the rule of format 2. Returns whether today's rule decides the same.
+    fn rules_agree(&mut self, id: u64, serial: u64, open_from: u64) -> bool {
         let Some(session) = self.sessions.get_mut(&id) else { return true };
         if open_from > session.open_from {
             session.open_from = open_from;
             session.answered = session.answered.split_off(&open_from);
         }
+
         if serial < session.open_from || session.answered.contains(&serial) {
             return true;
         }
+
         let limit = self.open_commands.max(1);
         let was_applied = (session.answered.len() as u64) < limit;
         if was_applied {
             session.answered.insert(serial);
         }
-        was_applied == (serial - session.open_from < limit)
+        let is_applied_today = serial - session.open_from < limit;
+        was_applied == is_applied_today
     }
 }
 

@@ -13,6 +13,7 @@ use super::values::{Cursor, OldHead};
 use super::{HEAD, damaged_log, read};
 use crate::error::UpgradeError;
 
+// A batch in a journal is `START`, a count, its number, each `ITEM`, `END`, a checksum and `MAGIC`.
 const START: u8 = 1;
 const ITEM: u8 = 2;
 const END: u8 = 3;
@@ -29,6 +30,7 @@ pub(super) fn check(folder: &Path, seed: u64) -> Result<(), UpgradeError> {
             return Err(damaged_log(format!("the list of tables in {tree} is missing or invalid")));
         }
     }
+
     let journals = journals(folder).map_err(UpgradeError::io("list", folder))?;
     let mut scan = JournalScan { seed, numbers: NUMBERS, group: None };
     for path in &journals {
@@ -37,11 +39,13 @@ pub(super) fn check(folder: &Path, seed: u64) -> Result<(), UpgradeError> {
         if rest.iter().all(|byte| *byte == 0) {
             continue;
         }
+
         // Groups are synced one after the other, so only the very last one can be torn.
         let end = bytes.len() - rest.len();
         if Some(path) != journals.last() || scan.has_later_group(rest) {
             return Err(damaged_log(format!("the batch at byte {end} of a journal is invalid")));
         }
+
         let cut = File::options().write(true).open(path).and_then(|it| it.set_len(end as u64));
         cut.map_err(UpgradeError::io("shorten", path))?;
     }
@@ -52,8 +56,14 @@ pub(super) fn check(folder: &Path, seed: u64) -> Result<(), UpgradeError> {
 fn has_intact_list(tree: &Path) -> Option<bool> {
     let current = fs::read(tree.join("current")).ok()?;
     let mut current = Cursor(&current);
-    let ([number], checksum) = (current.numbers()?, u128::from_le_bytes(current.array()?));
-    Some(current.0 == [0] && xxh3_128(&fs::read(tree.join(format!("v{number}"))).ok()?) == checksum)
+    let [number] = current.numbers()?;
+    let checksum = u128::from_le_bytes(current.array()?);
+    if current.0 != [0] {
+        return Some(false);
+    }
+
+    let list = fs::read(tree.join(format!("v{number}"))).ok()?;
+    Some(xxh3_128(&list) == checksum)
 }
 
 /// The journals, oldest first.
@@ -63,8 +73,11 @@ fn journals(folder: &Path) -> std::io::Result<Vec<PathBuf>> {
         let file = file?;
         let number =
             file.file_name().to_str().and_then(|it| it.strip_suffix(".jnl")?.parse::<u64>().ok());
-        journals.extend(number.map(|number| (number, file.path())));
+        if let Some(number) = number {
+            journals.push((number, file.path()));
+        }
     }
+
     journals.sort();
     Ok(journals.into_iter().map(|(_, path)| path).collect())
 }
@@ -92,7 +105,8 @@ impl JournalScan {
             && (group.is_none() || group > self.group)
         {
             self.numbers = number + 1..(number + LARGEST_STEP).min(NUMBERS.end);
-            (self.group, bytes) = (group.or(self.group), after);
+            self.group = group.or(self.group);
+            bytes = after;
         }
         bytes
     }
@@ -105,13 +119,17 @@ impl JournalScan {
     /// The whole batch at the start of these bytes.
     fn batch<'a>(&self, bytes: &'a [u8]) -> Option<JournalBatch<'a>> {
         let mut rest = Cursor(bytes.strip_prefix(&[START])?);
-        let (count, [number]) = (u32::from_le_bytes(rest.array()?), rest.numbers()?);
-        let (items, mut group) = (rest.0, None);
+        let count = u32::from_le_bytes(rest.array()?);
+        let [number] = rest.numbers()?;
+
+        let items = rest.0;
+        let mut group = None;
         for _ in 0..count {
             if let (HEAD, value) = item(&mut rest)? {
                 group = Some(OldHead::read(value, self.seed)?.group);
             }
         }
+
         let checksum = xxh3_64(&items[..items.len() - rest.0.len()]);
         let is_whole =
             rest.array()? == [END] && rest.numbers()? == [checksum] && rest.array()? == MAGIC;
@@ -121,8 +139,13 @@ impl JournalScan {
 
 /// A key and its value. Format 2 used no compression.
 fn item<'a>(rest: &mut Cursor<'a>) -> Option<(&'a [u8], &'a [u8])> {
-    let ([ITEM, 0..=2, 0], [_keyspace]) = (rest.array()?, rest.numbers()?) else { return None };
-    let key = u16::from_le_bytes(rest.array()?);
-    let [length, stored] = [rest.array()?, rest.array()?].map(u32::from_le_bytes);
-    (length == stored).then_some((rest.bytes(key.into())?, rest.bytes(length.into())?))
+    let [ITEM, 0..=2, 0] = rest.array()? else { return None };
+    let [_keyspace] = rest.numbers()?;
+    let key_length = u16::from_le_bytes(rest.array()?);
+    let value_length = u32::from_le_bytes(rest.array()?);
+    let stored_length = u32::from_le_bytes(rest.array()?);
+
+    let key = rest.bytes(key_length.into())?;
+    let value = rest.bytes(value_length.into())?;
+    (value_length == stored_length).then_some((key, value))
 }

@@ -33,6 +33,9 @@ const ENTRIES: u8 = 2;
 
 /// A snapshot's file has a checksum after each chunk of this length.
 const CHUNK: u64 = 1 << 20;
+const CHECKSUM_BYTES: u64 = 8;
+
+const SECTOR_BYTES: usize = 512;
 
 pub(crate) struct OldDirectory {
     pub(crate) identity: DirectoryIdentity,
@@ -50,16 +53,18 @@ impl OldDirectory {
                 return Err(UpgradeError::damaged(name, "it is missing"));
             }
         }
-        let identity = identity(&sealed_text(directory, "identity")?);
+
+        let identity = parse_identity(&checked_text(directory, "identity")?);
         let identity =
             identity.ok_or_else(|| UpgradeError::damaged("identity", "a line is invalid"))?;
+
         let seed = identity.incarnation;
-        if !sealed_text(directory, "register")?
-            .starts_with(&format!("quorate register of {seed:016x}\n"))
-        {
+        let register = checked_text(directory, "register")?;
+        if !register.starts_with(&format!("quorate register of {seed:016x}\n")) {
             return Err(UpgradeError::damaged("register", "it belongs to another directory"));
         }
-        let marked = mark(&read(&directory.join("mark"))?, seed);
+
+        let marked = durable_group(&read(&directory.join("mark"))?, seed);
         let marked =
             marked.ok_or_else(|| UpgradeError::damaged("mark", "both copies are invalid"))?;
 
@@ -67,6 +72,7 @@ impl OldDirectory {
         copy_folder(&log, scratch).map_err(UpgradeError::io("copy", &log))?;
         engine_files::check(scratch, seed)?;
         let (database, values) = open_engine(scratch)?;
+
         let head = values.get(HEAD).map_err(damaged_log)?.and_then(|it| OldHead::read(&it, seed));
         let head = head.ok_or_else(|| damaged_log("its head is missing or invalid"))?;
         if head.group < marked {
@@ -76,20 +82,24 @@ impl OldDirectory {
             );
             return Err(damaged_log(what));
         }
+
         let states = directory.join("states");
         Ok(OldDirectory { identity, head, states, values, _database: database })
     }
 
     /// The bytes of the snapshot that the log begins with, if there is one.
     pub(crate) fn snapshot(&self) -> Result<Option<Vec<u8>>, UpgradeError> {
-        let (last, seed) = (self.head.base.last, self.identity.incarnation);
+        let last = self.head.base.last;
+        let seed = self.identity.incarnation;
         if last.index == Index::ZERO {
             return Ok(None);
         }
+
         let manifest = self.values.get(key(MANIFESTS, last.index)).map_err(damaged_log)?;
         let manifest =
             manifest.and_then(|it| Manifest::read(&it, seed)).filter(|it| it.last == last);
         let manifest = manifest.ok_or_else(|| damaged_log("it does not name its snapshot"))?;
+
         let path = self.states.join(format!("{:020}-{}", last.index.0, last.term.0));
         match read_snapshot(&path, seed, &manifest) {
             Ok(bytes) => Ok(Some(bytes)),
@@ -104,7 +114,8 @@ impl OldDirectory {
 
     /// The entries after the snapshot. Each is checked against the one before it.
     pub(crate) fn entries(&self) -> impl Iterator<Item = Result<(Record, Entries), UpgradeError>> {
-        let (mut before, seed) = (self.head.base.last, self.identity.incarnation);
+        let mut before = self.head.base.last;
+        let seed = self.identity.incarnation;
         let keys = key(ENTRIES, before.index.next())..=key(ENTRIES, Index(u64::MAX));
         self.values.range(keys).map(move |pair| {
             let entry = values::entry(&pair.value().map_err(damaged_log)?, seed, before);
@@ -133,22 +144,30 @@ fn open_engine(folder: &Path) -> Result<(Database, Keyspace), UpgradeError> {
 
 fn read_snapshot(path: &Path, seed: u64, manifest: &Manifest) -> io::Result<Vec<u8>> {
     let invalid = || io::Error::new(io::ErrorKind::InvalidData, "a checksum does not match");
-    let (mut file, mut bytes, mut whole) = (File::open(path)?, Vec::new(), Xxh3::with_seed(seed));
+    let mut file = File::open(path)?;
+    let mut bytes = Vec::new();
+    let mut whole = Xxh3::with_seed(seed);
+
     for number in 0..manifest.length.div_ceil(CHUNK) {
         let mut chunk = Vec::new();
-        file.by_ref().take(CHUNK + 8).read_to_end(&mut chunk)?;
+        file.by_ref().take(CHUNK + CHECKSUM_BYTES).read_to_end(&mut chunk)?;
         let (chunk, checksum) = chunk.split_last_chunk().ok_or_else(invalid)?;
         if xxh3_64_with_seed(chunk, seed.wrapping_add(number)).to_le_bytes() != *checksum {
             return Err(invalid());
         }
+
         whole.update(checksum);
         bytes.extend_from_slice(chunk);
     }
-    (whole.digest() == manifest.checksum).then_some(bytes).ok_or_else(invalid)
+
+    if whole.digest() != manifest.checksum {
+        return Err(invalid());
+    }
+    Ok(bytes)
 }
 
 /// The text of a file, without the last line, which must be its checksum.
-fn sealed_text(directory: &Path, name: &'static str) -> Result<String, UpgradeError> {
+fn checked_text(directory: &Path, name: &'static str) -> Result<String, UpgradeError> {
     let text = String::from_utf8_lossy(&read(&directory.join(name))?).into_owned();
     match text.rsplit_once("checksum ") {
         Some((body, found)) if found == format!("{:016x}\n", xxh3_64(body.as_bytes())) => {
@@ -158,21 +177,23 @@ fn sealed_text(directory: &Path, name: &'static str) -> Result<String, UpgradeEr
     }
 }
 
-fn identity(text: &str) -> Option<DirectoryIdentity> {
+fn parse_identity(text: &str) -> Option<DirectoryIdentity> {
     let mut lines = text.lines().skip(1);
     let mut field =
         |name, radix| u64::from_str_radix(lines.next()?.strip_prefix(name)?, radix).ok();
-    let (cluster, node) = (field("cluster ", 16)?, NodeId(field("node ", 10)?));
-    Some(DirectoryIdentity { cluster, node, incarnation: field("incarnation ", 16)? })
+    let cluster = field("cluster ", 16)?;
+    let node = NodeId(field("node ", 10)?);
+    let incarnation = field("incarnation ", 16)?;
+    Some(DirectoryIdentity { cluster, node, incarnation })
 }
 
 /// The last group that is known to have been durable. The file has two copies, one in each sector.
-fn mark(bytes: &[u8], seed: u64) -> Option<u64> {
+fn durable_group(bytes: &[u8], seed: u64) -> Option<u64> {
     let copy = |sector: &[u8]| {
         let [group, checksum] = Cursor(sector).numbers()?;
         (xxh3_64_with_seed(&group.to_le_bytes(), seed) == checksum).then_some(group)
     };
-    bytes.chunks(512).take(2).filter_map(copy).max()
+    bytes.chunks(SECTOR_BYTES).take(2).filter_map(copy).max()
 }
 
 fn key(kind: u8, index: Index) -> [u8; 9] {
@@ -185,7 +206,8 @@ fn copy_folder(from: &Path, to: &Path) -> io::Result<()> {
     fs::create_dir(to)?;
     for file in fs::read_dir(from)? {
         let file = file?;
-        let (from, to) = (file.path(), to.join(file.file_name()));
+        let from = file.path();
+        let to = to.join(file.file_name());
         if from.is_dir() {
             copy_folder(&from, &to)?;
         } else {

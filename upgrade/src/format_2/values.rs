@@ -8,6 +8,9 @@ use quorate_spec::{
 };
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
+const VERSION: u8 = 1;
+
+// The kinds of values.
 const NO_OP: u8 = 1;
 const COMMAND: u8 = 2;
 const CONFIGURATION: u8 = 3;
@@ -24,11 +27,13 @@ pub(crate) struct OldHead {
 
 impl OldHead {
     pub(super) fn read(value: &[u8], seed: u64) -> Option<OldHead> {
-        let (HEAD, mut body) = unseal(value, seed)? else { return None };
+        let (HEAD, mut body) = checked_body(value, seed)? else { return None };
         let [group, term] = body.numbers()?;
         let voted_for = body.option(|body| body.numbers().map(|[id]| NodeId(id)))?;
         let hard_state = HardState { current_term: Term(term), voted_for };
-        let (base, last) = (Snapshot::new(body.id()?, body.configuration()?), body.id()?);
+
+        let base = Snapshot::new(body.id()?, body.configuration()?);
+        let last = body.id()?;
         body.0.is_empty().then_some(OldHead { group, hard_state, base, last })
     }
 }
@@ -43,16 +48,19 @@ pub(super) struct Manifest {
 
 impl Manifest {
     pub(super) fn read(value: &[u8], seed: u64) -> Option<Manifest> {
-        let (MANIFEST, mut body) = unseal(value, seed)? else { return None };
-        let (last, [length, checksum]) = (body.id()?, body.numbers()?);
+        let (MANIFEST, mut body) = checked_body(value, seed)? else { return None };
+        let last = body.id()?;
+        let [length, checksum] = body.numbers()?;
         body.0.is_empty().then_some(Manifest { last, length, checksum })
     }
 }
 
 /// Decodes an entry, if it was written right after the entry `before`.
 pub(super) fn entry(value: &[u8], seed: u64, before: EntryId) -> Option<(Record, Entries)> {
-    let (kind, mut body) = unseal(value, seed)?;
-    let (id, [previous]) = (body.id()?, body.numbers()?);
+    let (kind, mut body) = checked_body(value, seed)?;
+    let id = body.id()?;
+    let [previous] = body.numbers()?;
+
     let one = Entries::of_term(before.index, id.term, 1);
     let (content, entries) = match kind {
         NO_OP => (Content::NoOp, one),
@@ -63,15 +71,16 @@ pub(super) fn entry(value: &[u8], seed: u64, before: EntryId) -> Option<(Record,
         }
         _ => return None,
     };
+
     let follows = id.index == before.index.next() && Term(previous) == before.term;
     (follows && body.0.is_empty()).then_some((Record { id, content }, entries))
 }
 
 /// The kind and the body of a value, if its checksum and its version are right.
-fn unseal(value: &[u8], seed: u64) -> Option<(u8, Cursor<'_>)> {
-    let (sealed, checksum) = value.split_last_chunk()?;
-    let [1, kind, body @ ..] = sealed else { return None };
-    (xxh3_64_with_seed(sealed, seed).to_le_bytes() == *checksum).then_some((*kind, Cursor(body)))
+fn checked_body(value: &[u8], seed: u64) -> Option<(u8, Cursor<'_>)> {
+    let (content, checksum) = value.split_last_chunk()?;
+    let [VERSION, kind, body @ ..] = content else { return None };
+    (xxh3_64_with_seed(content, seed).to_le_bytes() == *checksum).then_some((*kind, Cursor(body)))
 }
 
 /// The bytes that are left to read. Each method returns `None` if they are too few or invalid.
@@ -112,7 +121,9 @@ impl<'a> Cursor<'a> {
     }
 
     fn configuration(&mut self) -> Option<Configuration> {
-        let (voters, outgoing, learners) = (self.servers()?, self.servers()?, self.servers()?);
+        let voters = self.servers()?;
+        let outgoing = self.servers()?;
+        let learners = self.servers()?;
         let target =
             self.option(|it| Some(Target { voters: it.servers()?, learners: it.servers()? }))?;
         Some(Configuration { voters, outgoing, learners, target })
